@@ -327,6 +327,8 @@ impl TestCluster {
         };
         match ResponseFrame::decode(&answer).expect("readable").response {
             Response::NodeStatus(status) => Some(*status),
+            // A node that replaces its state stops and starts again.
+            Response::NotDone(_) => None,
             other => panic!("no status: {other:?}"),
         }
     }
