@@ -24,7 +24,8 @@ fn the_readme_lists_every_limit_with_its_value_and_the_parts_of_the_memory_budge
 
 /// The text with this table between its marks.
 fn with_table(text: &str, name: &str, table: &str) -> String {
-    let (begin, end) = (format!("<!-- {name}: begin -->\n"), format!("<!-- {name}: end -->"));
+    let begin = format!("<!-- {name}: begin -->\n");
+    let end = format!("<!-- {name}: end -->");
     let (before, rest) = text.split_once(&begin).expect("the table's begin is marked");
     let (_, after) = rest.split_once(&end).expect("the table's end is marked");
     [before, &begin, table, &end, after].concat()
@@ -94,7 +95,10 @@ fn table(source: &str) -> String {
 /// Every public constant of the module, with its documentation on one line. Those of a submodule
 /// have its name before them.
 fn limits(source: &str) -> Vec<Limit> {
-    let (mut limits, mut numbers, mut meaning, mut module) = (Vec::new(), Vec::new(), String::new(), String::new());
+    let mut limits = Vec::new();
+    let mut numbers = Vec::new();
+    let mut meaning = String::new();
+    let mut module = String::new();
     for line in source.lines() {
         let text = line.trim();
         if let Some(documentation) = text.strip_prefix("///") {
@@ -155,8 +159,10 @@ fn evaluate(expression: &str, known: &Numbers) -> Option<u64> {
             }
             let operator = operators.iter().find(|operator| depth == 0 && expression[at..].starts_with(**operator));
             if let Some(operator) = operator.filter(|_| at > 0) {
-                let (left, right) = (&expression[..at], &expression[at + operator.len()..]);
-                let (left, right) = (evaluate(left, known)?, evaluate(right, known)?);
+                let left = &expression[..at];
+                let right = &expression[at + operator.len()..];
+                let left = evaluate(left, known)?;
+                let right = evaluate(right, known)?;
                 return match *operator {
                     "<<" => left.checked_shl(u32::try_from(right).ok()?),
                     "+" => left.checked_add(right),

@@ -48,8 +48,8 @@ impl Converted {
         self.records.push(Record { table, key: key.into(), value: value.into() });
     }
 
-    /// Adds a number to a counter that all records share, such as the number of records. The counter
-    /// is a value of the type `u64`, and its record does not exist while it is 0.
+    /// Adds a number to a counter that all records share, such as the number of records. The
+    /// counter is a value of the type `u64`, and its record does not exist while it is 0.
     pub fn count(&mut self, table: u32, key: impl Into<Vec<u8>>, by: i64) {
         self.counts.push((table, key.into(), by));
     }
@@ -83,7 +83,8 @@ impl Conversion {
     /// Applies changes of the source records to tables in the target layout. The result does not
     /// depend on the order of the changes.
     pub fn apply(&self, changes: Vec<Change>, tables: &mut dyn Tables) -> Result<()> {
-        let (mut old, mut new) = (Places::new(), Places::new());
+        let mut old = Places::new();
+        let mut new = Places::new();
         let mut counts = BTreeMap::<Place, i64>::new();
         for Change { table, key, before, after } in changes {
             for (value, records, sign) in [(before, &mut old, -1), (after, &mut new, 1)] {

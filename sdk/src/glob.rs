@@ -62,7 +62,8 @@ enum Piece {
 impl Glob {
     /// Parses a pattern. Every byte string is a valid pattern.
     pub fn new(pattern: &[u8]) -> Glob {
-        let (mut elements, mut sets) = (Vec::new(), Vec::new());
+        let mut elements = Vec::new();
+        let mut sets = Vec::new();
         // The first element of each piece, and the end of the last one.
         let mut starts = vec![0];
         let mut rest = pattern;
@@ -372,7 +373,8 @@ mod tests {
     /// Returns the length of the set's text if the set contains the byte.
     fn plainly_matches_set(pattern: &[u8], byte: u8) -> Option<usize> {
         let negated = pattern.first() == Some(&b'^');
-        let (mut at, mut found) = (usize::from(negated), false);
+        let mut at = usize::from(negated);
+        let mut found = false;
         loop {
             match pattern[at..] {
                 [b'\\', escaped, ..] => (found, at) = (found || escaped == byte, at + 2),

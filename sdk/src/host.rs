@@ -7,8 +7,8 @@ use crate::store::{Pair, ReadTables, Tables};
 use crate::testing::lent;
 
 /// The tables that the node stores for this engine. Commands receive a [`Store`](crate::Store) or a
-/// [`View`](crate::View) instead; only a [`Storage`](crate::Storage) needs this type. The tables are
-/// accessible while a command runs.
+/// [`View`](crate::View) instead; only a [`Storage`](crate::Storage) needs this type. The tables
+/// are accessible while a command runs.
 #[derive(Copy, Clone, Debug)]
 pub struct HostTables;
 

@@ -1,12 +1,12 @@
 //! Engines that keep their records in another storage library.
 //!
-//! An embedded database stores its data in the blocks of a file. With [`Storage`], an engine can use
-//! such a library: its commands access ordinary tables, the library keeps their records, and the
-//! node stores the library's blocks. `engines/redb` is an example.
+//! An embedded database stores its data in the blocks of a file. With [`Storage`], an engine can
+//! use such a library: its commands access ordinary tables, the library keeps their records, and
+//! the node stores the library's blocks. `engines/redb` is an example.
 //!
 //! The node cannot convert blocks. So the SDK also reports every change of a record to the node, in
-//! the layout [`Storage::layout`]. The cluster can therefore be upgraded from and to any engine that
-//! uses or converts this layout.
+//! the layout [`Storage::layout`]. The cluster can therefore be upgraded from and to any engine
+//! that uses or converts this layout.
 
 use crate::conversion::{Change, Record};
 use crate::engine::Layout;
@@ -49,7 +49,8 @@ impl Storage {
             let run = run.take().expect("a storage calls the function once");
             let mut watched = Watched { records, node, has_changed: false };
             let ran = run(&mut watched);
-            // If a command has written anything, the node assumes that the keys it names have changed.
+            // If a command has written anything, the node assumes that the keys it names have
+            // changed.
             let is_kept = ran.is_ok() && watched.has_changed;
             reply = Some(ran);
             is_kept
@@ -80,8 +81,8 @@ impl Storage {
     }
 }
 
-/// Reports each change of a record to the node at once, because the memory of an engine could not hold
-/// all changes of a large command.
+/// Reports each change of a record to the node at once, because the memory of an engine could not
+/// hold all changes of a large command.
 struct Watched<'a> {
     records: &'a mut dyn Tables,
     node: &'a mut dyn Tables,

@@ -66,7 +66,8 @@ impl<'a> View<'a> {
 
     /// Iterates over all records of a range, which it fetches page by page.
     pub fn pages<'v>(&'v self, table: u32, start: &[u8], end: Option<&[u8]>) -> Records<'v> {
-        let (start, end) = (start.to_vec(), end.map(<[u8]>::to_vec));
+        let start = start.to_vec();
+        let end = end.map(<[u8]>::to_vec);
         Records { tables: self.tables, table, start, end, page: Vec::new().into_iter(), page_records: PAGE_RECORDS_MIN }
     }
 

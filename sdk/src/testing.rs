@@ -129,7 +129,8 @@ impl TestEngine {
     /// the same key, if a record differs after both conversions, or if converting the changes has
     /// another result than converting all records.
     pub fn upgrade(&mut self, engine: &'static Engine) {
-        let (from, to) = (self.engine.layout, engine.layout);
+        let from = self.engine.layout;
+        let to = engine.layout;
         assert!(
             !std::ptr::eq(engine, self.engine),
             "{} replaces itself; if these are two crates, give their libraries different names",
@@ -189,15 +190,16 @@ impl TestEngine {
     /// have further records that the conversion to the current layout ignores, such as indexes.
     fn check_previous(&self) {
         let Ok(Previous { engine: previous, tables: Some(tables) }) = &self.previous else { return };
-        let (source, target) = (self.engine.layout, previous.layout);
+        let source = self.engine.layout;
+        let target = previous.layout;
         let conversion = find(self.engine, previous, source, target).expect("it was there before");
         let converted = converted(conversion, &self.tables);
         for (table, key, value) in converted.records() {
             let found = tables.get(table, key);
             assert!(
                 found.as_deref() == Some(value),
-                "after a conversion from {source} to {target}, the record {:?} of table {table} is {value:?} instead of \
-                 {found:?}",
+                "after a conversion from {source} to {target}, the record {:?} of table {table} is {value:?} instead \
+                 of {found:?}",
                 String::from_utf8_lossy(key)
             );
         }

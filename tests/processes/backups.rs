@@ -85,7 +85,8 @@ fn a_backup_taken_after_a_change_of_the_engine_has_the_converted_tables() {
     let cluster = Cluster::start(OUTBOARD, 1);
     cluster.run(["put", "k", "v"]).ok();
     cluster.run(["engine", "upgrade", "redb", "--timeout", "60s"]).ok();
-    let (file, dir) = (cluster.folder().join("redb.obk"), cluster.folder().join("restored"));
+    let file = cluster.folder().join("redb.obk");
+    let dir = cluster.folder().join("restored");
     let saved = cluster.run(["backup", "save", text(&file), "-o", "json"]).ok().document();
     assert_eq!(saved["engine"]["name"], "redb");
     let address = free_addresses(1)[0].to_string();
@@ -107,7 +108,8 @@ fn an_unusable_backup_is_refused_and_leaves_nothing_behind() {
     let cluster = Cluster::start(OUTBOARD, 1);
     cluster.run(["put", "k", "v"]).ok();
     let folder = cluster.folder();
-    let (file, dir) = (folder.join("whole.obk"), folder.join("restored"));
+    let file = folder.join("whole.obk");
+    let dir = folder.join("restored");
     cluster.run(["backup", "save", text(&file)]).ok();
     let bytes = std::fs::read(&file).expect("it was saved");
     assert!(cluster.run(["backup", "save", "-"]).ok().stdout.len() == bytes.len());

@@ -39,7 +39,8 @@ fn an_upgrade_waits_for_a_node_that_still_applies_its_log_after_a_restart() {
     cluster.kill(1);
     writer.stop();
     cluster.start_node(1);
-    // The engine was pushed in the log, so the node does not know it before it has applied that entry.
+    // The engine was pushed in the log, so the node does not know it before it has applied that
+    // entry.
     cluster.run(["engine", "upgrade", "redb", "--trial", "0s"]).ok();
     let acknowledged = writer.finish();
     assert_eq!(cluster.run(["call", "DBSIZE"]).ok().text(), acknowledged.len().to_string());
@@ -138,7 +139,9 @@ struct Clients {
 impl Clients {
     fn start(cluster: &Cluster) -> Clients {
         let is_stopped = Arc::new(AtomicBool::new(false));
-        let (context, options, until) = (cluster.client_context(), cluster.client_options(), is_stopped.clone());
+        let context = cluster.client_context();
+        let options = cluster.client_options();
+        let until = is_stopped.clone();
         let thread = std::thread::spawn(move || {
             runtime().block_on(async {
                 let client = Client::new(&context, options).expect("the context is valid");
@@ -285,7 +288,8 @@ fn report(engines: &[&str; 2], changes: &[(Instant, Duration, u64)], latencies: 
         within.sort();
         within.get(within.len() * 99 / 100).copied().unwrap_or_default().as_secs_f64() * 1_000.0
     };
-    let (half, second) = (Duration::from_millis(500), Duration::from_secs(1));
+    let half = Duration::from_millis(500);
+    let second = Duration::from_secs(1);
     let mut pauses: Vec<u64> = changes.iter().map(|(.., pause_us)| *pause_us).collect();
     let mut times: Vec<f64> = changes.iter().map(|(_, took, _)| took.as_secs_f64()).collect();
     let mut differences: Vec<f64> =
@@ -294,8 +298,8 @@ fn report(engines: &[&str; 2], changes: &[(Instant, Duration, u64)], latencies: 
     times.sort_by(f64::total_cmp);
     differences.sort_by(f64::total_cmp);
     println!(
-        "{} <-> {}: {} changes, {} requests, none failed\n  time of a change: median {:.2} s, longest {:.2} s\n  pause: \
-         median {} us, longest {} us\n  p99 around the switch minus p99 before: median {:.2} ms, highest {:.2} ms",
+        "{} <-> {}: {} changes, {} requests, none failed\n  time of a change: median {:.2} s, longest {:.2} s\n  \
+         pause: median {} us, longest {} us\n  p99 around the switch minus p99 before: median {:.2} ms, highest {:.2} ms",
         engines[0],
         engines[1],
         changes.len(),

@@ -130,8 +130,8 @@ fn clients_notice_neither_a_conversion_nor_a_new_engine_that_fails() {
     cluster.run(["put", "b", "new"]).ok();
     assert_eq!(cluster.run(["call", "DBSIZE"]).ok().text(), "3");
 
-    // This engine fails to run any command with the key `trap`. The first one is answered by `kv`, which the
-    // cluster then uses again.
+    // This engine fails to run any command with the key `trap`. The first one is answered by `kv`,
+    // which the cluster then uses again.
     cluster.run(["put", "trap", "set by kv"]).ok();
     assert!(cluster.run(["engine", "status"]).ok().text().contains("returned to kv 0.1.0: SET failed"));
     assert_eq!(cluster.run(["get", "b"]).ok().text(), "new", "writes since the upgrade are kept");

@@ -102,7 +102,8 @@ fn nodes_that_join_during_a_change_of_the_engine_fetch_both_engines() {
     let token = grown.run(&["token", "create", "--uses", "2"]).ok().text().to_owned();
     (2..=3).for_each(|n| grown.launch(n, Some(&token)));
     grown.wait_for_voters(3);
-    // The new engine fails for this key. All nodes return to the old one, also a leader that has joined.
+    // The new engine fails for this key. All nodes return to the old one, also a leader that has
+    // joined.
     grown.run(&["leader", "transfer", "n3"]).ok();
     grown.run(&["put", "trap", "answered by kv"]).ok();
     assert!(grown.run(&["engine", "status"]).ok().text().contains("returned to kv"));

@@ -34,7 +34,9 @@ fn a_watcher_sees_every_change_once_while_leaders_are_killed_and_the_engine_chan
     });
     has_begun.recv().expect("the watcher begins");
     let writing = std::thread::spawn({
-        let (client, written, is_stopped) = (new_client(), written.clone(), is_stopped.clone());
+        let client = new_client();
+        let written = written.clone();
+        let is_stopped = is_stopped.clone();
         move || runtime().block_on(write(&client, &written, &is_stopped))
     });
     let wait_for_more = || {

@@ -199,8 +199,8 @@ impl Cluster {
         node.process = Some(command.spawn().expect("the node can be started"));
     }
 
-    /// Makes a stopped node listen on another address from its next start on. `None` omits the flag,
-    /// so that the node uses the address that it has stored.
+    /// Makes a stopped node listen on another address from its next start on. `None` omits the
+    /// flag, so that the node uses the address that it has stored.
     pub fn set_listen(&mut self, n: usize, listen: Option<SocketAddr>) {
         let node = self.node_mut(n);
         node.listen = listen;

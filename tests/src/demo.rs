@@ -14,8 +14,8 @@ pub struct Demo {
     _home: TempDir,
 }
 
-/// Keeps the default port of nodes in use, so that every demo chooses other ports. Another test could
-/// otherwise take the default port while a node of the demo is stopped.
+/// Keeps the default port of nodes in use, so that every demo chooses other ports. Another test
+/// could otherwise take the default port while a node of the demo is stopped.
 pub fn occupy_default_port() {
     static TAKEN: OnceLock<Option<UdpSocket>> = OnceLock::new();
     TAKEN.get_or_init(|| UdpSocket::bind("127.0.0.1:4410").ok());

@@ -17,7 +17,8 @@ pub const REDB: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/redb_engine.wa
 /// The engine that misbehaves on command. For tests only: [`by_name`] does not return it.
 pub const CHAOS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/chaos.wasm"));
 
-/// The engine with a layout of its own, to which the tables of [`KV`] can be converted. For tests only.
+/// The engine with a layout of its own, to which the tables of [`KV`] can be converted. For tests
+/// only.
 pub const CHAOS_2: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/chaos_2.wasm"));
 
 /// The engine that answers from a cache of the tables of [`CHAOS_2`]. For tests only.

@@ -26,7 +26,8 @@ pub(crate) fn copy(store: &mut Store, source: Key, destination: Key, options: Co
 #[command(write)]
 pub(crate) fn rename(store: &mut Store, key: Key, newkey: Key) -> Result<()> {
     let mut keyspace = Keyspace::open(store);
-    let (mut from, mut to) = (keyspace.find(&key), keyspace.find(&newkey));
+    let mut from = keyspace.find(&key);
+    let mut to = keyspace.find(&newkey);
     give_over(&mut keyspace, &mut from, &mut to)
 }
 
@@ -35,7 +36,8 @@ pub(crate) fn rename(store: &mut Store, key: Key, newkey: Key) -> Result<()> {
 #[command(write)]
 pub(crate) fn renamenx(store: &mut Store, key: Key, newkey: Key) -> Result<i64> {
     let mut keyspace = Keyspace::open(store);
-    let (mut from, mut to) = (keyspace.find(&key), keyspace.find(&newkey));
+    let mut from = keyspace.find(&key);
+    let mut to = keyspace.find(&newkey);
     if from.record.is_some() && to.record.is_some() {
         return Ok(0);
     }

@@ -195,7 +195,8 @@ impl<'a, 's> Keyspace<'a, 's> {
 
     /// Removes up to `keys_max` expired keys, in the order in which they expired.
     pub(crate) fn remove_expired(&mut self, keys_max: u32) {
-        let (start, end) = (swept_to(self.store).to_be_bytes(), self.store.now_ms().to_be_bytes());
+        let start = swept_to(self.store).to_be_bytes();
+        let end = self.store.now_ms().to_be_bytes();
         let expired = self.store.scan(EXPIRY, &start, Some(&end), keys_max);
         let Some((last, _)) = expired.last() else { return };
         SWEPT.put(self.store, b"", &split_expiry_key(last).0);

@@ -37,8 +37,8 @@
 //!   `keys.rs`, `scan.rs`, `copy_rename.rs`, `flush.rs`. Commands on expiry: `expiry.rs`.
 //!   `lifetime.rs` parses options such as `EX 10`.
 //!
-//! The tests are in `engines/kv/tests`: scripts for each command, and comparisons of random commands
-//! with a model and with Redis.
+//! The tests are in `engines/kv/tests`: scripts for each command, and comparisons of random
+//! commands with a model and with Redis.
 
 mod copy_rename;
 mod expiry;

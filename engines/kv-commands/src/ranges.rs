@@ -23,7 +23,8 @@ fn part(value: &[u8], start: i64, end: i64) -> &[u8] {
     }
     let length = value.len() as i64;
     let place = |at: i64| if at < 0 { at.saturating_add(length).max(0) } else { at };
-    let (start, end) = (place(start), place(end).min(length - 1));
+    let start = place(start);
+    let end = place(end).min(length - 1);
     if start > end { b"" } else { &value[start as usize..=end as usize] }
 }
 

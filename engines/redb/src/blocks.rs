@@ -14,8 +14,8 @@ const LENGTH: u32 = 1;
 
 const BLOCK_BYTES: usize = 4096;
 
-/// Maximum number of blocks behind the end of the file that one command deletes. The file can become
-/// much shorter at once.
+/// Maximum number of blocks behind the end of the file that one command deletes. The file can
+/// become much shorter at once.
 const DELETED_MAX: u32 = 64;
 
 /// The file of a database. Changes are written to the tables when the database is closed.
@@ -29,8 +29,8 @@ pub(crate) struct Blocks {
 #[derive(Debug)]
 struct Changes {
     length: u64,
-    /// Blocks from this one on are empty unless they were written since the database was opened. The
-    /// tables can still have old ones.
+    /// Blocks from this one on are empty unless they were written since the database was opened.
+    /// The tables can still have old ones.
     empty_from: u64,
     blocks: BTreeMap<u64, Vec<u8>>,
 }
@@ -139,8 +139,8 @@ impl StorageBackend for Blocks {
         if changes.length != stored_length() {
             HostTables.put(LENGTH, b"", &changes.length.to_le_bytes());
         }
-        // The database writes a new block before it reads it, so old content behind the end does no harm
-        // if the file becomes longer again.
+        // The database writes a new block before it reads it, so old content behind the end does no
+        // harm if the file becomes longer again.
         let end = blocks_of(changes.length).to_be_bytes();
         for (key, _) in HostTables.scan(BLOCKS, &end, None, DELETED_MAX, false) {
             HostTables.remove(BLOCKS, &key);
@@ -149,8 +149,8 @@ impl StorageBackend for Blocks {
     }
 }
 
-/// The parts of blocks that a range of the file consists of: number of the block, start within it, and
-/// length.
+/// The parts of blocks that a range of the file consists of: number of the block, start within it,
+/// and length.
 fn pieces(offset: u64, length: usize) -> impl Iterator<Item = (u64, usize, usize)> {
     let end = offset + length as u64;
     let mut at = offset;

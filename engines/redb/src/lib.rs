@@ -1,12 +1,12 @@
 //! The commands of `kv` on [redb], an embedded database that knows nothing of Outboard.
 //!
-//! redb keeps its data in a file. Here, the blocks of this file are records of the node's tables: table
-//! 0 has a block of 4 KiB under its number, and table 1 the length of the file. All records of the
-//! commands are in one table of redb, under the number of their own table and their key.
+//! redb keeps its data in a file. Here, the blocks of this file are records of the node's tables:
+//! table 0 has a block of 4 KiB under its number, and table 1 the length of the file. All records
+//! of the commands are in one table of redb, under the number of their own table and their key.
 //!
-//! Each command opens the database anew, so that all nodes write the same blocks. A node that has kept
-//! the database open since an earlier command would reuse free blocks in another order than one that
-//! has just started.
+//! Each command opens the database anew, so that all nodes write the same blocks. A node that has
+//! kept the database open since an earlier command would reuse free blocks in another order than
+//! one that has just started.
 //!
 //! [redb]: https://www.redb.org
 

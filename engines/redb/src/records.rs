@@ -86,16 +86,19 @@ impl<T: ReadableTable<&'static [u8], &'static [u8]>> ReadTables for Records<T> {
     }
 
     fn scan(&self, table: u32, start: &[u8], end: Option<&[u8]>, limit: u32, reverse: bool) -> Vec<Pair> {
-        let (start, end) = (place(table, start), end.map_or_else(|| place(table + 1, b""), |end| place(table, end)));
+        let start = place(table, start);
+        let end = end.map_or_else(|| place(table + 1, b""), |end| place(table, end));
         if start >= end {
             return Vec::new();
         }
         let mut found = self.0.range::<&[u8]>(&*start..&*end).expect(WORKS);
-        let (mut page, mut bytes) = (Vec::new(), 0);
+        let mut page = Vec::new();
+        let mut bytes = 0;
         while page.len() < limit as usize && bytes < PAGE_BYTES_MAX {
             let Some(record) = (if reverse { found.next_back() } else { found.next() }) else { break };
             let (key, value) = record.expect(WORKS);
-            let (key, value) = (key.value()[TABLE_BYTES..].to_vec(), value.value().to_vec());
+            let key = key.value()[TABLE_BYTES..].to_vec();
+            let value = value.value().to_vec();
             bytes += key.len() + value.len();
             page.push((key, value));
         }

@@ -26,7 +26,8 @@ fn every_command_finds_what_earlier_ones_have_written() {
 #[test]
 fn replies_and_changed_keys_are_the_same_as_those_of_kv() {
     let mut random = Random::new(7);
-    let (mut redb, mut kv) = (TestEngine::new(&ENGINE), TestEngine::new(&kv::ENGINE));
+    let mut redb = TestEngine::new(&ENGINE);
+    let mut kv = TestEngine::new(&kv::ENGINE);
     for round in 0..3_000 {
         let key = format!("key {}", random.below(200));
         let value = "v".repeat(random.below(20) as usize * if round % 100 == 0 { 1_000 } else { 1 });
@@ -50,8 +51,8 @@ fn replies_and_changed_keys_are_the_same_as_those_of_kv() {
 
 #[test]
 fn the_blocks_do_not_depend_on_when_an_instance_has_started() {
-    // Each command opens the database, so there is no state between two commands. Two engines with the
-    // same commands have equal blocks.
+    // Each command opens the database, so there is no state between two commands. Two engines with
+    // the same commands have equal blocks.
     let run = || {
         let mut engine = TestEngine::new(&ENGINE);
         for number in 0..200 {

@@ -123,14 +123,14 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
         ),
         Code::UnexpectedReply => (
             "the reply is not the one that the script expects",
-            "A command of a script can end with its expected reply, as in `incr visits => 1`. The command was executed, \
-             but its reply is different. The script ends there. A reply with several lines is written in one line, with \
-             spaces instead of line breaks.",
+            "A command of a script can end with its expected reply, as in `incr visits => 1`. The command was \
+             executed, but its reply is different. The script ends there. A reply with several lines is written in one \
+             line, with spaces instead of line breaks.",
         ),
         Code::ChangesGone => (
             "changes were missed that no node still knows",
-            "Nodes keep the latest changes in memory, in a thirty-second part of their memory budget, and lose them when \
-             they restart. Read the keys again, then follow the changes from the index that the message names.",
+            "Nodes keep the latest changes in memory, in a thirty-second part of their memory budget, and lose them \
+             when they restart. Read the keys again, then follow the changes from the index that the message names.",
         ),
         Code::QuorumAvailable => (
             "recovery is not needed",

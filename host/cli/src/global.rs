@@ -18,7 +18,8 @@ pub(crate) struct Global {
     #[arg(short, long, global = true, env = "OUTBOARD_OUTPUT", value_enum, default_value_t = Format::Text)]
     pub(crate) output: Format,
     /// Consistency of reads
-    #[arg(long, global = true, env = "OUTBOARD_CONSISTENCY", value_enum, default_value_t = ReadConsistency::Linearizable)]
+    #[arg(long, global = true, env = "OUTBOARD_CONSISTENCY")]
+    #[arg(value_enum, default_value_t = ReadConsistency::Linearizable)]
     pub(crate) consistency: ReadConsistency,
     /// Maximum time to wait, including retries (500ms, 3s, 1m)
     #[arg(long, global = true, env = "OUTBOARD_TIMEOUT", value_parser = units::parse_duration, default_value = "10s")]

@@ -1,5 +1,5 @@
-//! Hints on stderr: what a command did, and which command to run next. `--quiet` disables them. With
-//! `--log-format json`, every line on stderr is JSON, so hints are log events then.
+//! Hints on stderr: what a command did, and which command to run next. `--quiet` disables them.
+//! With `--log-format json`, every line on stderr is JSON, so hints are log events then.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

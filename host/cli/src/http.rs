@@ -62,8 +62,8 @@ pub(crate) struct HttpListener {
 }
 
 impl HttpListener {
-    /// Binds the listener that the flags describe, for a node with this memory budget. Returns `None`
-    /// if it is turned off, or if the default port is taken, which a hint then says.
+    /// Binds the listener that the flags describe, for a node with this memory budget. Returns
+    /// `None` if it is turned off, or if the default port is taken, which a hint then says.
     pub(crate) fn prepare(args: &HttpArgs, memory: MemoryBudget) -> Result<Option<HttpListener>, CliError> {
         let address = match args.http {
             Some(HttpAddress::Off) => return Ok(None),

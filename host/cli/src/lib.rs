@@ -16,8 +16,8 @@
 //! - `config.rs`: the configuration file of a node. `environment.rs`: reports misspelled
 //!   environment variables. `redis.rs` and `http.rs`: connect the listeners for Redis
 //!   clients and for monitoring to the node.
-//! - `download.rs`: receives backups and exports. `new_file.rs`: writes a file that appears only when
-//!   it is complete.
+//! - `download.rs`: receives backups and exports. `new_file.rs`: writes a file that appears only
+//!   when it is complete.
 //! - `supervisor.rs`: tells systemd how the node is.
 //! - `enrol.rs`: joins a cluster with a token. `new_node.rs`: creates the data directory of a new
 //!   node.

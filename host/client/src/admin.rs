@@ -19,7 +19,8 @@ impl Client {
         self.status_within(self.options().timeout).await
     }
 
-    /// Like [`Client::status`], with the reasons why an engine has failed, if this client may see them.
+    /// Like [`Client::status`], with the reasons why an engine has failed, if this client may see
+    /// them.
     pub async fn status_with_reasons(&self) -> Result<ClusterStatus, ClientError> {
         let request = RequestBody::Local(LocalRequest::StatusWithReasons);
         match self.call_admin(request, RetryPolicy::Idempotent).await {
@@ -62,10 +63,10 @@ impl Client {
     }
 
     /// Switches to a staged engine, given by at least four hexadecimal digits of its digest. If the
-    /// tables have to be converted first, this waits for that, and calls `on_progress` several times
-    /// per second. If the cluster refuses the upgrade, the result is [`ClientError::Refused`] and the
-    /// active engine stays in use. `change` is the result of [`Client::try_engine`], if that was
-    /// called: the upgrade then fails if the change was cancelled meanwhile.
+    /// tables have to be converted first, this waits for that, and calls `on_progress` several
+    /// times per second. If the cluster refuses the upgrade, the result is [`ClientError::Refused`]
+    /// and the active engine stays in use. `change` is the result of [`Client::try_engine`], if
+    /// that was called: the upgrade then fails if the change was cancelled meanwhile.
     pub async fn upgrade(
         &self,
         digest: &str,
@@ -87,9 +88,9 @@ impl Client {
         }
     }
 
-    /// Prepares an upgrade like [`Client::upgrade`], but does not switch. Until [`Client::upgrade`] is
-    /// called, the nodes run some of the clients' commands on the new engine as well, and report the
-    /// result in their status. Returns the number of the change.
+    /// Prepares an upgrade like [`Client::upgrade`], but does not switch. Until [`Client::upgrade`]
+    /// is called, the nodes run some of the clients' commands on the new engine as well, and report
+    /// the result in their status. Returns the number of the change.
     pub async fn try_engine(
         &self,
         digest: &str,
@@ -111,9 +112,10 @@ impl Client {
         }
     }
 
-    /// Ends the change of the engine that is in progress. With `keeps_new`, the cluster keeps the new
-    /// engine for good. Otherwise it returns to the old one, or cancels the change if it has not
-    /// switched yet. The history of changes shows the reason. Returns the switch, if there was one.
+    /// Ends the change of the engine that is in progress. With `keeps_new`, the cluster keeps the
+    /// new engine for good. Otherwise it returns to the old one, or cancels the change if it has
+    /// not switched yet. The history of changes shows the reason. Returns the switch, if there was
+    /// one.
     pub async fn end_engine_change(&self, keeps_new: bool, reason: &str) -> Result<Option<Upgraded>, ClientError> {
         let request = RequestBody::Admin(AdminRequest::EngineChangeEnd { keeps_new, reason: reason.to_owned() });
         let response = self.call_admin(request, RetryPolicy::Never).await?;
@@ -148,7 +150,8 @@ impl Client {
         }
     }
 
-    /// Removes an engine that is not in use, given by at least four hexadecimal digits of its digest.
+    /// Removes an engine that is not in use, given by at least four hexadecimal digits of its
+    /// digest.
     pub async fn remove_engine(&self, digest: &str) -> Result<(), ClientError> {
         let request = RequestBody::Admin(AdminRequest::EngineRemove { digest: digest.to_owned() });
         let response = self.call_admin(request, RetryPolicy::Never).await?;

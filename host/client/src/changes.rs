@@ -1,8 +1,8 @@
 //! Follows the changes of the data.
 //!
-//! A node answers a request for changes when there are some, so that a request may wait for seconds.
-//! The client therefore checks now and then that the node still responds. If it does not, the client
-//! continues on another node, from the same index.
+//! A node answers a request for changes when there are some, so that a request may wait for
+//! seconds. The client therefore checks now and then that the node still responds. If it does not,
+//! the client continues on another node, from the same index.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -39,8 +39,8 @@ impl Client {
     /// The stream contains every change once and in order, also if nodes fail and if the engine
     /// changes. It has no deadline: while the cluster is down, it waits.
     ///
-    /// Each waiting stream occupies one of the 8,192 requests that a connection can have in flight. Use
-    /// several clients for more than a few thousand streams.
+    /// Each waiting stream occupies one of the 8,192 requests that a connection can have in flight.
+    /// Use several clients for more than a few thousand streams.
     pub fn changes(&self, filter: ChangeFilter, from: Option<u64>) -> ChangeStream {
         ChangeStream { client: self.clone(), filter, next: from, received: VecDeque::new() }
     }
@@ -59,7 +59,8 @@ impl ChangeStream {
         }
     }
 
-    /// Waits until the stream has begun. It then contains every change that is made after this call.
+    /// Waits until the stream has begun. It then contains every change that is made after this
+    /// call.
     pub async fn started(&mut self) -> Result<(), ClientError> {
         if self.next.is_none() {
             self.advance().await?;

@@ -134,8 +134,8 @@ impl Link {
         matches!(self.lock().last_error, Some(ConnectError::Revoked(_)))
     }
 
-    /// Returns whether the node has sent any response within this time, or sends one now. If several
-    /// tasks want to know that, one of them asks the node.
+    /// Returns whether the node has sent any response within this time, or sends one now. If
+    /// several tasks want to know that, one of them asks the node.
     pub(crate) async fn still_responds(&self, connection: &ClientConnection, within: Duration) -> bool {
         let _one_at_a_time = self.checking.lock().await;
         self.last_response().elapsed() < within || ping(connection, self).await

@@ -7,9 +7,9 @@
 //! | `/` | the status page, which is one file |
 //! | `/status` | the data of the page, in JSON |
 //!
-//! The listener only reads. It runs on its own thread, and everything except the status of the other
-//! nodes comes from what the node's event loop has published, so requests do not slow the node and
-//! are also answered while there is no leader.
+//! The listener only reads. It runs on its own thread, and everything except the status of the
+//! other nodes comes from what the node's event loop has published, so requests do not slow the
+//! node and are also answered while there is no leader.
 //!
 //! Nothing here contains keys, values, or names of clients.
 //!

@@ -69,8 +69,8 @@ fn typed(code: u16, content_type: &'static str, body: Bytes) -> Answer {
     answer
 }
 
-/// Whether the browser was led here by a host name of somebody else. A web page could otherwise read
-/// a listener on loopback, by a name that resolves to 127.0.0.1 (DNS rebinding).
+/// Whether the browser was led here by a host name of somebody else. A web page could otherwise
+/// read a listener on loopback, by a name that resolves to 127.0.0.1 (DNS rebinding).
 pub(crate) fn is_foreign_page(headers: &HeaderMap) -> bool {
     let Some(host) = headers.get(header::HOST) else { return false };
     let Ok(host) = host.to_str() else { return true };

@@ -111,6 +111,7 @@ async fn respond<B: Backend>(
     if state.is_local && is_foreign_page(request.headers()) {
         return Ok(crate::routes::text(403, "use an IP address or localhost in the URL\n".into()));
     }
-    let (method, uri) = (request.method(), request.uri());
+    let method = request.method();
+    let uri = request.uri();
     Ok(answer(method, uri.path(), uri.query().unwrap_or_default(), &state).await)
 }

@@ -1,4 +1,5 @@
-//! The data of the status page: this node's own state, what the other nodes report, and the history.
+//! The data of the status page: this node's own state, what the other nodes report, and the
+//! history.
 
 use crate::backend::{Backend, NodeState};
 use crate::health;
@@ -15,8 +16,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::timeout;
 
-/// How long to wait for the status of the cluster. A node answers after a second at the latest, even
-/// if others are silent.
+/// How long to wait for the status of the cluster. A node answers after a second at the latest,
+/// even if others are silent.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The last status of the cluster, which all viewers share.
@@ -63,7 +64,8 @@ pub(crate) fn document(
     let is_ready = health::answer("readyz", &health::readiness(Some(node)), false).0 == 200;
     let (level, headline) = headline(own, members, is_ready);
     let engine = own.engine.as_ref().map(|engine| {
-        json!({ "name": engine.name, "version": engine.version, "digest": engine.digest.short(), "since": own.engine_since })
+        let digest = engine.digest.short();
+        json!({ "name": engine.name, "version": engine.version, "digest": digest, "since": own.engine_since })
     });
     let trial = own
         .trial

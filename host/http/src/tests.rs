@@ -138,7 +138,8 @@ fn the_readme_lists_every_metric() {
     }
     let path = home().join("README.md");
     let text = fs::read_to_string(&path).expect("the README is there");
-    let (begin, end) = ("<!-- metrics: begin -->\n", "<!-- metrics: end -->");
+    let begin = "<!-- metrics: begin -->\n";
+    let end = "<!-- metrics: end -->";
     let (before, rest) = text.split_once(begin).expect("the table's begin is marked");
     let (_, after) = rest.split_once(end).expect("the table's end is marked");
     let current = [before, begin, &table, end, after].concat();

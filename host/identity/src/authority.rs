@@ -92,7 +92,8 @@ impl Authority {
 
     /// Reads the files that [`Authority::save`] has written.
     pub fn load(dir: &Path) -> Result<Authority, CredentialsError> {
-        let (certificate_path, key_path) = (dir.join(CERTIFICATE_FILE), dir.join(KEY_FILE));
+        let certificate_path = dir.join(CERTIFICATE_FILE);
+        let key_path = dir.join(KEY_FILE);
         let texts = [read_text(&certificate_path)?, read_text(&key_path)?];
         Authority::parse([certificate_path, key_path], [&texts[0], &texts[1]])
     }

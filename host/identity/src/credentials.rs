@@ -136,7 +136,8 @@ impl Credentials {
     /// have the same cluster, the same principal and the same authority's key.
     pub fn check_replacement(&self, other: &Credentials) -> Result<(), String> {
         if other.cluster != self.cluster || other.principal != self.principal {
-            let (ours, theirs) = ((self.cluster, &self.principal), (other.cluster, &other.principal));
+            let ours = (self.cluster, &self.principal);
+            let theirs = (other.cluster, &other.principal);
             return Err(format!("they belong to {} of {}, not to {} of {}", theirs.1, theirs.0, ours.1, ours.0));
         }
         if other.pin != self.pin { Err("their certificate authority has another key".to_string()) } else { Ok(()) }

@@ -68,7 +68,8 @@ mod tests {
 
     #[test]
     fn a_proof_holds_for_its_key_and_its_statement_only() {
-        let (seed, other) = ([3; 32], [4; 32]);
+        let seed = [3; 32];
+        let other = [4; 32];
         let proof = sign(&seed, b"me, here, now");
         assert!(public_key(&seed).verify(b"me, here, now", &proof));
         assert!(!public_key(&other).verify(b"me, here, now", &proof));

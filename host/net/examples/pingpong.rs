@@ -88,7 +88,8 @@ async fn ask(connections: &[ClientConnection], depth: usize, bytes: usize, time:
     let each = connections.iter().flat_map(|connection| std::iter::repeat_n(connection, depth));
     let askers: Vec<_> = each
         .map(|connection| {
-            let (connection, body) = (connection.clone(), body.clone());
+            let connection = connection.clone();
+            let body = body.clone();
             tokio::spawn(async move {
                 let mut times = Vec::new();
                 while Instant::now() < end {

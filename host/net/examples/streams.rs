@@ -41,13 +41,15 @@ fn main() {
         let connection = connect(address, certificate).await;
         for depth in DEPTHS {
             let message = Bytes::from(vec![7; bytes]);
-            let (mut standing_turns, mut one_each_turns) = (Vec::new(), Vec::new());
+            let mut standing_turns = Vec::new();
+            let mut one_each_turns = Vec::new();
             for _ in 0..TURNS {
                 let time = time / TURNS;
                 standing_turns.push(measured(time, standing(&connection, depth, &message, time)).await);
                 one_each_turns.push(measured(time, one_each(&connection, depth, &message, time)).await);
             }
-            let (standing, one_each) = (medians(&standing_turns), medians(&one_each_turns));
+            let standing = medians(&standing_turns);
+            let one_each = medians(&one_each_turns);
             println!(
                 "{depth:9} {:12.0} {:11.2} {:13.0} {:11.2} {:11.2} {:7.2}",
                 standing.0,
@@ -86,7 +88,8 @@ async fn standing(connection: &Connection, depth: usize, message: &Bytes, time: 
     let length = message.len() as u64;
     let answered = room.clone();
     let reading = tokio::spawn(async move {
-        let (mut bytes, mut messages) = (0, 0);
+        let mut bytes = 0;
+        let mut messages = 0;
         while let Some(chunk) = receive.read_chunk(1 << 20, true).await.expect("the server lives") {
             bytes += chunk.bytes.len() as u64;
             answered.add_permits((bytes / length - messages) as usize);
@@ -117,7 +120,8 @@ async fn one_each(connection: &Connection, depth: usize, message: &Bytes, time: 
     let ends = Instant::now() + time;
     let askers: Vec<_> = (0..depth)
         .map(|_| {
-            let (connection, message) = (connection.clone(), message.clone());
+            let connection = connection.clone();
+            let message = message.clone();
             tokio::spawn(async move {
                 let mut messages = 0;
                 while Instant::now() < ends {

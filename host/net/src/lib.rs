@@ -15,8 +15,8 @@
 //! apart. Each node dials every other node. It sends on the connections that it dialled, and
 //! receives on those that it accepted. A node also dials a peer that it does not know yet but that
 //! has dialled it. Without this, a node that was down while another one joined and became leader
-//! could not respond to that leader. Both sides present certificates of the cluster's own authority.
-//! Only joining nodes and clients have no certificate.
+//! could not respond to that leader. Both sides present certificates of the cluster's own
+//! authority. Only joining nodes and clients have no certificate.
 //!
 //! Guarantees and limits:
 //! - Frames may be dropped, and frames of different connections may be reordered. Within one

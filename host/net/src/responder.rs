@@ -46,8 +46,8 @@ impl Responder {
         ClientHandle(self.exchange.clone())
     }
 
-    /// Declares that the response waits for an event and not for work of the node. The request then no
-    /// longer counts among those that the connection has in flight.
+    /// Declares that the response waits for an event and not for work of the node. The request then
+    /// no longer counts among those that the connection has in flight.
     pub fn expect_no_reply_soon(&mut self) {
         self.charge.set_aside();
     }

@@ -77,7 +77,8 @@ impl ConnectionRegistry {
         connection: &Connection,
         identity: &CertificateIdentity,
     ) -> Result<ConnectionGuard, RejectReason> {
-        let (principal, serial) = (identity.principal.clone(), identity.serial);
+        let principal = identity.principal.clone();
+        let serial = identity.serial;
         let open_connection = OpenConnection { connection: connection.clone(), principal, serial };
         let key = connection.stable_id();
         self.lock().insert(key, open_connection);

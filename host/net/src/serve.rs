@@ -264,7 +264,8 @@ async fn serve_peer(shared: Arc<Shared>, connection: Connection, from: NodeId, _
                 Err(error) => break shared.record_removal(from, &error),
             },
         };
-        let (shared, connection) = (shared.clone(), connection.clone());
+        let shared = shared.clone();
+        let connection = connection.clone();
         tokio::spawn(async move {
             let result = read_peer(&shared, from, send, receive).await;
             close_if_malformed(&shared, &connection, result);
@@ -333,7 +334,8 @@ async fn serve_client(
     });
     let exchange = Exchange::new(connection.clone(), guard.account.clone(), shared.clients.clone());
     while let Ok((send, receive)) = connection.accept_bi().await {
-        let (client, exchange) = (client.clone(), exchange.clone());
+        let client = client.clone();
+        let exchange = exchange.clone();
         let served = read_client(shared.clone(), client, exchange, send, receive);
         shared.client_tasks.spawn(served);
     }

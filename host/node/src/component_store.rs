@@ -19,8 +19,8 @@ pub(crate) struct ComponentStore {
     folder: Option<Arc<Path>>,
     sandbox: Sandbox,
     loaded: Arc<Mutex<BTreeMap<Digest, Arc<Component>>>>,
-    /// Held while a whole component is in memory, because it can be large: one that a client pushes,
-    /// one that comes from another node, and one that goes to another node.
+    /// Held while a whole component is in memory, because it can be large: one that a client
+    /// pushes, one that comes from another node, and one that goes to another node.
     pub(crate) pushing: Arc<Semaphore>,
     pub(crate) fetching: Arc<Semaphore>,
     pub(crate) sending: Arc<Semaphore>,
@@ -45,7 +45,9 @@ impl ComponentStore {
     /// [`ComponentStore::insert_admitted`].
     pub(crate) fn in_memory(sandbox: Sandbox) -> ComponentStore {
         let one = || Arc::new(Semaphore::new(1));
-        let (pushing, fetching, sending) = (one(), one(), one());
+        let pushing = one();
+        let fetching = one();
+        let sending = one();
         ComponentStore { folder: None, sandbox, loaded: Arc::default(), pushing, fetching, sending }
     }
 

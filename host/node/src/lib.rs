@@ -35,8 +35,8 @@
 //! - [`formation`]: the layout of the data directory, and the creation of the directories of a new
 //!   cluster.
 //! - [`enrolment`]: joining with a token, and issuing and renewing certificates.
-//! - [`peer_connections`]: which nodes this node connects to and accepts. [`own_address`]: tells the
-//!   cluster when this node moves. [`permission`]: which requests a client may make.
+//! - [`peer_connections`]: which nodes this node connects to and accepts. [`own_address`]: tells
+//!   the cluster when this node moves. [`permission`]: which requests a client may make.
 //!
 //! Invariants:
 //!

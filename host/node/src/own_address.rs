@@ -1,16 +1,16 @@
-//! The address at which others reach this node. If the node is started with another one than before,
-//! it tells the cluster, which replicates the change through the log.
+//! The address at which others reach this node. If the node is started with another one than
+//! before, it tells the cluster, which replicates the change through the log.
 //!
 //! The other nodes do not know the new address yet. They reach this node anyway, because they dial
-//! the address from which it has dialled them (`dial.rs` of `outboard_net`). So it learns who leads,
-//! and can send the request.
+//! the address from which it has dialled them (`dial.rs` of `outboard_net`). So it learns who
+//! leads, and can send the request.
 //!
 //! The address in `node.toml` is the one that this node has last told the cluster. It is compared
 //! with that, and not with the directory. Otherwise, each restart would undo a change by hand.
 //!
 //! A node behind a router or in a container listens on another address than the one that it
-//! advertises. So a listen address counts only if it differs from that of the last start, which is in
-//! the file `listen`.
+//! advertises. So a listen address counts only if it differs from that of the last start, which is
+//! in the file `listen`.
 
 use crate::control::Member;
 use crate::error::StartError;
@@ -34,8 +34,8 @@ pub(crate) fn listen_address(own: &str, settings: &NodeSettings) -> Result<Socke
     settings.listen.map_or_else(advertised, Ok)
 }
 
-/// The new address of the node if it is started with another one than `own`. `last` is the address on
-/// which it has listened before, if that is known.
+/// The new address of the node if it is started with another one than `own`. `last` is the address
+/// on which it has listened before, if that is known.
 pub(crate) fn new_address(
     own: &str,
     last: Option<SocketAddr>,
@@ -46,8 +46,8 @@ pub(crate) fn new_address(
         (Some(address), _) => address.to_owned(),
         // The system chooses the port, so it is another one after each start.
         (None, Some(listen)) if listen.port() == 0 || last == Some(listen) => return None,
-        // The node keeps its host if it listens on all addresses of the machine, or if its address is
-        // a name, which an operator has chosen.
+        // The node keeps its host if it listens on all addresses of the machine, or if its address
+        // is a name, which an operator has chosen.
         (None, Some(listen)) if listen.ip().is_unspecified() || own.parse::<SocketAddr>().is_err() => {
             let host = own.rsplit_once(':').map_or(own, |(host, _)| host);
             format!("{host}:{}", listen.port())
@@ -75,7 +75,8 @@ pub(crate) fn save_listen(dir: &Path, listen: Option<SocketAddr>) {
 }
 
 /// Tells the cluster the new address of this node. Repeats the request until it is accepted or
-/// the node stops: if the address is refused because another node has it, that one may be moving, too.
+/// the node stops: if the address is refused because another node has it, that one may be moving,
+/// too.
 pub(crate) async fn register(context: TaskContext, dir: PathBuf, own: Member, listen: Option<SocketAddr>) {
     let address = own.address.clone();
     let mut last_error = String::new();

@@ -55,8 +55,8 @@ pub(crate) async fn maintain_connections(context: TaskContext, known: InitialMem
     }
 }
 
-/// Resolves the host names. A node whose name cannot be resolved now keeps its `last` address, so that
-/// a failure of the name service does not end working connections.
+/// Resolves the host names. A node whose name cannot be resolved now keeps its `last` address, so
+/// that a failure of the name service does not end working connections.
 fn resolve_all(
     addresses: BTreeMap<NodeId, String>,
     last: &BTreeMap<NodeId, SocketAddr>,

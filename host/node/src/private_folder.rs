@@ -70,7 +70,8 @@ mod tests {
     #[test]
     fn a_folder_that_others_could_read_is_closed_to_them_with_all_that_it_holds() {
         let home = tempfile::tempdir().expect("a directory");
-        let (log, segment) = (home.path().join("log"), home.path().join("log/1.seg"));
+        let log = home.path().join("log");
+        let segment = log.join("1.seg");
         fs::create_dir(&log).and_then(|()| fs::write(&segment, "values")).expect("written");
         for (path, open) in [(home.path(), 0o755), (log.as_path(), 0o775), (segment.as_path(), 0o644)] {
             fs::set_permissions(path, Permissions::from_mode(open)).expect("allowed");

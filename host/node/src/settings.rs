@@ -84,7 +84,8 @@ impl Durability {
 /// Interval between two ticks of the core. All values in ticks refer to it.
 pub(crate) const TICK: Duration = Duration::from_millis(50);
 /// A follower starts an election after 12 to 24 ticks (600 to 1200 ms) without a message from the
-/// leader. With a minimum of 300 ms, pauses of a fully loaded machine deposed a leader within minutes.
+/// leader. With a minimum of 300 ms, pauses of a fully loaded machine deposed a leader within
+/// minutes.
 pub(crate) const ELECTION_TIMEOUT_TICKS: u32 = 12;
 /// A leader sends a heartbeat every 2 ticks (100 ms).
 pub(crate) const HEARTBEAT_TICKS: u32 = 2;

@@ -54,11 +54,11 @@ pub(crate) struct Published {
     pub(crate) view: Arc<dyn View>,
     pub(crate) state: AppliedState,
     pub(crate) component: Option<Arc<Component>>,
-    /// The old engine, if the cluster can return to it: the change, the component, and the generation
-    /// of its tables.
+    /// The old engine, if the cluster can return to it: the change, the component, and the
+    /// generation of its tables.
     pub(crate) fallback: Option<(u64, Arc<Component>, u32)>,
-    /// The new engine of a change, if it can be tried: the change, the component, and the generation
-    /// of its tables.
+    /// The new engine of a change, if it can be tried: the change, the component, and the
+    /// generation of its tables.
     pub(crate) candidate: Option<(u64, Arc<Component>, u32)>,
     pub(crate) trial: Arc<Trial>,
     /// The generations of the tables that are in use.

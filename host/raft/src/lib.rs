@@ -23,7 +23,8 @@
 //! ```
 //! use outboard_raft::{Config, HardState, InitialState, Membership, NodeId, Raft, RoleKind};
 //!
-//! let (config, hard_state) = (Config::default(), HardState::default());
+//! let config = Config::default();
+//! let hard_state = HardState::default();
 //! let voters = Membership::of_voters([NodeId(1)]);
 //! let log = Vec::new();
 //! let mut raft = Raft::new(InitialState::from_entries(NodeId(1), config, hard_state, voters, log))?;

@@ -217,7 +217,8 @@ mod tests {
 
     #[test]
     fn answers_that_come_together_wake_the_listener_once() {
-        let (queue, count) = (Arc::new(CompletionQueue::new(1 << 20)), Arc::new(Count::default()));
+        let queue = Arc::new(CompletionQueue::new(1 << 20));
+        let count = Arc::new(Count::default());
         let waker = Waker::from(count.clone());
         let mut cx = Context::from_waker(&waker);
         let mut completions = Vec::new();

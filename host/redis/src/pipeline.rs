@@ -83,7 +83,8 @@ impl Pipeline {
     pub(crate) fn admits(&self, concurrency: Concurrency) -> bool {
         match concurrency {
             Concurrency::Any => !self.alone,
-            // A read that began later must not see an older state than one that is still in the log.
+            // A read that began later must not see an older state than one that is still in the
+            // log.
             Concurrency::Read => !self.alone && self.writes == 0 && self.reads_in_log == 0,
             Concurrency::Write => !self.alone && self.reads == 0,
             Concurrency::ReadInLog => !self.alone && self.reads == 0 && self.reads_in_log < READS_IN_LOG_MAX,

@@ -1,8 +1,8 @@
 //! Publish and subscribe: which connections are subscribed to what, and the messages for them.
 //!
-//! PUBLISH is a log entry, and so is every write. All nodes therefore see messages and changes of keys
-//! in the same order. While there are subscribers, the listener follows the changes that its node
-//! applies, and turns each into messages: those of PUBLISH, and Redis' keyspace notifications.
+//! PUBLISH is a log entry, and so is every write. All nodes therefore see messages and changes of
+//! keys in the same order. While there are subscribers, the listener follows the changes that its
+//! node applies, and turns each into messages: those of PUBLISH, and Redis' keyspace notifications.
 
 use crate::commands::fits_exactly;
 use crate::listener_state::ListenerState;
@@ -19,8 +19,9 @@ use std::sync::Weak;
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 
-/// Channels with this prefix get messages about keys: `__keyspace@0__:KEY` and `__keyevent@0__:EVENT`.
-/// Redis sends these only if it is configured to, so `PSUBSCRIBE *` does not include them here.
+/// Channels with this prefix get messages about keys: `__keyspace@0__:KEY` and
+/// `__keyevent@0__:EVENT`. Redis sends these only if it is configured to, so `PSUBSCRIBE *` does
+/// not include them here.
 const KEY_CHANNELS: &[u8] = b"__key";
 /// Pause after the node could not tell the changes.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -101,8 +102,8 @@ impl Tables {
 }
 
 impl Subscriptions {
-    /// Adds a subscription, which the connection does not have yet. `applied` is the last entry that
-    /// the node has applied.
+    /// Adds a subscription, which the connection does not have yet. `applied` is the last entry
+    /// that the node has applied.
     pub(crate) fn add(&self, topic: Topic, name: Bytes, slot: usize, applied: u64) {
         let mut tables = self.tables.borrow_mut();
         if tables.is_empty() {
@@ -146,8 +147,8 @@ impl Subscriptions {
         tables.channels.keys().filter(fits).cloned().collect()
     }
 
-    /// Returns the number of connections that are subscribed to this channel by its name, for PUBSUB
-    /// NUMSUB.
+    /// Returns the number of connections that are subscribed to this channel by its name, for
+    /// PUBSUB NUMSUB.
     pub(crate) fn subscribers(&self, channel: &Bytes) -> usize {
         self.tables.borrow().channels.get(channel).map_or(0, BTreeMap::len)
     }
@@ -157,8 +158,8 @@ impl Subscriptions {
         self.tables.borrow().patterns.len()
     }
 
-    /// Returns the subscriptions that this channel fits and that are older than the log entry `index`:
-    /// slots, each with the pattern if there is one.
+    /// Returns the subscriptions that this channel fits and that are older than the log entry
+    /// `index`: slots, each with the pattern if there is one.
     fn recipients(&self, channel: &Bytes, index: u64) -> Vec<(usize, Option<Bytes>)> {
         let tables = self.tables.borrow();
         let since = |(slot, from): (&usize, &u64)| (*from <= index).then_some(*slot);
@@ -240,8 +241,8 @@ fn send(state: &Rc<ListenerState>, index: u64, channel: &Bytes, text: &Bytes) {
     }
 }
 
-/// Returns the name that Redis gives to the change of a command's key, by the place of the key among
-/// those of the command. `None` if the command only reads this key.
+/// Returns the name that Redis gives to the change of a command's key, by the place of the key
+/// among those of the command. `None` if the command only reads this key.
 fn event(command: &[u8], place: usize) -> Option<String> {
     Some(match (command, place) {
         (b"SETNX" | b"SETEX" | b"PSETEX" | b"MSET" | b"MSETNX" | b"GETSET" | b"CAS", _) => "set".to_owned(),

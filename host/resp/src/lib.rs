@@ -9,8 +9,8 @@
 //! | `writer` | encodes values in both versions | the Redis listener |
 //! | `convert` | converts RESP3 into RESP2 | the Redis listener |
 //!
-//! Invariants: no input causes a panic, recursion is bounded, and no memory is reserved for a length
-//! that exceeds the input.
+//! Invariants: no input causes a panic, recursion is bounded, and no memory is reserved for a
+//! length that exceeds the input.
 
 mod check;
 mod convert;

@@ -123,8 +123,8 @@ pub enum AdmissionError {
     },
     /// The compiled component is too large for the memory of this node.
     #[error(
-        "the machine code of the component has {mib} MiB, and the memory budget of this node allows {mib_max} MiB; make \
-         the engine smaller, or start the node with a larger --memory, remove the engine and push it again"
+        "the machine code of the component has {mib} MiB, and the memory budget of this node allows {mib_max} MiB; \
+         make the engine smaller, or start the node with a larger --memory, remove the engine and push it again"
     )]
     MachineCode {
         /// Size of the machine code, in MiB.
@@ -210,7 +210,8 @@ fn load(
 
 /// Checks the size of a compiled component in the cache, if it is there.
 fn check_machine_code(limits: &Limits, cache: &Cache, digest: Digest) -> Result<(), AdmissionError> {
-    let (bytes, max) = (cache.file_bytes(digest), limits.machine_code_bytes_max);
+    let bytes = cache.file_bytes(digest);
+    let max = limits.machine_code_bytes_max;
     if bytes > max { Err(AdmissionError::MachineCode { mib: bytes >> 20, mib_max: max >> 20 }) } else { Ok(()) }
 }
 

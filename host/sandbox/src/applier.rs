@@ -89,8 +89,8 @@ impl Applier {
         &self.fuel_by_command
     }
 
-    /// Describes the last failure on one line, with the message of the engine's panic if there was one,
-    /// which can contain keys and values. The text is the same on every node.
+    /// Describes the last failure on one line, with the message of the engine's panic if there was
+    /// one, which can contain keys and values. The text is the same on every node.
     pub fn describe(&self, failure: Failure) -> String {
         failure.with(self.detail.as_deref())
     }

@@ -51,8 +51,8 @@ pub fn run_as_compiler() -> Option<ExitCode> {
     let code = match compile_file(component.as_ref(), folder.as_ref()) {
         Ok(()) => ExitCode::SUCCESS,
         Err((code, reason)) => {
-            // The node reads this only after the end of the process, so it must fit into the pipe. Nobody is
-            // left to tell if this fails.
+            // The node reads this only after the end of the process, so it must fit into the pipe.
+            // Nobody is left to tell if this fails.
             let reason = &reason.as_bytes()[..reason.len().min(REASON_BYTES_MAX)];
             let _ = std::io::Write::write_all(&mut std::io::stderr(), reason);
             ExitCode::from(code)

@@ -172,7 +172,8 @@ impl From<WitManifestV1> for WitManifest {
     fn from(manifest: WitManifestV1) -> WitManifest {
         let WitManifestV1 { name, version, schema, reads_schemas, caches, commands } = manifest;
         let layout = |number| WitLayout { name: name.clone(), number };
-        let (layout, reads) = (layout(schema), reads_schemas.into_iter().map(layout).collect());
+        let reads = reads_schemas.into_iter().map(layout).collect();
+        let layout = layout(schema);
         WitManifest { name, version, layout, reads, converts: Vec::new(), publishes: None, caches, commands }
     }
 }
@@ -194,7 +195,8 @@ impl WitChange {
         let fits = |value: &Option<Vec<u8>>| value.as_ref().is_none_or(|value| value.len() <= VALUE_BYTES_MAX);
         let is_valid =
             !index::is_index(table) && self.key.len() <= key_bytes_max && fits(&self.before) && fits(&self.after);
-        let (before, after) = (self.before.map(Bytes::from), self.after.map(Bytes::from));
+        let before = self.before.map(Bytes::from);
+        let after = self.after.map(Bytes::from);
         is_valid.then(|| Change { table, key: self.key.into(), before, after })
     }
 }

@@ -21,8 +21,8 @@ pub(crate) struct Host {
     pub(crate) log: Log,
     /// The keys that the current command has reported as changed.
     pub(crate) changed: ChangedKeys,
-    /// The changes of records that the current transaction has reported in the layout that the engine
-    /// publishes. `None` if it publishes none.
+    /// The changes of records that the current transaction has reported in the layout that the
+    /// engine publishes. `None` if it publishes none.
     pub(crate) reported: Option<Reported>,
     /// The last key that the running command has looked up in an indexed table, and whether it
     /// exists.

@@ -85,8 +85,10 @@ impl Instance {
             Contract::V0_1 => CommandFunction::V0_1(instance.get_typed_func(&mut store, export).expect(checked)),
             Contract::V0_2 => CommandFunction::V0_2(instance.get_typed_func(&mut store, export).expect(checked)),
         };
-        let (apply, query) = (command(code.apply), command(code.query));
-        let (reply_bytes_max, log_lines_max) = (limits.reply_bytes_max, limits.log_lines_max);
+        let apply = command(code.apply);
+        let query = command(code.query);
+        let reply_bytes_max = limits.reply_bytes_max;
+        let log_lines_max = limits.log_lines_max;
         Ok(Instance {
             store,
             open,
@@ -152,8 +154,8 @@ impl Instance {
         (tables, ended.map(|(converted,)| converted))
     }
 
-    /// Lists up to `limit` records in the layout that the engine publishes, after the record `after`.
-    /// The component must have the export `records`.
+    /// Lists up to `limit` records in the layout that the engine publishes, after the record
+    /// `after`. The component must have the export `records`.
     pub(crate) fn records(
         &mut self,
         component: &Component,
@@ -178,8 +180,8 @@ impl Instance {
         (reported.bytes <= REPORTED_BYTES_MAX).then_some(reported.changes)
     }
 
-    /// The keys that were reported as changed since the last call of this function; `None` if they are
-    /// too large.
+    /// The keys that were reported as changed since the last call of this function; `None` if they
+    /// are too large.
     pub(crate) fn take_changed(&mut self) -> Option<Vec<Bytes>> {
         let changed = std::mem::take(&mut self.store.data_mut().changed);
         (changed.bytes <= CHANGED_BYTES_MAX).then_some(changed.keys)

@@ -59,7 +59,8 @@ impl Querier {
         self.generation
     }
 
-    /// Describes the last failure on one line, with the message of the engine's panic if there was one.
+    /// Describes the last failure on one line, with the message of the engine's panic if there was
+    /// one.
     pub fn describe(&self, failure: Failure) -> String {
         failure.with(self.detail.as_deref())
     }

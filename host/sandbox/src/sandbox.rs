@@ -57,9 +57,9 @@ impl Sandbox {
         Ok(Sandbox { inner: Arc::new(Inner { limits, engine, linker, cache, compiles_apart: false, _ticker: ticker }) })
     }
 
-    /// Compiles components in a process of their own, with limits on its time and memory. The program
-    /// must call [`run_as_compiler`](crate::run_as_compiler) first. The sandbox must have a cache and
-    /// no clones yet.
+    /// Compiles components in a process of their own, with limits on its time and memory. The
+    /// program must call [`run_as_compiler`](crate::run_as_compiler) first. The sandbox must have a
+    /// cache and no clones yet.
     pub fn compile_apart(mut self) -> Sandbox {
         let inner = Arc::get_mut(&mut self.inner).expect("the sandbox has no clones yet");
         assert!(inner.cache.is_some(), "the compiler stores its results in the cache");

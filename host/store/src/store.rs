@@ -96,8 +96,8 @@ pub trait Store: Send + Sync {
     /// records, in bytes. 0 for a store in memory.
     fn merge_bytes(&self) -> u64;
 
-    /// Returns about how many records all tables have. A store on disk counts overwritten records that
-    /// it has not removed yet.
+    /// Returns about how many records all tables have. A store on disk counts overwritten records
+    /// that it has not removed yet.
     fn records_estimate(&self) -> u64;
 
     /// Returns the disk space that the store uses, in bytes. 0 for a store in memory.

@@ -110,7 +110,8 @@ impl Transaction {
             return Ok((self.base.scan(table, start, end, limit, reverse)?, 0));
         }
         let base = self.base.clone().range(table, start, end, reverse).map(stored);
-        let (mut hidden, mut passed) = (0, 0);
+        let mut hidden = 0;
+        let mut passed = 0;
         let page = if reverse {
             let [command, batch] = layers.map(|layer| layer.rev().map(own));
             let kept = live(Merge::new(batch, base, Ordering::Greater), &mut hidden).map(stored);
@@ -140,7 +141,8 @@ impl Transaction {
         };
         let base = self.base.clone().records_between(start, end);
         let base = base.map(|record| record.map(|(table, key, value)| (key::encode(table, &key), Some(value))));
-        let (mut hidden, mut removed) = (0, 0);
+        let mut hidden = 0;
+        let mut removed = 0;
         let kept = live(Merge::new(written(&self.batch), base, Ordering::Less), &mut hidden).map(stored);
         let mut records = Vec::new();
         let mut bytes = 0;
@@ -196,7 +198,8 @@ impl Transaction {
         bytes_max: usize,
     ) -> Result<Option<Vec<Change>>, StoreError> {
         let size = |write: &Write| write.as_ref().map_or(0, Bytes::len);
-        let (mut changes, mut bytes) = (Vec::new(), 0);
+        let mut changes = Vec::new();
+        let mut bytes = 0;
         for (encoded, after) in self.command.iter() {
             let (table, key) = key::decode(encoded).expect("this crate has encoded the key");
             if !is_wanted(table, &key) {

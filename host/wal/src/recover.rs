@@ -55,7 +55,8 @@ pub struct Recovered {
 impl Recovered {
     /// Describes a log that has just replaced another one.
     pub(crate) fn of(wal: &Wal) -> Recovered {
-        let (hard_state, loss) = (wal.hard_state(), wal.data_loss());
+        let hard_state = wal.hard_state();
+        let loss = wal.data_loss();
         Recovered { hard_state, base: wal.base(), last: wal.last(), torn_bytes: 0, loss }
     }
 }

@@ -41,7 +41,8 @@ fn left_behind(last_ops: &[Op]) -> (MemDisk, Vec<State>) {
 /// Flips every bit in turn and recovers the log. Recovery must fail with `Corrupt` and modify
 /// nothing, or return one of the states.
 fn flip_every_bit(disk: &MemDisk, states: &[State]) -> (usize, usize) {
-    let (mut refused, mut harmless) = (0, 0);
+    let mut refused = 0;
+    let mut harmless = 0;
     for name in segments(disk) {
         for offset in 0..SMALL.segment_bytes {
             for bit in 0..8 {

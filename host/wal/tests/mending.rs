@@ -74,7 +74,8 @@ fn has_quarantined(disk: &MemDisk) -> bool {
 fn the_end_of_a_damaged_log_is_reported_correctly_or_not_at_all() {
     let (disk, state) = closed_log();
     assert!(segments(&disk).len() >= 3);
-    let (mut known, mut unknown) = (0, 0);
+    let mut known = 0;
+    let mut unknown = 0;
     for_each_damage(&disk, |_, damaged| match damaged.tail() {
         Some(tail) => {
             assert_eq!((tail.last, tail.hard_state), (state.last(), state.hard_state));

@@ -25,8 +25,8 @@ pub struct Digest(pub [u8; 32]);
 ///
 /// - Level 2: engines have named layouts ([`Layout`]), and a change of the engine can be reversed
 ///   ([`crate::engine_change`]).
-/// - Level 3: the address of a node can change ([`AccessCommand::MemberAddress`]), and nodes run the
-///   command PUBLISH themselves, if the engine has no command of that name.
+/// - Level 3: the address of a node can change ([`AccessCommand::MemberAddress`]), and nodes run
+///   the command PUBLISH themselves, if the engine has no command of that name.
 pub const FORMAT_LEVEL: u8 = 3;
 
 /// A command with the time at which the leader proposed it: the payload of one log entry.
@@ -54,8 +54,8 @@ pub enum Command<'a> {
     EngineStage(EngineRecord),
     /// Records that a node has prepared a component, or cannot run it.
     EngineReadiness(EngineReadiness),
-    /// Switches every node from one engine to another at the index of this entry. If the tables have
-    /// to be converted first, this has the effect of `EngineConvert`.
+    /// Switches every node from one engine to another at the index of this entry. If the tables
+    /// have to be converted first, this has the effect of `EngineConvert`.
     Upgrade(Upgrade),
     /// Like `Engine`, but within a session: applied once, even if the log contains it several
     /// times.
@@ -328,7 +328,8 @@ impl From<EngineRecordV1> for EngineRecord {
     fn from(record: EngineRecordV1) -> EngineRecord {
         let EngineRecordV1 { digest, name, version, schema, reads_schemas, bytes } = record;
         let layout = |number| Layout { name: name.clone(), number };
-        let (layout, reads) = (layout(schema), reads_schemas.into_iter().map(layout).collect());
+        let reads = reads_schemas.into_iter().map(layout).collect();
+        let layout = layout(schema);
         EngineRecord { digest, name, version, layout, reads, converts: Vec::new(), publishes: None, bytes }
     }
 }

@@ -84,15 +84,16 @@ pub struct ConversionProgress {
     pub change: u64,
     /// Number of converted records.
     pub records: u64,
-    /// The node's estimate of how many records there are to convert, if it has one. It is not part of
-    /// the replicated state.
+    /// The node's estimate of how many records there are to convert, if it has one. It is not part
+    /// of the replicated state.
     pub total: Option<u64>,
     /// Whether all records have been converted, or none need to be.
     pub is_complete: bool,
 }
 
 impl ConversionProgress {
-    /// The converted part in percent. It reaches 100 only at the end, even if the estimate was too low.
+    /// The converted part in percent. It reaches 100 only at the end, even if the estimate was too
+    /// low.
     pub fn percent(&self) -> Option<u64> {
         if self.is_complete {
             return Some(100);
@@ -161,12 +162,13 @@ impl EngineChange {
     /// The conversion that keeps the tables of the standby engine up to date; `None` if both
     /// engines use the same tables.
     pub fn conversion(&self) -> Option<Conversion> {
-        let (source, target) = (self.active().engine.published_layout(), &self.standby().engine.layout);
+        let source = self.active().engine.published_layout();
+        let target = &self.standby().engine.layout;
         (!self.shares_tables()).then(|| Conversion { source: source.clone(), target: target.clone() })
     }
 
-    /// The engine whose component has this conversion. The new engine takes precedence. A copy needs
-    /// no engine.
+    /// The engine whose component has this conversion. The new engine takes precedence. A copy
+    /// needs no engine.
     pub fn converter(&self, conversion: &Conversion) -> Option<Digest> {
         let mut sides = [&self.to, &self.from].into_iter();
         sides.find(|side| side.engine.converts.contains(conversion)).map(|side| side.engine.digest)

@@ -19,8 +19,8 @@ pub const ARGUMENTS_MAX: usize = 1 << 16;
 pub const COMMAND_BYTES_MAX: usize = 8 << 20;
 /// Maximum size of an engine component, in bytes.
 pub const COMPONENT_BYTES_MAX: usize = 64 << 20;
-/// Maximum memory of the process that compiles a component, in bytes. A component that needs more is
-/// refused.
+/// Maximum memory of the process that compiles a component, in bytes. A component that needs more
+/// is refused.
 pub const COMPILER_MEMORY_BYTES_MAX: u64 = 2 << 30;
 /// Maximum processor time for compiling a component. A component that needs more is refused.
 pub const COMPILER_TIME_MAX: Duration = Duration::from_secs(300);
@@ -37,8 +37,8 @@ pub const RECORD_BYTES_MAX: usize = 2 << 20;
 pub const ENGINES_MAX: usize = 256;
 /// Number of past changes of the engine that a cluster remembers.
 pub const ENGINE_CHANGES_MAX: usize = 64;
-/// Maximum number of records that one log entry converts for a new engine. All nodes must use the same
-/// number for a change, so another one needs a new format level.
+/// Maximum number of records that one log entry converts for a new engine. All nodes must use the
+/// same number for a change, so another one needs a new format level.
 pub const CONVERT_RECORDS_MAX: u32 = 128;
 /// Size of the records, in bytes, after which one log entry converts no more of them.
 pub const CONVERT_BYTES_MAX: usize = 256 << 10;
@@ -151,8 +151,8 @@ pub const NAME_BYTES_MAX: usize = 64;
 /// Maximum length of a node's address, in bytes: a DNS name, a colon and a port.
 pub const ADDRESS_BYTES_MAX: usize = 260;
 
-/// Maximum number of pending requests on one node, whatever they wait for. Further ones are answered
-/// with `Overloaded`.
+/// Maximum number of pending requests on one node, whatever they wait for. Further ones are
+/// answered with `Overloaded`.
 pub const PENDING_REQUESTS_MAX: usize = 131_072;
 /// Maximum number of requests on one node that wait for a leader or for an engine. Further ones are
 /// answered with `Overloaded`.
@@ -167,8 +167,8 @@ pub const GATEWAY_TURN_BYTES: usize = 256 << 10;
 /// Maximum number of requests on one node that wait for changes of the data. Further ones are
 /// answered with `Overloaded`.
 pub const CHANGES_WAITING_MAX: usize = 32_768;
-/// Maximum time for which a node lets a client wait for changes. After that, the client gets an empty
-/// response and asks again, so that it notices when the node has lost its leader.
+/// Maximum time for which a node lets a client wait for changes. After that, the client gets an
+/// empty response and asks again, so that it notices when the node has lost its leader.
 pub const CHANGES_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Size from which a response with changes is complete, in bytes. The client asks for the rest.
 pub const CHANGES_REPLY_BYTES: usize = 1 << 20;
@@ -269,8 +269,8 @@ impl MemoryBudget {
         self.total / 8
     }
 
-    /// Memory for the latest changes of the data, in bytes. A client that has missed older ones has to
-    /// read the data again.
+    /// Memory for the latest changes of the data, in bytes. A client that has missed older ones has
+    /// to read the data again.
     pub fn changes(self) -> u64 {
         self.total / 32
     }
@@ -396,8 +396,8 @@ pub mod redis {
     /// flight, in bytes. At the limit, no more of its commands are started. Replies to its reads
     /// are discarded, and computed again when the client has read the others.
     pub const UNREAD_BYTES_MAX: usize = 8 << 20;
-    /// Maximum size of the names of a connection's subscriptions, with 200 bytes for each, in bytes.
-    /// Further ones are refused.
+    /// Maximum size of the names of a connection's subscriptions, with 200 bytes for each, in
+    /// bytes. Further ones are refused.
     pub const SUBSCRIPTION_BYTES_MAX: usize = 1 << 20;
     /// Expected size of a connection's first replies, in bytes, until some have been measured.
     pub const REPLY_BYTES_EXPECTED: usize = 64 << 10;

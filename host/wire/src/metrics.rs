@@ -99,13 +99,13 @@ impl Durations {
 /// All measurements of a node. They continue when the node restarts within its process.
 #[derive(Debug, Default)]
 pub struct Metrics {
-    /// Writes on the leader, from their arrival until they are applied. The stages `queue`, `commit`
-    /// and `apply` add up to this.
+    /// Writes on the leader, from their arrival until they are applied. The stages `queue`,
+    /// `commit` and `apply` add up to this.
     pub writes: Histogram,
     /// From the arrival of a write until it is appended to the log.
     pub write_queue: Histogram,
-    /// From then on until the leader's own disk has it. This is a part of `write_commit`, unless the
-    /// followers are faster.
+    /// From then on until the leader's own disk has it. This is a part of `write_commit`, unless
+    /// the followers are faster.
     pub write_log: Histogram,
     /// From appending a write until a majority has it.
     pub write_commit: Histogram,
@@ -278,8 +278,8 @@ pub struct NodeReport {
     pub leader_since_ms: u64,
     /// Number of leaders that the node has seen since it started.
     pub leader_changes: u64,
-    /// How far the node's wall clock is ahead of those of a majority, in milliseconds; negative if it
-    /// is behind. `None` while the clocks of a majority are unknown.
+    /// How far the node's wall clock is ahead of those of a majority, in milliseconds; negative if
+    /// it is behind. `None` while the clocks of a majority are unknown.
     pub clock_ahead_ms: Option<i64>,
     /// How long the node has been behind the other nodes, in milliseconds. `None` if it has not
     /// caught up since it started.

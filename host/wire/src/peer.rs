@@ -508,7 +508,8 @@ mod tests {
     use super::*;
 
     fn round_trip(message: Message) {
-        let (from, to) = (NodeId(1), NodeId(2));
+        let from = NodeId(1);
+        let to = NodeId(2);
         let sent = PeerMessage::Raft(Envelope { from, to, term: Term(3), message });
         let bytes = sent.encode();
         assert_eq!(PeerMessage::decode_shared(&Bytes::copy_from_slice(&bytes), from, to).as_ref(), Ok(&sent));
@@ -552,7 +553,8 @@ mod tests {
         let entry = |(index, command)| Entry { index: Index(index), term: Term(2), payload: Payload::Command(command) };
         let entries = (8..).zip(commands).map(entry).collect();
         let message = Message::Append { prev: Position::new(7, 2), entries, commit: Index(7) };
-        let (from, to) = (NodeId(1), NodeId(2));
+        let from = NodeId(1);
+        let to = NodeId(2);
         let sent = PeerMessage::Raft(Envelope { from, to, term: Term(3), message });
         let parts = sent.encode_in_parts();
         assert_eq!(parts.rest.iter().filter(|part| part.as_ptr() == long.as_ptr()).count(), 3);
@@ -564,7 +566,8 @@ mod tests {
     fn entries_whose_terms_go_back_are_refused() {
         let entries = vec![Entry { index: Index(8), term: Term(1), payload: Payload::Noop }];
         let message = Message::Append { prev: Position::new(7, 2), entries, commit: Index(7) };
-        let (from, to) = (NodeId(1), NodeId(2));
+        let from = NodeId(1);
+        let to = NodeId(2);
         let bytes = PeerMessage::Raft(Envelope { from, to, term: Term(3), message }).encode();
         assert!(PeerMessage::decode(&bytes, from, to).is_err());
     }

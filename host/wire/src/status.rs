@@ -38,9 +38,9 @@ pub struct NodeStatus {
     pub engine: Option<EngineRecord>,
     /// The index at which this engine became active.
     pub engine_since: u64,
-    /// The change of the engine that is in progress, or one that has failed within the last hour, as a
-    /// text: the engines, and what happens. It has the reason for the failure only if the request
-    /// asked for reasons.
+    /// The change of the engine that is in progress, or one that has failed within the last hour,
+    /// as a text: the engines, and what happens. It has the reason for the failure only if the
+    /// request asked for reasons.
     pub engine_change: Option<String>,
     /// The progress of that change before the switch.
     pub conversion: Option<ConversionProgress>,
@@ -86,8 +86,8 @@ pub struct TrialReport {
     pub failed: u64,
     /// Number of commands to which the new engine replied differently.
     pub different: u64,
-    /// Some of these commands, as texts. They say how the engine has failed only if the request asked for
-    /// reasons.
+    /// Some of these commands, as texts. They say how the engine has failed only if the request
+    /// asked for reasons.
     pub samples: Vec<String>,
 }
 

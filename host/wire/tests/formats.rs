@@ -24,7 +24,8 @@ fn check(name: &str, command: Command<'_>) {
 #[test]
 fn entries_are_stored_as_fixed_bytes() {
     let blobs = |words: &[&'static str]| words.iter().map(|word| Blob(word.as_bytes())).collect::<Vec<_>>();
-    let (ana, node) = (|| Owner::Client("ana".into()), || Owner::Node(3));
+    let ana = || Owner::Client("ana".into());
+    let node = || Owner::Node(3);
     let id = RequestId { session: 7, sequence: 300, acked_below: 299 };
     let digest = Digest([7; 32]);
     let layout = |number| Layout { name: "kv".into(), number };

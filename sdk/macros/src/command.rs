@@ -72,7 +72,8 @@ pub(crate) fn expand(attribute: &Attribute, function: &ItemFn) -> Result<TokenSt
                 ::outboard_sdk::Command {
                     name: #name,
                     summary: #summary,
-                    arguments: ::outboard_sdk::ArgumentSpec::EMPTY #(.then(<#parsed as ::outboard_sdk::FromArgs>::SPEC))*,
+                    arguments: ::outboard_sdk::ArgumentSpec::EMPTY
+                        #(.then(<#parsed as ::outboard_sdk::FromArgs>::SPEC))*,
                     run: ::outboard_sdk::Handler::#variant(run),
                     code: ::outboard_sdk::engine::name_code(#name.as_bytes()),
                 }

@@ -131,7 +131,8 @@ impl Parse for Conversion {
 impl Conversion {
     fn expand(&self, own: &Option<Layout>) -> TokenStream {
         let Conversion { other, functions } = self;
-        let (forward, back) = (&functions[0], functions.get(1).into_iter());
+        let forward = &functions[0];
+        let back = functions.get(1).into_iter();
         quote! {
             ::outboard_sdk::Conversion { source: #other, target: #own, convert: #forward },
             #(::outboard_sdk::Conversion { source: #own, target: #other, convert: #back },)*
@@ -174,7 +175,8 @@ impl Engine {
             Some(path) => quote!(::core::option::Option::Some(#path)),
             None => quote!(::core::option::Option::None),
         };
-        let (open, storage) = (optional(self.open), optional(self.storage));
+        let open = optional(self.open);
+        let storage = optional(self.storage);
         quote! {
             /// The definition of this engine. The component exports it, and tests run it natively.
             pub static ENGINE: ::outboard_sdk::Engine = ::outboard_sdk::Engine {

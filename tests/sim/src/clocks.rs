@@ -202,8 +202,8 @@ impl Simulation<'_> {
         }
     }
 
-    /// Returns whether a majority of the voters is running and has correct clocks. Without any wrong
-    /// clock, it does not matter which nodes are running.
+    /// Returns whether a majority of the voters is running and has correct clocks. Without any
+    /// wrong clock, it does not matter which nodes are running.
     fn hears_correct_majority(&self) -> bool {
         let is_silent = |node: &&SimNode| node.clocks.is_wrong || node.live.is_none();
         let silent: BTreeSet<NodeId> = self.nodes.iter().filter(is_silent).map(|node| node.id).collect();

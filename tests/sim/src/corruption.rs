@@ -67,8 +67,8 @@ impl Simulation<'_> {
     fn count(&mut self) {
         if let Some(node) = self.any_live(Fault::SilentCorruption) {
             // Not every engine can increment. In the end, the operator overwrites the counter,
-            // which makes it equal on all nodes. The value is new each time, because only changes are
-            // converted for the other engine of an upgrade.
+            // which makes it equal on all nodes. The value is new each time, because only changes
+            // are converted for the other engine of an upgrade.
             let is_last = self.heal.is_some() && self.fault_random(Fault::SilentCorruption).percent(20);
             let kind = if is_last { Kind::Set((self.now % 1_000_000) as i64) } else { Kind::Add(1) };
             let request = self.request(command(kind.arguments(KEY), Consistency::Linearizable, None));

@@ -158,7 +158,8 @@ impl SimNode {
 
     /// Returns whether the node has lost data that its peers have not restored yet.
     pub(crate) fn is_suspended(&self) -> bool {
-        // A node whose data is complete again remains suspended after a restart until its log says so.
+        // A node whose data is complete again remains suspended after a restart until its log says
+        // so.
         self.lost && self.live.as_ref().is_none_or(|live| live.raft().is_suspended() || live.records_data_loss())
     }
 

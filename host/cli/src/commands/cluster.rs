@@ -166,7 +166,8 @@ fn renew(args: &RenewArgs, out: &mut Output) -> Result<(), CliError> {
     let left_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
     if args.dry_run {
         let text = format!("would renew the certificate of {principal} for {}", units::age(left_ms));
-        let (principal, left) = (principal.to_string(), json::id(left_ms));
+        let principal = principal.to_string();
+        let left = json::id(left_ms);
         return out.plan(text, json!({ "$type": "renewed", "principal": principal, "expires_in_ms": left }));
     }
     let is_node = matches!(principal, Principal::Node(_));

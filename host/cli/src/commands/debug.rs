@@ -1,8 +1,8 @@
 //! `debug bundle`: collects what a bug report needs into one file.
 //!
-//! The file contains no keys, values, certificates, tokens or names of clients. It is plain JSON, so
-//! that its author can read it before sending it. A part that cannot be collected is replaced by the
-//! reason, because a cluster with a problem often does not answer everything.
+//! The file contains no keys, values, certificates, tokens or names of clients. It is plain JSON,
+//! so that its author can read it before sending it. A part that cannot be collected is replaced by
+//! the reason, because a cluster with a problem often does not answer everything.
 
 use std::path::PathBuf;
 use std::time::SystemTime;

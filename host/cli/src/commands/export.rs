@@ -110,7 +110,8 @@ impl From<BackupError> for ExportError {
 fn export(source: Download, prefix: &[u8], target: NewFile) -> Result<(Exported, NewFile), ExportError> {
     let mut reader = BackupReader::open(source)?;
     check_layout(reader.info())?;
-    let (index, time_ms) = (reader.info().index, reader.info().time_ms);
+    let index = reader.info().index;
+    let time_ms = reader.info().time_ms;
     let mut lines = BufWriter::with_capacity(FILE_BUFFER_BYTES, target);
     let mut records = 0;
     for record in reader.by_ref() {

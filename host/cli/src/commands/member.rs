@@ -307,7 +307,8 @@ async fn set_address(global: &Global, args: &AddressArgs, out: &mut Output) -> R
     let members = client.members().await.map_err(change_error)?;
     let AddressArgs { node, address, dry_run } = args;
     let member = find(&members, node)?;
-    let (name, before) = (&member.name, &member.address);
+    let name = &member.name;
+    let before = &member.address;
     let document = json!({
         "$type": "member_changed",
         "change": "address",

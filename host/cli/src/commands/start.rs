@@ -261,7 +261,9 @@ async fn stop(node: Node, signals: &mut Signals) -> Result<(), CliError> {
     tokio::select! {
         stopped = stopping => stopped.expect("stopping a node doesn't panic").map_err(halted),
         () = tokio::time::sleep(STOP_TIMEOUT) => exit_immediately("the node did not stop within 9 s"),
-        () = signals.next_after(began + DUPLICATE_SIGNAL_WINDOW) => exit_immediately("stopped immediately after a second signal"),
+        () = signals.next_after(began + DUPLICATE_SIGNAL_WINDOW) => {
+            exit_immediately("stopped immediately after a second signal")
+        }
     }
 }
 

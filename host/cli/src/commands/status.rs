@@ -123,7 +123,8 @@ pub(crate) fn text(status: &ClusterStatus) -> Vec<String> {
     lines
 }
 
-/// The change of the engine that is in progress or has just failed, as the node with the latest state reports it.
+/// The change of the engine that is in progress or has just failed, as the node with the latest
+/// state reports it.
 fn engine_change(status: &ClusterStatus) -> Option<&str> {
     let nodes = status.members.iter().filter_map(|member| member.status.as_ref());
     nodes.max_by_key(|node| node.applied)?.engine_change.as_deref()

@@ -195,7 +195,8 @@ fn table(view: &Value, members: &[Value]) -> Table<'static> {
 /// The entries from `from` to `to` on the scale from `first` to `last`.
 fn bar(first: u64, last: u64, from: u64, to: u64) -> String {
     let place = |index: u64| index.saturating_sub(first) * LOG_WIDTH / last.saturating_sub(first).max(1);
-    let (begin, end) = (place(from).min(LOG_WIDTH - 1), place(to).min(LOG_WIDTH));
+    let begin = place(from).min(LOG_WIDTH - 1);
+    let end = place(to).min(LOG_WIDTH);
     let filled = end.saturating_sub(begin).max(1);
     let rest = LOG_WIDTH.saturating_sub(begin + filled);
     format!("{}{}{}", "·".repeat(begin as usize), "━".repeat(filled as usize), "·".repeat(rest as usize))

@@ -77,7 +77,8 @@ fn document(change: &Change) -> Value {
 
 /// Formats a time as hours, minutes, seconds and milliseconds of its day in UTC.
 fn time_of_day(time_ms: u64) -> String {
-    let (seconds, ms) = (time_ms / 1_000, time_ms % 1_000);
+    let seconds = time_ms / 1_000;
+    let ms = time_ms % 1_000;
     format!("{:02}:{:02}:{:02}.{ms:03}Z", seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60)
 }
 

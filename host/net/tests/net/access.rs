@@ -52,7 +52,8 @@ async fn a_revoked_client_is_disconnected_during_a_request_and_gets_the_reason()
 #[tokio::test]
 async fn one_certificate_of_a_client_can_be_revoked() {
     let echo = EchoNode::start().await;
-    let (lost, kept) = (client(&echo.authority, "ana"), client(&echo.authority, "ana"));
+    let lost = client(&echo.authority, "ana");
+    let kept = client(&echo.authority, "ana");
     let on_lost = soon(ClientConnection::connect(echo.address, &lost)).await.expect("a valid client");
     let on_kept = soon(ClientConnection::connect(echo.address, &kept)).await.expect("a valid client");
     let access = RevocationList { revoked_serials: BTreeSet::from([lost.serial()]), ..RevocationList::default() };
@@ -122,7 +123,8 @@ async fn a_removed_node_is_disconnected_by_all_others_and_gets_the_reason_from_e
 #[tokio::test]
 async fn a_close_with_removed_peers_does_not_wait_for_them() {
     let authority = authority();
-    let (here, absent) = (socket(), socket());
+    let here = socket();
+    let absent = socket();
     let peers = addresses(&[&here, &absent]);
     let node = Node::start(&authority, 1, here, &peers).await;
     node.net.set_access(removed(2));

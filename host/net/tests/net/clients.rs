@@ -43,7 +43,8 @@ async fn a_pending_request_does_not_delay_others_and_fails_when_the_node_closes(
     let authority = authority();
     let mut node = Node::start(&authority, 1, socket(), &BTreeMap::new()).await;
     let client = connect(&node, &authority.issue_client("ana").expect("a certificate")).await;
-    let (first, second) = (client.clone(), client.clone());
+    let first = client.clone();
+    let second = client.clone();
     let first = tokio::spawn(async move { first.request(Bytes::from_static(b"first")).await });
     let (held, info) = next_request(&mut node).await;
     assert_eq!(info.principal, Principal::Client { name: "ana".to_string() });

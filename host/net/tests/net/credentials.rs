@@ -13,7 +13,8 @@ use crate::harness::authority;
 #[test]
 fn credentials_and_authority_are_read_back_as_they_were_saved() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (ca, node) = (dir.path().join("ca"), dir.path().join("n1/identity"));
+    let ca = dir.path().join("ca");
+    let node = dir.path().join("n1/identity");
     let authority = authority();
     authority.save(&ca).expect("it is written");
     let again = Authority::load(&ca).expect("it is read");
@@ -47,7 +48,8 @@ fn keys_and_their_folder_are_for_the_owner_only() {
 #[test]
 fn files_that_do_not_belong_together_are_refused_by_name() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (one, other) = (authority(), authority());
+    let one = authority();
+    let other = authority();
     let home = dir.path();
     one.issue_node(NodeId(1)).expect("a certificate").save(home).expect("it is written");
     let another_key = one.issue_node(NodeId(1)).expect("a certificate").key_pem().to_string();

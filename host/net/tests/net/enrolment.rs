@@ -143,7 +143,8 @@ async fn a_joining_node_rejects_a_server_with_a_client_certificate_or_an_expired
 async fn a_node_that_belongs_to_another_cluster_sends_no_join_request() {
     let registrar = Registrar::start().await;
     let token = registrar.token(TokenPurpose::Node(NodeRole::Voter), 1);
-    let (key, here) = (key(), authority().cluster());
+    let key = key();
+    let here = authority().cluster();
     let params = JoinParams { cluster: Some(here), ..join_params(&key) };
     let wrong = soon(join(registrar.address, &token, params)).await.expect_err("it belongs to another cluster");
     let there = registrar.authority.cluster();
@@ -337,7 +338,8 @@ async fn an_unused_address_and_a_node_that_accepts_no_joins_cause_different_erro
 
 #[tokio::test]
 async fn an_invalid_answer_to_a_join_request_is_not_reported_as_a_rejection() {
-    let (authority, other) = (authority(), authority());
+    let other = authority();
+    let authority = authority();
     let token = Token::generate(TokenPurpose::Node(NodeRole::Voter), authority.pin());
     let (joins, mut asked) = mpsc::channel(1);
     let credentials = authority.issue_node(NodeId(1)).expect("a certificate");
@@ -358,7 +360,8 @@ async fn an_invalid_answer_to_a_join_request_is_not_reported_as_a_rejection() {
     let client = answer_with(&|join| join.admit(&authority, &ana, vec![]).expect("signed")).await;
     assert!(matches!(&client, Err(JoinError::BadAnswer { what, .. }) if what.contains("token")), "{client:?}");
     let not_ours = authority.issue_node(NodeId(2)).expect("a certificate");
-    let (certificate_pem, ca_pem) = (not_ours.certificate_pem().to_string(), not_ours.ca_pem().to_string());
+    let certificate_pem = not_ours.certificate_pem().to_string();
+    let ca_pem = not_ours.ca_pem().to_string();
     let stolen = JoinAnswer::Admitted { certificate_pem, ca_pem, members: vec![] };
     let stolen = answer_with(&|join| join.answer(stolen.clone())).await;
     assert!(matches!(&stolen, Err(JoinError::BadAnswer { what, .. }) if what.contains("key")), "{stolen:?}");

@@ -133,7 +133,8 @@ pub(crate) async fn socket_at(address: SocketAddr) -> UdpSocket {
 
 /// Starts two nodes that are connected in both directions.
 pub(crate) async fn pair(authority: &Authority) -> (Node, Node) {
-    let (one, two) = (socket(), socket());
+    let one = socket();
+    let two = socket();
     let peers = addresses(&[&one, &two]);
     let mut one = Node::start(authority, 1, one, &peers).await;
     let mut two = Node::start(authority, 2, two, &peers).await;

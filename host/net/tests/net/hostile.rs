@@ -251,7 +251,8 @@ async fn the_client_with_the_most_connections_gives_way_to_others() {
 #[tokio::test]
 async fn forwarded_replies_to_a_blocked_node_do_not_displace_log_entries() {
     let authority = authority();
-    let (one, two) = (socket(), socket());
+    let one = socket();
+    let two = socket();
     let peers = addresses(&[&one, &two]);
     let credentials = authority.issue_node(NodeId(1)).expect("a certificate");
     let limits = Limits { client_memory_bytes_max: 64 * MIB, ..Limits::default() };

@@ -27,7 +27,8 @@ async fn frames_keep_their_order_within_a_lane_and_all_arrive() {
         sender.send(two.id, Lane::Control, numbered(at, 40));
         sender.send(two.id, Lane::Append, numbered(1_000_000 + at, if at % 100 == 0 { 200_000 } else { 300 }));
     }
-    let (mut control, mut append) = (Vec::new(), Vec::new());
+    let mut control = Vec::new();
+    let mut append = Vec::new();
     while control.len() + append.len() < 4_000 {
         let (from, frames) = two.frames().await;
         assert_eq!(from, one.id);
@@ -145,7 +146,8 @@ async fn a_node_connects_back_to_an_unlisted_peer_as_long_as_that_peer_connects_
 async fn a_peer_that_closed_and_came_back_on_its_port_is_connected_again_both_ways() {
     let authority = authority();
     let (mut one, two) = pair(&authority).await;
-    let (address, here) = (two.net.local_addr(), one.net.local_addr());
+    let address = two.net.local_addr();
+    let here = one.net.local_addr();
     two.net.close().await;
     drop(two);
     one.down(2).await;
@@ -162,7 +164,8 @@ fn a_peer_that_was_killed_without_a_goodbye_is_connected_again_both_ways() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
         let authority = authority();
-        let (here, there) = (socket(), socket());
+        let here = socket();
+        let there = socket();
         let peers = addresses(&[&here, &there]);
         let address = there.local_addr().expect("it is bound");
         // The second node has a separate runtime. Dropping that runtime kills the node without any
@@ -220,7 +223,8 @@ async fn what_is_queued_goes_out_before_a_close() {
 #[tokio::test]
 async fn a_node_at_the_address_of_another_is_refused() {
     let authority = authority();
-    let (here, there) = (socket(), socket());
+    let here = socket();
+    let there = socket();
     let address = there.local_addr().expect("it is bound");
     let _three = Node::start(&authority, 3, there, &BTreeMap::new()).await;
     let one = Node::start(&authority, 1, here, &BTreeMap::from([(NodeId(2), address)])).await;
@@ -231,7 +235,8 @@ async fn a_node_at_the_address_of_another_is_refused() {
 
 #[tokio::test]
 async fn a_peer_of_another_cluster_is_refused_by_both_sides() {
-    let (here, there) = (socket(), socket());
+    let here = socket();
+    let there = socket();
     let peers = addresses(&[&here, &there]);
     let one = Node::start(&authority(), 1, here, &peers).await;
     let two = Node::start(&authority(), 2, there, &peers).await;
@@ -242,7 +247,9 @@ async fn a_peer_of_another_cluster_is_refused_by_both_sides() {
 #[tokio::test]
 async fn peers_are_added_moved_and_removed_at_run_time() {
     let authority = authority();
-    let (here, there, moved) = (socket(), socket(), socket());
+    let here = socket();
+    let there = socket();
+    let moved = socket();
     let peer_at = |address: SocketAddr| BTreeMap::from([(NodeId(2), address)]);
     let mut one = Node::start(&authority, 1, here, &BTreeMap::new()).await;
     let two = Node::start(&authority, 2, there, &BTreeMap::new()).await;

@@ -60,7 +60,8 @@ fn a_renewed_certificate_must_have_the_same_key_and_subject() {
 
 #[test]
 fn an_authority_is_read_back_from_its_texts_and_not_with_another_key() {
-    let (one, other) = (authority(), authority());
+    let one = authority();
+    let other = authority();
     let again = Authority::from_pem(one.certificate_pem(), &one.key_pem()).expect("it is read");
     assert_eq!((again.pin(), again.cluster(), again.valid_until()), (one.pin(), one.cluster(), one.valid_until()));
     assert_ne!(one.pin(), other.pin());
@@ -81,7 +82,8 @@ async fn credentials_are_swapped_while_a_request_is_under_way() {
     let asking = tokio::spawn(async move { asking.request(Bytes::from_static(b"slow")).await });
     let (from, responder) = request(&mut node).await;
 
-    let (old, new) = (node.net.credentials(), renew(&authority, &node.net.credentials()));
+    let old = node.net.credentials();
+    let new = renew(&authority, &node.net.credentials());
     node.net.set_credentials(new.clone()).expect("the credentials match");
     let client = renew(&authority, &dialler.credentials());
     dialler.set_credentials(&client).expect("the credentials match");
@@ -114,7 +116,8 @@ async fn replacing_a_certificate_does_not_break_connections_between_nodes() {
 #[tokio::test]
 async fn a_node_whose_certificate_ran_out_is_connected_at_once_with_a_new_one() {
     let authority = authority();
-    let (here, there) = (socket(), socket());
+    let here = socket();
+    let there = socket();
     let peers = crate::harness::addresses(&[&here, &there]);
     let now = SystemTime::now();
     let past = Validity { from: now - 2 * DAY, until: now - DAY };

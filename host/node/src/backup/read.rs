@@ -60,7 +60,8 @@ impl<R: Read> BackupReader<R> {
             Some(&[]) => return Err(BackupError::Cut { bytes: begin.len() as u64, records: 0 }),
             Some(_) | None => return Err(BackupError::Foreign),
         }
-        let (bytes, piece_at) = (begin.len() as u64, begin.len() as u64);
+        let bytes = begin.len() as u64;
+        let piece_at = begin.len() as u64;
         let mut input = Input { source, bytes, piece_at };
         let damaged = |what| BackupError::Damaged { what, piece_at };
         let (kind, content) = input.piece(0)?;

@@ -168,7 +168,8 @@ fn a_restored_node_has_the_records_and_its_log_begins_after_them() {
 #[test]
 fn a_damaged_backup_leaves_nothing_behind() {
     let folder = tempfile::tempdir().expect("a directory");
-    let (new, empty) = (folder.path().join("new"), folder.path().join("empty"));
+    let new = folder.path().join("new");
+    let empty = folder.path().join("empty");
     std::fs::create_dir(&empty).expect("writable");
     let bytes = parts(&info("c-1"), 5_000).concat();
     let partial = parts(&BackupInfo { is_complete: false, ..info("c-1") }, 5).concat();

@@ -34,7 +34,8 @@ pub(crate) fn write(
             return Ok(());
         }
     }
-    let (mut content, mut count) = (blake3::Hasher::new(), 0u64);
+    let mut content = blake3::Hasher::new();
+    let mut count = 0u64;
     let mut piece = Piece::new(RECORDS);
     for record in records {
         let (table, key, value) = record.map_err(|error| error.to_string())?;

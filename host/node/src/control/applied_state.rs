@@ -88,7 +88,9 @@ pub(super) struct Stored<Engine = ActiveEngine> {
 impl<Engine> Stored<Engine> {
     fn with_active<Other>(self, active: Option<Other>) -> Stored<Other> {
         let Stored { index, term, time_ms, behind_ms, chain, members, joining, .. } = self;
-        let (generation, full_disks, format_level) = (self.generation, self.full_disks, self.format_level);
+        let generation = self.generation;
+        let full_disks = self.full_disks;
+        let format_level = self.format_level;
         Stored {
             index,
             term,
@@ -167,7 +169,8 @@ impl AppliedState {
             full_disks: self.full_disks.clone(),
             format_level: self.format_level,
         };
-        // Until the cluster has the new format level, an older release must be able to read the head.
+        // Until the cluster has the new format level, an older release must be able to read the
+        // head.
         let record = match self.active.as_ref().map(ActiveEngine::to_v1) {
             None if self.format_level == 1 => encode_record(&stored.with_active(None::<ActiveEngineV1>)),
             Some(Some(active)) if self.format_level == 1 => encode_record(&stored.with_active(Some(active))),

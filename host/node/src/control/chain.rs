@@ -22,8 +22,9 @@ impl Chain {
         Chain(hasher)
     }
 
-    /// Adds the writes of the command, ordered by key. Leaves out the records of engine changes, which
-    /// contain the texts of errors: another version of this program may word them differently.
+    /// Adds the writes of the command, ordered by key. Leaves out the records of engine changes,
+    /// which contain the texts of errors: another version of this program may word them
+    /// differently.
     pub(crate) fn writes(&mut self, txn: &Transaction) {
         for (table, key, value) in txn.command_writes().filter(|(table, ..)| *table != CHANGES) {
             let mut head = [0; 25];

@@ -162,7 +162,8 @@ impl Sessions {
     /// Decides whether a request has to be executed, and updates the session's time of last use.
     pub(crate) fn on_request(&mut self, id: RequestId, owner: &Owner, now_ms: u64) -> Lookup {
         if id.acked_below > id.sequence {
-            let (sequence, settled_below) = (id.sequence, id.acked_below);
+            let sequence = id.sequence;
+            let settled_below = id.acked_below;
             let text = format!("request {sequence} is invalid: it acknowledges all replies below {settled_below}");
             return Lookup::Answered(Response::Invalid(text));
         }
@@ -352,7 +353,8 @@ mod tests {
 
     #[test]
     fn a_client_that_opens_many_sessions_takes_no_place_from_others() {
-        let (most, limit) = (SESSIONS_MAX as u64, SESSIONS_PER_CLIENT_MAX as u64);
+        let most = SESSIONS_MAX as u64;
+        let limit = SESSIONS_PER_CLIENT_MAX as u64;
         let mut sessions = opened(0..1, 0);
         open(&mut sessions, 1..most, &ben(), 1);
         assert_eq!(sessions.on_request(id(most - limit - 1, 0, 0), &ben(), 1), answered(Response::SessionExpired));

@@ -92,7 +92,8 @@ fn takeover(active: &ActiveEngine, to: &EngineRecord) -> Result<UpgradeStep, Str
     match unknown {
         None => Ok(UpgradeStep::Switch),
         Some(unknown) => {
-            let (title, writes) = (engine_title(to), &to.layout);
+            let title = engine_title(to);
+            let writes = &to.layout;
             Err(format!(
                 "{title} has the layout {writes}; it can neither read nor convert {unknown}, of which the tables have \
                  records"

@@ -35,8 +35,8 @@ impl Core {
                 | AdminRequest::EngineRemove { .. }
         );
         if needs_engines && !self.has_applied_earlier_terms() {
-            // Entries of earlier leaders may have registered engines or begun a change. This node knows
-            // that only when they are applied.
+            // Entries of earlier leaders may have registered engines or begun a change. This node
+            // knows that only when they are applied.
             return self.postpone(PendingRequest { body: RequestBody::Admin(request), context });
         }
         match request {

@@ -246,8 +246,8 @@ impl LogClock {
         self.agreed(|clock| clock.wall_us(now)).map(|agreed| *agreed.start())
     }
 
-    /// How far this node's wall clock is ahead of those of a majority, in milliseconds; negative if it
-    /// is behind. `None` without recent readings from a majority.
+    /// How far this node's wall clock is ahead of those of a majority, in milliseconds; negative if
+    /// it is behind. `None` without recent readings from a majority.
     pub(super) fn wall_ahead_ms(&self, now: Now) -> Option<i64> {
         let real = self.agreed(|clock| clock.wall_us(now))?;
         let wall_us = now.wall_ms.saturating_mul(1_000);

@@ -43,7 +43,10 @@ impl Core {
             Ok(true) if command.id == Some(RequestId::READ_ONLY) => context.reply.send(Response::SessionExpired),
             Ok(true) => {
                 let fuel = self.command_costs.expected(&command.arguments);
-                self.process_write(Write { commands: WriteCommands::One(command), context, fuel });
+                let write = Write { commands: WriteCommands::One(command), context, fuel };
+                if let Some(write) = self.pending.writes.enter(write, self.now.mono_us) {
+                    self.propose_write(write);
+                }
             }
             Ok(false) => self.start_read(command, context),
         }
@@ -59,21 +62,14 @@ impl Core {
         }
         let fuel = transaction.commands.iter().map(|command| self.command_costs.expected(command));
         let fuel = fuel.fold(0, u64::saturating_add).min(ENTRY_FUEL_MAX);
-        self.process_write(Write { commands: WriteCommands::Transaction(transaction), context, fuel });
-    }
-
-    /// Proposes a write now, or queues it until expensive writes before it are applied.
-    fn process_write(&mut self, write: Write) {
+        let write = Write { commands: WriteCommands::Transaction(transaction), context, fuel };
         if let Some(write) = self.pending.writes.enter(write, self.now.mono_us) {
             self.propose_write(write);
         }
-        while let Some(excess) = self.pending.writes.pop_excess() {
-            excess.end_overloaded();
-        }
     }
 
-    /// Proposes the queued writes whose turn has come. A node that no longer leads routes them
-    /// again, to the new leader.
+    /// Proposes the queued writes whose turn has come, and rejects those beyond the limit of the
+    /// queue. A node that no longer leads routes them again, to the new leader.
     pub(super) fn release_writes(&mut self, out: &mut Vec<Action>) {
         if !self.is_leader() {
             for request in self.pending.writes.drain() {
@@ -82,6 +78,9 @@ impl Core {
         }
         while let Some(write) = self.pending.writes.next() {
             self.propose_write(write);
+        }
+        while let Some(excess) = self.pending.writes.pop_excess() {
+            excess.end_overloaded();
         }
     }
 
@@ -101,8 +100,8 @@ impl Core {
         self.pending.reads.collect(query(command, context, time_ms));
     }
 
-    /// Starts the next group of linearizable reads if it is time. `on_barrier` continues them once a
-    /// quorum has confirmed that this node still leads.
+    /// Starts the next group of linearizable reads if it is time. `on_barrier` continues them once
+    /// a quorum has confirmed that this node still leads.
     pub(super) fn start_reads(&mut self, out: &mut Vec<Action>) {
         if !self.is_leader() {
             let lost = self.pending.reads.take_collected();
@@ -161,8 +160,8 @@ impl Core {
         }
         let id = self.pending.reads.next_id();
         match self.raft.read_local(id) {
-            // The read gets its time when the leader has answered. An earlier time could precede that
-            // of a read that has already finished on another node.
+            // The read gets its time when the leader has answered. An earlier time could precede
+            // that of a read that has already finished on another node.
             Ok(()) => self.pending.reads.wait(id, vec![query(command, context, None)]),
             Err(error) => {
                 self.on_refused(error, PendingRequest { body: RequestBody::Command(command), context });

@@ -17,8 +17,9 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 
 /// How long the cluster can return to the old engine after a switch, in microseconds: ten minutes.
 const WATCH_US: u64 = 600_000_000;
-/// After a step that took a certain time, the next one waits for this multiple of it. Applying is only
-/// a part of that time, so about three quarters of the time for applying entries are left to clients.
+/// After a step that took a certain time, the next one waits for this multiple of it. Applying is
+/// only a part of that time, so about three quarters of the time for applying entries are left to
+/// clients.
 const PAUSE_FACTOR: u64 = 1;
 /// Interval between two reports of a failed read, in microseconds.
 const REPORT_US: u64 = 1_000_000;
@@ -57,8 +58,8 @@ impl Core {
             }
             Err(reason) => return context.reply.send(Response::UpgradeRefused(reason)),
         };
-        // Entries that are not applied yet may contain the missing report of a voter. The upgrade is
-        // then proposed, and checked again when its own entry is applied.
+        // Entries that are not applied yet may contain the missing report of a voter. The upgrade
+        // is then proposed, and checked again when its own entry is applied.
         let is_behind = self.raft.applied() < self.raft.last().index;
         let command = match self.control.plan_upgrade(&upgrade) {
             Ok((_, step @ (UpgradeStep::Wait | UpgradeStep::Switch)))
@@ -104,8 +105,8 @@ impl Core {
         );
     }
 
-    /// A node reports that the new engine has failed to answer a read. The cluster returns to the old
-    /// engine.
+    /// A node reports that the new engine has failed to answer a read. The cluster returns to the
+    /// old engine.
     pub(super) fn on_engine_failure_reported(&mut self, change: u64, reason: String, context: RequestContext) {
         let is_current = |current: &Arc<EngineChange>| current.id == change && current.is_reversible();
         if !self.control.changes.current().is_some_and(is_current) {
@@ -120,8 +121,8 @@ impl Core {
         if self.control.format_level < needed {
             // The level rises within a second after the last member has been upgraded.
             return context.reply.send(Response::NotDone(format!(
-                "the cluster has format level {}, and changes of the engine need level {needed}; upgrade all members to \
-                 this version of outboard, and make sure that they are connected",
+                "the cluster has format level {}, and changes of the engine need level {needed}; upgrade all members \
+                 to this version of outboard, and make sure that they are connected",
                 self.control.format_level
             )));
         }

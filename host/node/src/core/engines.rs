@@ -150,7 +150,8 @@ impl Core {
                     unseen.insert(engine.digest, report);
                 }
                 None if refused == Some(false) => {}
-                // A refused engine is tested again after each start, because the node may have more memory.
+                // A refused engine is tested again after each start, because the node may have more
+                // memory.
                 None => self.engines.prepare(engine, out),
             }
         }
@@ -161,8 +162,8 @@ impl Core {
         self.send_readiness(out);
     }
 
-    /// Sends this node's reports that the control state does not show, unless an earlier attempt may
-    /// still succeed.
+    /// Sends this node's reports that the control state does not show, unless an earlier attempt
+    /// may still succeed.
     pub(super) fn send_readiness(&mut self, out: &mut Vec<Action>) {
         let now = self.now;
         let applied = self.raft.applied();
@@ -184,8 +185,8 @@ impl Core {
     pub(super) fn propose_readiness(&mut self, readiness: EngineReadiness, context: RequestContext) {
         let request = AdminRequest::EngineReadiness(readiness.clone());
         if !self.has_applied_earlier_terms() {
-            // Entries of earlier leaders may hold the report. This node knows their content only when
-            // they are applied.
+            // Entries of earlier leaders may hold the report. This node knows their content only
+            // when they are applied.
             return self.postpone(PendingRequest { body: RequestBody::Admin(request), context });
         }
         let applied = self.raft.applied();
@@ -199,8 +200,8 @@ impl Core {
         self.propose_admin(Command::EngineReadiness(readiness), request, context);
     }
 
-    /// An engine was tested. Reports the result, and continues to apply entries if they were waiting
-    /// for the engine.
+    /// An engine was tested. Reports the result, and continues to apply entries if they were
+    /// waiting for the engine.
     pub(super) fn on_engine_prepared(&mut self, digest: Digest, check: EngineCheck, out: &mut Vec<Action>) {
         self.engines.preparing.remove(&digest);
         match check {
@@ -223,7 +224,8 @@ impl Core {
         self.check_engines(out);
     }
 
-    /// Sends a report of this node to the leader, which appends it to the log. The reply is ignored.
+    /// Sends a report of this node to the leader, which appends it to the log. The reply is
+    /// ignored.
     fn submit(&mut self, readiness: EngineReadiness, out: &mut Vec<Action>) {
         let body = RequestBody::Admin(AdminRequest::EngineReadiness(readiness));
         let request = Request { timeout_ms: READINESS_TIMEOUT_MS, body };

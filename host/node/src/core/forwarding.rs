@@ -55,8 +55,8 @@ impl Core {
         }
     }
 
-    /// Asks all connected nodes to tell the leader the new address of this node, which does not know
-    /// any leader. The request itself waits for one.
+    /// Asks all connected nodes to tell the leader the new address of this node, which does not
+    /// know any leader. The request itself waits for one.
     pub(super) fn relay_own_address(&mut self, request: &Request, owner: &Owner, out: &mut Vec<Action>) {
         if self.raft.leader().is_none() && *owner == self.as_owner() && is_own_address(&request.body, owner) {
             let encoded: Bytes = request.encode().into();

@@ -38,8 +38,8 @@ struct Committed {
     committed_us: u64,
 }
 
-/// Measures how long this node has been behind. The target is what the nodes had committed or applied
-/// at some moment. When this node has applied it, it gets a new target.
+/// Measures how long this node has been behind. The target is what the nodes had committed or
+/// applied at some moment. When this node has applied it, it gets a new target.
 #[derive(Default)]
 struct CatchUp {
     target: Index,
@@ -154,7 +154,8 @@ impl Core {
         if let Some(active) = after.active.as_ref().filter(|_| engine(after) != engine(&self.control)) {
             self.add_event(format!("the engine is {} since entry {}", engine_title(&active.engine), active.since));
         }
-        let (full, before) = (after.full_disks.nodes(), self.control.full_disks.nodes());
+        let full = after.full_disks.nodes();
+        let before = self.control.full_disks.nodes();
         for node in full.difference(before) {
             self.add_event(format!(
                 "the disk of {} is full: writes that add data are refused",
@@ -168,7 +169,8 @@ impl Core {
 
     /// Measures at every tick whether this node keeps up with the others.
     pub(super) fn measure_lag(&mut self) {
-        let (applied, commit) = (self.raft.applied(), self.raft.commit());
+        let applied = self.raft.applied();
+        let commit = self.raft.commit();
         let catch_up = &mut self.measurements.catch_up;
         // A new leader may not know yet which entries of earlier terms are committed.
         let leads = self.raft.leader() == Some(self.raft.id()) && self.raft.term_at(applied) == Some(self.raft.term());

@@ -426,8 +426,8 @@ impl Core {
             self.lifecycle.end();
             let reason = format!(
                 "the log ends at {}, but this node has acknowledged later entries to the leader, {}: the data \
-                 directory is an older copy, or was emptied. Start the node again; its acknowledgements do not count until \
-                 peers restore the lost data",
+                 directory is an older copy, or was emptied. Start the node again; its acknowledgements do not count \
+                 until peers restore the lost data",
                 self.raft.last(),
                 envelope.from
             );

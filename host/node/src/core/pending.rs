@@ -274,8 +274,8 @@ impl Proposals {
 /// Reads that wait for their read index, and reads whose read index is not applied yet.
 ///
 /// The leader collects linearizable reads, and confirms its leadership once for a group of them. A
-/// group starts when the reads of the previous one have run. A single read therefore starts at once,
-/// and many clients share the messages to the other nodes.
+/// group starts when the reads of the previous one have run. A single read therefore starts at
+/// once, and many clients share the messages to the other nodes.
 #[derive(Default)]
 pub(super) struct Reads {
     next: u64,

@@ -10,12 +10,10 @@ use super::pending::{PendingRequest, RequestContext};
 use super::state_check::ISOLATED;
 use super::{Action, Core};
 use crate::reply::ReplyHandle;
-use crate::workers::changes::ChangesRequest;
 use bytes::Bytes;
 use outboard_raft::{NodeId, RaftError};
-use outboard_wire::client::{LocalRequest, NodeAddress, Owner, Request, RequestBody, Response};
+use outboard_wire::client::{NodeAddress, Owner, Request, RequestBody, Response};
 use outboard_wire::limits::{PARKED_REQUESTS_MAX, PENDING_REQUESTS_MAX, REQUEST_TIMEOUT_MS_MAX};
-use std::time::Duration;
 
 /// Where the leader is, as seen from this node.
 enum Leader {
@@ -60,15 +58,7 @@ impl Core {
     pub(super) fn route(&mut self, request: PendingRequest, out: &mut Vec<Action>) {
         let PendingRequest { body, context } = request;
         match (body, self.locate_leader()) {
-            (RequestBody::Local(LocalRequest::Changes { from, filter }), leader) => {
-                // A node without a leader may have been cut off. Another one may know more.
-                if matches!(leader, Leader::Unavailable) {
-                    return context.reply.send(Response::NotDone("this node has no leader".into()));
-                }
-                let wait = Duration::from_micros(context.deadline_us.saturating_sub(self.now.mono_us));
-                out.push(Action::Changes(ChangesRequest { from, filter, wait, reply: context.reply }));
-            }
-            (RequestBody::Local(request), _) => self.process_local(request, context.reply, out),
+            (RequestBody::Local(request), _) => self.process_local(request, context, out),
             (RequestBody::Command(command), _) if self.can_read_here(&command) => {
                 self.read_here(command, context, out);
             }
@@ -79,6 +69,11 @@ impl Core {
             (RequestBody::Update(update), Leader::Here) => self.process_update(update, context),
             (RequestBody::Admin(request), Leader::Here) => self.process_admin(request, context),
         }
+    }
+
+    /// Whether this node leads, or is connected to the leader.
+    pub(super) fn reaches_leader(&self) -> bool {
+        !matches!(self.locate_leader(), Leader::Unavailable)
     }
 
     fn locate_leader(&self) -> Leader {

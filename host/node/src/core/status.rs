@@ -4,12 +4,13 @@
 //! The node that receives a `status` request queries all other nodes, waits up to a second, and
 //! combines the answers.
 
-use super::pending::RetryPolicy;
+use super::pending::{RequestContext, RetryPolicy};
 use super::{Action, Core, Now};
 use crate::control::Member;
 use crate::permission::{ANY, DATA, READ, Rule};
 use crate::reply::ReplyHandle;
 use crate::settings::{Durability, STATUS_TIMEOUT_MS};
+use crate::workers::changes::ChangesRequest;
 use outboard_raft::{NodeId, RoleKind};
 use outboard_sandbox::{CommandSpec, Component};
 use outboard_wire::client::{CommandInfo, LocalRequest, NodeAddress, Request, RequestBody, Response, ResponseFrame};
@@ -19,6 +20,7 @@ use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::{ClusterStatus, MemberStatus, NodeStatus};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// How long the status shows that a change of the engine has failed, in milliseconds: an hour.
 const FAILED_CHANGE_SHOWN_MS: u64 = 3_600_000;
@@ -76,7 +78,8 @@ struct NodeReport {
 
 impl Core {
     /// Processes a request that does not need the leader.
-    pub(super) fn process_local(&mut self, request: LocalRequest, reply: ReplyHandle, out: &mut Vec<Action>) {
+    pub(super) fn process_local(&mut self, request: LocalRequest, context: RequestContext, out: &mut Vec<Action>) {
+        let RequestContext { reply, deadline_us, .. } = context;
         match request {
             LocalRequest::Status => self.on_status(false, reply, out),
             LocalRequest::StatusWithReasons => self.on_status(true, reply, out),
@@ -85,7 +88,14 @@ impl Core {
             LocalRequest::EngineList => reply.send(Response::Engines(self.control.infos())),
             LocalRequest::EngineChanges => reply.send(Response::EngineChanges(self.control.changes.list())),
             LocalRequest::EngineCommands => reply.send(self.engine_commands()),
-            LocalRequest::Changes { .. } => unreachable!("`route` passes these requests on"),
+            // A node without a leader may have been cut off. Another one may know more.
+            LocalRequest::Changes { .. } if !self.reaches_leader() => {
+                reply.send(Response::NotDone("this node has no leader".into()));
+            }
+            LocalRequest::Changes { from, filter } => {
+                let wait = Duration::from_micros(deadline_us.saturating_sub(self.now.mono_us));
+                out.push(Action::Changes(ChangesRequest { from, filter, wait, reply }));
+            }
             // The event loop processes requests of connected clients.
             LocalRequest::Renew { .. } | LocalRequest::CheckPermission { .. } => {
                 reply.send(Response::Invalid("only a connected client can make this request for itself".into()));

@@ -117,8 +117,8 @@ impl Core {
         context: RequestContext,
     ) -> Result<Position, (RaftError, RequestContext)> {
         let stamped = TimestampedCommand { command, time_ms: self.log_time_ms(), behind_ms: self.clock.behind_ms() };
-        // A new cluster begins at the highest level that its members are known to support. At least, it
-        // gets the level that its first engine needs.
+        // A new cluster begins at the highest level that its members are known to support. At
+        // least, it gets the level that its first engine needs.
         let is_first = matches!(stamped.command, Command::InitEngine(_));
         let common = self.common_format_level().filter(|_| is_first).unwrap_or_default();
         let level = self.control.format_level.max(stamped.command.format_level()).max(common);

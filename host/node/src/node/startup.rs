@@ -166,7 +166,8 @@ impl NodeParts {
             assemble(self.node, core_settings, SHORT_READ_FUEL_MAX, change_bytes, &transport, &loop_sender);
         let (mut threads, persist_jobs) = Threads::start(&folder.own.name, workers, &jobs, clock);
         start_maintenance(&mut threads, folder, settings, &jobs, self.disk, self.store.clone(), loop_sender.clone());
-        let (store, to_loop) = (self.store, loop_sender.clone());
+        let store = self.store;
+        let to_loop = loop_sender.clone();
         threads.spawn("persist", move || persist::run(&store, &to_loop, &persist_jobs));
         // A node that joined a cluster, or was created together with others, is not the only one
         // that has the authority's key.

@@ -33,8 +33,8 @@ const BATCH_FUEL_MAX: u64 = ENTRY_FUEL_MAX / 16;
 /// the batch has deleted, and an entry is not charged for the deletions of earlier entries.
 const BATCH_KEYS_MAX: usize = 512;
 
-/// Maximum total size of the keys that one entry changes, in bytes. Beyond it, clients are told that
-/// any key may have changed. The messages of an entry are limited by its own size.
+/// Maximum total size of the keys that one entry changes, in bytes. Beyond it, clients are told
+/// that any key may have changed. The messages of an entry are limited by its own size.
 const ENTRY_CHANGES_BYTES_MAX: usize = 4 << 20;
 
 /// The results of the entries that were applied since the last commit.

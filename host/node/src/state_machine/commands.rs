@@ -91,8 +91,8 @@ impl StateMachine {
             let seed = if place == 0 { at.seed } else { SplitMix64::mix(at.seed ^ place as u64) };
             Call { at: Moment { seed, ..at }, command }
         };
-        // The engine does not know messages. If it fails, another engine may run the commands, so this
-        // is decided only once.
+        // The engine does not know messages. If it fails, another engine may run the commands, so
+        // this is decided only once.
         let are_messages: Vec<bool> = commands.iter().map(|command| self.is_message(command)).collect();
         let calls = commands.iter().map(Vec::as_slice).enumerate();
         let (places, calls): (Vec<usize>, Vec<Call<'_>>) =
@@ -148,8 +148,8 @@ impl StateMachine {
     }
 
     /// Breaks the watchers of all keys that a command may have written, and records the change for
-    /// clients that follow the changes. The keys are those among its arguments and those that it has
-    /// reported as changed. If there are neither, it may have written any key.
+    /// clients that follow the changes. The keys are those among its arguments and those that it
+    /// has reported as changed. If there are neither, it may have written any key.
     fn on_written(&mut self, at: Moment, arguments: &[&[u8]], reported: Option<Vec<Bytes>>, batch: &mut Batch) {
         let applier = self.applier.as_ref().expect("an engine ran the command");
         let spec = arguments.first().and_then(|name| applier.component().engine_command(name));
@@ -172,8 +172,8 @@ impl StateMachine {
     }
 }
 
-/// The reply to PUBLISH. The node does not know the subscribers; a listener on it replaces the number
-/// with that of its own subscribers.
+/// The reply to PUBLISH. The node does not know the subscribers; a listener on it replaces the
+/// number with that of its own subscribers.
 const NO_SUBSCRIBERS: Bytes = Bytes::from_static(b":0\r\n");
 
 /// The message that a PUBLISH sends.

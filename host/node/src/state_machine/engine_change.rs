@@ -51,7 +51,8 @@ pub(super) struct Standby {
 
 impl StateMachine {
     /// Switches to another engine if all conditions are met when the entry is applied, or begins to
-    /// convert the tables for it. Otherwise the entry changes nothing, and the response has the reason.
+    /// convert the tables for it. Otherwise the entry changes nothing, and the response has the
+    /// reason.
     pub(super) fn upgrade(&mut self, at: Moment, upgrade: &Upgrade, txn: &mut Transaction) -> Result<Response, Halt> {
         let to = match self.control.plan_upgrade(upgrade) {
             Ok((to, UpgradeStep::Switch)) => to.clone(),
@@ -67,14 +68,15 @@ impl StateMachine {
             None => self.change_in_place(moment, to),
         };
         if self.applied_state.format_level < 2 {
-            // At that level, a change was not recorded, the engine was not opened first, and the applied
-            // state had only the layout of the engine.
+            // At that level, a change was not recorded, the engine was not opened first, and the
+            // applied state had only the layout of the engine.
             let component = self.component_store.load(&change.to.engine.digest);
             let component = component.expect("the entry is applied only if it is available");
             let applier = Applier::new(self.component_store.sandbox(), component, change.to.generation);
             let layouts = [change.to.engine.layout.clone()].into();
             self.activate(&ChangeSide { layouts, ..change.to.clone() }, moment, applier);
-            let (from, to) = (change.from.engine, change.to.engine);
+            let from = change.from.engine;
+            let to = change.to.engine;
             return Ok(Response::Upgraded(Box::new(Upgraded { from, to, index: at.index, pause_us: 0 })));
         }
         let applier = match self.open_engine(&change.to, txn)? {
@@ -94,13 +96,14 @@ impl StateMachine {
         self.save_change(change.clone(), txn)?;
         let pause_us = (self.stopwatch)().saturating_sub(began_us);
         let EngineChange { from, to, .. } = change;
-        tracing::info!(from = %from.engine.digest, to = %to.engine.digest, index = at.index, pause_us, "engine switched");
+        let index = at.index;
+        tracing::info!(from = %from.engine.digest, to = %to.engine.digest, index, pause_us, "engine switched");
         let upgraded = Upgraded { from: from.engine, to: to.engine, index: at.index, pause_us };
         Ok(Response::Upgraded(Box::new(upgraded)))
     }
 
-    /// Begins a change: converts the tables if the new engine has another layout, and lets the nodes
-    /// try it.
+    /// Begins a change: converts the tables if the new engine has another layout, and lets the
+    /// nodes try it.
     pub(super) fn begin_change(
         &mut self,
         at: Moment,
@@ -205,8 +208,8 @@ impl StateMachine {
         Ok(Response::Done)
     }
 
-    /// Ends a change: keeps the new engine for good, returns to the old one, or cancels the change if
-    /// the cluster has not switched yet.
+    /// Ends a change: keeps the new engine for good, returns to the old one, or cancels the change
+    /// if the cluster has not switched yet.
     pub(super) fn end_change(
         &mut self,
         at: Moment,
@@ -239,9 +242,11 @@ impl StateMachine {
                         Err(reason) => return Ok(Response::UpgradeRefused(reason)),
                     }
                 }
-                let (from, to) = (change.to.engine.clone(), change.from.engine.clone());
+                let from = change.to.engine.clone();
+                let to = change.from.engine.clone();
                 let pause_us = (self.stopwatch)().saturating_sub(began_us);
-                tracing::warn!(from = %from.digest, to = %to.digest, index = at.index, pause_us, "returned to the old engine");
+                let index = at.index;
+                tracing::warn!(from = %from.digest, to = %to.digest, index, pause_us, "returned to the old engine");
                 response = Response::Upgraded(Box::new(Upgraded { from, to, index: at.index, pause_us }));
             }
         }
@@ -250,8 +255,8 @@ impl StateMachine {
         Ok(response)
     }
 
-    /// Runs commands on the active engine. If it fails, and the old engine of a change can run them,
-    /// the result is that of the old engine. The cluster then returns to it: see
+    /// Runs commands on the active engine. If it fails, and the old engine of a change can run
+    /// them, the result is that of the old engine. The cluster then returns to it: see
     /// [`StateMachine::after_command`].
     pub(super) fn run(&mut self, calls: &[Call<'_>], batch: &mut Batch) -> Result<Option<TransactionOutcome>, Halt> {
         let tried = self.try_new_engine(calls, batch);
@@ -367,9 +372,9 @@ impl StateMachine {
         Ok(())
     }
 
-    /// The changes of the running entry that affect the tables of the standby engine; `None` if they
-    /// are too large. `reported` are those that the active engine has reported, if it publishes its
-    /// records.
+    /// The changes of the running entry that affect the tables of the standby engine; `None` if
+    /// they are too large. `reported` are those that the active engine has reported, if it
+    /// publishes its records.
     fn changes_to_mirror(&self, txn: &Transaction, reported: Option<Vec<Change>>) -> Result<Option<Vec<Change>>, Halt> {
         let Some(Standby { mirror: Some(_), .. }) = &self.standby else { return Ok(Some(Vec::new())) };
         let Some(change) = self.control.changes.current() else { return Ok(Some(Vec::new())) };
@@ -399,7 +404,8 @@ impl StateMachine {
             batch.txn.commit_command();
             Ok(converted)
         };
-        let (mut rest, mut length) = (changes, CONVERT_RECORDS_MAX as usize);
+        let mut rest = changes;
+        let mut length = CONVERT_RECORDS_MAX as usize;
         for _ in 0..MIRROR_CALLS_MAX {
             if rest.is_empty() {
                 break;
@@ -426,8 +432,16 @@ impl StateMachine {
         // The tables may then have records of both layouts, also for the old engine.
         from.layouts.insert(to.layout.clone());
         let to = ChangeSide { engine: to, ..from.clone() };
-        let (switched, no_way_back, ended) = (None, None, None);
-        EngineChange { id: at.index, began_ms: at.time_ms, from, to, copy: None, switched, no_way_back, ended }
+        EngineChange {
+            id: at.index,
+            began_ms: at.time_ms,
+            from,
+            to,
+            copy: None,
+            switched: None,
+            no_way_back: None,
+            ended: None,
+        }
     }
 
     fn active_side(&self) -> ChangeSide {
@@ -445,8 +459,8 @@ impl StateMachine {
         Ok(())
     }
 
-    /// Starts an engine on its tables. The inner error is the reason why it cannot open them. Must be
-    /// called before the entry writes anything.
+    /// Starts an engine on its tables. The inner error is the reason why it cannot open them. Must
+    /// be called before the entry writes anything.
     fn open_engine(&self, side: &ChangeSide, txn: &mut Transaction) -> Result<Result<Applier, String>, Halt> {
         let digest = &side.engine.digest;
         let component = self.component_store.load(digest).expect("the entry is applied only if it is available");
@@ -485,7 +499,8 @@ impl StateMachine {
         Ok(())
     }
 
-    /// Prepares the standby engine of the current change. Returns false if its component is missing.
+    /// Prepares the standby engine of the current change. Returns false if its component is
+    /// missing.
     pub(super) fn load_standby(&mut self) -> bool {
         let Some(change) = self.control.changes.current().filter(|change| change.needs_standby()) else { return true };
         if self.standby.is_some() {
@@ -534,8 +549,8 @@ impl StateMachine {
         generations
     }
 
-    /// Deletes some records of tables that are no longer used. Returns false if there are none. These
-    /// deletions are not part of the replicated state.
+    /// Deletes some records of tables that are no longer used. Returns false if there are none.
+    /// These deletions are not part of the replicated state.
     pub(crate) fn remove_garbage(&mut self) -> Result<bool, Halt> {
         let Some((table, key)) = self.garbage.clone() else { return Ok(false) };
         let mut first = 1;
@@ -543,7 +558,8 @@ impl StateMachine {
             let lowest = Table::engine(first, 0);
             let start = if table < lowest { (lowest, &b""[..]) } else { (table, &key[..]) };
             let mut batch = StoreBatch::new(self.store.applied());
-            let (mut bytes, mut last) = (0, None);
+            let mut bytes = 0;
+            let mut last = None;
             let records = self.store.view().records_between(start, Table::engine(used, 0));
             for record in records.take(GARBAGE_RECORDS) {
                 let (table, key, value) = record?;
@@ -599,7 +615,8 @@ fn compare(active: &TransactionOutcome, new: Tried) -> Comparison {
 
 /// Why the cluster will not be able to return to the old engine after the switch.
 fn why_irreversible(change: &EngineChange) -> Option<String> {
-    let (from, to) = (&change.from.engine, &change.to.engine);
+    let from = &change.from.engine;
+    let to = &change.to.engine;
     if change.shares_tables() {
         let reads = from.can_use(&to.layout);
         return (!reads).then(|| format!("it cannot read records with the layout {}", to.layout));
@@ -629,7 +646,8 @@ fn next_records(txn: &Transaction, generation: u32, copy: &CopyProgress) -> Resu
         0..LAST_PLAIN_TABLE => Table::engine(generation, 1 << 30),
         LAST_PLAIN_TABLE.. => Table::engine(generation + 1, 0),
     };
-    // The last converted record may still exist. It comes first then, and must not use up the limits.
+    // The last converted record may still exist. It comes first then, and must not use up the
+    // limits.
     let last_bytes = txn.get(start, key)?.map_or(0, |value| size_of::<Table>() + key.len() + value.len());
     let records = txn.records_between((start, key), end, copy.slice as usize + 1, last_bytes + CONVERT_BYTES_MAX)?;
     let is_new = |table: Table, found: &[u8]| copy.last.is_none() || (table, found) > (start, key);

@@ -88,8 +88,8 @@ impl StateMachine {
         }
     }
 
-    /// Instantiates the engines that are in use if their components are available. Returns false only
-    /// if a component is missing.
+    /// Instantiates the engines that are in use if their components are available. Returns false
+    /// only if a component is missing.
     pub(super) fn try_load(&mut self) -> bool {
         if let Some(active) = self.applied_state.active.as_ref().filter(|_| self.applier.is_none()) {
             let Some(component) = self.component_store.load(&active.engine.digest) else { return false };

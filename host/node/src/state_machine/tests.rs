@@ -350,7 +350,8 @@ fn a_node_that_stops_does_not_first_apply_its_backlog() {
 #[test]
 fn a_batch_ends_by_what_its_entries_write_and_answer() {
     let mut machine = TestMachine::with_engine(outboard_embedded::KV);
-    let (big, keys) = ("1048570", ["a", "b", "c", "d", "e", "f", "g", "h"]);
+    let big = "1048570";
+    let keys = ["a", "b", "c", "d", "e", "f", "g", "h"];
     for key in keys {
         machine.push(1_000, engine_command(&["SETRANGE", key, big, "x"]));
     }

@@ -49,7 +49,8 @@ const FRAMES_WAITING: usize = 8;
 pub(crate) async fn send(context: TaskContext, request: SnapshotRequest) {
     let published = context.published.get();
     let meta = published.state.snapshot_meta();
-    let (to, at) = (request.to, meta.position);
+    let to = request.to;
+    let at = meta.position;
     tracing::info!(%to, %at, "sending a snapshot");
     let sent = stream_out(&context, request, &meta, published).await;
     match &sent {
@@ -99,7 +100,8 @@ fn text(error: NetError) -> String {
 /// Sends the manifest: the hashes of all chunks, and the last frame. Returns the number of chunks.
 async fn send_list(stream: &mut BulkStream, records: RecordIter) -> Result<usize, String> {
     let mut frames = Frames::of(records);
-    let (mut list, mut count) = (vec![LIST], 0);
+    let mut list = vec![LIST];
+    let mut count = 0;
     while let Some(frame) = frames.next().await {
         if frame.first() == Some(&END) {
             stream.write_frame(std::mem::take(&mut list).into()).await.map_err(text)?;
@@ -121,7 +123,8 @@ async fn send_wanted(stream: &mut BulkStream, records: RecordIter, wanted: &[u8]
         return Ok(0);
     }
     let mut frames = Frames::of(records);
-    let (mut number, mut sent) = (0, 0);
+    let mut number = 0;
+    let mut sent = 0;
     while let Some(frame) = frames.next().await {
         if wanted.get(number / 8).is_some_and(|bits| bits & 1 << (number % 8) != 0) {
             stream.write_frame(frame).await.map_err(text)?;

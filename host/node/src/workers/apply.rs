@@ -113,8 +113,8 @@ impl ApplyWorker {
         self.stalled = applied.missing_engine.is_some();
         let replies = std::mem::take(&mut applied.replies);
         let changes = applied.changes.take();
-        // Before the replies, so that a client that subscribes after it has received one does not get
-        // the changes that the reply confirms.
+        // Before the replies, so that a client that subscribes after it has received one does not
+        // get the changes that the reply confirms.
         self.changes.add(applied.index.0, changes);
         let note = self.report(applied);
         let answer = || replies.into_iter().for_each(|(reply, response)| reply.send(response));

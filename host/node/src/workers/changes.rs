@@ -1,8 +1,8 @@
 //! The latest changes of the data, and the clients that wait for the next ones.
 //!
-//! The apply worker adds the changes of each batch to the [`ChangeHistory`]. This costs little if no
-//! client waits. Otherwise it wakes the [`ChangesWorker`], which finds the clients that want to see
-//! these changes and answers them. A client that has its response asks again from the index at
+//! The apply worker adds the changes of each batch to the [`ChangeHistory`]. This costs little if
+//! no client waits. Otherwise it wakes the [`ChangesWorker`], which finds the clients that want to
+//! see these changes and answers them. A client that has its response asks again from the index at
 //! which that response ends. So a node keeps nothing for a client that reads slowly, and a client
 //! can continue on another node.
 //!
@@ -157,8 +157,8 @@ impl ChangesWorker {
         while self.step(true) {}
     }
 
-    /// Waits for news if `blocks` is set, and answers the requests that can be answered. Returns false
-    /// at the end.
+    /// Waits for news if `blocks` is set, and answers the requests that can be answered. Returns
+    /// false at the end.
     fn step(&mut self, blocks: bool) -> bool {
         let history = self.history.clone();
         let mut state = history.lock();
@@ -174,7 +174,9 @@ impl ChangesWorker {
             }
             state = history.woken.wait_timeout(state, deadline - now).unwrap_or_else(PoisonError::into_inner).0;
         }
-        let (oldest, newest, has_ended) = (state.oldest, state.newest, state.has_ended);
+        let oldest = state.oldest;
+        let newest = state.newest;
+        let has_ended = state.has_ended;
         let requests = std::mem::take(&mut state.requests);
         let is_awaited = !self.waiting.by_id.is_empty();
         let news = if is_awaited { state.since(self.seen + 1, usize::MAX) } else { Vec::new() };

@@ -5,7 +5,8 @@
 //! the queue is dropped.
 //!
 //! The queues have no limits of their own, because their input is limited: the core hands out
-//! entries within the limits of `outboard_raft::Config`, and requests within `PENDING_REQUESTS_MAX`.
+//! entries within the limits of `outboard_raft::Config`, and requests within
+//! `PENDING_REQUESTS_MAX`.
 
 pub(crate) mod append;
 pub(crate) mod apply;

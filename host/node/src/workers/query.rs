@@ -221,8 +221,8 @@ struct Reader {
     candidate: Option<(u64, Querier)>,
     /// Number of reads that could have been tried.
     untried: u32,
-    /// The last change and command for which a read took too long on the new engine. This thread then
-    /// tries no more of them.
+    /// The last change and command for which a read took too long on the new engine. This thread
+    /// then tries no more of them.
     too_slow: Option<(u64, Vec<u8>)>,
 }
 
@@ -231,8 +231,8 @@ impl Reader {
         Reader { sandbox, loop_sender, querier: None, candidate: None, untried: 0, too_slow: None }
     }
 
-    /// Calls `run` with the querier of the published engine. If the engine fails, and the cluster can
-    /// return to the old one, the old one answers the read. Returns `None` if `run` does.
+    /// Calls `run` with the querier of the published engine. If the engine fails, and the cluster
+    /// can return to the old one, the old one answers the read. Returns `None` if `run` does.
     fn read(
         &mut self,
         published: &Published,
@@ -276,9 +276,9 @@ impl Reader {
 }
 
 impl Reader {
-    /// While the cluster can return to the old engine: runs a long read with much fuel. If that is not
-    /// enough, but the read is a short one for the old engine, the new engine has failed, for example in
-    /// a loop without end. Returns `None` if the read is long for both.
+    /// While the cluster can return to the old engine: runs a long read with much fuel. If that is
+    /// not enough, but the read is a short one for the old engine, the new engine has failed, for
+    /// example in a loop without end. Returns `None` if the read is long for both.
     fn read_watched(&mut self, published: &Published, query: &Query) -> Result<Option<Response>, Halt> {
         let Some((change, component, generation)) = &published.fallback else { return Ok(None) };
         let (at, arguments) = moment_and_arguments(published, query);
@@ -326,8 +326,8 @@ impl Reader {
         let (_, querier) = self.candidate.insert((*change, querier));
         let mut tried = run(querier, at, arguments);
         if matches!(tried, Ok(None)) {
-            // A short read is a long one on the new engine. If it is too long for a command that writes,
-            // this counts as a failure, as in `read_watched`.
+            // A short read is a long one on the new engine. If it is too long for a command that
+            // writes, this counts as a failure, as in `read_watched`.
             self.too_slow = Some((*change, name.to_vec()));
             let fuel = self.sandbox.limits().apply_fuel;
             let again = querier.try_query(published.view.clone(), at, arguments, fuel);

@@ -39,8 +39,8 @@ fn d4_a_leader_whose_disk_stalls_hands_leadership_over_and_the_cluster_goes_on()
     assert_eq!(cluster.leader(), Some(next));
 }
 
-/// The reports of all voters are committed, and a follower that has applied them reports this to the
-/// client. The leader may not have applied them yet, and must not decide before it has.
+/// The reports of all voters are committed, and a follower that has applied them reports this to
+/// the client. The leader may not have applied them yet, and must not decide before it has.
 #[test]
 fn a_leader_decides_about_an_upgrade_only_after_it_has_applied_the_reports_of_the_voters() {
     let mut cluster = SteppedCluster::new();

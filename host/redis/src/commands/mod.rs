@@ -58,8 +58,8 @@ pub(crate) enum CommandRef {
 pub(crate) enum ParsedCommand {
     /// A command that the listener implements.
     Builtin { builtin: Builtin, spec: &'static Spec, arguments: Vec<Bytes> },
-    /// A command of the engine, by its index in the manifest, whether it writes, and whether its only
-    /// argument is a key.
+    /// A command of the engine, by its index in the manifest, whether it writes, and whether its
+    /// only argument is a key.
     Engine { place: usize, writes: bool, takes_one_key: bool, arguments: Vec<Bytes> },
     /// An unknown command, or a wrong number of arguments. `exec` is true if the command was
     /// EXEC, because an invalid EXEC ends the transaction.

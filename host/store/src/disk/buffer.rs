@@ -149,8 +149,8 @@ impl Buffer {
         newest
     }
 
-    /// Iterates over the writes in a range that a view with the number `view` sees, or returns `None`
-    /// if the range has none.
+    /// Iterates over the writes in a range that a view with the number `view` sees, or returns
+    /// `None` if the range has none.
     pub(crate) fn scan(self: &Arc<Self>, span: &Span, reverse: bool, view: SeqNo) -> Option<Scan> {
         let has_keys = self.read_lock().keys.range(tables(span)).next().is_some();
         has_keys.then(|| Scan {
@@ -426,7 +426,8 @@ mod tests {
         for (number, name) in names.iter().enumerate() {
             let (key, value) = steps.next().expect("a record").expect("memory");
             assert_eq!((key::split(&key).1, value.as_deref()), (name.as_bytes(), Some(&b"old"[..])));
-            let (last, new) = (&names[999 - number][..], format!("{number:04}x"));
+            let last = &names[999 - number][..];
+            let new = format!("{number:04}x");
             commit(&buffer, number as u64 + 2, &[2], &[(ONE, last, None), (ONE, &new, Some("new"))]);
         }
         assert!(steps.next().is_none());

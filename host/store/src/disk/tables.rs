@@ -193,8 +193,8 @@ pub(crate) struct Buffers {
     open: Arc<Buffer>,
     /// The closed buffers that are not on disk yet, newest first.
     closed: Vec<Arc<Buffer>>,
-    /// The buffer that was written to disk last. A lookup there is faster than one in the files, and
-    /// keys that were written recently are often needed again.
+    /// The buffer that was written to disk last. A lookup there is faster than one in the files,
+    /// and keys that were written recently are often needed again.
     written: Option<Arc<Buffer>>,
 }
 
@@ -228,8 +228,8 @@ impl ClosedBuffer {
     }
 }
 
-/// What a view sees: the writes below a sequence number, in some write buffers and in the files that
-/// existed when that number was the next one.
+/// What a view sees: the writes below a sequence number, in some write buffers and in the files
+/// that existed when that number was the next one.
 pub(crate) struct Snapshot {
     number: SeqNo,
     buffers: Arc<Buffers>,
@@ -370,9 +370,9 @@ impl Tree {
         }
     }
 
-    /// Closes the write buffer even if it is empty. The resulting file overlaps every other file that
-    /// was written from a whole buffer, because all of them contain the record with the applied
-    /// index.
+    /// Closes the write buffer even if it is empty. The resulting file overlaps every other file
+    /// that was written from a whole buffer, because all of them contain the record with the
+    /// applied index.
     pub(crate) fn close_small_buffer(&self) {
         self.close(&mut self.writing());
     }
@@ -421,8 +421,8 @@ impl Tree {
         (writing.written_out + writing.closed.len() as u64, writing.written_out)
     }
 
-    /// Removes the oldest closed buffer from the list after it was written to disk. Returns what the
-    /// caller has to drop after releasing its locks, because freeing a buffer takes time.
+    /// Removes the oldest closed buffer from the list after it was written to disk. Returns what
+    /// the caller has to drop after releasing its locks, because freeing a buffer takes time.
     pub(crate) fn on_written(&self) -> Arc<Buffers> {
         let mut writing = self.writing();
         let written = writing.closed.pop_front().map(|buffer| buffer.records);
@@ -488,9 +488,9 @@ impl Tree {
         let _ = self.inner.get_version_history_lock().maintenance(folder, unseen);
     }
 
-    /// If nothing was written since the newest view was created, moves its horizon forward, and returns
-    /// the previous snapshot. The view sees the same records without the buffers and files that have
-    /// been replaced in the meantime.
+    /// If nothing was written since the newest view was created, moves its horizon forward, and
+    /// returns the previous snapshot. The view sees the same records without the buffers and files
+    /// that have been replaced in the meantime.
     fn advance_newest_view(&self) -> Option<Snapshot> {
         let writing = self.writing();
         let newest = writing.newest.as_ref().and_then(Weak::upgrade)?;

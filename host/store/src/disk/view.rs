@@ -85,7 +85,8 @@ impl View for DiskView {
     /// the view, which would keep all later write buffers in memory as well, and reading all
     /// records can take minutes.
     fn records_between(self: Arc<Self>, start: (Table, &[u8]), end: Table) -> RecordIter {
-        let (pin, tables) = (self.horizon.pin(), self.tables.clone());
+        let pin = self.horizon.pin();
+        let tables = self.tables.clone();
         match self.scan_records(&Span::between(start, end), false) {
             Some(iter) => Box::new(AllRecords { iter, _pin: pin, _tables: tables }),
             None => Box::new(std::iter::empty()),

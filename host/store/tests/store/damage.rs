@@ -36,7 +36,8 @@ fn a_flipped_bit_gives_an_error_or_an_earlier_commit_and_never_a_panic() {
     let mut files = Vec::new();
     list(&path, &mut files);
     let files: Vec<_> = files.into_iter().map(|file| (fs::read(&file).expect("reads"), file)).collect();
-    let (mut refused, mut served) = (0, 0);
+    let mut refused = 0;
+    let mut served = 0;
     for (damaged, (good, _)) in files.iter().enumerate() {
         for position in (0..good.len()).step_by(1.max(good.len() / 12)) {
             // An open store writes to its files, so restore them before each attempt.

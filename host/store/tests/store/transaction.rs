@@ -105,7 +105,8 @@ proptest! {
         prop_assert_eq!(&after, &map);
         let limit = limit.max(1);
         let found = transaction.records_between((TABLE, &start), Table(NEIGHBOUR.0 + 1), limit, usize::MAX);
-        let found = found.expect("scans").into_iter().map(|(table, key, value)| ((table, key.to_vec()), value.to_vec()));
+        let found = found.expect("scans").into_iter();
+let found = found.map(|(table, key, value)| ((table, key.to_vec()), value.to_vec()));
         let expected = map.iter().filter(|((table, key), _)| (*table, key) >= (TABLE, &start)).take(limit);
         prop_assert_eq!(found.collect::<Vec<_>>(), expected.map(|(k, v)| (k.clone(), v.clone())).collect::<Vec<_>>());
 

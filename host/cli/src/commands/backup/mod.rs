@@ -128,7 +128,8 @@ fn report(kind: &str, file: &Path, summary: &BackupSummary, out: &mut Output) ->
 fn text(file: &Path, summary: &BackupSummary) -> [String; 2] {
     let BackupSummary { info, records, bytes, content_hash } = summary;
     let records = units::thousands(*records);
-    let (bytes, engine) = (units::size(*bytes), engine_title(&info.engine));
+    let bytes = units::size(*bytes);
+    let engine = engine_title(&info.engine);
     [
         format!("{}  {records} records at index {}, {bytes}, {engine}", file.display(), info.index),
         format!("content {content_hash}"),

@@ -102,7 +102,9 @@ fn report(
         document["dry_run"] = json!(cluster.is_none());
         return out.document(&document);
     }
-    let (records, index, dir) = (units::thousands(summary.records), summary.info.index, dir.display());
+    let records = units::thousands(summary.records);
+    let index = summary.info.index;
+    let dir = dir.display();
     match cluster {
         Some(cluster) => out.line(format!("cluster {cluster}  {records} records from index {index}  in {dir}"))?,
         None => out.line(format!("would restore {records} records from index {index} in {dir}"))?,

@@ -82,7 +82,8 @@ impl Nodes {
                 Ok(node) => {
                     let name = node.name().to_owned();
                     let address = node.address();
-                    let (redis, http) = (listener.address(), status_page.address());
+                    let redis = listener.address();
+                    let http = status_page.address();
                     listener.serve(&node);
                     status_page.serve(&node);
                     slots.push(Slot { dir, name, address, redis, http, node: Some(node) });

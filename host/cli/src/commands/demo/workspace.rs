@@ -18,7 +18,8 @@ use tempfile::TempDir;
 /// Port of the Redis listener of the first node. The other nodes use the following ports.
 const REDIS_PORT: u16 = 63_791;
 /// Ports for demos that cannot use the default ones. They lie below the range from which operating
-/// systems take the ports of outgoing connections, so no connection takes the port of a killed node.
+/// systems take the ports of outgoing connections, so no connection takes the port of a killed
+/// node.
 const SPARE_PORTS: Range<u16> = 10_000..20_000;
 
 /// The data directories of the nodes of a demo, and the context to connect to them.
@@ -121,8 +122,8 @@ pub(super) fn http_listeners(count: usize) -> Result<Vec<HttpListener>, CliError
     bind_ports(http::PORT, count, "status pages", on)
 }
 
-/// Binds `count` ports at the same time, so that they are different: from `first` on if all of these
-/// are free, and any spare ports otherwise.
+/// Binds `count` ports at the same time, so that they are different: from `first` on if all of
+/// these are free, and any spare ports otherwise.
 fn bind_ports<T>(
     first: u16,
     count: usize,

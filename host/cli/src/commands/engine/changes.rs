@@ -1,5 +1,5 @@
-//! `engine status`, `history`, `rollback`, `finalize` and `remove`: changes of the engine after they
-//! have begun.
+//! `engine status`, `history`, `rollback`, `finalize` and `remove`: changes of the engine after
+//! they have begun.
 
 use crate::error::CliError;
 use crate::global::Global;

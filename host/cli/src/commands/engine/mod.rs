@@ -1,5 +1,5 @@
-//! `engine`: inspects engines, lists those of the cluster, pushes new ones, and changes the engine of
-//! the cluster.
+//! `engine`: inspects engines, lists those of the cluster, pushes new ones, and changes the engine
+//! of the cluster.
 
 pub(crate) mod changes;
 pub(crate) mod component;
@@ -42,7 +42,8 @@ pub(crate) enum EngineCommand {
         /// File, name, or at least four digits of the digest
         #[arg(value_name = "FILE|DIGEST|NAME")]
         target: String,
-        /// Before the switch, run commands of clients on the new engine too, for this long; 0 for none
+        /// Before the switch, run commands of clients on the new engine too, for this long; 0 for
+        /// none
         #[arg(long, value_name = "TIME", default_value = "5s", value_parser = units::parse_duration)]
         trial: Duration,
         /// Don't switch if the new engine answers a command differently

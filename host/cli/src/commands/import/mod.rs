@@ -72,8 +72,8 @@ pub(crate) struct ImportArgs {
 pub(crate) enum LineFormat {
     /// A key, the separator, and the value until the end of the line
     Tsv,
-    /// {"key": …, "value": …}, where each is a string, {"utf8": …} or {"base64": …}; optionally with
-    /// "expires_ms": milliseconds since 1970
+    /// {"key": …, "value": …}, where each is a string, {"utf8": …} or {"base64": …}; optionally
+    /// with "expires_ms": milliseconds since 1970
     Jsonl,
 }
 

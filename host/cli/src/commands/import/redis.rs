@@ -148,7 +148,9 @@ impl RedisKeys {
 
     /// Fetches the next values of the current page.
     fn fetch(&mut self) -> io::Result<()> {
-        let (mut keys, mut expiries, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut keys = Vec::new();
+        let mut expiries = Vec::new();
+        let mut bytes = 0;
         while let Some((key, length, expires_ms)) = self.strings.pop_front() {
             self.count += 1;
             if key.len() > KEY_BYTES_MAX || length > VALUE_BYTES_MAX {
@@ -167,7 +169,8 @@ impl RedisKeys {
             match value {
                 Value::Bytes(value) => {
                     self.bar.inc((key.len() + value.len()) as u64);
-                    let (key, value) = (Bytes::from(key), Bytes::from(value));
+                    let key = Bytes::from(key);
+                    let value = Bytes::from(value);
                     self.found.push_back(Ok(Record { line, key, value, expires_ms }));
                 }
                 // The key was deleted meanwhile, or has another type now.

@@ -194,7 +194,8 @@ fn a_record_that_is_larger_than_a_step_does_not_end_a_conversion() {
 
 #[test]
 fn an_engine_with_its_own_storage_and_kv_can_follow_each_other() {
-    let (kv, redb) = (outboard_embedded::KV, outboard_embedded::REDB);
+    let kv = outboard_embedded::KV;
+    let redb = outboard_embedded::REDB;
     let mut machine = TestMachine::with_engine(kv);
     for key in 0..400 {
         assert_eq!(machine.call(&["SET", &format!("k{key:04}"), "v"]), reply("+OK\r\n"));

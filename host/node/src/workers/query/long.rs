@@ -231,7 +231,8 @@ impl LongWorker {
     fn answer(&mut self, query: Query, mono_us: impl Fn() -> u64 + Clone + Send + Sync + 'static) -> Result<(), Halt> {
         let client = query.reply.client();
         let reads = self.reads.clone();
-        let (received_us, deadline_us) = (query.received_us, query.deadline_us);
+        let received_us = query.received_us;
+        let deadline_us = query.deadline_us;
         let stopwatch = mono_us.clone();
         let started_us = stopwatch();
         let wanted = move || mono_us() < deadline_us && !client.is_disconnected() && !reads.is_closed();
