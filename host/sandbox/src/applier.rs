@@ -26,6 +26,7 @@ use crate::instance::{CallBudget, Instance};
 use crate::limits::{Limits, WARM_FUEL_PART, WARM_MEMORY_BYTES_MAX};
 use crate::outcome::{CallError, Done, Failure, Moment, NodeFault, Outcome, TransactionOutcome};
 use crate::sandbox::Sandbox;
+use crate::spares::Spares;
 use bytes::Bytes;
 use outboard_store::{Change, RangeIter, RecordIter, StoreError, Table, Transaction, View};
 use outboard_wire::limits::ENTRY_REPLY_BYTES_MAX;
@@ -37,6 +38,7 @@ pub struct Applier {
     generation: u32,
     limits: Limits,
     warm: Option<Instance>,
+    spares: Arc<Spares>,
     /// Takes the place of the caller's transaction while the instance uses that one.
     placeholder: Option<Transaction>,
     fuel_spent: u64,
@@ -65,6 +67,7 @@ impl Applier {
             generation,
             limits: sandbox.limits().clone(),
             warm: None,
+spares: sandbox.spares().clone(),
             placeholder: None,
             fuel_spent: 0,
             fuel_by_command: Vec::new(),
@@ -227,7 +230,10 @@ impl Applier {
     /// Creates a fresh instance and lets it fill its caches from the current tables.
     fn open(&mut self, txn: &mut Transaction) -> Result<Instance, CallError> {
         self.detail = None;
-        let mut instance = Instance::start(&self.component, self.generation, &self.limits)?;
+        let mut instance = match self.spares.take(&self.component) {
+Some(spare) => spare.with_generation(self.generation),
+None => Instance::start(&self.component, self.generation, &self.limits)?,
+};
         let tables = take_tables(&mut self.placeholder, txn);
         let (tables, opened) = instance.open(tables, CallBudget::fuel(self.limits.open_fuel));
         restore_tables(&mut self.placeholder, txn, tables);
@@ -322,6 +328,14 @@ impl Applier {
     fn retain_instance(&mut self, instance: Instance) {
         if self.component.manifest.caches || instance.memory_bytes() <= WARM_MEMORY_BYTES_MAX {
             self.warm = Some(instance);
+        }
+    }
+}
+
+impl Drop for Applier {
+    fn drop(&mut self) {
+        if let Some(instance) = self.warm.take() {
+            self.spares.retire(instance);
         }
     }
 }

@@ -12,6 +12,7 @@ use crate::instance::{CallBudget, Instance, one_line};
 use crate::limits::{Limits, WARM_FUEL_PART, WARM_MEMORY_BYTES_MAX};
 use crate::outcome::{CallError, Failure, NodeFault};
 use crate::sandbox::Sandbox;
+use crate::spares::Spares;
 use outboard_store::{Change, StoreError, Table, Transaction};
 use outboard_wire::command::Conversion;
 use std::sync::Arc;
@@ -24,6 +25,7 @@ pub struct Converter {
     generation: u32,
     limits: Limits,
     warm: Option<Instance>,
+    spares: Arc<Spares>,
     placeholder: Option<Transaction>,
     fuel_spent: u64,
 }
@@ -33,7 +35,7 @@ impl Converter {
     /// copies records.
     pub fn new(sandbox: &Sandbox, component: Option<Arc<Component>>, generation: u32) -> Converter {
         let limits = sandbox.limits().clone();
-        Converter { component, generation, limits, warm: None, placeholder: None, fuel_spent: 0 }
+        Converter { component, generation, limits, warm: None, spares: sandbox.spares().clone(), placeholder: None, fuel_spent: 0 }
     }
 
     /// Fuel that the last conversion has used on this node.
@@ -102,6 +104,14 @@ impl Converter {
         };
         txn.rollback_command();
         Ok(Err(refused))
+    }
+}
+
+impl Drop for Converter {
+    fn drop(&mut self) {
+        if let Some(instance) = self.warm.take() {
+            self.spares.retire(instance);
+        }
     }
 }
 

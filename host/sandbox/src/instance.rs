@@ -102,6 +102,12 @@ impl Instance {
         })
     }
 
+    /// Selects the tables of an instance that has not been called yet.
+    pub(crate) fn with_generation(mut self, generation: u32) -> Instance {
+        self.store.data_mut().generation = generation;
+        self
+    }
+
     /// Lets the engine fill its caches from `tables`, which are always returned.
     pub(crate) fn open(&mut self, tables: Tables, budget: CallBudget) -> (Tables, Result<(), CallError>) {
         self.begin(Phase::Open, tables, budget);

@@ -16,8 +16,8 @@
 //! | `sandbox` `admit` `manifest` `component` | checks and compiles components |
 //! | `compile` `cache` | runs the compiler, saves compiled components |
 //! | `config` `limits` | settings, limits, deadlines |
-//! | `contract` `index` `host` `instance` | the guest interface, and running instances |
-//! | `applier` `querier` `converter` `outcome` | execution of commands and conversions, and their outcomes |
+//! | `contract` `index` `host` `instance` `spares` | the guest interface, and instances |
+//! | `applier` `querier` `converter` `outcome` | commands, conversions and their outcomes |
 //!
 //! Invariants: the outcome of an applied command is that of a fresh instance (see `applier`). It
 //! never depends on the memory, disk or speed of the host. This crate opens no tables, sends
@@ -42,6 +42,7 @@ mod manifest;
 mod outcome;
 mod querier;
 mod sandbox;
+mod spares;
 
 pub use admit::AdmissionError;
 pub use applier::{Applier, Call};

@@ -6,6 +6,7 @@ use crate::cache::Cache;
 use crate::component::{Component, Digest};
 use crate::host::Host;
 use crate::limits::{Limits, VALUE_BYTES_MAX};
+use crate::spares::Spares;
 use crate::{config, contract};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -28,8 +29,9 @@ struct Inner {
     cache: Option<Cache>,
     /// Whether another process compiles components.
     compiles_apart: bool,
-    /// Stops when the last clone is dropped.
-    _ticker: Ticker,
+    spares: Arc<Spares>,
+    /// These stop when the last clone is dropped.
+    _tickers: [Ticker; 2],
 }
 
 /// The reason why a sandbox can't be created on this machine.
@@ -38,8 +40,8 @@ pub enum SandboxError {
     /// The compiler or the machine does not support the configuration.
     #[error("WebAssembly can't run on this machine: {0}")]
     Unsupported(String),
-    /// The system can't start the thread that enforces the time limits of queries.
-    #[error("the thread for the time limits of queries could not be started: {0}")]
+    /// The system can't start a thread.
+    #[error("a thread of the sandbox could not be started: {0}")]
     Thread(#[from] std::io::Error),
 }
 
@@ -53,8 +55,18 @@ impl Sandbox {
         let engine = config::engine().map_err(unsupported)?;
         let linker = contract::linker(&engine).map_err(unsupported)?;
         let cache = cache.map(|folder| Cache::new(folder, &engine));
-        let ticker = Ticker::start(&engine)?;
-        Ok(Sandbox { inner: Arc::new(Inner { limits, engine, linker, cache, compiles_apart: false, _ticker: ticker }) })
+        let spares = Arc::new(Spares::default());
+        let epochs = Ticker::start("outboard-epoch", TICK, {
+            let engine = engine.clone();
+            move || engine.increment_epoch()
+        })?;
+        let maintenance = Ticker::start("outboard-spares", SPARES_EVERY, {
+            let spares = spares.clone();
+            let limits = limits.clone();
+            move || spares.maintain(&limits)
+        })?;
+        let _tickers = [epochs, maintenance];
+        Ok(Sandbox { inner: Arc::new(Inner { limits, engine, linker, cache, compiles_apart: false, spares, _tickers }) })
     }
 
     /// Compiles components in a process of their own, with limits on its time and memory. The
@@ -85,6 +97,16 @@ impl Sandbox {
         admit::admit(engine, linker, limits, cache.as_ref(), *compiles_apart, bytes).map(Arc::new)
     }
 
+    /// Creates an instance of this component in the background, so that the next
+    /// [`Applier`](crate::Applier) that needs one does not wait for it.
+    pub fn prepare(&self, component: &Arc<Component>) {
+        self.inner.spares.request(component);
+    }
+
+    pub(crate) fn spares(&self) -> &Arc<Spares> {
+        &self.inner.spares
+    }
+
     /// Deletes the saved compiled forms of all other components.
     pub fn retain_compiled(&self, digests: &[Digest]) {
         if let Some(cache) = &self.inner.cache {
@@ -95,25 +117,26 @@ impl Sandbox {
 
 pub(crate) const TICK: Duration = Duration::from_millis(10);
 
-pub(crate) struct Ticker {
+/// Interval at which spare instances are created and retired ones destroyed. The thread is not woken
+/// for a request, because it would take the processor from the one that switches the engine.
+const SPARES_EVERY: Duration = Duration::from_millis(50);
+
+/// A thread that calls a function at regular intervals.
+struct Ticker {
     /// Dropped to end the thread.
     stop: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Ticker {
-    pub(crate) fn start(engine: &Engine) -> std::io::Result<Ticker> {
+    fn start(name: &str, interval: Duration, tick: impl Fn() + Send + 'static) -> std::io::Result<Ticker> {
         let (stop, stopped) = channel();
-        let engine = engine.weak();
         let run = move || {
-            while stopped.recv_timeout(TICK) == Err(RecvTimeoutError::Timeout) {
-                match engine.upgrade() {
-                    Some(engine) => engine.increment_epoch(),
-                    None => return,
-                }
+            while stopped.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
+                tick();
             }
         };
-        let thread = std::thread::Builder::new().name("outboard-epoch".into()).spawn(run)?;
+        let thread = std::thread::Builder::new().name(name.into()).spawn(run)?;
         Ok(Ticker { stop: Some(stop), thread: Some(thread) })
     }
 }

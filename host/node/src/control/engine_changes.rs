@@ -17,7 +17,7 @@ const GENERATION: &[u8] = b"generation";
 pub(crate) struct EngineChanges {
     current: Option<Arc<EngineChange>>,
     /// The latest changes that have ended, oldest first.
-    ended: Arc<Vec<EngineChange>>,
+    ended: Arc<Vec<Arc<EngineChange>>>,
     /// The highest generation that was ever used. Generations are never reused, because a node may
     /// still have records of an old one.
     last_generation: u32,
@@ -41,7 +41,7 @@ impl EngineChanges {
             }
             let change: EngineChange = decode_record("list of engine changes", &value)?;
             match change.ended {
-                Some(_) => ended.push(change),
+                Some(_) => ended.push(Arc::new(change)),
                 None => changes.current = Some(Arc::new(change)),
             }
         }
@@ -56,12 +56,12 @@ impl EngineChanges {
 
     /// The latest change that has ended.
     pub(crate) fn last_ended(&self) -> Option<&EngineChange> {
-        self.ended.last()
+        self.ended.last().map(Arc::as_ref)
     }
 
     /// All known changes, the latest last.
     pub(crate) fn list(&self) -> Vec<EngineChange> {
-        self.ended.iter().chain(self.current.as_deref()).cloned().collect()
+        self.ended.iter().chain(&self.current).map(|change| EngineChange::clone(change)).collect()
     }
 
     /// Returns a new generation for converted tables.
@@ -80,7 +80,7 @@ impl EngineChanges {
         }
         self.current = None;
         let ended = Arc::make_mut(&mut self.ended);
-        ended.push(change);
+        ended.push(Arc::new(change));
         if ended.len() > ENGINE_CHANGES_MAX {
             txn.delete(CHANGES, &key_of(ended.remove(0).id))?;
         }

@@ -313,6 +313,8 @@ impl StateMachine {
         let outcome = applier.transaction(&mut batch.txn, calls).ok();
         batch.txn.rollback_command();
         applier.on_discarded();
+        // The trial may have used the instance that was prepared for the switch.
+        self.component_store.sandbox().prepare(applier.component());
         self.trial_time.spend((self.stopwatch)().saturating_sub(began_us));
         let tried = match outcome? {
             TransactionOutcome::Failed(_, failure) => Err(applier.describe(failure)),
@@ -493,6 +495,7 @@ impl StateMachine {
         self.control.changes.save(change, txn)?;
         if !progresses {
             self.standby = None;
+            self.trial_applier = None;
             self.garbage = FIRST_GARBAGE;
             assert!(self.load_standby(), "a change begins only when the components are available");
         }
@@ -528,6 +531,7 @@ impl StateMachine {
                 Some((Converter::new(self.component_store.sandbox(), component, generation), conversion))
             }
         };
+        self.component_store.sandbox().prepare(&component);
         self.standby = Some(Standby { component, mirror });
         true
     }
