@@ -9,7 +9,6 @@ use crate::engine::Layout;
 use crate::error::{Error, Result};
 use crate::store::Tables;
 use crate::table::TableValue;
-use std::collections::BTreeMap;
 
 /// A record and its table.
 #[derive(Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
@@ -21,10 +20,6 @@ pub struct Record {
     /// Value of the record.
     pub value: Vec<u8>,
 }
-
-/// A table and a key.
-type Place = (u32, Vec<u8>);
-type Places = BTreeMap<Place, Vec<u8>>;
 
 /// A function that converts one record. The result must depend on nothing but the record, and no
 /// two records may put the same key.
@@ -83,36 +78,46 @@ impl Conversion {
     /// Applies changes of the source records to tables in the target layout. The result does not
     /// depend on the order of the changes.
     pub fn apply(&self, changes: Vec<Change>, tables: &mut dyn Tables) -> Result<()> {
-        let mut old = Places::new();
-        let mut new = Places::new();
-        let mut counts = BTreeMap::<Place, i64>::new();
+        let mut old = Converted::default();
+        let mut new = Converted::default();
         for Change { table, key, before, after } in changes {
-            for (value, records, sign) in [(before, &mut old, -1), (after, &mut new, 1)] {
-                let Some(value) = value else { continue };
-                let mut converted = Converted::default();
-                (self.convert)(Record { table, key: key.clone(), value }, &mut converted)?;
-                for (table, key, by) in converted.counts {
-                    *counts.entry((table, key)).or_default() += sign * by;
-                }
-                for Record { table, key, value } in converted.records {
-                    if records.insert((table, key), value).is_some() {
-                        return Err(self.same_key(table));
-                    }
-                }
+            if let Some(value) = before {
+                (self.convert)(Record { table, key: key.clone(), value }, &mut old)?;
+            }
+            if let Some(value) = after {
+                (self.convert)(Record { table, key, value }, &mut new)?;
             }
         }
-        for (table, key) in old.keys().filter(|place| !new.contains_key(*place)) {
-            tables.remove(*table, key);
+        self.sort(&mut old.records)?;
+        self.sort(&mut new.records)?;
+        for record in old.records.iter().filter(|record| find(&new.records, record).is_none()) {
+            tables.remove(record.table, &record.key);
         }
-        for (place, value) in &new {
-            let (table, key) = place;
-            match old.get(place) {
-                Some(before) if before == value => {}
+        for record @ Record { table, key, value } in &new.records {
+            match find(&old.records, record) {
+                Some(before) if before.value == *value => {}
                 None if tables.get(*table, key).is_some() => return Err(self.same_key(*table)),
                 Some(_) | None => tables.put(*table, key, value),
             }
         }
-        counts.into_iter().filter(|(_, by)| *by != 0).try_for_each(|((table, key), by)| add(tables, table, &key, by))
+        let mut counts = new.counts;
+        counts.extend(old.counts.into_iter().map(|(table, key, by)| (table, key, -by)));
+        counts.sort_unstable();
+        for counter in counts.chunk_by(|one, next| one.0 == next.0 && one.1 == next.1) {
+            let (table, key, _) = &counter[0];
+            match counter.iter().map(|(.., by)| by).sum() {
+                0 => {}
+                by => add(tables, *table, key, by)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Sorts converted records. Fails if two of them have the same table and key.
+    fn sort(&self, records: &mut [Record]) -> Result<()> {
+        records.sort_unstable();
+        let same = records.windows(2).find(|pair| place(&pair[0]) == place(&pair[1]));
+        same.map_or(Ok(()), |pair| Err(self.same_key(pair[0].table)))
     }
 
     fn same_key(&self, table: u32) -> Error {
@@ -121,6 +126,15 @@ impl Conversion {
             "ERR the conversion from {source} to {target} gives two records the same key in table {table}"
         ))
     }
+}
+
+fn place(record: &Record) -> (u32, &[u8]) {
+    (record.table, &record.key)
+}
+
+/// Finds the record with the table and key of another one.
+fn find<'a>(sorted: &'a [Record], other: &Record) -> Option<&'a Record> {
+    sorted.binary_search_by_key(&place(other), place).ok().map(|at| &sorted[at])
 }
 
 /// Adds a number to a counter.

@@ -14,7 +14,7 @@ use crate::component_store::ComponentStore;
 use crate::control::InitialMembers;
 use crate::error::StartError;
 use crate::formation::DataFolder;
-use crate::settings::{ELECTION_TIMEOUT_TICKS, HEARTBEAT_TICKS, START_TAIL_BYTES};
+use crate::settings::{APPLIED_ENTRIES_BYTES_MAX, ELECTION_TIMEOUT_TICKS, HEARTBEAT_TICKS, START_TAIL_BYTES};
 use crate::state_machine::{StateMachine, Stopwatch};
 use outboard_raft::{Config, Entry, Index, NodeId, Payload, Position, Raft, Suspension};
 use outboard_store::Store;
@@ -87,7 +87,7 @@ pub(crate) fn raft_config(seed: u64, memory: MemoryBudget) -> Config {
         election_timeout_ticks: ELECTION_TIMEOUT_TICKS,
         heartbeat_ticks: HEARTBEAT_TICKS,
         uncommitted_bytes_max: entries / 4,
-        cache_bytes_max: entries / 4,
+        cache_bytes_max: (entries / 4).min(APPLIED_ENTRIES_BYTES_MAX),
         // Up to four batches of this size wait to be applied, and one more is read from the disk.
         apply_bytes_max: entries / 64,
         inflight_bytes_max: entries / 4 / (MEMBERS_MAX - 1),

@@ -111,6 +111,9 @@ pub(crate) const APPLY_BATCH_BYTES: usize = 4 << 20;
 /// Size of the log entries that are loaded into memory at startup, in bytes. The core reads older
 /// entries from disk when it needs them.
 pub(crate) const START_TAIL_BYTES: usize = 16 << 20;
+/// Maximum size of the applied entries that stay in memory, in bytes. Followers that lag further
+/// get theirs from disk.
+pub(crate) const APPLIED_ENTRIES_BYTES_MAX: usize = 16 << 20;
 /// Maximum number of requests that the query worker takes at once. In between, it switches to the
 /// latest published state.
 pub(crate) const QUERY_BATCH: usize = 256;

@@ -209,6 +209,7 @@ impl StateMachine {
     /// their replies. Only the last entry of a batch can exceed it.
     pub(crate) fn apply(&mut self, entries: &mut VecDeque<CommittedEntry>, bytes_max: usize) -> Result<Applied, Halt> {
         let mut batch = Batch::new(self.store.view());
+        let mut chain = Chain::default();
         // The missing component may have arrived without a [`StateMachine::resume`]. The new state
         // then has to be published.
         batch.control_changed = self.missing().is_some() && self.try_load();
@@ -228,12 +229,18 @@ impl StateMachine {
                 break;
             }
             let Some(CommittedEntry { entry, reply }) = entries.pop_front() else { break };
-            self.apply_entry(entry, reply, &mut batch)?;
+            self.apply_entry(entry, reply, &mut chain, &mut batch)?;
         }
         self.commit(batch)
     }
 
-    fn apply_entry(&mut self, entry: Entry, reply: ReplyHandle, batch: &mut Batch) -> Result<(), Halt> {
+    fn apply_entry(
+        &mut self,
+        entry: Entry,
+        reply: ReplyHandle,
+        chain: &mut Chain,
+        batch: &mut Batch,
+    ) -> Result<(), Halt> {
         let Position { index, .. } = entry.position();
         assert!(index == self.applied_state.position.index.next(), "entries are applied in order, each once");
         self.applied_state.position = entry.position();
@@ -247,9 +254,9 @@ impl StateMachine {
         };
         let text = chained(&response);
         batch.bytes += entry.bytes() + text.len();
-        let mut chain = Chain::step(&self.applied_state.chain, index.0, outcome, &text);
+        chain.begin(&self.applied_state.chain, index.0, outcome, &text);
         let moment = LogMoment { index: index.0, time_ms: self.applied_state.time_ms };
-        self.after_command(moment, &mut chain, batch)?;
+        self.after_command(moment, chain, batch)?;
         self.applied_state.chain = chain.end();
         batch.state_hashes.push(StateHash { index: index.0, hash: self.applied_state.chain });
         batch.replies.push((reply, response));

@@ -67,7 +67,7 @@ impl Applier {
             generation,
             limits: sandbox.limits().clone(),
             warm: None,
-spares: sandbox.spares().clone(),
+            spares: sandbox.spares().clone(),
             placeholder: None,
             fuel_spent: 0,
             fuel_by_command: Vec::new(),
@@ -231,9 +231,9 @@ spares: sandbox.spares().clone(),
     fn open(&mut self, txn: &mut Transaction) -> Result<Instance, CallError> {
         self.detail = None;
         let mut instance = match self.spares.take(&self.component) {
-Some(spare) => spare.with_generation(self.generation),
-None => Instance::start(&self.component, self.generation, &self.limits)?,
-};
+            Some(spare) => spare.with_generation(self.generation),
+            None => Instance::start(&self.component, self.generation, &self.limits)?,
+        };
         let tables = take_tables(&mut self.placeholder, txn);
         let (tables, opened) = instance.open(tables, CallBudget::fuel(self.limits.open_fuel));
         restore_tables(&mut self.placeholder, txn, tables);

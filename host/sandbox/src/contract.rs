@@ -305,7 +305,7 @@ fn link_v0_2(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
             let looked_up = (table, key.as_le_slice(&guest).to_vec(), found.is_some());
             guest.data_mut().looked_up = Some(looked_up);
         }
-        Ok((found.map(|value| value.to_vec()),))
+        Ok((found.map(Vec::from),))
     })?;
     tables.func_wrap("put", |mut guest: Guest<'_>, (number, key, value): (u32, WasmList<u8>, WasmList<u8>)| {
         let table = valid_table(&mut guest, number)?;

@@ -35,7 +35,15 @@ impl Converter {
     /// copies records.
     pub fn new(sandbox: &Sandbox, component: Option<Arc<Component>>, generation: u32) -> Converter {
         let limits = sandbox.limits().clone();
-        Converter { component, generation, limits, warm: None, spares: sandbox.spares().clone(), placeholder: None, fuel_spent: 0 }
+        Converter {
+            component,
+            generation,
+            limits,
+            warm: None,
+            spares: sandbox.spares().clone(),
+            placeholder: None,
+            fuel_spent: 0,
+        }
     }
 
     /// Fuel that the last conversion has used on this node.

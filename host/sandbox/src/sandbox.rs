@@ -66,7 +66,9 @@ impl Sandbox {
             move || spares.maintain(&limits)
         })?;
         let _tickers = [epochs, maintenance];
-        Ok(Sandbox { inner: Arc::new(Inner { limits, engine, linker, cache, compiles_apart: false, spares, _tickers }) })
+        Ok(Sandbox {
+            inner: Arc::new(Inner { limits, engine, linker, cache, compiles_apart: false, spares, _tickers }),
+        })
     }
 
     /// Compiles components in a process of their own, with limits on its time and memory. The
@@ -117,8 +119,8 @@ impl Sandbox {
 
 pub(crate) const TICK: Duration = Duration::from_millis(10);
 
-/// Interval at which spare instances are created and retired ones destroyed. The thread is not woken
-/// for a request, because it would take the processor from the one that switches the engine.
+/// Interval at which spare instances are created and retired ones destroyed. The thread is not
+/// woken for a request, because it would take the processor from the one that switches the engine.
 const SPARES_EVERY: Duration = Duration::from_millis(50);
 
 /// A thread that calls a function at regular intervals.

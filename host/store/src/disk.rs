@@ -15,6 +15,7 @@
 //!
 //! Tests: `tests.rs`, `tests/store`.
 
+mod arena;
 mod buffer;
 mod directory;
 mod error;

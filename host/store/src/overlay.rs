@@ -12,7 +12,7 @@ pub(crate) type Write = Option<Bytes>;
 
 /// Number of bytes that count for each write in addition to its key and value: its approximate
 /// overhead in memory.
-const WRITE_BYTES: usize = 64;
+pub(crate) const WRITE_BYTES: usize = 64;
 
 /// Writes, sorted by encoded key.
 #[derive(Clone, Debug, Default)]
@@ -42,7 +42,8 @@ impl Overlay {
             return std::mem::swap(self, newer);
         }
         newer.bytes = 0;
-        for (encoded, write) in std::mem::take(&mut newer.writes) {
+        // This keeps the memory of the map for the next command.
+        while let Some((encoded, write)) = newer.writes.pop_first() {
             self.set(encoded, write);
         }
     }
@@ -73,13 +74,6 @@ impl Overlay {
     /// each write.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
-    }
-}
-
-impl Overlay {
-    /// Returns the accounting size of one write, in bytes.
-    pub(crate) fn write_bytes(encoded: &[u8], write: &Write) -> usize {
-        size(encoded.len(), write)
     }
 }
 

@@ -5,21 +5,20 @@
 use super::engine_changes::CHANGES;
 use outboard_store::Transaction;
 
-/// The hash of one entry while it is being computed.
+/// The hash of one entry while it is being computed. It has 2 KB, so it is not moved.
+#[derive(Default)]
 pub(crate) struct Chain(blake3::Hasher);
 
 impl Chain {
     /// Starts the hash of an entry. `outcome` is the kind of its outcome, and `reply` is the
     /// response to the client.
-    pub(crate) fn step(before: &[u8; 32], index: u64, outcome: u8, reply: &[u8]) -> Chain {
+    pub(crate) fn begin(&mut self, before: &[u8; 32], index: u64, outcome: u8, reply: &[u8]) {
         let mut head = [0; 49];
         head[..32].copy_from_slice(before);
         head[32..40].copy_from_slice(&index.to_le_bytes());
         head[40] = outcome;
         head[41..].copy_from_slice(&(reply.len() as u64).to_le_bytes());
-        let mut hasher = blake3::Hasher::new();
-        hasher.update(&head).update(reply);
-        Chain(hasher)
+        self.0.reset().update(&head).update(reply);
     }
 
     /// Adds the writes of the command, ordered by key. Leaves out the records of engine changes,
@@ -37,7 +36,7 @@ impl Chain {
     }
 
     /// Returns the hash after the entry.
-    pub(crate) fn end(self) -> [u8; 32] {
+    pub(crate) fn end(&self) -> [u8; 32] {
         self.0.finalize().into()
     }
 }
@@ -48,7 +47,11 @@ mod tests {
 
     #[test]
     fn the_chain_depends_on_every_part_of_an_entry() {
-        let plain = |before: u8, index, outcome, reply: &[u8]| Chain::step(&[before; 32], index, outcome, reply).end();
+        let plain = |before: u8, index, outcome, reply: &[u8]| {
+            let mut chain = Chain::default();
+            chain.begin(&[before; 32], index, outcome, reply);
+            chain.end()
+        };
         let base = plain(0, 1, 0, b"+OK\r\n");
         for other in [plain(1, 1, 0, b"+OK\r\n"), plain(0, 2, 0, b"+OK\r\n"), plain(0, 1, 1, b"+OK\r\n")] {
             assert_ne!(base, other);

@@ -15,7 +15,7 @@ use outboard_wire::changes::{Change, ChangeFilter, Changes, Effect, KeyFilter};
 use outboard_wire::client::Response;
 use outboard_wire::limits::{CHANGES_REPLY_BYTES, CHANGES_WAIT_MAX, CHANGES_WAITING_MAX};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The latest changes. The event loop, the apply worker and the changes worker share it.
@@ -44,7 +44,19 @@ struct Batch {
     /// Index of the last entry.
     newest: u64,
     bytes: usize,
-    changes: Vec<Change>,
+    /// The changes stay encoded in one block until a client asks for them. Keeping three small
+    /// blocks for every write would make the allocator slow.
+    changes: LazyLock<Vec<Change>, Box<dyn FnOnce() -> Vec<Change> + Send>>,
+}
+
+impl Batch {
+    fn new(newest: u64, changes: &[Change]) -> Batch {
+        let bytes = changes.iter().map(Change::bytes).sum();
+        let encoded = postcard::to_extend(changes, Vec::with_capacity(bytes)).expect("changes can be encoded");
+        let encoded = Box::<[u8]>::from(&encoded[..]);
+        let decode = move || postcard::from_bytes(&encoded).expect("this node has encoded the changes");
+        Batch { newest, bytes, changes: LazyLock::new(Box::new(decode)) }
+    }
 }
 
 /// A client that wants to see changes.
@@ -91,19 +103,19 @@ impl ChangeHistory {
 
     /// Adds the changes of the entries up to `index`. `None` means that they are not known.
     pub(crate) fn add(&self, index: u64, changes: Option<Vec<Change>>) {
+        let batch = changes.map(|changes| Batch::new(index, &changes));
         let mut state = self.lock();
         state.newest = index;
-        match changes {
+        match batch {
             None => {
                 state.batches.clear();
                 state.bytes = 0;
                 state.oldest = index + 1;
             }
-            Some(changes) if changes.is_empty() => return,
-            Some(changes) => {
-                let bytes = changes.iter().map(Change::bytes).sum();
-                state.bytes += bytes;
-                state.batches.push_back(Arc::new(Batch { newest: index, bytes, changes }));
+            Some(batch) if batch.bytes == 0 => return,
+            Some(batch) => {
+                state.bytes += batch.bytes;
+                state.batches.push_back(Arc::new(batch));
             }
         }
         let mut forgotten = Vec::new();
@@ -215,7 +227,7 @@ impl ChangesWorker {
             }));
             return;
         }
-        for id in self.waiting.concerned(news.iter().flat_map(|batch| &batch.changes)) {
+        for id in self.waiting.concerned(news.iter().flat_map(|batch| &*batch.changes)) {
             let Some(waiter) = self.waiting.by_id.get(&id) else { continue };
             let changes = select(waiter.from, &waiter.filter, news);
             // A node that lags behind may apply entries that the client already knows.

@@ -43,6 +43,10 @@ use std::time::Duration;
 /// How often the worker searches the waiting reads for those whose deadline has passed.
 const EXPIRE_EVERY: Duration = Duration::from_millis(100);
 
+/// Time after which the replies of a group of reads do not wait for the others, in microseconds. It
+/// also limits their size.
+const REPLY_DELAY_US: u64 = 200;
+
 /// Runs short reads and passes on long ones.
 pub(crate) struct QueryWorker {
     reader: Reader,
@@ -54,6 +58,8 @@ pub(crate) struct QueryWorker {
     recently_long: RecentlyLong,
     running: RunningReads,
     metrics: Arc<Metrics>,
+    /// Replies that are sent together, so that a pipeline gets them in one packet.
+    replies: Vec<(ReplyHandle, Response)>,
 }
 
 /// The number of reads that the core has passed to the query worker and that are not finished. The
@@ -102,6 +108,7 @@ impl QueryWorker {
             recently_long: RecentlyLong::default(),
             running,
             metrics,
+            replies: Vec::new(),
         }
     }
 
@@ -139,6 +146,7 @@ impl QueryWorker {
         let count = queries.len();
         let published = self.published.get();
         let mut started_us = mono_us();
+        let mut sent_us = started_us;
         for query in queries {
             let received_us = query.received_us;
             let is_measured = query.reply.is_for_client();
@@ -148,11 +156,20 @@ impl QueryWorker {
                 self.metrics.observe_read(received_us, started_us, ended_us);
             }
             started_us = ended_us;
+            if ended_us - sent_us >= REPLY_DELAY_US {
+                self.send_replies();
+                sent_us = ended_us;
+            }
         }
+        self.send_replies();
         if self.running.finish(count) {
             self.loop_sender.event(Event::ReadsFinished);
         }
         Ok(())
+    }
+
+    fn send_replies(&mut self) {
+        self.replies.drain(..).for_each(|(reply, response)| reply.send(response));
     }
 
     /// Runs a short read. Returns false if it has not run, or is passed on as a long one.
@@ -185,7 +202,7 @@ impl QueryWorker {
                 self.pass_to_long_reads(published, query);
                 return Ok(false);
             }
-            Some(response) => query.reply.send(response),
+            Some(response) => self.replies.push((query.reply, response)),
         }
         Ok(true)
     }

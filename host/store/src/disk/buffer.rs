@@ -4,8 +4,7 @@
 //! table only when that table is scanned, and all keys when it is written to disk. A sorted
 //! structure took nearly half of the time that a node spends on a write.
 //!
-//! Each write carries the number of its commit. A view sees the writes with lower numbers than its
-//! own. When a key is overwritten, the buffer keeps the earlier write as long as a view needs it.
+//! `arena.rs` stores the writes, and keeps earlier ones as long as a view needs them.
 //!
 //! Invariant: a commit has one number, and all its writes are in the same buffer.
 
@@ -18,24 +17,24 @@ use std::{
 };
 
 use bytes::Bytes;
-use hashbrown::{DefaultHashBuilder, HashTable, hash_table::Entry};
+use hashbrown::DefaultHashBuilder;
 use lsm_tree::SeqNo;
 
 use crate::{
     Table,
+    disk::arena::{Arena, Place},
     key::{self, Span},
     merge::Step,
     overlay::{Overlay, Write},
 };
 
-/// Number of hash tables. A hash table moves all its entries when it grows, which must not take
-/// long.
-const SHARDS: usize = 32;
 /// Number of writes after which a commit lets readers continue.
 const WRITES_PER_LOCK: usize = 256;
 /// Number of keys that a scan looks up at a time, at first and at most.
 const PAGE_KEYS_MIN: usize = 16;
 const PAGE_KEYS_MAX: usize = 256;
+/// Size of the values after which a scan looks up no more keys at a time, in bytes.
+const PAGE_BYTES: usize = 64 << 10;
 
 /// Computes the hash of an encoded key. All buffers of a store share it.
 #[derive(Clone, Default)]
@@ -50,28 +49,9 @@ impl Hasher {
 /// A write buffer.
 pub(crate) struct Buffer {
     hasher: Hasher,
-    contents: RwLock<Contents>,
-}
-
-struct Contents {
-    shards: [HashTable<Cell>; SHARDS],
-    /// The keys of each table.
-    keys: BTreeMap<Table, Keys>,
-    /// Accounting size of all writes that are in the buffer, in bytes.
-    bytes: u64,
-}
-
-struct Cell {
-    hash: u64,
-    encoded: Bytes,
-    newest: Version,
-}
-
-struct Version {
-    /// Number of the commit.
-    number: SeqNo,
-    write: Write,
-    older: Option<Box<Version>>,
+    arena: RwLock<Arena>,
+    /// The keys of each table. No thread holds both locks.
+    keys: RwLock<BTreeMap<Table, Keys>>,
 }
 
 /// The keys of a table in the buffer. Each is either in one of the sorted runs or not sorted yet.
@@ -79,80 +59,63 @@ struct Version {
 struct Keys {
     /// The runs become shorter by at least half from one to the next, so there are only a few.
     runs: Vec<Arc<[Bytes]>>,
-    unsorted: Vec<Bytes>,
+    unsorted: Vec<Place>,
     /// Number of times that the keys were sorted.
     sorts: u64,
 }
 
 impl Buffer {
     pub(crate) fn new(hasher: Hasher) -> Buffer {
-        let contents = Contents { shards: std::array::from_fn(|_| HashTable::new()), keys: BTreeMap::new(), bytes: 0 };
-        Buffer { hasher, contents: RwLock::new(contents) }
+        Buffer { hasher, arena: RwLock::default(), keys: RwLock::default() }
     }
 
     /// Adds the writes of the commit `number`. `views` has the numbers of all views.
     pub(crate) fn write(&self, writes: Overlay, number: SeqNo, views: &[SeqNo]) {
-        let mut contents = self.write_lock();
-        let mut keys: Vec<Bytes> = Vec::new();
+        let mut arena = write_lock(&self.arena);
+        arena.forget_unseen(views);
+        let mut new = Vec::new();
         for (count, (encoded, write)) in writes.into_writes().into_iter().enumerate() {
             if count % WRITES_PER_LOCK == WRITES_PER_LOCK - 1 {
                 // Let readers continue. No view sees a part of the commit, because of its number.
-                drop(contents);
-                contents = self.write_lock();
+                drop(arena);
+                arena = write_lock(&self.arena);
             }
-            let hash = self.hasher.hash(&encoded);
-            let mut freed = 0;
-            let bytes = Overlay::write_bytes(&encoded, &write) as u64;
-            let version = Version { number, write, older: None };
-            match contents.shards[shard(hash)].entry(hash, |cell| cell.encoded == encoded, |cell| cell.hash) {
-                Entry::Occupied(mut cell) => {
-                    let cell = cell.get_mut();
-                    let before = Box::new(std::mem::replace(&mut cell.newest, version));
-                    cell.newest.older = still_seen(before, number, views, &cell.encoded, &mut freed);
-                }
-                Entry::Vacant(place) => {
-                    keys.push(encoded.clone());
-                    place.insert(Cell { hash, encoded, newest: version });
-                }
-            }
-            contents.bytes = contents.bytes + bytes - freed;
+            let place = arena.put(&encoded, self.hasher.hash(&encoded), write.as_deref(), number, views);
+            new.extend(place.map(|place| (key::split(&encoded).0, place)));
         }
+        drop(arena);
         // The writes are sorted, so the keys of a table follow each other.
-        for keys in keys.chunk_by(|one, other| key::split(one).0 == key::split(other).0) {
-            contents.keys.entry(key::split(&keys[0]).0).or_default().unsorted.extend_from_slice(keys);
+        for new in new.chunk_by(|one, other| one.0 == other.0) {
+            write_lock(&self.keys).entry(new[0].0).or_default().unsorted.extend(new.iter().map(|(_, place)| place));
         }
     }
 
     /// Returns the write of a key that a view with the number `view` sees.
     pub(crate) fn get(&self, encoded: &[u8], hash: u64, view: SeqNo) -> Option<Write> {
-        self.read_lock().get(encoded, hash, view).cloned()
+        read_lock(&self.arena).get(encoded, hash, view)
     }
 
     /// Returns the number of keys in the buffer.
     pub(crate) fn len(&self) -> usize {
-        self.read_lock().shards.iter().map(HashTable::len).sum()
+        read_lock(&self.arena).len()
     }
 
     /// Returns the accounting size of the buffer, in bytes.
     pub(crate) fn bytes(&self) -> u64 {
-        self.read_lock().bytes
+        read_lock(&self.arena).bytes() as u64
     }
 
-    /// Returns the newest write of each key with its number, sorted.
-    pub(crate) fn sorted(&self) -> Vec<(Bytes, SeqNo, Write)> {
-        let contents = self.read_lock();
-        let cells = contents.shards.iter().flat_map(|shard| shard.iter());
-        let newest = cells.map(|cell| (cell.encoded.clone(), cell.newest.number, cell.newest.write.clone()));
-        let mut newest: Vec<_> = newest.collect();
-        drop(contents);
-        newest.sort_unstable_by(|(one, ..), (other, ..)| one.cmp(other));
-        newest
+    /// Returns the newest write of each key with its number, sorted. The buffer must be closed.
+    pub(crate) fn sorted(self: &Arc<Self>) -> impl Iterator<Item = (Bytes, SeqNo, Write)> + use<> {
+        let places = read_lock(&self.arena).sorted();
+        let buffer = self.clone();
+        places.into_iter().map(move |place| read_lock(&buffer.arena).record(place))
     }
 
     /// Iterates over the writes in a range that a view with the number `view` sees, or returns
     /// `None` if the range has none.
     pub(crate) fn scan(self: &Arc<Self>, span: &Span, reverse: bool, view: SeqNo) -> Option<Scan> {
-        let has_keys = self.read_lock().keys.range(tables(span)).next().is_some();
+        let has_keys = read_lock(&self.keys).range(tables(span)).next().is_some();
         has_keys.then(|| Scan {
             buffer: self.clone(),
             view,
@@ -166,8 +129,8 @@ impl Buffer {
     /// Returns the writes of up to `limit` keys of the range, and the rest of the range.
     fn page(&self, span: Span, reverse: bool, view: SeqNo, limit: usize) -> (Vec<(Bytes, Write)>, Option<Span>) {
         let table = {
-            let contents = self.read_lock();
-            let mut tables = contents.keys.range(tables(&span));
+            let keys = read_lock(&self.keys);
+            let mut tables = keys.range(tables(&span));
             let next = if reverse { tables.next_back() } else { tables.next() };
             match next {
                 Some((table, _)) => *table,
@@ -175,10 +138,12 @@ impl Buffer {
             }
         };
         self.sort(table);
-        let contents = self.read_lock();
+        let runs = read_lock(&self.keys)[&table].runs.clone();
+        let arena = read_lock(&self.arena);
         // `span` can begin before the table and end after it.
-        let mut sources: Vec<&[Bytes]> = contents.keys[&table].runs.iter().map(|run| part(run, &span)).collect();
+        let mut sources: Vec<&[Bytes]> = runs.iter().map(|run| part(run, &span)).collect();
         let mut writes = Vec::new();
+        let mut bytes = 0;
         let mut last = None;
         for _ in 0..limit {
             let next = if reverse {
@@ -200,10 +165,14 @@ impl Buffer {
                 };
                 return (writes, Some(rest).filter(|rest| !rest.is_empty()));
             };
-            if let Some(write) = contents.get(encoded, self.hasher.hash(encoded), view) {
-                writes.push((encoded.clone(), write.clone()));
+            if let Some(write) = arena.get(encoded, self.hasher.hash(encoded), view) {
+                bytes += write.as_ref().map_or(0, Bytes::len);
+                writes.push((encoded.clone(), write));
             }
             last = Some(encoded);
+            if bytes >= PAGE_BYTES {
+                break;
+            }
         }
         let last = last.expect("the limit is not zero");
         let rest = if reverse { span.before(last) } else { span.after(last) };
@@ -213,11 +182,16 @@ impl Buffer {
     /// Sorts the keys of a table. Does not hold the lock meanwhile, because commits need it.
     fn sort(&self, table: Table) {
         loop {
-            let (mut new, mut runs, sorts) = match self.read_lock().keys.get(&table) {
+            let (places, mut runs, sorts) = match read_lock(&self.keys).get(&table) {
                 Some(keys) if !keys.unsorted.is_empty() => (keys.unsorted.clone(), keys.runs.clone(), keys.sorts),
                 Some(_) | None => return,
             };
-            let taken = new.len();
+            let taken = places.len();
+            let mut new = Vec::with_capacity(taken);
+            for places in places.chunks(WRITES_PER_LOCK) {
+                let arena = read_lock(&self.arena);
+                new.extend(places.iter().map(|place| Bytes::copy_from_slice(arena.key(*place))));
+            }
             new.sort_unstable();
             while let Some(last) = runs.pop_if(|last| last.len() < 2 * new.len()) {
                 // This sort is fast if its input consists of sorted runs.
@@ -225,62 +199,27 @@ impl Buffer {
                 new.sort();
             }
             runs.push(new.into());
-            let mut contents = self.write_lock();
-            let keys = contents.keys.get_mut(&table).expect("tables are never removed from a buffer");
+            let mut tables = write_lock(&self.keys);
+            let keys = tables.get_mut(&table).expect("tables are never removed from a buffer");
             // Another scan may have sorted them at the same time.
             if keys.sorts == sorts {
                 keys.sorts += 1;
                 keys.unsorted.drain(..taken);
                 let replaced = std::mem::replace(&mut keys.runs, runs);
                 // Freeing long runs takes time, during which commits do not have to wait.
-                drop(contents);
+                drop(tables);
                 return drop(replaced);
             }
         }
     }
-
-    fn read_lock(&self) -> RwLockReadGuard<'_, Contents> {
-        self.contents.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn write_lock(&self) -> RwLockWriteGuard<'_, Contents> {
-        self.contents.write().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
-impl Contents {
-    fn get(&self, encoded: &[u8], hash: u64, view: SeqNo) -> Option<&Write> {
-        let cell = self.shards[shard(hash)].find(hash, |cell| cell.encoded == encoded)?;
-        let mut version = &cell.newest;
-        while version.number >= view {
-            version = version.older.as_ref()?;
-        }
-        Some(&version.write)
-    }
+fn read_lock<T>(lock: &RwLock<T>) -> RwLockReadGuard<'_, T> {
+    lock.read().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns the hash table for a key. The hash tables themselves use the other bits of the hash.
-fn shard(hash: u64) -> usize {
-    (hash >> 20) as usize % SHARDS
-}
-
-/// Removes the versions that no view sees, because of a newer write with the number `newer`. Adds
-/// their size to `freed`.
-fn still_seen(
-    mut version: Box<Version>,
-    newer: SeqNo,
-    views: &[SeqNo],
-    encoded: &[u8],
-    freed: &mut u64,
-) -> Option<Box<Version>> {
-    let older = version.older.take();
-    let older = older.and_then(|older| still_seen(older, version.number, views, encoded, freed));
-    if views.iter().any(|view| version.number < *view && *view <= newer) {
-        version.older = older;
-        return Some(version);
-    }
-    *freed += Overlay::write_bytes(encoded, &version.write) as u64;
-    older
+fn write_lock<T>(lock: &RwLock<T>) -> RwLockWriteGuard<'_, T> {
+    lock.write().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the tables that a range of keys touches.
@@ -363,15 +302,6 @@ mod tests {
         keys.map(|encoded| String::from_utf8_lossy(key::split(&encoded).1).into_owned()).collect()
     }
 
-    fn versions(buffer: &Buffer, key: &str) -> usize {
-        let encoded = key::encode(ONE, key.as_bytes());
-        let contents = buffer.read_lock();
-        let hash = buffer.hasher.hash(&encoded);
-        let cell = contents.shards[shard(hash)].find(hash, |cell| cell.encoded == encoded);
-        let mut next = cell.map(|cell| &cell.newest);
-        std::iter::from_fn(|| next.inspect(|version| next = version.older.as_deref())).count()
-    }
-
     #[test]
     fn a_view_sees_the_writes_before_it_as_long_as_it_exists_and_no_longer() {
         let buffer = Buffer::new(Hasher::default());
@@ -384,9 +314,9 @@ mod tests {
         for number in 4..100 {
             commit(&buffer, number, &[3, number], &[(ONE, "a", Some("9"))]);
             assert_eq!(get(&buffer, "a", 3), value("2"));
-            assert_eq!(versions(&buffer, "a"), 3, "those of the old view, the latest view and the next one");
         }
-        assert!(buffer.bytes() <= full + 1, "the last write has a value of one byte");
+        commit(&buffer, 100, &[100], &[(ONE, "a", Some("9"))]);
+        assert!(buffer.bytes() < full, "only the latest view needs a replaced write");
     }
 
     #[test]
@@ -410,7 +340,7 @@ mod tests {
                 assert_eq!(scan(&buffer, &part, false, number + 1).iter().collect::<Vec<_>>(), inside);
             }
         }
-        let runs = &buffer.read_lock().keys[&ONE].runs;
+        let runs = read_lock(&buffer.keys)[&ONE].runs.clone();
         assert!(runs.len() <= 10 && runs.is_sorted_by_key(|run| std::cmp::Reverse(run.len())));
         assert!(scan(&buffer, &Span::of(Table::engine(3, 0), b"", None).expect("not empty"), false, 700).is_empty());
     }

@@ -75,8 +75,7 @@ pub struct Options {
     pub cache_bytes: u64,
     /// Size of a write buffer in bytes, as computed by [`crate::Transaction::batch_bytes`]. The
     /// open buffer, the closed ones that are not on disk yet and the current commit together are at
-    /// most five times as large, unless that commit alone is larger. Small records use about 1.5
-    /// times their size in memory.
+    /// most five times as large, unless that commit alone is larger.
     pub write_buffer_bytes: u64,
     /// Size of a sorted file, in bytes. Merging processes about ten of them at a time, and
     /// temporarily needs their space a second time.
@@ -220,7 +219,7 @@ impl ClosedBuffer {
     pub(crate) fn sorted(&self) -> impl Iterator<Item = InternalValue> + use<> {
         let applied = meta(self.applied).to_vec();
         let first = InternalValue::from_components(META_KEY, applied, self.number, ValueType::Value);
-        let records = self.records.sorted().into_iter().map(|(encoded, number, write)| match write {
+        let records = self.records.sorted().map(|(encoded, number, write)| match write {
             Some(value) => InternalValue::from_components(encoded, value, number, ValueType::Value),
             None => InternalValue::new_tombstone(encoded, number),
         });
