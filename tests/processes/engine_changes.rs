@@ -167,17 +167,18 @@ impl Drop for Clients {
 /// Number of clients in the measurement below.
 const CLIENTS: usize = 64;
 
-/// Measures changes of the engine under load. `CHANGES` limits their number.
+/// Measures changes of the engine under load. `CHANGES` and `CHANGES_RECORDS` set the numbers of
+/// changes and records.
 ///
 /// ```text
-/// CHANGES_RECORDS=1000000 cargo test --release -p outboard --test processes -- --ignored --nocapture changes_under_load
+/// cargo test --release -p outboard --test processes -- --ignored --nocapture changes_under_load
 /// ```
 #[test]
 #[ignore = "a measurement that takes minutes"]
 fn changes_under_load() {
     let setting = |name, default| std::env::var(name).map_or(default, |text| text.parse().expect("a number"));
     let records = setting("CHANGES_RECORDS", 1_000_000);
-    for (engines, changes) in [(["kv", "chaos-2"], 20), (["kv", "kv-basic"], 50)] {
+    for (engines, changes) in [(["kv", "kv-basic"], 50), (["kv", "chaos-2"], 20)] {
         let cluster = Cluster::start(OUTBOARD, 3);
         for name in ["chaos", "chaos-2"] {
             let file = cluster.folder().join(format!("{name}.wasm"));
@@ -197,7 +198,7 @@ fn changes_under_load() {
             let load = Load::start(&client, CLIENTS, Duration::ZERO, &is_stopped);
             let mut results = Vec::new();
             for number in 1..=setting("CHANGES", changes) {
-                tokio::time::sleep(Duration::from_millis(1_500)).await;
+                tokio::time::sleep(Duration::from_millis(2_600)).await;
                 let began = Instant::now();
                 let upgraded = upgrade(&client, &digests[number % 2]).await;
                 results.push((Instant::now(), began.elapsed(), upgraded.pause_us));
@@ -212,10 +213,11 @@ fn changes_under_load() {
 }
 
 async fn fill(client: &Client, records: usize) {
-    let tasks = (0..CLIENTS).map(|task| {
+    const WRITERS: usize = 512;
+    let tasks = (0..WRITERS).map(|task| {
         let client = client.clone();
         tokio::spawn(async move {
-            for key in (task..records).step_by(CLIENTS) {
+            for key in (task..records).step_by(WRITERS) {
                 client.set(format!("key {key:09}"), [b'v'; 64]).await.expect("a write");
             }
         })
@@ -290,25 +292,16 @@ fn report(engines: &[&str; 2], changes: &[(Instant, Duration, u64)], latencies: 
     };
     let half = Duration::from_millis(500);
     let second = Duration::from_secs(1);
-    let mut pauses: Vec<u64> = changes.iter().map(|(.., pause_us)| *pause_us).collect();
-    let mut times: Vec<f64> = changes.iter().map(|(_, took, _)| took.as_secs_f64()).collect();
-    let mut differences: Vec<f64> =
-        changes.iter().map(|(at, ..)| p99(*at - half, *at + half) - p99(*at - half - second, *at - half)).collect();
-    pauses.sort();
-    times.sort_by(f64::total_cmp);
-    differences.sort_by(f64::total_cmp);
-    println!(
-        "{} <-> {}: {} changes, {} requests, none failed\n  time of a change: median {:.2} s, longest {:.2} s\n  \
-         pause: median {} us, longest {} us\n  p99 around the switch minus p99 before: median {:.2} ms, highest {:.2} ms",
-        engines[0],
-        engines[1],
-        changes.len(),
-        latencies.len(),
-        times[times.len() / 2],
-        times.last().expect("there are changes"),
-        pauses[pauses.len() / 2],
-        pauses.last().expect("there are changes"),
-        differences[differences.len() / 2],
-        differences.last().expect("there are changes"),
-    );
+    let rise = |at: Instant| p99(at - half, at + half) - p99(at - half - second, at - half);
+    let show = |what: &str, value: &dyn Fn(Instant, Duration, u64) -> f64| {
+        let mut values: Vec<f64> = changes.iter().map(|(at, took, pause_us)| value(*at, *took, *pause_us)).collect();
+        values.sort_by(f64::total_cmp);
+        let [median, p90, highest] = [50, 90, 100].map(|percent| values[(values.len() - 1) * percent / 100]);
+        println!("  {what}: median {median:.3}, p90 {p90:.3}, highest {highest:.3}");
+    };
+    println!("{}: {} changes, {} requests, none failed", engines.join(" <-> "), changes.len(), latencies.len());
+    show("time of a change, in s", &|_, took, _| took.as_secs_f64());
+    show("pause, in ms", &|_, _, pause_us| pause_us as f64 / 1_000.0);
+    show("p99 around the switch minus p99 in the second before, in ms", &|at, _, _| rise(at));
+    show("the same one second earlier, without a switch", &|at, _, _| rise(at - second));
 }

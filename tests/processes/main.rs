@@ -24,6 +24,7 @@ mod redis;
 mod sessions;
 mod signals;
 mod size;
+mod speed;
 mod unauthorized;
 mod upgrades;
 mod versions;

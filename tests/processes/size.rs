@@ -6,7 +6,7 @@
 //! ```
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, wait_for};
+use outboard_tests::{Cluster, resident_kib, wait_for};
 use std::time::{Duration, Instant};
 
 const VALUES: u64 = 5_000_000;
@@ -44,10 +44,4 @@ fn five_million_values_fit_into_a_gigabyte_of_memory_and_a_clean_restart_takes_a
     println!("first read {took:?} after a clean restart");
     assert!(took < RESTART_MAX, "the first read succeeded only {took:?} after the restart");
     cluster.settled();
-}
-
-fn resident_kib(pid: u32, field: &str) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("the process is running");
-    let line = status.lines().find(|line| line.starts_with(field)).expect("the status contains the field");
-    line.split_whitespace().nth(1).expect("the field has a value").parse().expect("the value is a number")
 }

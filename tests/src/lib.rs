@@ -38,6 +38,7 @@ mod registers;
 mod status;
 mod tmpfs;
 mod unauthorized;
+mod usage;
 mod wall_clock;
 mod writer;
 
@@ -57,6 +58,7 @@ pub use registers::{HistoryCheck, Registers};
 pub use status::{NodeView, Status};
 pub use tmpfs::Tmpfs;
 pub use unauthorized::{datagrams_of_garbage, is_disconnected_for, is_rejected, is_rejected_without_certificate};
+pub use usage::{ThreadTimes, resident_kib};
 pub use wall_clock::WrongClocks;
 pub use writer::Writer;
 

@@ -166,6 +166,10 @@ async fn forward_requests(fabric: Arc<Fabric>, node: usize, socket: Arc<UdpSocke
     loop {
         // The error refers to an earlier datagram that could not be delivered.
         let Ok((length, sender)) = socket.recv_from(&mut buffer).await else { continue };
+        // A probe of the port comes from a new socket each time, and gets no response.
+        if length == 1 {
+            continue;
+        }
         let from = fabric.number_of(sender);
         if !links.contains_key(&sender) {
             // A socket that only this map still references has been idle for too long.

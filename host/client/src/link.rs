@@ -8,12 +8,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::retry::ping;
-use outboard_net::{ClientConnection, Connector, NetError, RejectReason};
-use tokio::time::{Instant, timeout};
+use outboard_net::{ClientConnection, Connector, NetError, RejectReason, is_port_closed};
+use tokio::time::{Instant, sleep, timeout};
 
 /// Timeout of the first connection attempt. It doubles with each failure, up to [`DIAL_MAX`].
 const DIAL_MIN: Duration = Duration::from_millis(500);
 const DIAL_MAX: Duration = Duration::from_secs(4);
+
+/// Time without a response after which the client checks whether the process of a node has ended.
+pub(crate) const PROBE_AFTER: Duration = Duration::from_millis(50);
 
 /// A node's address and the shared connection to it.
 #[derive(Debug)]
@@ -23,6 +26,8 @@ pub(crate) struct Link {
     dialling: tokio::sync::Mutex<()>,
     /// Locked by the task that checks whether the node still responds.
     checking: tokio::sync::Mutex<()>,
+    /// When the port of the node was last probed, and whether it was closed.
+    probed: tokio::sync::Mutex<Option<(Instant, bool)>>,
     created: Instant,
     /// Time of the last response, in milliseconds since `created`.
     last_response_ms: AtomicU64,
@@ -67,6 +72,7 @@ impl Link {
             state: Mutex::default(),
             dialling: tokio::sync::Mutex::new(()),
             checking: tokio::sync::Mutex::new(()),
+            probed: tokio::sync::Mutex::default(),
             created: Instant::now(),
             last_response_ms: AtomicU64::new(0),
         }
@@ -103,7 +109,7 @@ impl Link {
             }
             if short { DIAL_MIN.saturating_mul(1 << state.failures.min(10)).min(DIAL_MAX) } else { DIAL_MAX }
         };
-        let result = dial(dialler, &self.address, time_limit).await;
+        let result = dial(dialler, &self.address, time_limit, short).await;
         let mut state = self.lock();
         state.attempts += 1;
         match &result {
@@ -141,6 +147,23 @@ impl Link {
         self.last_response().elapsed() < within || ping(connection, self).await
     }
 
+    /// Waits until the node is silent and its port is closed. All waiting requests share one probe.
+    pub(crate) async fn stopped(&self, connection: &ClientConnection) {
+        loop {
+            if self.last_response().elapsed() >= PROBE_AFTER {
+                let mut probed = self.probed.lock().await;
+                if probed.is_none_or(|(at, _)| at.elapsed() >= PROBE_AFTER) {
+                    let is_closed = is_port_closed(connection.address()).await;
+                    *probed = Some((Instant::now(), is_closed));
+                }
+                if matches!(*probed, Some((_, true))) {
+                    return;
+                }
+            }
+            sleep(PROBE_AFTER).await;
+        }
+    }
+
     /// Records that a response arrived.
     pub(crate) fn on_response(&self) {
         self.last_response_ms.store(self.created.elapsed().as_millis() as u64, Ordering::Relaxed);
@@ -156,16 +179,29 @@ impl Link {
     }
 }
 
-async fn dial(dialler: &Connector, address: &str, time_limit: Duration) -> Result<ClientConnection, ConnectError> {
+/// Connects to a node. If there are other nodes to try, does not wait for one whose port is closed.
+async fn dial(
+    dialler: &Connector,
+    address: &str,
+    time_limit: Duration,
+    has_others: bool,
+) -> Result<ClientConnection, ConnectError> {
     let attempt = async {
         let resolved = tokio::net::lookup_host(address).await;
         let resolved = resolved.map_err(|error| ConnectError::Failed(format!("cannot resolve {address}: {error}")))?;
         let mut last = ConnectError::Failed(format!("cannot resolve {address}: it has no address"));
         for socket in resolved {
-            match dialler.connect(socket).await {
-                Ok(connection) => return Ok(connection),
-                Err(error) => last = sort(error),
-            }
+            let is_closed = async {
+                sleep(PROBE_AFTER).await;
+                has_others && is_port_closed(socket).await
+            };
+            last = tokio::select! {
+                connected = dialler.connect(socket) => match connected {
+                    Ok(connection) => return Ok(connection),
+                    Err(error) => sort(error),
+                },
+                true = is_closed => ConnectError::Failed(format!("no response from {address}")),
+            };
         }
         Err(last)
     };

@@ -5,7 +5,8 @@
 //! connection to a killed process stays open for several more seconds. New requests then go to
 //! another node, and so do pending requests that are safe to repeat. A write that must not be
 //! repeated keeps waiting for its own response. Before such a write is sent on a connection that
-//! has been idle, the client therefore checks that the node still responds.
+//! has been idle, the client therefore checks that the node still responds. If the machine of
+//! a silent node reports that its port is closed, the client does not wait that long.
 //!
 //! A read-only client gets no session. It sends its commands with `RequestId::READ_ONLY`, an ID
 //! with which the cluster executes no write.
@@ -19,7 +20,7 @@ use std::time::Duration;
 
 use crate::client::Inner;
 use crate::error::ClientError;
-use crate::link::{ConnectError, Link};
+use crate::link::{ConnectError, Link, PROBE_AFTER};
 use crate::retry_decision::{NextStep, Outcome, RetryPolicy, decide};
 use crate::sessions::RequestSlot;
 use bytes::Bytes;
@@ -177,8 +178,21 @@ impl Inner {
         state.sent = true;
         let expires = deadline + GRACE;
         let mut wake = expires.min(sent_at + state.response_timeout);
+        let may_leave = state.repeat != RetryPolicy::Never && !self.options.pinned;
         let answered = loop {
-            match timeout_at(wake, answer.as_mut()).await {
+            if let Ok(answered) = timeout_at(wake.min(sent_at + PROBE_AFTER), answer.as_mut()).await {
+                break answered;
+            }
+            let waited = tokio::select! {
+                biased;
+                waited = timeout_at(wake, answer.as_mut()) => waited,
+                // Boxed, so that the many requests that never get here stay small.
+                () = Box::pin(link.stopped(connection)), if may_leave => {
+                    self.lock().selector.on_unresponsive(node, Instant::now());
+                    return Outcome::NoResponse;
+                }
+            };
+            match waited {
                 Ok(answered) => break answered,
                 Err(_) => {
                     let now = Instant::now();
@@ -192,7 +206,7 @@ impl Inner {
                     }
                     self.lock().selector.on_unresponsive(node, now);
                     state.response_timeout = (state.response_timeout * 2).min(RESPONSE_TIMEOUT_MAX);
-                    if state.repeat != RetryPolicy::Never && !self.options.pinned {
+                    if may_leave {
                         return Outcome::NoResponse;
                     }
                     wake = expires.min(now + state.response_timeout);

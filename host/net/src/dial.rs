@@ -93,7 +93,14 @@ async fn keep_connected(shared: &Shared, link: &Link) {
                 shared.clear_removal(link.node);
                 link.up(&connection);
                 shared.send_event(NetEvent::PeerUp(link.node)).await;
-                let end = write_lanes(shared, link, &connection, lanes).await;
+                let test_probe = async {
+                    link.test_probe().await;
+                    std::future::pending().await
+                };
+                let end = tokio::select! {
+                    end = write_lanes(shared, link, &connection, lanes) => end,
+                    never = test_probe => never,
+                };
                 drop(guard);
                 link.down(&shared.counters);
                 tracing::debug!(peer = %link.node, %end, "connection ended");

@@ -24,6 +24,7 @@ use crate::counters::{AtomicCounters, add};
 use crate::frame::{Frame, PEER_FRAME_BYTES_MAX};
 use crate::lane::Lane;
 use crate::outbox::{Outbox, QueueLimits};
+use crate::probe::is_port_closed;
 
 /// Limits of the queue for a peer's control lane.
 const CONTROL_LIMITS: QueueLimits = QueueLimits { frames_max: 4_096, bytes_max: 8 << 20 };
@@ -195,6 +196,9 @@ pub(crate) struct Link {
     /// Whether the peer is not in the configured set. It is dialled only as long as it dials this
     /// node.
     is_inbound_only: AtomicBool,
+    /// Whether a probe has found the port open while the peer was connected. A firewall may reject
+    /// probes, which then say nothing about the peer.
+    can_probe: AtomicBool,
     /// Whether the link was removed.
     ended: watch::Sender<bool>,
 }
@@ -220,6 +224,7 @@ impl Link {
             connection: Mutex::new(None),
             redial: Notify::new(),
             is_inbound_only: AtomicBool::new(false),
+            can_probe: AtomicBool::new(false),
             ended: watch::Sender::new(false),
         }
     }
@@ -250,6 +255,16 @@ impl Link {
     /// Returns the connection, if the link is connected.
     pub(crate) fn connection(&self) -> Option<Connection> {
         self.connection.lock().expect(UNPOISONED).clone()
+    }
+
+    /// Finds out whether probes reach the peer, which has just accepted a connection.
+    pub(crate) async fn test_probe(&self) {
+        self.can_probe.store(!is_port_closed(self.address()).await, Ordering::Relaxed);
+    }
+
+    /// Whether the machine of the peer reports that its port is closed.
+    pub(crate) async fn has_peer_stopped(&self) -> bool {
+        self.can_probe.load(Ordering::Relaxed) && is_port_closed(self.address()).await
     }
 
     /// Called when the peer has dialled this node from this address. Dials it at once or, if there

@@ -116,6 +116,18 @@ impl Net {
         self.shared.removal_reports.subscribe()
     }
 
+    /// Whether the machine of this peer reports that its port is closed. See
+    /// [`is_port_closed`](crate::is_port_closed).
+    pub fn has_peer_stopped(&self, peer: NodeId) -> impl Future<Output = bool> + use<> {
+        let link = self.shared.links.get(peer);
+        async move {
+            match link {
+                Some(link) => link.has_peer_stopped().await,
+                None => false,
+            }
+        }
+    }
+
     /// Opens a bulk stream to a connected peer. Waits if too many are open.
     pub async fn open_bulk(&self, to: NodeId, header: Bytes) -> Result<BulkStream, NetError> {
         let link = self.shared.links.get(to).ok_or(NetError::NotConnected(to))?;

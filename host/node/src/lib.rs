@@ -63,6 +63,7 @@ mod inspect;
 mod keys;
 mod node;
 mod own_address;
+mod pacing;
 mod peer_connections;
 mod peers;
 mod permission;

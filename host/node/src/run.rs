@@ -42,8 +42,9 @@ use crate::core::{Action, Core, Event, OwnerAction, StopReason};
 use crate::enrolment;
 use crate::error::Halt;
 use crate::gateway::GatewayReceiver;
+use crate::pacing::Pacer;
 use crate::peer_connections;
-use crate::peers::PeerTransport;
+use crate::peers::{self, PeerTransport};
 use crate::permission;
 use crate::reply::{GatewayReply, ReplyHandle};
 use crate::settings::TICK;
@@ -62,9 +63,11 @@ use outboard_wire::gateway::GatewayRequest;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::Divergence;
 use std::path::PathBuf;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Interval, MissedTickBehavior};
+use tokio::time::{Interval, MissedTickBehavior, Sleep};
 
 /// Maximum number of network events, and of worker messages, that one turn of the loop takes.
 const MESSAGES_PER_TURN_MAX: usize = 1_024;
@@ -96,6 +99,7 @@ pub(crate) struct EventLoop<'a> {
     pub(crate) context: TaskContext,
     /// Sends messages to peers.
     pub(crate) transport: Arc<dyn PeerTransport>,
+    pub(crate) pacer: Pacer,
     pub(crate) jobs: Jobs,
     /// Input from the network.
     pub(crate) net_events: mpsc::Receiver<NetEvent>,
@@ -124,6 +128,7 @@ impl EventLoop<'_> {
         // After the process was suspended, ticking resumes at the normal rate: a burst of ticks
         // would only trigger an election.
         ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut delay = pin!(tokio::time::sleep(Duration::ZERO));
         let mut input = TurnInput::default();
         let mut actions = Vec::new();
         self.gateway.set_changes(self.jobs.changes.clone());
@@ -138,7 +143,7 @@ impl EventLoop<'_> {
                 tokio::task::yield_now().await;
                 yielded_us = now_us;
             }
-            self.take(&mut ticker, &mut input, &mut actions).await;
+            self.take(&mut ticker, delay.as_mut(), &mut input, &mut actions).await;
             self.update_access(&input.messages);
             for event in input.net.drain(..) {
                 self.on_net(event, &mut actions);
@@ -154,22 +159,37 @@ impl EventLoop<'_> {
                 }
             }
             self.core.flush(self.clock.now(), &mut actions);
-            for action in actions.drain(..) {
-                if let Some(ending) = self.execute(action) {
-                    return ending;
-                }
+            self.pacer.configure(self.id, self.core.raft().term(), self.core.raft().membership());
+            let ending = actions.drain(..).find_map(|action| self.execute(action));
+            let due_us = if ending.is_some() { u64::MAX } else { self.clock.mono_us() };
+            self.pacer.send_due(due_us, |envelope| peers::send(&*self.transport, envelope));
+            if let Some(ending) = ending {
+                return ending;
             }
         }
     }
 
     /// Waits for the first input, then takes everything else that is already waiting.
-    async fn take(&mut self, ticker: &mut Interval, input: &mut TurnInput, actions: &mut Vec<Action>) {
+    async fn take(
+        &mut self,
+        ticker: &mut Interval,
+        mut delay: Pin<&mut Sleep>,
+        input: &mut TurnInput,
+        actions: &mut Vec<Action>,
+    ) {
+        // The timer is set only after it has fired, because that costs a system call. Later
+        // messages are never due earlier.
+        let due_us = self.pacer.due_us();
+        if let Some(due_us) = due_us.filter(|_| delay.is_elapsed()) {
+            delay.as_mut().reset(self.clock.instant(due_us).into());
+        }
         tokio::select! {
             biased;
             _ = ticker.tick() => self.on_tick(actions),
             _ = self.messages.recv_many(&mut input.messages, MESSAGES_PER_TURN_MAX) => {}
             _ = self.net_events.recv_many(&mut input.net, MESSAGES_PER_TURN_MAX) => {}
             true = self.gateway.wait() => {}
+            () = delay, if due_us.is_some() => {}
         }
         while input.net.len() < MESSAGES_PER_TURN_MAX
             && let Ok(event) = self.net_events.try_recv()
@@ -220,7 +240,12 @@ impl EventLoop<'_> {
             NetEvent::Peer { from, frames } => {
                 for frame in frames {
                     match PeerMessage::decode_shared(&frame, from, self.id) {
-                        Ok(message) => self.core.on_event(Event::Peer { from, message }, now, actions),
+                        Ok(message) => {
+                            if let PeerMessage::Raft(envelope) = &message {
+                                self.pacer.on_received(envelope);
+                            }
+                            self.core.on_event(Event::Peer { from, message }, now, actions);
+                        }
                         Err(error) => tracing::warn!(%from, %error, "dropped a peer message that cannot be decoded"),
                     }
                 }
@@ -342,11 +367,27 @@ impl EventLoop<'_> {
         snapshot::staged_path(&self.context.incoming, meta.position)
     }
 
+    /// Tells the core if the process of this peer has ended.
+    fn probe(&self, peer: NodeId) {
+        let has_stopped = self.context.net.has_peer_stopped(peer);
+        let loop_sender = self.context.loop_sender.clone();
+        tokio::spawn(async move {
+            if has_stopped.await {
+                loop_sender.event(Event::PeerStopped(peer));
+            }
+        });
+    }
+
     /// Carries out one action. Returns how the loop ends, if the action ends it.
     fn execute(&mut self, action: Action) -> Option<LoopExit> {
+        if let Action::Send(envelope) = action {
+            self.pacer.send(envelope, self.clock.mono_us(), |envelope| peers::send(&*self.transport, envelope));
+            return None;
+        }
         match self.jobs.execute(action, &*self.transport)? {
             OwnerAction::SendSnapshot(request) => drop(tokio::spawn(snapshot::send(self.context.clone(), request))),
             OwnerAction::PrepareEngine(engine) => drop(tokio::spawn(component::prepare(self.context.clone(), engine))),
+            OwnerAction::ProbePeer(peer) => self.probe(peer),
             OwnerAction::End(ending) => return Some(ending.into()),
         }
         None

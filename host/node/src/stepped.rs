@@ -110,6 +110,8 @@ pub struct FlushOutput {
     pub snapshots: Vec<SnapshotRequest>,
     /// Components to fetch. Report the result with [`SteppedNode::on_component`].
     pub engines: Vec<EngineRecord>,
+    /// A peer that is silent. If its process has ended, call [`SteppedNode::on_peer_stopped`].
+    pub probe: Option<NodeId>,
     /// The node was asked to stop and has finished its work.
     pub stopped: bool,
     /// The node was removed from the cluster by this entry and has finished its work.
@@ -269,6 +271,11 @@ impl SteppedNode {
         self.on_event(Event::PeerDown(peer), now);
     }
 
+    /// Handles the report that the process of a peer has ended.
+    pub fn on_peer_stopped(&mut self, peer: NodeId, now: Now) {
+        self.on_event(Event::PeerStopped(peer), now);
+    }
+
     /// Handles a request of a client.
     pub fn on_request(&mut self, owner: Owner, request: Request, now: Now) -> Waiting {
         let (reply, waiting) = oneshot::channel();
@@ -390,6 +397,7 @@ impl SteppedNode {
             None => {}
             Some(OwnerAction::SendSnapshot(request)) => output.snapshots.push(request),
             Some(OwnerAction::PrepareEngine(engine)) => output.engines.push(engine),
+            Some(OwnerAction::ProbePeer(peer)) => output.probe = Some(peer),
             Some(OwnerAction::End(StopReason::Stopped)) => output.stopped = true,
             Some(OwnerAction::End(StopReason::Removed(at))) => output.removed_at = Some(at),
             Some(OwnerAction::End(StopReason::Diverged(found))) => output.diverged = Some(found),

@@ -9,5 +9,7 @@ mod engine_changes;
 mod harness;
 #[path = "stepped/readiness.rs"]
 mod readiness;
+#[path = "stepped/reads.rs"]
+mod reads;
 #[path = "stepped/stalled.rs"]
 mod stalled;

@@ -201,6 +201,31 @@ impl Raft {
         }
     }
 
+    /// Returns the leader of this follower if its heartbeat is overdue. The owner may then try to
+    /// find out whether it still runs; see [`Raft::on_peer_stopped`].
+    pub fn silent_leader(&self) -> Option<NodeId> {
+        let Role::Follower(follower) = &self.role else { return None };
+        follower.leader.filter(|_| follower.timer.elapsed() > self.shared.config.heartbeat_ticks)
+    }
+
+    /// Reports that the process of a peer has ended. If it is the [`Raft::silent_leader`], this
+    /// node does not wait for the election timeout: it grants votes at once, and soon asks for
+    /// them.
+    ///
+    /// A wrong report never affects safety. The leader stays unless a majority gets one.
+    pub fn on_peer_stopped(&mut self, peer: NodeId) {
+        if self.silent_leader() != Some(peer) {
+            return;
+        }
+        self.enter(RoleChange::Follow { leader: None });
+        // The voters take turns in the order of their ids, so that they do not split the vote.
+        // Their ticks are not synchronized, so the others may get the report up to one tick later.
+        let earlier = self.membership().voters.range(..self.id()).filter(|id| **id != peer).count();
+        if let Role::Follower(follower) = &mut self.role {
+            follower.timer.shorten_to(1 + 2 * earlier as u32);
+        }
+    }
+
     /// Proposes a command and returns the position of its entry. The entry is not committed yet: a
     /// later leader may replace it with another one.
     pub fn propose(&mut self, command: Arc<[u8]>) -> Result<Position, RaftError> {

@@ -29,6 +29,11 @@ impl Timer {
         self.elapsed
     }
 
+    /// Makes the timeout pass within this many ticks, unless the timer is reset before.
+    pub(crate) fn shorten_to(&mut self, ticks: u32) {
+        self.elapsed = self.elapsed.max(self.timeout.saturating_sub(ticks));
+    }
+
     pub(crate) fn reset(&mut self) {
         self.elapsed = 0;
     }

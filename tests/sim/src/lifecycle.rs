@@ -285,6 +285,7 @@ impl Simulation<'_> {
             Input::Frame { .. }
             | Input::PeerUp(_)
             | Input::PeerDown(_)
+            | Input::PeerStopped(_)
             | Input::SnapshotSent { .. }
             | Input::Component { .. }
             | Input::Stop => None,

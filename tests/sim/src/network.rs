@@ -193,6 +193,16 @@ impl Simulation<'_> {
         Ok(())
     }
 
+    /// Answers a node that asks whether the process of a peer has ended. Half of the networks
+    /// deliver no such reports, and some reports are forged.
+    pub(crate) fn probe_port(&mut self, from: usize, peer: NodeId) {
+        let to = peer.0 as usize - 1;
+        let has_stopped = self.nodes[to].live.is_none() && !self.links.is_blocked(from, to);
+        if self.plan.seed.is_multiple_of(2) && (has_stopped || self.should_inject(Fault::Duplication)) {
+            self.push_input(from, Input::PeerStopped(peer));
+        }
+    }
+
     /// Schedules both sides of this node's connections to detect a change.
     pub(crate) fn check_links(&mut self, number: usize, at_most_us: u64) {
         for peer in (0..self.nodes.len()).filter(|peer| *peer != number) {

@@ -25,6 +25,7 @@ pub(crate) enum Input {
     Frame { from: usize, bytes: Bytes },
     PeerUp(usize),
     PeerDown(usize),
+    PeerStopped(NodeId),
     Request { ticket: Ticket, owner: Owner, request: Request },
     SnapshotSent { to: NodeId, at: Position, ok: bool },
     Component { digest: Digest, is_found: bool },

@@ -84,6 +84,9 @@ impl Simulation<'_> {
         for request in output.snapshots {
             self.send_snapshot(number, request)?;
         }
+        if let Some(peer) = output.probe {
+            self.probe_port(number, peer);
+        }
         for engine in output.engines {
             let after = self.streams.transfers.scale(MILLI, 300 * MILLI);
             self.plan_in(after, Step::Fetch { node: number, epoch, digest: engine.digest });
@@ -126,6 +129,7 @@ impl Simulation<'_> {
             }
             Input::PeerUp(peer) => live.on_peer_up(NodeId(peer as u64 + 1), now),
             Input::PeerDown(peer) => live.on_peer_down(NodeId(peer as u64 + 1), now),
+            Input::PeerStopped(peer) => live.on_peer_stopped(peer, now),
             Input::Request { ticket, owner, request } => {
                 let late = now.mono_us + u64::from(request.timeout_ms) * 1_000 + RESPONSE_LATE_US;
                 let waiting = live.on_request(owner, request, now);

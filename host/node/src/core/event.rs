@@ -35,6 +35,8 @@ pub(crate) enum Event {
     PeerUp(NodeId),
     /// The connection to this peer was lost.
     PeerDown(NodeId),
+    /// The process of this peer has ended, according to its machine.
+    PeerStopped(NodeId),
     /// A request of `owner`, who has permission to make it. `encoded` is the request as it was
     /// received, if it came over the network, so that it can be forwarded without encoding it
     /// again.
@@ -123,6 +125,8 @@ pub(crate) enum OwnerAction {
     SendSnapshot(SnapshotRequest),
     /// Fetch an engine if necessary, check and compile it, and report `Event::EnginePrepared`.
     PrepareEngine(EngineRecord),
+    /// Find out whether the process of this peer has ended. If so, report `Event::PeerStopped`.
+    ProbePeer(NodeId),
     /// End the node. No further actions follow.
     End(StopReason),
 }

@@ -234,6 +234,7 @@ impl Core {
             // The flush that follows retries the requests that were waiting for this connection.
             Event::PeerUp(peer) => self.on_peer_up(peer, out),
             Event::PeerDown(peer) => self.on_peer_down(peer, out),
+            Event::PeerStopped(peer) => self.raft.on_peer_stopped(peer),
             Event::Request { request, encoded, owner, reply } => self.on_request(request, encoded, owner, reply, out),
             Event::ReadBarrier { timeout_ms, reply } => self.await_read_index(timeout_ms, reply),
             Event::Persisted(id) => {
@@ -347,6 +348,7 @@ impl Core {
     fn on_tick(&mut self, refused: u64, out: &mut Vec<Action>) {
         self.status.rejected = refused;
         self.raft.tick();
+        out.extend(self.raft.silent_leader().map(|leader| Action::Owner(OwnerAction::ProbePeer(leader))));
         self.clock.on_tick(&self.raft.membership().voters, self.now);
         self.check_log_readable();
         self.pending.expire(self.now, self.raft.leader().is_some());

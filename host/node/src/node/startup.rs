@@ -210,6 +210,7 @@ impl NodeParts {
             clock,
             context,
             transport,
+            pacer: Default::default(),
             jobs,
             net_events,
             messages: loop_sender,

@@ -170,9 +170,9 @@ fn try_open(published: &Published, store: &ComponentStore, engine: &EngineRecord
     let mut applier = Applier::new(store.sandbox(), component.clone(), published.state.generation);
     match applier.open_now(&mut Transaction::new(published.view.clone())) {
         Ok(Ok(())) => {
-store.sandbox().prepare(&component);
-EngineCheck::Ready
-}
+            store.sandbox().prepare(&component);
+            EngineCheck::Ready
+        }
         // Everybody may see this reason, so it does not have the message of a panic.
         Ok(Err(failure)) => EngineCheck::Refused(format!("it cannot open the tables: {failure}")),
         Err(fault) => EngineCheck::NotFetched(fault.to_string()),

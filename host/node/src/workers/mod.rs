@@ -68,6 +68,11 @@ impl Clock {
         u64::try_from(self.0.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
+    /// The moment at which the monotonic clock shows this time.
+    pub(crate) fn instant(&self, mono_us: u64) -> Instant {
+        self.0 + Duration::from_micros(mono_us)
+    }
+
     pub(crate) fn now(&self) -> Now {
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Now { wall_ms: u64::try_from(wall.as_millis()).unwrap_or(u64::MAX), mono_us: self.mono_us() }

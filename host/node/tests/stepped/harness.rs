@@ -109,6 +109,14 @@ impl SteppedCluster {
         self.restart(number, false);
     }
 
+    /// Removes and returns a running node. An empty, disconnected one takes its place.
+    pub(crate) fn take_out(&mut self, number: usize) -> SteppedNode {
+        self.disconnected = Some(number);
+        self.disks[number] = (MemDisk::new(), Arc::new(MemoryStore::new()));
+        let empty = self.open(number, false, false);
+        std::mem::replace(&mut self.nodes[number], empty)
+    }
+
     fn restart(&mut self, number: usize, diverged: bool) {
         drop(self.nodes.remove(number));
         self.disks[number].1 = Arc::new(MemoryStore::new());

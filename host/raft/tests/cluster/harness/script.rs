@@ -30,6 +30,7 @@
 //! hold PART N | release PART N | step PART N
 //!     stop, continue or run once: disk, report, apply, reads, install
 //! crash N | start N [tail=K] | compact N I | unreachable N PEER
+//! stopped N PEER                  report that the process of PEER has ended
 //! wipe N                          crash and lose the disk
 //! damage N I                      crash and lose the log from index I on
 //! discard N                       crash and discard the store and the log
@@ -239,6 +240,7 @@ fn command(cluster: &mut Cluster, words: &Words) {
             let answer = LogAnswer { purpose: LogPurpose::Peer(words.node(2)), entries };
             cluster.with(words.node(1), |raft| raft.on_log_read(answer));
         }
+        "stopped" => drop(cluster.with(words.node(1), |raft| raft.on_peer_stopped(words.node(2)))),
         "unreachable" => drop(cluster.with(words.node(1), |raft| raft.on_unreachable(words.node(2)))),
         "run" => {
             for _ in 0..words.number(1) {

@@ -1,0 +1,181 @@
+//! Measurements of processor time, memory and pauses. They print figures and assert none.
+//!
+//! ```text
+//! cargo test --release -p outboard --test processes -- --ignored --nocapture speed::soak
+//! ```
+
+use crate::OUTBOARD;
+use outboard_sim::random::Random;
+use outboard_tests::{Cluster, ThreadTimes, resident_kib};
+use std::io::Write;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+/// Redis clients that each send a pipeline of commands and wait for its replies.
+#[derive(Copy, Clone)]
+struct Load {
+    clients: u64,
+    pipeline: u64,
+    /// Share of the pipelines that have SETs instead of GETs.
+    write_percent: u32,
+    keys: u64,
+    /// If set, the keys are used in order from this one on, instead of at random.
+    from_key: Option<u64>,
+}
+
+const SETS: Load = Load { clients: 8, pipeline: 64, write_percent: 100, keys: 100_000, from_key: None };
+
+impl Load {
+    /// Returns the duration of each pipeline, sorted.
+    fn run(self, cluster: &Cluster, node: usize, operations: u64) -> Vec<Duration> {
+        static SEED: AtomicU64 = AtomicU64::new(0);
+        let sent = &AtomicU64::new(0);
+        let mut durations: Vec<Duration> = std::thread::scope(|scope| {
+            let client = |_| {
+                let mut redis = cluster.redis_client(node);
+                let mut random = Random::of(SEED.fetch_add(1, Ordering::Relaxed), "keys");
+                scope.spawn(move || {
+                    let mut durations = Vec::new();
+                    while let first = sent.fetch_add(self.pipeline, Ordering::Relaxed)
+                        && first < operations
+                    {
+                        let commands = self.commands(first, &mut random);
+                        let began = Instant::now();
+                        redis.send(&commands).expect("the node is running");
+                        for _ in 0..self.pipeline {
+                            let reply = redis.reply().expect("the node replies");
+                            assert!(!reply.is_error(), "{reply:?}");
+                        }
+                        durations.push(began.elapsed());
+                    }
+                    durations
+                })
+            };
+            let clients: Vec<_> = (0..self.clients).map(client).collect();
+            clients.into_iter().flat_map(|client| client.join().expect("no command fails")).collect()
+        });
+        durations.sort_unstable();
+        durations
+    }
+
+    fn commands(self, first: u64, random: &mut Random) -> Vec<u8> {
+        let writes = random.percent(self.write_percent);
+        let mut commands = Vec::new();
+        for number in first..first + self.pipeline {
+            let key = self.from_key.map_or_else(|| random.below(self.keys), |from| from + number);
+            let written = if writes {
+                let value = random.number();
+                write!(commands, "*3\r\n$3\r\nSET\r\n$16\r\nkey:{key:012}\r\n$16\r\n{value:016x}\r\n")
+            } else {
+                write!(commands, "*2\r\n$3\r\nGET\r\n$16\r\nkey:{key:012}\r\n")
+            };
+            written.expect("a vector accepts all bytes");
+        }
+        commands
+    }
+
+    /// Returns the processor time that the node needs for one operation.
+    fn cost(self, cluster: &Cluster, node: usize, operations: u64) -> ThreadTimes {
+        let before = ThreadTimes::of(cluster.pid(node));
+        self.run(cluster, node, operations);
+        ThreadTimes::of(cluster.pid(node)).per_operation(&before, operations)
+    }
+}
+
+/// Starts a cluster that has this many keys, and returns it with its leader.
+fn filled(nodes: usize, keys: u64) -> (Cluster, usize) {
+    let cluster = Cluster::create(OUTBOARD, nodes).with_redis().with_arguments(["--memory", "1GiB"]).started();
+    let leader = cluster.leader();
+    Load { from_key: Some(0), ..SETS }.run(&cluster, leader, keys);
+    (cluster, leader)
+}
+
+fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
+}
+
+fn setting(name: &str, default: u64) -> u64 {
+    std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
+}
+
+#[test]
+#[ignore = "a measurement: which thread of the leader is the limit if each has a core of its own"]
+fn threads() {
+    let (cluster, leader) = filled(3, SETS.keys);
+    for (name, write_percent) in [("SET", 100), ("GET", 0)] {
+        for (pipeline, operations) in [(1, 100_000), (16, 500_000)] {
+            let mut cost = Load { clients: 50, pipeline, write_percent, ..SETS }.cost(&cluster, leader, operations).0;
+            cost.retain(|_, us| *us >= 0.1);
+            let (thread, us) = cost.iter().max_by(|one, other| one.1.total_cmp(other.1)).expect("a thread");
+            println!("{name}, pipelines of {pipeline}: µs {cost:.1?}; {thread} is the limit, at {:.0}/s", 1e6 / us);
+        }
+    }
+}
+
+#[test]
+#[ignore = "a measurement: memory, pauses and elections during SOAK_OPERATIONS operations"]
+fn soak() {
+    let operations = setting("SOAK_OPERATIONS", 100_000_000);
+    let (cluster, leader) = filled(3, SETS.keys);
+    let term = cluster.status().term();
+    let began = Instant::now();
+    let mut all = Vec::new();
+    let tail = |sorted: &[Duration]| {
+        let [p50, p99, p9999, longest] =
+            [5_000, 9_900, 9_999, 10_000].map(|at| sorted[(sorted.len() - 1) * at / 10_000]);
+        format!("p50 {p50:.1?}, p99 {p99:.1?}, p99.99 {p9999:.1?}, longest {longest:.1?}")
+    };
+    for tenth in 1..=10 {
+        let durations = Load { write_percent: 10, ..SETS }.run(&cluster, leader, operations / 10);
+        let resident: Vec<u64> = cluster.all().iter().map(|n| resident_kib(cluster.pid(*n), "VmRSS") >> 10).collect();
+        println!("{tenth}0 % after {:.0?}: {resident:?} MiB resident; {}", began.elapsed(), tail(&durations));
+        all.extend(durations);
+    }
+    all.sort_unstable();
+    println!("{operations} operations: {}; {} elections", tail(&all), cluster.settled().term() - term);
+}
+
+/// A node with 10,000 keys is measured in turn with one that grows, because machines drift.
+#[test]
+#[ignore = "a measurement: the cost of a SET by the number of keys, up to CURVE_KEYS"]
+fn curve() {
+    const FEW: u64 = 10_000;
+    let most = setting("CURVE_KEYS", 20_000_000);
+    let (small, _) = filled(1, FEW);
+    let (large, _) = filled(1, FEW);
+    let mut present = FEW;
+    for keys in [100_000, 1_000_000, 5_000_000, 20_000_000].into_iter().filter(|keys| *keys <= most) {
+        let new = Load { from_key: Some(present), ..SETS }.cost(&large, 1, keys - present).total();
+        present = keys;
+        println!("{keys} keys: {new:.1} µs for a new key, {} MiB resident", resident_kib(large.pid(1), "VmRSS") >> 10);
+        for (pipeline, operations) in [(1, 30_000), (16, 100_000)] {
+            let cost =
+                |cluster, keys| Load { clients: 50, pipeline, keys, ..SETS }.cost(cluster, 1, operations).total();
+            let (few, many) = (0..5).map(|_| (cost(&small, FEW), cost(&large, keys))).unzip();
+            let [few, many] = [few, many].map(median);
+            println!("  pipelines of {pipeline}: {many:.1} µs, {:.2} times the cost with {FEW} keys", many / few);
+        }
+    }
+}
+
+#[test]
+#[ignore = "a measurement: the cost of applying a SET while another engine stands by"]
+fn mirror() {
+    let [(mirrored, _), (plain, _)] = [(); 2].map(|()| filled(1, SETS.keys));
+    let file = plain.folder().join("chaos-2.wasm").display().to_string();
+    plain.run(["engine", "extract", "chaos-2", &file]).ok();
+    for (name, engine) in [("chaos-2", file.as_str()), ("kv", "kv")] {
+        for cluster in [&plain, &mirrored] {
+            cluster.run(["engine", "upgrade", engine, "--trial", "0s"]).ok();
+        }
+        plain.run(["engine", "finalize"]).ok();
+        for (pipeline, operations) in [(1, 30_000), (16, 100_000)] {
+            let cost = |cluster| Load { clients: 50, pipeline, ..SETS }.cost(cluster, 1, operations).0["apply"];
+            let (without, with) = (0..5).map(|_| (cost(&plain), cost(&mirrored))).unzip();
+            let [without, with] = [without, with].map(median);
+            let ratio = with / without;
+            println!("{name}, pipelines of {pipeline}: {without:.1} µs, with a mirror {with:.1} µs, {ratio:.2} times");
+        }
+    }
+}
