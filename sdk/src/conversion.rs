@@ -25,7 +25,7 @@ pub struct Record {
 /// two records may put the same key.
 pub type ConvertRecord = fn(Record, &mut Converted) -> Result<()>;
 
-/// The result of converting one record.
+/// Receives the result of converting a record.
 #[derive(Default)]
 pub struct Converted {
     records: Vec<Record>,

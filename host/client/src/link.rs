@@ -109,7 +109,9 @@ impl Link {
             }
             if short { DIAL_MIN.saturating_mul(1 << state.failures.min(10)).min(DIAL_MAX) } else { DIAL_MAX }
         };
-        let result = dial(dialler, &self.address, time_limit, short).await;
+        // Only every other attempt relies on a probe, because a firewall may reject all of them.
+        let probes = short && self.lock().failures.is_multiple_of(2);
+        let result = dial(dialler, &self.address, time_limit, probes).await;
         let mut state = self.lock();
         state.attempts += 1;
         match &result {
@@ -179,12 +181,12 @@ impl Link {
     }
 }
 
-/// Connects to a node. If there are other nodes to try, does not wait for one whose port is closed.
+/// Connects to a node. With `probes`, does not wait for one whose port is closed.
 async fn dial(
     dialler: &Connector,
     address: &str,
     time_limit: Duration,
-    has_others: bool,
+    probes: bool,
 ) -> Result<ClientConnection, ConnectError> {
     let attempt = async {
         let resolved = tokio::net::lookup_host(address).await;
@@ -193,7 +195,7 @@ async fn dial(
         for socket in resolved {
             let is_closed = async {
                 sleep(PROBE_AFTER).await;
-                has_others && is_port_closed(socket).await
+                probes && is_port_closed(socket).await
             };
             last = tokio::select! {
                 connected = dialler.connect(socket) => match connected {

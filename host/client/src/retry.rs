@@ -65,6 +65,7 @@ impl Inner {
             attempt: ATTEMPT_MIN,
             attempts: 0,
             sent: false,
+            may_probe: true,
             maybe_applied: false,
             name: None,
             last_error: None,
@@ -187,7 +188,8 @@ impl Inner {
                 biased;
                 waited = timeout_at(wake, answer.as_mut()) => waited,
                 // Boxed, so that the many requests that never get here stay small.
-                () = Box::pin(link.stopped(connection)), if may_leave => {
+                () = Box::pin(link.stopped(connection)), if may_leave && state.may_probe => {
+                    state.may_probe = false;
                     self.lock().selector.on_unresponsive(node, Instant::now());
                     return Outcome::NoResponse;
                 }
@@ -248,6 +250,8 @@ struct CallState {
     attempts: u32,
     /// Whether any attempt got as far as sending the request.
     sent: bool,
+    /// A closed port ends only one attempt, because a firewall may reject all probes.
+    may_probe: bool,
     /// Whether any attempt may have applied the request.
     maybe_applied: bool,
     /// The request ID, for a write in a session.

@@ -1,4 +1,4 @@
-//! Lets a busy leader send fewer packets, by delaying the messages that no client waits for.
+//! Lets a busy leader send fewer packets, by delaying the messages that no quorum needs.
 //!
 //! A packet costs both nodes about as much as five writes, whatever it contains. A write or a read
 //! needs only a quorum, so the *fast* voters, just enough for a quorum, get its messages at once.
@@ -6,7 +6,8 @@
 //! next entries, which contain it.
 //!
 //! A voter that answers before a fast one in spite of the delay takes its place. So if a fast voter
-//! stalls or fails, requests take [`DELAY_US`] longer once.
+//! stalls or fails, requests take [`DELAY_US`] longer once. Stale reads and watchers on a busy
+//! follower can be twice that time behind.
 //!
 //! Invariant: a peer gets its messages in order, except for those that a later one makes
 //! unnecessary. To Raft, this is a network with some latency.
@@ -30,8 +31,10 @@ const PAUSE_US: u64 = 20_000;
 pub(crate) struct Pacer {
     term: Term,
     peers: BTreeMap<NodeId, Peer>,
-    /// The other voters, beginning with the fast ones.
-    voters: Vec<NodeId>,
+    /// The other voters, beginning with the fast ones: for entries, and for heartbeats, which need
+    /// no disk.
+    by_entries: Vec<NodeId>,
+    by_heartbeats: Vec<NodeId>,
     /// Number of fast voters.
     fast: usize,
 }
@@ -56,10 +59,12 @@ impl Pacer {
         if std::mem::replace(&mut self.term, term) != term {
             self.peers.clear();
         }
-        self.voters.retain(|voter| membership.voters.contains(voter));
-        for voter in &membership.voters {
-            if *voter != own && !self.voters.contains(voter) {
-                self.voters.push(*voter);
+        for voters in [&mut self.by_entries, &mut self.by_heartbeats] {
+            voters.retain(|voter| membership.voters.contains(voter));
+            for voter in &membership.voters {
+                if *voter != own && !voters.contains(voter) {
+                    voters.push(*voter);
+                }
             }
         }
         self.fast = membership.voters.len() / 2;
@@ -71,9 +76,13 @@ impl Pacer {
 
     /// Sends a message together with those that are delayed for the same peer, or delays it.
     pub(crate) fn send(&mut self, envelope: Envelope, now_us: u64, send: impl FnMut(Envelope)) {
-        let is_fast = self.voters[..self.fast].contains(&envelope.to);
+        let is_heartbeat = matches!(envelope.message, Message::Heartbeat { .. });
+        let voters = if is_heartbeat { &self.by_heartbeats } else { &self.by_entries };
+        let is_fast = voters[..self.fast].contains(&envelope.to);
         let peer = self.peers.entry(envelope.to).or_default();
-        peer.streak = if now_us - peer.last_us < PAUSE_US { peer.streak.saturating_add(1) } else { 0 };
+        // A peer that serves linearizable reads needs every commit index at once.
+        let serves_reads = matches!(envelope.message, Message::ReadIndexReply { .. });
+        peer.streak = if now_us - peer.last_us < PAUSE_US && !serves_reads { peer.streak.saturating_add(1) } else { 0 };
         peer.last_us = now_us;
         let message = &envelope.message;
         let can_wait = matches!(message, Message::Commit { .. })
@@ -103,17 +112,17 @@ impl Pacer {
     /// Learns from an acknowledgement which voters are fast.
     pub(crate) fn on_received(&mut self, envelope: &Envelope) {
         let Some(peer) = self.peers.get_mut(&envelope.from).filter(|_| envelope.term == self.term) else { return };
-        let progress: fn(&Peer) -> u64 = if let Message::AppendAccept { matched } = envelope.message {
+        let (voters, progress): (_, fn(&Peer) -> u64) = if let Message::AppendAccept { matched } = envelope.message {
             peer.matched = matched.0;
-            |peer| peer.matched
+            (&mut self.by_entries, |peer| peer.matched)
         } else if let Message::HeartbeatReply { read_round } = envelope.message {
             peer.read_round = read_round;
-            |peer| peer.read_round
+            (&mut self.by_heartbeats, |peer| peer.read_round)
         } else {
             return;
         };
         // The sort is stable, so a voter that only catches up stays behind.
-        self.voters.sort_by_key(|voter| std::cmp::Reverse(self.peers.get(voter).map_or(0, progress)));
+        voters.sort_by_key(|voter| std::cmp::Reverse(self.peers.get(voter).map_or(0, progress)));
     }
 }
 
@@ -197,6 +206,21 @@ mod tests {
         assert_eq!(send(&mut pacer, 2, append(2), 0), [append(2)]);
         assert_eq!(send(&mut pacer, 3, commit(), 0), []);
         assert_eq!(send(&mut pacer, 3, Message::TimeoutNow, 0), [commit(), Message::TimeoutNow]);
+    }
+
+    #[test]
+    fn a_voter_that_answers_only_heartbeats_first_does_not_delay_entries() {
+        let mut pacer = busy(3);
+        let message = Message::HeartbeatReply { read_round: 1 };
+        pacer.on_received(&Envelope { from: NodeId(3), to: NodeId(1), term: Term(1), message });
+        assert_eq!(send(&mut pacer, 2, append(2), 0), [append(2)]);
+    }
+
+    #[test]
+    fn a_read_on_a_follower_does_not_wait_for_a_delayed_commit_index() {
+        let mut pacer = busy(3);
+        send(&mut pacer, 3, Message::ReadIndexReply { ticket: 1, index: Index(2) }, 0);
+        assert_eq!(send(&mut pacer, 3, Message::Commit { commit: Index(2) }, 0).len(), 1);
     }
 
     #[test]

@@ -118,7 +118,7 @@ impl Applier {
             "the writes of the last command are kept or discarded before an engine opens"
         );
         self.fuel_spent = 0;
-        match self.open(txn) {
+        match self.open(txn, self.spares.take(&self.component)) {
             Ok(instance) => {
                 self.retain_instance(instance);
                 Ok(Ok(()))
@@ -150,7 +150,7 @@ impl Applier {
         {
             return Ok(Ok(records));
         }
-        match self.open(txn) {
+        match self.open(txn, None) {
             Ok(fresh) => self.list(fresh, txn, self.limits.apply_fuel, after, limit),
             Err(CallError::Failure(_)) => Ok(Err(Failure::Open.to_string())),
             Err(CallError::Fault(fault)) => Err(fault),
@@ -217,7 +217,7 @@ impl Applier {
             self.reported = Some(Vec::new());
             self.warm = None;
         }
-        match self.open(txn) {
+        match self.open(txn, None) {
             Ok(fresh) => Ok(self.run(fresh, txn, self.limits.apply_fuel, calls)?.outcome),
             Err(CallError::Failure(failure)) => {
                 self.detail.get_or_insert_with(|| failure.short().to_owned());
@@ -228,9 +228,9 @@ impl Applier {
     }
 
     /// Creates a fresh instance and lets it fill its caches from the current tables.
-    fn open(&mut self, txn: &mut Transaction) -> Result<Instance, CallError> {
+    fn open(&mut self, txn: &mut Transaction, spare: Option<Instance>) -> Result<Instance, CallError> {
         self.detail = None;
-        let mut instance = match self.spares.take(&self.component) {
+        let mut instance = match spare {
             Some(spare) => spare.with_generation(self.generation),
             None => Instance::start(&self.component, self.generation, &self.limits)?,
         };

@@ -100,7 +100,7 @@ impl Sandbox {
     }
 
     /// Creates an instance of this component in the background, so that the next
-    /// [`Applier`](crate::Applier) that needs one does not wait for it.
+    /// [`Applier::open_now`](crate::Applier::open_now) does not wait for it.
     pub fn prepare(&self, component: &Arc<Component>) {
         self.inner.spares.request(component);
     }

@@ -86,6 +86,7 @@ mod tests {
         }
         let mut txn = Transaction::new(MemoryStore::new().view());
         let mut applier = Applier::new(&sandbox, component.clone(), 7);
+        applier.open_now(&mut txn).expect("no fault").expect("the engine opens");
         let at = Moment { index: 1, time_ms: 1, seed: 1 };
         applier.apply(&mut txn, at, &[b"SET", b"k", b"v"]).expect("no fault");
         assert!(sandbox.spares().take(&component).is_none());

@@ -313,8 +313,6 @@ impl StateMachine {
         let outcome = applier.transaction(&mut batch.txn, calls).ok();
         batch.txn.rollback_command();
         applier.on_discarded();
-        // The trial may have used the instance that was prepared for the switch.
-        self.component_store.sandbox().prepare(applier.component());
         self.trial_time.spend((self.stopwatch)().saturating_sub(began_us));
         let tried = match outcome? {
             TransactionOutcome::Failed(_, failure) => Err(applier.describe(failure)),

@@ -10,15 +10,15 @@
 use std::collections::VecDeque;
 
 use bytes::{Buf, BufMut, Bytes};
-use hashbrown::HashTable;
+use hashbrown::{HashMap, HashTable};
 use lsm_tree::SeqNo;
 
 use crate::overlay::{WRITE_BYTES, Write};
 
 /// Size of a block, in bytes.
 const BLOCK_BYTES: usize = 256 << 10;
-/// A record of at least this size gets a block of its own, in bytes.
-const LARGE_BYTES: usize = BLOCK_BYTES / 8;
+/// A value of at least this size is not copied into a block, but shared with its readers, in bytes.
+const SHARED_BYTES: usize = 2 << 10;
 /// Number of hash tables. A hash table moves all its entries when it grows, which must not take
 /// long.
 const SHARDS: usize = 32;
@@ -28,16 +28,18 @@ const SHARDS: usize = 32;
 pub(super) struct Arena {
     shards: [HashTable<Slot>; SHARDS],
     blocks: Blocks,
+    /// The large values, by their records.
+    shared: HashMap<Place, Bytes>,
     /// Replaced writes, in the order in which they were replaced. They are numbered from 1.
     replaced: VecDeque<Replaced>,
     /// Number of writes that have left `replaced`.
     forgotten: u64,
-    /// Accounting size of the blocks and the replaced writes, in bytes.
+    /// Accounting size of all of these, in bytes.
     bytes: usize,
 }
 
 /// The position of a record. It keeps its key even if the value moves to a larger record.
-#[derive(Copy, Clone)]
+#[derive(Copy, Clone, Eq, PartialEq, Hash)]
 pub(super) struct Place {
     block: u32,
     offset: u32,
@@ -59,46 +61,79 @@ struct Replaced {
 
 impl Arena {
     /// Stores a write of the commit `number`. Returns the place of the record if the key is new.
-    pub(super) fn put(
-        &mut self,
-        key: &[u8],
-        hash: u64,
-        write: Option<&[u8]>,
-        number: SeqNo,
-        views: &[SeqNo],
-    ) -> Option<Place> {
-        let value = write.unwrap_or_default();
-        let length = u32::try_from(value.len()).expect("a value is smaller than 4 GiB");
-        let value_bytes = if write.is_some() { length } else { DELETED };
-        let mut header = Header { number, older: 0, key_bytes: key.len() as u32, value_bytes, capacity: length };
-        let (shard, hash) = split(hash);
-        let shard = &mut self.shards[shard];
-        let Some(slot) = shard.find_mut(spread(hash), |slot| slot.hash == hash && self.blocks.key(slot.place) == key)
-        else {
-            let place = self.blocks.push(&header, key, value);
-            shard.insert_unique(spread(hash), Slot { hash, place }, |slot| spread(slot.hash));
-            self.bytes += WRITE_BYTES + key.len() + value.len();
-            return Some(place);
+    pub(super) fn put(&mut self, key: &[u8], hash: u64, write: Write, number: SeqNo, views: &[SeqNo]) -> Option<Place> {
+        let (value, value_bytes) = match &write {
+            None => (&[][..], DELETED),
+            Some(value) if value.len() >= SHARED_BYTES => (&[][..], SHARED),
+            Some(value) => (&value[..], value.len() as u32),
         };
-        let (old, _, old_value) = self.blocks.read(slot.place);
-        header.older = old.older;
-        if is_seen(old.number, number, views) {
-            let write = old_value.map(Bytes::copy_from_slice);
-            let replaced = Replaced { number: old.number, until: number, write, older: old.older };
+        let length = value.len() as u32;
+        let mut header = Header { number, older: 0, key_bytes: key.len() as u32, value_bytes, capacity: length };
+        let found = self.find(key, hash);
+        let mut reused = None;
+        if let Some(place) = found {
+            let (old, _, _) = self.blocks.read(place);
+            header.older = self.retire(place, &old, number, views);
+            reused = found.filter(|_| length <= old.capacity);
+            // A value that has grown is likely to grow again.
+            header.capacity = if reused.is_some() { old.capacity } else { length.max(old.capacity + old.capacity / 4) };
+        }
+        let place = reused.unwrap_or_else(|| self.allocate(key, hash, header.capacity, found));
+        self.blocks.write(place, &header, value);
+        if let Some(value) = write.filter(|_| value_bytes == SHARED) {
+            self.bytes += value.len();
+            self.shared.insert(place, value);
+        }
+        found.is_none().then_some(place)
+    }
+
+    /// Adds a record for this key, instead of the one at `before`.
+    fn allocate(&mut self, key: &[u8], hash: u64, capacity: u32, before: Option<Place>) -> Place {
+        let place = self.blocks.push(key, capacity);
+        self.bytes += WRITE_BYTES + key.len() + capacity as usize;
+        let (shard, hash) = split(hash);
+        let slot = self.shards[shard].entry(spread(hash), |slot| Some(slot.place) == before, |slot| spread(slot.hash));
+        slot.insert(Slot { hash, place });
+        place
+    }
+
+    /// Prepares a record for the write of the commit `until`. Returns the new [`Header::older`].
+    fn retire(&mut self, place: Place, old: &Header, until: SeqNo, views: &[SeqNo]) -> u64 {
+        let mut older = old.older;
+        // An old view must not have to search through all writes since it was created.
+        while let Some(unseen) = self.replaced(older).filter(|write| !is_seen(write.number, write.until, views)) {
+            older = unseen.older;
+        }
+        if is_seen(old.number, until, views) {
+            let replaced = Replaced { number: old.number, until, write: self.newest(place), older };
             self.bytes += replaced.bytes();
             self.replaced.push_back(replaced);
-            header.older = self.forgotten + self.replaced.len() as u64;
+            older = self.forgotten + self.replaced.len() as u64;
         }
-        if length <= old.capacity {
-            header.capacity = old.capacity;
-            self.blocks.overwrite(slot.place, &header, value);
-        } else {
-            // A value that has grown is likely to grow again.
-            header.capacity = length.max(old.capacity.saturating_add(old.capacity / 4));
-            slot.place = self.blocks.push(&header, key, value);
-            self.bytes += WRITE_BYTES + key.len() + header.capacity as usize;
+        if old.value_bytes == SHARED {
+            self.bytes -= self.shared.remove(&place).map_or(0, |value| value.len());
         }
-        None
+        older
+    }
+
+    fn find(&self, key: &[u8], hash: u64) -> Option<Place> {
+        let (shard, hash) = split(hash);
+        let slot = self.shards[shard].find(spread(hash), |slot| slot.hash == hash && self.key(slot.place) == key)?;
+        Some(slot.place)
+    }
+
+    fn newest(&self, place: Place) -> Write {
+        let (header, _, space) = self.blocks.read(place);
+        match header.value_bytes {
+            DELETED => None,
+            SHARED => Some(self.shared[&place].clone()),
+            length => Some(Bytes::copy_from_slice(&space[..length as usize])),
+        }
+    }
+
+    /// Returns the replaced write with this number, unless it was freed.
+    fn replaced(&self, number: u64) -> Option<&Replaced> {
+        self.replaced.get(number.checked_sub(self.forgotten + 1)? as usize)
     }
 
     /// Frees the replaced writes before the first one that a view still sees.
@@ -111,25 +146,23 @@ impl Arena {
 
     /// Returns the write of a key that a view with the number `view` sees.
     pub(super) fn get(&self, key: &[u8], hash: u64, view: SeqNo) -> Option<Write> {
-        let (shard, hash) = split(hash);
-        let slot = self.shards[shard].find(spread(hash), |slot| slot.hash == hash && self.key(slot.place) == key)?;
-        let (header, _, value) = self.blocks.read(slot.place);
+        let place = self.find(key, hash)?;
+        let (header, _, _) = self.blocks.read(place);
         if header.number < view {
-            return Some(value.map(Bytes::copy_from_slice));
+            return Some(self.newest(place));
         }
-        let replaced = |older: u64| self.replaced.get(older.checked_sub(self.forgotten + 1)? as usize);
-        let mut versions = std::iter::successors(replaced(header.older), |newer| replaced(newer.older));
+        let mut versions = std::iter::successors(self.replaced(header.older), |newer| self.replaced(newer.older));
         versions.find(|version| version.number < view).map(|version| version.write.clone())
     }
 
     pub(super) fn key(&self, place: Place) -> &[u8] {
-        self.blocks.key(place)
+        self.blocks.read(place).1
     }
 
     /// Returns the key of a record, and its newest write with the number of the commit.
     pub(super) fn record(&self, place: Place) -> (Bytes, SeqNo, Write) {
-        let (header, key, value) = self.blocks.read(place);
-        (Bytes::copy_from_slice(key), header.number, value.map(Bytes::copy_from_slice))
+        let (header, key, _) = self.blocks.read(place);
+        (Bytes::copy_from_slice(key), header.number, self.newest(place))
     }
 
     /// Returns the places of all records, in the order of their keys.
@@ -187,7 +220,7 @@ struct Header {
     /// Number of the last replaced write of this key that a view has seen, or 0.
     older: u64,
     key_bytes: u32,
-    /// Length of the value, or [`DELETED`].
+    /// Length of the value, or [`DELETED`] or [`SHARED`].
     value_bytes: u32,
     /// Space for the value, in bytes.
     capacity: u32,
@@ -195,6 +228,7 @@ struct Header {
 
 const HEADER_BYTES: usize = 28;
 const DELETED: u32 = u32::MAX;
+const SHARED: u32 = u32::MAX - 1;
 
 impl Header {
     fn encode(&self) -> [u8; HEADER_BYTES] {
@@ -221,50 +255,37 @@ impl Header {
 }
 
 #[derive(Default)]
-struct Blocks {
-    all: Vec<Vec<u8>>,
-    /// The block that receives the next small record.
-    open: usize,
-}
+struct Blocks(Vec<Vec<u8>>);
 
 impl Blocks {
-    fn push(&mut self, header: &Header, key: &[u8], value: &[u8]) -> Place {
-        let bytes = HEADER_BYTES + key.len() + header.capacity as usize;
-        let mut number = self.open;
-        if self.all.get(number).is_none_or(|open| open.capacity() - open.len() < bytes) {
-            number = self.all.len();
-            if bytes < LARGE_BYTES {
-                self.open = number;
-            }
-            self.all.push(Vec::with_capacity(if bytes < LARGE_BYTES { BLOCK_BYTES } else { bytes }));
+    /// Adds a record with this key. The caller writes its header and its value.
+    fn push(&mut self, key: &[u8], capacity: u32) -> Place {
+        let bytes = HEADER_BYTES + key.len() + capacity as usize;
+        if self.0.last().is_none_or(|last| last.len() + bytes > BLOCK_BYTES) {
+            self.0.push(Vec::with_capacity(BLOCK_BYTES));
         }
-        let block = &mut self.all[number];
+        let number = self.0.len() - 1;
+        let block = &mut self.0[number];
         let offset = block.len();
-        block.extend_from_slice(&header.encode());
-        block.extend_from_slice(key);
-        block.extend_from_slice(value);
         block.resize(offset + bytes, 0);
+        block[offset + HEADER_BYTES..][..key.len()].copy_from_slice(key);
         Place { block: number as u32, offset: offset as u32 }
     }
 
-    fn overwrite(&mut self, place: Place, header: &Header, value: &[u8]) {
-        let record = &mut self.all[place.block as usize][place.offset as usize..];
+    fn write(&mut self, place: Place, header: &Header, value: &[u8]) {
+        let record = &mut self.0[place.block as usize][place.offset as usize..];
         record[..HEADER_BYTES].copy_from_slice(&header.encode());
         record[HEADER_BYTES + header.key_bytes as usize..][..value.len()].copy_from_slice(value);
     }
 
-    /// Returns the header, the key and the value of a record.
-    fn read(&self, place: Place) -> (Header, &[u8], Option<&[u8]>) {
-        let record = &self.all[place.block as usize][place.offset as usize..];
+    /// Returns the header and the key of a record, and the bytes that begin with its value.
+    #[inline]
+    fn read(&self, place: Place) -> (Header, &[u8], &[u8]) {
+        let record = &self.0[place.block as usize][place.offset as usize..];
         let (header, rest) = record.split_first_chunk().expect("a record begins with its header");
         let header = Header::decode(header);
         let (key, rest) = rest.split_at(header.key_bytes as usize);
-        let value = (header.value_bytes != DELETED).then(|| &rest[..header.value_bytes as usize]);
-        (header, key, value)
-    }
-
-    fn key(&self, place: Place) -> &[u8] {
-        self.read(place).1
+        (header, key, rest)
     }
 }
 
@@ -278,7 +299,7 @@ mod tests {
         /// The keys have a long common beginning and only two hashes.
         #[test]
         fn every_view_sees_its_own_state_while_values_grow_shrink_and_are_deleted(
-            steps in prop::collection::vec((0..6_u8, prop::option::of(0..17_u32), 0..6_usize), 1..60),
+            steps in prop::collection::vec((0..6_u8, prop::option::of(0..14_u32), 0..6_usize), 1..60),
         ) {
             let key = |name: u8| vec![0; 22 + usize::from(name)];
             let mut arena = Arena::default();
@@ -293,7 +314,7 @@ mod tests {
                 let numbers: Vec<SeqNo> = views.iter().map(|(number, _)| *number).collect();
                 let write = size.map(|size| Bytes::from(vec![number as u8; (1 << size) - 1]));
                 arena.forget_unseen(&numbers);
-                let new = arena.put(&key(name), u64::from(name % 2), write.as_deref(), number, &numbers);
+                let new = arena.put(&key(name), u64::from(name % 2), write.clone(), number, &numbers);
                 prop_assert_eq!(new.is_some(), state.insert(name, write).is_none());
                 for (view, seen) in views.iter().chain([&(number + 1, state.clone())]) {
                     for name in 0..6 {

@@ -33,8 +33,6 @@ const WRITES_PER_LOCK: usize = 256;
 /// Number of keys that a scan looks up at a time, at first and at most.
 const PAGE_KEYS_MIN: usize = 16;
 const PAGE_KEYS_MAX: usize = 256;
-/// Size of the values after which a scan looks up no more keys at a time, in bytes.
-const PAGE_BYTES: usize = 64 << 10;
 
 /// Computes the hash of an encoded key. All buffers of a store share it.
 #[derive(Clone, Default)]
@@ -80,7 +78,7 @@ impl Buffer {
                 drop(arena);
                 arena = write_lock(&self.arena);
             }
-            let place = arena.put(&encoded, self.hasher.hash(&encoded), write.as_deref(), number, views);
+            let place = arena.put(&encoded, self.hasher.hash(&encoded), write, number, views);
             new.extend(place.map(|place| (key::split(&encoded).0, place)));
         }
         drop(arena);
@@ -143,7 +141,6 @@ impl Buffer {
         // `span` can begin before the table and end after it.
         let mut sources: Vec<&[Bytes]> = runs.iter().map(|run| part(run, &span)).collect();
         let mut writes = Vec::new();
-        let mut bytes = 0;
         let mut last = None;
         for _ in 0..limit {
             let next = if reverse {
@@ -166,13 +163,9 @@ impl Buffer {
                 return (writes, Some(rest).filter(|rest| !rest.is_empty()));
             };
             if let Some(write) = arena.get(encoded, self.hasher.hash(encoded), view) {
-                bytes += write.as_ref().map_or(0, Bytes::len);
                 writes.push((encoded.clone(), write));
             }
             last = Some(encoded);
-            if bytes >= PAGE_BYTES {
-                break;
-            }
         }
         let last = last.expect("the limit is not zero");
         let rest = if reverse { span.before(last) } else { span.after(last) };

@@ -73,9 +73,9 @@ const OPEN_FILES_MAX: usize = 256;
 pub struct Options {
     /// Size of the cache for blocks that were read from disk, in bytes.
     pub cache_bytes: u64,
-    /// Size of a write buffer in bytes, as computed by [`crate::Transaction::batch_bytes`]. The
-    /// open buffer, the closed ones that are not on disk yet and the current commit together are at
-    /// most five times as large, unless that commit alone is larger.
+    /// Size of a write buffer in bytes: its keys, the space for its values, and a constant for
+    /// each. The open buffer, the closed ones that are not on disk yet and the current commit
+    /// together are about five times as large, unless that commit alone is larger.
     pub write_buffer_bytes: u64,
     /// Size of a sorted file, in bytes. Merging processes about ten of them at a time, and
     /// temporarily needs their space a second time.
