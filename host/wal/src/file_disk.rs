@@ -30,6 +30,15 @@ impl FileDisk {
     }
 }
 
+impl Drop for FileDisk {
+    /// Closing the file is not enough: a child process that is just starting has it open, too.
+    fn drop(&mut self) {
+        if let Some(lock) = &self.lock {
+            lock.unlock().unwrap_or_default();
+        }
+    }
+}
+
 impl Disk for FileDisk {
     fn lock(&mut self) -> io::Result<()> {
         if !self.folder.is_dir() {

@@ -104,7 +104,7 @@ pub(crate) struct Tables {
     tree: Arc<Tree>,
     gaps: Gaps,
     number: u64,
-    _lock: File,
+    _lock: Lock,
     files: Files,
 }
 
@@ -560,12 +560,22 @@ impl Tree {
     }
 }
 
+/// The lock of a directory.
+struct Lock(File);
+
+impl Drop for Lock {
+    /// Closing the file is not enough: a child process that is just starting has it open, too.
+    fn drop(&mut self) {
+        self.0.unlock().unwrap_or_default();
+    }
+}
+
 /// Locks the directory for this process.
-fn lock(folder: &Path) -> Result<File, StoreError> {
+fn lock(folder: &Path) -> Result<Lock, StoreError> {
     let io = |source| error::classify_io(OPENING, source);
     let file = OpenOptions::new().create(true).truncate(false).write(true).open(folder.join(LOCK)).map_err(io)?;
     match file.try_lock() {
-        Ok(()) => Ok(file),
+        Ok(()) => Ok(Lock(file)),
         Err(TryLockError::WouldBlock) => Err(StoreError::Locked { path: folder.into() }),
         Err(TryLockError::Error(error)) => Err(io(error)),
     }
@@ -607,6 +617,16 @@ fn parse_meta(folder: &Path, value: &[u8]) -> Result<u64, StoreError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_lock_is_released_although_a_child_process_has_inherited_its_file() {
+        let folder = tempfile::tempdir().expect("a directory");
+        let first = lock(folder.path()).expect("not locked");
+        let _inherited = first.0.try_clone().expect("a second descriptor");
+        assert!(lock(folder.path()).is_err());
+        drop(first);
+        assert!(lock(folder.path()).is_ok());
+    }
 
     #[test]
     fn the_applied_index_is_read_back_and_invalid_metadata_is_rejected() {
