@@ -302,6 +302,7 @@ fn report(engines: &[&str; 2], changes: &[(Instant, Duration, u64)], latencies: 
     println!("{}: {} changes, {} requests, none failed", engines.join(" <-> "), changes.len(), latencies.len());
     show("time of a change, in s", &|_, took, _| took.as_secs_f64());
     show("pause, in ms", &|_, _, pause_us| pause_us as f64 / 1_000.0);
+    println!("  all pauses, in µs: {:?}", changes.iter().map(|(.., pause_us)| pause_us).collect::<Vec<_>>());
     show("p99 around the switch minus p99 in the second before, in ms", &|at, _, _| rise(at));
     show("the same one second earlier, without a switch", &|at, _, _| rise(at - second));
 }

@@ -70,3 +70,21 @@ fn an_admin_changes_the_address_of_a_node_by_hand() {
     assert!(cluster.client_context().endpoints.contains(&named), "the context has the new address");
     cluster.settled();
 }
+
+#[test]
+fn a_node_that_returns_before_its_move_was_confirmed_registers_its_old_address_again() {
+    let mut cluster = Cluster::start(OUTBOARD, 3);
+    let old = registered(&cluster, 3);
+    let elsewhere = free_addresses(1)[0];
+    cluster.kill_all();
+    let dir = cluster.dir(3).display().to_string();
+    let moved = cluster.program().spawn(["start", "--data-dir", &dir, "--listen", &elsewhere.to_string()]);
+    wait_for("the move to begin", || cluster.dir(3).join("moving").exists().then_some(()));
+    drop(moved);
+    cluster.start_node(1);
+    cluster.start_node(2);
+    // As if the request had arrived, and only the response was lost.
+    cluster.run(["member", "address", "n3", &elsewhere.to_string()]).ok();
+    cluster.start_node(3);
+    wait_for("the old address", || (registered(&cluster, 3) == old).then_some(()));
+}

@@ -84,3 +84,14 @@ fn a_revoked_client_can_join_again_as_a_new_client() {
     assert_eq!(again.document()["principal"], "client bea");
     cluster.program().run(["-c", "mine", "status"]).ok();
 }
+
+#[test]
+fn scan_sorts_by_key_unless_it_is_asked_not_to() {
+    let cluster = Cluster::start(OUTBOARD, 1);
+    cluster.run(["bench", "put", "--distribution", "sequential", "--requests", "100", "--keys", "100"]).ok();
+    let lines = |line: &[&str]| cluster.run(line).ok().text().lines().map(str::to_owned).collect::<Vec<_>>();
+    let mut unsorted = lines(&["scan", "--unsorted"]);
+    assert!(unsorted.len() == 100 && !unsorted.is_sorted());
+    unsorted.sort();
+    assert_eq!(lines(&["scan"]), unsorted);
+}

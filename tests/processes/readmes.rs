@@ -4,7 +4,7 @@
 //! parallel.
 
 use crate::OUTBOARD;
-use outboard_tests::{Program, Running, free_addresses, occupy_default_port, wait_for};
+use outboard_tests::{Program, Running, free_addresses, is_installed, occupy_default_port, skip, wait_for};
 use std::path::Path;
 
 /// A command line in a README, and the output that the page shows for it.
@@ -164,4 +164,30 @@ fn a_cluster_that_is_created_offline_starts_and_serves() {
         }
     }
     assert_eq!(nodes.len(), 3, "the page starts three nodes");
+}
+
+#[test]
+fn the_tour_leads_from_nothing_to_a_rolling_upgrade() {
+    if !is_installed("curl") {
+        return skip("curl");
+    }
+    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let blocks = ["--out tour", "save tour.obk", ">changes", "ends the tour"];
+    let tour: Vec<Example> = blocks.into_iter().flat_map(|text| examples("host/cli/README.md", text)).collect();
+    let programs = Path::new(OUTBOARD).parent().expect("the program is in a directory").display();
+    let mut script = format!("set -e; cd; PATH='{programs}':$PATH; trap 'kill -9 $(jobs -pr) || true' EXIT\n");
+    script.push_str("export OUTBOARD_DISK_RESERVE=0 OUTBOARD_TIMEOUT=1m no_proxy=127.0.0.1\n");
+    for example in &tour {
+        script.push_str(&format!("{}\necho @end\n", example.line));
+    }
+    for (port, free) in [":4411", ":4412", ":4413", ":4414", ":9411"].into_iter().zip(free_addresses(5)) {
+        script = script.replace(port, &format!(":{}", free.port()));
+    }
+    // If a command hangs, `timeout` also ends the nodes.
+    let result = Program::new("timeout", home.path()).run(["110", "bash", "-c", &script]).ok();
+    let printed: Vec<&str> = result.text().split_terminator("@end").map(str::trim).collect();
+    assert_eq!(printed.len(), tour.len(), "{result}");
+    for (example, printed) in tour.iter().zip(printed).filter(|(example, _)| !example.output.is_empty()) {
+        assert_eq!(without_numbers(printed), without_numbers(&example.output.join("\n")), "{}", example.line);
+    }
 }

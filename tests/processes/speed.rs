@@ -6,9 +6,9 @@
 
 use crate::OUTBOARD;
 use outboard_sim::random::Random;
-use outboard_tests::{Cluster, ThreadTimes, resident_kib};
+use outboard_tests::{Cluster, ThreadTimes, free_addresses, resident_kib};
 use std::io::Write;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// Redis clients that each send a pipeline of commands and wait for its replies.
@@ -178,4 +178,47 @@ fn mirror() {
             println!("{name}, pipelines of {pipeline}: {without:.1} µs, with a mirror {with:.1} µs, {ratio:.2} times");
         }
     }
+}
+
+#[test]
+#[ignore = "a measurement: the latency of writes during backups, and a restore of 5 million records"]
+fn backup() {
+    // `kv` has two records for each key.
+    let (cluster, leader) = filled(3, setting("BACKUP_KEYS", 2_500_000));
+    let path = |name: &str| cluster.folder().join(name).display().to_string();
+    let timed = |arguments: &[&str]| {
+        let began = Instant::now();
+        let document = cluster.program().run(arguments.iter().chain(&["-o", "json"])).ok().document();
+        (document, began.elapsed())
+    };
+    let admin = cluster.context().display().to_string();
+    let save = |context: &str| timed(&["-c", context, "--timeout", "1m", "backup", "save", &path("all.obk")]);
+    let p99 = || {
+        let durations = Load { clients: 64, pipeline: 1, ..SETS }.run(&cluster, leader, 50_000);
+        durations[durations.len() * 99 / 100].as_secs_f64() * 1_000.0
+    };
+    let during_backups = || {
+        let is_done = AtomicBool::new(false);
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                while !is_done.load(Ordering::Relaxed) {
+                    save(&admin);
+                }
+            });
+            let p99 = p99();
+            is_done.store(true, Ordering::Relaxed);
+            p99
+        })
+    };
+    let (without, with) = (0..5).map(|_| (p99(), during_backups())).unzip();
+    let [without, with] = [without, with].map(median);
+    println!("p99 of 64 writers: {without:.1} ms, during a backup {with:.1} ms, {:.2} times", with / without);
+
+    let (saved, saving) = save(&admin);
+    let address = free_addresses(1)[0].to_string();
+    let (_, restoring) =
+        timed(&["backup", "restore", &path("all.obk"), "--data-dir", &path("new"), "--listen", &address]);
+    let _node = cluster.program().spawn(["start", "--data-dir", &path("new"), "--http", "off"]);
+    assert_eq!(save(&path("new/admin.toml")).0["content"], saved["content"]);
+    println!("{} records: saved in {saving:.1?}, restored in {restoring:.1?} with the same hash", saved["records"]);
 }

@@ -3,13 +3,13 @@
 use crate::OUTBOARD;
 use bytes::Bytes;
 use outboard_client::{ChangeFilter, ChangeStream, Client, Effect, KeyFilter};
-use outboard_tests::{Cluster, Running, runtime, wait_for};
+use outboard_tests::{Cluster, Running, resident_kib, runtime, wait_for};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::channel;
 
 /// How often the leader is killed.
-const KILLS: usize = 4;
+const KILLS: usize = 10;
 
 fn user_keys() -> ChangeFilter {
     ChangeFilter { keys: KeyFilter::Prefix("user/".into()), messages: false }
@@ -49,7 +49,7 @@ fn a_watcher_sees_every_change_once_while_leaders_are_killed_and_the_engine_chan
         cluster.kill(leader);
         wait_for_more();
         cluster.start_node(leader);
-        if round % 2 == 1 {
+        if round % 5 == 1 {
             let engine = if round == 1 { "kv" } else { "kv-basic" };
             cluster.run(["engine", "upgrade", "--trial", "0s", engine]).ok();
         }
@@ -159,8 +159,5 @@ fn ten_thousand_watchers_need_little_memory_and_each_sees_its_key() {
 
 /// Returns the resident memory of a process, in bytes.
 fn resident_bytes(pid: u32) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("the process runs");
-    let kib =
-        status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.trim().strip_suffix(" kB")?.parse::<u64>().ok());
-    kib.expect("the system reports it") * 1_024
+    resident_kib(pid, "VmRSS") * 1_024
 }

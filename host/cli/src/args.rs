@@ -71,7 +71,7 @@ pub(crate) enum Command {
     /// Transfer leadership to another node
     #[command(subcommand)]
     Leader(leader::LeaderCommand),
-    /// Create a cluster offline, or renew a certificate manually
+    /// Create a cluster offline, renew a certificate, or replace the certificate authority
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
     /// Show the settings of a node

@@ -65,6 +65,10 @@ pub(crate) async fn download<T: Send + 'static>(
         _ = tokio::signal::ctrl_c() => Err(CliError::new(Code::Other, "interrupted")),
     };
     drop(parts);
-    let read = reading.await.expect("reading a download doesn't panic");
+    // The reader may wait for a pipe that nobody reads.
+    let read = tokio::select! {
+        read = reading => read.expect("reading a download doesn't panic"),
+        _ = tokio::signal::ctrl_c() => std::process::exit(Code::Other.exit().into()),
+    };
     passed.map(|()| read)
 }

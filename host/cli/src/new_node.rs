@@ -186,11 +186,13 @@ pub(crate) fn check_same_cluster(dir: &Path, token: &Token) -> Result<(), CliErr
     match Credentials::load(&dir.join("identity")) {
         Ok(known) if known.authority_pin() != token.pin() => {
             let text = format!(
-                "{} already belongs to the cluster {}, and the token is for another cluster",
+                "{} already belongs to the cluster {}, and the token is for another cluster or an earlier \
+                 certificate authority",
                 dir.display(),
                 known.cluster()
             );
-            Err(CliError::new(Code::NotJoined, text).help("use --data-dir DIR with a new or empty directory"))
+            Err(CliError::new(Code::NotJoined, text)
+                .help("use --data-dir DIR with a new or empty directory, or outboard start without a token"))
         }
         // Starting the node reports damaged credentials.
         Ok(_) | Err(_) => Ok(()),

@@ -72,8 +72,9 @@ impl Authority {
     /// Creates an authority with a new key.
     pub fn create(cluster: ClusterId) -> Result<Authority, CredentialsError> {
         let key = KeyPair::generate().map_err(not_issued)?;
-        let mut params =
-            params(format!("outboard {cluster}"), Validity::lasting(SystemTime::now(), AUTHORITY_LIFETIME));
+        // TLS finds an authority by its name, and a cluster has two while it changes its authority.
+        let name = format!("outboard {cluster} {:08x}", u32::from_le_bytes(crate::crypto::random_bytes()));
+        let mut params = params(name, Validity::lasting(SystemTime::now(), AUTHORITY_LIFETIME));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params.subject_alt_names = vec![uri(&principal::authority_uri(cluster))?];
@@ -96,6 +97,17 @@ impl Authority {
         let key_path = dir.join(KEY_FILE);
         let texts = [read_text(&certificate_path)?, read_text(&key_path)?];
         Authority::parse([certificate_path, key_path], [&texts[0], &texts[1]])
+    }
+
+    /// Reads only the certificate, which is not secret. Returns it in PEM, with its pin and its
+    /// cluster.
+    pub fn load_certificate(dir: &Path) -> Result<(String, AuthorityPin, ClusterId), CredentialsError> {
+        let path = dir.join(CERTIFICATE_FILE);
+        let pem = read_text(&path)?;
+        match AuthorityPin::of(&certificate_der(&path, &pem)?) {
+            Ok((pin, cluster)) => Ok((pem, pin, cluster)),
+            Err(error) => Err(CredentialsError::Damaged { path, what: error.to_string() }),
+        }
     }
 
     /// Whether `dir` contains both files. A single file is left over from an interrupted

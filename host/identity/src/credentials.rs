@@ -4,6 +4,9 @@
 //! They are stored in three files in one directory: `certificate.pem`, `key.pem` (mode 0600) and
 //! `ca.pem`. The directory is created with mode 0700. The key never appears in `Debug` output,
 //! errors or logs.
+//!
+//! While a cluster changes its authority, `ca.pem` contains two certificates. Both are trusted, and
+//! *the* authority is the one that has signed `certificate.pem`.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -14,11 +17,14 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::crypto;
 use crate::csr::{CertificateRequest, IdentityKey};
-use crate::files::{CredentialsError, KEY_FILE, read_text, warn_of_open_key, write_private};
+use crate::files::{CredentialsError, KEY_FILE, read_text, rename, warn_of_open_key, write_private};
 use crate::principal::{self, CertificateIdentity, ClusterId, Principal, Serial};
 use crate::token::AuthorityPin;
 
 const CERTIFICATE_FILE: &str = "certificate.pem";
+/// The certificate while it is being saved. After a crash, it may be the one that belongs to the
+/// key.
+const PENDING_FILE: &str = "certificate.pending.pem";
 const CA_FILE: &str = "ca.pem";
 
 /// A certificate with its private key and the authority's certificate. They have been parsed, and
@@ -34,6 +40,8 @@ pub struct Credentials {
     certificate_pem: String,
     key_pem: String,
     ca_pem: String,
+    /// The certificates in `ca_pem`, beginning with that of the authority that has signed this one.
+    trusted: Vec<CertificateDer<'static>>,
 }
 
 impl Credentials {
@@ -49,14 +57,22 @@ impl Credentials {
 
     /// Writes the three files to `dir`, and creates `dir` if it is missing.
     pub fn save(&self, dir: &Path) -> Result<(), CredentialsError> {
+        write_private(dir, PENDING_FILE, self.certificate_pem.as_bytes())?;
         write_private(dir, KEY_FILE, self.key_pem.as_bytes())?;
         write_private(dir, CA_FILE, self.ca_pem.as_bytes())?;
-        write_private(dir, CERTIFICATE_FILE, self.certificate_pem.as_bytes())
+        rename(dir, PENDING_FILE, CERTIFICATE_FILE)
     }
 
     /// Reads the files that [`Credentials::save`] has written.
     pub fn load(dir: &Path) -> Result<Credentials, CredentialsError> {
-        let paths = [CERTIFICATE_FILE, KEY_FILE, CA_FILE].map(|name| dir.join(name));
+        Credentials::load_with(dir, CERTIFICATE_FILE).or_else(|error| {
+            let pending = Credentials::load_with(dir, PENDING_FILE).map_err(|_| error)?;
+            rename(dir, PENDING_FILE, CERTIFICATE_FILE).map(|()| pending)
+        })
+    }
+
+    fn load_with(dir: &Path, certificate_file: &str) -> Result<Credentials, CredentialsError> {
+        let paths = [certificate_file, KEY_FILE, CA_FILE].map(|name| dir.join(name));
         let texts = [read_text(&paths[0])?, read_text(&paths[1])?, read_text(&paths[2])?];
         warn_of_open_key(&paths[1]);
         Credentials::parse(paths, [&texts[0], &texts[1], &texts[2]])
@@ -119,6 +135,11 @@ impl Credentials {
     pub fn renewed(&self, certificate_pem: &str, ca_pem: &str) -> Result<Credentials, CredentialsError> {
         let renewed = Credentials::from_pem(certificate_pem, &self.key_pem, ca_pem)?;
         self.check_replacement(&renewed).map_err(|what| CredentialsError::Issue { what })?;
+        // A renewal never changes which authorities are trusted.
+        let renewed = Credentials::from_pem(certificate_pem, &self.key_pem, &self.ca_pem)?;
+        if !renewed.is_signed_by(&self.trusted[0]) {
+            return Err(CredentialsError::Issue { what: "another authority has signed the certificate".to_string() });
+        }
         Ok(renewed)
     }
 
@@ -153,7 +174,17 @@ impl Credentials {
         &self.key_pem
     }
 
-    /// The authority's certificate in PEM.
+    /// The certificates of all trusted authorities.
+    pub fn trusted(&self) -> &[CertificateDer<'static>] {
+        &self.trusted
+    }
+
+    /// Whether a change of the authority has begun and is not finished.
+    pub fn is_changing_authority(&self) -> bool {
+        self.trusted.len() > 1
+    }
+
+    /// The certificates of all trusted authorities in PEM.
     pub fn ca_pem(&self) -> &str {
         &self.ca_pem
     }
@@ -162,13 +193,19 @@ impl Credentials {
         let [certificate_path, key_path, ca_path] = paths;
         let damaged = |path: &Path, what: String| CredentialsError::Damaged { path: path.to_path_buf(), what };
         let certificate = certificate_der(&certificate_path, texts[0])?;
-        let ca = certificate_der(&ca_path, texts[2])?;
+        let mut trusted = vec![certificate_der(&ca_path, texts[2])?];
+        for further in CertificateDer::pem_slice_iter(texts[2].as_bytes()).skip(1) {
+            trusted.push(further.map_err(|error| damaged(&ca_path, format!("not a certificate: {error}")))?);
+        }
+        trusted.sort_by_key(|ca| !principal::is_signed_by(&certificate, ca).unwrap_or(false));
         let key = key_der(&key_path, texts[1])?;
         let unfit = |error: principal::IdentityError| damaged(&certificate_path, error.to_string());
         let CertificateIdentity { cluster, principal, serial } =
             CertificateIdentity::from_certificate(&certificate).map_err(unfit)?;
-        let (pin, ca_cluster) = AuthorityPin::of(&ca).map_err(|error| damaged(&ca_path, error.to_string()))?;
-        if ca_cluster != cluster {
+        let pins: Result<Vec<_>, _> = trusted.iter().map(|ca| AuthorityPin::of(ca)).collect();
+        let pins = pins.map_err(|error| damaged(&ca_path, error.to_string()))?;
+        let (pin, _) = pins[0];
+        if let Some((_, ca_cluster)) = pins.iter().find(|(_, ca_cluster)| *ca_cluster != cluster) {
             let what = format!("this certificate authority belongs to {ca_cluster}, the certificate to {cluster}");
             return Err(damaged(&ca_path, what));
         }
@@ -184,6 +221,7 @@ impl Credentials {
             certificate_pem: texts[0].to_string(),
             key_pem: texts[1].to_string(),
             ca_pem: texts[2].to_string(),
+            trusted,
         })
     }
 
@@ -193,7 +231,7 @@ impl Credentials {
         (
             CertificateDer::from_pem_slice(self.certificate_pem.as_bytes()).expect(parsed),
             PrivateKeyDer::from_pem_slice(self.key_pem.as_bytes()).expect(parsed),
-            CertificateDer::from_pem_slice(self.ca_pem.as_bytes()).expect(parsed),
+            self.trusted[0].clone(),
         )
     }
 }
@@ -221,4 +259,35 @@ fn key_der(path: &Path, pem: &str) -> Result<PrivateKeyDer<'static>, Credentials
         path: path.to_path_buf(),
         what: "not a private key in PEM".to_string(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Authority;
+
+    #[test]
+    fn a_crash_while_the_key_is_replaced_leaves_the_old_or_the_new_credentials() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let authority = Authority::create(ClusterId::random()).expect("an authority");
+        let [old, new] = [(); 2].map(|()| authority.issue_client("ana").expect("credentials"));
+        old.save(dir.path()).expect("writable");
+        for (file, text, expected) in [(PENDING_FILE, new.certificate_pem(), &old), (KEY_FILE, new.key_pem(), &new)] {
+            write_private(dir.path(), file, text.as_bytes()).expect("writable");
+            assert_eq!(Credentials::load(dir.path()).expect("usable").serial(), expected.serial());
+        }
+    }
+
+    #[test]
+    fn a_renewal_neither_removes_nor_adds_an_authority() {
+        let cluster = ClusterId::random();
+        let [other, own] = [(); 2].map(|()| Authority::create(cluster).expect("an authority"));
+        let issued = own.issue_client("ana").expect("credentials");
+        let both = [other.certificate_pem(), own.certificate_pem()].concat();
+        let present = Credentials::from_pem(issued.certificate_pem(), issued.key_pem(), &both).expect("valid");
+        let renewed = present.renewed(issued.certificate_pem(), own.certificate_pem()).expect("the same authority");
+        assert!(renewed.is_changing_authority() && renewed.authority_pin() == own.pin());
+        let offered_both = issued.renewed(issued.certificate_pem(), &both).expect("the same authority");
+        assert!(!offered_both.is_changing_authority());
+    }
 }

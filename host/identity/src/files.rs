@@ -38,9 +38,16 @@ pub(crate) fn write_private(dir: &Path, name: &str, content: &[u8]) -> Result<()
         let mut file = options.open(&fresh)?;
         file.write_all(content)?;
         file.sync_all()?;
-        fs::rename(&fresh, &path)
+        fs::rename(&fresh, &path)?;
+        fs::File::open(dir)?.sync_all()
     };
     write().map_err(|source| CredentialsError::Write { path: path.clone(), source })
+}
+
+/// Replaces a file by another one in the same directory.
+pub(crate) fn rename(dir: &Path, from: &str, to: &str) -> Result<(), CredentialsError> {
+    let path = dir.join(to);
+    fs::rename(dir.join(from), &path).map_err(|source| CredentialsError::Write { path, source })
 }
 
 fn private_dir(dir: &Path) -> io::Result<()> {

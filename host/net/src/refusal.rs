@@ -164,7 +164,7 @@ impl fmt::Display for RejectReason {
                 "the two sides have no protocol in common: they run different versions, or the cluster was recovered \
                  without one of them"
             }
-            RejectReason::Foreign => "the certificate belongs to another cluster",
+            RejectReason::Foreign => "the certificate belongs to another cluster, or its authority was replaced",
             RejectReason::NoCertificate => CloseCode::NoCertificate.text(),
             RejectReason::Expired => "the certificate has expired or is not valid yet",
             RejectReason::WrongCertificate => "the certificate belongs to someone else or is not for this purpose",

@@ -62,8 +62,7 @@ pub(crate) fn server_config(
     time: &TimeSource,
 ) -> Result<QuicServerConfig, NetError> {
     let shown = Arc::new(CertificateResolver::new(credentials)?);
-    let (_, _, ca) = credentials.der();
-    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots(ca)?), crypto::provider());
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots(credentials)?), crypto::provider());
     let verifier = if accepts_joins { verifier.allow_unauthenticated() } else { verifier };
     let verifier = verifier.build().map_err(|error| NetError::Tls { what: error.to_string() })?;
     let mut config =
@@ -87,12 +86,12 @@ pub(crate) fn client_config(
     alpn: &[u8],
     time: &TimeSource,
 ) -> Result<QuicClientConfig, NetError> {
-    let (certificate, key, ca) = credentials.der();
+    let (certificate, key, _) = credentials.der();
     let mut config =
         rustls::ClientConfig::builder_with_details(crypto::provider(), CertificateTime::of(credentials, time))
             .with_protocol_versions(&[&TLS13])
             .map_err(not_tls)?
-            .with_root_certificates(roots(ca)?)
+            .with_root_certificates(roots(credentials)?)
             .with_client_auth_cert(vec![certificate], key)
             .map_err(not_tls)?;
     config.alpn_protocols = vec![alpn.to_vec()];
@@ -211,9 +210,9 @@ impl ResolvesServerCert for CertificateResolver {
     }
 }
 
-fn roots(ca: CertificateDer<'static>) -> Result<RootCertStore, NetError> {
+fn roots(credentials: &Credentials) -> Result<RootCertStore, NetError> {
     let mut roots = RootCertStore::empty();
-    roots.add(ca).map_err(not_tls)?;
+    credentials.trusted().iter().try_for_each(|ca| roots.add(ca.clone())).map_err(not_tls)?;
     Ok(roots)
 }
 

@@ -19,7 +19,7 @@
 //!
 //! A node that was demoted or removed deletes its copy, but only once another node is known to have
 //! one, so the last copy is never deleted automatically. If a copy of the key may have leaked,
-//! create a new cluster, because only that has a new authority.
+//! an operator replaces the authority (`outboard cluster authority`).
 //!
 //! A node that signs for another one relies on its own replicated state: a node gets a certificate
 //! for itself, and a joiner for the key that used a token. The exception is the renewal of a
@@ -60,9 +60,18 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(600);
 /// The same interval while a renewal or a transfer of the key has failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
+/// Why a node neither signs certificates nor asks others to.
+const CHANGING_AUTHORITY: &str =
+    "this node still trusts two certificate authorities; see `outboard cluster authority finish`";
+
 /// Renews this node's certificate after two thirds of its lifetime, and ensures that this node has
 /// the authority's key exactly while it is a voter.
 pub(crate) async fn maintain_identity(context: TaskContext, dir: PathBuf) {
+    // The holder of a leaked key can still connect to this node, so it must not get the new one.
+    while context.net.credentials().is_changing_authority() {
+        tracing::warn!("{CHANGING_AUTHORITY}");
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
     let mut control = context.control.clone();
     loop {
         let renewed = certificates::renew(&context, &dir).await;

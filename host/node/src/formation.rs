@@ -11,6 +11,7 @@
 //!                  cluster
 //! DIR/removed      why this node was removed from the cluster; it then refuses to start
 //! DIR/listen       the address on which the node has last listened, if it was given one
+//! DIR/moving       exists until the cluster has confirmed a new address
 //! DIR/log/         the log                        (host/wal/FORMAT.md)
 //! DIR/tables/      the tables                     (host/store/FORMAT.md)
 //! DIR/engines/     engine components, named by digest

@@ -74,11 +74,24 @@ pub(crate) fn save_listen(dir: &Path, listen: Option<SocketAddr>) {
     }
 }
 
+/// The file that exists while the cluster may have another address than `node.toml`.
+const MOVING_FILE: &str = "moving";
+
+/// Whether the node has stopped before the cluster confirmed its new address. It then has to
+/// register its address even if that is the old one again.
+pub(crate) fn was_moving(dir: &Path) -> bool {
+    dir.join(MOVING_FILE).exists()
+}
+
 /// Tells the cluster the new address of this node. Repeats the request until it is accepted or
 /// the node stops: if the address is refused because another node has it, that one may be moving,
 /// too.
 pub(crate) async fn register(context: TaskContext, dir: PathBuf, own: Member, listen: Option<SocketAddr>) {
     let address = own.address.clone();
+    let moving = dir.join(MOVING_FILE);
+    if let Err(error) = std::fs::write(&moving, "") {
+        tracing::warn!(%error, "cannot record that this node is moving");
+    }
     let mut last_error = String::new();
     loop {
         let command = AccessCommand::MemberAddress { node: context.id.0, address: address.clone() };
@@ -102,7 +115,13 @@ pub(crate) async fn register(context: TaskContext, dir: PathBuf, own: Member, li
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
     tracing::info!(address, "the cluster knows the new address of this node");
-    let save = move || formation::set_own_address(&dir, &own).map(|()| save_listen(&dir, listen));
+    let save = move || {
+        formation::set_own_address(&dir, &own).map(|()| {
+            save_listen(&dir, listen);
+            // If the file stays, the next start only repeats the request.
+            std::fs::remove_file(moving).unwrap_or_default();
+        })
+    };
     if let Err(error) = blocking(save).await {
         tracing::warn!(%error, "cannot save the new address; start the node with the same flags again");
     }

@@ -25,7 +25,7 @@ type UnauthorizedUser = (&'static str, fn(&TargetCluster) -> Credentials, &'stat
 const UNAUTHORIZED_USERS: [UnauthorizedUser; 8] = [
     ("the admin of another cluster", of_another_cluster, &["OB6001", "another cluster"]),
     ("an admin with a certificate of an untrusted authority", of_an_untrusted_authority, &["OB6001", "certificate"]),
-    ("the same admin with the cluster's authority", of_mixed_authorities, &["OB6001", "the certificate is not valid"]),
+    ("the same admin with the cluster's authority", of_mixed_authorities, &["OB6001", "another cluster"]),
     ("an admin with an expired certificate", expired, &["OB6001", "expired"]),
     ("an admin with a certificate that is not valid yet", not_valid_yet, &["OB6001", "not valid yet"]),
     ("a client that was never enrolled", never_enrolled, &["OB6003", "eve has no role"]),

@@ -26,6 +26,10 @@ pub(crate) struct WatchArgs {
     /// interruption, use the last printed index plus 1
     #[arg(long, value_name = "INDEX")]
     from: Option<u64>,
+    /// Also print the value of each key; it is read with GET after the change, so it may be a later
+    /// one
+    #[arg(long)]
+    values: bool,
     #[command(flatten)]
     encoding: Encoding,
 }
@@ -40,9 +44,23 @@ pub(crate) async fn run(global: &Global, args: WatchArgs, out: &mut Output) -> R
     let mut changes = client.changes(ChangeFilter { keys, messages: false }, args.from);
     loop {
         let change = changes.next().await?;
+        let mut lines = line(&change);
+        let mut document = document(&change);
+        if let (true, Effect::Keys(keys)) = (args.values, &change.effect) {
+            let mut values = Vec::new();
+            for (key, line) in keys.iter().zip(&mut lines) {
+                let value = client.get(key).await?;
+                match &value {
+                    Some(value) => *line = format!("{line}  {}", show(value)),
+                    None => line.push_str("  (nil)"),
+                }
+                values.push(value.map_or(Value::Null, |value| json::bytes(&value)));
+            }
+            document["values"] = values.into();
+        }
         match out.format() {
-            Format::Json | Format::Jsonl => out.item(&document(&change))?,
-            Format::Text | Format::Raw => line(&change).iter().try_for_each(|line| out.line(line))?,
+            Format::Json | Format::Jsonl => out.item(&document)?,
+            Format::Text | Format::Raw => lines.iter().try_for_each(|line| out.line(line))?,
         }
         if !changes.has_next() {
             out.flush()?;

@@ -1,6 +1,7 @@
 //! Certificates: signs them on this node or requests them from one that can sign, and renews this
 //! node's own certificate.
 
+use super::CHANGING_AUTHORITY;
 use super::authority::{NO_SIGNER, SIGN_TIMEOUT};
 use crate::control::Control;
 use crate::formation::IDENTITY;
@@ -50,6 +51,9 @@ pub(super) async fn sign(
     subject: CertificateSubject,
     principal: &Principal,
 ) -> Result<Certified, SigningError> {
+    if context.net.credentials().is_changing_authority() {
+        return Err(SigningError { why: CHANGING_AUTHORITY.to_owned(), is_passing: false });
+    }
     if let Some(authority) = context.signer.get() {
         return Certified::by(context, &authority, request, principal);
     }

@@ -1,6 +1,7 @@
 //! Decides about joins, on any node that a joiner contacts: checks the proof of the token, uses the
 //! token through the log, and signs a certificate. Every step can be repeated with the same key.
 
+use super::CHANGING_AUTHORITY;
 use super::authority::{NO_SIGNER, other_voter_has_key};
 use super::certificates::{CATCH_UP_TIMEOUT, Certified, sign};
 use super::join_info::JoinInfo;
@@ -54,6 +55,9 @@ async fn admit(
     initial_members: &InitialMembers,
     join: &JoinRequest,
 ) -> Result<(JoinAnswer, Principal), JoinRejection> {
+    if context.net.credentials().is_changing_authority() {
+        return Err(unavailable(CHANGING_AUTHORITY));
+    }
     let is_here = context.control.borrow().access_state.token(join.token()).is_some();
     // This node may not have applied a recent token yet, so it asks the leader.
     if !is_here && !is_known_to_the_leader(context, join.token()).await? {

@@ -181,7 +181,10 @@ impl NodeParts {
             real_time,
             published,
             control: control_seen,
-            signer: Signer::new(folder.authority.clone(), !alone),
+            signer: Signer::new(
+                folder.authority.clone().filter(|_| !folder.credentials.is_changing_authority()),
+                !alone,
+            ),
             incoming: self.incoming,
             receiving: Arc::default(),
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
@@ -193,7 +196,8 @@ impl NodeParts {
         begin_tasks(&context, folder, net_inputs.joins);
         let Member { name, address } = folder.own.clone();
         let last = own_address::last_listen(&folder.dir);
-        match own_address::new_address(&address, last, settings.listen, settings.advertise.as_deref()) {
+        let new = own_address::new_address(&address, last, settings.listen, settings.advertise.as_deref());
+        match new.or_else(|| own_address::was_moving(&folder.dir).then_some(address)) {
             Some(address) => {
                 let own = Member { name, address };
                 tokio::spawn(own_address::register(context.clone(), folder.dir.clone(), own, settings.listen));

@@ -1,6 +1,8 @@
 //! `cluster init` creates the directories of a new cluster offline. `cluster renew` renews a
 //! certificate manually.
 
+mod authority;
+
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -14,7 +16,7 @@ use crate::session::ADMIN_CONTEXT;
 use crate::{json, units};
 use clap::{Args, Subcommand};
 use outboard_client::Context;
-use outboard_identity::{Authority, Credentials, CredentialsError, Principal, Validity};
+use outboard_identity::{Authority, ClusterId, Credentials, CredentialsError, Principal, Validity};
 use outboard_node::formation::{self, FormError, NodeSpec, Signing};
 use serde_json::json;
 
@@ -27,16 +29,19 @@ pub(crate) enum ClusterCommand {
     /// Renew the certificate of a context or a node manually, on a machine that has the key of the
     /// certificate authority
     Renew(RenewArgs),
+    /// Replace the certificate authority of a running cluster: create, trust, switch, finish
+    #[command(subcommand)]
+    Authority(authority::AuthorityCommand),
 }
 
-/// Flags of `cluster renew`.
+/// Flags of `cluster renew`, and of the steps of `cluster authority`.
 #[derive(Args, Debug)]
 pub(crate) struct RenewArgs {
     /// Name or file of a context, or data directory of a node
     #[arg(value_name = "CONTEXT|DIR")]
     target: String,
-    /// Directory of the authority: ca in the data directory of a voter or in the output of cluster
-    /// init
+    /// Directory of the authority: the output of cluster authority create or, for renew, also ca in
+    /// the data directory of a voter
     #[arg(long, value_name = "DIR")]
     ca: PathBuf,
     /// Check the request; change nothing
@@ -69,6 +74,7 @@ pub(crate) fn run(command: ClusterCommand, out: &mut Output) -> Result<(), CliEr
     match command {
         ClusterCommand::Init(args) => init(&args, out),
         ClusterCommand::Renew(args) => renew(&args, out),
+        ClusterCommand::Authority(command) => authority::run(command, out),
     }
 }
 
@@ -148,13 +154,10 @@ fn renew(args: &RenewArgs, out: &mut Output) -> Result<(), CliError> {
     let target = RenewalTarget::find(&args.target)?;
     let authority = Authority::load(&args.ca).map_err(unusable)?;
     let present = target.credentials();
+    check_cluster(args, authority.cluster(), present)?;
     if authority.pin() != present.authority_pin() {
-        let here = present.cluster();
-        let there = authority.cluster();
-        let target = &args.target;
-        let ca = args.ca.display();
-        let text = format!("the certificate authority in {ca} belongs to {there}, but {target} belongs to {here}");
-        return Err(CliError::new(Code::Conflict, text).help("use --ca DIR with the authority of the same cluster"));
+        let text = format!("the certificate of {} is not from the authority in {}", args.target, args.ca.display());
+        return Err(CliError::new(Code::Conflict, text).help("outboard cluster authority --help"));
     }
     // The new certificate has the same principal. So renewing grants no new permissions, and does
     // not restore revoked ones.
@@ -182,6 +185,17 @@ fn renew(args: &RenewArgs, out: &mut Output) -> Result<(), CliError> {
     out.flush()?;
     if is_node {
         hint!("a running node loads the new certificate at its next start");
+    }
+    Ok(())
+}
+
+fn check_cluster(args: &RenewArgs, there: ClusterId, present: &Credentials) -> Result<(), CliError> {
+    if there != present.cluster() {
+        let here = present.cluster();
+        let target = &args.target;
+        let ca = args.ca.display();
+        let text = format!("the certificate authority in {ca} belongs to {there}, but {target} belongs to {here}");
+        return Err(CliError::new(Code::Conflict, text).help("use --ca DIR with the authority of the same cluster"));
     }
     Ok(())
 }
@@ -250,7 +264,6 @@ mod tests {
 
     #[test]
     fn certificates_can_be_renewed_by_hand_only_with_the_authority_of_their_cluster() {
-        use outboard_identity::ClusterId;
         use std::time::Duration;
         let folder = tempfile::tempdir().expect("a directory");
         let nodes = [parse_node("n1=127.0.0.1:4410").expect("a node")];
