@@ -133,7 +133,11 @@ fn a_full_disk_stops_the_node_and_no_acknowledged_write_is_lost() {
     // More data than the disk can hold.
     let acknowledged = (0..160).take_while(|number| {
         std::fs::write(&file, value(*number)).expect("the temporary directory has enough space");
-        cluster.run(["put", &format!("k{number}"), &argument, "--timeout", "2s"]).code == Some(0)
+        // On a busy machine, a write can time out although the disk is not full yet.
+        wait_for("the write or the end of the node", || {
+            let is_written = cluster.run(["put", &format!("k{number}"), &argument, "--timeout", "5s"]).code == Some(0);
+            (is_written || cluster.log(1).contains("error[OB")).then_some(is_written)
+        })
     });
     let acknowledged = acknowledged.count();
     assert!((1..160).contains(&acknowledged), "{acknowledged} of 160 writes were acknowledged");

@@ -281,7 +281,7 @@ impl StateMachine {
             self.applied_state.format_level = level;
             self.control.format_level = level;
             batch.control_changed = true;
-            tracing::info!(level, "the cluster has switched to a new format level");
+            tracing::info!(format_level = level, "the cluster has switched to a new format level");
         }
         self.applied_state.time_ms = self.applied_state.time_ms.max(stamped.time_ms);
         self.applied_state.behind_ms = stamped.behind_ms;
