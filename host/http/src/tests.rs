@@ -76,9 +76,10 @@ fn report_time() -> u64 {
 fn ask(address: SocketAddr, line: &str) -> String {
     let mut stream = TcpStream::connect(address).expect("the listener accepts connections");
     stream.set_read_timeout(Some(Duration::from_secs(30))).expect("a timeout");
-    write!(stream, "{line} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").expect("the listener reads");
+    let request = format!("{line} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
     let mut answer = String::new();
-    stream.read_to_string(&mut answer).expect("text");
+    // The listener resets the connection if it refuses a request before it has read all of it.
+    drop(stream.write_all(request.as_bytes()).and_then(|()| stream.read_to_string(&mut answer)));
     answer
 }
 
