@@ -26,7 +26,7 @@ use crate::instance::{CallBudget, Instance};
 use crate::limits::{Limits, WARM_FUEL_PART, WARM_MEMORY_BYTES_MAX};
 use crate::outcome::{CallError, Done, Failure, Moment, NodeFault, Outcome, TransactionOutcome};
 use crate::sandbox::Sandbox;
-use crate::spares::Spares;
+use crate::spares::{Spare, Spares};
 use bytes::Bytes;
 use outboard_store::{Change, RangeIter, RecordIter, StoreError, Table, Transaction, View};
 use outboard_wire::limits::ENTRY_REPLY_BYTES_MAX;
@@ -228,10 +228,11 @@ impl Applier {
     }
 
     /// Creates a fresh instance and lets it fill its caches from the current tables.
-    fn open(&mut self, txn: &mut Transaction, spare: Option<Instance>) -> Result<Instance, CallError> {
+    fn open(&mut self, txn: &mut Transaction, spare: Option<Spare>) -> Result<Instance, CallError> {
         self.detail = None;
         let mut instance = match spare {
-            Some(spare) => spare.with_generation(self.generation),
+            Some(Spare { instance, is_open: true }) => return Ok(instance.with_generation(self.generation)),
+            Some(Spare { instance, is_open: false }) => instance.with_generation(self.generation),
             None => Instance::start(&self.component, self.generation, &self.limits)?,
         };
         let tables = take_tables(&mut self.placeholder, txn);

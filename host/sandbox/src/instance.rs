@@ -102,7 +102,7 @@ impl Instance {
         })
     }
 
-    /// Selects the tables of an instance that has not been called yet.
+    /// Selects the tables of an instance that has not accessed any yet.
     pub(crate) fn with_generation(mut self, generation: u32) -> Instance {
         self.store.data_mut().generation = generation;
         self

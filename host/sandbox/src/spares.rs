@@ -3,12 +3,17 @@
 //! Both map or unmap memory, which takes longer than the rest of a switch, especially on a busy
 //! machine. A thread of the sandbox does this work, so that commands do not wait for it.
 //!
-//! Invariant: a spare instance has not been called yet, so it behaves like one that is created when
-//! it is needed.
+//! The first call of an instance causes page faults, so that thread also tries the engine's `open`,
+//! without tables. Every access to them traps then. If the call succeeds, it would therefore have
+//! done the same with any tables.
+//!
+//! Invariant: after `open`, a spare instance is in the same state as one that is created when it is
+//! needed.
 
 use crate::component::Component;
-use crate::instance::Instance;
-use crate::limits::{Limits, WARM_MEMORY_BYTES_MAX};
+use crate::host::Tables;
+use crate::instance::{CallBudget, Instance};
+use crate::limits::{Limits, WARM_FUEL_PART, WARM_MEMORY_BYTES_MAX};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -24,8 +29,27 @@ pub(crate) struct Spares(Mutex<State>);
 #[derive(Default)]
 struct State {
     wanted: Option<Arc<Component>>,
-    ready: VecDeque<(Arc<Component>, Instance)>,
+    ready: VecDeque<(Arc<Component>, Spare)>,
     retired: Vec<Instance>,
+}
+
+/// An instance that has not run a command yet.
+pub(crate) struct Spare {
+    pub(crate) instance: Instance,
+    /// Whether `open` has been called.
+    pub(crate) is_open: bool,
+}
+
+impl Spare {
+    fn create(component: &Component, limits: &Limits) -> Option<Spare> {
+        // If this fails, it fails again when the instance is needed, and is reported then.
+        let start = || Instance::start(component, 0, limits).ok();
+        let is_small = |instance: &Instance| instance.memory_bytes() <= WARM_MEMORY_BYTES_MAX;
+        let mut instance = start().filter(is_small)?;
+        let (_, opened) = instance.open(Tables::Closed, CallBudget::fuel(limits.open_fuel / WARM_FUEL_PART));
+        let is_open = opened.is_ok() && is_small(&instance);
+        Some(Spare { instance: if is_open { instance } else { start()? }, is_open })
+    }
 }
 
 impl Spares {
@@ -35,10 +59,10 @@ impl Spares {
     }
 
     /// Removes and returns the spare instance of this component, if there is one.
-    pub(crate) fn take(&self, component: &Arc<Component>) -> Option<Instance> {
+    pub(crate) fn take(&self, component: &Arc<Component>) -> Option<Spare> {
         let mut state = self.lock();
         let place = state.ready.iter().position(|(ready, _)| Arc::ptr_eq(ready, component))?;
-        state.ready.remove(place).map(|(_, instance)| instance)
+        state.ready.remove(place).map(|(_, spare)| spare)
     }
 
     /// Takes an instance that is no longer needed.
@@ -54,14 +78,10 @@ impl Spares {
         let retired = std::mem::take(&mut self.lock().retired);
         drop(retired);
         let Some(component) = self.lock().wanted.take() else { return };
-        // If this fails, it fails again when the instance is needed, and is reported then.
-        let instance = self.take(&component).or_else(|| Instance::start(&component, 0, limits).ok());
-        let Some(instance) = instance.filter(|instance| instance.memory_bytes() <= WARM_MEMORY_BYTES_MAX) else {
-            return;
-        };
+        let Some(spare) = self.take(&component).or_else(|| Spare::create(&component, limits)) else { return };
         let mut state = self.lock();
         let oldest = if state.ready.len() == SPARES_MAX { state.ready.pop_front() } else { None };
-        state.ready.push_back((component, instance));
+        state.ready.push_back((component, spare));
         drop(state);
         drop(oldest);
     }
@@ -75,6 +95,19 @@ impl Spares {
 mod tests {
     use crate::{Applier, Limits, Moment, Sandbox};
     use outboard_store::{MemoryStore, Store, Transaction};
+
+    #[test]
+    fn only_an_engine_that_opens_without_its_tables_is_opened_in_advance() {
+        let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
+        let loops = outboard_embedded::misbehaving(b"sticks");
+        for (engine, is_open) in
+            [(outboard_embedded::CHAOS_2, true), (outboard_embedded::CHAOS_CACHE, false), (&loops, false)]
+        {
+            let component = sandbox.admit(engine).expect("an engine");
+            let spare = super::Spare::create(&component, sandbox.limits()).expect("an instance");
+            assert_eq!(spare.is_open, is_open, "{}", component.name);
+        }
+    }
 
     #[test]
     fn a_spare_instance_is_used_once_and_with_the_tables_of_its_applier() {

@@ -465,10 +465,11 @@ impl StateMachine {
         let digest = &side.engine.digest;
         let component = self.component_store.load(digest).expect("the entry is applied only if it is available");
         let mut applier = Applier::new(self.component_store.sandbox(), component, side.generation);
-        let title = engine_title(&side.engine);
         Ok(match applier.open_now(txn)? {
             Ok(()) => Ok(applier),
-            Err(failure) => Err(format!("{title} cannot open the tables: {}", applier.describe(failure))),
+            Err(failure) => {
+                Err(format!("{} cannot open the tables: {}", engine_title(&side.engine), applier.describe(failure)))
+            }
         })
     }
 
