@@ -84,7 +84,11 @@ impl Load {
 
 /// Starts a cluster that has this many keys, and returns it with its leader.
 fn filled(nodes: usize, keys: u64) -> (Cluster, usize) {
-    let cluster = Cluster::create(OUTBOARD, nodes).with_redis().with_arguments(["--memory", "1GiB"]).started();
+    filled_within("1GiB", nodes, keys)
+}
+
+fn filled_within(memory: &str, nodes: usize, keys: u64) -> (Cluster, usize) {
+    let cluster = Cluster::create(OUTBOARD, nodes).with_redis().with_arguments(["--memory", memory]).started();
     let leader = cluster.leader();
     Load { from_key: Some(0), ..SETS }.run(&cluster, leader, keys);
     (cluster, leader)
@@ -117,7 +121,8 @@ fn threads() {
 #[ignore = "a measurement: memory, pauses and elections during SOAK_OPERATIONS operations"]
 fn soak() {
     let operations = setting("SOAK_OPERATIONS", 100_000_000);
-    let (cluster, leader) = filled(3, SETS.keys);
+    // With the smallest budget, the caches are soon full, and any further growth is a leak.
+    let (cluster, leader) = filled_within("512MiB", 3, SETS.keys);
     let term = cluster.status().term();
     let began = Instant::now();
     let mut all = Vec::new();

@@ -4,7 +4,7 @@
 //! ```text
 //! apt-get install etcd-server protobuf-compiler        (etcd's client needs protobuf-compiler)
 //! cargo run --release --manifest-path tests/versus/Cargo.toml -- \
-//!     [--seconds 10] [--rounds 3] [--outboard PATH] [--etcd-connections 16] [--json]
+//!     [--seconds 10] [--rounds 3] [--outboard PATH] [--against PATH] [--etcd-connections 16] [--json]
 //!
 //! apt-get install redis-server                         (includes redis-benchmark)
 //! cargo run --release --manifest-path tests/versus/Cargo.toml -- redis \
@@ -94,17 +94,21 @@ async fn compare(arguments: &Arguments, program: &Path, folder: &Path) -> Result
     let duration = Duration::from_secs(arguments.seconds);
     let etcd = etcd::Cluster::start(&folder.join("etcd"), arguments.connections).await?;
     let outboard = outboard::Cluster::start(program, &folder.join("outboard"))?;
+    let earlier = arguments.against.as_ref().map(|program| outboard::Cluster::start(program, &folder.join("earlier")));
+    let earlier = earlier.transpose()?;
     let mut report = Report::new(etcd.version(), outboard.version(), arguments.seconds);
     eprintln!("{}", report.title());
     etcd.fill().await?;
     outboard.fill()?;
+    earlier.iter().try_for_each(outboard::Cluster::fill)?;
     for number in 1..=arguments.rounds {
         let mut round = Round::new(baseline::sync_us(folder)?, baseline::round_trip_us()?);
         for load in LOADS {
             let etcd_result = etcd.measure(load, duration).await?;
             let outboard_result = outboard.measure(load, duration)?;
-            eprintln!("{}", report::line(&format!("round {number}"), load, etcd_result, outboard_result));
-            round.push(etcd_result, outboard_result);
+            eprintln!("{}", report::line(&format!("round {number}"), load, ("etcd", etcd_result), outboard_result));
+            let earlier_result = earlier.as_ref().map(|earlier| earlier.measure(load, duration)).transpose()?;
+            round.push(etcd_result, outboard_result, earlier_result);
         }
         eprintln!("round {number}  {}", round.baseline());
         report.push(round);
@@ -119,7 +123,7 @@ async fn compare(arguments: &Arguments, program: &Path, folder: &Path) -> Result
 }
 
 /// Help for the command-line arguments.
-const USAGE: &str = "[--seconds 10] [--rounds 3] [--outboard PATH] [--etcd-connections 16] [--json]";
+const USAGE: &str = "[--seconds 10] [--rounds 3] [--outboard PATH] [--against PATH] [--etcd-connections 16] [--json]";
 
 /// Command-line arguments.
 #[derive(Debug)]
@@ -127,6 +131,8 @@ struct Arguments {
     seconds: u64,
     rounds: u32,
     outboard: Option<PathBuf>,
+    /// Path of an earlier version of Outboard.
+    against: Option<PathBuf>,
     /// Connections of etcd's client; `outboard bench` uses its own default.
     connections: usize,
     json: bool,
@@ -134,13 +140,15 @@ struct Arguments {
 
 impl Arguments {
     fn parse(mut args: impl Iterator<Item = String>) -> Result<Arguments> {
-        let mut arguments = Arguments { seconds: 10, rounds: 3, outboard: None, connections: 16, json: false };
+        let mut arguments =
+            Arguments { seconds: 10, rounds: 3, outboard: None, against: None, connections: 16, json: false };
         while let Some(argument) = args.next() {
             let mut value = || args.next().with_context(|| format!("{argument} needs a value"));
             match argument.as_str() {
                 "--seconds" => arguments.seconds = value()?.parse()?,
                 "--rounds" => arguments.rounds = value()?.parse()?,
                 "--outboard" => arguments.outboard = Some(value()?.into()),
+                "--against" => arguments.against = Some(value()?.into()),
                 "--etcd-connections" => arguments.connections = value()?.parse()?,
                 "--json" => arguments.json = true,
                 _ => bail!("unknown argument {argument}; usage: {USAGE}"),

@@ -17,6 +17,8 @@ pub(crate) struct Round {
     sync_us: f64,
     round_trip_us: f64,
     pairs: Vec<(Measured, Measured)>,
+    /// The same loads on an earlier version of Outboard, if one is given.
+    earlier: Vec<Measured>,
 }
 
 /// Medians over all rounds.
@@ -31,16 +33,18 @@ pub(crate) struct Medians {
 pub(crate) struct Pair {
     pub(crate) etcd: Measured,
     pub(crate) outboard: Measured,
+    earlier: Option<Measured>,
     /// Outboard's throughput divided by etcd's.
     pub(crate) ratio: f64,
 }
 
 impl Round {
     pub(crate) fn new(sync_us: f64, round_trip_us: f64) -> Round {
-        Round { sync_us, round_trip_us, pairs: Vec::new() }
+        Round { sync_us, round_trip_us, pairs: Vec::new(), earlier: Vec::new() }
     }
 
-    pub(crate) fn push(&mut self, etcd: Measured, outboard: Measured) {
+    pub(crate) fn push(&mut self, etcd: Measured, outboard: Measured, earlier: Option<Measured>) {
+        self.earlier.extend(earlier);
         self.pairs.push((etcd, outboard));
     }
 
@@ -72,7 +76,8 @@ impl Report {
         let medians = self.medians();
         let mut lines = Vec::new();
         for (load, pair) in LOADS.into_iter().zip(&medians.loads) {
-            lines.push(line("median ", load, pair.etcd, pair.outboard));
+            lines.push(line("median ", load, ("etcd", pair.etcd), pair.outboard));
+            lines.extend(pair.earlier.map(|earlier| line("median ", load, ("earlier", earlier), pair.outboard)));
         }
         lines.push(format!("median   {}", baseline(medians.sync_us, medians.round_trip_us)));
         for Claim { text, value, limit, is_met } in claims::check(&medians) {
@@ -95,6 +100,7 @@ impl Report {
                 "clients": load.clients,
                 "rounds": rounds.collect::<Vec<_>>(),
                 "median": { "etcd": to_json(pair.etcd), "outboard": to_json(pair.outboard), "ratio": pair.ratio },
+                "earlier": pair.earlier.map(to_json),
             })
         });
         let claims = claims::check(&medians).into_iter().map(
@@ -116,25 +122,11 @@ impl Report {
 
     fn medians(&self) -> Medians {
         let pair = |index: usize| {
-            let of = |pick: &dyn Fn(&(Measured, Measured)) -> f64| {
-                median(self.rounds.iter().map(|round| pick(&round.pairs[index])).collect())
-            };
-            let errors = |pick: &dyn Fn(&(Measured, Measured)) -> u64| {
-                self.rounds.iter().map(|round| pick(&round.pairs[index])).sum::<u64>()
-            };
-            let etcd = Measured {
-                per_second: of(&|pair| pair.0.per_second),
-                p50_us: of(&|pair| pair.0.p50_us),
-                p99_us: of(&|pair| pair.0.p99_us),
-                errors: errors(&|pair| pair.0.errors),
-            };
-            let outboard = Measured {
-                per_second: of(&|pair| pair.1.per_second),
-                p50_us: of(&|pair| pair.1.p50_us),
-                p99_us: of(&|pair| pair.1.p99_us),
-                errors: errors(&|pair| pair.1.errors),
-            };
-            Pair { etcd, outboard, ratio: outboard.per_second / etcd.per_second }
+            let etcd = middle(self.rounds.iter().map(|round| &round.pairs[index].0));
+            let outboard = middle(self.rounds.iter().map(|round| &round.pairs[index].1));
+            let earlier = self.rounds.iter().filter_map(|round| round.earlier.get(index));
+            let earlier = earlier.clone().next().map(|_| middle(earlier));
+            Pair { etcd, outboard, earlier, ratio: outboard.per_second / etcd.per_second }
         };
         Medians {
             sync_us: median(self.rounds.iter().map(|round| round.sync_us).collect()),
@@ -144,18 +136,29 @@ impl Report {
     }
 }
 
+/// The medians of some measurements, and all their errors.
+fn middle<'a>(rounds: impl Iterator<Item = &'a Measured> + Clone) -> Measured {
+    let of = |pick: fn(&Measured) -> f64| median(rounds.clone().map(pick).collect());
+    Measured {
+        per_second: of(|round| round.per_second),
+        p50_us: of(|round| round.p50_us),
+        p99_us: of(|round| round.p99_us),
+        errors: rounds.map(|round| round.errors).sum(),
+    }
+}
+
 /// Formats one load of both systems as a line.
-pub(crate) fn line(label: &str, load: Load, etcd: Measured, outboard: Measured) -> String {
+pub(crate) fn line(label: &str, load: Load, (name, other): (&str, Measured), outboard: Measured) -> String {
     let verb = if load.is_get { "get" } else { "put" };
     let side = |name: &str, measured: Measured| {
         let errors = if measured.errors == 0 { String::new() } else { format!(" ERRORS: {}", measured.errors) };
         let Measured { per_second, p50_us, p99_us, .. } = measured;
-        format!("{name} {per_second:>8.0}/s p50 {p50_us:>6.0} µs p99 {p99_us:>6.0} µs{errors}")
+        format!("{name:<7} {per_second:>8.0}/s p50 {p50_us:>6.0} µs p99 {p99_us:>6.0} µs{errors}")
     };
-    let ratio = outboard.per_second / etcd.per_second;
-    let etcd = side("etcd", etcd);
+    let ratio = outboard.per_second / other.per_second;
+    let other = side(name, other);
     let outboard = side("outboard", outboard);
-    format!("{label}  {verb} {:>3} clients   {etcd}   {outboard}   {ratio:.2}x", load.clients)
+    format!("{label}  {verb} {:>3} clients   {other}   {outboard}   {ratio:.2}x", load.clients)
 }
 
 fn baseline(sync_us: f64, round_trip_us: f64) -> String {

@@ -4,13 +4,12 @@ use super::{CLIENTS, KEYS, LOADS, Measured};
 use crate::report::median;
 use serde_json::{Value, json};
 
-/// Target for SET and GET in requests per second, on two cores where redis-server alone reaches
-/// about 75,000.
-const PER_SECOND_MIN: f64 = 35_000.0;
-/// Target for SET with a pipeline of 16, as a multiple of SET without a pipeline.
-const PIPELINED_MIN: f64 = 5.0;
+/// Targets with a pipeline of 16 in requests per second, on two cores where redis-server reaches
+/// 293,700 and 805,400.
+const PIPELINED_SETS_MIN: f64 = 110_000.0;
+const PIPELINED_GETS_MIN: f64 = 450_000.0;
 /// Indexes of the servers.
-const REDIS: usize = 0;
+const REDIS_SYNCED: usize = 1;
 const OUTBOARD: usize = 2;
 
 /// All measurements.
@@ -119,22 +118,21 @@ impl Report {
             found.expect("the load exists")
         };
         let per_second = |load: usize, contestant: usize| self.medians(load)[contestant].per_second;
-        let set = index_of("set", 1);
-        let get = index_of("get", 1);
-        let pipelined = index_of("set", 16);
-        let text = |load: usize| {
-            let title = LOADS[load].title();
-            format!("{title} requests per second (redis-server: {:.0})", per_second(load, REDIS))
+        let relative = |test: &str, other: usize| {
+            let load = index_of(test, 1);
+            let text = format!("{} as a multiple of {}", LOADS[load].title(), self.titles[other]);
+            (text, per_second(load, OUTBOARD) / per_second(load, other), 1.0)
         };
-        vec![
-            (text(set), per_second(set, OUTBOARD), PER_SECOND_MIN),
-            (text(get), per_second(get, OUTBOARD), PER_SECOND_MIN),
-            (
-                "throughput of SET -P 16, as a multiple of SET".to_owned(),
-                per_second(pipelined, OUTBOARD) / per_second(set, OUTBOARD),
-                PIPELINED_MIN,
-            ),
-        ]
+        let pipelined = |test: &str, limit: f64| {
+            let load = index_of(test, 16);
+            (format!("{} per second", LOADS[load].title()), per_second(load, OUTBOARD), limit)
+        };
+        let raft_kv = self.titles.iter().position(|title| title.starts_with("raft-kv"));
+        let mut claims = Vec::from_iter(raft_kv.map(|raft_kv| relative("set", raft_kv)));
+        claims.push(relative("get", REDIS_SYNCED));
+        claims.push(pipelined("set", PIPELINED_SETS_MIN));
+        claims.push(pipelined("get", PIPELINED_GETS_MIN));
+        claims
     }
 }
 
