@@ -149,6 +149,16 @@ fn an_export_is_sorted_and_an_import_of_it_restores_every_byte_and_expiry() {
     cluster.run(["call", "FLUSHALL"]).ok();
     cluster.run(["import", text(&file)]).ok();
     assert_eq!(cluster.run(["export", "-"]).ok().stdout, exported.stdout);
+
+    // An engine with storage of its own lists the same records, in several pages.
+    cluster.run(["bench", "put", "--distribution", "sequential", "--requests", "1200", "--keys", "1200"]).ok();
+    let exports = || {
+        ["", "00", "61", "6b", "62", "ff"]
+            .map(|prefix| cluster.run(["export", "-", "--hex", "--prefix", prefix]).ok().stdout)
+    };
+    let from_kv = exports();
+    cluster.run(["engine", "upgrade", "redb", "--trial", "0s", "--timeout", "60s"]).ok();
+    assert!(exports() == from_kv);
 }
 
 #[test]

@@ -6,8 +6,8 @@ use outboard_tests::{Cluster, Program, free_addresses, wait_for};
 use serde_json::Value;
 
 #[test]
-fn a_dry_run_prints_the_document_of_the_real_run_and_checks_the_role() {
-    let cluster = Cluster::start(OUTBOARD, 3);
+fn a_dry_run_prints_the_document_of_the_real_run_and_checks_the_role_and_the_cluster() {
+    let mut cluster = Cluster::start(OUTBOARD, 3);
     cluster.settled();
     let commands: [&[&str]; 5] = [
         &["leader", "transfer", "n2"],
@@ -34,6 +34,17 @@ fn a_dry_run_prints_the_document_of_the_real_run_and_checks_the_role() {
     assert_eq!(status["nodes"][2]["status"]["role"], "learner");
     assert!(status["commit"].is_u64(), "scripts can calculate with it");
     cluster.run(["leader", "transfer", "n3", "--dry-run"]).assert_exit(4).assert_stderr(["n3 is not a voter"]);
+    let other = cluster.folder().join("other.wasm").display().to_string();
+    std::fs::write(&other, outboard_embedded::CHAOS_CACHE).expect("the file can be written");
+    cluster.kill(2);
+    for (engine, reason) in [
+        ("kv-basic", "already running"),
+        (&other, "neither read nor convert"),
+        ("redb", "n2 does not respond"),
+        ("kv", "no majority"),
+    ] {
+        cluster.run(["engine", "upgrade", engine, "--dry-run"]).assert_exit(7).assert_stderr([reason]);
+    }
 }
 
 #[test]
@@ -94,4 +105,21 @@ fn scan_sorts_by_key_unless_it_is_asked_not_to() {
     assert!(unsorted.len() == 100 && !unsorted.is_sorted());
     unsorted.sort();
     assert_eq!(lines(&["scan"]), unsorted);
+}
+
+#[test]
+fn a_node_tells_systemd_that_it_serves_and_that_it_stops() {
+    let mut cluster = Cluster::create(OUTBOARD, 1);
+    let path = cluster.folder().join("notify");
+    let systemd = std::os::unix::net::UnixDatagram::bind(&path).expect("the path is free");
+    systemd.set_nonblocking(true).expect("a socket");
+    let receive = |state: &str| {
+        let mut message = [0; 512];
+        wait_for(state, || systemd.recv(&mut message).ok().filter(|_| message.starts_with(state.as_bytes())));
+    };
+    cluster.set_environment(1, vec![("NOTIFY_SOCKET".to_owned(), path.display().to_string())]);
+    cluster.start_node(1);
+    receive("READY=1");
+    cluster.terminate(1);
+    receive("STOPPING=1");
 }

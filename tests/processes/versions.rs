@@ -32,7 +32,11 @@ fn nodes_are_upgraded_one_by_one_and_can_be_downgraded_until_all_support_the_new
     let status = cluster.status();
     assert_eq!(status.0["nodes"][0]["status"]["version"], env!("CARGO_PKG_VERSION"));
 
-    restart(&mut cluster, 1, NEW);
+    cluster.terminate(1);
+    cluster.set_environment(1, vec![("TEST_FORMAT_LEVEL".to_owned(), (NEW + 1).to_string())]);
+    cluster.try_start(1).assert_exit(7).assert_stderr([format!("cannot skip level {NEW}").as_str()]);
+    cluster.set_environment(1, vec![("TEST_FORMAT_LEVEL".to_owned(), NEW.to_string())]);
+    cluster.start_node(1);
     restart(&mut cluster, 2, NEW);
     cluster.run(["put", "second", "mixed"]).ok();
     assert_eq!(format_level(&cluster), Some(OLD.into()), "n3 does not support the new format");

@@ -204,10 +204,10 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
              ready.",
         ),
         Code::NewerFormat => (
-            "the data was written by a newer version",
-            "All members of the cluster supported a newer storage format at some time, and the cluster has used it \
-             since then. This version cannot read it and has changed nothing. Start the node with the version that \
-             the other nodes run, or with a later one.",
+            "this version cannot use the format of the data",
+            "Nothing was changed. If the data has a higher format level than this version, start the node with the \
+             version that the other nodes run. If the upgrade would skip a format level, first upgrade all nodes to a \
+             version with the level that the error names.",
         ),
         Code::Corrupt => (
             "data on disk is damaged",

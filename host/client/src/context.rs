@@ -203,6 +203,13 @@ fn write_private(path: &Path, content: &[u8]) -> io::Result<()> {
     }
     let fresh = path.with_extension("toml.new");
     let mut file = lock_file(&fresh)?;
+    // If root changes a context, its owner must still be able to read it.
+    #[cfg(unix)]
+    if let Ok(old) = fs::symlink_metadata(path) {
+        use std::os::unix::fs::{MetadataExt, lchown};
+        // Only root is allowed to do this.
+        lchown(&fresh, Some(old.uid()), Some(old.gid())).unwrap_or_default();
+    }
     file.set_len(0)?;
     file.write_all(content)?;
     file.sync_all()?;

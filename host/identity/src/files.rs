@@ -36,6 +36,13 @@ pub(crate) fn write_private(dir: &Path, name: &str, content: &[u8]) -> Result<()
         #[cfg(unix)]
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
         let mut file = options.open(&fresh)?;
+        // If root renews the credentials of a node, the node must still be able to read them.
+        #[cfg(unix)]
+        if let Ok(key) = fs::symlink_metadata(dir.join(KEY_FILE)) {
+            use std::os::unix::fs::{MetadataExt, fchown};
+            // Only root is allowed to do this.
+            fchown(&file, Some(key.uid()), Some(key.gid())).unwrap_or_default();
+        }
         file.write_all(content)?;
         file.sync_all()?;
         fs::rename(&fresh, &path)?;
@@ -102,4 +109,24 @@ pub enum CredentialsError {
         /// The cause.
         what: String,
     },
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::{MetadataExt, chown};
+
+    #[test]
+    #[allow(clippy::print_stderr, reason = "a skipped test says why")]
+    fn credentials_keep_their_owner_when_root_replaces_them() {
+        let folder = tempfile::tempdir().expect("a directory");
+        write_private(folder.path(), KEY_FILE, b"old").expect("writable");
+        if chown(folder.path().join(KEY_FILE), Some(4410), None).is_err() {
+            return eprintln!("skipped: only root can change the owner of a file");
+        }
+        for name in [KEY_FILE, "other.pem"] {
+            write_private(folder.path(), name, b"new").expect("writable");
+            assert_eq!(fs::metadata(folder.path().join(name)).expect("written").uid(), 4410);
+        }
+    }
 }

@@ -2,8 +2,9 @@
 //! all as of one index. `import` reads them back unchanged.
 //!
 //! The records come directly from the engine's tables, because commands cannot return them all as
-//! of one index. This works for the layout `kv/1`, which `engines/kv-commands/src/record.rs`
-//! describes. The layout never changes: another one would have another name or number.
+//! of one index. This works for engines that use or publish the layout `kv/1`, which
+//! `engines/kv-commands/src/record.rs` describes. The layout never changes: another one would have
+//! another name or number.
 
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};

@@ -57,10 +57,11 @@ const END: u8 = 4;
 const PIECE_HEADER_BYTES: usize = 5;
 const RECORD_HEADER_BYTES: usize = 12;
 const HASH_BYTES: usize = 32;
-/// A piece ends when its content has reached this size, in bytes.
-const PIECE_BYTES: usize = 256 << 10;
-/// Maximum length of the content of a piece, in bytes: one record more than a full piece.
-const PIECE_BYTES_MAX: usize = PIECE_BYTES + RECORD_HEADER_BYTES + RECORD_BYTES_MAX;
+/// A piece ends when its content has reached this size, in bytes. Writing or checking a larger one
+/// would occupy a processor for more than a millisecond.
+const PIECE_BYTES: usize = 64 << 10;
+/// Maximum length of the content of a piece, in bytes. It is part of the format.
+const PIECE_BYTES_MAX: usize = (256 << 10) + RECORD_HEADER_BYTES + RECORD_BYTES_MAX;
 
 /// What a backup contains besides the records, and where it comes from. New fields need a new
 /// version of the format.

@@ -195,7 +195,8 @@ fn control_records<R: Read>(
             layouts: info.layouts.clone(),
         }),
         full_disks: FullDisks::default(),
-        format_level: info.format_level,
+        // The cluster is new, so it has no older members, however old the backup is.
+        format_level: info.format_level.max(FORMAT_LEVEL - 1),
         ..AppliedState::genesis(Membership::default())
     };
     let mut txn = Transaction::new(store.view());

@@ -67,6 +67,11 @@ impl Core {
         }
     }
 
+    /// The level of a new cluster. Its members may be one level behind this node.
+    pub(super) fn first_format_level(&self) -> u8 {
+        self.common_format_level().unwrap_or(self.format_levels.own - 1)
+    }
+
     /// The highest level that all members support, or `None` if one of them is not connected.
     pub(super) fn common_format_level(&self) -> Option<u8> {
         self.format_levels.common(self.raft.id(), self.control.directory.nodes())

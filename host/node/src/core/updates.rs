@@ -120,7 +120,7 @@ impl Core {
         // A new cluster begins at the highest level that its members are known to support. At
         // least, it gets the level that its first engine needs.
         let is_first = matches!(stamped.command, Command::InitEngine(_));
-        let common = self.common_format_level().filter(|_| is_first).unwrap_or_default();
+        let common = if is_first { self.first_format_level() } else { 0 };
         let level = self.control.format_level.max(stamped.command.format_level()).max(common);
         let position = match self.raft.propose(stamped.to_payload(level)) {
             Ok(position) => position,

@@ -3,7 +3,7 @@
 //! A backup is read from a view, so writes continue, and its index is that of the view. The node
 //! reads ahead by a few pieces only: if the client is slow, reading waits. A client that accepts
 //! nothing for [`UNREAD_BACKUP_TIMEOUT`] is given up, because the view prevents the tables from
-//! freeing disk space. The rate is limited like that of snapshots.
+//! freeing disk space. The rate is limited like that of snapshots, and further while clients write.
 
 use super::answer;
 use super::snapshot::Frames;
@@ -14,16 +14,25 @@ use crate::task_context::TaskContext;
 use crate::workers::threads::lower_priority;
 use bytes::Bytes;
 use outboard_net::{BulkStream, NetError};
-use outboard_store::{RecordIter, Table};
+use outboard_sandbox::Applier;
+use outboard_store::{Change, RecordIter, StoreError, Table, Transaction};
 use outboard_wire::access::Role;
 use outboard_wire::bulk::{BulkReply, KeyPrefix};
-use outboard_wire::limits::{BACKUPS_MAX, UNREAD_BACKUP_TIMEOUT};
+use outboard_wire::limits::{BACKUPS_MAX, CONVERT_RECORDS_MAX, UNREAD_BACKUP_TIMEOUT};
 use std::io::{self, Read};
 use std::time::Duration;
 use tokio::time::timeout;
 
 /// Maximum time to wait until this node has every acknowledged write.
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// Size of the slices in which a backup is sent, in bytes. The thread that sends them also
+/// replicates the log, and does nothing else meanwhile.
+const SLICE_BYTES: usize = 64 << 10;
+/// Pause after a slice while clients write. It limits a backup to about 15 MB/s.
+const SLICE_PAUSE: Duration = Duration::from_millis(3);
+/// Number of slices after a write that are followed by a pause.
+const PAUSES_AFTER_WRITE: u32 = 8;
 
 /// Sends a backup. Unless it may be stale, it has every write that was acknowledged before.
 pub(super) async fn on_backup(
@@ -46,7 +55,7 @@ pub(super) async fn on_backup(
     };
     let from = stream.from().clone();
     tracing::info!(%from, "sending a backup");
-    if let Err(reason) = send(stream, frames).await {
+    if let Err(reason) = send(context, stream, frames).await {
         // The stream is reset, so the client notices that the backup is incomplete.
         tracing::warn!(%from, reason, "the backup was not sent completely");
         return Ok(());
@@ -70,7 +79,7 @@ fn read(context: &TaskContext, published: Published, only: Option<KeyPrefix>) ->
         None => Box::new(context.component_store.file(&engine.digest).ok_or("the node does not have the engine")?),
     };
     let clients = if only.is_none() { clients(&context.control.borrow().access_state) } else { Vec::new() };
-    let info = BackupInfo {
+    let mut info = BackupInfo {
         cluster: context.cluster.to_string(),
         index: state.position.index.0,
         time_ms: state.time_ms,
@@ -81,15 +90,20 @@ fn read(context: &TaskContext, published: Published, only: Option<KeyPrefix>) ->
         clients,
         is_complete: only.is_none(),
     };
-    // As in a snapshot, only the iterator is kept: the view would keep later write buffers in
-    // memory.
-    let records = records(&published, only);
+    let records = match (only, &info.engine.publishes) {
+        (Some(only), Some(layout)) => {
+            info.layouts = [layout.clone()].into();
+            let component = published.component.clone().ok_or("the node does not have the engine")?;
+            let applier = Applier::new(context.component_store.sandbox(), component, state.generation);
+            Box::new(Listing::new(applier, Transaction::new(published.view), only))
+        }
+        (only, _) => records(&published, only),
+    };
     let write = move |take: &mut (dyn FnMut(Bytes) -> bool + Send)| backup::write(&info, component, records, take);
     Ok(Frames::from_reader(move |take| at_low_priority(|| write(take))))
 }
 
-/// Runs `work` on a thread of its own, to which the processor belongs only if no other thread needs
-/// it. Requests of clients are therefore hardly delayed.
+/// Runs `work` on a thread with low priority, so that it hardly delays the requests of clients.
 fn at_low_priority(work: impl FnOnce() -> Result<(), String> + Send) -> Result<(), String> {
     std::thread::scope(|scope| {
         let thread = scope.spawn(|| {
@@ -106,7 +120,8 @@ fn clients(access: &AccessState) -> Vec<(String, Role)> {
     listed.filter(|client| !client.revoked && client.name != "admin").map(|client| (client.name, client.role)).collect()
 }
 
-/// The records of the active engine, or some of them.
+/// The records of the active engine, or some of them. As in a snapshot, only the iterator is kept:
+/// the view would also keep all files that are written later.
 fn records(published: &Published, only: Option<KeyPrefix>) -> RecordIter {
     let generation = published.state.generation;
     let view = published.view.clone();
@@ -118,11 +133,82 @@ fn records(published: &Published, only: Option<KeyPrefix>) -> RecordIter {
     Box::new(all.take_while(move |record| record.as_ref().map_or(true, |(_, key, _)| key.starts_with(&prefix))))
 }
 
+/// The records with a prefix, as an engine with storage of its own publishes them.
+struct Listing {
+    applier: Applier,
+    txn: Transaction,
+    only: KeyPrefix,
+    /// The table and the key after which the next page begins.
+    after: Option<(u32, Bytes)>,
+    page: std::vec::IntoIter<Change>,
+}
+
+impl Listing {
+    fn new(applier: Applier, txn: Transaction, only: KeyPrefix) -> Listing {
+        // Start just before the prefix, because the prefix itself may be a key.
+        let after = only.prefix.split_last().map(|(last, rest)| {
+            let end = last.checked_sub(1).map(|lower| [lower, u8::MAX]);
+            (only.table, rest.iter().chain(end.iter().flatten()).copied().collect())
+        });
+        Listing { applier, txn, only, after, page: Vec::new().into_iter() }
+    }
+
+    /// Asks for fewer records as long as the engine fails, because it may have run out of fuel.
+    fn next_page(&mut self) -> Result<Vec<Change>, String> {
+        let after = self.after.as_ref().map(|(table, key)| (*table, &key[..]));
+        let mut limit = CONVERT_RECORDS_MAX;
+        loop {
+            match self.applier.published_records(&mut self.txn, after, limit).map_err(|fault| fault.to_string())? {
+                Err(_) if limit > 1 => limit = limit.div_ceil(8),
+                listed => return listed,
+            }
+        }
+    }
+}
+
+impl Iterator for Listing {
+    type Item = Result<(Table, Bytes, Bytes), StoreError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            if self.page.as_slice().is_empty() {
+                match self.next_page() {
+                    Ok(page) => self.page = page.into_iter(),
+                    Err(reason) => {
+                        let operation = "listing the records of the engine";
+                        return Some(Err(StoreError::Io { operation, source: io::Error::other(reason) }));
+                    }
+                }
+            }
+            let Change { table, key, after: value, .. } = self.page.next()?;
+            self.after = Some((table.number(), key.clone()));
+            if (table.number(), &key[..]) >= (self.only.table, &self.only.prefix[..]) {
+                let is_wanted = table.number() == self.only.table && key.starts_with(&self.only.prefix);
+                return is_wanted.then(|| Ok((table, key, value.unwrap_or_default())));
+            }
+        }
+    }
+}
+
 /// Sends all frames.
-async fn send(stream: &mut BulkStream, mut frames: Frames) -> Result<(), String> {
+async fn send(context: &TaskContext, stream: &mut BulkStream, mut frames: Frames) -> Result<(), String> {
     accepted(stream.write_frame(BulkReply::Backup.encode().into())).await?;
-    while let Some(frame) = frames.next().await {
-        accepted(stream.write_all(frame)).await?;
+    let applied = || context.published.get().state.position;
+    let mut seen = applied();
+    let mut pauses = 0;
+    while let Some(mut frame) = frames.next().await {
+        while !frame.is_empty() {
+            // A short remainder is not worth a pause of its own.
+            let length = frame.len() / (frame.len() / SLICE_BYTES).max(1);
+            accepted(stream.write_all(frame.split_to(length))).await?;
+            if std::mem::replace(&mut seen, applied()) != seen {
+                pauses = PAUSES_AFTER_WRITE;
+            }
+            if pauses > 0 {
+                pauses -= 1;
+                tokio::time::sleep(SLICE_PAUSE).await;
+            }
+        }
     }
     frames.end().await
 }

@@ -14,8 +14,9 @@ use crate::output::Output;
 use crate::{json, units};
 use indicatif::{ProgressBar, ProgressStyle};
 use outboard_client::Client;
+use outboard_wire::bulk::Readiness;
 use outboard_wire::client::{AdminRequest, EngineInfo, RequestBody, Upgraded, engine_title};
-use outboard_wire::command::{Conversion, Digest, EngineRecord};
+use outboard_wire::command::{Conversion, Digest, EngineRecord, Layout};
 use outboard_wire::engine_change::{ConversionProgress, EngineChange};
 use outboard_wire::status::{ClusterStatus, StateComparison, TrialReport};
 use serde_json::{Value, json};
@@ -38,22 +39,7 @@ pub(crate) async fn run(
     out: &mut Output,
 ) -> Result<(), CliError> {
     if dry_run {
-        let request = AdminRequest::EngineUpgrade { digest: String::new(), change: None, switches: true };
-        client.check_permission(RequestBody::Admin(request)).await?;
-        let engines = client.engines().await?;
-        let engine = match find(target, &engines)? {
-            Target::File(_) => super::inspect::inspect(target)?.record,
-            Target::Staged(engine) => engine,
-        };
-        let active = engines.iter().find(|info| info.active).map(|info| &info.engine);
-        let text = active.map_or_else(|| "the cluster has no engine yet".to_owned(), |old| plan(old, &engine));
-        let document = json!({
-            "$type": "upgraded",
-            "from": active.map(json::engine),
-            "to": json::engine(&engine),
-            "plan": active.map(|old| effect(old, &engine)),
-        });
-        return out.plan(text, document);
+        return plan(client, target, out).await;
     }
     let switch = switch(client, global, target, trial).await?;
     if out.format().is_json() {
@@ -69,25 +55,75 @@ pub(crate) async fn run(
     Ok(())
 }
 
-/// What an upgrade would do, as a line of text.
-fn plan(old: &EngineRecord, new: &EngineRecord) -> String {
-    let what = effect(old, new);
-    format!("{} ({}) -> {} ({})   {what}", old.title(), old.layout, new.title(), new.layout)
+/// Prints what an upgrade would do, or returns the reason for which the cluster would refuse it.
+async fn plan(client: &Client, target: &str, out: &mut Output) -> Result<(), CliError> {
+    let request = AdminRequest::EngineUpgrade { digest: String::new(), change: None, switches: true };
+    client.check_permission(RequestBody::Admin(request)).await?;
+    let engines = client.engines().await?;
+    let new = match find(target, &engines)? {
+        Target::File(_) => super::inspect::inspect(target)?.record,
+        Target::Staged(engine) => engine,
+    };
+    let refused = |reason: String| {
+        CliError::new(Code::UpgradeRefused, format!("the upgrade would be refused: {reason}")).help("outboard status")
+    };
+    let active = engines.iter().find(|info| info.active);
+    let old = &active.ok_or_else(|| refused("the cluster has no engine yet".to_owned()))?.engine;
+    let changes = client.engine_changes().await?;
+    // The tables can still have records in the layouts of earlier engines.
+    let last_switch = changes.iter().rfind(|change| change.switched.is_some());
+    let sides = last_switch.into_iter().flat_map(|change| [&change.from, &change.to]);
+    let mut layouts =
+        sides.filter(|side| side.engine.digest == old.digest).flat_map(|side| &side.layouts).chain([&old.layout]);
+    let unreadable = layouts.find(|layout| !new.can_use(layout));
+    let (effect, converts) =
+        effect(old, &new, unreadable).map_err(|reason| refused(reason).help("outboard engine list"))?;
+    let current = changes.iter().find(|change| change.ended.is_none() && change.switched.is_none());
+    if let Some(other) = current.filter(|change| change.to.engine.digest != new.digest) {
+        let reason = format!("a change to {} is in progress", other.to.engine.title());
+        return Err(refused(reason).help("outboard engine status"));
+    }
+    let reports = engines.iter().find(|info| info.engine.digest == new.digest).map_or(&[][..], |info| &info.nodes);
+    check_voters(&client.status().await?, reports, converts && !current.is_some_and(EngineChange::is_copied))
+        .map_err(refused)?;
+    let text = format!("{} ({}) -> {} ({})   {effect}", old.title(), old.layout, new.title(), new.layout);
+    out.plan(text, json!({ "$type": "upgraded", "from": json::engine(old), "to": json::engine(&new), "plan": effect }))
 }
 
-/// What an upgrade would do with the tables.
-fn effect(old: &EngineRecord, new: &EngineRecord) -> &'static str {
+/// Checks that every voter is ready for an engine or can become so, and that a majority responds.
+fn check_voters(status: &ClusterStatus, reports: &[(u64, Readiness)], converts: bool) -> Result<(), String> {
+    let voters = || status.members.iter().filter(|member| member.voter);
+    for voter in voters() {
+        let name = &voter.name;
+        match (reports.iter().find(|(node, _)| *node == voter.node), &voter.status) {
+            (Some((_, Readiness::Refused(why))), _) => return Err(format!("{name} cannot run the engine: {why}")),
+            (Some((_, Readiness::Waiting)) | None, None) => {
+                return Err(format!("{name} does not respond, and every voter must check the engine"));
+            }
+            (_, Some(own)) if converts && own.full_disks.contains(&voter.node) => {
+                return Err(format!("the disk of {name} is almost full, and converted records need space"));
+            }
+            _ => {}
+        }
+    }
+    let responding = voters().filter(|voter| voter.status.is_some()).count();
+    if 2 * responding > voters().count() { Ok(()) } else { Err("no majority of the voters is reachable".to_owned()) }
+}
+
+/// What an upgrade would do with the tables, and whether it converts them. `unreadable` is a layout
+/// in the tables that the new engine cannot use.
+fn effect(old: &EngineRecord, new: &EngineRecord, unreadable: Option<&Layout>) -> Result<(&'static str, bool), String> {
     let converts = |source: &EngineRecord, target: &EngineRecord| {
         let conversion = Conversion { source: source.published_layout().clone(), target: target.layout.clone() };
         source.publishes_as(&target.layout) || [old, new].iter().any(|engine| engine.converts.contains(&conversion))
     };
-    match (new.can_use(&old.layout), old.can_use(&new.layout)) {
-        _ if old.digest == new.digest => "the engine is already running",
-        (true, true) => "both engines use the same tables",
-        (_, _) if converts(old, new) && converts(new, old) => "the tables would be converted",
-        (_, _) if converts(old, new) => "the tables would be converted, without a way back",
-        (true, false) => "the new engine would take over the tables, without a way back",
-        (false, _) => "not possible: the new engine can neither read nor convert the tables",
+    match (unreadable, old.can_use(&new.layout)) {
+        _ if old.digest == new.digest => Err(format!("{} is already running", new.title())),
+        (None, true) => Ok(("both engines use the same tables", false)),
+        (_, _) if converts(old, new) && converts(new, old) => Ok(("the tables would be converted", true)),
+        (_, _) if converts(old, new) => Ok(("the tables would be converted; no rollback would be possible", true)),
+        (None, false) => Ok(("the new engine would take over the tables; no rollback would be possible", false)),
+        (Some(layout), _) => Err(format!("{} can neither read nor convert the layout {layout}", new.title())),
     }
 }
 
@@ -164,6 +200,11 @@ pub(crate) async fn switch(client: &Client, global: &Global, target: &str, trial
     let style = ProgressStyle::with_template("converted {msg}   {per_sec}   {elapsed}");
     bar.set_style(style.expect("the template is valid"));
     let on_progress = |progress: ConversionProgress| {
+        if let Some(total) = progress.total.filter(|_| bar.length().is_none()) {
+            let style = ProgressStyle::with_template("{bar:20} {msg}   {elapsed}");
+            bar.set_style(style.expect("the template is valid"));
+            bar.set_length(total);
+        }
         bar.set_message(changes::amount(&progress));
         bar.set_position(progress.records);
     };
