@@ -80,6 +80,26 @@ fn a_change_continues_after_a_crash_of_the_leader_in_each_phase() {
     cluster.settled();
 }
 
+#[test]
+fn a_removed_engine_loses_its_compiled_form_and_keeps_its_file_while_the_log_may_need_it() {
+    let mut cluster = Cluster::start(OUTBOARD, 1);
+    let pushed = cluster.run(["engine", "push", "kv-basic", "-o", "json"]).ok().document();
+    let digest = pushed["engine"]["digest"].as_str().expect("a digest");
+    let dir = cluster.dir(1).to_owned();
+    let is_compiled = || {
+        let mut files = std::fs::read_dir(dir.join("compiled")).expect("a directory").flatten();
+        files.any(|file| file.file_name().to_string_lossy().starts_with(digest))
+    };
+    assert!(is_compiled());
+    cluster.run(["engine", "remove", digest]).ok();
+    assert!(!is_compiled());
+    cluster.terminate(1);
+    cluster.start_node(1);
+    cluster.settled();
+    assert!(dir.join(format!("engines/{digest}.wasm")).exists());
+    cluster.run(["engine", "upgrade", "kv-basic", "--trial", "0s"]).ok();
+}
+
 /// How `chaos-2` can misbehave, and what the operator reads about it.
 const MISBEHAVIOURS: [(&[u8; 6], &str); 5] = [
     (b"panics", "this engine panics in every command"),
@@ -178,7 +198,8 @@ const CLIENTS: usize = 64;
 fn changes_under_load() {
     let setting = |name, default| std::env::var(name).map_or(default, |text| text.parse().expect("a number"));
     let records = setting("CHANGES_RECORDS", 1_000_000);
-    for (engines, changes) in [(["kv", "kv-basic"], 50), (["kv", "chaos-2"], 20)] {
+    let runs = [(["kv", "redb"], 2, records / 10), (["kv", "kv-basic"], 50, records), (["kv", "chaos-2"], 20, records)];
+    for (engines, changes, records) in runs {
         let cluster = Cluster::start(OUTBOARD, 3);
         for name in ["chaos", "chaos-2"] {
             let file = cluster.folder().join(format!("{name}.wasm"));
@@ -190,6 +211,7 @@ fn changes_under_load() {
             let pushed = cluster.run(["engine", "push", target, "-o", "json"]).ok().document();
             pushed["engine"]["digest"].as_str().expect("a digest").to_owned()
         });
+        let term = cluster.status().term();
         runtime().block_on(async {
             let client =
                 Client::new(&cluster.client_context(), cluster.client_options()).expect("the context is valid");
@@ -208,7 +230,7 @@ fn changes_under_load() {
             let latencies = load.finish().await;
             report(&engines, &results, &latencies);
         });
-        cluster.settled();
+        println!("  {} elections", cluster.settled().term() - term);
     }
 }
 

@@ -32,3 +32,9 @@ fn a_value_that_the_old_layout_cannot_hold_prevents_a_rollback() {
     assert_eq!(engine.run("SET e modern"), "OK");
     engine.rollback();
 }
+
+#[test]
+#[should_panic(expected = "kv replaces itself")]
+fn an_engine_cannot_be_tested_against_itself() {
+    filled().upgrade(&kv::ENGINE);
+}

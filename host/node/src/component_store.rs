@@ -12,6 +12,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Semaphore;
 
+/// Extension of a file with the index of the entry that has removed a component.
+const REMOVED: &str = "removed";
+
 /// The components of one node. Clones share them.
 #[derive(Clone)]
 pub(crate) struct ComponentStore {
@@ -86,14 +89,29 @@ impl ComponentStore {
         Some(component)
     }
 
-    /// Deletes the files of all other components. Called when a node starts, not when an engine is
-    /// removed, because other nodes may still have to apply entries with it.
-    pub(crate) fn retain(&self, digests: &[Digest]) {
+    /// Frees the memory and the compiled form of an engine that the entry `index` has removed. Its
+    /// file stays for now, because other nodes may still have to apply earlier entries with it.
+    pub(crate) fn on_removed(&self, digest: &Digest, index: u64) {
+        let Some(folder) = &self.folder else { return };
+        self.lock().remove(digest);
+        self.sandbox.delete_compiled(outboard_sandbox::Digest(digest.0));
+        if let Err(error) = std::fs::write(path(folder, digest).with_extension(REMOVED), index.to_string()) {
+            tracing::warn!(%digest, %error, "cannot record the removal of an engine");
+        }
+    }
+
+    /// Deletes the files of all other components, unless they were removed after the entry
+    /// `log_base`. Called when a node starts.
+    pub(crate) fn retain(&self, digests: &[Digest], log_base: u64) {
         let Some(folder) = &self.folder else { return };
         let kept: Vec<PathBuf> = digests.iter().map(|digest| path(folder, digest)).collect();
+        let is_in_log = |path: &Path| {
+            let removed_at = std::fs::read_to_string(path.with_extension(REMOVED));
+            removed_at.is_ok_and(|index| index.parse().is_ok_and(|index: u64| index > log_base))
+        };
         // A file that remains only takes up space.
         let files = std::fs::read_dir(folder).into_iter().flatten().flatten();
-        for path in files.map(|file| file.path()).filter(|path| !kept.contains(path)) {
+        for path in files.map(|file| file.path()).filter(|path| !kept.contains(path) && !is_in_log(path)) {
             std::fs::remove_file(path).unwrap_or_default();
         }
         let digests: Vec<_> = digests.iter().map(|digest| outboard_sandbox::Digest(digest.0)).collect();

@@ -326,6 +326,11 @@ impl SteppedNode {
         self.on_event(Event::EnginePrepared { digest, check }, now);
     }
 
+    /// Reports that this node cannot run a component.
+    pub fn on_component_refused(&mut self, digest: Digest, reason: &str, now: Now) {
+        self.on_event(Event::EnginePrepared { digest, check: EngineCheck::Refused(reason.to_owned()) }, now);
+    }
+
     /// Stores a component on the node's disk, as a push does before the engine is staged.
     pub fn insert_component(&mut self, component: &Arc<Component>) {
         self.component_store.insert_admitted(component);

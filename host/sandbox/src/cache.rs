@@ -95,7 +95,7 @@ impl Cache {
         }
     }
 
-    fn path(&self, digest: Digest) -> PathBuf {
+    pub(crate) fn path(&self, digest: Digest) -> PathBuf {
         let settings = blake3::Hash::from_bytes(self.settings).to_hex();
         self.folder.join(format!("{digest}-{}.compiled", &settings[..16]))
     }

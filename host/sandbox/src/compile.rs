@@ -98,7 +98,7 @@ pub(crate) fn compile_apart(cache: &Cache, digest: Digest, bytes: &[u8]) -> Resu
     });
     let unavailable = |error| NotCompiled::Unavailable(format!("the compiler did not run: {error}"));
     let ended = compiled.map_err(unavailable).and_then(|mut child| {
-        let ended = wait(&mut child).map_err(NotCompiled::Refused);
+        let ended = wait(&mut child, COMPILER_MEMORY_BYTES_MAX).map_err(NotCompiled::Refused);
         if ended.is_err() {
             // It may have ended in the meantime.
             let _ = child.kill();
@@ -118,7 +118,7 @@ fn own_program() -> std::io::Result<PathBuf> {
 }
 
 /// Waits for the end of the compiler, within its limits.
-fn wait(child: &mut Child) -> Result<(), AdmissionError> {
+fn wait(child: &mut Child, memory_bytes_max: u64) -> Result<(), AdmissionError> {
     let began = Instant::now();
     let invalid = |detail: String| Err(AdmissionError::Invalid { detail });
     let failed = |detail: String| Err(AdmissionError::Node { detail });
@@ -128,8 +128,8 @@ fn wait(child: &mut Child) -> Result<(), AdmissionError> {
             Ok(None) => {}
             Err(error) => return failed(error.to_string()),
         }
-        if resident_bytes(child.id()) > COMPILER_MEMORY_BYTES_MAX {
-            return invalid(format!("compiling it needs more than {} MiB of memory", COMPILER_MEMORY_BYTES_MAX >> 20));
+        if resident_bytes(child.id()) > memory_bytes_max {
+            return invalid(format!("compiling it needs more than {} MiB of memory", memory_bytes_max >> 20));
         }
         if began.elapsed() > COMPILER_TIME_MAX * WAIT_FACTOR {
             return failed("the machine is too busy to compile it".to_owned());
@@ -159,4 +159,23 @@ fn resident_bytes(process: u32) -> u64 {
     let pages = fs::read_to_string(format!("/proc/{process}/statm")).ok();
     let resident = pages.and_then(|pages| pages.split(' ').nth(1)?.parse::<u64>().ok());
     resident.unwrap_or(0) * rustix::param::page_size() as u64
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exceeding_a_limit_refuses_the_component_but_a_lack_of_memory_on_the_machine_does_not() {
+        let end = |script, memory_bytes_max| {
+            let mut child = Command::new("sh").args(["-c", script]).spawn().expect("a shell");
+            let ended = wait(&mut child, memory_bytes_max);
+            child.kill().and_then(|()| child.wait()).expect("it ends");
+            ended.expect_err("it fails")
+        };
+        let says = |error, text| matches!(error, AdmissionError::Invalid { detail } if detail.contains(text));
+        assert!(says(end("exec sleep 60", 1), "needs more than"));
+        assert!(says(end("ulimit -c 0; kill -XCPU $$", u64::MAX), "takes more than"));
+        assert!(matches!(end("kill -KILL $$", u64::MAX), AdmissionError::Node { .. }));
+    }
 }

@@ -109,6 +109,14 @@ impl Sandbox {
         &self.inner.spares
     }
 
+    /// Deletes the saved compiled form of a component.
+    pub fn delete_compiled(&self, digest: Digest) {
+        if let Some(cache) = &self.inner.cache {
+            // A file that remains only takes up space.
+            std::fs::remove_file(cache.path(digest)).unwrap_or_default();
+        }
+    }
+
     /// Deletes the saved compiled forms of all other components.
     pub fn retain_compiled(&self, digests: &[Digest]) {
         if let Some(cache) = &self.inner.cache {

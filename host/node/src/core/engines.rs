@@ -31,6 +31,8 @@ pub(super) struct Engines {
     /// Engines that were tested: `None` if the engine is ready, otherwise the reason why it is
     /// refused.
     results: BTreeMap<Digest, Option<String>>,
+    /// For refused engines: when they are tested again, and the pause before that, in microseconds.
+    retests: BTreeMap<Digest, (u64, u64)>,
     /// This node's reports that the control state does not show yet.
     unapplied: BTreeMap<Digest, UnappliedReport>,
     /// Readiness reports that this node has proposed as the leader and not applied yet.
@@ -54,6 +56,11 @@ struct UnappliedReport {
 const READINESS_TIMEOUT_MS: u32 = 2_000;
 /// The timeout doubles with each attempt, at most this many times: up to 64 s.
 const READINESS_DOUBLINGS_MAX: u32 = 5;
+
+/// A refused engine is tested again, because the data may have changed. The pause before that
+/// doubles from the first of these times to the second, in microseconds.
+const RETEST_US_MIN: u64 = 10_000_000;
+const RETEST_US_MAX: u64 = 600_000_000;
 
 impl UnappliedReport {
     /// Returns whether to send the report now. If so, it also schedules the next attempt.
@@ -85,6 +92,7 @@ impl Engines {
             environment,
             preparing: BTreeSet::new(),
             results: BTreeMap::new(),
+            retests: BTreeMap::new(),
             unapplied: BTreeMap::new(),
             proposed: Vec::new(),
         }
@@ -139,7 +147,12 @@ impl Core {
         let environment = self.engines.environment;
         let control = self.control.clone();
         let mut unseen = BTreeMap::new();
+        self.engines.results.retain(|digest, _| control.engine(digest).is_some());
+        self.engines.retests.retain(|digest, _| self.engines.results.get(digest).is_some_and(Option::is_some));
         for engine in control.engines() {
+            if self.engines.retests.get(&engine.digest).is_some_and(|(due_us, _)| *due_us <= self.now.mono_us) {
+                self.engines.prepare(engine, out);
+            }
             let reported = control.readiness_of(&engine.digest, me);
             let reported = reported.filter(|readiness| readiness.environment == environment);
             let refused = reported.map(|readiness| readiness.refusal.is_some());
@@ -214,6 +227,9 @@ impl Core {
             EngineCheck::Refused(reason) => {
                 tracing::warn!(%digest, reason, "this node cannot run a staged engine");
                 self.engines.results.insert(digest, Some(reason));
+                let (due_us, pause_us) = self.engines.retests.entry(digest).or_default();
+                *pause_us = (2 * *pause_us).clamp(RETEST_US_MIN, RETEST_US_MAX);
+                *due_us = self.now.mono_us + *pause_us;
             }
             // `check_engines` tries again within a second.
             EngineCheck::NotFetched(reason) => {

@@ -122,7 +122,7 @@ impl NodeParts {
             let needed = changes.filter(|change| change.ended.as_ref().is_none_or(|end| end.at.index > base));
             digests.extend(needed.flat_map(|change| [change.from.engine.digest, change.to.engine.digest]));
             digests.push(record(&own_engine).digest);
-            node.machine.component_store().retain(&digests);
+            node.machine.component_store().retain(&digests, base);
         }
         folder.mark_log_created(node.wal.data_loss().map(|loss| loss.loss_id))?;
         let restoring = folder.diverged.clone().filter(|_| node.raft.is_suspended());

@@ -41,7 +41,10 @@ impl StateMachine {
 
     pub(super) fn remove(&mut self, digest: &Digest, batch: &mut Batch) -> Result<Response, Halt> {
         Ok(match self.control.remove(digest, &mut batch.txn)? {
-            Ok(()) => Response::Done,
+            Ok(()) => {
+                self.component_store.on_removed(digest, self.applied_state.position.index.0);
+                Response::Done
+            }
             Err(reason) => Response::Invalid(reason),
         })
     }

@@ -109,6 +109,14 @@ impl SteppedCluster {
         self.restart(number, false);
     }
 
+    /// Restarts a node with its log and its tables, but with no other component than `kv-basic`.
+    pub(crate) fn restart_without_components(&mut self, number: usize) {
+        drop(self.nodes.remove(number));
+        self.first = 0;
+        let node = self.open(number, true, false);
+        self.nodes.insert(number, node);
+    }
+
     /// Removes and returns a running node. An empty, disconnected one takes its place.
     pub(crate) fn take_out(&mut self, number: usize) -> SteppedNode {
         self.disconnected = Some(number);

@@ -108,3 +108,21 @@ fn a_node_tests_an_engine_that_it_has_refused_again_after_a_restart() {
     (0..100).for_each(|_| cluster.tick());
     assert_eq!(reports(&mut cluster, leader)[&(node, digest)], 3, "the new result is reported once");
 }
+
+#[test]
+fn a_node_tests_an_engine_again_after_a_refusal_and_after_its_removal() {
+    let (mut cluster, leader) = with_engines();
+    let digest = Digest(cluster.engines[1].digest().0);
+    let now = cluster.now();
+    cluster.nodes[0].on_component_refused(digest, "it cannot open the tables", now);
+    (0..100).for_each(|_| cluster.tick());
+    assert_eq!(reports(&mut cluster, leader)[&(1, digest)], 2);
+    cluster.until("a new report", |cluster| (reports(cluster, leader)[&(1, digest)] == 3).then_some(()));
+
+    let removed =
+        cluster.request(leader, RequestBody::Admin(AdminRequest::EngineRemove { digest: digest.to_string() }));
+    assert_eq!(cluster.answer(removed), Response::Done);
+    cluster.wanted.clear();
+    cluster.stage(leader, 1);
+    cluster.until("new tests on all nodes", |cluster| (cluster.wanted.len() == 3).then_some(()));
+}

@@ -257,14 +257,17 @@ fn mirrored_tables_equal_those_of_a_conversion_that_begins_after_all_writes() {
 #[test]
 fn all_keys_can_be_deleted_during_a_conversion() {
     let mut machine = TestMachine::with_engine(outboard_embedded::KV);
-    for first in (0..12_000).step_by(500) {
+    // FLUSHALL refuses to remove more keys than these.
+    for first in (0..15_000).step_by(500) {
         let keys: Vec<String> = (first..first + 500).map(|key| format!("k{key}")).collect();
         let words: Vec<&str> = ["MSET"].into_iter().chain(keys.iter().flat_map(|key| [key.as_str(), "v"])).collect();
         assert_eq!(machine.call(&words), reply("+OK\r\n"));
     }
     let upgrade = begin(&mut machine, outboard_embedded::KV, outboard_embedded::CHAOS_2);
-    convert_all(&mut machine);
+    (0..60).for_each(|_| step(&mut machine));
+    assert!(!current(&machine).is_copied());
     assert_eq!(machine.call(&["FLUSHALL"]), reply("+OK\r\n"));
+    convert_all(&mut machine);
     let left = standby_records(&machine);
     assert!(left.iter().all(|(.., value)| *value == [0; 8]), "only a count of zero is left: {left:?}");
     switch(&mut machine, &upgrade);
@@ -448,8 +451,8 @@ fn a_watched_key_that_is_written_before_or_after_a_switch_breaks_the_transaction
 
 /// A follower that was down receives all steps at once.
 #[test]
-fn a_thousand_steps_of_a_conversion_are_applied_in_small_batches() {
-    const RECORDS: u32 = 150_000;
+fn five_thousand_steps_of_a_conversion_are_applied_in_small_batches() {
+    const RECORDS: u32 = 5_000 * 128;
     let mut machine = TestMachine::with_engine(outboard_embedded::KV);
     // Commands would take too long. The new engine needs only this table of `kv`.
     let mut batch = outboard_store::Batch::new(machine.store.applied());
@@ -471,4 +474,17 @@ fn a_thousand_steps_of_a_conversion_are_applied_in_small_batches() {
     }
     switch(&mut machine, &upgrade);
     assert_eq!(machine.call(&["DBSIZE"]), Response::Reply(format!(":{RECORDS}\r\n").into()));
+}
+
+#[test]
+fn removing_an_engine_makes_room_for_another_one() {
+    let mut machine = TestMachine::with_engine(outboard_embedded::KV);
+    let active = machine.insert(outboard_embedded::KV);
+    let digest = |number| outboard_wire::command::Digest([number; 32]);
+    let stage = |number| Command::EngineStage(EngineRecord { digest: digest(number), ..active.clone() });
+    (1..=255).for_each(|number| assert_eq!(machine.apply(stage(number)), Response::Done));
+    assert!(matches!(machine.apply(stage(0)), Response::Invalid(why) if why.contains("engine remove")));
+    assert!(matches!(machine.apply(Command::EngineRemove(active.digest)), Response::Invalid(_)));
+    assert_eq!(machine.apply(Command::EngineRemove(digest(7))), Response::Done);
+    assert_eq!(machine.apply(stage(0)), Response::Done);
 }
