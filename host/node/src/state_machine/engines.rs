@@ -112,14 +112,17 @@ impl StateMachine {
     /// Instantiates the active engine if its component has arrived since the last call, and returns
     /// the state to publish.
     pub(crate) fn resume(&mut self) -> Option<Applied> {
-        let resumed = self.missing().is_some() && self.try_load();
-        resumed.then(|| Applied {
+        let wanted = self.missing()?;
+        self.try_load();
+        // During a change, the component of the standby engine may be missing as well.
+        let missing_engine = self.missing();
+        (missing_engine.as_ref() != Some(&wanted)).then(|| Applied {
             index: self.applied_state.position.index,
             state_hashes: Vec::new(),
             control: Some(self.control()),
             time_ms: self.applied_state.time_ms,
             behind_ms: self.applied_state.behind_ms,
-            missing_engine: None,
+            missing_engine,
             replies: Vec::new(),
             changes: Some(Vec::new()),
         })
