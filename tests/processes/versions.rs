@@ -34,7 +34,9 @@ fn nodes_are_upgraded_one_by_one_and_can_be_downgraded_until_all_support_the_new
 
     cluster.terminate(1);
     cluster.set_environment(1, vec![("TEST_FORMAT_LEVEL".to_owned(), (NEW + 1).to_string())]);
-    cluster.try_start(1).assert_exit(7).assert_stderr([format!("cannot skip level {NEW}").as_str()]);
+    cluster.start_node(1);
+    assert_eq!(cluster.wait_for_end(1), Some(7));
+    cluster.wait_for_log(1, &format!("cannot skip level {NEW}"));
     cluster.set_environment(1, vec![("TEST_FORMAT_LEVEL".to_owned(), NEW.to_string())]);
     cluster.start_node(1);
     restart(&mut cluster, 2, NEW);

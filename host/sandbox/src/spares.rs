@@ -43,7 +43,7 @@ pub(crate) struct Spare {
 impl Spare {
     fn create(component: &Component, limits: &Limits) -> Option<Spare> {
         // If this fails, it fails again when the instance is needed, and is reported then.
-        let start = || Instance::start(component, 0, limits).ok();
+        let start = || Instance::start(component, 1, limits).ok();
         let is_small = |instance: &Instance| instance.memory_bytes() <= WARM_MEMORY_BYTES_MAX;
         let mut instance = start().filter(is_small)?;
         let (_, opened) = instance.open(Tables::Closed, CallBudget::fuel(limits.open_fuel / WARM_FUEL_PART));
