@@ -105,7 +105,7 @@ pub(crate) fn ended(switched: Option<&Upgraded>, keeps_new: bool) -> String {
 pub(crate) async fn remove(global: &Global, digest: &str, out: &mut Output) -> Result<(), CliError> {
     let client = session::connect(global).await?;
     client.remove_engine(digest).await?;
-    hint!("removed; the nodes delete its files at their next start");
+    hint!("removed; the nodes delete its file at a later start");
     if out.format().is_json() { out.document(&json!({ "$type": "engine_removed", "digest": digest })) } else { Ok(()) }
 }
 
