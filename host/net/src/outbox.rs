@@ -1,10 +1,12 @@
 //! A bounded queue of outgoing frames for one stream. Any thread can add frames without blocking,
 //! and one writer takes all of them at once.
 
+use std::future::poll_fn;
 use std::mem;
 use std::sync::{Mutex, MutexGuard};
+use std::task::{Poll, Waker};
 
-use tokio::sync::Notify;
+use outboard_wire::wakeups;
 
 use crate::frame::Frame;
 
@@ -29,7 +31,6 @@ pub(crate) enum PushError {
 pub(crate) struct Outbox {
     limits: QueueLimits,
     state: Mutex<State>,
-    wake: Notify,
 }
 
 #[derive(Debug)]
@@ -38,12 +39,14 @@ struct State {
     finishing: bool,
     bytes: usize,
     frames: Vec<Frame>,
+    /// The writer, while it waits.
+    writer: Option<Waker>,
 }
 
 impl Outbox {
     pub(crate) fn new(limits: QueueLimits, open: bool) -> Outbox {
-        let state = State { open, finishing: false, bytes: 0, frames: Vec::new() };
-        Outbox { limits, state: Mutex::new(state), wake: Notify::new() }
+        let state = State { open, finishing: false, bytes: 0, frames: Vec::new(), writer: None };
+        Outbox { limits, state: Mutex::new(state) }
     }
 
     /// Adds a frame. An empty queue accepts a frame of any size, so that every valid frame can be
@@ -59,12 +62,7 @@ impl Outbox {
         }
         state.bytes += frame.bytes();
         state.frames.push(frame);
-        let first = state.frames.len() == 1;
-        drop(state);
-        // The writer takes all frames, so only the first one has to wake it.
-        if first {
-            self.wake.notify_one();
-        }
+        wake_writer(state);
         Ok(())
     }
 
@@ -72,20 +70,20 @@ impl Outbox {
     /// false when the queue is closed, or finishing and empty. Cancel-safe.
     pub(crate) async fn take_all(&self, frames: &mut Vec<Frame>) -> bool {
         debug_assert!(frames.is_empty(), "the writer has written the previous frames");
-        loop {
-            {
-                let mut state = self.lock();
-                if !state.frames.is_empty() {
-                    mem::swap(&mut state.frames, frames);
-                    state.bytes = 0;
-                    return true;
-                }
-                if !state.open || state.finishing {
-                    return false;
-                }
+        let take = poll_fn(|cx| {
+            let mut state = self.lock();
+            if !state.frames.is_empty() {
+                mem::swap(&mut state.frames, frames);
+                state.bytes = 0;
+                return Poll::Ready(true);
             }
-            self.wake.notified().await;
-        }
+            if !state.open || state.finishing {
+                return Poll::Ready(false);
+            }
+            state.writer = Some(cx.waker().clone());
+            Poll::Pending
+        });
+        take.await
     }
 
     /// Opens the queue for a new connection.
@@ -97,8 +95,9 @@ impl Outbox {
 
     /// Accepts no more frames. Queued frames can still be written.
     pub(crate) fn finish(&self) {
-        self.lock().finishing = true;
-        self.wake.notify_one();
+        let mut state = self.lock();
+        state.finishing = true;
+        wake_writer(state);
     }
 
     /// Closes the queue, and returns the frames that were not written.
@@ -107,8 +106,7 @@ impl Outbox {
         state.open = false;
         state.bytes = 0;
         let frames = mem::take(&mut state.frames);
-        drop(state);
-        self.wake.notify_one();
+        wake_writer(state);
         frames
     }
 
@@ -119,6 +117,14 @@ impl Outbox {
 
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("no thread panics while it holds this lock")
+    }
+}
+
+fn wake_writer(mut state: MutexGuard<'_, State>) {
+    let writer = state.writer.take();
+    drop(state);
+    if let Some(writer) = writer {
+        wakeups::wake(writer);
     }
 }
 

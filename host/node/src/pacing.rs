@@ -3,7 +3,8 @@
 //! A packet costs both nodes about as much as five writes, whatever it contains. A write or a read
 //! needs only a quorum, so the *fast* voters, just enough for a quorum, get its messages at once.
 //! The other peers get theirs together, every few milliseconds. A new commit index waits for the
-//! next entries, which contain it.
+//! next entries, which contain it. Entries report it only every few milliseconds, so that a
+//! follower applies them in large batches.
 //!
 //! A voter that answers before a fast one in spite of the delay takes its place. So if a fast voter
 //! stalls or fails, requests take [`DELAY_US`] longer once. Stale reads and watchers on a busy
@@ -12,7 +13,7 @@
 //! Invariant: a peer gets its messages in order, except for those that a later one makes
 //! unnecessary. To Raft, this is a network with some latency.
 
-use outboard_raft::{Envelope, Membership, Message, NodeId, Term};
+use outboard_raft::{Envelope, Index, Membership, Message, NodeId, Term};
 use std::collections::BTreeMap;
 
 /// Maximum time for which a message is delayed, in microseconds.
@@ -48,6 +49,8 @@ struct Peer {
     /// Number of messages since the last pause, and the time of the last one.
     streak: u32,
     last_us: u64,
+    /// When entries have last reported the commit index.
+    commit_us: u64,
     /// The last entry and the last round of heartbeats that the peer has acknowledged in this term.
     matched: u64,
     read_round: u64,
@@ -75,7 +78,7 @@ impl Pacer {
     }
 
     /// Sends a message together with those that are delayed for the same peer, or delays it.
-    pub(crate) fn send(&mut self, envelope: Envelope, now_us: u64, send: impl FnMut(Envelope)) {
+    pub(crate) fn send(&mut self, mut envelope: Envelope, now_us: u64, send: impl FnMut(Envelope)) {
         let is_heartbeat = matches!(envelope.message, Message::Heartbeat { .. });
         let voters = if is_heartbeat { &self.by_heartbeats } else { &self.by_entries };
         let is_fast = voters[..self.fast].contains(&envelope.to);
@@ -84,6 +87,9 @@ impl Pacer {
         let serves_reads = matches!(envelope.message, Message::ReadIndexReply { .. });
         peer.streak = if now_us - peer.last_us < PAUSE_US && !serves_reads { peer.streak.saturating_add(1) } else { 0 };
         peer.last_us = now_us;
+        if is_fast {
+            peer.omit_commit(&mut envelope.message, now_us);
+        }
         let message = &envelope.message;
         let can_wait = matches!(message, Message::Commit { .. })
             || !is_fast && matches!(message, Message::Append { .. } | Message::Heartbeat { .. });
@@ -127,6 +133,18 @@ impl Pacer {
 }
 
 impl Peer {
+    /// Leaves the commit index out of new entries if this peer is busy and has got one recently.
+    /// Raft sends it a later one when these entries are committed.
+    fn omit_commit(&mut self, message: &mut Message, now_us: u64) {
+        let Message::Append { entries, commit, .. } = message else { return };
+        let has_uncommitted = entries.last().is_some_and(|last| last.index > *commit);
+        if has_uncommitted && self.streak >= BUSY_MESSAGES && now_us - self.commit_us < DELAY_US {
+            *commit = Index(0);
+        } else {
+            self.commit_us = now_us;
+        }
+    }
+
     fn release(&mut self, send: impl FnMut(Envelope)) {
         self.held.drain(..).for_each(send);
         self.held_bytes = 0;
@@ -146,7 +164,7 @@ fn replaces(later: &Message, earlier: &Message) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use outboard_raft::{Index, Position};
+    use outboard_raft::{Entry, Payload, Position};
 
     fn append(after: u64) -> Message {
         Message::Append { prev: Position::new(after, 1), entries: Vec::new(), commit: Index(after) }
@@ -206,6 +224,19 @@ mod tests {
         assert_eq!(send(&mut pacer, 2, append(2), 0), [append(2)]);
         assert_eq!(send(&mut pacer, 3, commit(), 0), []);
         assert_eq!(send(&mut pacer, 3, Message::TimeoutNow, 0), [commit(), Message::TimeoutNow]);
+    }
+
+    #[test]
+    fn a_busy_follower_learns_the_commit_index_once_per_delay_and_after_its_last_entries() {
+        let entry = |index, commit| {
+            let entries = vec![Entry { index: Index(index), term: Term(1), payload: Payload::Noop }];
+            Message::Append { prev: Position::new(index - 1, 1), entries, commit: Index(commit) }
+        };
+        let mut pacer = busy(3);
+        assert_eq!(send(&mut pacer, 2, entry(3, 2), 1), [entry(3, 0)]);
+        assert_eq!(send(&mut pacer, 2, entry(4, 3), DELAY_US), [entry(4, 3)]);
+        assert_eq!(send(&mut pacer, 2, entry(5, 4), DELAY_US), [entry(5, 0)]);
+        assert_eq!(send(&mut pacer, 2, entry(6, 6), DELAY_US), [entry(6, 6)], "no later message would report it");
     }
 
     #[test]

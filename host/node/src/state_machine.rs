@@ -31,13 +31,13 @@ use crate::control::{AppliedState, Chain, Control, InitialMembers, Sessions, Wat
 use crate::error::Halt;
 use crate::reply::{CommittedEntry, ReplyHandle};
 use crate::trial::{Trial, TrialTime};
+use crate::workers::changes::EncodedChanges;
 use batch::{Batch, chained, outcome};
 use bytes::Bytes;
 use engine_change::{FIRST_GARBAGE, Standby};
 use outboard_raft::{Entry, Index, Membership, Payload, Position, SnapshotMeta, SplitMix64};
 use outboard_sandbox::{Applier, Component, Moment};
 use outboard_store::{RecordIter, Store, StoreError, Table, View};
-use outboard_wire::changes::Change;
 use outboard_wire::client::Response;
 use outboard_wire::command::{Command, EngineRecord, TimestampedCommand};
 use outboard_wire::engine_change::LogMoment;
@@ -82,7 +82,7 @@ pub(crate) struct Applied {
     /// Replies to send, now that the batch is committed.
     pub(crate) replies: Vec<(ReplyHandle, Response)>,
     /// What the commands have changed, in order; `None` if a snapshot has replaced the tables.
-    pub(crate) changes: Option<Vec<Change>>,
+    pub(crate) changes: Option<EncodedChanges>,
 }
 
 /// A monotonic clock in microseconds, to measure how long an upgrade takes. A simulator provides
@@ -208,7 +208,7 @@ impl StateMachine {
     /// component; then commits. `bytes_max` limits the total size of the entries, their writes and
     /// their replies. Only the last entry of a batch can exceed it.
     pub(crate) fn apply(&mut self, entries: &mut VecDeque<CommittedEntry>, bytes_max: usize) -> Result<Applied, Halt> {
-        let mut batch = Batch::new(self.store.view());
+        let mut batch = Batch::new(self.store.view(), entries.len());
         let mut chain = Chain::default();
         // The missing component may have arrived without a [`StateMachine::resume`]. The new state
         // then has to be published.

@@ -119,7 +119,8 @@ impl Log {
             bytes += entry.bytes();
             fits
         };
-        Some(self.window.range(start..end).take_while(fits).cloned().collect())
+        let count = self.window.range(start..end).take_while(fits).count();
+        Some(self.window.range(start..start + count).cloned().collect())
     }
 
     pub(crate) fn append(&mut self, entry: Entry) {

@@ -297,7 +297,7 @@ impl MembershipHistory {
         match &entry.payload {
             Payload::Membership(membership) => {
                 assert!(entry.index > self.index(), "memberships are appended in ascending order");
-                self.known.push((entry.index, membership.clone()));
+                self.known.push((entry.index, Membership::clone(membership)));
                 true
             }
             Payload::Noop | Payload::Command(_) => false,

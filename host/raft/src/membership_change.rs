@@ -24,7 +24,7 @@ impl Leader {
         forced: bool,
     ) -> Result<Position, RaftError> {
         let membership = self.validate_membership(shared, change, forced)?;
-        Ok(self.append(shared, Payload::Membership(membership)))
+        Ok(self.append(shared, Payload::Membership(Box::new(membership))))
     }
 
     /// Checks a change and returns the membership that results from it.
@@ -91,7 +91,7 @@ impl Leader {
         let settled = self.has_committed_in_term(shared) && shared.memberships.index() <= shared.commit;
         if shared.membership().is_joint() && settled && self.transfer.is_none() {
             let left = shared.membership().after_joint();
-            self.append(shared, Payload::Membership(left));
+            self.append(shared, Payload::Membership(Box::new(left)));
         }
     }
 

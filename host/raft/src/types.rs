@@ -47,8 +47,9 @@ pub enum Payload {
     Noop,
     /// Data of the owner, which the core does not interpret.
     Command(Arc<[u8]>),
-    /// A new membership, in force as soon as the entry is appended.
-    Membership(Membership),
+    /// A new membership, in force as soon as the entry is appended. It is boxed to keep all other
+    /// entries small.
+    Membership(Box<Membership>),
 }
 
 /// The state that a node must keep across a crash in addition to its log, always written as a

@@ -11,6 +11,7 @@ use crate::limits::SMALL_BYTES;
 use crate::memory_quota::MemoryQuota;
 use bytes::Bytes;
 use outboard_wire::client::Response;
+use outboard_wire::wakeups;
 use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
@@ -108,7 +109,7 @@ impl CompletionQueue {
         let waker = if state.arrived.len() == 1 { state.waker.take() } else { None };
         drop(state);
         if let Some(waker) = waker {
-            waker.wake();
+            wakeups::wake(waker);
         }
     }
 

@@ -1,6 +1,6 @@
 //! An admitted component: its digest, its manifest, and its compiled code.
 
-use std::collections::BTreeMap;
+use hashbrown::HashMap;
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
@@ -96,7 +96,7 @@ pub struct Component {
     /// Name of the engine, which every instance uses for its log lines.
     pub(crate) name: Arc<str>,
     /// Index of each command in the manifest, by its name in uppercase.
-    pub(crate) places: BTreeMap<Vec<u8>, usize>,
+    pub(crate) places: HashMap<Vec<u8>, usize>,
     pub(crate) code: Code,
 }
 

@@ -1,7 +1,7 @@
 //! What both implementations share: the traits of a store and of a view, table numbers, batches,
 //! and the check of an incoming snapshot.
 
-use crate::overlay::Overlay;
+use crate::overlay::BatchWrites;
 use crate::{StoreError, key};
 use bytes::Bytes;
 use std::fmt;
@@ -162,13 +162,13 @@ impl fmt::Display for Table {
 pub struct Batch {
     /// Index of the last log entry whose writes are in this batch or in an earlier one.
     pub applied: u64,
-    pub(crate) writes: Overlay,
+    pub(crate) writes: BatchWrites,
 }
 
 impl Batch {
     /// Creates a batch without writes.
     pub fn new(applied: u64) -> Batch {
-        Batch { applied, writes: Overlay::default() }
+        Batch { applied, writes: BatchWrites::default() }
     }
 
     /// Sets `key` to `value`. Fails only if the key is longer than [`crate::KEY_BYTES_MAX`].
@@ -188,7 +188,9 @@ impl Batch {
 
     /// Returns the writes, sorted by (table, key). `None` stands for a deletion.
     pub fn writes(&self) -> impl Iterator<Item = (Table, &[u8], Option<&[u8]>)> {
-        self.writes.iter().map(|(encoded, write)| {
+        let mut writes: Vec<_> = self.writes.iter().collect();
+        writes.sort_unstable();
+        writes.into_iter().map(|(encoded, write)| {
             let (table, key) = key::split(encoded);
             (table, key, write.as_deref())
         })

@@ -9,7 +9,7 @@
 //!
 //! Tests: `tests/store/transaction.rs`.
 
-use std::{cmp::Ordering, sync::Arc};
+use std::{cell::RefCell, cmp::Ordering, collections::btree_map, sync::Arc};
 
 use bytes::Bytes;
 
@@ -17,7 +17,7 @@ use crate::{
     Batch, StoreError, Table, View,
     key::{self, Span},
     merge::{Merge, Step, live, stored},
-    overlay::{Overlay, Write},
+    overlay::{BatchWrites, Overlay, Write},
     page,
 };
 
@@ -29,7 +29,8 @@ pub const RECORD_BYTES: usize = 32;
 /// until they are kept or discarded.
 pub struct Transaction {
     base: Arc<dyn View>,
-    batch: Overlay,
+    /// A scan sorts these writes. They are boxed because the sandbox often moves a transaction.
+    batch: Box<RefCell<BatchWrites>>,
     command: Overlay,
     changes: u64,
 }
@@ -50,12 +51,12 @@ pub struct Change {
 impl Transaction {
     /// Creates a transaction without writes on top of this view.
     pub fn new(base: Arc<dyn View>) -> Self {
-        Transaction { base, batch: Overlay::default(), command: Overlay::default(), changes: 0 }
+        Transaction { base, batch: Box::default(), command: Overlay::default(), changes: 0 }
     }
 
     /// Returns the value of `key`, including the writes of this transaction.
     pub fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        match key::with_encoded(table, key, |encoded| self.written(encoded).cloned()) {
+        match key::with_encoded(table, key, |encoded| self.written(encoded)) {
             Some(write) => Ok(write),
             None => self.base.get(table, key),
         }
@@ -105,7 +106,8 @@ impl Transaction {
         reverse: bool,
     ) -> Result<(Vec<(Bytes, Bytes)>, usize), StoreError> {
         let Some(span) = Span::of(table, start, end) else { return Ok((Vec::new(), 0)) };
-        let layers = [&self.command, &self.batch].map(|layer| layer.range(&span));
+        let mut batch = self.batch.borrow_mut();
+        let layers = [self.command.range(&span), batch.range(&span)];
         if layers.iter().all(|layer| layer.clone().next().is_none()) {
             return Ok((self.base.scan(table, start, end, limit, reverse)?, 0));
         }
@@ -135,18 +137,19 @@ impl Transaction {
         bytes_max: usize,
     ) -> Result<Vec<(Table, Bytes, Bytes)>, StoreError> {
         let span = Span::between(start, end);
-        let written = |layer: &Overlay| {
-            let steps = layer.range(&span).map(|(encoded, write)| Ok((encoded.clone(), write.clone())));
+        let written = |layer: btree_map::Range<'_, Bytes, Write>| {
+            let steps = layer.map(|(encoded, write)| Ok((encoded.clone(), write.clone())));
             steps.collect::<Vec<Step>>().into_iter()
         };
         let base = self.base.clone().records_between(start, end);
         let base = base.map(|record| record.map(|(table, key, value)| (key::encode(table, &key), Some(value))));
         let mut hidden = 0;
         let mut removed = 0;
-        let kept = live(Merge::new(written(&self.batch), base, Ordering::Less), &mut hidden).map(stored);
+        let batch = written(self.batch.borrow_mut().range(&span));
+        let kept = live(Merge::new(batch, base, Ordering::Less), &mut hidden).map(stored);
         let mut records = Vec::new();
         let mut bytes = 0;
-        for record in live(Merge::new(written(&self.command), kept, Ordering::Less), &mut removed) {
+        for record in live(Merge::new(written(self.command.range(&span)), kept, Ordering::Less), &mut removed) {
             let (encoded, value) = record?;
             bytes += encoded.len() + value.len();
             let (table, key) = key::decode(&encoded).expect("this crate has encoded the key");
@@ -218,7 +221,7 @@ impl Transaction {
     }
 
     fn before_command(&self, encoded: &Bytes) -> Result<Write, StoreError> {
-        match self.batch.get(encoded) {
+        match self.batch.borrow().get(encoded) {
             Some(write) => Ok(write.clone()),
             None => {
                 let (table, key) = key::split(encoded);
@@ -235,7 +238,7 @@ impl Transaction {
 
     /// Adds the current command's writes to the batch, and starts the next command.
     pub fn commit_command(&mut self) {
-        self.batch.absorb(&mut self.command);
+        self.batch.get_mut().absorb(&mut self.command);
     }
 
     /// Discards the current command's writes, and starts the next command.
@@ -246,12 +249,12 @@ impl Transaction {
     /// Returns the accounting size of the kept writes in bytes, computed as in
     /// [`Transaction::command_bytes`].
     pub fn batch_bytes(&self) -> usize {
-        self.batch.bytes()
+        self.batch.borrow().bytes()
     }
 
     /// Returns the number of keys in the kept writes.
     pub fn batch_len(&self) -> usize {
-        self.batch.len()
+        self.batch.borrow().len()
     }
 
     /// Returns the view that this transaction is based on.
@@ -263,11 +266,11 @@ impl Transaction {
     /// neither kept nor discarded.
     pub fn into_batch(self, applied: u64) -> Batch {
         assert!(self.command.len() == 0, "a command's writes must be kept or discarded before the batch is complete");
-        Batch { applied, writes: self.batch }
+        Batch { applied, writes: self.batch.into_inner() }
     }
 
-    fn written(&self, encoded: &[u8]) -> Option<&Write> {
-        self.command.get(encoded).or_else(|| self.batch.get(encoded))
+    fn written(&self, encoded: &[u8]) -> Option<Write> {
+        self.command.get(encoded).cloned().or_else(|| self.batch.borrow().get(encoded).cloned())
     }
 }
 

@@ -255,7 +255,9 @@ pub(crate) fn decode_entry(bytes: &[u8]) -> Result<Entry, &'static str> {
     let payload = match header.kind {
         KIND_NOOP if payload.is_empty() => Payload::Noop,
         KIND_COMMAND => Payload::Command(Arc::from(payload)),
-        KIND_MEMBERSHIP => Payload::Membership(decode_membership(payload).ok_or("the membership entry is invalid")?),
+        KIND_MEMBERSHIP => {
+            Payload::Membership(Box::new(decode_membership(payload).ok_or("the membership entry is invalid")?))
+        }
         _ => return Err("the payload does not fit the kind of the entry"),
     };
     Ok(Entry { index: header.position.index, term: header.position.term, payload })
@@ -353,7 +355,7 @@ mod tests {
             entry(Payload::Noop),
             entry(Payload::Command(Arc::from(&b""[..]))),
             entry(Payload::Command(Arc::from(&b"SET a 1"[..]))),
-            entry(Payload::Membership(membership)),
+            entry(Payload::Membership(Box::new(membership))),
         ]
     }
 

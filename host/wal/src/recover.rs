@@ -192,7 +192,7 @@ impl IntactLog {
             if let (Payload::Membership(membership), _) =
                 reader.entry(location, position, READ_BYTES).map(|(entry, bytes)| (entry.payload, bytes))?
             {
-                newest = Some(membership);
+                newest = Some(*membership);
             }
         }
         Ok(newest)

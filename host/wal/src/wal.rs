@@ -344,12 +344,16 @@ impl Wal {
             active.written_to = end.saturating_add(ZEROS_AHEAD_BYTES).min(active.capacity);
             self.buffer.resize((active.written_to - active.end) as usize, 0);
         }
-        let name = active.name();
         let result = active.file.write_at(u64::from(active.end), &self.buffer);
         active.end = end;
         self.buffer.clear();
         self.buffer.shrink_to(BUFFER_BYTES_KEPT);
-        result.context("write", &self.segments.display_path(&name))
+        result.or_else(|error| Err(error).context("write", &self.active_path()))
+    }
+
+    fn active_path(&mut self) -> String {
+        let name = self.segments.active().name();
+        self.segments.display_path(&name)
     }
 
     fn try_sync(&mut self) -> Result<(), WalError> {
@@ -359,9 +363,7 @@ impl Wal {
         if !sync || active.durable == active.end {
             return Ok(());
         }
-        let name = active.name();
-        let result = active.file.sync();
-        result.context("sync", &self.segments.display_path(&name))?;
+        active.file.sync().or_else(|error| Err(error).context("sync", &self.active_path()))?;
         let active = self.segments.active();
         active.durable = active.end;
         Ok(())

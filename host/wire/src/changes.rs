@@ -25,32 +25,32 @@ pub enum KeyFilter {
     Prefix(Bytes),
 }
 
-/// What one command has changed.
+/// What one command has changed. `B` is the type of its byte strings.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Change {
+pub struct Change<B = Bytes> {
     /// Index of the log entry. All commands of a transaction have the same one.
     pub index: u64,
     /// Time of the log entry, in milliseconds since 1970.
     pub time_ms: u64,
     /// Name of the command, in uppercase.
-    pub command: Bytes,
+    pub command: B,
     /// The effect of the command.
-    pub effect: Effect,
+    pub effect: Effect<B>,
 }
 
 /// The effect of a command.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
-pub enum Effect {
+pub enum Effect<B = Bytes> {
     /// These keys were written or removed.
-    Keys(Vec<Bytes>),
+    Keys(Vec<B>),
     /// Any key may have been changed.
     AnyKey,
     /// A message was published.
     Message {
         /// The channel.
-        channel: Bytes,
+        channel: B,
         /// The message.
-        text: Bytes,
+        text: B,
     },
 }
 
@@ -92,17 +92,17 @@ impl KeyFilter {
     }
 }
 
-impl Change {
+impl<B: AsRef<[u8]>> Change<B> {
     /// Estimates the memory that the change occupies, in bytes.
     pub fn bytes(&self) -> usize {
         /// What the allocator and the list need for a key.
         const PER_KEY: usize = 64;
         let effect = match &self.effect {
-            Effect::Keys(keys) => keys.iter().map(|key| key.len() + PER_KEY).sum(),
+            Effect::Keys(keys) => keys.iter().map(|key| key.as_ref().len() + PER_KEY).sum(),
             Effect::AnyKey => 0,
-            Effect::Message { channel, text } => channel.len() + text.len() + 2 * PER_KEY,
+            Effect::Message { channel, text } => channel.as_ref().len() + text.as_ref().len() + 2 * PER_KEY,
         };
-        size_of::<Change>() + self.command.len() + PER_KEY + effect
+        size_of::<Change>() + self.command.as_ref().len() + PER_KEY + effect
     }
 }
 

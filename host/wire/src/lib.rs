@@ -23,6 +23,7 @@ pub mod metrics;
 mod numbered;
 pub mod peer;
 pub mod status;
+pub mod wakeups;
 pub mod window;
 
 pub use codec::{Blob, CodecError, Parts, VERSION};

@@ -430,7 +430,7 @@ impl<'a> From<&'a Entry> for WireEntry<'a> {
         let payload = match &entry.payload {
             Payload::Noop => WirePayload::Noop,
             Payload::Command(command) => WirePayload::Command(Blob(command)),
-            Payload::Membership(membership) => WirePayload::Membership(membership.into()),
+            Payload::Membership(membership) => WirePayload::Membership(membership.as_ref().into()),
         };
         WireEntry { term: entry.term.0, payload }
     }
@@ -458,7 +458,7 @@ fn to_entries(prev: WirePosition, entries: Vec<WireEntry<'_>>) -> Result<Vec<Ent
         let payload = match entry.payload {
             WirePayload::Noop => Payload::Noop,
             WirePayload::Command(command) => Payload::Command(Arc::from(command.0)),
-            WirePayload::Membership(membership) => Payload::Membership(membership.into()),
+            WirePayload::Membership(membership) => Payload::Membership(Box::new(membership.into())),
         };
         out.push(Entry { index: Index(index), term: Term(term), payload });
     }
@@ -542,7 +542,8 @@ mod tests {
         let mut membership = Membership::of_voters([NodeId(1), NodeId(2)]);
         membership.learners = [NodeId(3), NodeId(4)].into();
         membership.joining = [(NodeId(3), None), (NodeId(4), Some(NodeId(2)))].into();
-        let entries = vec![Entry { index: Index(8), term: Term(2), payload: Payload::Membership(membership) }];
+        let entries =
+            vec![Entry { index: Index(8), term: Term(2), payload: Payload::Membership(Box::new(membership)) }];
         round_trip(Message::Append { prev: last, entries, commit: Index(7) });
     }
 

@@ -62,7 +62,7 @@ fn peer() -> Vec<Sample> {
     let entries = vec![
         entry(8, Payload::Noop),
         entry(9, Payload::Command(Arc::from(*b"a command"))),
-        entry(10, Payload::Membership(membership)),
+        entry(10, Payload::Membership(Box::new(membership))),
     ];
     let append = Message::Append { prev: Position::new(7, 299), entries, commit: Index(8) };
     let outcome = ForwardOutcome::Decided;

@@ -171,7 +171,7 @@ impl RecoveryPlan {
         let entry = Entry {
             index: last.index.next(),
             term: self.term,
-            payload: Payload::Membership(Membership::of_voters(voters)),
+            payload: Payload::Membership(Box::new(Membership::of_voters(voters))),
         };
         let hard_state = HardState { term: self.term, vote: Some(node) };
         wal.append(Some(&hard_state), &[entry]).map_err(failed)?;

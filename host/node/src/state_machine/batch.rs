@@ -2,7 +2,9 @@
 //! that enters the hash chain.
 
 use crate::reply::ReplyHandle;
+use crate::workers::changes::EncodedChanges;
 use outboard_store::{Transaction, View};
+use outboard_wire::Blob;
 use outboard_wire::access::{EnrolRejection, Enrolled};
 use outboard_wire::changes::{Change, Effect};
 use outboard_wire::client::Response;
@@ -43,7 +45,7 @@ pub(super) struct Batch {
     pub(super) state_hashes: Vec<StateHash>,
     pub(super) replies: Vec<(ReplyHandle, Response)>,
     /// What the commands have changed, for clients that follow the changes.
-    pub(super) changes: Vec<Change>,
+    pub(super) changes: EncodedChanges,
     /// The latest entry with changes, and their size in bytes.
     entry_changes: (u64, usize),
     pub(super) control_changed: bool,
@@ -55,13 +57,15 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    pub(super) fn new(view: Arc<dyn View>) -> Batch {
+    /// Creates a batch for up to this many entries.
+    pub(super) fn new(view: Arc<dyn View>, entries: usize) -> Batch {
+        let entries = entries.min(BATCH_KEYS_MAX);
         let txn = Transaction::new(view);
         Batch {
             txn,
-            state_hashes: Vec::new(),
-            replies: Vec::new(),
-            changes: Vec::new(),
+            state_hashes: Vec::with_capacity(entries),
+            replies: Vec::with_capacity(entries),
+            changes: EncodedChanges::default(),
             entry_changes: (0, 0),
             control_changed: false,
             missing_engine: None,
@@ -71,7 +75,7 @@ impl Batch {
     }
 
     /// Records what a command has changed.
-    pub(super) fn add_change(&mut self, mut change: Change) {
+    pub(super) fn add_change(&mut self, mut change: Change<Blob<'_>>) {
         let bytes = change.bytes();
         if self.entry_changes.0 != change.index {
             self.entry_changes = (change.index, 0);
@@ -82,7 +86,7 @@ impl Batch {
         } else {
             self.bytes += bytes;
         }
-        self.changes.push(change);
+        self.changes.push(&change);
     }
 
     /// Whether the batch should be committed, because of its size in bytes or keys or because of

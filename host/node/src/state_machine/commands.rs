@@ -155,19 +155,19 @@ impl StateMachine {
         let spec = arguments.first().and_then(|name| applier.component().engine_command(name));
         let positions = spec.map(|spec| &spec.keys).filter(|keys| keys.first != 0);
         let is_any = reported.as_ref().is_none_or(|reported| positions.is_none() && reported.is_empty());
-        let mut changed = reported.unwrap_or_default();
+        let mut changed: Vec<Blob<'_>> = reported.iter().flatten().map(|key| Blob(key)).collect();
         if let Some(positions) = positions {
-            changed.extend(keys(positions, arguments).map(|key| Bytes::copy_from_slice(key)));
+            changed.extend(keys(positions, arguments).map(|key| Blob(key)));
         }
         if !self.watchers.is_idle() {
             if is_any {
                 self.watchers.on_write_anywhere();
             }
-            changed.iter().for_each(|key| self.watchers.on_write(key_hash(key)));
+            changed.iter().for_each(|key| self.watchers.on_write(key_hash(key.0)));
         }
         let command = spec.map_or(&b""[..], |spec| spec.name.as_bytes());
         let effect = if is_any { Effect::AnyKey } else { Effect::Keys(changed) };
-        let command = Bytes::copy_from_slice(command);
+        let command = Blob(command);
         batch.add_change(Change { index: at.index, time_ms: at.time_ms, command, effect });
     }
 }
@@ -177,9 +177,9 @@ impl StateMachine {
 const NO_SUBSCRIBERS: Bytes = Bytes::from_static(b":0\r\n");
 
 /// The message that a PUBLISH sends.
-fn message(at: Moment, command: &[&[u8]]) -> Change {
-    let [channel, text] = [1, 2].map(|place| Bytes::copy_from_slice(command[place]));
-    let command = Bytes::from_static(b"PUBLISH");
+fn message<'a>(at: Moment, command: &[&'a [u8]]) -> Change<Blob<'a>> {
+    let [channel, text] = [1, 2].map(|place| Blob(command[place]));
+    let command = Blob(b"PUBLISH");
     Change { index: at.index, time_ms: at.time_ms, command, effect: Effect::Message { channel, text } }
 }
 

@@ -124,7 +124,7 @@ impl StateMachine {
             behind_ms: self.applied_state.behind_ms,
             missing_engine,
             replies: Vec::new(),
-            changes: Some(Vec::new()),
+            changes: Some(Default::default()),
         })
     }
 }

@@ -230,7 +230,7 @@ fn the_engine_reports_of_a_removed_node_are_deleted() {
         (1..=3).filter(has_reported).collect::<Vec<u64>>()
     };
     assert_eq!(reports(&machine), [1, 2, 3]);
-    let payload = Payload::Membership(Membership::of_voters([1, 2].map(NodeId)));
+    let payload = Payload::Membership(Box::new(Membership::of_voters([1, 2].map(NodeId))));
     let entry = Entry { index: Index(machine.next), term: Term(1), payload };
     machine.next += 1;
     machine.queue.push_back(CommittedEntry { entry, reply: ReplyHandle::Discard });

@@ -14,6 +14,7 @@ use crate::settings::APPLY_BATCH_BYTES;
 use crate::state_machine::{Applied, StateMachine};
 use crate::transfer::snapshot::Staged;
 use outboard_raft::SnapshotMeta;
+use outboard_wire::wakeups;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError};
@@ -122,9 +123,9 @@ impl ApplyWorker {
         // applies to the client's next request.
         if note.control.is_some() {
             self.loop_sender.event(Event::Applied(note));
-            answer();
+            wakeups::after(answer);
         } else {
-            answer();
+            wakeups::after(answer);
             self.loop_sender.event(Event::Applied(note));
         }
     }

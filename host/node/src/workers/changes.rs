@@ -14,6 +14,7 @@ use bytes::Bytes;
 use outboard_wire::changes::{Change, ChangeFilter, Changes, Effect, KeyFilter};
 use outboard_wire::client::Response;
 use outboard_wire::limits::{CHANGES_REPLY_BYTES, CHANGES_WAIT_MAX, CHANGES_WAITING_MAX};
+use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -50,12 +51,34 @@ struct Batch {
 }
 
 impl Batch {
-    fn new(newest: u64, changes: &[Change]) -> Batch {
-        let bytes = changes.iter().map(Change::bytes).sum();
-        let encoded = postcard::to_extend(changes, Vec::with_capacity(bytes)).expect("changes can be encoded");
-        let encoded = Box::<[u8]>::from(&encoded[..]);
-        let decode = move || postcard::from_bytes(&encoded).expect("this node has encoded the changes");
-        Batch { newest, bytes, changes: LazyLock::new(Box::new(decode)) }
+    fn new(newest: u64, changes: &EncodedChanges) -> Batch {
+        let encoded = Box::<[u8]>::from(&changes.encoded[..]);
+        let decode = move || {
+            let mut changes = Vec::new();
+            let mut rest = &encoded[..];
+            while !rest.is_empty() {
+                let (change, others) = postcard::take_from_bytes(rest).expect("this node has encoded the changes");
+                changes.push(change);
+                rest = others;
+            }
+            changes
+        };
+        Batch { newest, bytes: changes.bytes, changes: LazyLock::new(Box::new(decode)) }
+    }
+}
+
+/// Changes in their encoded form, one after the other.
+#[derive(Default)]
+pub(crate) struct EncodedChanges {
+    encoded: Vec<u8>,
+    /// The memory that they occupy when they are decoded, in bytes.
+    bytes: usize,
+}
+
+impl EncodedChanges {
+    pub(crate) fn push<B: AsRef<[u8]> + Serialize>(&mut self, change: &Change<B>) {
+        self.bytes += change.bytes();
+        self.encoded = postcard::to_extend(change, std::mem::take(&mut self.encoded)).expect("a change can be encoded");
     }
 }
 
@@ -102,7 +125,7 @@ impl ChangeHistory {
     }
 
     /// Adds the changes of the entries up to `index`. `None` means that they are not known.
-    pub(crate) fn add(&self, index: u64, changes: Option<Vec<Change>>) {
+    pub(crate) fn add(&self, index: u64, changes: Option<EncodedChanges>) {
         let batch = changes.map(|changes| Batch::new(index, &changes));
         let mut state = self.lock();
         state.newest = index;
@@ -425,7 +448,8 @@ mod tests {
 
         /// Applies entries, each of which writes one key.
         fn write(&mut self, first: u64, keys: &[&str]) {
-            let changes: Vec<Change> = (first..).zip(keys).map(|(index, key)| written(index, key)).collect();
+            let mut changes = EncodedChanges::default();
+            (first..).zip(keys).for_each(|(index, key)| changes.push(&written(index, key)));
             self.history.add(first + keys.len() as u64 - 1, Some(changes));
             self.worker.step(false);
         }

@@ -34,6 +34,7 @@ use outboard_wire::client::Response;
 use outboard_wire::limits::reads::{FORWARDED_REPLY_BYTES_MAX, SHORT_READ_FUEL_MAX};
 use outboard_wire::metrics::Metrics;
 use outboard_wire::peer::PeerMessage;
+use outboard_wire::wakeups;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -45,7 +46,7 @@ const EXPIRE_EVERY: Duration = Duration::from_millis(100);
 
 /// Time after which the replies of a group of reads do not wait for the others, in microseconds. It
 /// also limits their size.
-const REPLY_DELAY_US: u64 = 200;
+const REPLY_DELAY_US: u64 = 500;
 
 /// Runs short reads and passes on long ones.
 pub(crate) struct QueryWorker {
@@ -169,7 +170,7 @@ impl QueryWorker {
     }
 
     fn send_replies(&mut self) {
-        self.replies.drain(..).for_each(|(reply, response)| reply.send(response));
+        wakeups::after(|| self.replies.drain(..).for_each(|(reply, response)| reply.send(response)));
     }
 
     /// Runs a short read. Returns false if it has not run, or is passed on as a long one.

@@ -25,7 +25,7 @@ use crate::{
     disk::arena::{Arena, Place},
     key::{self, Span},
     merge::Step,
-    overlay::{Overlay, Write},
+    overlay::{BatchWrites, Write},
 };
 
 /// Number of writes after which a commit lets readers continue.
@@ -68,11 +68,11 @@ impl Buffer {
     }
 
     /// Adds the writes of the commit `number`. `views` has the numbers of all views.
-    pub(crate) fn write(&self, writes: Overlay, number: SeqNo, views: &[SeqNo]) {
+    pub(crate) fn write(&self, writes: BatchWrites, number: SeqNo, views: &[SeqNo]) {
         let mut arena = write_lock(&self.arena);
         arena.forget_unseen(views);
         let mut new = Vec::new();
-        for (count, (encoded, write)) in writes.into_writes().into_iter().enumerate() {
+        for (count, (encoded, write)) in writes.into_writes().enumerate() {
             if count % WRITES_PER_LOCK == WRITES_PER_LOCK - 1 {
                 // Let readers continue. No view sees a part of the commit, because of its number.
                 drop(arena);
@@ -82,7 +82,7 @@ impl Buffer {
             new.extend(place.map(|place| (key::split(&encoded).0, place)));
         }
         drop(arena);
-        // The writes are sorted, so the keys of a table follow each other.
+        new.sort_unstable_by_key(|(table, _)| *table);
         for new in new.chunk_by(|one, other| one.0 == other.0) {
             write_lock(&self.keys).entry(new[0].0).or_default().unsorted.extend(new.iter().map(|(_, place)| place));
         }
@@ -278,7 +278,7 @@ mod tests {
     const TWO: Table = Table::engine(1, 1);
 
     fn commit(buffer: &Buffer, number: SeqNo, views: &[SeqNo], records: &[(Table, &str, Option<&'static str>)]) {
-        let mut writes = Overlay::default();
+        let mut writes = BatchWrites::default();
         for (table, key, value) in records {
             writes.set(key::encode(*table, key.as_bytes()), value.map(|value| Bytes::from_static(value.as_bytes())));
         }

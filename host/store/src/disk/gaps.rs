@@ -21,7 +21,7 @@ use bytes::Bytes;
 
 use crate::{
     key::{self, Span},
-    overlay::Overlay,
+    overlay::BatchWrites,
 };
 
 /// Maximum number of gaps. If there are more, all are discarded, because writes have split them
@@ -61,7 +61,7 @@ impl Gaps {
 
     /// Processes the writes of a commit, before any view shows them. The caller runs one commit at
     /// a time.
-    pub(crate) fn on_commit(&self, writes: &Overlay) {
+    pub(crate) fn on_commit(&self, writes: &BatchWrites) {
         let mut known = self.lock();
         known.commits += 1;
         self.commits.store(known.commits, Ordering::Release);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     fn put(gaps: &Gaps, keys: &[&str]) {
-        let mut writes = Overlay::default();
+        let mut writes = BatchWrites::default();
         keys.iter().for_each(|text| writes.set(key(text), Some(Bytes::new())));
         gaps.on_commit(&writes);
     }

@@ -95,7 +95,7 @@ impl Checks {
     pub fn on_removed(&self, id: NodeId, at: Index) {
         let memberships = self.committed.range(..=at).rev().filter_map(|(index, (term, _))| {
             match self.written.get(&(*index, *term))? {
-                Payload::Membership(membership) => Some(membership),
+                Payload::Membership(membership) => Some(&**membership),
                 Payload::Noop | Payload::Command(_) => None,
             }
         });

@@ -184,7 +184,7 @@ impl Node {
     fn membership_at(&self, index: Index) -> Membership {
         let known = self.store.entries.iter().chain(&self.disk.entries);
         let newest = known.filter(|entry| entry.index <= index).rev().find_map(|entry| match &entry.payload {
-            Payload::Membership(membership) => Some(membership.clone()),
+            Payload::Membership(membership) => Some((**membership).clone()),
             Payload::Noop | Payload::Command(_) => None,
         });
         newest.unwrap_or(self.store.first.clone())
