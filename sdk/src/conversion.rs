@@ -88,6 +88,15 @@ impl Conversion {
                 (self.convert)(Record { table, key, value }, &mut new)?;
             }
         }
+        // Most commands give one record a new value, which changes no keys and no counters.
+        if old.counts == new.counts && old.records.iter().map(place).eq(new.records.iter().map(place)) {
+            for (before, Record { table, key, value }) in old.records.iter().zip(&new.records) {
+                if before.value != *value {
+                    tables.put(*table, key, value);
+                }
+            }
+            return Ok(());
+        }
         self.sort(&mut old.records)?;
         self.sort(&mut new.records)?;
         for record in old.records.iter().filter(|record| find(&new.records, record).is_none()) {

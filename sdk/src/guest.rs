@@ -4,6 +4,7 @@
 //! separately costs another call into the component.
 
 use std::panic::PanicHookInfo;
+use std::sync::Once;
 
 use crate::bindings::exports::outboard::engine::{commands, conversion};
 use crate::bindings::outboard::engine::{log, types};
@@ -43,7 +44,8 @@ impl<T: ExportedEngine> commands::Guest for T {
 impl<T: ExportedEngine> conversion::Guest for T {
     fn convert(source: types::Layout, target: types::Layout, changes: Vec<types::Change>) -> Result<(), String> {
         // The host does not call `open` before a conversion.
-        std::panic::set_hook(Box::new(report_panic));
+        static HOOK: Once = Once::new();
+        HOOK.call_once(|| std::panic::set_hook(Box::new(report_panic)));
         let change = |types::Change { table, key, before, after }| Change { table, key, before, after };
         let changes = changes.into_iter().map(change).collect();
         let is = |known: Layout, given: &types::Layout| (known.name, known.number) == (&*given.name, given.number);
