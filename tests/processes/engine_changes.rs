@@ -81,6 +81,20 @@ fn a_change_continues_after_a_crash_of_the_leader_in_each_phase() {
 }
 
 #[test]
+fn a_change_can_be_aborted_before_the_switch_and_not_after_it() {
+    let cluster = Cluster::start(OUTBOARD, 1);
+    let clients = Clients::start(&cluster, 4, Duration::from_millis(20));
+    cluster.run(["engine", "abort"]).assert_stderr(["no change of the engine is in progress"]);
+    let mut upgrade = cluster.spawn(["engine", "upgrade", "kv-basic", "--trial", "10m"]);
+    wait_for("the trial", || cluster.run(["engine", "status"]).text().contains("ready;").then_some(()));
+    assert_eq!(cluster.run(["engine", "abort"]).ok().text(), "the change was cancelled; the old engine keeps running");
+    wait_for("the upgrade to end", || (!upgrade.is_running()).then_some(()));
+    cluster.run(["engine", "upgrade", "kv-basic", "--trial", "0s"]).ok();
+    cluster.run(["engine", "abort"]).assert_stderr(["has already switched to kv-basic", "outboard engine rollback"]);
+    clients.finish();
+}
+
+#[test]
 fn a_removed_engine_loses_its_compiled_form_and_keeps_its_file_while_the_log_may_need_it() {
     let mut cluster = Cluster::start(OUTBOARD, 1);
     let pushed = cluster.run(["engine", "push", "kv-basic", "-o", "json"]).ok().document();
@@ -91,7 +105,8 @@ fn a_removed_engine_loses_its_compiled_form_and_keeps_its_file_while_the_log_may
         files.any(|file| file.file_name().to_string_lossy().starts_with(digest))
     };
     assert!(is_compiled());
-    cluster.run(["engine", "remove", digest]).ok();
+    cluster.run(["engine", "remove", "redb"]).assert_stderr(["the cluster has no engine named redb"]);
+    cluster.run(["engine", "remove", "kv-basic"]).ok();
     assert!(!is_compiled());
     cluster.terminate(1);
     cluster.start_node(1);
@@ -119,7 +134,7 @@ fn broken_engine(cluster: &Cluster, misbehaviour: &[u8; 6]) -> String {
 #[test]
 fn clients_notice_no_misbehaviour_of_a_new_engine_and_operators_read_about_it() {
     let cluster = Cluster::start(OUTBOARD, 3);
-    let clients = Clients::start(&cluster);
+    let clients = Clients::start(&cluster, 4, Duration::from_millis(20));
     let shown = |what: &str, reason: &str| {
         wait_for("the reason in the status", || {
             let status = cluster.run(["engine", "status"]).ok();
@@ -157,7 +172,7 @@ struct Clients {
 }
 
 impl Clients {
-    fn start(cluster: &Cluster) -> Clients {
+    fn start(cluster: &Cluster, count: usize, pause: Duration) -> Clients {
         let is_stopped = Arc::new(AtomicBool::new(false));
         let context = cluster.client_context();
         let options = cluster.client_options();
@@ -165,7 +180,7 @@ impl Clients {
         let thread = std::thread::spawn(move || {
             runtime().block_on(async {
                 let client = Client::new(&context, options).expect("the context is valid");
-                Load::start(&client, 4, Duration::from_millis(20), &until).finish().await;
+                Load::start(&client, count, pause, &until).finish().await;
             })
         });
         Clients { is_stopped, thread: Some(thread) }
@@ -184,8 +199,28 @@ impl Drop for Clients {
     }
 }
 
-/// Number of clients in the measurement below.
+/// Number of clients in the measurements below.
 const CLIENTS: usize = 64;
+
+#[test]
+#[ignore = "a measurement: how long a broken engine runs under load if there is no trial"]
+fn fallback_under_load() {
+    let cluster = Cluster::start(OUTBOARD, 3);
+    let clients = Clients::start(&cluster, CLIENTS, Duration::ZERO);
+    for (misbehaviour, _) in MISBEHAVIOURS {
+        cluster.run(["engine", "upgrade", &broken_engine(&cluster, misbehaviour), "--trial", "0s"]);
+        let change = wait_for("the end of the change", || {
+            let status = cluster.run(["engine", "status", "-o", "json"]).ok().document();
+            Some(status["change"].clone()).filter(|change| change["ended"].is_object())
+        });
+        let reason = &change["ended"]["reason"];
+        match change["switched"]["time_ms"].as_u64().zip(change["ended"]["at"]["time_ms"].as_u64()) {
+            Some((switched_ms, ended_ms)) => println!("back {} ms after the switch: {reason}", ended_ms - switched_ms),
+            None => println!("no switch: {reason}"),
+        }
+    }
+    clients.finish();
+}
 
 /// Measures changes of the engine under load. `CHANGES` and `CHANGES_RECORDS` set the numbers of
 /// changes and records.
@@ -211,6 +246,7 @@ fn changes_under_load() {
             let pushed = cluster.run(["engine", "push", target, "-o", "json"]).ok().document();
             pushed["engine"]["digest"].as_str().expect("a digest").to_owned()
         });
+        let started = Instant::now();
         let term = cluster.status().term();
         runtime().block_on(async {
             let client =
@@ -230,7 +266,7 @@ fn changes_under_load() {
             let latencies = load.finish().await;
             report(&engines, &results, &latencies);
         });
-        println!("  {} elections", cluster.settled().term() - term);
+        println!("  {} elections in {:.0?}", cluster.settled().term() - term, started.elapsed());
     }
 }
 
@@ -253,7 +289,8 @@ async fn upgrade(client: &Client, digest: &str) -> Upgraded {
     client.upgrade(digest, None, |_| {}).await.expect("the upgrade succeeds")
 }
 
-/// Clients that write a number to a key of their own and read it again.
+/// Clients that write a number to a key of their own, read it and delete it. The replies show if a
+/// write is lost or a deletion runs twice.
 struct Load {
     tasks: Vec<tokio::task::JoinHandle<Vec<(Instant, Duration)>>>,
 }
@@ -288,13 +325,15 @@ async fn write_and_read(
             break;
         }
         let value = value.to_string();
-        for command in [vec!["SET", &key, &value], vec!["GET", &key]] {
+        for command in [vec!["SET", &key, &value], vec!["GET", &key], vec!["DEL", &key]] {
             let began = Instant::now();
             let reply: Result<Reply, ClientError> = client.command(&command).await;
             let reply = reply.unwrap_or_else(|error| panic!("{command:?} failed: {error}"));
             latencies.push((Instant::now(), began.elapsed()));
             if command[0] == "GET" {
                 assert_eq!(reply, Reply::Bytes(value.clone().into()), "{key}");
+            } else if command[0] == "DEL" {
+                assert_eq!(reply, Reply::Integer(1), "{key}");
             }
         }
         if !pause.is_zero() {
@@ -306,15 +345,16 @@ async fn write_and_read(
 
 #[allow(clippy::print_stdout, reason = "the measurement shows its result")]
 fn report(engines: &[&str; 2], changes: &[(Instant, Duration, u64)], latencies: &[(Instant, Duration)]) {
-    let p99 = |from: Instant, to: Instant| {
-        let mut within: Vec<Duration> =
-            latencies.iter().filter(|(end, _)| (from..to).contains(end)).map(|(_, latency)| *latency).collect();
+    let second = Duration::from_secs(1);
+    let count_until = |at: Instant| latencies.partition_point(|(end, _)| *end < at);
+    // The p99 of all requests that end in the seconds around these moments, in milliseconds.
+    let p99 = |moments: &[Instant]| {
+        let around = |at: &Instant| &latencies[count_until(*at - second / 2)..count_until(*at + second / 2)];
+        let mut within: Vec<Duration> = moments.iter().flat_map(around).map(|(_, latency)| *latency).collect();
         within.sort();
         within.get(within.len() * 99 / 100).copied().unwrap_or_default().as_secs_f64() * 1_000.0
     };
-    let half = Duration::from_millis(500);
-    let second = Duration::from_secs(1);
-    let rise = |at: Instant| p99(at - half, at + half) - p99(at - half - second, at - half);
+    let rise = |at: Instant| p99(&[at]) - p99(&[at - second]);
     let show = |what: &str, value: &dyn Fn(Instant, Duration, u64) -> f64| {
         let mut values: Vec<f64> = changes.iter().map(|(at, took, pause_us)| value(*at, *took, *pause_us)).collect();
         values.sort_by(f64::total_cmp);
@@ -327,4 +367,9 @@ fn report(engines: &[&str; 2], changes: &[(Instant, Duration, u64)], latencies: 
     println!("  all pauses, in µs: {:?}", changes.iter().map(|(.., pause_us)| pause_us).collect::<Vec<_>>());
     show("p99 around the switch minus p99 in the second before, in ms", &|at, _, _| rise(at));
     show("the same one second earlier, without a switch", &|at, _, _| rise(at - second));
+    let switches: Vec<Instant> = changes.iter().map(|(at, ..)| *at).collect();
+    let before: Vec<Instant> = switches.iter().map(|at| *at - second).collect();
+    let high = |moments: &[Instant]| moments.iter().filter(|at| rise(**at) > 2.0).count();
+    println!("  rises of more than 2 ms: {} at a switch, {} without one", high(&switches), high(&before));
+    println!("  p99 around all switches {:.2} ms, in the seconds before {:.2} ms", p99(&switches), p99(&before));
 }

@@ -155,11 +155,15 @@ fn curve() {
         present = keys;
         println!("{keys} keys: {new:.1} µs for a new key, {} MiB resident", resident_kib(large.pid(1), "VmRSS") >> 10);
         for (pipeline, operations) in [(1, 30_000), (16, 100_000)] {
-            let cost =
-                |cluster, keys| Load { clients: 50, pipeline, keys, ..SETS }.cost(cluster, 1, operations).total();
-            let (few, many) = (0..5).map(|_| (cost(&small, FEW), cost(&large, keys))).unzip();
-            let [few, many] = [few, many].map(median);
+            let cost = |cluster, keys| Load { clients: 50, pipeline, keys, ..SETS }.cost(cluster, 1, operations);
+            let rounds: Vec<_> = (0..5).map(|_| [cost(&small, FEW), cost(&large, keys)]).collect();
+            let medians = |part: fn(&ThreadTimes) -> f64| {
+                [0, 1].map(|node| median(rounds.iter().map(|round| part(&round[node])).collect()))
+            };
+            let [few, many] = medians(ThreadTimes::total);
             println!("  pipelines of {pipeline}: {many:.1} µs, {:.2} times the cost with {FEW} keys", many / few);
+            let [few, many] = medians(|times| times.0["apply"]);
+            println!("    the engine and its lookups take {many:.1} µs instead of {few:.1} µs");
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Measures the lower bounds that the machine sets: one sync to this disk and one round trip on the
-//! loopback.
+//! Measures the lower bounds that the machine sets: one sync to this disk, one round trip on the
+//! loopback, and a write that needs nothing but these.
 
 use anyhow::Result;
-use std::fs::OpenOptions;
+use std::fs::File;
 use std::net::UdpSocket;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -15,30 +15,68 @@ const ROUND_TRIPS: usize = 5_000;
 /// Returns the median time to write 1 KiB and call fdatasync, in microseconds. The writes are
 /// sequential in a preallocated file, which is the fastest way to write a log.
 pub(crate) fn sync_us(folder: &Path) -> Result<f64> {
-    let path = folder.join("sync");
-    let file = OpenOptions::new().create(true).truncate(true).read(true).write(true).open(&path)?;
-    file.write_all_at(&vec![0; SYNC_BYTES * SYNCS as usize], 0)?;
-    file.sync_all()?;
+    let log = Log::create(folder)?;
     let mut times = Vec::new();
     for index in 0..SYNCS {
         let began = Instant::now();
-        file.write_all_at(&[index as u8; SYNC_BYTES], index * SYNC_BYTES as u64)?;
-        file.sync_data()?;
+        log.append(index)?;
         times.push(began.elapsed());
     }
-    std::fs::remove_file(path)?;
     Ok(median_us(times))
+}
+
+/// Returns the median time of a write on two nodes that do nothing else, in microseconds. The
+/// leader passes the client's datagram to a follower, both sync it to this disk, and the leader
+/// answers after the follower has.
+pub(crate) fn bare_write_us(folder: &Path) -> Result<f64> {
+    let serve = |log: Log, socket: UdpSocket, follower: Option<UdpSocket>| -> Result<()> {
+        let mut buffer = [0; SYNC_BYTES];
+        for index in 0..SYNCS {
+            socket.recv(&mut buffer)?;
+            follower.as_ref().map(|follower| follower.send(&buffer)).transpose()?;
+            log.append(index)?;
+            follower.as_ref().map(|follower| follower.recv(&mut buffer)).transpose()?;
+            socket.send(&[1])?;
+        }
+        Ok(())
+    };
+    let (client, leader) = connected()?;
+    let (to_follower, follower) = connected()?;
+    std::thread::scope(|scope| {
+        let leader = scope.spawn(|| serve(Log::create(folder)?, leader, Some(to_follower)));
+        let follower = scope.spawn(|| serve(Log::create(folder)?, follower, None));
+        let mut times = Vec::new();
+        for _ in 0..SYNCS {
+            let began = Instant::now();
+            client.send(&[7; SYNC_BYTES])?;
+            client.recv(&mut [0])?;
+            times.push(began.elapsed());
+        }
+        [leader, follower].into_iter().try_for_each(|node| node.join().expect("the thread does not panic"))?;
+        Ok(median_us(times))
+    })
+}
+
+/// A preallocated temporary file.
+struct Log(File);
+
+impl Log {
+    fn create(folder: &Path) -> Result<Log> {
+        let file = tempfile::tempfile_in(folder)?;
+        file.write_all_at(&vec![0; SYNC_BYTES * SYNCS as usize], 0)?;
+        file.sync_all()?;
+        Ok(Log(file))
+    }
+
+    fn append(&self, index: u64) -> Result<()> {
+        self.0.write_all_at(&[index as u8; SYNC_BYTES], index * SYNC_BYTES as u64)?;
+        Ok(self.0.sync_data()?)
+    }
 }
 
 /// Returns the median round-trip time of a 1 KiB datagram to another thread, in microseconds.
 pub(crate) fn round_trip_us() -> Result<f64> {
-    let client = UdpSocket::bind("127.0.0.1:0")?;
-    let server = UdpSocket::bind("127.0.0.1:0")?;
-    client.connect(server.local_addr()?)?;
-    server.connect(client.local_addr()?)?;
-    for socket in [&client, &server] {
-        socket.set_read_timeout(Some(Duration::from_secs(5)))?;
-    }
+    let (client, server) = connected()?;
     let mut times = Vec::new();
     std::thread::scope(|scope| {
         let echo = scope.spawn(move || -> Result<()> {
@@ -59,6 +97,17 @@ pub(crate) fn round_trip_us() -> Result<f64> {
         echo.join().expect("the thread does not panic")
     })?;
     Ok(median_us(times))
+}
+
+fn connected() -> Result<(UdpSocket, UdpSocket)> {
+    let client = UdpSocket::bind("127.0.0.1:0")?;
+    let server = UdpSocket::bind("127.0.0.1:0")?;
+    client.connect(server.local_addr()?)?;
+    server.connect(client.local_addr()?)?;
+    for socket in [&client, &server] {
+        socket.set_read_timeout(Some(Duration::from_secs(5)))?;
+    }
+    Ok((client, server))
 }
 
 fn median_us(mut times: Vec<Duration>) -> f64 {

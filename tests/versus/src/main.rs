@@ -110,7 +110,8 @@ async fn compare(arguments: &Arguments, program: &Path, folder: &Path) -> Result
             let earlier_result = earlier.as_ref().map(|earlier| earlier.measure(load, duration)).transpose()?;
             round.push(etcd_result, outboard_result, earlier_result);
         }
-        eprintln!("round {number}  {}", round.baseline());
+        let bare_us = baseline::bare_write_us(folder)?;
+        eprintln!("round {number}  {}, a bare write on two nodes {bare_us:.0} µs", round.baseline());
         report.push(round);
     }
     outboard.check()?;

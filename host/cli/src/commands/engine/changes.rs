@@ -1,6 +1,8 @@
-//! `engine status`, `history`, `rollback`, `finalize` and `remove`: changes of the engine after
-//! they have begun.
+//! `engine status`, `history`, `rollback`, `abort`, `finalize` and `remove`: changes of the engine
+//! after they have begun.
 
+use super::upgrade::find_staged;
+use crate::code::Code;
 use crate::error::CliError;
 use crate::global::Global;
 use crate::hint::hint;
@@ -75,6 +77,16 @@ pub(crate) async fn history(global: &Global, out: &mut Output) -> Result<(), Cli
     })
 }
 
+/// Cancels the change that is in progress, unless the cluster has switched already.
+pub(crate) async fn abort(global: &Global, out: &mut Output) -> Result<(), CliError> {
+    let changes = session::connect(global).await?.engine_changes().await?;
+    if let Some(change) = changes.last().filter(|change| change.ended.is_none() && change.switched.is_some()) {
+        let message = format!("the cluster has already switched to {}", change.to.engine.title());
+        return Err(CliError::new(Code::UpgradeRefused, message).help(way_back(change)));
+    }
+    end(global, false, out).await
+}
+
 /// Ends the change that is in progress.
 pub(crate) async fn end(global: &Global, keeps_new: bool, out: &mut Output) -> Result<(), CliError> {
     let client = session::connect(global).await?;
@@ -102,9 +114,14 @@ pub(crate) fn ended(switched: Option<&Upgraded>, keeps_new: bool) -> String {
 }
 
 /// Removes an engine from the cluster.
-pub(crate) async fn remove(global: &Global, digest: &str, out: &mut Output) -> Result<(), CliError> {
+pub(crate) async fn remove(global: &Global, target: &str, out: &mut Output) -> Result<(), CliError> {
     let client = session::connect(global).await?;
-    client.remove_engine(digest).await?;
+    let Some(engine) = find_staged(target, &client.engines().await?)? else {
+        let message = format!("the cluster has no engine named {target}");
+        return Err(CliError::new(Code::EngineNotFound, message).help("outboard engine list"));
+    };
+    let digest = engine.digest.to_string();
+    client.remove_engine(&digest).await?;
     hint!("removed; the nodes delete its file at a later start");
     if out.format().is_json() { out.document(&json!({ "$type": "engine_removed", "digest": digest })) } else { Ok(()) }
 }

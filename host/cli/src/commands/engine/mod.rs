@@ -57,14 +57,17 @@ pub(crate) enum EngineCommand {
     Status,
     /// Return to the old engine, or cancel a change before the switch
     Rollback,
+    /// Cancel a change before the switch; the converted tables are deleted
+    Abort,
     /// Keep the new engine for good; the tables of the old one are deleted
     Finalize,
     /// List the latest changes of the engine
     History,
     /// Remove an engine that is not in use
     Remove {
-        /// At least four digits of the digest
-        digest: String,
+        /// Name, or at least four digits of the digest
+        #[arg(value_name = "DIGEST|NAME")]
+        target: String,
     },
     /// List the engines of the cluster and the nodes that are ready to run them
     List,
@@ -87,9 +90,10 @@ pub(crate) async fn run(global: &Global, command: EngineCommand, out: &mut Outpu
         }
         EngineCommand::Status => changes::status(global, out).await,
         EngineCommand::Rollback => changes::end(global, false, out).await,
+        EngineCommand::Abort => changes::abort(global, out).await,
         EngineCommand::Finalize => changes::end(global, true, out).await,
         EngineCommand::History => changes::history(global, out).await,
-        EngineCommand::Remove { digest } => changes::remove(global, &digest, out).await,
+        EngineCommand::Remove { target } => changes::remove(global, &target, out).await,
         EngineCommand::List => list::run(global, out).await,
         EngineCommand::Extract { name, file } => extract(&name, &file, out),
     }

@@ -245,6 +245,12 @@ fn find(text: &str, staged: &[EngineInfo]) -> Result<Target, CliError> {
     if Path::new(text).is_file() {
         return component::from_file(Path::new(text)).map(Target::File);
     }
+    let names = EMBEDDED.into_iter().chain(staged.iter().map(|info| info.engine.name.as_str()));
+    find_staged(text, staged)?.map(Target::Staged).ok_or_else(|| component::no_such_engine(text, names))
+}
+
+/// Finds an engine of the cluster by its digest, name or title. Returns `None` for an unknown name.
+pub(super) fn find_staged(text: &str, staged: &[EngineInfo]) -> Result<Option<EngineRecord>, CliError> {
     let is_digest = text.len() >= 4 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     let fits = |info: &&EngineInfo| {
         let engine = &info.engine;
@@ -252,15 +258,12 @@ fn find(text: &str, staged: &[EngineInfo]) -> Result<Target, CliError> {
     };
     let found: Vec<&EngineInfo> = staged.iter().filter(fits).collect();
     match found.as_slice() {
-        [one] => Ok(Target::Staged(one.engine.clone())),
+        [one] => Ok(Some(one.engine.clone())),
         [] if is_digest => {
             Err(CliError::new(Code::EngineNotFound, format!("no engine has a digest that begins with {text}"))
                 .help("outboard engine list"))
         }
-        [] => Err(component::no_such_engine(
-            text,
-            EMBEDDED.into_iter().chain(staged.iter().map(|info| info.engine.name.as_str())),
-        )),
+        [] => Ok(None),
         several => {
             let titles: Vec<String> = several.iter().map(|info| engine_title(&info.engine)).collect();
             let message = format!("more than one engine matches {text}: {}", titles.join(", "));
