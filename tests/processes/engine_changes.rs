@@ -147,7 +147,11 @@ fn clients_notice_no_misbehaviour_of_a_new_engine_and_operators_read_about_it() 
         shown("the trial failed", reason);
         // Without a trial, the cluster returns to the old engine when the new one fails.
         cluster.run(["engine", "upgrade", &engine, "--trial", "0s"]);
-        shown(if misbehaviour == b"sticks" { "cannot open" } else { " failed: " }, reason);
+        match misbehaviour {
+            b"sticks" => shown("cannot open", reason),
+            b"spins." => shown("GET failed: ", "it took more than 500ms"),
+            _ => shown(" failed: ", reason),
+        }
     }
     let wrong = broken_engine(&cluster, b"errs..");
     let refused = cluster.run(["engine", "upgrade", &wrong, "--strict"]);

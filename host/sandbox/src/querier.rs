@@ -12,7 +12,7 @@
 //! `tests/queries.rs`.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use outboard_store::View;
 use rustix::time::{ClockId, clock_gettime};
@@ -88,6 +88,30 @@ impl Querier {
         match self.run_twice(&view, at, command, cost) {
             Ok(outcome) => Ok(outcome),
             Err(CallError::Failure(failure)) => Ok(Outcome::Failed(failure)),
+            Err(CallError::Fault(fault)) => Err(fault),
+        }
+    }
+
+    /// Runs one command on `view`. Returns `None` if it has taken longer than `limit` and has had
+    /// the processor for a tenth of that time, so that a busy machine alone is never the reason.
+    pub fn query_within(
+        &mut self,
+        view: Arc<dyn View>,
+        at: Moment,
+        command: &[&[u8]],
+        limit: Duration,
+    ) -> Result<Option<Outcome>, NodeFault> {
+        let cost = || {
+            let began = Instant::now();
+            let started = processor_time();
+            Cost::Time(Box::new(move || {
+                began.elapsed() < limit || processor_time().saturating_sub(started) < limit / 10
+            }))
+        };
+        match self.run_twice(&view, at, command, cost) {
+            Ok(outcome) => Ok(Some(outcome)),
+            Err(CallError::Failure(Failure::TimedOut)) => Ok(None),
+            Err(CallError::Failure(failure)) => Ok(Some(Outcome::Failed(failure))),
             Err(CallError::Fault(fault)) => Err(fault),
         }
     }

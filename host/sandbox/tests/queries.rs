@@ -67,6 +67,8 @@ fn an_endless_query_ends_after_its_processor_time_and_the_next_one_runs() {
     for _ in 0..2 {
         let outcome = querier.query(view.clone(), at(1), &words("ASK forever")).unwrap();
         assert_eq!(outcome, Outcome::Failed(Failure::TimedOut));
+        let limit = Duration::from_millis(30);
+        assert_eq!(querier.query_within(view.clone(), at(1), &words("ASK forever"), limit).unwrap(), None);
         assert_eq!(querier.query(view.clone(), at(1), &words("ASK")).unwrap(), reply("+OK\r\n"));
     }
 }

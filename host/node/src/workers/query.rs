@@ -223,9 +223,8 @@ impl QueryWorker {
     }
 }
 
-/// A read on a new engine may use this many times as much fuel as an entry of the log, about two
-/// seconds, before it is tried on the old engine.
-const WATCHED_READ_FACTOR: u64 = 8;
+/// A read on a new engine may take this long before it is tried on the old engine.
+const WATCHED_READ_TIME: Duration = Duration::from_millis(500);
 
 /// During the trial of a new engine, one in this many reads also runs on that engine.
 const TRIED_ONE_IN: u32 = 8;
@@ -294,18 +293,17 @@ impl Reader {
 }
 
 impl Reader {
-    /// While the cluster can return to the old engine: runs a long read with much fuel. If that is
-    /// not enough, but the read is a short one for the old engine, the new engine has failed, for
-    /// example in a loop without end. Returns `None` if the read is long for both.
+    /// While the cluster can return to the old engine: runs a long read with a time limit. If that
+    /// is not enough, but the read is a short one for the old engine, the new engine has failed,
+    /// for example in a loop without end. Returns `None` if the read is long for both.
     fn read_watched(&mut self, published: &Published, query: &Query) -> Result<Option<Response>, Halt> {
         let Some((change, component, generation)) = &published.fallback else { return Ok(None) };
         let (at, arguments) = moment_and_arguments(published, query);
         if arguments.first().is_none_or(|name| component.command(name).is_none()) {
             return Ok(None);
         }
-        let fuel = self.sandbox.limits().apply_fuel * WATCHED_READ_FACTOR;
         let response = self.read(published, query, |querier, at, arguments| {
-            querier.try_query(published.view.clone(), at, arguments, fuel)
+            querier.query_within(published.view.clone(), at, arguments, WATCHED_READ_TIME)
         })?;
         if response.is_some() {
             return Ok(response);
@@ -313,7 +311,8 @@ impl Reader {
         let mut old = Querier::new(&self.sandbox, component.clone(), *generation);
         let answered = old.try_query(published.view.clone(), at, &arguments, SHORT_READ_FUEL_MAX)?;
         let Some(outcome @ (Outcome::Reply(_) | Outcome::Rejected(_))) = answered else { return Ok(None) };
-        self.report_failure(*change, &arguments, &Failure::OutOfFuel.to_string());
+        let failure = format!("it took more than {WATCHED_READ_TIME:?}, and the old engine answers it at once");
+        self.report_failure(*change, &arguments, &failure);
         Ok(Some(response_to(outcome)))
     }
 
@@ -345,7 +344,7 @@ impl Reader {
         let mut tried = run(querier, at, arguments);
         if matches!(tried, Ok(None)) {
             // A short read is a long one on the new engine. If it is too long for a command that
-            // writes, this counts as a failure, as in `read_watched`.
+            // writes, this counts as a failure.
             self.too_slow = Some((*change, name.to_vec()));
             let fuel = self.sandbox.limits().apply_fuel;
             let again = querier.try_query(published.view.clone(), at, arguments, fuel);
