@@ -15,6 +15,7 @@
 //! the current value of `acked_below`. If the session has expired, that attempt did nothing:
 //! unless an earlier attempt may have succeeded, the write continues in a new session.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -49,7 +50,19 @@ const GRACE: Duration = Duration::from_millis(250);
 
 impl Inner {
     /// Sends the request, with retries, until the deadline.
-    pub(crate) async fn call(
+    ///
+    /// The future is large. In a box, it is not copied into each future of the caller, and it is
+    /// compiled once, with this crate.
+    pub(crate) fn call<'a>(
+        self: &'a Arc<Self>,
+        body: RequestBody,
+        policy: RetryPolicy,
+        timeout: Duration,
+    ) -> Pin<Box<dyn Future<Output = Result<Response, ClientError>> + Send + 'a>> {
+        Box::pin(self.retry(body, policy, timeout))
+    }
+
+    async fn retry(
         self: &Arc<Self>,
         body: RequestBody,
         policy: RetryPolicy,
@@ -126,7 +139,7 @@ impl Inner {
                 if let Some(time) = pick.not_before {
                     sleep_until(time.min(state.deadline)).await;
                 }
-                match timeout_at(state.deadline, link.open(&self.dialler, others)).await {
+                match timeout_at(state.deadline, Box::pin(link.open(&self.dialler, others))).await {
                     Ok(Ok(connection)) => {
                         self.lock().selector.on_response(pick.node);
                         connection
@@ -140,7 +153,7 @@ impl Inner {
         };
         if state.repeat == RetryPolicy::Never
             && link.last_response().elapsed() > IDLE
-            && !ping(&connection, &link).await
+            && !Box::pin(ping(&connection, &link)).await
         {
             self.lock().selector.on_unresponsive(pick.node, Instant::now());
             return Ok((Outcome::NotSent(format!("no response from {}", link.address())), pick.node));

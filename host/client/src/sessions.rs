@@ -155,10 +155,10 @@ impl Inner {
         let left = deadline.saturating_duration_since(Instant::now());
         // Boxed because the future is recursive: a call may open a session, and opening one is a
         // call.
-        let opened =
-            Box::pin(self.call(RequestBody::Update(UpdateRequest::SessionOpen), RetryPolicy::Idempotent, left))
-                .await
-                .map_err(|error| {
+        let opened = self
+            .call(RequestBody::Update(UpdateRequest::SessionOpen), RetryPolicy::Idempotent, left)
+            .await
+            .map_err(|error| {
                 let why = format!("the write was not sent, because no session could be opened: {error}");
                 match error {
                     ClientError::Unavailable(_) | ClientError::Timeout(_) => ClientError::Unavailable(why),

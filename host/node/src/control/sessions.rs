@@ -21,7 +21,7 @@ use outboard_wire::limits::{
 };
 use outboard_wire::numbered;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 
 const SESSIONS: Table = Table::control(3);
 /// Approximate memory overhead of a kept reply, in bytes.
@@ -44,9 +44,9 @@ pub(crate) struct Sessions {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Session {
     pub(super) acked_below: u64,
-    /// Kept replies by sequence number; `None` if the reply was discarded to keep within the
-    /// limits.
-    pub(super) replies: BTreeMap<u64, Option<KeptReply>>,
+    /// Kept replies, sorted by sequence number; `None` if the reply was discarded to keep within
+    /// the limits.
+    pub(super) replies: VecDeque<(u64, Option<KeptReply>)>,
     /// Memory that the replies take, in bytes.
     pub(super) bytes: usize,
 }
@@ -174,7 +174,7 @@ impl Sessions {
     /// The kept reply of a request that was already executed. Does not update the session's time of
     /// last use.
     pub(crate) fn cached_reply(&self, id: RequestId, owner: &Owner, now_ms: u64) -> Option<Response> {
-        let kept = self.open.get(id.session, owner, now_ms)?.replies.get(&id.sequence)?;
+        let kept = self.open.get(id.session, owner, now_ms)?.reply(id.sequence)?;
         kept.as_ref().map(KeptReply::to_response)
     }
 
@@ -192,6 +192,19 @@ impl Sessions {
 }
 
 impl Session {
+    /// The place of a request among the replies, or where to insert it. Most requests come in
+    /// order.
+    fn find(&self, sequence: u64) -> Result<usize, usize> {
+        if self.replies.back().is_none_or(|(last, _)| *last < sequence) {
+            return Err(self.replies.len());
+        }
+        self.replies.binary_search_by_key(&sequence, |(sequence, _)| *sequence)
+    }
+
+    fn reply(&self, sequence: u64) -> Option<&Option<KeptReply>> {
+        Some(&self.replies[self.find(sequence).ok()?].1)
+    }
+
     fn on_request(&mut self, RequestId { sequence, acked_below, .. }: RequestId) -> Lookup {
         if acked_below > self.acked_below {
             self.discard_acked(acked_below);
@@ -199,7 +212,7 @@ impl Session {
         if sequence < self.acked_below {
             return Lookup::Answered(Response::ReplyEvicted);
         }
-        match self.replies.get(&sequence) {
+        match self.reply(sequence) {
             Some(Some(kept)) => Lookup::Answered(kept.to_response()),
             Some(None) => Lookup::Answered(Response::ReplyEvicted),
             None if sequence - self.acked_below >= SESSION_OUTSTANDING_MAX => {
@@ -215,21 +228,19 @@ impl Session {
     /// Discards the replies below `below`, which the client has acknowledged.
     fn discard_acked(&mut self, below: u64) {
         self.acked_below = below;
-        while let Some(first) = self.replies.first_entry()
-            && *first.key() < below
-        {
-            self.bytes -= size(&first.remove());
+        while let Some((_, kept)) = self.replies.pop_front_if(|(sequence, _)| *sequence < below) {
+            self.bytes -= size(&kept);
         }
     }
 
     fn store_reply(&mut self, sequence: u64, response: &Response) {
         let kept = Some(KeptReply::of(response));
         self.bytes += size(&kept);
-        let before = self.replies.insert(sequence, kept);
-        assert!(before.is_none(), "a request is executed only once");
+        let place = self.find(sequence).expect_err("a request is executed only once");
+        self.replies.insert(place, (sequence, kept));
         // The oldest replies are discarded first, and the new one too if it alone exceeds the
         // limit.
-        for reply in self.replies.values_mut().filter(|reply| reply.is_some()) {
+        for (_, reply) in self.replies.iter_mut().filter(|(_, reply)| reply.is_some()) {
             if self.bytes <= SESSION_REPLY_BYTES_MAX {
                 break;
             }
