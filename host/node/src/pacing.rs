@@ -8,10 +8,11 @@
 //!
 //! A voter that answers before a fast one in spite of the delay takes its place. So if a fast voter
 //! stalls or fails, requests take [`DELAY_US`] longer once. Stale reads and watchers on a busy
-//! follower can be twice that time behind.
+//! follower can be twice that time behind, or one heartbeat if later entries do not commit.
 //!
 //! Invariant: a peer gets its messages in order, except for those that a later one makes
-//! unnecessary. To Raft, this is a network with some latency.
+//! unnecessary. To Raft, this is a network with some latency, and a leader that reports its
+//! commit index late, which is always safe.
 
 use outboard_raft::{Envelope, Index, Membership, Message, NodeId, Term};
 use std::collections::BTreeMap;
@@ -152,7 +153,7 @@ impl Peer {
     }
 }
 
-/// Whether a message says everything that an earlier one to the same peer does.
+/// Whether a message makes an earlier one to the same peer unnecessary.
 fn replaces(later: &Message, earlier: &Message) -> bool {
     matches!(
         (later, earlier),

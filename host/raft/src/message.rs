@@ -61,7 +61,8 @@ pub enum Message {
         prev: Position,
         /// Consecutive entries.
         entries: Vec<Entry>,
-        /// The leader's commit index. The receiver uses it only up to the last of these entries.
+        /// The leader's commit index, or a lower one. The receiver uses it only up to the last of
+        /// these entries.
         commit: Index,
     },
     /// Acknowledges an `Append`: the logs agree up to `matched`, and the entries are durable. Sent

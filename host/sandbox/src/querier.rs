@@ -92,8 +92,8 @@ impl Querier {
         }
     }
 
-    /// Runs one command on `view`. Returns `None` if it has taken longer than `limit` and has had
-    /// the processor for a tenth of that time, so that a busy machine alone is never the reason.
+    /// Runs one command on `view`. Returns `None` if it has taken longer than `limit`. Even on a
+    /// busy machine, it gets a tenth of `limit` in processor time.
     pub fn query_within(
         &mut self,
         view: Arc<dyn View>,

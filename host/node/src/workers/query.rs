@@ -223,8 +223,9 @@ impl QueryWorker {
     }
 }
 
-/// A read on a new engine may take this long before it is tried on the old engine.
-const WATCHED_READ_TIME: Duration = Duration::from_millis(500);
+/// A read on a new engine gets this fraction of a query's time limit, half a second, before it is
+/// tried on the old engine.
+const WATCHED_READ_TIME_PART: u32 = 4;
 
 /// During the trial of a new engine, one in this many reads also runs on that engine.
 const TRIED_ONE_IN: u32 = 8;
@@ -302,8 +303,9 @@ impl Reader {
         if arguments.first().is_none_or(|name| component.command(name).is_none()) {
             return Ok(None);
         }
+        let limit = self.sandbox.limits().query_timeout / WATCHED_READ_TIME_PART;
         let response = self.read(published, query, |querier, at, arguments| {
-            querier.query_within(published.view.clone(), at, arguments, WATCHED_READ_TIME)
+            querier.query_within(published.view.clone(), at, arguments, limit)
         })?;
         if response.is_some() {
             return Ok(response);
@@ -311,7 +313,7 @@ impl Reader {
         let mut old = Querier::new(&self.sandbox, component.clone(), *generation);
         let answered = old.try_query(published.view.clone(), at, &arguments, SHORT_READ_FUEL_MAX)?;
         let Some(outcome @ (Outcome::Reply(_) | Outcome::Rejected(_))) = answered else { return Ok(None) };
-        let failure = format!("it took more than {WATCHED_READ_TIME:?}, and the old engine answers it at once");
+        let failure = format!("it took more than {limit:?}, and the old engine answers it at once");
         self.report_failure(*change, &arguments, &failure);
         Ok(Some(response_to(outcome)))
     }
