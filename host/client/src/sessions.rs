@@ -153,8 +153,6 @@ impl Inner {
 
     async fn open_session(self: &Arc<Self>, deadline: Instant) -> Result<u64, ClientError> {
         let left = deadline.saturating_duration_since(Instant::now());
-        // Boxed because the future is recursive: a call may open a session, and opening one is a
-        // call.
         let opened = self
             .call(RequestBody::Update(UpdateRequest::SessionOpen), RetryPolicy::Idempotent, left)
             .await
