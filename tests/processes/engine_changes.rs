@@ -227,7 +227,7 @@ fn fallback_under_load() {
 }
 
 /// Measures changes of the engine under load. `CHANGES` and `CHANGES_RECORDS` set the numbers of
-/// changes and records.
+/// changes and records, and `CHANGES_ENGINE` selects one of the engines that alternate with `kv`.
 ///
 /// ```text
 /// cargo test --release -p outboard --test processes -- --ignored --nocapture changes_under_load
@@ -239,6 +239,9 @@ fn changes_under_load() {
     let records = setting("CHANGES_RECORDS", 1_000_000);
     let runs = [(["kv", "redb"], 2, records / 10), (["kv", "kv-basic"], 50, records), (["kv", "chaos-2"], 20, records)];
     for (engines, changes, records) in runs {
+        if std::env::var("CHANGES_ENGINE").is_ok_and(|name| name != engines[1]) {
+            continue;
+        }
         let cluster = Cluster::start(OUTBOARD, 3);
         for name in ["chaos", "chaos-2"] {
             let file = cluster.folder().join(format!("{name}.wasm"));

@@ -36,6 +36,8 @@ pub(super) struct Arena {
     forgotten: u64,
     /// Accounting size of all of these, in bytes.
     bytes: usize,
+    /// Number of keys whose newest write is a deletion.
+    deletions: u64,
 }
 
 /// The position of a record. It keeps its key even if the value moves to a larger record.
@@ -71,8 +73,10 @@ impl Arena {
         let mut header = Header { number, older: 0, key_bytes: key.len() as u32, value_bytes, capacity: length };
         let found = self.find(key, hash);
         let mut reused = None;
+        self.deletions += u64::from(value_bytes == DELETED);
         if let Some(place) = found {
             let (old, _, _) = self.blocks.read(place);
+            self.deletions -= u64::from(old.value_bytes == DELETED);
             header.older = self.retire(place, &old, number, views);
             reused = found.filter(|_| length <= old.capacity);
             // A value that has grown is likely to grow again.
@@ -184,6 +188,11 @@ impl Arena {
     /// Returns the number of keys.
     pub(super) fn len(&self) -> usize {
         self.shards.iter().map(HashTable::len).sum()
+    }
+
+    /// Returns the number of keys whose newest write is a deletion.
+    pub(super) fn deletions(&self) -> u64 {
+        self.deletions
     }
 
     /// Returns the accounting size, in bytes.

@@ -98,6 +98,11 @@ impl Buffer {
         read_lock(&self.arena).len()
     }
 
+    /// Returns the number of keys whose newest write is a deletion.
+    pub(crate) fn deletions(&self) -> u64 {
+        read_lock(&self.arena).deletions()
+    }
+
     /// Returns the accounting size of the buffer, in bytes.
     pub(crate) fn bytes(&self) -> u64 {
         read_lock(&self.arena).bytes() as u64

@@ -321,9 +321,11 @@ impl Tree {
         writing.newest = None;
         writing.applied = batch.applied;
         writing.has_commits = true;
-        writing.deletions += batch.writes.iter().filter(|(_, write)| write.is_none()).count() as u64;
+        let deletions_before = writing.buffers.open.deletions();
         let number = self.next.next();
         writing.buffers.open.write(batch.writes, number, &self.pinned());
+        // A key that is deleted and written again, such as a lock, leaves no space to reclaim.
+        writing.deletions = (writing.deletions + writing.buffers.open.deletions()).saturating_sub(deletions_before);
         self.visible.fetch_max(number + 1);
     }
 
@@ -617,6 +619,21 @@ fn parse_meta(folder: &Path, value: &[u8]) -> Result<u64, StoreError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_key_that_is_written_and_deleted_many_times_counts_as_one_deletion() {
+        let folder = tempfile::tempdir().expect("a directory");
+        let tree = Tree::open(folder.path(), &Options::default()).expect("a new tree");
+        let table = crate::Table::engine(1, 0);
+        for applied in 1..10 {
+            let mut batch = Batch::new(applied);
+            let written =
+                if applied % 2 == 0 { batch.put(table, b"lock", "held") } else { batch.delete(table, b"lock") };
+            written.expect("the key is short");
+            tree.write(batch);
+            assert_eq!(tree.deletions(), applied % 2);
+        }
+    }
 
     #[test]
     fn a_lock_is_released_although_a_child_process_has_inherited_its_file() {
