@@ -32,7 +32,7 @@ use std::{
 use bytes::Bytes;
 use lsm_tree::{
     AbstractTree, AnyTree, Cache, Config, DescriptorTable, Guard, InternalValue, SeqNo, SequenceNumberCounter,
-    ValueType,
+    ValueType, config::PinningPolicy,
 };
 
 use crate::{
@@ -263,7 +263,13 @@ impl Tree {
     fn open(folder: &Path, options: &Options) -> Result<Tree, StoreError> {
         let next = SequenceNumberCounter::default();
         let visible = SequenceNumberCounter::default();
+        // The filter and the index of a file have hundreds of kilobytes. They are divided into
+        // blocks, so that a lookup does not read them whole when they are not in the cache. Those
+        // of the few newest files stay in memory.
+        let below_top_level = || PinningPolicy::new([false, true]);
         let config = Config::new(folder.join(TREE), next.clone(), visible.clone())
+            .filter_block_partitioning_policy(below_top_level())
+            .index_block_partitioning_policy(below_top_level())
             .use_cache(Arc::new(Cache::with_capacity_bytes(options.cache_bytes)))
             .use_descriptor_table(Some(Arc::new(DescriptorTable::new(OPEN_FILES_MAX))));
         // The library panics on some kinds of damage. That must be an error, because the files are

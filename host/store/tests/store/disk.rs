@@ -129,3 +129,40 @@ fn installs_follow_one_another_and_last() {
     let store = open(folder.path());
     assert_eq!((store.applied(), contents(store.view()).len()), (40, 200));
 }
+
+/// The filter of this file has 125 KB, and its index 20 KB.
+#[test]
+#[cfg(target_os = "linux")]
+fn a_lookup_reads_only_a_few_small_blocks_if_the_filter_of_its_file_does_not_fit_the_cache() {
+    let bytes_read = || -> u64 {
+        let counters = fs::read_to_string("/proc/thread-self/io").expect("the kernel counts reads");
+        counters.split_whitespace().nth(1).and_then(|bytes| bytes.parse().ok()).expect("the first counter")
+    };
+    let key = |number: u32| Bytes::from(format!("key:{number:012}"));
+    let folder = tempfile::tempdir().expect("a directory");
+    let options = outboard_store::Options { cache_bytes: 64 << 10, ..small() };
+    let store = DiskStore::open(folder.path(), options.clone()).expect("opens");
+    store.install(1, &mut (0..100_000).map(|number| Ok((TABLE, key(number), key(number))))).expect("installs");
+    // Enough files to be merged with the installed one.
+    for applied in 2..8 {
+        commit(&store, applied, &[(TABLE, &key(0), Some(&key(0)))]);
+        store.persist().expect("persists");
+    }
+    drop(store);
+    let view = DiskStore::open(folder.path(), options).expect("opens").view();
+
+    let before = bytes_read();
+    for number in (0..100_000).step_by(1_000) {
+        assert_eq!(view.get(TABLE, &key(number)).expect("reads"), Some(key(number)));
+    }
+    let per_lookup = (bytes_read() - before) / 100;
+    assert!(per_lookup < 16 << 10, "a lookup reads {per_lookup} bytes");
+
+    // Scans cross the borders between the parts of the index.
+    for start in (0..99_000).step_by(61) {
+        let range = |reverse| view.clone().range(TABLE, &key(start), Some(&key(start + 100)), reverse);
+        let keys = |reverse| range(reverse).map(|record| record.expect("reads").0);
+        assert!(keys(false).eq((start..start + 100).map(key)));
+        assert!(keys(true).eq((start..start + 100).rev().map(key)));
+    }
+}
