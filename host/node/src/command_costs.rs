@@ -36,15 +36,12 @@ impl CommandCosts {
         slot.store(fuel.max(before - before / 16), Ordering::Relaxed);
     }
 
-    /// Estimates the fuel that a command will use. For a command that was never applied here, this
-    /// is the limit for an entry.
-    pub(crate) fn expected(&self, command: &[Bytes]) -> u64 {
-        let Some(name) = command.first() else { return 0 };
-        let learned = match self.slot(name).load(Ordering::Relaxed) {
-            UNKNOWN => ENTRY_FUEL_MAX,
-            fuel => fuel,
-        };
-        learned.saturating_add(argument_fuel(command)).min(ENTRY_FUEL_MAX)
+    /// Estimates the fuel that a command will use. Returns `None` for a command that was never
+    /// applied here.
+    pub(crate) fn expected(&self, command: &[Bytes]) -> Option<u64> {
+        let Some(name) = command.first() else { return Some(0) };
+        let learned = self.slot(name).load(Ordering::Relaxed);
+        (learned != UNKNOWN).then(|| learned.saturating_add(argument_fuel(command)).min(ENTRY_FUEL_MAX))
     }
 
     fn slot(&self, name: &[u8]) -> &AtomicU64 {
@@ -68,9 +65,11 @@ mod tests {
     fn the_expected_cost_of_a_command_depends_on_its_recent_costs_and_its_length() {
         let costs = CommandCosts::default();
         let expected = |words: &[&'static [u8]]| {
-            costs.expected(&words.iter().map(|word| Bytes::from_static(word)).collect::<Vec<Bytes>>())
+            costs
+                .expected(&words.iter().map(|word| Bytes::from_static(word)).collect::<Vec<Bytes>>())
+                .expect("an estimate")
         };
-        assert_eq!(expected(&[b"KEYS", b"*"]), ENTRY_FUEL_MAX, "there is no estimate yet");
+        assert_eq!(costs.expected(&["KEYS".into()]), None, "there is no estimate yet");
         costs.record(&[b"keys", b"*"], 5_000_000);
         assert!((5_000_000..5_001_000).contains(&expected(&[b"KEYS", b"*"])));
         (0..200).for_each(|_| costs.record(&[b"KEYS", b"*"], 1_000));

@@ -12,7 +12,6 @@ use crate::reply::ReplyHandle;
 use outboard_raft::{Barrier, Index, ReadId};
 use outboard_sandbox::Component;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, RequestId, Response, TransactionRequest};
-use outboard_wire::limits::ENTRY_FUEL_MAX;
 
 /// What an engine command requires.
 pub(crate) fn command_rule(command: &CommandRequest, component: Option<&Component>) -> Rule {
@@ -41,13 +40,7 @@ impl Core {
         match admission::admit(component, &command.arguments, command.id) {
             Err(answer) => context.reply.send(answer),
             Ok(true) if command.id == Some(RequestId::READ_ONLY) => context.reply.send(Response::SessionExpired),
-            Ok(true) => {
-                let fuel = self.command_costs.expected(&command.arguments);
-                let write = Write { commands: WriteCommands::One(command), context, fuel };
-                if let Some(write) = self.pending.writes.enter(write, self.now.mono_us) {
-                    self.propose_write(write);
-                }
-            }
+            Ok(true) => self.start_write(WriteCommands::One(command), context),
             Ok(false) => self.start_read(command, context),
         }
     }
@@ -60,9 +53,12 @@ impl Core {
         if let Err(answer) = admission::admit_all(component, &transaction) {
             return context.reply.send(answer);
         }
-        let fuel = transaction.commands.iter().map(|command| self.command_costs.expected(command));
-        let fuel = fuel.fold(0, u64::saturating_add).min(ENTRY_FUEL_MAX);
-        let write = Write { commands: WriteCommands::Transaction(transaction), context, fuel };
+        self.start_write(WriteCommands::Transaction(transaction), context);
+    }
+
+    /// Proposes a write, or queues it behind expensive ones.
+    fn start_write(&mut self, commands: WriteCommands, context: RequestContext) {
+        let write = Write { estimate: commands.estimate(&self.command_costs), commands, context };
         if let Some(write) = self.pending.writes.enter(write, self.now.mono_us) {
             self.propose_write(write);
         }
@@ -76,7 +72,7 @@ impl Core {
                 self.route(request, out);
             }
         }
-        while let Some(write) = self.pending.writes.next() {
+        while let Some(write) = self.pending.writes.next(&self.command_costs) {
             self.propose_write(write);
         }
         while let Some(excess) = self.pending.writes.pop_excess() {
@@ -85,7 +81,8 @@ impl Core {
     }
 
     fn propose_write(&mut self, write: Write) {
-        let Write { commands, context, fuel } = write;
+        let fuel = write.fuel();
+        let Write { commands, context, .. } = write;
         match self.propose(commands.to_entry(&context.owner), context) {
             Ok(position) => self.pending.writes.on_proposed(position.index, fuel),
             Err((error, context)) => self.on_refused(error, PendingRequest { body: commands.into(), context }),

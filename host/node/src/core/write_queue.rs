@@ -8,11 +8,13 @@
 //! Invariant: the writes of one client are proposed in the order in which they arrived.
 
 use super::pending::{PendingRequest, RequestContext};
+use crate::command_costs::CommandCosts;
 use crate::reply::ClientId;
 use outboard_raft::Index;
 use outboard_wire::Blob;
 use outboard_wire::client::{CommandRequest, Owner, RequestBody, TransactionRequest, argument_bytes};
 use outboard_wire::command::Command;
+use outboard_wire::limits::ENTRY_FUEL_MAX;
 use outboard_wire::limits::writes::{CHEAP_FUEL_MAX, UNAPPLIED_FUEL_MAX, WAITING_BYTES_MAX};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
@@ -52,8 +54,15 @@ struct Waiting {
 pub(super) struct Write {
     pub(super) commands: WriteCommands,
     pub(super) context: RequestContext,
-    /// Estimated fuel.
-    pub(super) fuel: u64,
+    /// Estimated fuel; `None` if this node has never applied one of the commands.
+    pub(super) estimate: Option<u64>,
+}
+
+impl Write {
+    /// The fuel that the write counts for. Without an estimate, that is the limit for an entry.
+    pub(super) fn fuel(&self) -> u64 {
+        self.estimate.unwrap_or(ENTRY_FUEL_MAX)
+    }
 }
 
 /// The commands of a write, which become one log entry.
@@ -63,6 +72,17 @@ pub(super) enum WriteCommands {
 }
 
 impl WriteCommands {
+    /// Estimates the fuel, if this node has applied each of the commands before.
+    pub(super) fn estimate(&self, costs: &CommandCosts) -> Option<u64> {
+        match self {
+            WriteCommands::One(command) => costs.expected(&command.arguments),
+            WriteCommands::Transaction(transaction) => {
+                let fuel: Option<u64> = transaction.commands.iter().map(|command| costs.expected(command)).sum();
+                Some(fuel?.min(ENTRY_FUEL_MAX))
+            }
+        }
+    }
+
     /// The content of the log entry.
     pub(super) fn to_entry(&self, owner: &Owner) -> Command<'_> {
         match self {
@@ -111,7 +131,7 @@ impl WriteQueue {
 
     /// Returns the write if it may be proposed now, and queues it otherwise.
     pub(super) fn enter(&mut self, write: Write, now_us: u64) -> Option<Write> {
-        let fuel = write.fuel;
+        let fuel = write.fuel();
         let may_pass = fuel <= CHEAP_FUEL_MAX || self.waiting.is_empty() && self.has_room(fuel);
         if may_pass && self.clients.is_empty() {
             return Some(write);
@@ -132,10 +152,13 @@ impl WriteQueue {
     }
 
     /// Removes and returns the next write if it may be proposed now.
-    pub(super) fn next(&mut self) -> Option<Write> {
-        let (turn, first) = self.waiting.first_key_value()?;
+    pub(super) fn next(&mut self, costs: &CommandCosts) -> Option<Write> {
+        let (turn, Waiting { write, .. }) = self.waiting.iter_mut().next()?;
         let turn = *turn;
-        if first.write.fuel > CHEAP_FUEL_MAX && !self.has_room(first.write.fuel) {
+        // An earlier write may have shown what the commands cost.
+        write.estimate = write.estimate.or_else(|| write.commands.estimate(costs));
+        let fuel = write.fuel();
+        if fuel > CHEAP_FUEL_MAX && !self.has_room(fuel) {
             return None;
         }
         self.remove(turn)
@@ -210,7 +233,6 @@ mod tests {
     use crate::reply::ReplyHandle;
     use outboard_raft::NodeId;
     use outboard_wire::client::{Consistency, NodeAddress};
-    use outboard_wire::limits::ENTRY_FUEL_MAX;
     use std::sync::Arc;
 
     struct Nowhere;
@@ -236,7 +258,7 @@ mod tests {
         let owner = Owner::Node(2);
         let context =
             RequestContext { encoded: None, owner, reply, received_us: 0, deadline_us: 1_000, maybe_applied: false };
-        Write { commands: WriteCommands::One(command), context, fuel }
+        Write { commands: WriteCommands::One(command), context, estimate: Some(fuel) }
     }
 
     fn ticket(context: &RequestContext) -> u64 {
@@ -246,14 +268,14 @@ mod tests {
 
     /// Removes the writes that may be proposed now, and returns their tickets.
     fn released(queue: &mut WriteQueue) -> Vec<u64> {
-        std::iter::from_fn(|| queue.next()).map(|write| ticket(&write.context)).collect()
+        std::iter::from_fn(|| queue.next(&CommandCosts::default())).map(|write| ticket(&write.context)).collect()
     }
 
     #[test]
     fn cheap_writes_overtake_expensive_ones_which_are_proposed_one_at_a_time() {
         let mut queue = WriteQueue::default();
         let first = queue.enter(write(1, 1, ENTRY_FUEL_MAX), 0).expect("the queue is empty");
-        queue.on_proposed(Index(7), first.fuel);
+        queue.on_proposed(Index(7), first.fuel());
         for client in 2..=50 {
             assert!(queue.enter(write(client, client, ENTRY_FUEL_MAX), 0).is_none());
         }
@@ -264,10 +286,35 @@ mod tests {
         assert!(queue.enter(write(98, 98, 2 * CHEAP_FUEL_MAX), 0).is_none());
         assert_eq!(released(&mut queue), [], "the first write is not applied yet");
         queue.on_applied(Index(7));
-        assert_eq!(ticket(&queue.next().expect("there is room").context), 98, "the cheapest goes first");
-        let next = queue.next().expect("nothing expensive is in the log");
-        queue.on_proposed(Index(9), next.fuel);
+        assert_eq!(
+            ticket(&queue.next(&CommandCosts::default()).expect("there is room").context),
+            98,
+            "the cheapest goes first"
+        );
+        let next = queue.next(&CommandCosts::default()).expect("nothing expensive is in the log");
+        queue.on_proposed(Index(9), next.fuel());
         assert_eq!((ticket(&next.context), released(&mut queue).len(), queue.len()), (2, 0, 48));
+    }
+
+    #[test]
+    fn writes_with_a_new_command_wait_only_until_the_first_one_has_shown_that_it_is_cheap() {
+        let costs = CommandCosts::default();
+        let mut queue = WriteQueue::default();
+        queue.on_proposed(Index(1), ENTRY_FUEL_MAX);
+        for (client, name) in (1..).zip(["SET", "SET", "SET", "SPIN", "SPIN"]) {
+            let arguments = vec![name.into()];
+            let commands =
+                WriteCommands::One(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
+            let write = Write { estimate: commands.estimate(&costs), commands, ..write(client, client, 0) };
+            assert!(queue.enter(write, 0).is_none());
+        }
+        assert!(queue.next(&costs).is_none());
+        costs.record(&[b"SET"], 1_000);
+        queue.on_applied(Index(1));
+        while let Some(write) = queue.next(&costs) {
+            queue.on_proposed(Index(1 + ticket(&write.context)), write.fuel());
+        }
+        assert_eq!(queue.len(), 1, "only the second SPIN still waits");
     }
 
     #[test]
