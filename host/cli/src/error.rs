@@ -30,6 +30,11 @@ impl CliError {
         self
     }
 
+    /// If the outcome is unknown, names the command that shows it.
+    pub(crate) fn outcome_shown_by(self, command: &str) -> CliError {
+        if self.code == Code::Unknown { self.help(format!("run outboard {command} before you retry")) } else { self }
+    }
+
     /// Puts the operation that failed before the message.
     pub(crate) fn with_context(mut self, what: &str) -> CliError {
         self.message = format!("{what}: {}", self.message);
@@ -144,6 +149,13 @@ mod tests {
         assert_eq!(error.text(true), "error[OB4001]: user/42 was not written\n");
         let document = error.document();
         assert_eq!((&document["$type"], &document["exit"]), (&json!("error"), &json!(4)));
+    }
+
+    #[test]
+    fn only_an_unknown_outcome_points_to_the_command_that_shows_it() {
+        let help = |error| CliError::from(error).outcome_shown_by("engine status").help.expect("a hint");
+        assert_eq!(help(ClientError::Unknown("lost".into())), "run outboard engine status before you retry");
+        assert_eq!(help(ClientError::Unavailable("no leader".into())), "outboard status");
     }
 
     #[test]

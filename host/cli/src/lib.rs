@@ -163,6 +163,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
 
 /// Runs a command that needs the async runtime.
 async fn dispatch(global: &Global, command: Command, out: &mut Output) -> Result<(), CliError> {
+    let shown_by = |command| move |error: CliError| error.outcome_shown_by(command);
     match command {
         Command::Get(args) => commands::data::get(global, args, out).await,
         Command::Put(args) => commands::data::put(global, args, out).await,
@@ -179,11 +180,13 @@ async fn dispatch(global: &Global, command: Command, out: &mut Output) -> Result
         Command::Demo(args) => commands::demo::run(global, args, out).await,
         Command::Shell(args) => commands::shell::run(global, args, out).await,
         Command::Bench(args) => commands::bench::run(global, args, out).await,
-        Command::Engine(command) => commands::engine::run(global, command, out).await,
-        Command::Member(command) => commands::member::run(global, command, out).await,
-        Command::Token(command) => commands::token::run(global, command, out).await,
-        Command::Client(command) => commands::client::run(global, command, out).await,
-        Command::Leader(command) => commands::leader::run(global, command, out).await,
+        Command::Engine(command) => {
+            commands::engine::run(global, command, out).await.map_err(shown_by("engine status"))
+        }
+        Command::Member(command) => commands::member::run(global, command, out).await.map_err(shown_by("member list")),
+        Command::Token(command) => commands::token::run(global, command, out).await.map_err(shown_by("token list")),
+        Command::Client(command) => commands::client::run(global, command, out).await.map_err(shown_by("client list")),
+        Command::Leader(command) => commands::leader::run(global, command, out).await.map_err(shown_by("status")),
         Command::Cluster(command) => commands::cluster::run(command, out),
         Command::Config(command) => commands::config::run(command, out),
         Command::Redis(command) => commands::redis::run(command, out),
