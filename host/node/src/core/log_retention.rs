@@ -10,9 +10,12 @@
 use outboard_raft::Index;
 use std::collections::VecDeque;
 
+/// The kept log is tracked in about this many parts. It can contain millions of batches.
+const KEPT_PARTS: u64 = 4_096;
+
 /// The size of the log, and what still needs it.
 pub(super) struct LogRetention {
-    /// For batches of applied entries: the last index, and the total size of all entries up to it.
+    /// For parts of the applied log: the last index, and the total size of all entries up to it.
     applied: VecDeque<(Index, u64)>,
     /// Total size of the entries that were committed since the node started, in bytes.
     committed_bytes: u64,
@@ -20,7 +23,7 @@ pub(super) struct LogRetention {
     keep_bytes: u64,
     /// Size of the entries that may be applied before the tables must be made durable, in bytes.
     unpersisted_bytes_max: u64,
-    /// Value of `committed_bytes` when the tables were last made durable because of the log.
+    /// Value of `committed_bytes` when the tables were last made durable.
     persisted_at: u64,
     snapshots_in_progress: usize,
     /// Index up to which the tables are durable.
@@ -55,6 +58,8 @@ impl LogRetention {
 
     /// The tables have applied the log up to `index`. Returns whether to make them durable now.
     pub(super) fn on_applied(&mut self, index: Index) -> bool {
+        let part = |total: u64| total / (self.keep_bytes / KEPT_PARTS).max(1);
+        self.applied.pop_back_if(|(_, total)| part(*total) == part(self.committed_bytes));
         self.applied.push_back((index, self.committed_bytes));
         let is_due = self.committed_bytes - self.persisted_at >= self.unpersisted_bytes_max;
         if is_due {
@@ -66,6 +71,11 @@ impl LogRetention {
     /// The tables are durable up to `index`. Returns the last entry that can be dropped.
     pub(super) fn on_tables_durable(&mut self, index: Index) -> Option<Index> {
         self.durable = index;
+        // The tables also become durable by themselves, when a write buffer is full.
+        let durable_parts = self.applied.partition_point(|(end, _)| *end <= index);
+        if let Some((_, total)) = self.applied.range(..durable_parts).next_back() {
+            self.persisted_at = self.persisted_at.max(*total);
+        }
         self.droppable()
     }
 
@@ -128,6 +138,31 @@ mod tests {
             assert_eq!(log.on_applied(Index(index)), index % 5 == 0, "the tables become durable every 450 bytes");
         }
         log
+    }
+
+    #[test]
+    fn tables_that_become_durable_by_themselves_are_not_asked_to_again() {
+        let mut log = LogRetention::new(0, 1_000);
+        let mut asked = Vec::new();
+        for index in 1..=20 {
+            log.on_committed(100);
+            asked.extend(log.on_applied(Index(index)).then_some(index));
+            if index == 9 {
+                log.on_tables_durable(Index(8));
+            }
+        }
+        assert_eq!(asked, [18]);
+    }
+
+    #[test]
+    fn many_small_batches_take_little_memory() {
+        let mut log = LogRetention::new(KEPT_PARTS * 1_000, u64::MAX);
+        for index in 1..=100_000 {
+            log.on_committed(100);
+            log.on_applied(Index(index));
+        }
+        assert_eq!(log.on_tables_durable(Index(100_000)), Some(Index(59_039)), "40,960 entries fill the kept log");
+        assert!(log.applied.len() as u64 <= KEPT_PARTS + 1);
     }
 
     #[test]
