@@ -65,6 +65,10 @@ const TREE: &str = "tree";
 /// while there is an old view.
 const OLD_VIEW_COMMITS: u64 = 1_000;
 
+/// Maximum number of write buffers that stay in memory although they are on disk. A buffer that is
+/// closed early is small, and must not displace a full one.
+const WRITTEN_BUFFERS_MAX: usize = 3;
+
 /// Maximum number of files to keep open for reading.
 const OPEN_FILES_MAX: usize = 256;
 
@@ -157,6 +161,8 @@ pub(crate) struct Tree {
     pub(crate) inner: AnyTree,
     pub(crate) folder: PathBuf,
     hasher: Hasher,
+    /// Maximum size of the buffers that stay in memory although they are on disk, in bytes.
+    written_bytes_max: u64,
     /// Sequence number of the next commit, or of the next change of the sorted files.
     next: SequenceNumberCounter,
     /// Views see the writes below this sequence number.
@@ -192,9 +198,9 @@ pub(crate) struct Buffers {
     open: Arc<Buffer>,
     /// The closed buffers that are not on disk yet, newest first.
     closed: Vec<Arc<Buffer>>,
-    /// The buffer that was written to disk last. A lookup there is faster than one in the files,
-    /// and keys that were written recently are often needed again.
-    written: Option<Arc<Buffer>>,
+    /// The buffers that were written to disk last, newest first and without a gap. A lookup there
+    /// is faster than one in the files, and keys that were written recently are often needed again.
+    written: Vec<Arc<Buffer>>,
 }
 
 impl Buffers {
@@ -287,7 +293,7 @@ impl Tree {
         let writing = Mutex::new(Writing {
             applied: 0,
             has_commits: false,
-            buffers: Arc::new(Buffers { open, closed: Vec::new(), written: None }),
+            buffers: Arc::new(Buffers { open, closed: Vec::new(), written: Vec::new() }),
             closed: VecDeque::new(),
             written_out: 0,
             newest: None,
@@ -298,6 +304,7 @@ impl Tree {
             inner,
             folder: folder.to_owned(),
             hasher,
+            written_bytes_max: options.write_buffer_bytes * 3 / 2,
             next,
             visible,
             writing,
@@ -432,8 +439,12 @@ impl Tree {
     /// the caller has to drop after releasing its locks, because freeing a buffer takes time.
     pub(crate) fn on_written(&self) -> Arc<Buffers> {
         let mut writing = self.writing();
-        let written = writing.closed.pop_front().map(|buffer| buffer.records);
-        let Buffers { open, closed, .. } = &*writing.buffers;
+        let mut written = Vec::from_iter(writing.closed.pop_front().map(|buffer| buffer.records));
+        let Buffers { open, closed, written: older } = &*writing.buffers;
+        written.extend(older.iter().take(WRITTEN_BUFFERS_MAX - 1).cloned());
+        while written.len() > 1 && written.iter().map(|buffer| buffer.bytes()).sum::<u64>() > self.written_bytes_max {
+            written.pop();
+        }
         let closed = closed[..closed.len() - 1].to_vec();
         let buffers = Arc::new(Buffers { open: open.clone(), closed, written });
         writing.written_out += 1;
@@ -638,6 +649,24 @@ mod tests {
             written.expect("the key is short");
             tree.write(batch);
             assert_eq!(tree.deletions(), applied % 2);
+        }
+    }
+
+    /// No file is written here, so a lookup finds only what is still in memory.
+    #[test]
+    fn a_full_buffer_stays_in_memory_after_a_small_one_but_not_after_another_full_one() {
+        let folder = tempfile::tempdir().expect("a directory");
+        let options = Options { write_buffer_bytes: 10_000, ..Options::default() };
+        let tree = Tree::open(folder.path(), &options).expect("a new tree");
+        let table = crate::Table::engine(1, 0);
+        for (key, bytes, has_first) in [(1, 10_000, true), (2, 10, true), (3, 10_000, false)] {
+            let mut batch = Batch::new(key.into());
+            batch.put(table, &[key], vec![0; bytes]).expect("the key is short");
+            tree.write(batch);
+            tree.close_buffer();
+            tree.on_written();
+            let first = tree.horizon().read(|snapshot| tree.get(snapshot, &crate::key::encode(table, &[1])));
+            assert_eq!(first.expect("reads").is_some(), has_first);
         }
     }
 
