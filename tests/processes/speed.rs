@@ -8,6 +8,7 @@ use crate::OUTBOARD;
 use outboard_sim::random::Random;
 use outboard_tests::{Cluster, ThreadTimes, free_addresses, resident_kib};
 use std::io::Write;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -141,11 +142,14 @@ fn soak() {
     println!("{operations} operations: {}; {} elections", tail(&all), cluster.settled().term() - term);
 }
 
-/// A node with 10,000 keys is measured in turn with one that grows, because machines drift.
+/// A node with 10,000 keys is measured in turn with one that grows, because machines drift. The
+/// costs are means over all rounds, so that they include the occasional flushes and merges.
 #[test]
 #[ignore = "a measurement: the cost of a SET by the number of keys, up to CURVE_KEYS"]
 fn curve() {
     const FEW: u64 = 10_000;
+    const ROUNDS: u64 = 10;
+    const OPERATIONS: u64 = 80_000;
     let most = setting("CURVE_KEYS", 20_000_000);
     let (small, _) = filled(1, FEW);
     let (large, _) = filled(1, FEW);
@@ -154,17 +158,48 @@ fn curve() {
         let new = Load { from_key: Some(present), ..SETS }.cost(&large, 1, keys - present).total();
         present = keys;
         println!("{keys} keys: {new:.1} µs for a new key, {} MiB resident", resident_kib(large.pid(1), "VmRSS") >> 10);
-        for (pipeline, operations) in [(1, 30_000), (16, 100_000)] {
-            let cost = |cluster, keys| Load { clients: 50, pipeline, keys, ..SETS }.cost(cluster, 1, operations);
-            let rounds: Vec<_> = (0..5).map(|_| [cost(&small, FEW), cost(&large, keys)]).collect();
-            let medians = |part: fn(&ThreadTimes) -> f64| {
-                [0, 1].map(|node| median(rounds.iter().map(|round| part(&round[node])).collect()))
-            };
-            let [few, many] = medians(ThreadTimes::total);
-            println!("  pipelines of {pipeline}: {many:.1} µs, {:.2} times the cost with {FEW} keys", many / few);
-            let [few, many] = medians(|times| times.0["apply"]);
-            println!("    the engine and its lookups take {many:.1} µs instead of {few:.1} µs");
+        // This displaces the new keys from the write buffers and the top level.
+        Load { keys, ..SETS }.run(&large, 1, keys.min(1_000_000));
+        await_idle(&large);
+        for pipeline in [1, 16] {
+            let nodes = [(&small, FEW), (&large, keys)];
+            let before = nodes.map(|(cluster, _)| ThreadTimes::of(cluster.pid(1)));
+            for _ in 0..ROUNDS {
+                for (cluster, keys) in nodes {
+                    read_files(&cluster.dir(1).join("tables"));
+                    Load { clients: 50, pipeline, keys, ..SETS }.run(cluster, 1, OPERATIONS);
+                }
+            }
+            await_idle(&large);
+            let [few, many] = [0, 1]
+                .map(|node| ThreadTimes::of(nodes[node].0.pid(1)).per_operation(&before[node], ROUNDS * OPERATIONS));
+            let ratio = many.total() / few.total();
+            println!("  pipelines of {pipeline}: {:.1} µs, {ratio:.2} times the cost with {FEW} keys", many.total());
+            for (thread, work) in [("apply", "the engine and its lookups"), ("tables", "flushes and merges")] {
+                println!("    {work} take {:.1} µs instead of {:.1} µs", many.0[thread], few.0[thread]);
+            }
         }
+    }
+}
+
+/// Waits until the only node uses less than a tenth of a core.
+fn await_idle(cluster: &Cluster) {
+    const INTERVAL_US: u64 = 500_000;
+    loop {
+        let before = ThreadTimes::of(cluster.pid(1));
+        std::thread::sleep(Duration::from_micros(INTERVAL_US));
+        if ThreadTimes::of(cluster.pid(1)).per_operation(&before, INTERVAL_US).total() < 0.1 {
+            return;
+        }
+    }
+}
+
+/// Brings files into the page cache. Some systems evict unused pages even if memory is free.
+fn read_files(path: &Path) {
+    match std::fs::read_dir(path) {
+        Ok(entries) => entries.flatten().for_each(|entry| read_files(&entry.path())),
+        // A merge may have removed the file.
+        Err(_) => drop(std::fs::read(path)),
     }
 }
 
