@@ -6,7 +6,7 @@
 
 use crate::OUTBOARD;
 use outboard_sim::random::Random;
-use outboard_tests::{Cluster, ThreadTimes, free_addresses, resident_kib};
+use outboard_tests::{Cluster, ThreadTimes, free_addresses, resident_kib, wait_for};
 use std::io::Write;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -200,6 +200,24 @@ fn read_files(path: &Path) {
         Ok(entries) => entries.flatten().for_each(|entry| read_files(&entry.path())),
         // A merge may have removed the file.
         Err(_) => drop(std::fs::read(path)),
+    }
+}
+
+#[test]
+#[ignore = "a measurement: the time from kill -9 of a busy single node until it answers again"]
+fn restart() {
+    for (engine, operations) in [("kv", 100_000), ("redb", 10_000)] {
+        let mut cluster = Cluster::create(OUTBOARD, 1).with_redis().with_arguments(["--engine", engine]).started();
+        cluster.leader();
+        let restart = |round: u64| {
+            SETS.run(&cluster, 1, round * operations);
+            cluster.kill(1);
+            let began = Instant::now();
+            cluster.start_node(1);
+            wait_for("a write", || (cluster.run(["put", "key", "value"]).code == Some(0)).then_some(()));
+            began.elapsed()
+        };
+        println!("{engine}: {:.1?}", (1..=5).map(restart).collect::<Vec<_>>());
     }
 }
 

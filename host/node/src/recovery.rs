@@ -194,7 +194,13 @@ impl Recovery<'_> {
             entries: tail.entries.into(),
             suspended,
         });
-        raft.map_err(|error| StartError::Corrupt(format!("the data in {}: {error}", self.dir.display())))
+        let mut raft =
+            raft.map_err(|error| StartError::Corrupt(format!("the data in {}: {error}", self.dir.display())))?;
+        // The only voter does not have to wait for a leader.
+        if raft.membership().voters.iter().eq([&self.node]) && !raft.membership().is_joint() {
+            raft.campaign();
+        }
+        Ok(raft)
     }
 
     /// Whether the tables were discarded and not replaced by a snapshot yet.

@@ -98,6 +98,9 @@ pub(crate) const STATE_HASH_TICKS: u32 = 20;
 /// The tables also become durable when much is written, and before too much of the log depends on
 /// it (`disk_space.rs`). After a restart, the node reapplies the entries that were not durable.
 pub(crate) const PERSIST_EVERY: Duration = Duration::from_secs(60);
+/// Processor time for applying entries after which the tables are made durable. A restart after a
+/// crash needs about as long to apply them again, however expensive the engine's commands are.
+pub(crate) const REPLAY_TIME_MAX: Duration = Duration::from_millis(1_500);
 /// Fewer entries are not worth a separate file, until [`PERSIST_FEW_EVERY`] has passed.
 pub(crate) const PERSIST_ENTRIES_MIN: u64 = 1_000;
 /// How often the tables are made durable if anything was applied, so that the log is not the only

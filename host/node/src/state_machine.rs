@@ -168,6 +168,11 @@ impl StateMachine {
         &self.applied_state
     }
 
+    /// The index up to which the tables are durable.
+    pub(crate) fn durable(&self) -> u64 {
+        self.store.durable()
+    }
+
     /// The engine components on this node's disk.
     pub(crate) fn component_store(&self) -> &ComponentStore {
         &self.component_store

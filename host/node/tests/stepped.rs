@@ -13,3 +13,5 @@ mod readiness;
 mod reads;
 #[path = "stepped/stalled.rs"]
 mod stalled;
+#[path = "stepped/start.rs"]
+mod start;

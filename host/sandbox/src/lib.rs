@@ -56,5 +56,5 @@ pub use limits::{
     THREAD_STACK_BYTES_MIN, VALUE_BYTES_MAX,
 };
 pub use outcome::{Done, Failure, Moment, NodeFault, Outcome, TransactionOutcome};
-pub use querier::Querier;
+pub use querier::{Querier, processor_time};
 pub use sandbox::{Sandbox, SandboxError};

@@ -215,6 +215,6 @@ enum Cost {
 
 /// Processor time that this thread has used. Unlike elapsed time, it does not include waiting for a
 /// processor.
-fn processor_time() -> Duration {
+pub fn processor_time() -> Duration {
     Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }

@@ -6,6 +6,7 @@
 
 use super::append::AppendJob;
 use super::changes::ChangeHistory;
+use super::persist::{PersistJob, ReplayTime};
 use super::{LoopMessage, LoopSender, PublishedState};
 use crate::core::{ApplyReport, Event};
 use crate::error::Halt;
@@ -14,6 +15,7 @@ use crate::settings::APPLY_BATCH_BYTES;
 use crate::state_machine::{Applied, StateMachine};
 use crate::transfer::snapshot::Staged;
 use outboard_raft::SnapshotMeta;
+use outboard_sandbox::processor_time;
 use outboard_wire::wakeups;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -60,22 +62,28 @@ impl ApplyWorker {
     }
 
     /// Runs until the queue is closed. An error of the sandbox or of the disk halts the node.
-    pub(crate) fn run(mut self, jobs: &Receiver<ApplyJob>) {
-        if let Err(halt) = self.apply_until_closed(jobs) {
+    pub(crate) fn run(mut self, jobs: &Receiver<ApplyJob>, persist: &Sender<PersistJob>) {
+        if let Err(halt) = self.apply_until_closed(jobs, persist) {
             self.loop_sender.send(LoopMessage::Halt(halt));
         }
     }
 
     /// Ends after the current batch once the queue is closed. A node that catches up may have many
     /// entries left then. They are in its log, and it applies them after its next start.
-    fn apply_until_closed(&mut self, jobs: &Receiver<ApplyJob>) -> Result<(), Halt> {
+    fn apply_until_closed(&mut self, jobs: &Receiver<ApplyJob>, persist: &Sender<PersistJob>) -> Result<(), Halt> {
+        let mut replay = ReplayTime::default();
         while let Ok(first) = jobs.recv() {
             self.on_job(first)?;
             loop {
                 match jobs.try_recv() {
                     Ok(job) => self.on_job(job)?,
                     Err(TryRecvError::Disconnected) => return Ok(()),
-                    Err(TryRecvError::Empty) if self.step()? => {}
+                    Err(TryRecvError::Empty) if self.step()? => {
+                        if replay.on_applied(self.machine.durable(), processor_time()) {
+                            // An error means that the node is stopping.
+                            persist.send(PersistJob::Now).unwrap_or_default();
+                        }
+                    }
                     Err(TryRecvError::Empty) => break,
                 }
             }

@@ -6,7 +6,7 @@
 use super::{LoopMessage, LoopSender};
 use crate::core::Event;
 use crate::error::Halt;
-use crate::settings::{PERSIST_ENTRIES_MIN, PERSIST_EVERY, PERSIST_FEW_EVERY};
+use crate::settings::{PERSIST_ENTRIES_MIN, PERSIST_EVERY, PERSIST_FEW_EVERY, REPLAY_TIME_MAX};
 use outboard_raft::Index;
 use outboard_store::{Store, StoreError};
 use std::sync::Arc;
@@ -19,11 +19,33 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// A task for the persist worker.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub(crate) enum PersistJob {
-    /// Make the tables durable now, because they hold back the compaction of too much log.
+    /// Make the tables durable now, because they hold back the compaction of too much log, or a
+    /// restart would take too long.
     Now,
     /// Make the tables durable one last time before the node stops, so that the next start has no
     /// entries to apply.
     Last,
+}
+
+/// Estimates how long it would take to apply the entries again that are not durable in the tables.
+#[derive(Default)]
+pub(super) struct ReplayTime {
+    durable: u64,
+    /// Processor time of the apply worker when the tables last became durable or were asked to.
+    since: Duration,
+}
+
+impl ReplayTime {
+    /// Returns whether to make the tables durable now. They are durable up to the index `durable`,
+    /// and the apply worker has used `processor_time` since its start.
+    pub(super) fn on_applied(&mut self, durable: u64, processor_time: Duration) -> bool {
+        let has_advanced = std::mem::replace(&mut self.durable, durable) != durable;
+        let is_due = !has_advanced && processor_time >= self.since + REPLAY_TIME_MAX;
+        if has_advanced || is_due {
+            self.since = processor_time;
+        }
+        is_due
+    }
 }
 
 /// Runs until [`PersistJob::Last`] is done or the queue is closed, as it is when the node is
@@ -69,4 +91,20 @@ pub(crate) fn persist(store: &Arc<dyn Store>, loop_sender: &LoopSender) -> Resul
 
 fn report(store: &Arc<dyn Store>, loop_sender: &LoopSender, durable: u64) {
     loop_sender.event(Event::TablesDurable { index: Index(durable), bytes: store.bytes_on_disk() });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_replay_is_prevented_unless_the_tables_become_durable_by_themselves() {
+        let mut replay = ReplayTime::default();
+        let mut is_due = |durable, halves| replay.on_applied(durable, REPLAY_TIME_MAX / 2 * halves);
+        assert!(!is_due(0, 1));
+        assert!(is_due(0, 2));
+        assert!(!is_due(0, 3), "they are being written");
+        assert!(!is_due(100, 4) && !is_due(200, 5) && !is_due(200, 6));
+        assert!(is_due(200, 7));
+    }
 }

@@ -29,7 +29,8 @@ impl Threads {
         let mut threads =
             Threads { node: node.to_owned(), persist: jobs.persist.clone(), running: Vec::new(), threads: Vec::new() };
         threads.spawn("append", move || append.run(&append_jobs));
-        threads.spawn("apply", move || apply.run(&apply_jobs));
+        let persist = jobs.persist.clone();
+        threads.spawn("apply", move || apply.run(&apply_jobs, &persist));
         threads.spawn("query", move || query.run(&queries, clock));
         threads.spawn("changes", move || changes.run());
         for worker in long_reads {

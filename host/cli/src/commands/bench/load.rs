@@ -79,10 +79,10 @@ struct Shared {
 
 impl Load {
     pub(super) fn new(clients: Vec<Client>, keys: Keys, plan: Plan) -> Load {
+        let pool = pool(plan.value_bytes);
         let began = Instant::now();
         let counted_from = began + plan.warmup;
         let ends = plan.duration.map(|duration| counted_from + duration);
-        let pool = pool(plan.value_bytes);
         let tally = Mutex::new(Tally::new());
         let issued = AtomicU64::new(0);
         let stopped = AtomicBool::new(false);
