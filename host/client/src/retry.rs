@@ -134,8 +134,9 @@ impl Inner {
     async fn attempt(self: &Arc<Self>, state: &mut CallState) -> Result<(Outcome, usize), ClientError> {
         let (pick, link, others) = self.pick();
         let connection = match link.connected() {
-            Some(connection) if pick.not_before.is_none() => connection,
-            Some(_) | None => {
+            // If all nodes are being avoided, the cluster may only have been busy for a moment.
+            Some(connection) => connection,
+            None => {
                 if let Some(time) = pick.not_before {
                     sleep_until(time.min(state.deadline)).await;
                 }
@@ -152,7 +153,7 @@ impl Inner {
             }
         };
         if state.repeat == RetryPolicy::Never
-            && link.last_response().elapsed() > IDLE
+            && (pick.not_before.is_some() || link.last_response().elapsed() > IDLE)
             && !Box::pin(ping(&connection, &link)).await
         {
             self.lock().selector.on_unresponsive(pick.node, Instant::now());
@@ -161,6 +162,8 @@ impl Inner {
         let outcome = self.attempt_once(state, &connection, &link, pick.node).await;
         if matches!(outcome, Outcome::NotSent(_) | Outcome::Lost(_)) {
             self.lock().selector.on_lost(pick.node, Instant::now());
+        } else if pick.not_before.is_some() && matches!(outcome, Outcome::Answered(_)) {
+            self.lock().selector.on_response(pick.node);
         }
         Ok((outcome, pick.node))
     }
@@ -221,7 +224,7 @@ impl Inner {
                     }
                     self.lock().selector.on_unresponsive(node, now);
                     state.response_timeout = (state.response_timeout * 2).min(RESPONSE_TIMEOUT_MAX);
-                    if may_leave {
+                    if may_leave && self.lock().selector.len() > 1 {
                         return Outcome::NoResponse;
                     }
                     wake = expires.min(now + state.response_timeout);

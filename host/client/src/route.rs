@@ -38,7 +38,7 @@ struct Node {
 pub(crate) struct Pick {
     /// Index of the node on this route.
     pub(crate) node: usize,
-    /// When to ask it, if all nodes are being avoided.
+    /// When to connect to it, if all nodes are being avoided.
     pub(crate) not_before: Option<Instant>,
 }
 

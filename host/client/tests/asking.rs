@@ -162,3 +162,11 @@ async fn a_command_is_retried_until_its_timeout_however_many_attempts_fail() {
     assert!(cluster.client(&[&node]).command(["GET", "k"]).idempotent(true).await.expect("an answer").is_ok());
     assert_eq!(node.received().len(), 51);
 }
+
+#[tokio::test]
+async fn a_slow_request_is_not_abandoned_if_there_is_no_other_node() {
+    let cluster = FakeCluster::new();
+    let node = cluster.node(1, vec![Behaviour::LateReply(":1\r\n")]).await;
+    assert_eq!(cluster.client(&[&node]).incr("n").await, Ok(1));
+    assert_eq!(node.received().len(), 1);
+}

@@ -28,6 +28,8 @@ pub enum Behaviour {
     Reply(&'static str),
     Respond(Response),
     Hint(SocketAddr, &'static str),
+    /// Replies after half a second, when the node already counts as unresponsive.
+    LateReply(&'static str),
     /// Accepts the request and never responds.
     NoReply,
     /// Closes the connection after the request has arrived.
@@ -122,6 +124,10 @@ impl FakeCluster {
                         Behaviour::Hint(leader, reply) => {
                             let hint = NodeAddress { node: 9, address: leader.to_string() };
                             send(responder, Some(hint), Response::Reply(Bytes::from_static(reply.as_bytes())));
+                        }
+                        Behaviour::LateReply(reply) => {
+                            tokio::time::sleep(Duration::from_millis(500)).await;
+                            send(responder, None, Response::Reply(Bytes::from_static(reply.as_bytes())));
                         }
                         Behaviour::NoReply => unanswered.push(responder),
                         Behaviour::Revoke => {
