@@ -239,7 +239,8 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
         Code::Unknown => (
             "the outcome is unknown",
             "The write was sent, but no response arrived, so it may have been applied. Read the key before you \
-             retry, unless it is harmless to apply the write twice.",
+             retry, unless it is harmless to apply the write twice. For a change of the cluster, the error names the \
+             command that shows the outcome.",
         ),
         Code::Unhealthy => (
             "the cluster is unhealthy",

@@ -3,9 +3,9 @@
 //!
 //! Unresponsive nodes: a node that has sent no response for a while may be dead, because the
 //! connection to a killed process stays open for several more seconds. New requests then go to
-//! another node, and so do pending requests that are safe to repeat. A write that must not be
-//! repeated keeps waiting for its own response. Before such a write is sent on a connection that
-//! has been idle, the client therefore checks that the node still responds. If the machine of
+//! another node if there is one, and so do pending requests that are safe to repeat. A write that
+//! must not be repeated keeps waiting for its own response. Before such a write is sent to an idle
+//! or avoided node, the client therefore checks that the node still responds. If the machine of
 //! a silent node reports that its port is closed, the client does not wait that long.
 //!
 //! A read-only client gets no session. It sends its commands with `RequestId::READ_ONLY`, an ID
@@ -134,7 +134,8 @@ impl Inner {
     async fn attempt(self: &Arc<Self>, state: &mut CallState) -> Result<(Outcome, usize), ClientError> {
         let (pick, link, others) = self.pick();
         let connection = match link.connected() {
-            // If all nodes are being avoided, the cluster may only have been busy for a moment.
+            // An open connection is used even if all nodes are being avoided: the cluster may only
+            // have been busy for a moment.
             Some(connection) => connection,
             None => {
                 if let Some(time) = pick.not_before {

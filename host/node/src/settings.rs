@@ -99,7 +99,7 @@ pub(crate) const STATE_HASH_TICKS: u32 = 20;
 /// it (`disk_space.rs`). After a restart, the node reapplies the entries that were not durable.
 pub(crate) const PERSIST_EVERY: Duration = Duration::from_secs(60);
 /// Processor time for applying entries after which the tables are made durable. A restart after a
-/// crash needs about as long to apply them again, however expensive the engine's commands are.
+/// crash reapplies these entries, and those that were applied during up to two flushes.
 pub(crate) const REPLAY_TIME_MAX: Duration = Duration::from_millis(1_500);
 /// Fewer entries are not worth a separate file, until [`PERSIST_FEW_EVERY`] has passed.
 pub(crate) const PERSIST_ENTRIES_MIN: u64 = 1_000;

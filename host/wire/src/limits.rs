@@ -253,7 +253,8 @@ impl MemoryBudget {
         32 * MIB + (self.total - MemoryBudget::MIN) / 4
     }
 
-    /// Size of one write buffer of the tables, in bytes. Up to five exist at a time.
+    /// Size of one write buffer of the tables, in bytes. Up to five wait for the disk, and those
+    /// that were written last take up to one and a half times this size.
     pub fn table_write_buffer(self) -> u64 {
         (self.total / 64).min(16 * MIB)
     }

@@ -23,7 +23,7 @@ pub(super) struct LogRetention {
     keep_bytes: u64,
     /// Size of the entries that may be applied before the tables must be made durable, in bytes.
     unpersisted_bytes_max: u64,
-    /// Value of `committed_bytes` when the tables were last made durable.
+    /// Value of `committed_bytes` when the tables last became durable or were asked to.
     persisted_at: u64,
     snapshots_in_progress: usize,
     /// Index up to which the tables are durable.

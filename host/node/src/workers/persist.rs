@@ -27,7 +27,7 @@ pub(crate) enum PersistJob {
     Last,
 }
 
-/// Estimates how long it would take to apply the entries again that are not durable in the tables.
+/// Estimates how long it would take to reapply the entries that are not yet durable in the tables.
 #[derive(Default)]
 pub(super) struct ReplayTime {
     durable: u64,

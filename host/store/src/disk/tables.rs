@@ -66,7 +66,7 @@ const TREE: &str = "tree";
 const OLD_VIEW_COMMITS: u64 = 1_000;
 
 /// Maximum number of write buffers that stay in memory although they are on disk. A buffer that is
-/// closed early is small, and must not displace a full one.
+/// closed early is small, so one alone would hold few of the recent keys.
 const WRITTEN_BUFFERS_MAX: usize = 3;
 
 /// Maximum number of files to keep open for reading.
@@ -79,7 +79,8 @@ pub struct Options {
     pub cache_bytes: u64,
     /// Size of a write buffer in bytes: its keys, the space for its values, and a constant for
     /// each. The open buffer, the closed ones that are not on disk yet and the current commit
-    /// together are about five times as large, unless that commit alone is larger.
+    /// together are about five times as large, unless that commit alone is larger. The buffers that
+    /// were written last stay in memory, up to one and a half times this size.
     pub write_buffer_bytes: u64,
     /// Size of a sorted file, in bytes. Merging processes about ten of them at a time, and
     /// temporarily needs their space a second time.
