@@ -32,13 +32,8 @@ fn nodes_are_upgraded_one_by_one_and_can_be_downgraded_until_all_support_the_new
     let status = cluster.status();
     assert_eq!(status.0["nodes"][0]["status"]["version"], env!("CARGO_PKG_VERSION"));
 
-    cluster.terminate(1);
-    cluster.set_environment(1, vec![("TEST_FORMAT_LEVEL".to_owned(), (NEW + 1).to_string())]);
-    cluster.start_node(1);
-    assert_eq!(cluster.wait_for_end(1), Some(7));
-    cluster.wait_for_log(1, &format!("cannot skip level {NEW}"));
-    cluster.set_environment(1, vec![("TEST_FORMAT_LEVEL".to_owned(), NEW.to_string())]);
-    cluster.start_node(1);
+    // This node skips a level.
+    restart(&mut cluster, 1, NEW + 1);
     restart(&mut cluster, 2, NEW);
     cluster.run(["put", "second", "mixed"]).ok();
     assert_eq!(format_level(&cluster), Some(OLD.into()), "n3 does not support the new format");

@@ -35,8 +35,6 @@ pub(crate) fn not_started(error: StartError) -> CliError {
         StartError::Removed { .. } => CliError::new(Code::Removed, message).help(REJOIN_HELP),
         StartError::Corrupt(_) => CliError::new(Code::Corrupt, message).help(DELETE_NOTHING),
         StartError::NewerFormat(_) => CliError::new(Code::NewerFormat, message).help(NEWER),
-        StartError::SkippedFormat { next, .. } => CliError::new(Code::NewerFormat, message)
-            .help(format!("first upgrade all nodes to a version with format level {next}, and stop them cleanly")),
         StartError::Full(_) => CliError::new(Code::DiskFull, message).help(FREE_SPACE_HELP),
         StartError::Folder { .. } => CliError::new(Code::Folder, message),
         StartError::AddressInUse(_) => {

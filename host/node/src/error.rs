@@ -49,16 +49,6 @@ pub enum StartError {
     /// one.
     #[error("{0}")]
     NewerFormat(String),
-    /// An upgrade would skip a format level. What to do: upgrade to the level `next` first.
-    #[error("the data has format level {found} and this program has {own}; an upgrade cannot skip level {next}")]
-    SkippedFormat {
-        /// The level of the data.
-        found: u8,
-        /// The highest level to which the data can be upgraded.
-        next: u8,
-        /// The level of this program.
-        own: u8,
-    },
     /// Durable data is damaged. What to do: do not delete anything. The other nodes still have the
     /// data.
     #[error("{0}")]

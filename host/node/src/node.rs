@@ -288,7 +288,7 @@ impl NodeRunner {
 fn not_restarted(error: StartError) -> Halt {
     let kind = match &error {
         StartError::Corrupt(_) => HaltKind::Corruption,
-        StartError::NewerFormat(_) | StartError::SkippedFormat { .. } => HaltKind::NewerFormat,
+        StartError::NewerFormat(_) => HaltKind::NewerFormat,
         StartError::Full(_) => HaltKind::Full,
         StartError::Locked { .. }
         | StartError::NotANode { .. }

@@ -96,16 +96,6 @@ pub(crate) fn raft_config(seed: u64, memory: MemoryBudget) -> Config {
     }
 }
 
-/// The format level of the first release, which also works with all lower levels.
-const FIRST_RELEASED_LEVEL: u8 = 3;
-
-/// Refuses an upgrade that skips a format level, because only versions with neighbouring levels are
-/// tested in one cluster.
-fn check_format_step(found: u8, own: u8) -> Result<(), StartError> {
-    let next = found.saturating_add(1).max(FIRST_RELEASED_LEVEL);
-    if own > next { Err(StartError::SkippedFormat { found, next, own }) } else { Ok(()) }
-}
-
 impl Recovery<'_> {
     /// Opens and checks the log without changing anything.
     pub(crate) fn log(&self, disk: Box<dyn Disk>, options: outboard_wal::Options) -> Result<Inspection, StartError> {
@@ -125,10 +115,6 @@ impl Recovery<'_> {
         let level_max = self.format_level_max;
         let machine = StateMachine::open(store.clone(), component_store, founders, salt, level_max, self.stopwatch)
             .map_err(|error| StartError::store(error, self.dir))?;
-        // A new cluster chooses its level together with its first engine.
-        if machine.applied_state().active.is_some() {
-            check_format_step(machine.applied_state().format_level, level_max)?;
-        }
         let (mut wal, recovered) = match log {
             // The entries of the log can't be applied to tables that were discarded.
             Inspection::Intact(sound) if self.lacks_tables(&machine) && sound.last().index > Index(0) => {

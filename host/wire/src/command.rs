@@ -27,7 +27,8 @@ pub struct Digest(pub [u8; 32]);
 ///   ([`crate::engine_change`]).
 /// - Level 3: the address of a node can change ([`AccessCommand::MemberAddress`]), and nodes run
 ///   the command PUBLISH themselves, if the engine has no command of that name.
-pub const FORMAT_LEVEL: u8 = 3;
+/// - Level 4: nodes compare the content of their tables, and an admin can step the log's time back.
+pub const FORMAT_LEVEL: u8 = 4;
 
 /// A command with the time at which the leader proposed it: the payload of one log entry.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
