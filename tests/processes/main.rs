@@ -14,6 +14,7 @@ mod demo;
 mod disks;
 mod engine_changes;
 mod engines;
+mod fixtures;
 mod import;
 mod membership;
 mod monitoring;

@@ -1,10 +1,13 @@
-//! Two versions of the program in one cluster. The newer one is the same program with a higher
-//! format level, which can only be set in a debug build.
+//! Two versions of the program in one cluster, and data of a newer version. Except in the last test,
+//! the newer version is this program with a higher format level, which only a debug build can have.
+//! `fixtures` tests the data of older versions.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Program, free_addresses, wait_for};
-use std::path::Path;
-use std::process::Command;
+use outboard_tests::{Cluster, CommandResult, Counter, Program, Writer, skip, wait_for};
+use std::collections::BTreeMap;
+use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 /// The format level of this version, and that of the newer one.
 const OLD: u8 = outboard_wire::FORMAT_LEVEL;
@@ -24,7 +27,7 @@ fn format_level(cluster: &Cluster) -> Option<u64> {
 #[test]
 fn nodes_are_upgraded_one_by_one_and_can_be_downgraded_until_all_support_the_new_format() {
     if !cfg!(debug_assertions) {
-        return println!("skipped: only a debug build can use another format level");
+        return skip("a debug build, which can use another format level");
     }
     let mut cluster = Cluster::start(OUTBOARD, 3);
     cluster.run(["put", "first", "old"]).ok();
@@ -58,40 +61,133 @@ fn nodes_are_upgraded_one_by_one_and_can_be_downgraded_until_all_support_the_new
     }
 }
 
-/// The fixture is the data directory of a node that has written every kind of stored data: values
-/// with and without expiry, sessions, a watcher, tokens, two engines, and a log that is ahead of
-/// the tables. Every later version must be able to open it.
-#[test]
-fn a_data_directory_of_the_first_format_can_be_used() {
-    let folder = tempfile::Builder::new().prefix("outboard-test-").tempdir().expect("a directory can be created");
-    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/format-1.tar.gz");
-    let mut tar = Command::new("tar");
-    let unpacked = tar.args(["-xzf", archive, "-C"]).arg(folder.path()).status().expect("tar is installed");
-    assert!(unpacked.success(), "the fixture can be unpacked");
-    let dir = folder.path().join("format-1");
-    let context = dir.join("admin.toml");
-    let authority = dir.join("ca");
-    let program = Program::new(OUTBOARD, folder.path());
-    let path = |path: &Path| path.to_str().expect("the path is valid UTF-8").to_owned();
-    // The certificates in the fixture have expired.
-    for renewed in [&context, &dir] {
-        program.run(["cluster", "renew", &path(renewed), "--ca", &path(&authority)]).ok();
-    }
-    let address = free_addresses(1)[0].to_string();
-    let text = std::fs::read_to_string(&context).expect("the context can be read");
-    std::fs::write(&context, text.replace("127.0.0.1:5511", &address)).expect("the context can be written");
+#[track_caller]
+fn assert_unknown_format(result: CommandResult, format: &str) {
+    let result = result.assert_exit(7).assert_stderr(["OB7005", format, env!("CARGO_PKG_VERSION")]);
+    assert!(!result.stderr.contains("damaged"), "{result}");
+}
 
-    let node = program.spawn(["start", "--data-dir", &path(&dir), "--listen", &address, "--disk-reserve", "0"]);
-    let run = |arguments: &[&str]| program.run(["-c", &path(&context)].into_iter().chain(arguments.iter().copied()));
-    wait_for("the node", || (run(&["status"]).code == Some(0)).then_some(()));
-    for (key, value) in [("greeting", "hello"), ("late", "tail"), ("visits", "4")] {
-        assert_eq!(run(&["get", key]).ok().text(), value, "{}", node.stderr_text());
+#[test]
+fn files_of_a_newer_format_are_refused_with_both_versions_and_stay_unchanged() {
+    let mut cluster = Cluster::start(OUTBOARD, 1);
+    cluster.run(["put", "kept", "safely"]).ok();
+    let backup = cluster.folder().join("newer.obk");
+    cluster.run(["backup", "save", backup.to_str().expect("the path is valid UTF-8")]).ok();
+    cluster.terminate(1);
+    let dir = cluster.dir(1).to_owned();
+    let with_file = |path: &std::path::Path, change: &dyn Fn(&mut Vec<u8>), check: &dyn Fn()| {
+        let original = fs::read(path).expect("the file can be read");
+        let mut newer = original.clone();
+        change(&mut newer);
+        fs::write(path, &newer).expect("the file can be written");
+        check();
+        assert!(fs::read(path).expect("the file can be read") == newer, "{} is unchanged", path.display());
+        fs::write(path, original).expect("the file can be written");
+    };
+    let node_refuses = || {
+        assert_unknown_format(cluster.try_start(1), "format 9");
+        assert_unknown_format(
+            cluster.program().run(["recover".as_ref(), "plan".as_ref(), dir.as_os_str()]),
+            "format 9",
+        );
+    };
+    with_file(&dir.join("node.toml"), &|file| *file = b"format = 9\nunknown = true\n".to_vec(), &node_refuses);
+    let raise_log_format = |file: &mut Vec<u8>| {
+        file[8] = 9;
+        file[12..16].fill(0);
+        let checksum = crc32c(&file[..64]);
+        file[12..16].copy_from_slice(&checksum.to_le_bytes());
+    };
+    with_file(&dir.join("log/00000001.wal"), &raise_log_format, &node_refuses);
+    with_file(&backup, &|file| file[15] = 9, &|| {
+        let verify = ["backup".as_ref(), "verify".as_ref(), backup.as_os_str()];
+        assert_unknown_format(cluster.program().run(verify), "format 9");
+    });
+    cluster.start_node(1);
+    assert_eq!(cluster.run(["get", "kept", "--timeout", "100s"]).ok().text(), "safely");
+}
+
+/// The checksum of the log's headers.
+fn crc32c(bytes: &[u8]) -> u32 {
+    let step = |crc: u32, _| (crc >> 1) ^ (0x82f6_3b78 * (crc & 1));
+    !bytes.iter().fold(!0, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), step))
+}
+
+/// Replaces the program of a real release under load, with that release's command line as the
+/// client. On the way, one node goes back to the release.
+///
+/// `RELEASED_PROGRAM=/path/to/outboard cargo test --test processes rolling -- --ignored --nocapture`
+#[test]
+#[ignore = "needs the program of an earlier release"]
+fn a_rolling_upgrade_from_a_released_program_fails_no_request() {
+    let released = std::env::var("RELEASED_PROGRAM").expect("RELEASED_PROGRAM is the path of a released program");
+    let mut cluster = Cluster::start(&released, 3);
+    let level = format_level(&cluster);
+    let writer = Writer::start(&cluster);
+    let counter = Counter::start(&cluster, "counted");
+    let is_stopped = Arc::new(AtomicBool::new(false));
+    let rounds = Arc::new(AtomicUsize::new(0));
+    let client = {
+        let program = Program::new(&released, cluster.folder());
+        let context = cluster.context().to_str().expect("the path is valid UTF-8").to_owned();
+        let (is_stopped, rounds) = (is_stopped.clone(), rounds.clone());
+        std::thread::spawn(move || {
+            let run = |line: &[&str]| program.run([&["-c", &context, "--timeout", "60s"], line].concat()).ok();
+            let mut written = BTreeMap::new();
+            while !is_stopped.load(Ordering::Relaxed) {
+                let round = (rounds.load(Ordering::Relaxed) + 1).to_string();
+                let key = format!("command-line/{round}");
+                run(&["put", &key, &round]);
+                assert_eq!(run(&["get", &key]).text(), round);
+                assert_eq!(run(&["call", "INCR", "rounds"]).text().trim_start_matches("(integer) "), round);
+                written.insert(key, round);
+                rounds.fetch_add(1, Ordering::Relaxed);
+            }
+            written
+        })
+    };
+    let serve_for_a_while = |cluster: &Cluster| {
+        wait_for("a healthy cluster", || (cluster.run(["status"]).code == Some(0)).then_some(()));
+        let before = rounds.load(Ordering::Relaxed);
+        wait_for("the client", || (rounds.load(Ordering::Relaxed) >= before + 5 || client.is_finished()).then_some(()));
+        writer.wait_for_more(500);
+        for line in [["member", "list"], ["engine", "list"], ["token", "list"], ["client", "list"]] {
+            cluster.run(line).ok();
+        }
+    };
+    let replace = |cluster: &mut Cluster, n: usize, program: &str| {
+        assert_eq!(cluster.terminate(n), Some(0));
+        cluster.set_program(n, program);
+        cluster.start_node(n);
+        serve_for_a_while(cluster);
+    };
+    serve_for_a_while(&cluster);
+    replace(&mut cluster, 1, OUTBOARD);
+    replace(&mut cluster, 2, OUTBOARD);
+    // Each version leads the other one, and the engine changes in the mixed cluster.
+    for leader in ["n1", "n3", "n2"] {
+        cluster.run(["leader", "transfer", leader, "--timeout", "60s"]).ok();
+        serve_for_a_while(&cluster);
     }
-    run(&["get", "gone"]).assert_exit(3);
-    let ttl_ms = run(&["call", "PTTL", "forever"]).ok().text().trim_start_matches("(integer) ").parse::<i64>();
-    assert!(ttl_ms.is_ok_and(|ttl_ms| ttl_ms > 0), "the key expires in the year 2100");
-    assert!(run(&["call", "INCR", "visits"]).ok().text().ends_with('5'));
-    assert!(run(&["token", "list"]).ok().text().contains("t-65d826fqc4m2g"));
-    let engines = run(&["engine", "list"]).ok().text().to_owned();
-    assert!(engines.contains("kv-basic 0.1.0") && engines.contains("1/1 ready"), "{engines}");
+    cluster.run(["engine", "upgrade", "redb", "--trial", "0", "--timeout", "110s"]).ok();
+    replace(&mut cluster, 2, &released);
+    assert_eq!(cluster.status().0["format_level"].as_u64(), level);
+    replace(&mut cluster, 2, OUTBOARD);
+    replace(&mut cluster, 3, OUTBOARD);
+    wait_for("the new format level", || (cluster.status().0["format_level"] == OLD).then_some(()));
+    serve_for_a_while(&cluster);
+
+    is_stopped.store(true, Ordering::Relaxed);
+    let mut written = client.join().expect("no command of the released program has failed");
+    written.extend(writer.finish_without_errors());
+    let mut counted = counter.finish();
+    assert!(counted.errors.is_empty(), "{:?}", counted.errors);
+    counted.numbers.sort_unstable();
+    assert!(counted.numbers.iter().copied().eq(1..=counted.numbers.len() as i64), "each increment is applied once");
+    cluster.settled();
+    cluster.assert_has_keys(&written);
+    assert!(cluster.all().into_iter().all(|n| !cluster.log(n).contains("diverged")));
+    println!("{} writes and {} increments, none failed or lost", written.len(), counted.numbers.len());
+    cluster.terminate(1);
+    cluster.try_start(1).assert_exit(7);
 }

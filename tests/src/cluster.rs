@@ -45,6 +45,8 @@ struct Node {
     arguments: Vec<OsString>,
     /// Environment variables of the node.
     environment: Vec<(String, String)>,
+    /// The program of the node, if it is not that of the cluster.
+    program: Option<Program>,
     process: Option<Child>,
 }
 
@@ -86,6 +88,7 @@ impl Cluster {
                 redis: None,
                 arguments: Vec::new(),
                 environment: Vec::new(),
+                program: None,
                 process: None,
             }
         };
@@ -148,6 +151,11 @@ impl Cluster {
         self.node_mut(n).environment = environment;
     }
 
+    /// Makes a node run another program from its next start on. Clients keep using the cluster's.
+    pub fn set_program(&mut self, n: usize, program: &str) {
+        self.node_mut(n).program = Some(Program::new(program, self.folder.path()));
+    }
+
     /// Starts all nodes and waits for a leader.
     pub fn started(mut self) -> Cluster {
         self.start_all();
@@ -171,7 +179,7 @@ impl Cluster {
 
     /// Starts a node with the cluster's engine and redirects its output to its log file.
     pub fn start_node(&mut self, n: usize) {
-        let mut command = self.program.command();
+        let mut command = self.node(n).program.as_ref().unwrap_or(&self.program).command();
         command.arg("start").arg("--data-dir").arg(&self.node(n).dir);
         if let Some(engine) = &self.engine {
             command.args(["--engine", engine]);

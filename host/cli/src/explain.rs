@@ -205,9 +205,9 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
         ),
         Code::NewerFormat => (
             "this version cannot use the format of the data",
-            "Nothing was changed. If the data has a higher format level than this version, start the node with the \
-             version that the other nodes run. If the upgrade would skip a format level, first upgrade all nodes to a \
-             version with the level that the error names.",
+            "The data is not damaged, and nothing was changed. The error names the format of the data and the version \
+             of this program. Use the version that the other nodes run or that wrote the data, or a later one. Every \
+             version reads what earlier releases have stored.",
         ),
         Code::Corrupt => (
             "data on disk is damaged",

@@ -7,7 +7,7 @@ use outboard_node::formation::FormError;
 use outboard_node::{Halt, HaltKind, StartError};
 
 const REJOIN_HELP: &str = "to join again, delete the data directory and run: outboard join HOST:PORT TOKEN";
-const NEWER: &str = "start the node with the version that the other nodes run, or a later one";
+const NEWER: &str = "start the node with the version that the other nodes run, or with the one that wrote the data";
 const FREE_SPACE_HELP: &str = "free some disk space and start the node again";
 const DELETE_NOTHING: &str = "do not delete anything; see outboard explain OB8001";
 
@@ -22,6 +22,14 @@ pub(crate) fn not_formed(error: FormError) -> CliError {
     }
 }
 
+/// The error for stored data in a format that this version cannot read.
+pub(crate) fn unknown_format(message: String, advice: &str) -> CliError {
+    let version = env!("CARGO_PKG_VERSION");
+    let level = outboard_wire::FORMAT_LEVEL;
+    CliError::new(Code::NewerFormat, message)
+        .help(format!("this is outboard {version}, with format level {level}; {advice}"))
+}
+
 /// Converts the error of a node that did not start.
 pub(crate) fn not_started(error: StartError) -> CliError {
     let message = error.to_string();
@@ -34,7 +42,7 @@ pub(crate) fn not_started(error: StartError) -> CliError {
         }
         StartError::Removed { .. } => CliError::new(Code::Removed, message).help(REJOIN_HELP),
         StartError::Corrupt(_) => CliError::new(Code::Corrupt, message).help(DELETE_NOTHING),
-        StartError::NewerFormat(_) => CliError::new(Code::NewerFormat, message).help(NEWER),
+        StartError::NewerFormat(_) => unknown_format(message, NEWER),
         StartError::Full(_) => CliError::new(Code::DiskFull, message).help(FREE_SPACE_HELP),
         StartError::Folder { .. } => CliError::new(Code::Folder, message),
         StartError::AddressInUse(_) => {
@@ -52,7 +60,7 @@ pub(crate) fn halted(halt: Halt) -> CliError {
     match halt.kind {
         HaltKind::Corruption => CliError::new(Code::Corrupt, message).help(DELETE_NOTHING),
         HaltKind::Removed => CliError::new(Code::Removed, message).help(REJOIN_HELP),
-        HaltKind::NewerFormat => CliError::new(Code::NewerFormat, message).help(NEWER),
+        HaltKind::NewerFormat => unknown_format(message, NEWER),
         HaltKind::Full => CliError::new(Code::DiskFull, message).help(FREE_SPACE_HELP),
         HaltKind::Disk | HaltKind::Machine => CliError::new(Code::Halted, message).help("outboard explain OB1009"),
     }

@@ -161,9 +161,9 @@ impl From<WalError> for Halt {
         let kind = match &error {
             WalError::Corrupt { .. } => HaltKind::Corruption,
             WalError::Full { .. } => HaltKind::Full,
+            WalError::Version { .. } => HaltKind::NewerFormat,
             WalError::Locked { .. }
             | WalError::OtherCluster { .. }
-            | WalError::Version { .. }
             | WalError::NotInLog { .. }
             | WalError::Io { .. }
             | WalError::Halted => HaltKind::Disk,

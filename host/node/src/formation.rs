@@ -28,6 +28,7 @@
 //!
 //! These values in `node.toml` change:
 //!
+//! - `format` rises when the directory of the first release is migrated.
 //! - `address` is the address that this node has last told the cluster (`own_address.rs`).
 //! - `incarnation` counts how often the cluster was recovered by hand.
 //! - `begun` is set at the first start, once the log exists. If the log is missing later, it was
@@ -57,6 +58,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 const FORMAT: u32 = 2;
 /// The previous version, which can still be read. It names this node only in the list of members.
 const FORMAT_BEFORE: u32 = 1;
+/// The same format, in a directory that was migrated from the first release (`migration.rs`). The
+/// number keeps out the releases that would misread its log or its tables.
+const FORMAT_MIGRATED: u32 = 3;
 const NODE_FILE: &str = "node.toml";
 const REMOVED_FILE: &str = "removed";
 /// The directory with the node's certificate and key.
@@ -322,6 +326,12 @@ struct NodeFile {
     diverged: Option<DivergedFile>,
 }
 
+/// What `node.toml` has in every format.
+#[derive(Deserialize)]
+struct FormatOnly {
+    format: u32,
+}
+
 /// A [`Divergence`] in `node.toml`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -424,13 +434,17 @@ impl DataFolder {
             }
             Err(source) => return Err(StartError::Folder { path, source }),
         };
-        let file: NodeFile = toml::from_str(&text).map_err(|error| not_a_node(format!("node.toml: {error}")))?;
-        if !(FORMAT_BEFORE..=FORMAT).contains(&file.format) {
-            let found = file.format;
-            return Err(not_a_node(format!(
-                "node.toml has format {found}, but this version of outboard supports only {FORMAT_BEFORE} to {FORMAT}"
+        let invalid = |error| not_a_node(format!("node.toml: {error}"));
+        // Another format may have other fields.
+        let FormatOnly { format } = toml::from_str(&text).map_err(invalid)?;
+        if !(FORMAT_BEFORE..=FORMAT_MIGRATED).contains(&format) {
+            return Err(StartError::NewerFormat(format!(
+                "{} has format {format}, but this version of outboard supports only {FORMAT_BEFORE} to \
+                 {FORMAT_MIGRATED}",
+                path.display()
             )));
         }
+        let file: NodeFile = toml::from_str(&text).map_err(invalid)?;
         let cluster: ClusterId = file
             .cluster
             .parse()
@@ -529,6 +543,12 @@ impl DataFolder {
         let note =
             note.map(|note| toml::Value::try_from(note).expect("TOML can represent every field of a divergence"));
         self.change("diverged", note)
+    }
+
+    /// Records that the directory is migrated from the first release, so that older releases refuse
+    /// it.
+    pub(crate) fn mark_migrated(&self) -> Result<(), StartError> {
+        self.change("format", Some(toml::Value::Integer(FORMAT_MIGRATED.into())))
     }
 
     /// Changes or removes a value in `node.toml`.
@@ -686,7 +706,7 @@ mod tests {
         let text = format!("format = 1\ncluster = \"{}\"\nnode = 1\n{members}", formed.cluster);
         std::fs::write(&path, &text).expect("writable");
         assert_eq!(DataFolder::open(&formed.node_dirs[0]).expect("a node").own.name, "oslo");
-        std::fs::write(&path, text.replace("format = 1", "format = 9")).expect("writable");
-        assert!(matches!(DataFolder::open(&formed.node_dirs[0]), Err(StartError::NotANode { .. })));
+        std::fs::write(&path, text.replace("format = 1", "format = 9\nunknown = 1")).expect("writable");
+        assert!(matches!(DataFolder::open(&formed.node_dirs[0]), Err(StartError::NewerFormat(_))));
     }
 }

@@ -30,6 +30,7 @@
 //! - [`gateway`]: the interface through which listeners for other protocols, such as Redis, send
 //!   requests.
 //! - [`recovery`]: opens the log and the tables at startup and repairs what it can.
+//! - [`migration`]: converts the tables of the first release at startup.
 //! - [`stepped`]: the same node without threads, for the simulator.
 //! - [`backup`]: the format of backups, and the creation of a new cluster from one.
 //! - [`formation`]: the layout of the data directory, and the creation of the directories of a new
@@ -61,6 +62,7 @@ pub mod formation;
 mod gateway;
 mod inspect;
 mod keys;
+mod migration;
 mod node;
 mod own_address;
 mod pacing;

@@ -81,6 +81,9 @@ impl Durability {
     }
 }
 
+/// The lowest format level of a release that can be in one cluster with this version.
+pub(crate) const RELEASED_LEVEL_MIN: u8 = 3;
+
 /// Interval between two ticks of the core. All values in ticks refer to it.
 pub(crate) const TICK: Duration = Duration::from_millis(50);
 /// A follower starts an election after 12 to 24 ticks (600 to 1200 ms) without a message from the

@@ -16,6 +16,7 @@
 //! | `engine_change` | conversions, switches, and returns to the old engine |
 //! | `access` | members, tokens and clients |
 //! | `full_disks` | refuses commands that add data while the disk of a voter is full |
+//! | `level_zero` | the rules for entries of the first release |
 //! | `batch` | the results of a batch, and which part of an outcome enters the hash chain |
 
 mod access;
@@ -24,9 +25,11 @@ mod commands;
 mod engine_change;
 mod engines;
 mod full_disks;
+mod level_zero;
 
 use crate::command_costs::CommandCosts;
 use crate::component_store::ComponentStore;
+use crate::control::level_zero::LevelZero;
 use crate::control::{AppliedState, Chain, Control, InitialMembers, Sessions, Watchers};
 use crate::error::Halt;
 use crate::reply::{CommittedEntry, ReplyHandle};
@@ -104,6 +107,7 @@ pub(crate) struct StateMachine {
     control: Control,
     sessions: Sessions,
     watchers: Watchers,
+    level_zero: LevelZero,
     /// What commands cost on this node, for the core.
     command_costs: Arc<CommandCosts>,
     /// The running instance of the engine; `None` while its component is missing, and before the
@@ -150,6 +154,7 @@ impl StateMachine {
             control,
             sessions,
             watchers,
+            level_zero: LevelZero::load(&*view)?,
             command_costs: Arc::default(),
             applier: None,
             standby: None,
@@ -262,7 +267,8 @@ impl StateMachine {
         chain.begin(&self.applied_state.chain, index.0, outcome, &text);
         let moment = LogMoment { index: index.0, time_ms: self.applied_state.time_ms };
         self.after_command(moment, chain, batch)?;
-        self.applied_state.chain = chain.end();
+        // `control/level_zero.rs` explains why level 0 has no hash chain.
+        self.applied_state.chain = if self.applied_state.format_level == 0 { [0; 32] } else { chain.end() };
         batch.state_hashes.push(StateHash { index: index.0, hash: self.applied_state.chain });
         batch.replies.push((reply, response));
         Ok(())
@@ -294,6 +300,9 @@ impl StateMachine {
         self.watchers.expire(self.applied_state.time_ms);
         let at =
             Moment { index: index.0, time_ms: self.applied_state.time_ms, seed: SplitMix64::mix(index.0 ^ self.salt) };
+        if self.apply_level_zero(level, at, &stamped.command, batch)? {
+            return Ok((outcome::EMPTY, Response::Done));
+        }
         match &stamped.command {
             Command::Engine(arguments) => self.engine_command(at, arguments, batch),
             Command::SessionCommand { id, owner, arguments } => {
@@ -367,6 +376,7 @@ impl StateMachine {
         if !batch.replies.is_empty() {
             self.sessions.save(&mut batch.txn)?;
             self.watchers.save(&mut batch.txn)?;
+            self.level_zero.save(&mut batch.txn)?;
             self.applied_state.save(&mut batch.txn)?;
             self.store.commit(batch.txn.into_batch(index.0))?;
         }
@@ -409,6 +419,7 @@ impl StateMachine {
         self.control = Control::load(&*view, &state, &self.initial_members)?;
         self.sessions = Sessions::load(&*view)?;
         self.watchers = Watchers::load(&*view)?;
+        self.level_zero = LevelZero::load(&*view)?;
         self.applied_state = state;
         self.applier = None;
         self.standby = None;

@@ -23,6 +23,7 @@
 use crate::component::Component;
 use crate::host::Tables;
 use crate::instance::{CallBudget, Instance};
+use crate::level_zero;
 use crate::limits::{Limits, WARM_FUEL_PART, WARM_MEMORY_BYTES_MAX};
 use crate::outcome::{CallError, Done, Failure, Moment, NodeFault, Outcome, TransactionOutcome};
 use crate::sandbox::Sandbox;
@@ -37,6 +38,8 @@ pub struct Applier {
     component: Arc<Component>,
     generation: u32,
     limits: Limits,
+    /// The limits to return to, while those of format level 0 apply.
+    usual_limits: Option<Limits>,
     warm: Option<Instance>,
     spares: Arc<Spares>,
     /// Takes the place of the caller's transaction while the instance uses that one.
@@ -66,6 +69,7 @@ impl Applier {
             component,
             generation,
             limits: sandbox.limits().clone(),
+            usual_limits: None,
             warm: None,
             spares: sandbox.spares().clone(),
             placeholder: None,
@@ -73,6 +77,16 @@ impl Applier {
             fuel_by_command: Vec::new(),
             reported: Some(Vec::new()),
             detail: None,
+        }
+    }
+
+    /// Selects the prices and limits for the next entries: those of format level 0, or the current
+    /// ones.
+    pub fn set_level_zero(&mut self, is_level_zero: bool) {
+        if is_level_zero != self.usual_limits.is_some() {
+            let limits = self.usual_limits.take().unwrap_or_else(|| level_zero::limits(&self.limits));
+            self.usual_limits = Some(std::mem::replace(&mut self.limits, limits)).filter(|_| is_level_zero);
+            self.warm = None;
         }
     }
 
@@ -235,6 +249,7 @@ impl Applier {
             Some(Spare { instance, is_open: false }) => instance.with_generation(self.generation),
             None => Instance::start(&self.component, self.generation, &self.limits)?,
         };
+        instance.set_level_zero(self.usual_limits.is_some());
         let tables = take_tables(&mut self.placeholder, txn);
         let (tables, opened) = instance.open(tables, CallBudget::fuel(self.limits.open_fuel));
         restore_tables(&mut self.placeholder, txn, tables);
@@ -255,6 +270,7 @@ impl Applier {
         let mut done = Vec::with_capacity(calls.len());
         let mut reply_bytes = 0;
         let mut fuel_left = fuel;
+        let is_level_zero = self.usual_limits.is_some();
         for (place, call) in calls.iter().enumerate() {
             let changes = txn.changes();
             let ended = self.call(&mut instance, txn, CallBudget::fuel(fuel_left), call);
@@ -264,12 +280,13 @@ impl Applier {
                 Some(fuel) => *fuel += used,
                 None => self.fuel_by_command.push(used),
             }
-            fuel_left = instance.fuel_left();
+            fuel_left = if is_level_zero { fuel } else { instance.fuel_left() };
             run.refused_memory |= instance.was_refused_memory();
             run.outcome = match ended {
                 Ok(Outcome::Reply(reply)) => {
                     reply_bytes += reply.len();
-                    if reply_bytes <= ENTRY_REPLY_BYTES_MAX {
+                    if reply_bytes <= if is_level_zero { level_zero::REPLIES_BYTES_MAX } else { ENTRY_REPLY_BYTES_MAX }
+                    {
                         let wrote = txn.changes() > changes;
                         let changed = instance.take_changed();
                         done.push(Done { reply, wrote, changed });

@@ -10,6 +10,7 @@
 
 use crate::host::{CHANGED_BYTES_MAX, Host, KEY_OVERHEAD, Phase, REPORTED_BYTES_MAX, Tables};
 use crate::index;
+use crate::level_zero;
 use crate::limits::{INDEXED_KEY_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX, price};
 use crate::outcome::{CallError, Failure, Moment};
 use bytes::Bytes;
@@ -434,6 +435,10 @@ fn delete(mut guest: Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<(boo
     if guest.data().phase != Phase::Apply {
         return stop(guest, Failure::ReadOnly);
     }
+    if guest.data().is_level_zero {
+        charge(&mut guest, price::WRITE, key.len())?;
+        return writing(guest, |guest, transaction| Ok((transaction.delete(table, key.as_le_slice(guest))?,)));
+    }
     let found = find(&mut guest, table, key)?.is_some();
     if found {
         remove(guest, table, key)?;
@@ -476,8 +481,9 @@ fn writing<T>(
     let written = write(&guest, &mut transaction);
     let command_bytes = transaction.command_bytes();
     guest.data_mut().tables = Tables::Transaction(transaction);
+    let bytes_max = if guest.data().is_level_zero { level_zero::WRITE_BYTES_MAX } else { ENTRY_WRITE_BYTES_MAX };
     match written {
-        Ok(_) if command_bytes > ENTRY_WRITE_BYTES_MAX => stop(guest, Failure::TooLarge),
+        Ok(_) if command_bytes > bytes_max => stop(guest, Failure::TooLarge),
         Ok(answer) => Ok(answer),
         Err(error) => stop(guest, error),
     }
@@ -489,12 +495,14 @@ fn scan(
     table: Table,
     (_, start, end, limit, reverse): &ScanParams,
 ) -> Called<Vec<(Bytes, Bytes)>> {
-    let limit = affordable(guest, *limit)?;
+    let is_level_zero = guest.data().is_level_zero;
+    let limit = if is_level_zero { *limit as usize } else { affordable(guest, *limit)? };
     let start_bytes = start.as_le_slice(&*guest);
     let end_bytes = end.as_ref().map(|end| end.as_le_slice(&*guest));
     match guest.data().tables.scan(table, start_bytes, end_bytes, limit, *reverse) {
         Ok((page, passed)) => {
             let bytes = page.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
+            let bytes = bytes + if is_level_zero { page.len() * level_zero::RECORD_BYTES } else { 0 };
             let records = u64::try_from(page.len() + passed).expect("a page and an entry's writes are bounded");
             charge(guest, price::SCAN + records * price::RECORD, start.len() + bytes)?;
             Ok(page)
@@ -583,6 +591,7 @@ fn cut(text: &str) -> &str {
 /// ends.
 fn charge(guest: &mut Guest<'_>, price: u64, bytes: usize) -> Called<()> {
     let price = price + u64::try_from(bytes).unwrap_or(u64::MAX) / price::BYTES_PER_FUEL;
+    let price = if guest.data().is_level_zero { level_zero::price(bytes) } else { price };
     match guest.get_fuel()?.checked_sub(price) {
         Some(left) => guest.set_fuel(left),
         None => {

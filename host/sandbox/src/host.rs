@@ -15,6 +15,8 @@ pub(crate) struct Host {
     /// Name of the engine, for log lines.
     pub(crate) engine: Arc<str>,
     pub(crate) generation: u32,
+    /// Whether the prices and limits of format level 0 apply (`level_zero.rs`).
+    pub(crate) is_level_zero: bool,
     pub(crate) phase: Phase,
     pub(crate) tables: Tables,
     pub(crate) memory: Memory,
@@ -142,6 +144,7 @@ impl Host {
         Host {
             engine,
             generation,
+            is_level_zero: false,
             phase: Phase::Describe,
             tables: Tables::Closed,
             memory: Memory { bytes: 0, bytes_max: memory_bytes_max, refused: false },

@@ -108,6 +108,11 @@ impl Instance {
         self
     }
 
+    /// Selects the prices and limits of format level 0, or the current ones.
+    pub(crate) fn set_level_zero(&mut self, is_level_zero: bool) {
+        self.store.data_mut().is_level_zero = is_level_zero;
+    }
+
     /// Lets the engine fill its caches from `tables`, which are always returned.
     pub(crate) fn open(&mut self, tables: Tables, budget: CallBudget) -> (Tables, Result<(), CallError>) {
         self.begin(Phase::Open, tables, budget);

@@ -37,6 +37,7 @@ mod converter;
 mod host;
 mod index;
 mod instance;
+mod level_zero;
 mod limits;
 mod manifest;
 mod outcome;

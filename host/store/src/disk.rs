@@ -19,6 +19,7 @@ mod arena;
 mod buffer;
 mod directory;
 mod error;
+mod fjall;
 mod gaps;
 mod tables;
 #[cfg(test)]
@@ -26,6 +27,7 @@ mod tests;
 mod view;
 mod worker;
 
+pub use fjall::{FjallTables, Replacement};
 pub use tables::Options;
 
 use std::{

@@ -40,7 +40,7 @@ mod page;
 mod store;
 mod transaction;
 
-pub use disk::{DiskStore, Options};
+pub use disk::{DiskStore, FjallTables, Options, Replacement};
 pub use error::StoreError;
 pub use key::KEY_BYTES_MAX;
 pub use memory::MemoryStore;

@@ -8,7 +8,7 @@
 
 use crate::access::AccessCommand;
 use crate::codec::{self, Blob, CodecError};
-use crate::numbered;
+use crate::{level_zero, numbered};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
@@ -23,6 +23,7 @@ pub struct Digest(pub [u8; 32]);
 /// Every change to the meaning or the encoding of stored data gets a new level, and takes effect
 /// only when the cluster uses that level.
 ///
+/// - Level 0: the first release ([`crate::level_zero`]). Its entries are only read.
 /// - Level 2: engines have named layouts ([`Layout`]), and a change of the engine can be reversed
 ///   ([`crate::engine_change`]).
 /// - Level 3: the address of a node can change ([`AccessCommand::MemberAddress`]), and nodes run
@@ -383,6 +384,7 @@ impl TimestampedCommand<'_> {
     /// entry was written with or, if that is higher, the level that it sets.
     pub fn level_of(payload: &[u8]) -> u8 {
         match payload {
+            _ if level_zero::is_entry(payload) => 0,
             [written, number::FORMAT_LEVEL, begun, ..] => *written.max(begun),
             [written, ..] => *written,
             [] => 0,
@@ -392,6 +394,9 @@ impl TimestampedCommand<'_> {
     /// Whether an entry may need another engine than those in use: the first engine, an upgrade, or
     /// the beginning of a conversion.
     pub fn is_engine_change(payload: &[u8]) -> bool {
+        if level_zero::is_entry(payload) {
+            return level_zero::is_engine_change(payload);
+        }
         matches!(payload, [_, number::INIT_ENGINE | number::UPGRADE | number::ENGINE_CONVERT, ..])
     }
 
@@ -421,6 +426,9 @@ impl TimestampedCommand<'_> {
     /// Decodes an entry without copying its arguments. Do not use the result if the entry needs a
     /// higher format level than this program supports: see [`TimestampedCommand::level_of`].
     pub fn decode(payload: &[u8]) -> Result<TimestampedCommand<'_>, CodecError> {
+        if level_zero::is_entry(payload) {
+            return level_zero::decode(payload);
+        }
         if let [1, body @ ..] = payload
             && let [number::INIT_ENGINE | number::ENGINE_STAGE, ..] = body
         {

@@ -18,6 +18,7 @@ mod codec;
 pub mod command;
 pub mod engine_change;
 pub mod gateway;
+pub mod level_zero;
 pub mod limits;
 pub mod metrics;
 mod numbered;

@@ -14,6 +14,7 @@ use crate::component_store;
 use crate::control::{AppliedState, Control, FullDisks};
 use crate::error::StartError;
 use crate::formation::{self, AUTHORITY, FirstNodeSetup, FormError, IDENTITY, NodeSpec};
+use crate::settings::RELEASED_LEVEL_MIN;
 use outboard_identity::{ClusterId, Credentials};
 use outboard_raft::{HardState, Membership, NodeId, Position, Term};
 use outboard_store::{DiskStore, Store, StoreError, Transaction};
@@ -195,8 +196,8 @@ fn control_records<R: Read>(
             layouts: info.layouts.clone(),
         }),
         full_disks: FullDisks::default(),
-        // The cluster is new, so it has no older members, however old the backup is.
-        format_level: info.format_level.max(FORMAT_LEVEL - 1),
+        // The level rises as soon as the node runs. Until then, any release can start it.
+        format_level: info.format_level.max(RELEASED_LEVEL_MIN),
         ..AppliedState::genesis(Membership::default())
     };
     let mut txn = Transaction::new(store.view());

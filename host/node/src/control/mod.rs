@@ -15,6 +15,7 @@
 //! | 7 | name of the client | client: role, whether it is revoked |
 //! | 8 | first index (8 bytes, big-endian) | `EngineChange`: engines, progress, end |
 //! | 8 | `generation` | the last generation that was used (4 bytes, big-endian) |
+//! | 103, 104 | number (8 bytes, big-endian) | session or watcher of format level 0 ([`level_zero`]) |
 //!
 //! Every value begins with a byte for the version of the record, except `next` and
 //! `generation`, whose formats never change. Enums are stored as explicit numbers. `formats.rs`
@@ -39,6 +40,7 @@ mod engine_changes;
 mod formats;
 mod full_disks;
 mod leases;
+pub(crate) mod level_zero;
 mod sessions;
 mod state_hashes;
 mod upgrade;

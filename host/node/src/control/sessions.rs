@@ -15,6 +15,7 @@ use bytes::Bytes;
 use outboard_store::{StoreError, Table, Transaction, View};
 use outboard_wire::client::Response;
 use outboard_wire::command::{Owner, RequestId};
+use outboard_wire::level_zero::NO_OWNER;
 use outboard_wire::limits::{
     SESSION_IDLE_MS_MAX, SESSION_OUTSTANDING_MAX, SESSION_REPLY_BYTES_MAX, SESSIONS_MAX, SESSIONS_PER_CLIENT_MAX,
     SESSIONS_REPLY_BYTES_MAX,
@@ -152,6 +153,21 @@ impl Sessions {
         Response::SessionOpened { session: id }
     }
 
+    /// Adds a session of format level 0, with its replies in order. It belongs to the first client
+    /// that sends a request in it.
+    pub(super) fn adopt(
+        &mut self,
+        id: u64,
+        used_ms: u64,
+        acked_below: u64,
+        replies: impl Iterator<Item = (u64, Option<Response>)>,
+    ) {
+        let replies: VecDeque<_> =
+            replies.map(|(sequence, kept)| (sequence, kept.as_ref().map(KeptReply::of))).collect();
+        let bytes = replies.iter().map(|(_, kept)| size(kept)).sum();
+        self.open.insert(id, NO_OWNER, used_ms, Session { acked_below, replies, bytes });
+    }
+
     /// Closes a session if it belongs to `owner`.
     pub(crate) fn close(&mut self, id: u64, owner: &Owner, now_ms: u64) {
         if self.open.get(id, owner, now_ms).is_some() {
@@ -167,7 +183,12 @@ impl Sessions {
             let text = format!("request {sequence} is invalid: it acknowledges all replies below {settled_below}");
             return Lookup::Answered(Response::Invalid(text));
         }
-        let asked = self.open.change(id.session, owner, now_ms, |session| session.on_request(id));
+        let mut asked = self.open.change(id.session, owner, now_ms, |session| session.on_request(id));
+        if asked.is_none() && self.open.get(id.session, &NO_OWNER, now_ms).is_some() {
+            let mut session = self.open.remove(id.session).expect("it was just found");
+            asked = Some(session.on_request(id));
+            self.open.insert(id.session, owner.clone(), now_ms, session);
+        }
         asked.unwrap_or(Lookup::Answered(Response::SessionExpired))
     }
 

@@ -8,6 +8,7 @@
 
 use super::Core;
 use crate::reply::ReplyHandle;
+use crate::settings::RELEASED_LEVEL_MIN;
 use outboard_raft::NodeId;
 use outboard_wire::command::Command;
 use outboard_wire::peer::Program;
@@ -67,9 +68,11 @@ impl Core {
         }
     }
 
-    /// The level of a new cluster. Its members may be one level behind this node.
+    /// The level of a new cluster. Members that are not connected may run any release.
     pub(super) fn first_format_level(&self) -> u8 {
-        self.common_format_level().unwrap_or(self.format_levels.own - 1)
+        let levels = &self.format_levels;
+        let connected = levels.peers.values().copied().fold(levels.own, u8::min);
+        self.common_format_level().unwrap_or(connected.min(RELEASED_LEVEL_MIN))
     }
 
     /// The highest level that all members support, or `None` if one of them is not connected.

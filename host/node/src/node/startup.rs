@@ -11,6 +11,7 @@ use crate::enrolment;
 use crate::error::{Halt, HaltKind, StartError};
 use crate::formation::{self, DataFolder};
 use crate::inspect::record;
+use crate::migration;
 use crate::own_address;
 use crate::peer_connections;
 use crate::peers::PeerTransport;
@@ -95,13 +96,14 @@ impl NodeParts {
             write_buffer_bytes: layout.table_buffer.min(memory.table_write_buffer()),
             file_bytes: layout.table_file,
         };
-        let store = DiskStore::open(&tables, options).map_err(|error| StartError::store(error, dir))?;
-        let store: Arc<dyn Store> = Arc::new(store);
         let limits = Limits { machine_code_bytes_max: memory.machine_code(), ..Limits::default() };
         let mut sandbox = Sandbox::new(limits, Some(dir.join("compiled")))?;
         if settings.compiles_apart {
             sandbox = sandbox.compile_apart();
         }
+        migration::migrate(folder, &log, &options, &sandbox)?;
+        let store = DiskStore::open(&tables, options).map_err(|error| StartError::store(error, dir))?;
+        let store: Arc<dyn Store> = Arc::new(store);
         let engines = dir.join("engines");
         let component_store = ComponentStore::open(engines.clone(), sandbox)
             .map_err(|source| StartError::Folder { path: engines, source })?;

@@ -19,6 +19,7 @@ use super::{Recovery, raft_config};
 use crate::control::{AppliedState, Control};
 use crate::error::StartError;
 use crate::formation::DataFolder;
+use crate::migration;
 use outboard_raft::{Entry, HardState, Membership, NodeId, Payload, Position, Term};
 use outboard_store::{DiskStore, Store};
 use outboard_wal::{FileDisk, Inspection, IntactLog, WalError};
@@ -191,11 +192,14 @@ struct FolderReport {
 fn inspect_folder(dir: &Path) -> Result<FolderReport, StartError> {
     let folder = DataFolder::open(dir)?;
     let log = open(dir, &folder)?;
-    let store = DiskStore::open(dir.join("tables"), outboard_store::Options::default());
-    let store = store.map_err(|error| StartError::store(error, dir))?;
+    let failed = |error| StartError::store(error, dir);
+    // A recovery changes only the log and node.toml, so old tables need not be migrated for it.
+    let view = match migration::unmigrated_control(&folder, log.base().index).map_err(failed)? {
+        Some(control) => control,
+        None => DiskStore::open(dir.join("tables"), outboard_store::Options::default()).map_err(failed)?.view(),
+    };
     let genesis = || AppliedState::genesis(Membership::of_voters(folder.initial_members.keys().copied()));
-    let head =
-        AppliedState::load(&*store.view()).map_err(|error| StartError::store(error, dir))?.unwrap_or_else(genesis);
+    let head = AppliedState::load(&*view).map_err(failed)?.unwrap_or_else(genesis);
     let (last, newest) =
         end_of_log(&log, head.position).map_err(|error| StartError::wal(error, dir))?.ok_or_else(|| {
             let applied = head.position;
@@ -216,7 +220,7 @@ fn inspect_folder(dir: &Path) -> Result<FolderReport, StartError> {
     };
     let mut names: BTreeMap<NodeId, String> =
         folder.known.iter().map(|(node, member)| (*node, member.name.clone())).collect();
-    let control = Control::load(&*store.view(), &head, &folder.initial_members);
+    let control = Control::load(&*view, &head, &folder.initial_members);
     let control = control.map_err(|error| StartError::store(error, dir))?;
     names.extend(control.directory.iter().map(|(node, listed)| (node, listed.name.clone())));
     Ok(FolderReport {

@@ -150,7 +150,13 @@ impl StateMachine {
     /// Breaks the watchers of all keys that a command may have written, and records the change for
     /// clients that follow the changes. The keys are those among its arguments and those that it
     /// has reported as changed. If there are neither, it may have written any key.
-    fn on_written(&mut self, at: Moment, arguments: &[&[u8]], reported: Option<Vec<Bytes>>, batch: &mut Batch) {
+    pub(super) fn on_written(
+        &mut self,
+        at: Moment,
+        arguments: &[&[u8]],
+        reported: Option<Vec<Bytes>>,
+        batch: &mut Batch,
+    ) {
         let applier = self.applier.as_ref().expect("an engine ran the command");
         let spec = arguments.first().and_then(|name| applier.component().engine_command(name));
         let positions = spec.map(|spec| &spec.keys).filter(|keys| keys.first != 0);

@@ -43,6 +43,7 @@ pub(crate) fn open(folder: &Path, options: &Options) -> Result<Opened, StoreErro
 
 /// Opens the database with this number.
 pub(crate) fn open_number(folder: &Path, number: u64, options: &Options) -> Result<Opened, StoreError> {
+    super::fjall::refuse(&folder.join(number.to_string()))?;
     let tables = Tables::open(&folder.join(number.to_string()), number, options)?;
     let applied = tables.tree().applied()?;
     Ok(Opened { tables: Arc::new(tables), applied })

@@ -275,6 +275,7 @@ impl Tree {
         // of the few newest files stay in memory.
         let below_top_level = || PinningPolicy::new([false, true]);
         let config = Config::new(folder.join(TREE), next.clone(), visible.clone())
+            .data_block_compression_policy(lsm_tree::config::CompressionPolicy::disabled())
             .filter_block_partitioning_policy(below_top_level())
             .index_block_partitioning_policy(below_top_level())
             .use_cache(Arc::new(Cache::with_capacity_bytes(options.cache_bytes)))

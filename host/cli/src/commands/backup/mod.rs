@@ -158,7 +158,7 @@ pub(crate) fn unusable(file: &Path, error: BackupError) -> CliError {
     let message = format!("{}: {error}", file.display());
     match error {
         BackupError::Io(error) => unreadable(file, &error),
-        BackupError::Newer(_) => CliError::new(Code::NewerFormat, message).help("use a newer version of outboard"),
+        BackupError::Newer(_) => crate::node_error::unknown_format(message, "use a newer version of outboard"),
         BackupError::Foreign => {
             CliError::new(Code::BackupUnusable, message).help("to make a backup, run: outboard backup save FILE")
         }
