@@ -10,9 +10,7 @@ fn lead_with_clock(cluster: &mut Cluster, node: usize, environment: Vec<(String,
     cluster.set_environment(node, environment);
     cluster.start_node(node);
     cluster.settled();
-    let name = format!("n{node}");
-    wait_for("the leadership transfer", || (cluster.run(["leader", "transfer", &name]).code == Some(0)).then_some(()));
-    assert_eq!(cluster.leader(), node);
+    cluster.make_leader(node);
 }
 
 /// Returns the remaining time to live of a key, in milliseconds.

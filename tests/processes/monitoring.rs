@@ -37,9 +37,10 @@ fn nodes_are_ready_while_they_have_a_leader_and_alive_without_one() {
         wait_for("the node to be ready", || (get(*page, "/readyz")?.0 == 200).then_some(()));
     }
     cluster.run(["put", "color", "secret-value"]).ok();
-    let leader = cluster.leader();
-    let (_, metrics) = get(pages[leader - 1], "/metrics").expect("the leader responds");
-    assert!(metrics.contains("outboard_role{role=\"leader\"} 1\n"), "{metrics}");
+    let metrics = wait_for("the metrics of the leader", || {
+        let (_, metrics) = get(pages[cluster.leader() - 1], "/metrics")?;
+        metrics.contains("outboard_role{role=\"leader\"} 1\n").then_some(metrics)
+    });
     let writes = metrics.lines().find_map(|line| line.strip_prefix("outboard_write_duration_seconds_count "));
     assert_ne!(writes, Some("0"), "the write was measured");
     let bundle = cluster.run(["debug", "bundle", "-", "-o", "json", "--page", &pages[0].to_string()]).ok();

@@ -47,7 +47,7 @@ fn a_node_that_moves_after_a_crash_finds_a_leader_that_has_moved_too() {
         let new = cluster.address(n).to_string();
         wait_for("the new address in the status", || (registered(&cluster, n) == new).then_some(()));
         if n == 2 {
-            cluster.run(["leader", "transfer", "n2"]).ok();
+            cluster.make_leader(2);
         }
     }
     cluster.settled();

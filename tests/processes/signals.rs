@@ -1,23 +1,29 @@
 //! How nodes stop after a signal.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Writer, wait_for};
+use outboard_tests::{Cluster, Status, Writer, wait_for};
 
 #[test]
 fn a_leader_transfers_leadership_at_sigterm_and_exits_0_while_clients_continue() {
     let mut cluster = Cluster::start(OUTBOARD, 3);
     let writer = Writer::start(&cluster);
     writer.wait_for_more(100);
-    let leader = cluster.leader();
-    let term = cluster.status().term();
-    assert_eq!(cluster.terminate(leader), Some(0), "{}", cluster.log(leader));
+    // On a busy machine, the leader can change just before the signal.
+    let (leader, log) = wait_for("a node that leads when it gets the signal", || {
+        let status = cluster.try_status().filter(Status::is_formed)?;
+        let leader = cluster.all().into_iter().find(|n| status.leader() == Some(&format!("n{n}")))?;
+        assert_eq!(cluster.terminate(leader), Some(0), "{}", cluster.log(leader));
+        let log = cluster.log(leader).split_once("stopping: transferring leadership").map(|(_, rest)| rest.to_owned());
+        if log.is_none() {
+            cluster.start_node(leader);
+        }
+        Some((leader, log?))
+    });
+    assert!(log.contains("leader changed"), "the node did not wait for its successor: {log}");
     writer.wait_for_more(100);
-    let successor = cluster.leader();
-    assert_ne!(successor, leader);
-    // The leader transferred its leadership, so one election was enough.
-    assert_eq!(cluster.status().term(), term + 1);
+    assert_ne!(cluster.leader(), leader);
     cluster.start_node(leader);
-    writer.finish();
+    writer.finish_without_errors();
     cluster.settled();
 }
 

@@ -104,7 +104,7 @@ impl Cluster {
         }
     }
 
-    /// Creates a cluster, starts all nodes and waits for a leader.
+    /// Creates a cluster, starts all nodes and waits until they have formed it.
     pub fn start(program: &str, count: usize) -> Cluster {
         Cluster::create(program, count).started()
     }
@@ -156,10 +156,10 @@ impl Cluster {
         self.node_mut(n).program = Some(Program::new(program, self.folder.path()));
     }
 
-    /// Starts all nodes and waits for a leader.
+    /// Starts all nodes, and waits until each of them follows the leader and runs the engine.
     pub fn started(mut self) -> Cluster {
         self.start_all();
-        self.leader();
+        wait_for("all nodes to follow a leader", || self.try_status().filter(Status::is_formed));
         self
     }
 
@@ -340,6 +340,14 @@ impl Cluster {
         let status = self.try_status()?;
         let leader = status.leader()?;
         self.all().into_iter().find(|n| self.node(*n).name == leader)
+    }
+
+    /// Makes a node the leader. A transfer fails while that node starts or lags, so this repeats it.
+    pub fn make_leader(&self, n: usize) {
+        wait_for(&format!("n{n} to lead"), || {
+            self.run(["leader", "transfer", &self.node(n).name, "--timeout", "10s"]);
+            self.try_leader().filter(|leader| *leader == n)
+        });
     }
 
     /// Returns the proxy between the nodes.

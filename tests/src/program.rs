@@ -17,6 +17,9 @@ use std::time::{Duration, Instant};
 /// removed.
 const SETTINGS: [&str; 2] = ["OUTBOARD_", "REDISCLI_"];
 
+/// The timeout of commands without `--timeout`. The default of ten seconds can pass on a busy machine.
+const COMMAND_TIMEOUT: &str = "60s";
+
 /// A program and the home directory that it runs with.
 #[derive(Clone, Debug)]
 pub struct Program {
@@ -39,6 +42,7 @@ impl Program {
             }
         }
         command.env("HOME", &self.home).env("XDG_CONFIG_HOME", self.home.join("config")).env("TMPDIR", &self.home);
+        command.env("OUTBOARD_TIMEOUT", COMMAND_TIMEOUT);
         command
     }
 

@@ -46,6 +46,14 @@ impl Status {
         self.0["nodes"].as_array().expect("the status lists the nodes").iter().map(NodeView).collect()
     }
 
+    /// Returns whether there is a leader, and every node is in its term and runs an engine.
+    pub fn is_formed(&self) -> bool {
+        let has_joined = |node: &NodeView<'_>| {
+            node.0["status"]["term"] == self.term() && node.0["status"]["engine"].is_object()
+        };
+        self.leader().is_some() && self.nodes().iter().all(has_joined)
+    }
+
     /// Returns whether every node is reachable, has applied all entries, and has the same state.
     pub fn is_settled(&self) -> bool {
         let is_up_to_date = |node: &NodeView<'_>| node.answered() && node.applied() == self.commit();

@@ -58,7 +58,7 @@ async fn a_write_without_a_request_id_is_not_retried_after_a_timeout_and_the_nex
     let first = cluster.node(1, vec![Behaviour::NoReply]).await;
     let second = cluster.node(2, vec![Behaviour::Reply(":1\r\n")]).await;
     let client = cluster.plain_client(&[&first, &second]);
-    let write = client.command(["INCR", "n"]).timeout(Duration::from_secs(1)).await;
+    let write = client.command(["INCR", "n"]).timeout(Duration::from_secs(3)).await;
     assert!(matches!(write, Err(ClientError::Unknown(_))), "{write:?}");
     assert!(second.received().is_empty());
     client.command(["INCR", "n"]).await.expect("an answer");

@@ -124,7 +124,7 @@ async fn a_write_that_may_have_been_applied_has_an_unknown_outcome_after_its_tim
     let unknown = Behaviour::Respond(Response::Unknown("the leader changed".into()));
     let node = cluster.node(1, vec![unknown, Behaviour::Respond(Response::NotDone("no leader".into()))]).await;
     let client = cluster.client_with(&[&node], Options::default());
-    let error = client.command(["INCR", "n"]).timeout(Duration::from_millis(500)).await.expect_err("no leader");
+    let error = client.command(["INCR", "n"]).timeout(Duration::from_secs(3)).await.expect_err("no leader");
     assert!(matches!(error, ClientError::Unknown(_)), "not `Unavailable`, which is safe to retry: {error:?}");
 }
 

@@ -1,7 +1,6 @@
 //! Client requests: concurrency, limits, and what happens when a connection ends.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bytes::Bytes;
 use outboard_identity::Principal;
@@ -104,9 +103,11 @@ async fn a_request_that_is_given_up_leaves_room_for_others() {
     let mut node = Node::start(&authority, 1, socket(), &BTreeMap::new()).await;
     let client = connect(&node, &authority.issue_client("ana").expect("a certificate")).await;
     for _ in 0..3 {
-        let asked = tokio::time::timeout(Duration::from_millis(20), client.request(Bytes::from_static(b"given up")));
-        let (asked, _) = tokio::join!(asked, next_request(&mut node));
-        assert!(asked.is_err(), "nobody answered");
+        // The client gives up when the request has arrived.
+        tokio::select! {
+            answer = client.request(Bytes::from_static(b"given up")) => panic!("nobody answered: {answer:?}"),
+            _ = next_request(&mut node) => {}
+        }
     }
     let asking = tokio::spawn(async move { client.request(Bytes::from_static(b"wanted")).await });
     let ((body, responder), _) = next_request(&mut node).await;

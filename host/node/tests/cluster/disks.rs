@@ -43,7 +43,7 @@ async fn a_voter_with_a_full_disk_stops_writes_that_add_data_on_all_nodes_and_no
     cluster.push(1, outboard_embedded::KV_BASIC).await.expect("an engine");
     let leader = cluster.leader().await;
     assert!(matches!(cluster.transfer(leader, leader % 3 + 1).await, Response::Transferred { .. }));
-    assert_eq!(cluster.status(3).await.full_disks, [2]);
+    cluster.until(3, "aware of the full disk", |status| status.full_disks == [2]).await;
 
     cluster.kill(2);
     cluster.reserve_disk(2, 0);

@@ -310,7 +310,8 @@ async fn certificates_are_renewed_under_load_without_new_connections() {
     cluster.restart(3).await;
     let shown = due_in(&authority, Principal::Client { name: "admin".to_owned() }, SOON);
     let endpoints = cluster.running().into_iter().map(|node| cluster.node(node).address().to_string()).collect();
-    let client = Client::new(&Context::new(endpoints, shown.clone()), Options::default()).expect("a client");
+    let options = Options { timeout: crate::harness::TEST_TIMEOUT, ..Options::default() };
+    let client = Client::new(&Context::new(endpoints, shown.clone()), options).expect("a client");
     let load = Load::start(&client);
     cluster.assert_equal_states().await;
     load.wait_for_more(100).await;

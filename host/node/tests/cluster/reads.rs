@@ -75,8 +75,9 @@ async fn expired_keys_are_removed_without_client_writes_and_an_idle_cluster_writ
     }
     cluster.until_engines_are_ready(1).await;
     cluster.assert_equal_states().await;
-    let before = cluster.status(1).await.log_last;
+    let before = cluster.status(1).await;
     // This is long enough for the leader to call the engine's housekeeping twice.
     tokio::time::sleep(Duration::from_millis(2_500)).await;
-    assert_eq!(cluster.status(1).await.log_last, before);
+    let after = cluster.status(1).await;
+    assert!(after.log_last - before.log_last <= after.term - before.term, "only a new leader appends an entry");
 }

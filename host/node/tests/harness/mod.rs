@@ -18,6 +18,7 @@ use outboard_wire::status::{ClusterStatus, NodeStatus, StateComparison};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// Maximum time to wait for something. Only a broken cluster needs this long.
@@ -38,6 +39,7 @@ pub(crate) struct TestCluster {
 
 impl TestCluster {
     /// Starts a cluster with this many nodes and this engine. The nodes are named n1, n2 and so on.
+    /// Returns when all of them follow a leader and run the engine.
     pub(crate) async fn start(nodes: u64, engine: &[u8]) -> TestCluster {
         TestCluster::start_with_log(nodes, engine, LogOptions::default()).await
     }
@@ -66,6 +68,9 @@ impl TestCluster {
         };
         for number in 1..=nodes {
             cluster.restart(number).await;
+        }
+        for number in 1..=nodes {
+            cluster.until(number, "serving", |status| status.leader.is_some() && status.engine.is_some()).await;
         }
         cluster
     }
@@ -529,12 +534,17 @@ impl TestCluster {
         }
     }
 
+    /// Waits until a running node leads in the highest term that any of them knows.
     pub(crate) async fn leader(&mut self) -> u64 {
         let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
-            let asked = self.running()[0];
-            if let Some(leader) = self.status(asked).await.leader {
-                return leader;
+            let mut all = Vec::new();
+            for number in self.running() {
+                all.extend(self.status_now(number).await);
+            }
+            let term = all.iter().map(|status| status.term).max();
+            if let Some(leader) = all.iter().find(|status| status.role == "leader" && Some(status.term) == term) {
+                return leader.node;
             }
             assert!(Instant::now() < deadline, "no leader");
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -602,9 +612,14 @@ fn settled(status: &ClusterStatus) -> bool {
     all.len() == status.members.len() && all.iter().all(|node| node.applied == all[0].applied)
 }
 
-/// Returns free addresses. Another process could take one before the test uses it, but this does
-/// not happen in practice.
+/// Returns free addresses, none of them twice. Their ports are below the ephemeral range, so that no
+/// client takes the port of a node that is down.
 fn free_addresses(count: u64) -> Vec<std::net::SocketAddr> {
-    let sockets: Vec<_> = (0..count).map(|_| std::net::UdpSocket::bind("127.0.0.1:0").expect("a port")).collect();
-    sockets.iter().map(|socket| socket.local_addr().expect("bound")).collect()
+    const PORTS: std::ops::Range<u64> = 10_000..20_000;
+    static NEXT: AtomicU64 = AtomicU64::new(0);
+    // Processes that run at the same time often have similar ids. The factor spreads them.
+    let start = u64::from(std::process::id()) * 6_181;
+    let port = |_| PORTS.start + (start + NEXT.fetch_add(1, Ordering::Relaxed)) % (PORTS.end - PORTS.start);
+    let addresses = PORTS.map(port).map(|port| std::net::SocketAddr::from(([127, 0, 0, 1], port as u16)));
+    addresses.filter(|address| std::net::UdpSocket::bind(address).is_ok()).take(count as usize).collect()
 }
