@@ -253,12 +253,14 @@ pub(crate) fn write_node_folder(
     own: Member,
     initial_members: &InitialMembers,
     known: &InitialMembers,
+    incarnation: u64,
 ) -> Result<(), FormError> {
     let Principal::Node(node) = *credentials.principal() else {
         return Err(FormError::Plan("these credentials belong to a client, not to a node".to_owned()));
     };
     let list = |members: &InitialMembers| members.iter().map(|(node, member)| MemberFile::new(*node, member)).collect();
-    NodeFile::new(credentials.cluster(), MemberFile::new(node, &own), list(initial_members), list(known)).write(dir)
+    let file = NodeFile::new(credentials.cluster(), MemberFile::new(node, &own), list(initial_members), list(known));
+    NodeFile { incarnation, ..file }.write(dir)
 }
 
 /// Records that this node was removed from its cluster. It refuses to start from now on.

@@ -26,6 +26,8 @@ const BARRIER_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) struct TaskContext {
     pub(crate) id: NodeId,
     pub(crate) cluster: ClusterId,
+    /// How often the cluster was recovered.
+    pub(crate) incarnation: u64,
     pub(crate) net: Arc<Net>,
     pub(crate) component_store: ComponentStore,
     /// Sends messages to the event loop.

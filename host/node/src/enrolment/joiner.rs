@@ -71,7 +71,14 @@ pub async fn join_node(
     let info = JoinInfo::decode(&admitted.members).ok_or(EnrolError::InvalidJoinInfo)?;
     admitted.credentials.save(&home).map_err(FormError::from)?;
     let own = Member { name: info.name.clone(), address: advertised.to_owned() };
-    formation::write_node_folder(dir, &admitted.credentials, own, &info.initial_members(), &info.members())?;
+    formation::write_node_folder(
+        dir,
+        &admitted.credentials,
+        own,
+        &info.initial_members(),
+        &info.members(),
+        info.incarnation,
+    )?;
     Ok(())
 }
 

@@ -83,7 +83,7 @@ async fn admit(
     let signed = sign(context, join.certificate_request(), holder, &principal).await;
     let Certified { certificate, authority } = signed.map_err(|unsigned| unavailable(unsigned.why))?;
     let control = context.control.borrow().clone();
-    let members = JoinInfo::of(&enrolled, initial_members, &control).encode();
+    let members = JoinInfo::of(&enrolled, initial_members, context.incarnation, &control).encode();
     let answer = JoinAnswer::Admitted { certificate_pem: certificate, ca_pem: authority, members };
     Ok((answer, principal))
 }

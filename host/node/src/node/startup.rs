@@ -177,6 +177,7 @@ impl NodeParts {
         let context = TaskContext {
             id: folder.node,
             cluster: folder.cluster,
+            incarnation: folder.incarnation,
             net: net.clone(),
             component_store,
             loop_sender,

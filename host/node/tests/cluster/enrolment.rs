@@ -457,3 +457,17 @@ async fn a_token_is_reported_as_unknown_only_while_the_cluster_has_a_leader() {
     let refused = cluster.try_join(1, &unknown, "guesser").await.expect_err("nobody leads");
     assert!(refused.is_passing(), "{refused}");
 }
+
+#[tokio::test]
+async fn a_node_joins_a_recovered_cluster() {
+    let mut cluster = TestCluster::start(2, outboard_embedded::KV).await;
+    cluster.ask(1, &["SET", "k", "v"]).await;
+    (1..=2).for_each(|number| cluster.kill(number));
+    let plan = outboard_node::RecoveryPlan::of(&[cluster.dir(1).to_owned()]).expect("a majority is lost");
+    plan.apply().expect("applied");
+    cluster.restart(1).await;
+    let token = cluster.token(VOTER, 1).await;
+    assert_eq!(cluster.join(1, &token).await.expect("let in"), 3);
+    cluster.until_voters(&[1, 3]).await;
+    assert_eq!(cluster.ask_stale(3, &["GET", "k"]).await, Response::Reply("$1\r\nv\r\n".into()));
+}
