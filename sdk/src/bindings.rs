@@ -34,8 +34,10 @@ pub mod outboard {
                 /// Index of the log entry that holds the command. It never decreases and has gaps. The commands
                 /// of a transaction share one entry. For a query, the index of the last applied entry.
                 pub index: u64,
-                /// Time in milliseconds since 1970, set by the leader. It never goes back, but several commands
-                /// may have the same time.
+                /// Time in milliseconds since 1970, set by the leader. Several commands may have the same time.
+                /// It never goes back, with one exception: after wrong clocks have put it ahead, an admin can
+                /// step it back between two entries (`outboard time step-back`). The tables may then hold times
+                /// that lie in the future.
                 pub time_ms: u64,
                 /// Seed for a random number generator, the same on every node. It is derived from the cluster,
                 /// the index and the position within a transaction; for a query, from the index alone.

@@ -25,8 +25,10 @@ pub const fn indexed(number: u32) -> u32 {
 pub struct Moment {
     /// Index of the log entry that holds the command. It never decreases and has gaps.
     pub index: u64,
-    /// Time in milliseconds since 1970, set by the leader. It never goes back, but several commands
-    /// may have the same time.
+    /// Time in milliseconds since 1970, set by the leader. Several commands may have the same time.
+    /// It never goes back, with one exception: after wrong clocks have put it ahead, an admin can
+    /// step it back between two entries (`outboard time step-back`). The tables may then hold times
+    /// that lie in the future.
     pub time_ms: u64,
     /// Seed for random numbers, the same on every node.
     pub seed: u64,

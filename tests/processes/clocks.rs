@@ -1,7 +1,9 @@
-//! Wrong wall clocks across restarts and leader changes do not change when keys expire.
+//! Wrong wall clocks across restarts and leader changes do not change when keys expire, and an
+//! admin can step back a log time that wrong clocks have put ahead.
 
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, WrongClocks, wait_for};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Restarts a node with this clock environment (empty for a correct clock), and makes it the
 /// leader.
@@ -41,5 +43,45 @@ fn a_leader_with_a_clock_that_is_wrong_by_a_month_does_not_change_when_keys_expi
         cluster.run(["call", "SET", "second", "1", "PX", "1000"]).ok();
         wait_for("a key with a TTL of one second to expire", || (ttl_ms(&cluster, "second") == -2).then_some(()));
         assert_eq!(cluster.status().0["warnings"].as_array().map(Vec::len), Some(0));
+    }
+}
+
+/// Restarts all nodes with this clock environment.
+fn restart_with_clocks(cluster: &mut Cluster, environment: &[(String, String)]) {
+    cluster.kill_all();
+    cluster.all().into_iter().for_each(|n| cluster.set_environment(n, environment.to_vec()));
+    cluster.start_all();
+    cluster.run(["put", "written", "meanwhile"]).ok();
+}
+
+/// Sets a key that expires in an hour by this machine's clock, and returns whether it exists.
+fn keeps_a_key_with_a_fixed_expiry(cluster: &Cluster) -> bool {
+    let in_an_hour = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is set").as_secs() + 3_600;
+    cluster.run(["call", "SET", "fixed", "1", "EXAT", &in_an_hour.to_string()]).ok();
+    (3_000_000..=3_602_000).contains(&ttl_ms(cluster, "fixed"))
+}
+
+#[test]
+fn after_a_start_with_clocks_a_day_ahead_status_warns_and_an_admin_steps_the_time_back() {
+    let Some(clocks) = WrongClocks::find() else { return };
+    for nodes in [1, 3] {
+        let mut cluster = Cluster::start(OUTBOARD, nodes);
+        restart_with_clocks(&mut cluster, &clocks.environment("+1d"));
+        restart_with_clocks(&mut cluster, &[]);
+        assert!(!keeps_a_key_with_a_fixed_expiry(&cluster));
+        let warned =
+            wait_for("a warning", || Some(cluster.run(["status"])).filter(|status| status.text().contains("ahead")));
+        warned.assert_exit(10).assert_stderr(["outboard time step-back"]);
+        assert!(cluster.run(["time", "step-back", "--dry-run"]).ok().text().starts_with("would step"));
+        assert!(cluster.run(["time", "show"]).ok().text().contains("ahead of the voters' clocks"));
+
+        let not_leading = cluster.address(cluster.leader() % nodes + 1).to_string();
+        let stepped = cluster.run(["time", "step-back", "--endpoint", &not_leading, "-o", "json"]).ok().document();
+        assert!(stepped["stepped_ms"].as_u64().is_some_and(|ms| ms > 86_000_000), "{stepped}");
+        assert!(keeps_a_key_with_a_fixed_expiry(&cluster));
+        assert!(cluster.run(["time", "step-back"]).ok().text().starts_with("nothing to do"));
+        restart_with_clocks(&mut cluster, &[]);
+        assert!(keeps_a_key_with_a_fixed_expiry(&cluster));
+        cluster.settled();
     }
 }

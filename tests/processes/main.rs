@@ -21,6 +21,7 @@ mod monitoring;
 mod moving;
 mod nemesis;
 mod operators;
+mod positions;
 mod readmes;
 mod redis;
 mod sessions;

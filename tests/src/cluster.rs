@@ -342,7 +342,8 @@ impl Cluster {
         self.all().into_iter().find(|n| self.node(*n).name == leader)
     }
 
-    /// Makes a node the leader. A transfer fails while that node starts or lags, so this repeats it.
+    /// Makes a node the leader. A transfer fails while that node starts or lags, so this repeats
+    /// it.
     pub fn make_leader(&self, n: usize) {
         wait_for(&format!("n{n} to lead"), || {
             self.run(["leader", "transfer", &self.node(n).name, "--timeout", "10s"]);

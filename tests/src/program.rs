@@ -17,7 +17,8 @@ use std::time::{Duration, Instant};
 /// removed.
 const SETTINGS: [&str; 2] = ["OUTBOARD_", "REDISCLI_"];
 
-/// The timeout of commands without `--timeout`. The default of ten seconds can pass on a busy machine.
+/// The timeout of commands without `--timeout`. The default of ten seconds can pass on a busy
+/// machine.
 const COMMAND_TIMEOUT: &str = "60s";
 
 /// A program and the home directory that it runs with.

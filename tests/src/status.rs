@@ -48,9 +48,8 @@ impl Status {
 
     /// Returns whether there is a leader, and every node is in its term and runs an engine.
     pub fn is_formed(&self) -> bool {
-        let has_joined = |node: &NodeView<'_>| {
-            node.0["status"]["term"] == self.term() && node.0["status"]["engine"].is_object()
-        };
+        let has_joined =
+            |node: &NodeView<'_>| node.0["status"]["term"] == self.term() && node.0["status"]["engine"].is_object();
         self.leader().is_some() && self.nodes().iter().all(has_joined)
     }
 

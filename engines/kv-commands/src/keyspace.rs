@@ -185,9 +185,9 @@ impl<'a, 's> Keyspace<'a, 's> {
         }
         if let Some(to_ms) = to_ms {
             self.store.put(EXPIRY, &expiry_key(to_ms, key), b"");
-            // A client may set a time in the past, before the start of the next search for expired
-            // keys.
-            if to_ms < self.store.now_ms() && to_ms < swept_to(self.store) {
+            // The time can be before the start of the next search for expired keys: a client may
+            // set one in the past, and an admin may have stepped the log's time back.
+            if to_ms < swept_to(self.store) {
                 SWEPT.put(self.store, b"", &to_ms);
             }
         }

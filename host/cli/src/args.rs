@@ -3,7 +3,7 @@
 
 use crate::commands::{
     backup, bench, client, cluster, config, data, debug, demo, engine, explain, export, import, join, leader, manual,
-    member, recover, redis, scan, shell, start, token, top, watch,
+    member, recover, redis, scan, shell, start, time, token, top, watch,
 };
 use crate::global::Global;
 use clap::{Parser, Subcommand};
@@ -71,6 +71,9 @@ pub(crate) enum Command {
     /// Transfer leadership to another node
     #[command(subcommand)]
     Leader(leader::LeaderCommand),
+    /// Compare the log's time with the voters' clocks, or step it back
+    #[command(subcommand)]
+    Time(time::TimeCommand),
     /// Create a cluster offline, renew a certificate, or replace the certificate authority
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),

@@ -128,9 +128,10 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
              line, with spaces instead of line breaks.",
         ),
         Code::ChangesGone => (
-            "changes were missed that no node still knows",
+            "no node has the changes from this index on",
             "Nodes keep the latest changes in memory, in a thirty-second part of their memory budget, and lose them \
-             when they restart. Read the keys again, then follow the changes from the index that the message names.",
+             when they restart. An index from another history is refused too: one from before `outboard backup \
+             restore` or `outboard recover apply`, or beyond the end of the log. Read the keys again, then follow the changes from the index that the message names.",
         ),
         Code::QuorumAvailable => (
             "recovery is not needed",
@@ -245,7 +246,9 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
         Code::Unhealthy => (
             "the cluster is unhealthy",
             "There is no leader, or a node does not respond, lacks its engine, is restoring data or has an almost \
-             full disk. `outboard status` shows which.",
+             full disk, or the log's time is ahead of the voters' clocks. `outboard status` shows which. The log's \
+             time gets ahead if the cluster starts with clocks that are ahead, and keys with a fixed expiry time \
+             then expire too early. Correct the clocks, then run `outboard time step-back` as an admin.",
         ),
     }
 }

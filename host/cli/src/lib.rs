@@ -143,6 +143,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
         | Command::Bench(_)
         | Command::Engine(_)
         | Command::Leader(_)
+        | Command::Time(_)
         | Command::Member(_)
         | Command::Token(_)
         | Command::Client(_)
@@ -187,6 +188,7 @@ async fn dispatch(global: &Global, command: Command, out: &mut Output) -> Result
         Command::Token(command) => commands::token::run(global, command, out).await.map_err(shown_by("token list")),
         Command::Client(command) => commands::client::run(global, command, out).await.map_err(shown_by("client list")),
         Command::Leader(command) => commands::leader::run(global, command, out).await.map_err(shown_by("status")),
+        Command::Time(command) => commands::time::run(global, command, out).await.map_err(shown_by("time show")),
         Command::Cluster(command) => commands::cluster::run(command, out),
         Command::Config(command) => commands::config::run(command, out),
         Command::Redis(command) => commands::redis::run(command, out),

@@ -115,6 +115,7 @@ pub(crate) fn unexpected_response(question: &str, response: &Response) -> Client
         Response::AccessLists(_) => "lists of tokens and clients",
         Response::Certificate { .. } => "a certificate",
         Response::Changes(_) | Response::ChangesGone { .. } => "changes of the data",
+        Response::LogTime(_) => "the log's time",
     };
     ClientError::Protocol(format!("unexpected response to {question}: {kind}"))
 }

@@ -49,7 +49,9 @@ impl Client {
 impl ChangeStream {
     /// Waits for the next change. If this future is dropped, no change is lost.
     ///
-    /// Returns [`ClientError::ChangesGone`] if no node has all changes any more.
+    /// Returns [`ClientError::ChangesGone`] if no node has all changes any more, or if the index is
+    /// from another history of the cluster: from before `backup restore` or `recover apply`, or
+    /// beyond the end of the log.
     pub async fn next(&mut self) -> Result<Change, ClientError> {
         loop {
             if let Some(change) = self.received.pop_front() {
@@ -111,7 +113,9 @@ impl ChangeStream {
                 Some(Response::Changes(changes)) => return Ok(*changes),
                 Some(Response::ChangesGone { oldest }) => {
                     gone += 1;
-                    if gone >= 2 * inner.nodes() || inner.options.pinned {
+                    // The leader has confirmed that the index is beyond the log, so no node has it.
+                    let is_beyond_log = self.next.is_some_and(|next| next >= oldest);
+                    if is_beyond_log || gone >= 2 * inner.nodes() || inner.options.pinned {
                         return Err(ClientError::ChangesGone { oldest });
                     }
                     inner.lock().selector.on_not_done(pick.node);

@@ -47,9 +47,13 @@ pub enum ClientError {
     /// engine stays in use.
     #[error("{0}")]
     Refused(String),
-    /// No node still has all changes from the requested index on. The client has to read the data
-    /// again, and can then follow the changes from `oldest` on.
-    #[error("the nodes no longer have all of these changes; the oldest ones are those of index {oldest}")]
+    /// No node has all changes from the requested index on: it is too old, or from another history
+    /// of the cluster. The client has to read the data again, and can then follow the changes from
+    /// `oldest` on.
+    #[error(
+        "the nodes no longer have all of these changes, or the index is from another history of the cluster; the \
+         oldest changes are those of index {oldest}"
+    )]
     ChangesGone {
         /// The index from which on a node has all changes.
         oldest: u64,

@@ -74,6 +74,7 @@ mod retry;
 mod retry_decision;
 mod route;
 mod sessions;
+mod time;
 mod transaction;
 
 pub use backup::BackupStream;
@@ -89,3 +90,4 @@ pub use transaction::{Transaction, Watch};
 pub use outboard_wire::bulk::KeyPrefix;
 pub use outboard_wire::changes::{Change, ChangeFilter, Effect, KeyFilter};
 pub use outboard_wire::client::Consistency;
+pub use outboard_wire::status::LogTime;

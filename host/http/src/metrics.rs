@@ -70,6 +70,10 @@ fn node(page: &mut Exposition, report: &NodeReport) {
         )
         .value(ahead_ms as f64 / 1e3);
     }
+    if let Some(time) = report.log_time {
+        page.gauge("outboard_log_time_ahead_seconds", "How far the log's time is ahead of the voters' wall clocks.")
+            .value(seconds(time.ahead_ms()));
+    }
 }
 
 fn log(page: &mut Exposition, report: &NodeReport) {

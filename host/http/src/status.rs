@@ -62,7 +62,12 @@ pub(crate) fn document(
     let alone = [alone(report)];
     let members = cluster.map_or(&alone[..], |cluster| &cluster.members);
     let is_ready = health::answer("readyz", &health::readiness(Some(node)), false).0 == 200;
-    let (level, headline) = headline(own, members, is_ready);
+    let (level, headline) = match headline(own, members, is_ready) {
+        ("ok", _) if report.log_time.is_some_and(|time| time.needs_step()) => {
+            ("warn", "The log's time is ahead of the clocks: see outboard status".into())
+        }
+        headline => headline,
+    };
     let engine = own.engine.as_ref().map(|engine| {
         let digest = engine.digest.short();
         json!({ "name": engine.name, "version": engine.version, "digest": digest, "since": own.engine_since })

@@ -54,6 +54,7 @@ pub(crate) fn report() -> NodeReport {
         },
         leader_since_ms: 1_700_000_010_000,
         leader_changes: 1,
+        log_time: Some(outboard_wire::status::LogTime { log_ms: 1_000, real_ms: 1_000 }),
         clock_ahead_ms: Some(-3),
         behind_ms: Some(40),
         is_voter: true,

@@ -60,6 +60,7 @@ pub mod enrolment;
 mod error;
 pub mod formation;
 mod gateway;
+mod history;
 mod inspect;
 mod keys;
 mod migration;

@@ -192,6 +192,8 @@ mod tests {
             (RequestBody::Local(LocalRequest::StatusWithReasons), "RWDA"),
             (RequestBody::Local(LocalRequest::NodeStatusWithReasons), "RWDA"),
             (RequestBody::Admin(AdminRequest::MemberList), "RWODA"),
+            (RequestBody::Admin(AdminRequest::LogTime), "RWODA"),
+            (RequestBody::Admin(AdminRequest::StepTimeBack), "A"),
             (RequestBody::Local(LocalRequest::Renew { request: Bytes::new() }), "RWODA"),
             (
                 RequestBody::Admin(AdminRequest::EngineUpgrade { digest: String::new(), change: None, switches: true }),

@@ -17,6 +17,7 @@
 //! | `access` | members, tokens and clients |
 //! | `full_disks` | refuses commands that add data while the disk of a voter is full |
 //! | `level_zero` | the rules for entries of the first release |
+//! | `time_step` | steps the log's time back |
 //! | `batch` | the results of a batch, and which part of an outcome enters the hash chain |
 
 mod access;
@@ -26,6 +27,7 @@ mod engine_change;
 mod engines;
 mod full_disks;
 mod level_zero;
+mod time_step;
 
 use crate::command_costs::CommandCosts;
 use crate::component_store::ComponentStore;
@@ -80,6 +82,8 @@ pub(crate) struct Applied {
     pub(crate) time_ms: u64,
     /// How far that timestamp was behind real time, in milliseconds.
     pub(crate) behind_ms: u64,
+    /// Whether the log's time was stepped back, or a snapshot hides whether it was.
+    pub(crate) may_have_stepped_back: bool,
     /// The engine whose component is missing, if the next entry can't be applied for that reason.
     pub(crate) missing_engine: Option<EngineRecord>,
     /// Replies to send, now that the batch is committed.
@@ -335,6 +339,7 @@ impl StateMachine {
                 batch.control_changed = true;
                 Ok((outcome::CONTROL, Response::Done))
             }
+            Command::StepTimeBack { to_ms } => self.changed(batch, |machine, batch| machine.step_back(*to_ms, batch)),
             // The level was set above.
             Command::FormatLevel(_) => Ok((outcome::CONTROL, Response::Done)),
             Command::InitEngine(engine) => {
@@ -386,6 +391,7 @@ impl StateMachine {
             control: batch.control_changed.then(|| self.control()),
             time_ms: self.applied_state.time_ms,
             behind_ms: self.applied_state.behind_ms,
+            may_have_stepped_back: batch.has_stepped_back,
             missing_engine: batch.missing_engine,
             replies: batch.replies,
             changes: Some(batch.changes),
@@ -406,6 +412,13 @@ impl StateMachine {
             .request_id()
             .and_then(|(id, owner)| self.sessions.cached_reply(id, owner, self.applied_state.time_ms));
         kept.unwrap_or_else(unknown)
+    }
+
+    /// Lets the next entry have this index, however far ahead it is. This begins a new history; see
+    /// [`crate::history`].
+    pub(crate) fn continue_at(&mut self, index: Index) {
+        assert!(index > self.applied_state.position.index, "indexes never decrease");
+        self.applied_state.position.index = Index(index.0 - 1);
     }
 
     /// Replaces the whole state with a snapshot.
@@ -431,6 +444,7 @@ impl StateMachine {
             control: Some(self.control()),
             time_ms: self.applied_state.time_ms,
             behind_ms: self.applied_state.behind_ms,
+            may_have_stepped_back: true,
             missing_engine: None,
             replies: Vec::new(),
             changes: None,

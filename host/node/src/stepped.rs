@@ -46,7 +46,7 @@ pub use crate::inspect::record;
 pub use crate::transfer::snapshot::{read_staged, receive_snapshot};
 pub use outboard_net::Lane;
 
-/// Memory for the latest changes of the data, in bytes. Nobody asks for them here.
+/// Memory for the latest changes of the data, in bytes. None are kept here.
 const CHANGE_BYTES: usize = 0;
 
 /// Configuration and components of a node.
@@ -465,6 +465,11 @@ impl SteppedNode {
     pub fn queries_step(&mut self, now: Now) -> Result<(), Halt> {
         self.workers.query.answer_all(std::mem::take(&mut self.queries), || now.mono_us)?;
         self.workers.long_reads.iter_mut().try_for_each(|worker| worker.step(now.mono_us))
+    }
+
+    /// Answers the requests for changes that can be answered now.
+    pub fn changes_step(&mut self) {
+        self.workers.changes.answer_all();
     }
 
     /// Makes the tables durable.

@@ -7,6 +7,8 @@ mod divergence;
 mod engine_changes;
 #[path = "stepped/harness.rs"]
 mod harness;
+#[path = "stepped/positions.rs"]
+mod positions;
 #[path = "stepped/readiness.rs"]
 mod readiness;
 #[path = "stepped/reads.rs"]
@@ -15,3 +17,7 @@ mod reads;
 mod stalled;
 #[path = "stepped/start.rs"]
 mod start;
+#[path = "stepped/stopping.rs"]
+mod stopping;
+#[path = "stepped/time_step.rs"]
+mod time_step;

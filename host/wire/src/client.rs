@@ -9,7 +9,7 @@ use crate::codec::{self, Blob, CodecError};
 use crate::command::{Digest, EngineReadiness, EngineRecord};
 pub use crate::command::{Owner, RequestId};
 use crate::engine_change::{ConversionProgress, EngineChange};
-use crate::status::{ClusterStatus, NodeStatus};
+use crate::status::{ClusterStatus, LogTime, NodeStatus};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -159,6 +159,11 @@ pub enum AdminRequest {
     },
     /// Reports whether a node can run a component. Only nodes send this.
     EngineReadiness(EngineReadiness),
+    /// Compares log time with the voters' clocks. The response is [`Response::LogTime`].
+    LogTime,
+    /// Sets log time back to the voters' clocks if it is ahead of them. The response is
+    /// [`Response::LogTime`] with the times before the step. A second step finds nothing to do.
+    StepTimeBack,
 }
 
 /// A request that any node can process.
@@ -338,11 +343,14 @@ pub enum Response {
     /// Changes of the data, and the index at which to continue.
     Changes(Box<Changes>),
     /// The node no longer has all changes from the requested index on. The oldest ones that it has
-    /// are those of the entry with this index.
+    /// are those of the entry with this index. If the requested index is not below it, that index
+    /// is beyond the end of the cluster's log.
     ChangesGone {
         /// The index from which on the node knows all changes.
         oldest: u64,
     },
+    /// Log time and the voters' clocks.
+    LogTime(LogTime),
 }
 
 /// The first variant of [`Response`], borrowing its bytes. Decoding any other variant fails.

@@ -38,7 +38,8 @@ pub struct TimestampedCommand<'a> {
     /// number.
     #[serde(borrow)]
     pub command: Command<'a>,
-    /// Log time, in milliseconds since 1970. The state machine ensures that it never goes back.
+    /// Log time, in milliseconds since 1970. The state machine ensures that it never goes back,
+    /// except with [`Command::StepTimeBack`].
     pub time_ms: u64,
     /// How far log time was behind real time, in milliseconds. After the whole cluster was down for
     /// long, it catches up slowly.
@@ -140,6 +141,11 @@ pub enum Command<'a> {
     },
     /// Forgets an engine that is not in use.
     EngineRemove(Digest),
+    /// Sets log time back. Sessions, watchers and tokens keep the time that they have left.
+    StepTimeBack {
+        /// The new log time, in milliseconds since 1970.
+        to_ms: u64,
+    },
 }
 
 numbered!(Command<'a> {
@@ -161,6 +167,7 @@ numbered!(Command<'a> {
     15 => EngineConvertStep { change },
     16 => EngineChangeEnd { change, keeps_new, reason },
     17 => EngineRemove(digest),
+    19 => StepTimeBack { to_ms },
 });
 
 /// Command numbers that are recognized in an entry without decoding it.
@@ -194,6 +201,7 @@ impl Command<'_> {
             | Command::EngineConvert(_)
             | Command::EngineConvertStep { .. }
             | Command::EngineChangeEnd { .. }
+            | Command::StepTimeBack { .. }
             | Command::EngineRemove(_) => None,
         }
     }
@@ -207,6 +215,7 @@ impl Command<'_> {
             | Command::EngineChangeEnd { .. }
             | Command::EngineRemove(_) => 2,
             Command::Access(AccessCommand::MemberAddress { .. }) => 3,
+            Command::StepTimeBack { .. } => 4,
             Command::Engine(_)
             | Command::InitEngine(_)
             | Command::EngineStage(_)
@@ -419,6 +428,7 @@ impl TimestampedCommand<'_> {
             | Command::EngineConvert(_)
             | Command::EngineConvertStep { .. }
             | Command::EngineChangeEnd { .. }
+            | Command::StepTimeBack { .. }
             | Command::EngineRemove(_) => 128,
         }
     }

@@ -224,6 +224,9 @@ pub const JOIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Beyond it, `status` and the node's log show a warning. Nothing else happens, because expiry does
 /// not depend on the wall clock of one node.
 pub const CLOCK_SKEW_MS_MAX: u64 = 1_000;
+/// Maximum lead of log time over the clocks of a majority of the voters, in milliseconds. Beyond
+/// it, `status` exits with 10 and names the command that steps the time back.
+pub const LOG_TIME_AHEAD_MS_MAX: u64 = 5_000;
 
 /// The memory that a node may use, and how it is divided. Each part bounds one kind of data. Their
 /// sum, together with the program itself and the memory of running engines, stays below the total.

@@ -6,7 +6,7 @@
 
 use crate::client::Response;
 use crate::peer::ForwardOutcome;
-use crate::status::NodeStatus;
+use crate::status::{LogTime, NodeStatus};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -250,6 +250,7 @@ impl From<&Response> for ResponseKind {
             | Response::Certificate { .. }
             | Response::EngineCommands(_)
             | Response::Changes(_)
+            | Response::LogTime(_)
             | Response::ChangesGone { .. } => ResponseKind::Ok,
         }
     }
@@ -281,6 +282,8 @@ pub struct NodeReport {
     /// How far the node's wall clock is ahead of those of a majority, in milliseconds; negative if
     /// it is behind. `None` while the clocks of a majority are unknown.
     pub clock_ahead_ms: Option<i64>,
+    /// Log time and real time. `None` while the clocks of a majority are unknown.
+    pub log_time: Option<LogTime>,
     /// How long the node has been behind the other nodes, in milliseconds. `None` if it has not
     /// caught up since it started.
     pub behind_ms: Option<u64>,

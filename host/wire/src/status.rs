@@ -2,7 +2,7 @@
 
 use crate::command::EngineRecord;
 use crate::engine_change::ConversionProgress;
-use crate::limits::CLOCK_SKEW_MS_MAX;
+use crate::limits::{CLOCK_SKEW_MS_MAX, LOG_TIME_AHEAD_MS_MAX};
 use serde::{Deserialize, Serialize};
 
 /// The status that a node reports about itself.
@@ -206,6 +206,33 @@ impl MemberStatus {
     pub fn has_wrong_clock(&self) -> bool {
         let uncertain_ms = self.rtt_us.unwrap_or(0) / 2_000;
         self.clock_ahead_ms.is_some_and(|ahead_ms| ahead_ms.unsigned_abs() > CLOCK_SKEW_MS_MAX + uncertain_ms)
+    }
+}
+
+/// Log time and real time, read at the same moment.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct LogTime {
+    /// Log time, in milliseconds since 1970.
+    pub log_ms: u64,
+    /// The time that the wall clocks of a majority of the voters have not passed, in milliseconds
+    /// since 1970.
+    pub real_ms: u64,
+}
+
+impl LogTime {
+    /// How far log time is ahead of real time, in milliseconds; 0 if it is behind.
+    pub fn ahead_ms(&self) -> u64 {
+        self.log_ms.saturating_sub(self.real_ms)
+    }
+
+    /// Whether log time is ahead by more than clocks may differ, so that it can be stepped back.
+    pub fn is_ahead(&self) -> bool {
+        self.ahead_ms() > CLOCK_SKEW_MS_MAX
+    }
+
+    /// Whether log time is so far ahead that an admin should step it back.
+    pub fn needs_step(&self) -> bool {
+        self.ahead_ms() > LOG_TIME_AHEAD_MS_MAX
     }
 }
 

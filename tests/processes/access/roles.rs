@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 /// all. Then the arguments, and a part of the error for all other roles.
 type CommandAccess = (&'static str, &'static [&'static str], &'static str);
 
-const COMMANDS: [CommandAccess; 30] = [
+const COMMANDS: [CommandAccess; 33] = [
     ("RWOD", &["status"], ""),
     ("RWOD", &["engine", "list"], ""),
     ("RWOD", &["member", "list"], ""),
@@ -44,6 +44,9 @@ const COMMANDS: [CommandAccess; 30] = [
     ("O", &["member", "demote", "n1", "--force"], "change the members"),
     ("O", &["member", "replace", "n1", "n1"], "change the members"),
     ("", &["member", "add", "n2=127.0.0.1:1", "--out", "added"], "create or revoke tokens: that takes an admin"),
+    ("RWOD", &["time", "show"], ""),
+    ("", &["time", "step-back"], "step the time back: that takes an admin"),
+    ("", &["time", "step-back", "--dry-run"], "step the time back"),
     ("", &["token", "create"], "create or revoke tokens: that takes an admin"),
     ("", &["token", "create", "--client", "admin"], "create or revoke tokens"),
     ("", &["token", "create", "--dry-run"], "list tokens and clients: that takes an admin"),

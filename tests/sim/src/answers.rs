@@ -155,6 +155,7 @@ impl Simulation<'_> {
             | Response::AccessLists(_)
             | Response::Forbidden(_)
             | Response::Changes(_)
+            | Response::LogTime(_)
             | Response::ChangesGone { .. }
             | Response::Certificate { .. } => {
                 return violation("responses", format!("{operation} got the response {response:?}"));

@@ -77,7 +77,10 @@ async fn cluster(client: &Client) -> Value {
     });
     json!({
         // Without the reasons why an engine has failed, which can contain keys.
-        "status": client.status().await.map_or_else(reason, |status| status::document(&status)),
+        "status": match client.status().await {
+            Ok(status) => status::document(&status, super::time::of(&client, &status).await),
+            Err(error) => reason(error),
+        },
         "engines": engines.unwrap_or_else(reason),
     })
 }

@@ -22,6 +22,7 @@ pub(crate) mod scan;
 pub(crate) mod shell;
 pub(crate) mod start;
 pub(crate) mod status;
+pub(crate) mod time;
 pub(crate) mod token;
 pub(crate) mod top;
 pub(crate) mod watch;

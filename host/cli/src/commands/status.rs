@@ -3,6 +3,7 @@
 
 use crate::code::Code;
 use crate::commands::engine::changes;
+use crate::commands::time;
 use crate::error::CliError;
 use crate::global::Global;
 use crate::output::Output;
@@ -10,7 +11,7 @@ use crate::table::{Align, columns};
 use crate::{json, session, units};
 use outboard_wire::command::EngineRecord;
 use outboard_wire::status::{
-    ClusterStatus, DiskSpace, Divergence, DivergenceStage, MemberStatus, NodeStatus, StateComparison,
+    ClusterStatus, DiskSpace, Divergence, DivergenceStage, LogTime, MemberStatus, NodeStatus, StateComparison,
 };
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -18,13 +19,14 @@ use std::time::Duration;
 pub(crate) async fn run(global: &Global, out: &mut Output) -> Result<(), CliError> {
     let client = session::connect(global).await?;
     let status = client.status_with_reasons().await?;
+    let time = time::of(&client, &status).await;
     if out.format().is_json() {
-        out.document(&document(&status))?;
+        out.document(&document(&status, time))?;
     } else {
-        text(&status).iter().try_for_each(|line| out.line(line))?;
+        text(&status, time).iter().try_for_each(|line| out.line(line))?;
     }
     out.flush()?;
-    exit_status(&status)
+    exit_status(&status, time)
 }
 
 /// The health of the cluster.
@@ -33,7 +35,7 @@ pub(crate) enum Health {
     Healthy,
     /// The cluster serves requests, but a node does not respond, lacks its engine, or is restoring
     /// data that its disk has lost; or a disk is so full that the cluster refuses writes that add
-    /// data.
+    /// data; or the log's time is ahead of the voters' clocks.
     Degraded,
     /// There is no leader, so the cluster does not accept writes.
     NoLeader,
@@ -62,6 +64,11 @@ impl Health {
         }
     }
 
+    /// The health of a cluster with this log time.
+    fn at(self, time: Option<LogTime>) -> Health {
+        if self == Health::Healthy && time.is_some_and(|time| time.needs_step()) { Health::Degraded } else { self }
+    }
+
     fn name(self) -> &'static str {
         match self {
             Health::Healthy => "healthy",
@@ -73,10 +80,14 @@ impl Health {
 }
 
 /// Returns an error that determines the exit code, unless the cluster is healthy.
-fn exit_status(status: &ClusterStatus) -> Result<(), CliError> {
+fn exit_status(status: &ClusterStatus, time: Option<LogTime>) -> Result<(), CliError> {
     let missing: Vec<&str> =
         status.members.iter().filter(|member| member.status.is_none()).map(|member| member.name.as_str()).collect();
-    match Health::of(status) {
+    let unhealthy = |what: Vec<String>| {
+        let all: Vec<String> = what.into_iter().chain(time::warning(time)).collect();
+        Err(CliError::new(Code::Unhealthy, all.join("; ")))
+    };
+    match Health::of(status).at(time) {
         Health::Healthy => Ok(()),
         Health::Diverged => {
             let found = problems(status);
@@ -85,18 +96,18 @@ fn exit_status(status: &ClusterStatus) -> Result<(), CliError> {
                 .help("outboard explain OB8002"))
         }
         Health::NoLeader => Err(CliError::new(Code::Unhealthy, "there is no leader")),
-        Health::Degraded if missing.is_empty() => Err(CliError::new(Code::Unhealthy, problems(status).join("; "))),
-        Health::Degraded => Err(CliError::new(Code::Unhealthy, format!("no response from {}", missing.join(", ")))),
+        Health::Degraded if missing.is_empty() => unhealthy(problems(status)),
+        Health::Degraded => unhealthy(vec![format!("no response from {}", missing.join(", "))]),
     }
 }
 
 /// Returns the output of `status` as lines of text.
-pub(crate) fn text(status: &ClusterStatus) -> Vec<String> {
+pub(crate) fn text(status: &ClusterStatus, time: Option<LogTime>) -> Vec<String> {
     let voters = status.members.iter().filter(|member| member.voter).count();
     let mut lines = vec![format!(
         "cluster {}   {}   {voters} {}   term {}   commit {}   format {}",
         status.cluster,
-        Health::of(status).name(),
+        Health::of(status).at(time).name(),
         if voters == 1 { "voter" } else { "voters" },
         term(status),
         commit(status),
@@ -118,6 +129,7 @@ pub(crate) fn text(status: &ClusterStatus) -> Vec<String> {
         lines.push(format!("change  {change}{}", amount.unwrap_or_default()));
     }
     lines.extend(problems(status));
+    lines.extend(time::warning(time));
     lines.extend(warnings(status));
     lines.extend(table(status));
     lines
@@ -280,7 +292,7 @@ fn format_level(status: &ClusterStatus) -> u8 {
 }
 
 /// Returns the output of `status` as a JSON document.
-pub(crate) fn document(status: &ClusterStatus) -> Value {
+pub(crate) fn document(status: &ClusterStatus, time: Option<LogTime>) -> Value {
     let (state, index) = match (Health::of(status), status.comparison()) {
         (_, StateComparison::Differs(index)) => ("differs", Some(index)),
         (Health::Diverged, StateComparison::Equal(_) | StateComparison::NoCommonIndex) => ("differs", None),
@@ -294,7 +306,7 @@ pub(crate) fn document(status: &ClusterStatus) -> Value {
     json!({
         "$type": "cluster_status",
         "cluster": status.cluster,
-        "health": Health::of(status).name().to_lowercase().replace(' ', "_"),
+        "health": Health::of(status).at(time).name().to_lowercase().replace(' ', "_"),
         "term": json::id(term(status)),
         "commit": json::id(commit(status)),
         "format_level": format_level(status),
@@ -304,7 +316,8 @@ pub(crate) fn document(status: &ClusterStatus) -> Value {
         "conversion": changes::progress(status).as_ref().map(changes::conversion),
         "state": { "comparison": state, "index": index.map(json::id) },
         "refuses_writes_that_add_data": refused_writes(status).is_some(),
-        "warnings": warnings(status),
+        "log_time_ahead_ms": time.map(|time| time.ahead_ms()),
+        "warnings": time::warning(time).into_iter().chain(warnings(status)).collect::<Vec<_>>(),
         "nodes": status.members.iter().map(node).collect::<Vec<_>>(),
     })
 }

@@ -1,6 +1,19 @@
 //! Tests the output of `status` with artificial clusters.
 
 use super::*;
+
+// The log's time is unknown in these tests.
+fn text(status: &ClusterStatus) -> Vec<String> {
+    super::text(status, None)
+}
+
+fn document(status: &ClusterStatus) -> Value {
+    super::document(status, None)
+}
+
+fn exit_status(status: &ClusterStatus) -> Result<(), CliError> {
+    super::exit_status(status, None)
+}
 use outboard_wire::command::{Digest, Layout};
 use outboard_wire::engine_change::ConversionProgress;
 use outboard_wire::status::{Divergence, DivergenceStage, NodeStatus, StateHash};

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 
+use crate::code::Code;
 use crate::encoding::show;
 use crate::error::CliError;
 use crate::global::Format;
@@ -26,6 +27,9 @@ pub(crate) struct WatchArgs {
     /// interruption, use the last printed index plus 1
     #[arg(long, value_name = "INDEX")]
     from: Option<u64>,
+    /// Refuse --from unless this is the id of the cluster, as `status` and `-o json` print it
+    #[arg(long, value_name = "ID", requires = "from")]
+    cluster: Option<String>,
     /// Also print the value of each key; it is read with GET after the change, so it may be a later
     /// one
     #[arg(long)]
@@ -40,12 +44,21 @@ pub(crate) async fn run(global: &Global, args: WatchArgs, out: &mut Output) -> R
         Some(key) => KeyFilter::Key(args.encoding.key(key)?.into()),
         None => KeyFilter::Prefix(Bytes::new()),
     };
+    let cluster = session::context(global)?.credentials.cluster().to_string();
+    if let Some(other) = args.cluster.as_ref().filter(|other| **other != cluster) {
+        return Err(CliError::new(
+            Code::ChangesGone,
+            format!("the index is from cluster {other}, and this is {cluster}"),
+        )
+        .help("read the data again, then watch without --from"));
+    }
     let client = session::client(global).await?;
     let mut changes = client.changes(ChangeFilter { keys, messages: false }, args.from);
     loop {
         let change = changes.next().await?;
         let mut lines = line(&change);
         let mut document = document(&change);
+        document["cluster"] = cluster.as_str().into();
         if let (true, Effect::Keys(keys)) = (args.values, &change.effect) {
             let mut values = Vec::new();
             for (key, line) in keys.iter().zip(&mut lines) {

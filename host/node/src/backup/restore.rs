@@ -1,8 +1,8 @@
 //! Creates a new one-node cluster from a backup.
 //!
 //! The tables get the records of the backup and a fresh control state, as if the node had installed
-//! a snapshot, and the log begins after the index of the backup. Members that join later get
-//! everything in a snapshot, because the log does not have it.
+//! a snapshot, and the log begins far beyond the index of the backup ([`crate::history`]). Members
+//! that join later get everything in a snapshot, because the log does not have it.
 //!
 //! Invariants: `node.toml` is written last, so the directory contains the whole data or no node.
 //! Dropping an unfinished [`Restore`] deletes everything that it has written. If the process was
@@ -117,7 +117,7 @@ impl Restore {
         if !is_possible {
             return Err(BackupError::Damaged { what: "its index or time is impossible", piece_at: 0 }.into());
         }
-        let position = Position { index: outboard_raft::Index(info.index), term: TERM };
+        let position = Position { index: crate::history::first_index(outboard_raft::Index(info.index)), term: TERM };
         let engines = self.dir.join(ENGINES);
         component_store::save(&engines, &info.engine.digest, backup.engine())
             .map_err(|source| StartError::Folder { path: engines, source })?;

@@ -159,7 +159,7 @@ fn a_restored_node_has_the_records_and_its_log_begins_after_them() {
     assert!(holds_node(&dir) && !dir.join("restoring").exists());
     let tables = DiskStore::open(dir.join("tables"), Default::default()).expect("tables");
     let view: Arc<dyn View> = tables.view();
-    assert_eq!(view.applied(), 70);
+    assert!(view.applied() > 1 << 36, "the log begins above the indexes of the old history");
     let read = view.records_between((Table::engine(1, 0), b""), Table::LAST).map(|record| record.expect("readable"));
     assert!(read.eq(store(3_000).view().records().map(|record| record.expect("memory"))));
     assert!(matches!(restore(&dir, &parts(&info("c-1"), 1).concat()), Err(RestoreError::Form(_))), "it is in use");

@@ -131,6 +131,14 @@ impl AccessState {
         Ok(Response::Done)
     }
 
+    /// The log's time was stepped back. Every token keeps the time that it has left.
+    pub(crate) fn step_back(&mut self, by_ms: u64, txn: &mut Transaction) -> Result<(), StoreError> {
+        self.tokens.iter_mut().try_for_each(|(id, record)| {
+            record.expires_ms = record.expires_ms.saturating_sub(by_ms);
+            put_record(txn, TOKENS, &key_of(*id), encode_record(record))
+        })
+    }
+
     /// Deletes the tokens that expired more than [`TOKEN_KEPT_MS`] ago.
     fn sweep(&mut self, now_ms: u64, txn: &mut Transaction) -> Result<(), StoreError> {
         let over = |record: &TokenRecord| now_ms >= record.expires_ms.saturating_add(TOKEN_KEPT_MS);

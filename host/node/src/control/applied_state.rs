@@ -15,7 +15,8 @@ const KEY: &[u8] = b"head";
 pub(crate) struct AppliedState {
     /// The last applied entry.
     pub(crate) position: Position,
-    /// Timestamp of the last applied command, in milliseconds since 1970. It never decreases.
+    /// Timestamp of the last applied command, in milliseconds since 1970. Only
+    /// `Command::StepTimeBack` decreases it.
     pub(crate) time_ms: u64,
     /// How far that timestamp was behind real time, in milliseconds.
     pub(crate) behind_ms: u64,

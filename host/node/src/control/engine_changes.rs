@@ -6,6 +6,7 @@ use super::{damaged, decode_record, encode_record, key_of, put_record, read_all}
 use outboard_store::{StoreError, Table, Transaction, View};
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::limits::ENGINE_CHANGES_MAX;
+use outboard_wire::status::LogTime;
 use std::sync::Arc;
 
 pub(super) const CHANGES: Table = Table::control(8);
@@ -69,6 +70,21 @@ impl EngineChanges {
         self.last_generation += 1;
         txn.put(CHANGES, GENERATION, self.last_generation.to_be_bytes().to_vec())?;
         Ok(self.last_generation)
+    }
+
+    /// The log's time was stepped back from `before`. Corrects the times that are now in the
+    /// future.
+    pub(crate) fn step_back(&mut self, before: LogTime, txn: &mut Transaction) -> Result<(), StoreError> {
+        for change in Arc::make_mut(&mut self.ended).iter_mut().chain(&mut self.current).map(Arc::make_mut) {
+            let moments = change.switched.iter_mut().chain(change.ended.iter_mut().map(|ended| &mut ended.at));
+            for time_ms in moments.map(|moment| &mut moment.time_ms).chain([&mut change.began_ms]) {
+                if *time_ms > before.real_ms {
+                    *time_ms = time_ms.saturating_sub(before.ahead_ms());
+                }
+            }
+            put_record(txn, CHANGES, &key_of(change.id), encode_record(change))?;
+        }
+        Ok(())
     }
 
     /// Saves a change after it has begun, progressed or ended.

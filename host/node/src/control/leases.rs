@@ -184,6 +184,17 @@ impl<T: Leased> Leases<T> {
         self.remove(number).map(|value| (number, value))
     }
 
+    /// The log's time was stepped back. Every lease keeps its age.
+    pub(super) fn step_back(&mut self, by_ms: u64) {
+        let numbers: Vec<u64> = self.by_number.keys().copied().collect();
+        for number in numbers {
+            let Lease { owner, used_ms, .. } = &self.by_number[&number];
+            let (owner, used_ms) = (owner.clone(), used_ms.saturating_sub(by_ms));
+            let value = self.remove(number).expect("it was just found");
+            self.put(number, Lease { owner, used_ms, value });
+        }
+    }
+
     /// Removes one lease if a limit on number or weight is exceeded after `owner` has added
     /// something.
     pub(super) fn remove_excess(&mut self, owner: &Owner) -> Option<(u64, T)> {

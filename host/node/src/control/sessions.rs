@@ -146,6 +146,11 @@ impl Sessions {
         }
     }
 
+    /// The log's time was stepped back. Every session keeps its age.
+    pub(crate) fn step_back(&mut self, by_ms: u64) {
+        self.open.step_back(by_ms);
+    }
+
     /// Opens a session with this number. If there are too many sessions, another one is closed.
     pub(crate) fn open(&mut self, id: u64, owner: &Owner, now_ms: u64) -> Response {
         self.open.insert(id, owner.clone(), now_ms, Session::default());

@@ -75,6 +75,11 @@ impl Watchers {
         }
     }
 
+    /// The log's time was stepped back. Every watcher keeps its age.
+    pub(crate) fn step_back(&mut self, by_ms: u64) {
+        self.intact.step_back(by_ms);
+    }
+
     /// Watches these keys with an existing watcher, or with a new one whose number is the index of
     /// the entry. If the existing watcher is gone, the response is the same as for success: the
     /// transaction that depends on the watcher will fail.

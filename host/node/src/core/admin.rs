@@ -20,6 +20,8 @@ pub(crate) fn rule(request: &AdminRequest) -> Rule {
         // A second attempt would change nothing, but it would be answered with an error.
         AdminRequest::EngineChangeEnd { .. } => Rule::new(DEPLOY, "end a change of the engine", RetryPolicy::IfNotDone),
         AdminRequest::EngineRemove { .. } => Rule::new(DEPLOY, "remove an engine", RetryPolicy::IfNotDone),
+        AdminRequest::LogTime => Rule::new(ANY, "see the log's time", RetryPolicy::Idempotent),
+        AdminRequest::StepTimeBack => Rule::new(ADMINISTER, "step the time back", RetryPolicy::IfNotDone),
         AdminRequest::EngineFailed { .. } => Rule::new(NODE, "report failures of the engine", RetryPolicy::Idempotent),
         AdminRequest::EngineReadiness(_) => Rule::new(NODE, "report whether engines can run", RetryPolicy::Never),
     }
@@ -56,6 +58,8 @@ impl Core {
             AdminRequest::EngineRemove { digest } => self.remove_engine(digest, context),
             AdminRequest::EngineFailed { change, reason } => self.on_engine_failure_reported(change, reason, context),
             AdminRequest::EngineReadiness(readiness) => self.propose_readiness(readiness, context),
+            AdminRequest::LogTime => self.report_log_time(context),
+            AdminRequest::StepTimeBack => self.step_time_back(context),
         }
     }
 

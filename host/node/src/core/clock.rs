@@ -27,12 +27,14 @@
 //! long stop: the log's time jumps forward, keys expire, and from then on time passes normally. If
 //! it was set back, the log's time continues from the last entry.
 //!
-//! The log's time never goes back. This module reads no clock: each call passes the time.
+//! The log's time never goes back, unless an admin steps it back (`time_step.rs`). This module
+//! reads no clock: each call passes the time.
 
 use super::Now;
 use outboard_raft::NodeId;
 use outboard_wire::limits::CLOCK_SKEW_MS_MAX;
 use outboard_wire::peer::ClockReading;
+use outboard_wire::status::LogTime;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
@@ -60,6 +62,8 @@ pub(super) struct LogClock {
     read_us: u64,
     /// The latest time that was used on this node or seen in an entry, in milliseconds since 1970.
     latest_ms: u64,
+    /// The time of the last applied entry, in milliseconds since 1970.
+    applied_ms: u64,
     /// Maximum lag of the log's time behind real time, in microseconds, as this leader or the
     /// last entry says. Where clocks disagree, keys live too long rather than too short.
     behind_us: u64,
@@ -69,6 +73,8 @@ pub(super) struct LogClock {
     is_leading: bool,
     /// Whether this node's wall clock differs too much from those of a majority.
     has_wrong_wall: bool,
+    /// Whether this node has logged that the log's time is ahead of real time.
+    has_warned_of_lead: bool,
 }
 
 /// The last reading of one node's clocks. The methods add the time that has passed since the
@@ -117,17 +123,20 @@ impl LogClock {
             time_us: 0,
             read_us: now.mono_us,
             latest_ms: time_ms,
+            applied_ms: time_ms,
             behind_us: behind_ms.saturating_mul(1_000),
             is_synchronized: false,
             is_leading: false,
             has_wrong_wall: false,
+            has_warned_of_lead: false,
         };
         clock.read_own(now);
         clock.set(time_ms.saturating_mul(1_000), now);
         clock
     }
 
-    /// The log's time for a new entry or a read, in milliseconds since 1970. It never decreases.
+    /// The log's time for a new entry or a read, in milliseconds since 1970. Only a step back
+    /// decreases it.
     pub(super) fn now_ms(&mut self, now: Now) -> u64 {
         self.latest_ms = self.latest_ms.max(self.at(now) / 1_000);
         self.latest_ms
@@ -185,6 +194,11 @@ impl LogClock {
             Some(log_us) if leads => {
                 self.is_synchronized = true;
                 self.set(log_us, now);
+                // A reading from before a step back can arrive after the entry of the step.
+                if self.compare(now).is_some_and(|time| time.is_ahead()) {
+                    let leaders_ms = (log_us / 1_000).saturating_add(CLOCK_SKEW_MS_MAX);
+                    self.latest_ms = self.latest_ms.min(leaders_ms).max(self.applied_ms);
+                }
             }
             // The node is new or was restarted. Start a new measurement that includes its clock.
             Some(_) | None if start_us.is_none() => self.set(self.at(now), now),
@@ -195,6 +209,7 @@ impl LogClock {
     /// An entry with the log's time `time_ms` was applied. That time was `behind_ms` behind real
     /// time.
     pub(super) fn on_applied(&mut self, time_ms: u64, behind_ms: u64, now: Now) {
+        self.applied_ms = time_ms;
         if !self.is_leading {
             self.behind_us = behind_ms.saturating_mul(1_000);
         }
@@ -205,6 +220,15 @@ impl LogClock {
                 self.set(time_us, now);
             }
         }
+    }
+
+    /// Continues from the last applied entry, as after a restart, because the log's time was
+    /// stepped back.
+    pub(super) fn start_over(&mut self, now: Now) {
+        self.latest_ms = self.applied_ms;
+        self.is_synchronized = false;
+        self.is_leading = false;
+        self.set(self.applied_ms.saturating_mul(1_000), now);
     }
 
     /// This node does not lead.
@@ -223,13 +247,15 @@ impl LogClock {
         // Take the latest plausible time. A node that is behind has received the last leader's time
         // late. A node that is far ahead of real time has a faulty clock.
         let plausible_us = real.end().saturating_add(CLOCK_SKEW_MS_MAX * 1_000);
-        let time_us = match known.range(..=plausible_us).next_back().or_else(|| known.first()) {
+        // If only other nodes are ahead, they may not have applied a step back yet.
+        let is_ahead_too = self.is_synchronized || self.latest_ms > plausible_us / 1_000;
+        let time_us = match known.range(..=plausible_us).next_back().or(known.first().filter(|_| is_ahead_too)) {
             Some(known_us) => *known_us,
             None => {
                 let before_ms = self.latest_ms;
                 tracing::info!(
                     before_ms,
-                    "no node knows how long the cluster was down: setting the log's time to the clocks of a majority"
+                    "no node knows how much time has passed: setting the log's time to the clocks of a majority"
                 );
                 real.start().saturating_sub(self.behind_us)
             }
@@ -244,6 +270,30 @@ impl LogClock {
     /// without recent readings from a majority.
     pub(super) fn real_us(&self, now: Now) -> Option<u64> {
         self.agreed(|clock| clock.wall_us(now)).map(|agreed| *agreed.start())
+    }
+
+    /// The log's time on this node, and real time. `None` without recent readings from a majority.
+    pub(super) fn compare(&self, now: Now) -> Option<LogTime> {
+        let real = self.agreed(|clock| clock.wall_us(now))?;
+        Some(LogTime { log_ms: self.latest_ms.max(self.at(now) / 1_000), real_ms: real.end() / 1_000 })
+    }
+
+    /// Whether the log's time on this node is ahead of real time, or real time is unknown.
+    pub(super) fn may_be_ahead(&self, now: Now) -> bool {
+        self.compare(now).is_none_or(|time| time.is_ahead())
+    }
+
+    /// On the leader: logs when the log's time is so far ahead that an admin should step it back.
+    pub(super) fn check_lead(&mut self, now: Now) {
+        let Some(time) = self.compare(now).filter(|_| self.is_leading) else { return };
+        if time.needs_step() && !self.has_warned_of_lead {
+            tracing::warn!(
+                "the log's time is {} s ahead of the voters' clocks, so keys with a fixed expiry time expire too \
+                 early: if the clocks are right, run outboard time step-back",
+                time.ahead_ms() / 1_000
+            );
+        }
+        self.has_warned_of_lead = time.needs_step() || self.has_warned_of_lead && time.is_ahead();
     }
 
     /// How far this node's wall clock is ahead of those of a majority, in milliseconds; negative if

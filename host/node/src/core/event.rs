@@ -95,6 +95,8 @@ pub(crate) struct ApplyReport {
     pub(crate) time_ms: u64,
     /// How far that time was behind real time, in milliseconds.
     pub(crate) behind_ms: u64,
+    /// Whether the log's time was stepped back, or a snapshot hides whether it was.
+    pub(crate) may_have_stepped_back: bool,
     /// The engine whose missing component stops this node from applying more entries.
     pub(crate) missing_engine: Option<Box<EngineRecord>>,
 }

@@ -1,17 +1,20 @@
 //! The end of a node: its operator stops it, or it was removed from the cluster.
 //!
 //! In both cases the node first completes pending client requests, but takes no longer than
-//! [`TRANSFER_TIMEOUT`].
+//! [`TRANSFER_TIMEOUT`]. A leader that stops also stays until its successor has won, because the
+//! successor may need its vote.
 
 use super::event::{Now, StopReason};
 use crate::settings::TRANSFER_TIMEOUT;
-use outboard_raft::Index;
+use outboard_raft::{Index, Term};
 
 /// Whether the node is about to end, and why.
 #[derive(Default)]
 pub(super) struct Lifecycle {
     /// When the operator asked the node to stop.
     stopping: Option<Now>,
+    /// The last term in which this node has led while it was stopping.
+    led: Option<Term>,
     /// The log index at which this node was removed from the cluster, and when it detected that.
     removed: Option<(Index, Now)>,
     has_ended: bool,
@@ -26,6 +29,9 @@ pub(super) struct RemainingWork {
     pub(super) commit: Index,
     /// It leads, and another node is about to take over.
     pub(super) is_transferring: bool,
+    /// The term for which an election is in progress, if a peer that may need this node's vote is
+    /// connected.
+    pub(super) election: Option<Term>,
     /// Clients wait for the outcome of entries that this node has proposed.
     pub(super) has_proposals: bool,
     /// Requests wait for answers of the leader.
@@ -35,6 +41,16 @@ pub(super) struct RemainingWork {
 impl Lifecycle {
     pub(super) fn stop(&mut self, now: Now) {
         self.stopping.get_or_insert(now);
+    }
+
+    /// The node is stopping, and has begun to transfer the leadership of this term.
+    pub(super) fn on_transfer(&mut self, term: Term) {
+        self.led = Some(term);
+    }
+
+    /// Whether the node has begun a transfer since it was asked to stop.
+    pub(super) fn has_tried_transfer(&self) -> bool {
+        self.led.is_some()
     }
 
     pub(super) fn is_stopping(&self) -> bool {
@@ -66,7 +82,8 @@ impl Lifecycle {
             let has_applied = work.applied >= (*at).min(work.commit);
             has_applied && !work.has_proposals || is_late(*since)
         });
-        let is_idle = !work.is_transferring && !work.has_proposals && !work.has_forwarded;
+        let awaits_successor = self.led.is_some_and(|led| work.election.is_some_and(|term| term > led));
+        let is_idle = !work.is_transferring && !awaits_successor && !work.has_proposals && !work.has_forwarded;
         let stopped = self.stopping.filter(|since| is_idle || is_late(*since));
         let ending = removed.map(|(at, _)| StopReason::Removed(at)).or(stopped.map(|_| StopReason::Stopped));
         self.has_ended = ending.is_some();
@@ -82,6 +99,7 @@ mod tests {
         applied: Index(9),
         commit: Index(9),
         is_transferring: false,
+        election: None,
         has_proposals: false,
         has_forwarded: false,
     };
@@ -110,6 +128,19 @@ mod tests {
         lifecycle.stop(at(0));
         assert_eq!(lifecycle.poll(at(0), IDLE), Some(StopReason::Stopped));
         assert!(lifecycle.has_ended());
+    }
+
+    #[test]
+    fn only_a_former_leader_waits_for_an_election_and_not_for_ever() {
+        let electing = RemainingWork { election: Some(Term(3)), ..IDLE };
+        let mut follower = Lifecycle::default();
+        follower.stop(at(0));
+        assert_eq!(follower.poll(at(0), electing), Some(StopReason::Stopped));
+        let mut leader = Lifecycle::default();
+        leader.stop(at(0));
+        leader.on_transfer(Term(2));
+        assert_eq!(leader.poll(at(2_999), electing), None);
+        assert_eq!(leader.poll(at(3_000), electing), Some(StopReason::Stopped));
     }
 
     #[test]

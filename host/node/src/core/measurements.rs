@@ -187,6 +187,7 @@ impl Core {
             leader_since_ms: *leader_since_ms,
             leader_changes: *leader_changes,
             clock_ahead_ms: self.clock.wall_ahead_ms(self.now),
+            log_time: self.clock.compare(self.now),
             behind_ms: catch_up.reached_us.map(|reached_us| self.now.mono_us.saturating_sub(reached_us) / 1_000),
             is_voter: membership.voters.contains(&self.raft.id()),
             voters: membership.voters.len(),

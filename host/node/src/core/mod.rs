@@ -37,6 +37,8 @@
 //! | `log_retention` | decides how much of the log this node keeps |
 //! | `housekeeping` | engine work that no client requests, such as removing expired keys |
 //! | `clock` | the log's time, and the clocks of the nodes |
+//! | `time_step` | steps the log's time back |
+//! | `positions` | refuses requests for changes from beyond the end of the log |
 //! | `state_check` | compares this node's state with that of a majority, and isolates a wrong one |
 //! | `lifecycle` | stopping, and leaving the cluster |
 //!
@@ -70,9 +72,11 @@ mod measurements;
 mod members;
 mod node_session;
 mod pending;
+mod positions;
 mod requests;
 mod state_check;
 pub(crate) mod status;
+mod time_step;
 pub(crate) mod updates;
 mod write_queue;
 
@@ -153,6 +157,8 @@ pub(crate) struct Core {
     node_session: NodeSession,
     /// The last entry proposed by this node that may change which nodes are enrolled.
     access_proposed: Position,
+    /// The last entry proposed by this node that steps the log's time back.
+    step_proposed: Position,
     engines: Engines,
     change_progress: ChangeProgress,
     trial: Arc<Trial>,
@@ -200,6 +206,7 @@ impl Core {
             pending: PendingRequests::for_epoch(epoch),
             node_session: NodeSession::default(),
             access_proposed: Position::new(0, 0),
+            step_proposed: Position::new(0, 0),
             engines: Engines::new(settings.own_engine, machine.missing(), environment),
             change_progress: ChangeProgress::default(),
             trial: machine.trial(),
@@ -282,6 +289,7 @@ impl Core {
         } else {
             self.clock.on_follower()
         }
+        self.hand_over();
         self.propose_first_engine();
         self.continue_engine_change();
         self.retry_parked(out);
@@ -326,9 +334,11 @@ impl Core {
         }
         out.extend(ready.reads.into_iter().map(|request| Action::Log(AppendJob::Read(request))));
         for barrier in ready.barriers {
+            self.on_log_end_known(&barrier, out);
             self.on_barrier(barrier, out);
         }
         for id in ready.barriers_lost {
+            self.pending.positions.on_lost(id);
             self.on_reads_lost(id, out);
         }
         self.log.on_snapshots_begun(ready.snapshots.len());
@@ -368,6 +378,9 @@ impl Core {
                 out.push(self.send_clock(to));
             }
             self.clock.check_own_wall(self.now);
+            if !self.awaits_time_step() {
+                self.clock.check_lead(self.now);
+            }
             self.report_disk_space(out);
             self.check_engines(out);
         }
@@ -408,7 +421,7 @@ impl Core {
     /// The message that tells a peer this node's clock reading.
     fn send_clock(&self, to: NodeId) -> Action {
         let mut reading = self.clock.reading(self.now);
-        if self.is_leader() && !self.clock.is_leading() {
+        if self.is_leader() && !self.knows_log_time() {
             // Followers adopt the leader's time, but a new leader must first compare its own with
             // theirs.
             reading.log_us = None;
@@ -468,6 +481,9 @@ impl Core {
         self.measurements.on_applied(report.index, self.now);
         self.pending.writes.on_applied(report.index);
         self.clock.on_applied(report.time_ms, report.behind_ms, self.now);
+        if report.may_have_stepped_back {
+            self.on_time_step(out);
+        }
         self.state_check.on_applied(&report.state_hashes);
         if self.log.on_applied(report.index) {
             out.push(Action::PersistTables);
@@ -587,19 +603,36 @@ impl Core {
         self.raft.role() == RoleKind::Leader
     }
 
-    /// The log's time for a new entry or a read, in milliseconds since 1970. It never decreases.
+    /// Whether this node leads, and its time is the log's time.
+    fn knows_log_time(&self) -> bool {
+        self.clock.is_leading() && !self.awaits_time_step()
+    }
+
+    /// The log's time for a new entry or a read, in milliseconds since 1970.
     fn log_time_ms(&mut self) -> u64 {
         self.clock.now_ms(self.now)
     }
 
-    /// The operator asked the node to stop. Starts to transfer leadership.
+    /// The operator asked the node to stop.
     fn on_stop(&mut self) {
         self.lifecycle.stop(self.now);
-        if self.is_leader() {
-            match self.raft.transfer(None) {
-                Ok(to) => tracing::info!(%to, "stopping: transferring leadership"),
-                Err(refusal) => tracing::debug!(?refusal, "stopping: no other node can take over leadership"),
-            }
+        self.hand_over();
+    }
+
+    /// Transfers the leadership of a node that is stopping. Raft gives up a transfer that takes
+    /// long. Another one follows as long as a voter responds.
+    fn hand_over(&mut self) {
+        if !self.lifecycle.is_stopping() || !self.is_leader() {
+            return;
+        }
+        let has_candidate = || self.raft.progress().iter().any(|peer| peer.voter && peer.is_live && !peer.suspended);
+        if self.lifecycle.has_tried_transfer() && (self.raft.is_transferring() || !has_candidate()) {
+            return;
+        }
+        self.lifecycle.on_transfer(self.raft.term());
+        match self.raft.transfer(None) {
+            Ok(to) => tracing::info!(%to, "stopping: transferring leadership"),
+            Err(refusal) => tracing::debug!(?refusal, "stopping: no other node can take over leadership"),
         }
     }
 
@@ -609,6 +642,7 @@ impl Core {
             applied: self.raft.applied(),
             commit: self.raft.commit(),
             is_transferring: self.is_leader() && self.raft.is_transferring(),
+            election: (self.raft.leader().is_none() && !self.connected_peers.is_empty()).then(|| self.raft.term()),
             has_proposals: !self.pending.proposals.are_answered(self.raft.applied()),
             has_forwarded: !self.pending.forwarded.is_empty(),
         };

@@ -5,6 +5,7 @@
 //! - A forwarded request waits for the leader's answer.
 //! - A parked request waits for a leader, or for the component of the engine.
 
+use super::positions::UncheckedPositions;
 use super::write_queue::WriteQueue;
 use super::{Now, Query};
 use crate::reply::ReplyHandle;
@@ -20,6 +21,8 @@ use std::collections::{BTreeMap, VecDeque};
 pub(super) struct PendingRequests {
     pub(super) proposals: Proposals,
     pub(super) reads: Reads,
+    /// Requests for changes from an index that this node does not know to exist.
+    pub(super) positions: UncheckedPositions,
     /// Requests that were forwarded to another node, by ticket.
     pub(super) forwarded: BTreeMap<u64, ForwardedRequest>,
     /// On the leader: writes that wait until expensive ones are applied.
@@ -104,7 +107,7 @@ impl PendingRequests {
     /// Number of pending requests.
     pub(super) fn len(&self) -> usize {
         let pending = self.awaiting_leader.len() + self.postponed.len() + self.writes.len();
-        self.proposals.waiting.len() + self.reads.len() + self.forwarded.len() + pending
+        self.proposals.waiting.len() + self.reads.len() + self.positions.len() + self.forwarded.len() + pending
     }
 
     /// Number of pending requests, by what they wait for.
@@ -112,7 +115,7 @@ impl PendingRequests {
         PendingCounts {
             commit: self.proposals.waiting.len(),
             write_queue: self.writes.len(),
-            reads: self.reads.len(),
+            reads: self.reads.len() + self.positions.len(),
             forwarded: self.forwarded.len(),
             leader: self.awaiting_leader.len() + self.postponed.len(),
         }
@@ -136,6 +139,7 @@ impl PendingRequests {
         for query in self.reads.take_expired(now) {
             query.reply.send(Response::NotDone("no majority confirmed the read before the timeout".into()));
         }
+        self.positions.end_due(now.mono_us, "no majority confirmed the index before the timeout");
         for (_, forwarded) in self.forwarded.extract_if(.., |_, forwarded| late(forwarded.context.deadline_us)) {
             forwarded.context.reply.send(lost(forwarded.retry, "the leader did not respond before the timeout"));
         }
@@ -184,6 +188,7 @@ impl PendingRequests {
         let confirmed = std::mem::take(waiting).into_values().chain(std::mem::take(released).into_values());
         let all = std::mem::take(collected).into_iter().chain(confirmed.flatten());
         self.reads.waiting_count = 0;
+        self.positions.end_due(u64::MAX, why);
         for query in all {
             query.reply.send(Response::NotDone(why.into()));
         }
@@ -338,6 +343,14 @@ impl Reads {
     pub(super) fn due(&mut self, applied: Index) -> Vec<Query> {
         let later = self.released.split_off(&applied.next());
         std::mem::replace(&mut self.released, later).into_values().flatten().collect()
+    }
+
+    /// Lets no waiting read have a later time than this, in milliseconds since 1970.
+    pub(super) fn limit_times(&mut self, limit_ms: u64) {
+        let confirmed = self.waiting.values_mut().chain(self.released.values_mut()).flatten();
+        for query in self.collected.iter_mut().chain(confirmed) {
+            query.time_ms = query.time_ms.map(|time_ms| time_ms.min(limit_ms));
+        }
     }
 
     fn take_expired(&mut self, now: Now) -> Vec<Query> {

@@ -79,8 +79,8 @@ impl Core {
     fn locate_leader(&self) -> Leader {
         match self.raft.leader() {
             // A new leader cannot propose entries until it has compared its clock with those of a
-            // majority.
-            Some(leader) if leader == self.raft.id() && self.clock.is_leading() => Leader::Here,
+            // majority, and no leader while it waits for a step of the time.
+            Some(leader) if leader == self.raft.id() && self.knows_log_time() => Leader::Here,
             Some(leader) if self.connected_peers.contains(&leader) => Leader::Peer(leader),
             Some(_) | None => Leader::Unavailable,
         }

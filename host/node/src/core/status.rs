@@ -94,7 +94,8 @@ impl Core {
             }
             LocalRequest::Changes { from, filter } => {
                 let wait = Duration::from_micros(deadline_us.saturating_sub(self.now.mono_us));
-                out.push(Action::Changes(ChangesRequest { from, filter, wait, reply }));
+                let request = ChangesRequest { from, is_beyond_log: false, filter, wait, reply };
+                self.request_changes(request, deadline_us, out);
             }
             // The event loop processes requests of connected clients.
             LocalRequest::Renew { .. } | LocalRequest::CheckPermission { .. } => {

@@ -90,7 +90,13 @@ impl Core {
             | UpdateRequest::SessionOpen
             | UpdateRequest::SessionClose { .. } => return Ok(()),
         };
-        let needed = to_entry(update, &self.as_owner()).format_level();
+        self.check_format_level(&to_entry(update, &self.as_owner()), what, again)
+    }
+
+    /// Refuses a command that needs a higher format level than the cluster has. The answer calls
+    /// the command `what`, and `again` is the action that the client has to repeat.
+    pub(super) fn check_format_level(&self, command: &Command<'_>, what: &str, again: &str) -> Result<(), Response> {
+        let needed = command.format_level();
         let level = self.control.format_level;
         if needed <= level {
             return Ok(());
@@ -116,6 +122,10 @@ impl Core {
         command: Command<'_>,
         context: RequestContext,
     ) -> Result<Position, (RaftError, RequestContext)> {
+        if self.awaits_time_step() {
+            // As during a transfer, the request waits until a leader can process it.
+            return Err((RaftError::Transferring, context));
+        }
         let stamped = TimestampedCommand { command, time_ms: self.log_time_ms(), behind_ms: self.clock.behind_ms() };
         // A new cluster begins at the highest level that its members are known to support. At
         // least, it gets the level that its first engine needs.
@@ -128,6 +138,9 @@ impl Core {
         };
         if let Command::Access(_) = stamped.command {
             self.access_proposed = position;
+        }
+        if let Command::StepTimeBack { .. } = stamped.command {
+            self.step_proposed = position;
         }
         if let Command::EngineReadiness(readiness) = stamped.command {
             self.engines.on_proposed(position, readiness);

@@ -2,9 +2,11 @@
 //! from the data directories of the surviving nodes.
 //!
 //! The survivor with the most advanced log becomes the leader, because it has every committed entry
-//! that any survivor has. Its log gets one more entry: a membership of the survivors, in a term
-//! above all known ones. All survivors get a new incarnation, which nodes compare when they
-//! connect. Lost nodes that reconnect are therefore refused and can't outvote the new cluster.
+//! that any survivor has. It applies them, and then one more: a membership of the survivors, in a
+//! term above all known ones and at an index above all that the old cluster has used. The other
+//! survivors get this state as a snapshot. All survivors get a new incarnation, which nodes compare
+//! when they connect. Lost nodes that reconnect are therefore refused and can't outvote the new
+//! cluster.
 //!
 //! This can lose writes that only the lost nodes had, and it commits entries that the survivors did
 //! not know to be committed. No protocol can avoid this, so the decision is left to an operator.
@@ -15,12 +17,14 @@
 //! `tests/cluster/damage.rs` and, with real processes, in the workspace's
 //! `tests/processes/recovery.rs`.
 
+mod new_history;
+
 use super::{Recovery, raft_config};
 use crate::control::{AppliedState, Control};
 use crate::error::StartError;
 use crate::formation::DataFolder;
 use crate::migration;
-use outboard_raft::{Entry, HardState, Membership, NodeId, Payload, Position, Term};
+use outboard_raft::{Membership, NodeId, Position, Term};
 use outboard_store::{DiskStore, Store};
 use outboard_wal::{FileDisk, Inspection, IntactLog, WalError};
 use outboard_wire::FORMAT_LEVEL;
@@ -152,31 +156,8 @@ impl RecoveryPlan {
             let folder = DataFolder::open(&survivor.dir).map_err(failed)?;
             folder.set_incarnation(self.incarnation).map_err(failed)?;
         }
-        let leader = self.leader();
-        self.write_new_membership(&leader.dir, leader.node, left)
-            .map_err(|source| RecoverError::Folder { dir: leader.dir.clone(), source })
-    }
-
-    /// Writes the new membership to the leader's log. This step creates the cluster.
-    fn write_new_membership(&self, dir: &Path, node: NodeId, voters: BTreeSet<NodeId>) -> Result<(), StartError> {
-        let failed = |error| StartError::wal(error, dir);
-        let log = open(dir, &DataFolder::open(dir)?)?;
-        let (mut wal, _) = log.resume().map_err(failed)?;
-        let applied = self.leader().applied;
-        if wal.position(applied.index) != Some(applied) {
-            // As in [`Recovery`]: a snapshot was installed, but the node crashed before the log was
-            // reset.
-            wal.reset(applied).map_err(failed)?;
-        }
-        let last = wal.last();
-        let entry = Entry {
-            index: last.index.next(),
-            term: self.term,
-            payload: Payload::Membership(Box::new(Membership::of_voters(voters))),
-        };
-        let hard_state = HardState { term: self.term, vote: Some(node) };
-        wal.append(Some(&hard_state), &[entry]).map_err(failed)?;
-        wal.close().map_err(failed)
+        new_history::begin(self, Membership::of_voters(left))
+            .map_err(|source| RecoverError::Folder { dir: self.leader().dir.clone(), source })
     }
 }
 
@@ -193,7 +174,7 @@ fn inspect_folder(dir: &Path) -> Result<FolderReport, StartError> {
     let folder = DataFolder::open(dir)?;
     let log = open(dir, &folder)?;
     let failed = |error| StartError::store(error, dir);
-    // A recovery changes only the log and node.toml, so old tables need not be migrated for it.
+    // A plan changes nothing, so old tables are not migrated for it.
     let view = match migration::unmigrated_control(&folder, log.base().index).map_err(failed)? {
         Some(control) => control,
         None => DiskStore::open(dir.join("tables"), outboard_store::Options::default()).map_err(failed)?.view(),
@@ -276,7 +257,7 @@ fn most_advanced(reports: &[FolderReport]) -> usize {
 mod tests {
     use super::*;
     use crate::formation::{NodeSpec, create_cluster};
-    use outboard_raft::Index;
+    use outboard_raft::{Entry, HardState, Index, Payload};
     use outboard_store::Transaction;
 
     /// Writes a log with one entry for each of these terms, and tables that have applied all
@@ -313,6 +294,8 @@ mod tests {
         assert_eq!(plan.uncommitted_entries(), 0);
         plan.apply().expect("applied");
         let folder = DataFolder::open(&dirs[0]).expect("a node");
-        assert_eq!(open(&dirs[0], &folder).expect("sound").last(), Position::new(51, 6));
+        let last = open(&dirs[0], &folder).expect("sound").last();
+        assert!(last.term == Term(6) && last.index > Index(1 << 32), "{last}");
+        assert!(matches!(RecoveryPlan::of(&dirs[..2]), Err(RecoverError::NotNeeded(_))));
     }
 }

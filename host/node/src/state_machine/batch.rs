@@ -49,6 +49,7 @@ pub(super) struct Batch {
     /// The latest entry with changes, and their size in bytes.
     entry_changes: (u64, usize),
     pub(super) control_changed: bool,
+    pub(super) has_stepped_back: bool,
     pub(super) missing_engine: Option<EngineRecord>,
     /// Total size of the entries and their replies, in bytes.
     pub(super) bytes: usize,
@@ -68,6 +69,7 @@ impl Batch {
             changes: EncodedChanges::default(),
             entry_changes: (0, 0),
             control_changed: false,
+            has_stepped_back: false,
             missing_engine: None,
             bytes: 0,
             fuel: 0,
@@ -116,6 +118,7 @@ pub(super) fn chained(response: &Response) -> Cow<'_, [u8]> {
             return Cow::Owned(number.to_le_bytes().to_vec());
         }
         Response::EngineConverting(progress) => return Cow::Owned(progress.change.to_le_bytes().to_vec()),
+        Response::LogTime(time) => return Cow::Owned([time.log_ms, time.real_ms].map(u64::to_le_bytes).concat()),
         Response::Enrolled(Enrolled::Node { node, name }) => {
             return Cow::Owned([&node.to_le_bytes()[..], name.as_bytes()].concat());
         }

@@ -87,6 +87,7 @@ impl StateMachine {
             | Command::FormatLevel(_)
             | Command::EngineConvertStep { .. }
             | Command::EngineChangeEnd { .. }
+            | Command::StepTimeBack { .. }
             | Command::EngineRemove(_) => None,
         }
     }
@@ -122,6 +123,7 @@ impl StateMachine {
             control: Some(self.control()),
             time_ms: self.applied_state.time_ms,
             behind_ms: self.applied_state.behind_ms,
+            may_have_stepped_back: false,
             missing_engine,
             replies: Vec::new(),
             changes: Some(Default::default()),

@@ -4,6 +4,7 @@ mod engine_changes;
 mod full_disks;
 mod sessions;
 mod snapshots;
+mod time_step;
 mod transactions;
 
 use super::*;

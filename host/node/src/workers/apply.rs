@@ -148,6 +148,7 @@ impl ApplyWorker {
             control: applied.control.map(|control| (control, component)),
             time_ms: applied.time_ms,
             behind_ms: applied.behind_ms,
+            may_have_stepped_back: applied.may_have_stepped_back,
             missing_engine: applied.missing_engine.map(Box::new),
         }
     }

@@ -85,6 +85,8 @@ impl EncodedChanges {
 /// A client that wants to see changes.
 pub(crate) struct ChangesRequest {
     pub(crate) from: Option<u64>,
+    /// The leader has confirmed that the log ends before `from`.
+    pub(crate) is_beyond_log: bool,
     pub(crate) filter: ChangeFilter,
     /// How long to wait if there are no changes yet.
     pub(crate) wait: Duration,
@@ -192,6 +194,11 @@ impl ChangesWorker {
         while self.step(true) {}
     }
 
+    /// Answers the requests that can be answered now.
+    pub(crate) fn answer_all(&mut self) {
+        self.step(false);
+    }
+
     /// Waits for news if `blocks` is set, and answers the requests that can be answered. Returns
     /// false at the end.
     fn step(&mut self, blocks: bool) -> bool {
@@ -276,9 +283,9 @@ impl ChangesWorker {
         batches: &[Arc<Batch>],
         replies: &mut Replies,
     ) {
-        let ChangesRequest { from, filter, wait, reply } = request;
+        let ChangesRequest { from, is_beyond_log, filter, wait, reply } = request;
         let Some(from) = from else { return replies.push((reply, nothing(newest + 1))) };
-        if from < oldest {
+        if from < oldest || is_beyond_log {
             return replies.push((reply, Response::ChangesGone { oldest }));
         }
         let mut changes = select(from, &filter, batches);
@@ -457,7 +464,8 @@ mod tests {
         fn ask_for(&mut self, from: Option<u64>, keys: KeyFilter, wait: Duration) -> oneshot::Receiver<Response> {
             let (reply, response) = oneshot::channel();
             let filter = ChangeFilter { keys, messages: false };
-            self.history.request(ChangesRequest { from, filter, wait, reply: ReplyHandle::Local(reply) });
+            let reply = ReplyHandle::Local(reply);
+            self.history.request(ChangesRequest { from, is_beyond_log: false, filter, wait, reply });
             self.worker.step(false);
             response
         }

@@ -612,8 +612,8 @@ fn settled(status: &ClusterStatus) -> bool {
     all.len() == status.members.len() && all.iter().all(|node| node.applied == all[0].applied)
 }
 
-/// Returns free addresses, none of them twice. Their ports are below the ephemeral range, so that no
-/// client takes the port of a node that is down.
+/// Returns free addresses, none of them twice. Their ports are below the ephemeral range, so that
+/// no client takes the port of a node that is down.
 fn free_addresses(count: u64) -> Vec<std::net::SocketAddr> {
     const PORTS: std::ops::Range<u64> = 10_000..20_000;
     static NEXT: AtomicU64 = AtomicU64::new(0);

@@ -47,6 +47,10 @@ pub(crate) struct SteppedCluster {
     pub(crate) wanted: BTreeSet<usize>,
     /// Nodes that have discarded their state, with the reason.
     pub(crate) discarded: Vec<(usize, Divergence)>,
+    /// Nodes that were asked to stop and have ended.
+    pub(crate) stopped: BTreeSet<usize>,
+    /// How far all wall clocks are ahead, in milliseconds.
+    pub(crate) walls_ahead_ms: u64,
 }
 
 /// A snapshot that is being sent.
@@ -87,6 +91,8 @@ impl SteppedCluster {
             first,
             wanted: BTreeSet::new(),
             discarded: Vec::new(),
+            stopped: BTreeSet::new(),
+            walls_ahead_ms: 0,
         };
         for number in 0..3 {
             let node = cluster.open(number, false, false);
@@ -109,12 +115,17 @@ impl SteppedCluster {
         self.restart(number, false);
     }
 
-    /// Restarts a node with its log and its tables, but with no other component than `kv-basic`.
-    pub(crate) fn restart_without_components(&mut self, number: usize) {
+    /// Restarts a node with its log and its tables.
+    pub(crate) fn reopen(&mut self, number: usize) {
         drop(self.nodes.remove(number));
-        self.first = 0;
         let node = self.open(number, true, false);
         self.nodes.insert(number, node);
+    }
+
+    /// Restarts a node with its log and its tables, but with no other component than `kv-basic`.
+    pub(crate) fn restart_without_components(&mut self, number: usize) {
+        self.first = 0;
+        self.reopen(number);
     }
 
     /// Removes and returns a running node. An empty, disconnected one takes its place.
@@ -163,7 +174,7 @@ impl SteppedCluster {
     }
 
     pub(crate) fn now(&self) -> Now {
-        Now { wall_ms: self.ticks * 50, mono_us: self.ticks * 50_000 }
+        Now { wall_ms: self.ticks * 50 + self.walls_ahead_ms, mono_us: self.ticks * 50_000 }
     }
 
     /// Advances the clocks of all nodes by one tick, and runs all resulting steps.
@@ -214,6 +225,9 @@ impl SteppedCluster {
     fn flush(&mut self, number: usize) {
         let now = self.now();
         let wants = self.nodes[number].flush(now).expect("nothing fails");
+        if wants.stopped {
+            self.stopped.insert(number);
+        }
         if let Some(found) = wants.diverged {
             self.discarded.push((number, found));
             return self.restart(number, true);

@@ -214,6 +214,7 @@ pub(super) fn failure(response: &Response, listener: &ListenerState) -> String {
         | Response::AccessLists(_)
         | Response::Forbidden(_)
         | Response::Changes(_)
+        | Response::LogTime(_)
         | Response::ChangesGone { .. }
         | Response::Certificate { .. } => {
             tracing::error!("the node sent a response that does not fit the request");

@@ -163,6 +163,7 @@ impl Connection {
             | Response::AccessLists(_)
             | Response::Forbidden(_)
             | Response::Changes(_)
+            | Response::LogTime(_)
             | Response::ChangesGone { .. }
             | Response::Certificate { .. }) => self.write_failure(&response, listener),
         }

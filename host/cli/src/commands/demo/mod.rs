@@ -138,7 +138,7 @@ async fn wait_until_ready(client: &Client) -> Result<ClusterStatus, CliError> {
             return match status {
                 Ok(status) => Err(CliError::new(
                     Code::Unavailable,
-                    format!("the cluster did not become ready:\n{}", status::text(&status).join("\n")),
+                    format!("the cluster did not become ready:\n{}", status::text(&status, None).join("\n")),
                 )),
                 Err(error) => Err(CliError::from(error).with_context("the cluster did not become ready")),
             };

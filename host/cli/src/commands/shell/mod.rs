@@ -169,7 +169,8 @@ impl Shell<'_> {
             Step::Quit => Ok(StepOutput::plain("", Value::Null)),
             Step::Status => {
                 let status = self.client.status().await?;
-                Ok(StepOutput::plain(&status::text(&status).join("\n"), status::document(&status)))
+                let time = super::time::of(&self.client, &status).await;
+                Ok(StepOutput::plain(&status::text(&status, time).join("\n"), status::document(&status, time)))
             }
             Step::Kill(node) => {
                 let client = self.client.clone();

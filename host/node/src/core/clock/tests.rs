@@ -300,3 +300,16 @@ fn extreme_clock_readings_cause_no_panic() {
         clock.now_ms(now);
     }
 }
+
+#[test]
+fn a_reading_from_before_a_step_back_misleads_a_follower_only_until_the_next_one() {
+    let now = Now { wall_ms: BEGIN / MILLI, mono_us: 0 };
+    let reading = |log_us| ClockReading { wall_ms: now.wall_ms, mono_us: 0, log_us: Some(log_us) };
+    let mut clock = LogClock::new(id(0), (0..2).map(id).collect(), ((BEGIN + DAY) / MILLI, 0), now);
+    clock.on_applied(now.wall_ms, 0, now);
+    clock.start_over(now);
+    clock.on_reading(id(1), reading(BEGIN + DAY), true, now);
+    assert_eq!(clock.now_ms(now), (BEGIN + DAY) / MILLI);
+    clock.on_reading(id(1), reading(BEGIN), true, now);
+    assert!(clock.now_ms(now) <= now.wall_ms + CLOCK_SKEW_MS_MAX);
+}

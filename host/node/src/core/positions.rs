@@ -1,0 +1,63 @@
+//! Requests for the changes from an index on, which a client has kept.
+//!
+//! An index beyond this node's commit index is either one that this node will reach, or one from
+//! another history of the cluster. Only the leader can tell, so the node asks it for a read index.
+//! A client cannot have seen an entry beyond it, and is refused at once. [`crate::history`] ensures
+//! that an index from another history is not mistaken for one of this log.
+
+use super::{Action, Core};
+use crate::workers::changes::ChangesRequest;
+use outboard_raft::{Barrier, Index, ReadId};
+use outboard_wire::client::Response;
+use std::collections::BTreeMap;
+
+/// Requests that wait for a read index, each with its deadline on the core's monotonic clock, in
+/// microseconds.
+#[derive(Default)]
+pub(super) struct UncheckedPositions(BTreeMap<ReadId, (ChangesRequest, u64)>);
+
+impl UncheckedPositions {
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// The leader has changed before it gave this read index. The client tries again.
+    pub(super) fn on_lost(&mut self, id: ReadId) {
+        if let Some((request, _)) = self.0.remove(&id) {
+            request.reply.send(Response::NotDone("the leader has changed".into()));
+        }
+    }
+
+    /// Answers the requests whose deadline is not after `now_us`.
+    pub(super) fn end_due(&mut self, now_us: u64, why: &str) {
+        for (_, (request, _)) in self.0.extract_if(.., |_, (_, deadline_us)| *deadline_us <= now_us) {
+            request.reply.send(Response::NotDone(why.into()));
+        }
+    }
+}
+
+impl Core {
+    /// Passes a request to the changes worker, once it is known whether its index is in the log.
+    pub(super) fn request_changes(&mut self, request: ChangesRequest, deadline_us: u64, out: &mut Vec<Action>) {
+        if !is_beyond(&request, self.raft.commit()) {
+            return out.push(Action::Changes(request));
+        }
+        let id = self.pending.reads.next_id();
+        match self.raft.read_local(id) {
+            Ok(()) => drop(self.pending.positions.0.insert(id, (request, deadline_us))),
+            Err(error) => request.reply.send(Response::NotDone(error.to_string())),
+        }
+    }
+
+    /// The leader has confirmed where the committed log ended after these requests had arrived.
+    pub(super) fn on_log_end_known(&mut self, barrier: &Barrier, out: &mut Vec<Action>) {
+        for (request, _) in barrier.ids.iter().filter_map(|id| self.pending.positions.0.remove(id)) {
+            out.push(Action::Changes(ChangesRequest { is_beyond_log: is_beyond(&request, barrier.index), ..request }));
+        }
+    }
+}
+
+/// Whether the client claims to know an entry after this one.
+fn is_beyond(request: &ChangesRequest, last: Index) -> bool {
+    request.from.is_some_and(|from| from > last.next().0)
+}

@@ -1,0 +1,78 @@
+//! Positions that clients have kept from another history of the cluster.
+
+use crate::OUTBOARD;
+use outboard_tests::{Cluster, CommandResult, Running, free_addresses, wait_for};
+
+/// Waits until a watch has printed a change of this key, and returns the index after it.
+fn position_after(watch: &Running, key: &str) -> u64 {
+    wait_for("the change", || {
+        let text = watch.stdout_text();
+        let line = text.lines().find(|line| line.ends_with(key))?;
+        Some(line.split(' ').next()?.parse::<u64>().ok()? + 1)
+    })
+}
+
+/// Asserts that a watch was refused, and returns the index that it recommends.
+#[track_caller]
+fn refused(watch: CommandResult) -> String {
+    let watch = watch.assert_exit(4).assert_stderr(["OB4007", "another history"]);
+    watch.stderr.split_whitespace().last().expect("the help ends with an index").to_owned()
+}
+
+#[test]
+fn an_index_beyond_the_log_or_from_another_cluster_is_refused() {
+    let cluster = Cluster::start(OUTBOARD, 3);
+    cluster.run(["put", "k", "v"]).ok();
+    for n in cluster.all() {
+        refused(cluster.run(["watch", "--from", "100000", "--endpoint", &cluster.address(n).to_string()]));
+    }
+    cluster.run(["watch", "--from", "1", "--cluster", "c-other"]).assert_exit(4).assert_stderr(["OB4007", "c-other"]);
+    let id = cluster.status().0["cluster"].as_str().expect("the status names the cluster").to_owned();
+    let watch = cluster.spawn(["watch", "--from", "1", "--cluster", &id, "-o", "json"]);
+    wait_for("a change with the id of the cluster", || watch.stdout_text().contains(&id).then_some(()));
+}
+
+#[test]
+fn an_index_from_after_a_backup_is_refused_although_the_restored_cluster_has_written_more() {
+    let cluster = Cluster::start(OUTBOARD, 1);
+    let path = |name: &str| cluster.folder().join(name).display().to_string();
+    cluster.run(["backup", "save", &path("backup")]).ok();
+    cluster.run(["put", "lost", "v"]).ok();
+    let mut kept = position_after(&cluster.spawn(["watch", "--from", "1"]), "lost");
+    // The second round loses the history of the first one.
+    for dir in [path("first"), path("second")] {
+        let (program, address) = (cluster.program(), free_addresses(1)[0].to_string());
+        program.run(["backup", "restore", &path("backup"), "--data-dir", &dir, "--listen", &address]).ok();
+        let _node = program.spawn(["start", "--data-dir", &dir, "--http", "off", "--disk-reserve", "0"]);
+        let context = format!("{dir}/admin.toml");
+        let spawn = |line: &[&str]| program.spawn(["-c", &context].iter().chain(line));
+        spawn(&["put", "new", "v"]).finish().ok();
+        spawn(&["bench", "put", "--clients", "2", "--requests", "50"]).finish().ok();
+        let oldest = refused(spawn(&["watch", "--from", &kept.to_string()]).finish());
+        kept = position_after(&spawn(&["watch", "new", "--from", &oldest]), "new");
+    }
+}
+
+#[test]
+fn an_index_that_a_recovery_has_cut_off_is_refused_and_nothing_else_is_lost() {
+    let mut cluster = Cluster::start(OUTBOARD, 5);
+    cluster.run(["call", "INCR", "kept"]).ok();
+    cluster.settled();
+    // After a kill, the entries are only in the logs, so the recovery has to apply them.
+    cluster.kill(1);
+    cluster.kill(2);
+    cluster.run(["put", "lost", "v"]).ok();
+    let running = cluster.spawn(["watch", "--from", "1"]);
+    let kept = position_after(&running, "lost");
+    cluster.kill_all();
+    let dirs = [1, 2].map(|n| cluster.dir(n).display().to_string());
+    cluster.run(["recover", "apply", "--yes", &dirs[0], &dirs[1]]).ok();
+    cluster.start_node(1);
+    cluster.start_node(2);
+    assert_eq!(cluster.run(["call", "INCR", "kept"]).ok().text(), "2");
+    cluster.run(["bench", "put", "--clients", "2", "--requests", "50"]).ok();
+    cluster.settled();
+    refused(running.finish());
+    let oldest = refused(cluster.run(["watch", "--from", &kept.to_string()]));
+    position_after(&cluster.spawn(["watch", "kept", "--from", &oldest]), "kept");
+}
