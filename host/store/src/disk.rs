@@ -21,6 +21,10 @@ mod directory;
 mod error;
 mod fjall;
 mod gaps;
+mod garbage;
+mod pass;
+mod reclaim;
+mod runs;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -43,9 +47,9 @@ use bytes::Bytes;
 use crate::{
     Batch, Store, StoreError, Table, View,
     disk::directory::DatabaseBuilder,
+    disk::pass::MERGED_FILES_MAX,
     disk::tables::{Opened, Tables},
     disk::view::DiskView,
-    disk::worker::MERGED_FILES_MAX,
     store::InstallCheck,
 };
 
@@ -247,7 +251,11 @@ impl Store for DiskStore {
     }
 
     fn merge_bytes(&self) -> u64 {
-        self.bytes_on_disk().min(MERGED_FILES_MAX as u64 * self.options.file_bytes)
+        self.bytes_on_disk().min(MERGED_FILES_MAX * self.options.file_bytes)
+    }
+
+    fn blocked_bytes(&self) -> u64 {
+        self.latest().tables().worker().blocked_bytes()
     }
 
     fn records_estimate(&self) -> u64 {

@@ -132,6 +132,10 @@ impl Span {
         self.end().is_some_and(|end| end <= self.start())
     }
 
+    pub(crate) fn into_bounds(self) -> (Bound<Bytes>, Bound<Bytes>) {
+        (self.lower, self.upper)
+    }
+
     pub(crate) fn bounds(&self) -> (Bound<&[u8]>, Bound<&[u8]>) {
         (self.lower.as_ref().map(|lower| &lower[..]), self.upper.as_ref().map(|upper| &upper[..]))
     }

@@ -37,6 +37,7 @@ mod memory;
 mod merge;
 mod overlay;
 mod page;
+mod scan_cache;
 mod store;
 mod transaction;
 

@@ -111,6 +111,11 @@ impl BatchWrites {
             self.sorted
                 .extend(self.unsorted.extract_if(|encoded, _| RangeBounds::<[u8]>::contains(&bounds, &encoded[..])));
         }
+        self.sorted_range(span)
+    }
+
+    /// Returns the writes in a part of the range that was last passed to [`BatchWrites::range`].
+    pub(crate) fn sorted_range(&self, span: &Span) -> btree_map::Range<'_, Bytes, Write> {
         self.sorted.range::<[u8], _>(span.bounds())
     }
 

@@ -53,6 +53,13 @@ pub trait View: Send + Sync {
     /// Iterates over the records of several tables: from this table and key on, before the table
     /// `end`.
     fn records_between(self: Arc<Self>, start: (Table, &[u8]), end: Table) -> RecordIter;
+
+    /// Returns how many deleted records the scans of this view and of other views of the same
+    /// tables have skipped so far. It measures work and differs between nodes, so no result may
+    /// depend on it.
+    fn skipped(&self) -> u64 {
+        0
+    }
 }
 
 /// All tables of a node. There should be one writer: concurrent commits and installs wait for each
@@ -95,6 +102,12 @@ pub trait Store: Send + Sync {
     /// Returns the free disk space that the store temporarily needs to free the space of deleted
     /// records, in bytes. 0 for a store in memory.
     fn merge_bytes(&self) -> u64;
+
+    /// Returns about how much disk space the store would free if the disk were not too full to
+    /// write new files, in bytes. 0 while it can write them.
+    fn blocked_bytes(&self) -> u64 {
+        0
+    }
 
     /// Returns about how many records all tables have. A store on disk counts overwritten records
     /// that it has not removed yet.

@@ -9,7 +9,12 @@
 //!
 //! Tests: `tests/store/transaction.rs`.
 
-use std::{cell::RefCell, cmp::Ordering, collections::btree_map, sync::Arc};
+use std::{
+    cell::{Cell, RefCell},
+    cmp::Ordering,
+    collections::btree_map,
+    sync::Arc,
+};
 
 use bytes::Bytes;
 
@@ -19,6 +24,7 @@ use crate::{
     merge::{Merge, Step, live, stored},
     overlay::{BatchWrites, Overlay, Write},
     page,
+    scan_cache::{Records, ScanCache, Source},
 };
 
 /// Number of bytes that [`Transaction::command_growth`] counts for each record in addition to its
@@ -31,6 +37,8 @@ pub struct Transaction {
     base: Arc<dyn View>,
     /// A scan sorts these writes. They are boxed because the sandbox often moves a transaction.
     batch: Box<RefCell<BatchWrites>>,
+    /// Caches scans of the batch and the view together.
+    scans: RefCell<ScanCache>,
     command: Overlay,
     changes: u64,
 }
@@ -51,7 +59,7 @@ pub struct Change {
 impl Transaction {
     /// Creates a transaction without writes on top of this view.
     pub fn new(base: Arc<dyn View>) -> Self {
-        Transaction { base, batch: Box::default(), command: Overlay::default(), changes: 0 }
+        Transaction { base, batch: Box::default(), scans: RefCell::default(), command: Overlay::default(), changes: 0 }
     }
 
     /// Returns the value of `key`, including the writes of this transaction.
@@ -106,24 +114,21 @@ impl Transaction {
         reverse: bool,
     ) -> Result<(Vec<(Bytes, Bytes)>, usize), StoreError> {
         let Some(span) = Span::of(table, start, end) else { return Ok((Vec::new(), 0)) };
-        let mut batch = self.batch.borrow_mut();
-        let layers = [self.command.range(&span), batch.range(&span)];
-        if layers.iter().all(|layer| layer.clone().next().is_none()) {
-            return Ok((self.base.scan(table, start, end, limit, reverse)?, 0));
+        let (mut batch, mut cache) = (self.batch.borrow_mut(), self.scans.borrow_mut());
+        let is_in_batch = batch.range(&span).next().is_some();
+        let command = self.command.range(&span);
+        let kept = Kept { base: &self.base, batch: &batch, table, hidden: Cell::new(0) };
+        if cache.is_active() {
+            return overlaid(command, cache.scan((table, &kept), start, end, reverse), limit, reverse);
         }
-        let base = self.base.clone().range(table, start, end, reverse).map(stored);
-        let mut hidden = 0;
-        let mut passed = 0;
-        let page = if reverse {
-            let [command, batch] = layers.map(|layer| layer.rev().map(own));
-            let kept = live(Merge::new(batch, base, Ordering::Greater), &mut hidden).map(stored);
-            page::fill(limit, live(Merge::new(command, kept, Ordering::Greater), &mut passed))
+        let skipped = self.base.skipped();
+        let (page, passed) = if is_in_batch || command.clone().next().is_some() {
+            overlaid(command, kept.range(start, end, reverse), limit, reverse)?
         } else {
-            let [command, batch] = layers.map(|layer| layer.map(own));
-            let kept = live(Merge::new(batch, base, Ordering::Less), &mut hidden).map(stored);
-            page::fill(limit, live(Merge::new(command, kept, Ordering::Less), &mut passed))
+            (self.base.scan(table, start, end, limit, reverse)?, 0)
         };
-        Ok((page?, passed))
+        cache.on_scan(self.base.skipped() - skipped + kept.hidden.get(), page.len());
+        Ok((page, passed))
     }
 
     /// Returns the next records of several tables, including the writes of this transaction: from
@@ -238,6 +243,10 @@ impl Transaction {
 
     /// Adds the current command's writes to the batch, and starts the next command.
     pub fn commit_command(&mut self) {
+        let cache = self.scans.get_mut();
+        if cache.is_active() {
+            self.command.iter().for_each(|(encoded, write)| cache.on_write(encoded, write));
+        }
         self.batch.get_mut().absorb(&mut self.command);
     }
 
@@ -272,6 +281,62 @@ impl Transaction {
     fn written(&self, encoded: &[u8]) -> Option<Write> {
         self.command.get(encoded).cloned().or_else(|| self.batch.borrow().get(encoded).cloned())
     }
+}
+
+/// The records of a table without the writes of the current command.
+struct Kept<'a> {
+    base: &'a Arc<dyn View>,
+    /// The writes in the scanned range must be sorted.
+    batch: &'a BatchWrites,
+    table: Table,
+    /// Number of deletions in the batch that scans have skipped.
+    hidden: Cell<u64>,
+}
+
+impl Source for Kept<'_> {
+    fn range(&self, start: &[u8], end: Option<&[u8]>, reverse: bool) -> Records<'_> {
+        let Some(span) = Span::of(self.table, start, end) else { return Box::new(std::iter::empty()) };
+        let base = self.base.clone().range(self.table, start, end, reverse).map(stored);
+        let steps = on_top(self.batch.sorted_range(&span), base, reverse);
+        Box::new(steps.filter_map(|step| match step {
+            Ok((key, Some(value))) => Some(Ok((key, value))),
+            Ok((_, None)) => {
+                self.hidden.set(self.hidden.get() + 1);
+                None
+            }
+            Err(error) => Some(Err(error)),
+        }))
+    }
+
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        match key::with_encoded(self.table, key, |encoded| self.batch.get(encoded)) {
+            Some(write) => Ok(write.clone()),
+            None => self.base.get(self.table, key),
+        }
+    }
+}
+
+/// Returns a page of the records with the writes of a command on top, and how many of its removals
+/// were skipped.
+fn overlaid(
+    command: btree_map::Range<'_, Bytes, Write>,
+    kept: impl Iterator<Item = Result<(Bytes, Bytes), StoreError>>,
+    limit: usize,
+    reverse: bool,
+) -> Result<(Vec<(Bytes, Bytes)>, usize), StoreError> {
+    let mut passed = 0;
+    let page = page::fill(limit, live(on_top(command, kept.map(stored), reverse), &mut passed))?;
+    Ok((page, passed))
+}
+
+/// Merges writes with the steps of the layer below them.
+fn on_top(
+    mut writes: btree_map::Range<'_, Bytes, Write>,
+    lower: impl Iterator<Item = Step>,
+    reverse: bool,
+) -> impl Iterator<Item = Step> {
+    let upper = std::iter::from_fn(move || if reverse { writes.next_back() } else { writes.next() }).map(own);
+    Merge::new(upper, lower, if reverse { Ordering::Greater } else { Ordering::Less })
 }
 
 fn own((encoded, write): (&Bytes, &Write)) -> Step {

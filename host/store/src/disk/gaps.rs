@@ -1,8 +1,8 @@
 //! Remembers key ranges without records, so that scans can skip the deletions in them.
 //!
-//! `lsm-tree` keeps deleted keys until it compacts them away, and every scan has to walk over them:
-//! 300,000 of them take 0.1 s each time. Therefore, when a scan takes long to find the next record,
-//! it remembers the gap before that record, and later scans jump over it.
+//! Deleted keys stay until the worker removes them (`reclaim.rs`), and every scan has to walk over
+//! them: 300,000 of them take 0.1 s each time. Therefore, when a scan skips many of them before the
+//! next record, it remembers the gap, and later scans jump over it.
 //!
 //! Only a view of the newest commit may add a gap, and only views of that commit or a later one may
 //! use it, because the range can have contained records before. A write into a gap splits it.
@@ -24,9 +24,11 @@ use crate::{
     overlay::BatchWrites,
 };
 
-/// Maximum number of gaps. If there are more, all are discarded, because writes have split them
-/// into pieces too small to be useful.
-const GAPS_MAX: usize = 1_024;
+/// Maximum size of all gaps, in bytes: about 15,000 of them. At this size all are discarded, because
+/// writes have probably split them into pieces too small to be useful.
+const BYTES_MAX: usize = 2 << 20;
+/// Number of bytes that count for a gap in addition to its keys.
+const GAP_BYTES: usize = 96;
 
 /// The known gaps, shared by the store and all its views.
 #[derive(Default)]
@@ -44,6 +46,8 @@ struct Known {
     commits: u64,
     /// The gaps by their first encoded key. They do not overlap.
     gaps: BTreeMap<Bytes, Gap>,
+    /// Accounting size of the gaps, in bytes.
+    bytes: usize,
 }
 
 struct Gap {
@@ -71,10 +75,12 @@ impl Gaps {
         for (encoded, _) in writes.iter().filter(|(_, write)| write.is_some()) {
             known.cut(encoded);
         }
-        if known.gaps.len() > GAPS_MAX {
-            known.gaps.clear();
-        }
         self.any.store(!known.gaps.is_empty(), Ordering::Release);
+    }
+
+    /// Discards all gaps, so that commits no longer have to check them.
+    pub(crate) fn clear(&self) {
+        self.lock().clear();
     }
 
     /// Adds a gap: a view that was created after `commits` commits has found no record from `start`
@@ -115,20 +121,14 @@ impl Gaps {
 impl Known {
     /// Splits the gap that contains this key, because there is a record now.
     fn cut(&mut self, key: &Bytes) {
-        let Some((start, gap)) = self.gaps.range_mut::<Bytes, _>(..=key).next_back() else { return };
+        let Some((start, gap)) = self.gaps.range::<Bytes, _>(..=key).next_back() else { return };
         if gap.end <= *key {
             return;
         }
         let start = start.clone();
-        let since = gap.since;
-        let end = std::mem::replace(&mut gap.end, key.clone());
-        if start == *key {
-            self.gaps.remove(&start);
-        }
-        let behind = key::successor(key);
-        if behind < end {
-            self.gaps.insert(behind, Gap { end, since });
-        }
+        let Gap { end, since } = self.remove(&start);
+        self.insert(&start, key, since);
+        self.insert(&key::successor(key), &end, since);
     }
 
     /// Adds a gap, and merges it with all gaps that it touches.
@@ -137,11 +137,33 @@ impl Known {
             && gap.end >= start
         {
             let first = first.clone();
-            let gap = self.gaps.remove(&first).expect("the gap was just found");
+            let gap = self.remove(&first);
             start = start.min(first);
             end = end.max(gap.end);
         }
-        self.gaps.insert(start, Gap { end, since: self.commits });
+        self.insert(&start, &end, self.commits);
+    }
+
+    /// Copies the keys, because each would keep a whole block in memory.
+    fn insert(&mut self, start: &[u8], end: &[u8], since: u64) {
+        if self.bytes >= BYTES_MAX {
+            self.clear();
+        }
+        if start < end {
+            self.bytes += GAP_BYTES + start.len() + end.len();
+            self.gaps.insert(Bytes::copy_from_slice(start), Gap { end: Bytes::copy_from_slice(end), since });
+        }
+    }
+
+    fn remove(&mut self, start: &Bytes) -> Gap {
+        let gap = self.gaps.remove(start).expect("the gap was just found");
+        self.bytes -= GAP_BYTES + start.len() + gap.end.len();
+        gap
+    }
+
+    fn clear(&mut self) {
+        self.gaps.clear();
+        self.bytes = 0;
     }
 }
 
@@ -204,9 +226,9 @@ mod tests {
     fn the_number_of_gaps_is_limited() {
         let gaps = Gaps::default();
         gaps.note(key("0"), key("z"), 0);
-        for n in 0..2 * GAPS_MAX {
+        for n in 0..2 * BYTES_MAX / GAP_BYTES {
             put(&gaps, &[&format!("k{n:06}")]);
         }
-        assert!(gaps.lock().gaps.len() <= GAPS_MAX);
+        assert!(gaps.lock().gaps.len() <= BYTES_MAX / GAP_BYTES);
     }
 }

@@ -19,20 +19,20 @@
 
 use std::{
     cmp,
-    collections::VecDeque,
+    collections::{BTreeMap, VecDeque},
     fs::{self, File, OpenOptions, TryLockError},
     io,
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
 use bytes::Bytes;
 use lsm_tree::{
-    AbstractTree, AnyTree, Cache, Config, DescriptorTable, Guard, InternalValue, SeqNo, SequenceNumberCounter,
-    ValueType, config::PinningPolicy,
+    AbstractTree, AnyTree, Cache, Config, DescriptorTable, InternalValue, SeqNo, SequenceNumberCounter, Slice,
+    ValueType, compaction::CompactionStrategy, config::PinningPolicy,
 };
 
 use crate::{
@@ -40,9 +40,11 @@ use crate::{
     disk::buffer::{Buffer, Hasher},
     disk::error::{self, OPENING, READING},
     disk::gaps::Gaps,
+    disk::pass::Shadows,
+    disk::runs::Runs,
     disk::worker::Worker,
     key::Span,
-    merge::{Merge, Step, stored},
+    merge::{Merge, Step},
 };
 
 /// Key of the record with the format and the applied index. It is shorter than a table number, so
@@ -60,10 +62,6 @@ const FORMAT: u8 = 2;
 const LOCK: &str = "lock";
 /// Name of the directory that `lsm-tree` uses.
 const TREE: &str = "tree";
-
-/// Age, in commits, from which a view counts as old. Deleted records cannot be removed permanently
-/// while there is an old view.
-const OLD_VIEW_COMMITS: u64 = 1_000;
 
 /// Maximum number of write buffers that stay in memory although they are on disk. A buffer that is
 /// closed early is small, so one alone would hold few of the recent keys.
@@ -107,7 +105,6 @@ pub(crate) struct Opened {
 pub(crate) struct Tables {
     worker: Worker,
     tree: Arc<Tree>,
-    gaps: Gaps,
     number: u64,
     _lock: Lock,
     files: Files,
@@ -120,7 +117,7 @@ impl Tables {
         let tree = Arc::new(Tree::open(folder, options)?);
         let worker = Worker::start(tree.clone(), options.file_bytes);
         let files = Files { folder: folder.to_owned(), deletes_on_drop: AtomicBool::new(false) };
-        Ok(Tables { worker, tree, gaps: Gaps::default(), number, _lock: lock, files })
+        Ok(Tables { worker, tree, number, _lock: lock, files })
     }
 
     pub(crate) fn worker(&self) -> &Worker {
@@ -129,10 +126,6 @@ impl Tables {
 
     pub(crate) fn tree(&self) -> &Arc<Tree> {
         &self.tree
-    }
-
-    pub(crate) fn gaps(&self) -> &Gaps {
-        &self.gaps
     }
 
     /// Returns the number of this database in the store's directory.
@@ -152,7 +145,7 @@ impl Tables {
 
     /// Writes a batch into the write buffer. The caller runs one commit at a time.
     pub(crate) fn write(&self, batch: Batch) {
-        self.gaps.on_commit(&batch.writes);
+        self.tree.gaps.on_commit(&batch.writes);
         self.tree.write(batch);
     }
 }
@@ -170,7 +163,13 @@ pub(crate) struct Tree {
     visible: SequenceNumberCounter,
     /// Held during a write and while a write buffer is closed.
     writing: Mutex<Writing>,
-    horizons: Mutex<Vec<Weak<Horizon>>>,
+    /// Earlier lists of files. The worker drops each when no view uses it any more, because removing
+    /// files takes time.
+    replaced: Mutex<Vec<Arc<Runs>>>,
+    gaps: Gaps,
+    shadows: Arc<Shadows>,
+    /// Number of deletions that scans have skipped.
+    skipped: AtomicU64,
     pins: Mutex<Vec<Weak<Pin>>>,
     /// All write buffers since the tree was opened.
     #[cfg(test)]
@@ -189,11 +188,12 @@ struct Writing {
     written_out: u64,
     /// Horizon of the newest view, if nothing has been written since it was created.
     newest: Option<Weak<Horizon>>,
-    /// Number of records that were deleted since [`Tree::reset_deletions`].
-    deletions: u64,
+    /// Accounting size of all commits since the tree was opened, in bytes.
+    committed_bytes: u64,
 }
 
-/// The write buffers that a view reads before the sorted files.
+/// The write buffers that a view reads, and the sorted files below them.
+#[derive(Clone)]
 pub(crate) struct Buffers {
     /// The buffer that receives the next commit.
     open: Arc<Buffer>,
@@ -202,12 +202,29 @@ pub(crate) struct Buffers {
     /// The buffers that were written to disk last, newest first and without a gap. A lookup there
     /// is faster than one in the files, and keys that were written recently are often needed again.
     written: Vec<Arc<Buffer>>,
+    runs: Arc<Runs>,
 }
 
 impl Buffers {
     /// Returns the buffers with writes that are not on disk yet, newest first.
     fn unwritten(&self) -> impl DoubleEndedIterator<Item = &Arc<Buffer>> {
         std::iter::once(&self.open).chain(&self.closed)
+    }
+
+    pub(crate) fn runs(&self) -> &Runs {
+        &self.runs
+    }
+
+    /// Returns the number of records, including deletions and what they or newer values replace.
+    pub(crate) fn records(&self) -> u64 {
+        let in_files: u64 = self.runs.files(..).map(|file| file.metadata.item_count).sum();
+        in_files + self.unwritten().map(|buffer| buffer.len() as u64).sum::<u64>()
+    }
+
+    /// Returns the number of deletions that have not been removed yet.
+    pub(crate) fn deletions(&self) -> u64 {
+        let in_files: u64 = self.runs.files(..).map(|file| file.tombstone_count()).sum();
+        in_files + self.unwritten().map(|buffer| buffer.deletions()).sum::<u64>()
     }
 }
 
@@ -234,8 +251,7 @@ impl ClosedBuffer {
     }
 }
 
-/// What a view sees: the writes below a sequence number, in some write buffers and in the files
-/// that existed when that number was the next one.
+/// What a view sees: the writes below a sequence number, in some write buffers and sorted files.
 pub(crate) struct Snapshot {
     number: SeqNo,
     buffers: Arc<Buffers>,
@@ -263,8 +279,8 @@ impl Horizon {
     }
 }
 
-/// Iterates over records with their encoded keys.
-pub(crate) type Records = Box<dyn Iterator<Item = Result<(Bytes, Bytes), StoreError>> + Send>;
+/// Iterates over records and deletions with their encoded keys.
+pub(crate) type Steps = Box<dyn Iterator<Item = Step> + Send>;
 
 impl Tree {
     fn open(folder: &Path, options: &Options) -> Result<Tree, StoreError> {
@@ -274,8 +290,10 @@ impl Tree {
         // blocks, so that a lookup does not read them whole when they are not in the cache. Those
         // of the few newest files stay in memory.
         let below_top_level = || PinningPolicy::new([false, true]);
+        let shadows = Arc::new(Shadows::default());
         let config = Config::new(folder.join(TREE), next.clone(), visible.clone())
             .data_block_compression_policy(lsm_tree::config::CompressionPolicy::disabled())
+            .with_compaction_filter_factory(Some(shadows.clone()))
             .filter_block_partitioning_policy(below_top_level())
             .index_block_partitioning_policy(below_top_level())
             .use_cache(Arc::new(Cache::with_capacity_bytes(options.cache_bytes)))
@@ -295,13 +313,17 @@ impl Tree {
         let writing = Mutex::new(Writing {
             applied: 0,
             has_commits: false,
-            buffers: Arc::new(Buffers { open, closed: Vec::new(), written: Vec::new() }),
+            buffers: Arc::new(Buffers {
+                open,
+                closed: Vec::new(),
+                written: Vec::new(),
+                runs: Arc::new(Runs::of(&inner)),
+            }),
             closed: VecDeque::new(),
             written_out: 0,
             newest: None,
-            deletions: 0,
+            committed_bytes: 0,
         });
-        let (horizons, pins) = Default::default();
         let tree = Tree {
             inner,
             folder: folder.to_owned(),
@@ -310,8 +332,11 @@ impl Tree {
             next,
             visible,
             writing,
-            horizons,
-            pins,
+            replaced: Mutex::default(),
+            gaps: Gaps::default(),
+            shadows,
+            skipped: AtomicU64::new(0),
+            pins: Mutex::default(),
             #[cfg(test)]
             all_buffers: Mutex::default(),
         };
@@ -336,11 +361,9 @@ impl Tree {
         writing.newest = None;
         writing.applied = batch.applied;
         writing.has_commits = true;
-        let deletions_before = writing.buffers.open.deletions();
+        writing.committed_bytes += batch.writes.bytes() as u64;
         let number = self.next.next();
         writing.buffers.open.write(batch.writes, number, &self.pinned());
-        // A key that is deleted and written again, such as a lock, leaves no space to reclaim.
-        writing.deletions = (writing.deletions + writing.buffers.open.deletions()).saturating_sub(deletions_before);
         self.visible.fetch_max(number + 1);
     }
 
@@ -352,26 +375,44 @@ impl Tree {
         if let Some(write) = newest_first.find_map(|buffer| buffer.get(encoded, hash, snapshot.number)) {
             return Ok(write);
         }
-        let value = self.inner.get(encoded, snapshot.number);
-        Ok(value.map_err(|error| self.read_error(error))?.map(Bytes::from))
+        let record = buffers.runs.get(encoded).map_err(|error| self.read_error(error))?;
+        Ok(record.filter(|record| !record.is_tombstone()).map(|record| Bytes::from(record.value)))
     }
 
-    /// Iterates over the records of a range, forward or in reverse.
-    pub(crate) fn scan(self: &Arc<Self>, snapshot: &Snapshot, span: &Span, reverse: bool) -> Records {
-        let range = self.inner.range::<&[u8], _>(span.bounds(), snapshot.number, None);
+    /// Returns whether these buffers have a write of an encoded key that is not on disk yet.
+    pub(crate) fn is_buffered(&self, buffers: &Buffers, encoded: &[u8]) -> bool {
+        let hash = self.hasher.hash(encoded);
+        buffers.unwritten().any(|buffer| buffer.get(encoded, hash, SeqNo::MAX).is_some())
+    }
+
+    /// Iterates over the records and deletions of a range, forward or in reverse.
+    pub(crate) fn scan(self: &Arc<Self>, snapshot: &Snapshot, span: &Span, reverse: bool) -> Steps {
+        let (lower, upper) = span.clone().into_bounds();
+        let range = snapshot.buffers.runs.scan((lower.map(Slice::from), upper.map(Slice::from)));
         let tree = self.clone();
-        let open = move |guard: lsm_tree::IterGuardImpl| {
-            let (encoded, value) = guard.into_inner().map_err(|error| tree.read_error(error))?;
-            Ok((Bytes::from(encoded), Bytes::from(value)))
+        let step = move |record: lsm_tree::Result<InternalValue>| {
+            let record = record.map_err(|error| tree.read_error(error))?;
+            let write = (!record.is_tombstone()).then(|| Bytes::from(record.value));
+            Ok((Bytes::from(record.key.user_key), write))
         };
-        let files: Records = if reverse { Box::new(range.rev().map(open)) } else { Box::new(range.map(open)) };
-        let oldest_first = snapshot.buffers.unwritten().rev();
-        let mut scans = oldest_first.filter_map(|buffer| buffer.scan(span, reverse, snapshot.number));
-        let Some(oldest) = scans.next() else { return files };
+        let files: Steps = if reverse { Box::new(range.rev().map(step)) } else { Box::new(range.map(step)) };
         let ahead = if reverse { cmp::Ordering::Greater } else { cmp::Ordering::Less };
-        let merged: Box<dyn Iterator<Item = Step> + Send> = Box::new(Merge::new(oldest, files.map(stored), ahead));
-        let merged = scans.fold(merged, |older, newer| Box::new(Merge::new(newer, older, ahead)));
-        Box::new(merged.filter_map(|step| step.map(|(encoded, write)| Some((encoded, write?))).transpose()))
+        let oldest_first = snapshot.buffers.unwritten().rev();
+        let scans = oldest_first.filter_map(|buffer| buffer.scan(span, reverse, snapshot.number));
+        scans.fold(files, |older, newer| Box::new(Merge::new(newer, older, ahead)))
+    }
+
+    pub(crate) fn gaps(&self) -> &Gaps {
+        &self.gaps
+    }
+
+    /// Returns the number of deletions that scans have skipped.
+    pub(crate) fn skipped(&self) -> u64 {
+        self.skipped.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn on_skipped(&self, deletions: u64) {
+        self.skipped.fetch_add(deletions, Ordering::Relaxed);
     }
 
     fn read_error(&self, error: lsm_tree::Error) -> StoreError {
@@ -386,23 +427,16 @@ impl Tree {
         }
     }
 
-    /// Closes the write buffer even if it is empty. The resulting file overlaps every other file
-    /// that was written from a whole buffer, because all of them contain the record with the
-    /// applied index.
-    pub(crate) fn close_small_buffer(&self) {
-        self.close(&mut self.writing());
-    }
-
     fn close(&self, writing: &mut Writing) {
         let number = self.next.next();
         self.visible.fetch_max(number + 1);
-        let Buffers { open, closed, written } = &*writing.buffers;
+        let Buffers { open, closed, written, runs } = &*writing.buffers;
         let records = open.clone();
         let closed = std::iter::once(&records).chain(closed).cloned().collect();
         let open = Arc::new(Buffer::new(self.hasher.clone()));
         #[cfg(test)]
         self.all_buffers.lock().expect("no holder of this lock panics").push(Arc::downgrade(&open));
-        let buffers = Buffers { open, closed, written: written.clone() };
+        let buffers = Buffers { open, closed, written: written.clone(), runs: runs.clone() };
         writing.buffers = Arc::new(buffers);
         writing.closed.push_back(ClosedBuffer { records, applied: writing.applied, number });
         writing.has_commits = false;
@@ -440,15 +474,17 @@ impl Tree {
     /// Removes the oldest closed buffer from the list after it was written to disk. Returns what
     /// the caller has to drop after releasing its locks, because freeing a buffer takes time.
     pub(crate) fn on_written(&self) -> Arc<Buffers> {
+        let runs = Arc::new(Runs::of(&self.inner));
         let mut writing = self.writing();
         let mut written = Vec::from_iter(writing.closed.pop_front().map(|buffer| buffer.records));
-        let Buffers { open, closed, written: older } = &*writing.buffers;
+        let Buffers { open, closed, written: older, runs: replaced } = &*writing.buffers;
+        self.replaced().push(replaced.clone());
         written.extend(older.iter().take(WRITTEN_BUFFERS_MAX - 1).cloned());
         while written.len() > 1 && written.iter().map(|buffer| buffer.bytes()).sum::<u64>() > self.written_bytes_max {
             written.pop();
         }
         let closed = closed[..closed.len() - 1].to_vec();
-        let buffers = Arc::new(Buffers { open: open.clone(), closed, written });
+        let buffers = Arc::new(Buffers { open: open.clone(), closed, written, runs });
         writing.written_out += 1;
         std::mem::replace(&mut writing.buffers, buffers)
     }
@@ -458,19 +494,25 @@ impl Tree {
         self.writing().applied
     }
 
-    /// Returns the number of deleted records whose disk space has not been freed yet.
-    pub(crate) fn deletions(&self) -> u64 {
-        self.writing().deletions
+    /// Returns the current write buffers and files.
+    pub(crate) fn buffers(&self) -> Arc<Buffers> {
+        self.writing().buffers.clone()
     }
 
-    /// Resets the number of deletions, because their disk space is about to be freed.
-    pub(crate) fn reset_deletions(&self) {
-        self.writing().deletions = 0;
+    /// Returns a number that increases with each commit and each change of the files.
+    pub(crate) fn number(&self) -> SeqNo {
+        self.visible.get()
+    }
+
+    /// Returns the accounting size of all commits since the tree was opened, in bytes.
+    pub(crate) fn committed_bytes(&self) -> u64 {
+        self.writing().committed_bytes
     }
 
     /// Returns about how many records exist. A deletion is stored like a record.
     pub(crate) fn records_estimate(&self) -> u64 {
-        (self.approximate_len() as u64).saturating_sub(2 * self.deletions())
+        let buffers = self.buffers();
+        buffers.records().saturating_sub(2 * buffers.deletions())
     }
 
     /// Returns the size of the sorted files, in bytes.
@@ -478,34 +520,77 @@ impl Tree {
         self.inner.disk_space()
     }
 
-    /// Returns whether a view exists that is many commits old. Records that were deleted since
-    /// cannot be removed.
-    pub(crate) fn has_old_view(&self) -> bool {
-        self.visible.get().saturating_sub(self.unseen_below()) > OLD_VIEW_COMMITS
-    }
-
     /// Creates the horizon for a view of the last commit.
     pub(crate) fn horizon(&self) -> Arc<Horizon> {
         let mut writing = self.writing();
-        let mut horizons = self.horizons();
         let pin = Arc::new(Pin(self.visible.get()));
         self.pins().push(Arc::downgrade(&pin));
         let snapshot = Snapshot { number: pin.0, buffers: writing.buffers.clone() };
         let horizon = Arc::new(Horizon { snapshot: RwLock::new(snapshot), pin });
-        horizons.retain(|other| other.strong_count() > 0);
-        horizons.push(Arc::downgrade(&horizon));
         writing.newest = Some(Arc::downgrade(&horizon));
         horizon
     }
 
-    /// Removes files that no view needs.
+    /// Writes sorted records as new files of the top level. A file ends before each key in `starts`
+    /// and after `file_bytes`. Returns false if there are no records.
+    pub(crate) fn add_run(
+        &self,
+        records: impl Iterator<Item = lsm_tree::Result<InternalValue>>,
+        starts: &[Slice],
+        file_bytes: u64,
+    ) -> lsm_tree::Result<bool> {
+        let mut records = records.peekable();
+        let mut files = Vec::new();
+        while let Some(first) = records.next().transpose()? {
+            let end = starts.get(starts.partition_point(|start| *start <= first.key.user_key));
+            let mut bytes = 0;
+            let mut fits = |record: &InternalValue| {
+                bytes += (record.key.user_key.len() + record.value.len()) as u64;
+                bytes <= file_bytes && end.is_none_or(|end| record.key.user_key < *end)
+            };
+            let rest = std::iter::from_fn(|| records.next_if(|record| record.as_ref().map_or(true, &mut fits)));
+            let written = self.inner.flush_to_tables(std::iter::once(Ok(first)).chain(rest))?;
+            files.extend(written.into_iter().flat_map(|(files, _)| files));
+        }
+        if !files.is_empty() {
+            self.inner.register_tables(&files, None, None, &[], SeqNo::MAX)?;
+        }
+        Ok(!files.is_empty())
+    }
+
+    /// Merges, moves or drops the files that the strategy selects. Returns false if it selects none.
+    /// Views have their own lists of files, so the library keeps nothing for them.
+    pub(crate) fn merge(&self, strategy: impl CompactionStrategy + 'static) -> lsm_tree::Result<bool> {
+        let before = self.inner.current_version().id();
+        self.inner.compact(Arc::new(strategy), SeqNo::MAX)?;
+        Ok(self.inner.current_version().id() != before)
+    }
+
+    pub(crate) fn shadows(&self) -> &Shadows {
+        &self.shadows
+    }
+
+    /// Lets new views read the current files, and removes the files that no view needs. Only the
+    /// worker calls this.
     pub(crate) fn drop_old_files(&self) {
+        if self.buffers().runs.version != self.inner.current_version().id() {
+            let runs = Arc::new(Runs::of(&self.inner));
+            let mut writing = self.writing();
+            self.replaced().push(writing.buffers.runs.clone());
+            writing.buffers = Arc::new(Buffers { runs, ..Buffers::clone(&writing.buffers) });
+        }
         // Freeing a buffer takes time, so it is dropped after the locks are released.
         drop(self.advance_newest_view());
-        let folder = &self.inner.tree_config().path;
-        let unseen = self.unseen_below();
-        // Ignore errors: what remains is removed when the tables are opened again.
-        let _ = self.inner.get_version_history_lock().maintenance(folder, unseen);
+        let unused: Vec<_> = self.replaced().extract_if(.., |runs| Arc::strong_count(runs) == 1).collect();
+        drop(unused);
+    }
+
+    /// Returns the size of the files that were replaced but that views still use, in bytes.
+    pub(crate) fn replaced_bytes(&self) -> u64 {
+        let replaced = self.replaced();
+        let files = replaced.iter().flat_map(|runs| runs.files(..));
+        let files = files.filter(|file| file.is_deleted.load(Ordering::Acquire));
+        files.map(|file| (file.id(), file.metadata.file_size)).collect::<BTreeMap<_, _>>().values().sum()
     }
 
     /// If nothing was written since the newest view was created, moves its horizon forward, and
@@ -517,21 +602,6 @@ impl Tree {
         let mut snapshot = newest.snapshot.try_write().ok()?;
         let next = Snapshot { number: self.visible.get(), buffers: writing.buffers.clone() };
         Some(std::mem::replace(&mut *snapshot, next))
-    }
-
-    /// Returns the approximate number of records. Records that were overwritten or deleted recently
-    /// may be counted.
-    pub(crate) fn approximate_len(&self) -> usize {
-        let buffers = self.writing().buffers.clone();
-        self.inner.approximate_len() + buffers.unwritten().map(|buffer| buffer.len()).sum::<usize>()
-    }
-
-    /// Returns the sequence number below which no view sees overwritten or deleted records.
-    pub(crate) fn unseen_below(&self) -> SeqNo {
-        let horizons = self.horizons();
-        let oldest =
-            horizons.iter().filter_map(Weak::upgrade).map(|horizon| horizon.read(|snapshot| snapshot.number)).min();
-        oldest.unwrap_or_else(|| self.visible.get())
     }
 
     fn writing(&self) -> MutexGuard<'_, Writing> {
@@ -549,8 +619,8 @@ impl Tree {
         self.pins.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn horizons(&self) -> MutexGuard<'_, Vec<Weak<Horizon>>> {
-        self.horizons.lock().unwrap_or_else(PoisonError::into_inner)
+    fn replaced(&self) -> MutexGuard<'_, Vec<Arc<Runs>>> {
+        self.replaced.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Fills an empty database with records that are sorted by their encoded keys, bypassing the
@@ -650,7 +720,7 @@ mod tests {
                 if applied % 2 == 0 { batch.put(table, b"lock", "held") } else { batch.delete(table, b"lock") };
             written.expect("the key is short");
             tree.write(batch);
-            assert_eq!(tree.deletions(), applied % 2);
+            assert_eq!(tree.buffers().deletions(), applied % 2);
         }
     }
 

@@ -1,24 +1,23 @@
 //! A view of the store on disk: the database, the sequence number up to which the view sees it, and
 //! the matching applied index.
 
-use std::{
-    ops::Deref,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{ops::Deref, sync::Arc};
 
 use bytes::Bytes;
 
 use crate::{
     RangeIter, RecordIter, StoreError, Table, View,
-    disk::tables::{Horizon, Pin, Records, Tables},
+    disk::tables::{Horizon, Pin, Steps, Tables},
     key::{self, Span},
+    merge::live,
     page,
 };
 
-/// A scan that takes at least this long to find the next record has skipped hundreds of deleted
-/// keys, or has waited for the disk.
-const GAP_TIME_MIN: Duration = Duration::from_micros(200);
+/// A scan looks for a known gap each time it has skipped this many deletions in a row.
+const LOOKUP_DELETIONS: u64 = 16;
+/// Jumping over a gap takes about as long as skipping this many deletions. Shorter gaps are not
+/// remembered.
+const JUMP_DELETIONS: u64 = 64;
 
 /// Keeps the tables open. If an install has replaced them, their files stay until the last view is
 /// dropped.
@@ -34,14 +33,14 @@ impl DiskView {
     /// Creates a view of the current tables. `applied` must be the applied index of the last
     /// commit.
     pub(crate) fn new(tables: Arc<Tables>, applied: u64) -> DiskView {
-        DiskView { horizon: tables.tree().horizon(), commits: tables.gaps().commits(), applied, tables }
+        DiskView { horizon: tables.tree().horizon(), commits: tables.tree().gaps().commits(), applied, tables }
     }
 
     pub(crate) fn tables(&self) -> &Arc<Tables> {
         &self.tables
     }
 
-    fn scan_records(&self, span: &Span, reverse: bool) -> Option<Records> {
+    fn scan_records(&self, span: &Span, reverse: bool) -> Option<Steps> {
         let scan = || self.horizon.read(|snapshot| self.tables.tree().scan(snapshot, span, reverse));
         (!span.is_empty()).then(scan)
     }
@@ -92,12 +91,16 @@ impl View for DiskView {
             None => Box::new(std::iter::empty()),
         }
     }
+
+    fn skipped(&self) -> u64 {
+        self.tables.tree().skipped()
+    }
 }
 
 /// Iterates over all records of all tables. The fields are dropped in this order, because `iter`
 /// uses the buffers and files that the others hold.
 struct AllRecords {
-    iter: Records,
+    iter: Steps,
     _pin: Arc<Pin>,
     _tables: Arc<Tables>,
 }
@@ -106,7 +109,7 @@ impl Iterator for AllRecords {
     type Item = Result<(Table, Bytes, Bytes), StoreError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        Some(self.iter.next()?.and_then(|(encoded, value)| {
+        Some(live(&mut self.iter, &mut 0).next()?.and_then(|(encoded, value)| {
             let (table, key) = decoded(&encoded)?;
             Ok((table, key, value))
         }))
@@ -117,52 +120,73 @@ impl Iterator for AllRecords {
 /// order, because `iter` uses the files that `view` holds.
 struct ViewIter<V> {
     /// `None` if the rest of the range is empty.
-    iter: Option<Records>,
-    remaining: Span,
+    iter: Option<Steps>,
+    span: Span,
+    /// The encoded key of the last record that was returned.
+    last: Option<Bytes>,
     reverse: bool,
     view: V,
 }
 
 impl<V: Deref<Target = DiskView>> ViewIter<V> {
     fn new(view: V, span: Span, reverse: bool) -> ViewIter<V> {
-        let remaining = view.tables.gaps().shorten(&span, reverse, view.commits).unwrap_or(span);
-        ViewIter { iter: view.scan_records(&remaining, reverse), remaining, reverse, view }
+        let span = view.tables.tree().gaps().shorten(&span, reverse, view.commits).unwrap_or(span);
+        ViewIter { iter: view.scan_records(&span, reverse), span, last: None, reverse, view }
     }
 
-    fn next_record(&mut self) -> Option<Result<(Bytes, Bytes), StoreError>> {
-        if let Some(rest) = self.view.tables.gaps().shorten(&self.remaining, self.reverse, self.view.commits) {
-            self.iter = self.view.scan_records(&rest, self.reverse);
-            self.remaining = rest;
-        }
-        let records = self.iter.as_mut()?;
-        let began = Instant::now();
-        let next = records.next().transpose();
-        let was_slow = began.elapsed() >= GAP_TIME_MIN;
-        let next = match next {
-            Ok(next) => next,
-            Err(error) => return Some(Err(error)),
+    fn next_record(&mut self) -> Result<Option<(Bytes, Bytes)>, StoreError> {
+        let mut skipped = 0;
+        let mut jumps = 0;
+        let next = loop {
+            match self.iter.as_mut().and_then(Iterator::next).transpose()? {
+                None => break None,
+                Some((encoded, Some(value))) => break Some((encoded, value)),
+                Some((encoded, None)) => {
+                    skipped += 1;
+                    if skipped % LOOKUP_DELETIONS == 0 && self.jump(&encoded) {
+                        jumps += 1;
+                    }
+                }
+            }
         };
-        if was_slow {
+        if skipped > 0 {
+            self.view.tables.tree().on_skipped(skipped + jumps * JUMP_DELETIONS);
+        }
+        if skipped >= JUMP_DELETIONS {
             self.note_gap(next.as_ref().map(|(encoded, _)| encoded));
         }
-        if let Some((encoded, _)) = &next {
-            let rest = self.remaining.clone();
-            self.remaining = if self.reverse { rest.before(encoded) } else { rest.after(encoded) };
+        match &next {
+            Some((encoded, _)) => self.last = Some(encoded.clone()),
+            None => self.iter = None,
         }
-        next.map(Ok)
+        Ok(next)
     }
 
-    /// Records that there are no records between the current position and the next record, or the
-    /// end of the range.
+    /// Returns the part of the range that the scan reads after this key.
+    fn rest(&self, encoded: &Bytes) -> Span {
+        if self.reverse { self.span.clone().before(encoded) } else { self.span.clone().after(encoded) }
+    }
+
+    /// Jumps over a known gap that follows this key. Returns false if there is none.
+    fn jump(&mut self, encoded: &Bytes) -> bool {
+        let gaps = self.view.tables.tree().gaps();
+        let Some(rest) = gaps.shorten(&self.rest(encoded), self.reverse, self.view.commits) else { return false };
+        self.iter = self.view.scan_records(&rest, self.reverse);
+        true
+    }
+
+    /// Records that there are no records between the last one and the next one, or the end of the
+    /// range.
     #[cold]
-    fn note_gap(&self, iter: Option<&Bytes>) {
-        let (start, end) = match (iter, self.reverse) {
-            (Some(iter), true) => (key::successor(iter), self.remaining.end()),
-            (Some(iter), false) => (self.remaining.start(), Some(iter.clone())),
-            (None, _) => (self.remaining.start(), self.remaining.end()),
+    fn note_gap(&self, next: Option<&Bytes>) {
+        let rest = self.last.as_ref().map_or_else(|| self.span.clone(), |last| self.rest(last));
+        let (start, end) = match (next, self.reverse) {
+            (Some(next), true) => (key::successor(next), rest.end()),
+            (Some(next), false) => (rest.start(), Some(next.clone())),
+            (None, _) => (rest.start(), rest.end()),
         };
         if let Some(end) = end {
-            self.view.tables.gaps().note(start, end, self.view.commits);
+            self.view.tables.tree().gaps().note(start, end, self.view.commits);
         }
     }
 }
@@ -171,7 +195,7 @@ impl<V: Deref<Target = DiskView>> Iterator for ViewIter<V> {
     type Item = Result<(Bytes, Bytes), StoreError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        Some(self.next_record()?.and_then(|(encoded, value)| Ok((decoded(&encoded)?.1, value))))
+        Some(self.next_record().transpose()?.and_then(|(encoded, value)| Ok((decoded(&encoded)?.1, value))))
     }
 }
 

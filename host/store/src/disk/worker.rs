@@ -1,5 +1,5 @@
 //! The thread that writes closed write buffers to disk as sorted files, merges files, and frees the
-//! disk space of deleted records.
+//! disk space of deleted records (`reclaim.rs`).
 //!
 //! A full disk does not halt the store immediately. The worker removes incomplete files, keeps the
 //! buffers in memory, and tries again. The store gives up only when so many buffers are waiting
@@ -17,15 +17,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use lsm_tree::{
-    AbstractTree, InternalValue, Slice,
-    compaction::{CompactionStrategy, Leveled, MoveDown},
-};
+use lsm_tree::{AbstractTree, compaction::Leveled};
 
 use crate::{
     StoreError,
     disk::error,
-    disk::tables::{ClosedBuffer, Tree},
+    disk::reclaim::{Reclaimed, Reclaimer},
+    disk::tables::Tree,
 };
 
 /// Maximum number of closed write buffers that are not on disk yet, while files are merged for
@@ -46,17 +44,6 @@ const FULL_DISK_RETRY: Duration = Duration::from_secs(1);
 const MERGE_PAUSE: Duration = Duration::from_secs(10);
 /// How long the worker sleeps when there is nothing to do.
 const IDLE: Duration = Duration::from_secs(1);
-
-/// The lowest level of the tree. No older records are below it, so deletions can be removed there.
-const LOWEST_LEVEL: usize = 6;
-/// Maximum duration of one pass that frees disk space. The pause after a pass is four times as long
-/// as the pass, because it causes much I/O.
-const RECLAIM_MAX: Duration = Duration::from_secs(30);
-/// Minimum pause between two such passes.
-const RECLAIM_PAUSE: Duration = Duration::from_secs(5);
-/// Minimum number of deletions for a pass while there is enough disk space. They must also be a
-/// tenth of all records.
-const RECLAIM_DELETIONS_MIN: u64 = 1_000;
 
 /// The worker of one database. It stops when it is dropped.
 pub(crate) struct Worker {
@@ -82,6 +69,8 @@ struct State {
     failed: Option<String>,
     /// Whether the disk is nearly full, so that the space of deleted records must be freed soon.
     saves_space: bool,
+    /// Size of the garbage that cannot be removed because the disk is full, in bytes.
+    blocked_bytes: u64,
 }
 
 impl Worker {
@@ -97,7 +86,7 @@ impl Worker {
             writes_buffers: false,
             write_after: now,
             merge_after: now,
-            reclaim_after: now,
+            reclaimer: Reclaimer::new(file_bytes),
         };
         let thread = thread::Builder::new().name("tables".to_owned()).spawn(move || job.run());
         Worker { shared, thread: Some(thread.expect("the system can start a thread")) }
@@ -116,6 +105,11 @@ impl Worker {
     /// Sets whether the space of deleted records must be freed soon.
     pub(crate) fn save_space(&self, saves_space: bool) {
         self.shared.state().saves_space = saves_space;
+    }
+
+    /// Returns the size of the garbage that cannot be removed because the disk is full, in bytes.
+    pub(crate) fn blocked_bytes(&self) -> u64 {
+        self.shared.state().blocked_bytes
     }
 
     /// Returns the error that halted the store, if there is one.
@@ -212,7 +206,7 @@ struct Job {
     /// After a write to a full disk, no buffer is written before this time.
     write_after: Instant,
     merge_after: Instant,
-    reclaim_after: Instant,
+    reclaimer: Reclaimer,
 }
 
 type Done = Result<(), lsm_tree::Error>;
@@ -230,18 +224,22 @@ impl Job {
 
     /// Does the most urgent task, or sleeps if there is none.
     fn step(&mut self) -> Done {
+        self.shared.tree.drop_old_files();
         let now = Instant::now();
         let may_merge = now >= self.merge_after && self.may_merge;
         let is_merge_urgent = may_merge && self.shared.tree.inner.l0_run_count() >= OVERLAPPING_FILES_MANY;
-        if now >= self.write_after && !is_merge_urgent && self.write_next_buffer(&[])? {
+        if now >= self.write_after && !is_merge_urgent && self.write_next_buffer()? {
+            return Ok(());
+        }
+        // This precedes ordinary merges, which would copy the garbage and may lack the space for it.
+        if !is_merge_urgent && self.reclaim()? {
             return Ok(());
         }
         if may_merge {
-            self.may_merge = self.merge(Leveled::default().with_table_target_size(self.file_bytes))?;
+            self.may_merge = self.shared.tree.merge(Leveled::default().with_table_target_size(self.file_bytes))?;
+            // Commits may be waiting for the merge.
+            self.shared.changed.notify_all();
             return Ok(());
-        }
-        if now >= self.merge_after.max(self.reclaim_after) && self.is_reclaim_due() {
-            return self.reclaim();
         }
         let state = self.shared.state();
         // Buffers that were closed before the lock was taken have already sent their signal, so
@@ -252,18 +250,11 @@ impl Job {
         Ok(())
     }
 
-    /// Writes all closed buffers to disk.
-    fn write_buffers(&mut self, ends: &[Slice]) -> Done {
-        while self.write_next_buffer(ends)? {}
-        Ok(())
-    }
-
-    /// Writes the oldest closed buffer to disk as one sorted file, or as several files that are
-    /// split at the keys in `ends`. Returns false if there is no closed buffer.
-    fn write_next_buffer(&mut self, ends: &[Slice]) -> Result<bool, lsm_tree::Error> {
+    /// Writes the oldest closed buffer to disk. Returns false if there is no closed buffer.
+    fn write_next_buffer(&mut self) -> Result<bool, lsm_tree::Error> {
         let Some(buffer) = self.shared.tree.closed_buffer() else { return Ok(false) };
         self.writes_buffers = true;
-        self.write_buffer(&buffer, ends)?;
+        self.shared.tree.add_run(buffer.sorted().map(Ok), &[], u64::MAX)?;
         self.writes_buffers = false;
         self.may_merge = true;
         let mut state = self.shared.state();
@@ -272,36 +263,24 @@ impl Job {
         self.shared.changed.notify_all();
         drop(state);
         drop(replaced);
-        // The newest view still keeps the buffer in memory.
-        self.shared.tree.drop_old_files();
         Ok(true)
     }
 
-    fn write_buffer(&self, buffer: &ClosedBuffer, ends: &[Slice]) -> Done {
-        let tree = &self.shared.tree;
-        let mut records = buffer.sorted().peekable();
-        let mut files = Vec::new();
-        while let Some(first) = records.peek() {
-            let end = ends.iter().find(|end| **end > first.key.user_key);
-            let is_before_end = |record: &InternalValue| end.is_none_or(|end| record.key.user_key < *end);
-            let of_file = std::iter::from_fn(|| records.next_if(is_before_end).map(Ok));
-            files.extend(tree.inner.flush_to_tables(of_file)?.into_iter().flat_map(|(files, _)| files));
+    /// Does a step towards freeing the space of deleted records. Returns false if none is due.
+    fn reclaim(&mut self) -> Result<bool, lsm_tree::Error> {
+        let saves_space = self.shared.state().saves_space;
+        let reclaimed = self.reclaimer.step(&self.shared.tree, saves_space)?;
+        let mut state = self.shared.state();
+        let is_blocked = state.full.is_some() || self.reclaimer.is_blocked();
+        state.blocked_bytes = if is_blocked { self.reclaimer.garbage_bytes() } else { 0 };
+        match reclaimed {
+            Reclaimed::Nothing => return Ok(false),
+            Reclaimed::Part => {}
+            Reclaimed::Rest => self.merge_after = Instant::now(),
         }
-        tree.inner.register_tables(&files, None, None, &[], tree.unseen_below())
-    }
-
-    /// Merges some files if the strategy selects any. Returns whether it did.
-    fn merge(&mut self, strategy: impl CompactionStrategy + 'static) -> Result<bool, lsm_tree::Error> {
-        let tree = &self.shared.tree;
-        let before = tree.inner.current_version().id();
-        tree.inner.compact(Arc::new(strategy), tree.unseen_below())?;
-        let merged = tree.inner.current_version().id() != before;
-        if merged {
-            tree.drop_old_files();
-            // Commits may be waiting for the merge.
-            self.shared.changed.notify_all();
-        }
-        Ok(merged)
+        self.may_merge = true;
+        self.shared.changed.notify_all();
+        Ok(true)
     }
 
     /// After an error on a full disk, removes incomplete files and schedules another attempt. Any
@@ -326,111 +305,6 @@ impl Job {
         }
         self.shared.changed.notify_all();
     }
-}
-
-/// Frees the disk space of deleted records. `lsm-tree` merges a level only when it is too large.
-/// Deletions are small, so they would stay above the records that they delete. The worker therefore
-/// pushes them down to the lowest level. It uses files that overlap only a small part of that
-/// level, because a merge temporarily needs the space of its files a second time.
-impl Job {
-    fn is_reclaim_due(&self) -> bool {
-        let tree = &self.shared.tree;
-        let deletions = tree.deletions();
-        if deletions == 0 || tree.has_old_view() {
-            return false;
-        }
-        self.shared.state().saves_space
-            || deletions >= RECLAIM_DELETIONS_MIN && deletions >= tree.approximate_len() as u64 / 10
-    }
-
-    fn reclaim(&mut self) -> Done {
-        let began = Instant::now();
-        self.write_buffers(&[])?;
-        // The files above the lowest level may overlap much of it, so they are merged in smaller
-        // pieces first.
-        self.push_down(began)?;
-        if self.level_bytes(0) > 0 {
-            if self.shared.tree.inner.l0_run_count() == 1 {
-                // `lsm-tree` would move a single file down unchanged if it overlaps no other file.
-                self.shared.tree.close_small_buffer();
-                self.write_buffers(&[])?;
-            }
-            self.merge(push_down((self.level_bytes(0) / 32).clamp(BLOCK_BYTES, self.file_bytes)))?;
-            self.push_down(began)?;
-        }
-        self.shared.tree.reset_deletions();
-        self.shared.tree.close_buffer();
-        let ends = self.lowest_files();
-        self.write_buffers(&ends)?;
-        self.merge(push_down(self.file_bytes))?;
-        self.push_down(began)?;
-        self.reclaim_after = Instant::now() + RECLAIM_PAUSE + 4 * began.elapsed();
-        Ok(())
-    }
-
-    /// Merges everything between the top level and the lowest one into the lowest one, step by
-    /// step.
-    fn push_down(&mut self, began: Instant) -> Done {
-        while let Some(level) = (1..LOWEST_LEVEL).rev().find(|level| self.level_bytes(*level) > 0) {
-            if level < LOWEST_LEVEL - 1 {
-                // `lsm-tree` cannot merge into an empty level.
-                self.merge(MoveDown(level as u8, LOWEST_LEVEL as u8 - 1))?;
-            }
-            if self.shared.tree.closed_buffers().0 > 0 {
-                self.write_buffers(&[])?;
-            }
-            let is_over = began.elapsed() >= RECLAIM_MAX || self.shared.state().ending;
-            if is_over || !self.merge_farther()? {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    /// Merges some files towards the lowest level. Returns false if there was nothing to merge. A
-    /// file with few records can overlap more of the lowest level than `lsm-tree` normally merges
-    /// at once. Such a file is merged only if the disk is nearly full, because it takes longer and
-    /// creates larger files.
-    fn merge_farther(&mut self) -> Result<bool, lsm_tree::Error> {
-        let farthest = if self.shared.state().saves_space { REACH_MAX } else { 1 };
-        let mut reach = 1;
-        while !self.merge(push_down(self.file_bytes * reach))? {
-            reach *= 2;
-            if reach > farthest {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-
-    fn level_bytes(&self, level: usize) -> u64 {
-        self.shared.tree.inner.current_version().level(level).map_or(0, |level| level.size())
-    }
-
-    /// Returns the first keys of the files in the lowest level, or of a part of them if there are
-    /// many.
-    fn lowest_files(&self) -> Vec<Slice> {
-        let version = self.shared.tree.inner.current_version();
-        let files = version.level(LOWEST_LEVEL).into_iter().flat_map(|level| level.iter()).flat_map(|run| run.iter());
-        let mut first_keys: Vec<Slice> = files.map(|file| file.metadata.key_range.min().clone()).collect();
-        first_keys.sort();
-        let step = (first_keys.len() / 64).clamp(1, MERGED_FILES_MAX / 2);
-        first_keys.into_iter().step_by(step).collect()
-    }
-}
-
-/// How many times larger than usual a merge may be in order to free disk space.
-const REACH_MAX: u64 = 8;
-/// Size of the blocks in which data is read and written, in bytes. It is also the minimum size of a
-/// file.
-const BLOCK_BYTES: u64 = 4 << 10;
-/// Maximum number of files in a level that `lsm-tree` merges at once.
-pub(crate) const MERGED_FILES_MAX: usize = 50;
-
-/// Returns a strategy that treats every non-empty level as too large. It merges files of the lowest
-/// such level, except for the last level, into the level below.
-fn push_down(file_bytes: u64) -> Leveled {
-    Leveled::default().with_l0_threshold(0).with_table_target_size(file_bytes)
 }
 
 /// The range of file numbers that one step of the worker uses.

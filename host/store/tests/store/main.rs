@@ -4,6 +4,7 @@
 mod damage;
 mod disk;
 mod model;
+mod scans;
 mod space;
 mod transaction;
 mod views;

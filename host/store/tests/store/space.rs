@@ -5,9 +5,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bytes::Bytes;
 use outboard_store::{Batch, DiskStore, Options, Store, Table};
 
-use crate::contents;
+use crate::{Map, contents};
 
 const TABLE: Table = Table::engine(1, 0);
 const MIB: u64 = 1 << 20;
@@ -119,4 +120,139 @@ fn the_space_of_deleted_records_is_freed_in_all_levels() {
     delete(&store, 0..390);
     until_below(folder.path(), 12 * VALUE_BYTES as u64);
     assert_eq!(contents(store.view()).len(), 10);
+}
+
+/// Commits a value of this size for each key, or its deletion, and applies the same to the model.
+fn write(store: &DiskStore, map: &mut Map, writes: impl Iterator<Item = (u64, Option<usize>)>) {
+    for writes in writes.collect::<Vec<_>>().chunks(20) {
+        let mut batch = Batch::new(store.applied() + 1);
+        for (key, bytes) in writes {
+            let key = key.to_be_bytes();
+            match bytes.map(|bytes| vec![batch.applied as u8; bytes]) {
+                Some(value) => {
+                    batch.put(TABLE, &key, value.clone()).expect("a short key");
+                    map.insert((TABLE, key.to_vec()), value);
+                }
+                None => {
+                    batch.delete(TABLE, &key).expect("a short key");
+                    map.remove(&(TABLE, key.to_vec()));
+                }
+            }
+        }
+        store.commit(batch).expect("commits");
+    }
+}
+
+/// Options with which 10 MB of records are many files.
+fn small_files() -> Options {
+    Options { write_buffer_bytes: 256 << 10, file_bytes: 128 << 10, ..options() }
+}
+
+/// Fills a store with values of these sizes, changes some of them, and waits until the files are
+/// not much larger than the remaining records: once in the same run, and once after a restart. The
+/// disk is not full, and nothing else is written.
+fn gives_space_back(keys: u64, before: fn(u64) -> usize, change: fn(u64) -> Option<Option<usize>>) {
+    for restarts in [false, true] {
+        let folder = tempfile::tempdir().expect("a directory");
+        let mut store = DiskStore::open(folder.path(), small_files()).expect("opens");
+        let mut map = Map::new();
+        // In this order, every level has keys of the whole range.
+        write(&store, &mut map, (0..keys).map(|key| key * 7_919 % keys).map(|key| (key, Some(before(key)))));
+        store.persist().expect("persists");
+        let full = bytes_in(folder.path());
+        write(&store, &mut map, (0..keys).filter_map(|key| Some((key, change(key)?))));
+        if restarts {
+            store.persist().expect("persists");
+            drop(store);
+            store = DiskStore::open(folder.path(), small_files()).expect("opens");
+        }
+        let left = map.values().map(|value| value.len() as u64 + 16).sum::<u64>() * 5 / 4 + (128 << 10);
+        assert!(left < full * 4 / 5, "the test frees too little: {left} of {full} bytes may stay");
+        until_below(folder.path(), left);
+        assert!(contents(store.view()) == map, "the records have changed");
+        drop(store);
+        assert!(contents(DiskStore::open(folder.path(), small_files()).expect("opens").view()) == map);
+    }
+}
+
+#[test]
+fn a_few_large_values_among_many_small_ones_give_their_space_back() {
+    gives_space_back(20_000, |key| if key % 500 == 0 { 200_000 } else { 200 }, |key| (key % 500 == 0).then_some(None));
+}
+
+#[test]
+fn large_values_that_are_overwritten_by_small_ones_give_their_space_back() {
+    gives_space_back(300, |_| 30_000, |key| (key % 5 != 0).then_some(Some(1)));
+}
+
+#[test]
+fn every_other_record_of_each_block_gives_its_space_back() {
+    gives_space_back(4_000, |_| 2_100, |key| (key % 2 == 0).then_some(None));
+}
+
+#[test]
+fn a_range_of_records_gives_its_space_back() {
+    gives_space_back(20_000, |_| 300, |key| (3_000..15_000).contains(&key).then_some(None));
+}
+
+#[test]
+fn all_records_give_their_space_back() {
+    gives_space_back(30_000, |_| 50, |_| Some(None));
+}
+
+/// One block of deletions overlaps five times as many files as `lsm-tree` merges at once.
+#[test]
+fn sparse_deletions_in_many_files_are_given_back_a_few_files_at_a_time() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let store = DiskStore::open(folder.path(), small_files()).expect("opens");
+    let record = |key: u64| Ok((TABLE, Bytes::from(key.to_be_bytes().to_vec()), Bytes::from(noise(key))));
+    store.install(1, &mut (0..750).map(record)).expect("installs");
+    let full = bytes_in(folder.path());
+    delete(&store, (0..750).step_by(5));
+    let most = until_below(folder.path(), full * 5 / 6);
+    assert!(most <= full + 2 * MIB, "freeing the space temporarily needed {} KiB more", (most - full) >> 10);
+    assert_eq!(contents(store.view()).len(), 600);
+}
+
+#[test]
+fn an_old_view_keeps_its_records_but_does_not_keep_deletions_in_the_way_of_new_views() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let store = DiskStore::open(folder.path(), small_files()).expect("opens");
+    let mut map = Map::new();
+    write(&store, &mut map, (0..20_000).map(|key| (key, Some(100))));
+    store.persist().expect("persists");
+    let (view, backup, old) = (store.view(), store.view().records(), map.clone());
+    write(&store, &mut map, (0..20_000).filter(|key| key % 400 != 0).map(|key| (key, None)));
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while store.bytes_on_disk() > 20_000 {
+        assert!(Instant::now() < deadline, "the current files still use {} bytes", store.bytes_on_disk());
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    assert!(contents(store.view()) == map && contents(view) == old);
+    assert_eq!(backup.map(|record| record.expect("its files exist")).count(), old.len());
+    until_below(folder.path(), 64 << 10);
+}
+
+#[test]
+fn writes_during_passes_are_kept() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let store = DiskStore::open(folder.path(), small_files()).expect("opens");
+    store.save_space(true);
+    let mut map = Map::new();
+    write(&store, &mut map, (0..20_000).map(|key| (key, Some(300))));
+    // The deletions make a pass due again and again.
+    let began = Instant::now();
+    let mut steps = 0_u64..;
+    while began.elapsed() < Duration::from_secs(4) {
+        let keys = steps.by_ref().take(5_000).map(|step| (step * 7_919 % 20_011, step));
+        write(&store, &mut map, keys.map(|(key, step)| (key, (step % 3 == 0).then_some(step as usize % 900))));
+        let view = store.view();
+        for key in (0..20_011_u64).step_by(97).map(u64::to_be_bytes) {
+            assert_eq!(
+                view.get(TABLE, &key).expect("reads").as_deref(),
+                map.get(&(TABLE, key.to_vec())).map(|v| &v[..])
+            );
+        }
+        assert!(contents(view) == map, "the records have changed");
+    }
 }
