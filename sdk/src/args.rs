@@ -45,10 +45,19 @@ use std::ops::Deref;
 use crate::error::{Error, Result, until_zero};
 use crate::shape::ArgumentSpec;
 
+#[allow(deprecated, reason = "for programs of release cf07655")]
+pub use crate::deprecated::Many;
+
 /// A type that can be a parameter of a command.
 pub trait FromArgs: Sized {
-    /// How many arguments the parameter takes, and which of them are keys.
-    const SPEC: ArgumentSpec;
+    /// How many arguments the parameter takes, and which of them are keys. Every implementation
+    /// defines this; the default serves those that define `SHAPE` instead.
+    #[allow(deprecated, reason = "for programs of release cf07655")]
+    const SPEC: ArgumentSpec = Self::SHAPE;
+
+    /// The same as `SPEC`.
+    #[deprecated(note = "use `SPEC`")]
+    const SHAPE: ArgumentSpec = Self::SPEC;
 
     /// Takes the parameter's arguments from the front of the remaining ones.
     fn from_args(args: &mut Args) -> Result<Self>;

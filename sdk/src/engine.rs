@@ -11,6 +11,10 @@ use crate::storage::Storage;
 use crate::store::{Moment, ReadTables, Store, Tables, View};
 use std::fmt;
 
+pub use crate::conversion::Record;
+#[allow(deprecated, reason = "for programs of release cf07655")]
+pub use crate::deprecated::{IsCommand, Migrate, Run, SCHEMA};
+
 /// The definition of an engine, created by `engine!`.
 pub struct Engine {
     /// Name: 1 to 64 lowercase letters, digits and dashes.

@@ -15,6 +15,9 @@
 use std::cell::OnceCell;
 use std::ops::Range;
 
+#[allow(deprecated, reason = "for programs of release cf07655")]
+pub use crate::deprecated::{literal_prefix, matches};
+
 /// A parsed pattern, which can be matched against many texts.
 ///
 /// ```

@@ -13,6 +13,8 @@ use crate::engine::{Command, Engine, Layout};
 use crate::host::HostTables;
 use crate::store::{Moment, View};
 
+pub use crate::deprecated::Exported;
+
 /// Implemented by `engine!` for the component that it exports.
 pub trait ExportedEngine {
     /// The engine.

@@ -92,6 +92,7 @@ pub mod bindings;
 
 pub mod args;
 mod conversion;
+mod deprecated;
 #[doc(hidden)]
 pub mod engine;
 pub mod error;
@@ -116,6 +117,8 @@ pub mod testing;
 
 pub use args::{Args, FromArgs, Key, OneOrMore, Value};
 pub use conversion::{Change, Conversion, ConvertRecord, Converted, Record};
+#[allow(deprecated, reason = "for programs of release cf07655")]
+pub use deprecated::{IsCommand, Many, Packed, Read, Run, Shape, Status};
 pub use engine::{Command, CommandDefinition, Engine, Handler, Layout};
 pub use error::{Error, Result};
 pub use hash::stable_hash;
@@ -148,6 +151,9 @@ pub use outboard_sdk_macros::command;
 /// - `storage: STORAGE` keeps the records in another storage library: see [`Storage`].
 ///
 /// `commands` can also be a list that several engines share, created with [`commands!`].
+///
+/// Deprecated: `schema: 1` is the layout with the engine's name and this number, `reads_schemas`
+/// lists more such layouts, and `migrate` has no effect.
 pub use outboard_sdk_macros::engine;
 
 /// Creates a list of commands that several engines can share:

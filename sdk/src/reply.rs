@@ -19,6 +19,9 @@
 use crate::args::{Key, Value};
 use crate::{Map, Set};
 
+#[allow(deprecated, reason = "for programs of release cf07655")]
+pub use crate::deprecated::Status;
+
 /// A type that a command can return.
 pub trait Reply {
     /// Appends this value in RESP3 notation.

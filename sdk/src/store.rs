@@ -6,7 +6,10 @@
 //! (`testing.rs`) implement.
 
 use crate::conversion::Change;
+use crate::hash::stable_hash;
 use crate::random::Random;
+
+pub use crate::deprecated::Read;
 
 /// A record as returned by a scan: key and value.
 pub type Pair = (Vec<u8>, Vec<u8>);
@@ -256,10 +259,45 @@ pub trait ReadTables {
     /// Returns up to `limit` records with `start <= key < end` in order, and at least one if the
     /// range has any. With `reverse`, begins at the end of the range.
     fn scan(&self, table: u32, start: &[u8], end: Option<&[u8]>, limit: u32, reverse: bool) -> Vec<Pair>;
-    /// The number of records of an indexed table.
-    fn count(&self, table: u32) -> u64;
-    /// Keys of an indexed table: see [`View::list_keys`].
-    fn list_keys(&self, table: u32, position: u64, limit: u32) -> (Vec<Vec<u8>>, Option<u64>);
+    /// The number of records of an indexed table. The default scans the whole table.
+    fn count(&self, table: u32) -> u64 {
+        all_keys(self, table).count() as u64
+    }
+    /// Keys of an indexed table: see [`View::list_keys`]. The default scans the whole table.
+    fn list_keys(&self, table: u32, position: u64, limit: u32) -> (Vec<Vec<u8>>, Option<u64>) {
+        keys_by_position(all_keys(self, table), position, limit)
+    }
+}
+
+fn all_keys(tables: &(impl ReadTables + ?Sized), table: u32) -> impl Iterator<Item = Vec<u8>> {
+    let mut start = Vec::new();
+    let pages = std::iter::from_fn(move || {
+        let page = tables.scan(table, &start, None, PAGE_RECORDS_MAX, false);
+        start = [&page.last()?.0[..], &[0]].concat();
+        Some(page)
+    });
+    pages.flatten().map(|(key, _)| key)
+}
+
+/// Computes the result of [`ReadTables::list_keys`] from all keys of a table.
+pub(crate) fn keys_by_position<K: AsRef<[u8]> + Ord>(
+    keys: impl Iterator<Item = K>,
+    position: u64,
+    limit: u32,
+) -> (Vec<Vec<u8>>, Option<u64>) {
+    let keys = keys.map(|key| (stable_hash(key.as_ref()) >> 11, key));
+    let mut keys: Vec<(u64, K)> = keys.filter(|(found, _)| *found >= position).collect();
+    keys.sort();
+    let mut listed = Vec::new();
+    let mut last = None;
+    for (position, key) in keys {
+        if listed.len() >= limit as usize && last != Some(position) {
+            return (listed, Some(position));
+        }
+        last = Some(position);
+        listed.push(key.as_ref().to_vec());
+    }
+    (listed, None)
 }
 
 /// Tables that can be written.
@@ -269,9 +307,12 @@ pub trait Tables: ReadTables {
     /// Removes `key`. Returns true if it existed.
     fn delete(&mut self, table: u32, key: &[u8]) -> bool;
     /// Removes `key`, which must exist.
-    fn remove(&mut self, table: u32, key: &[u8]);
-    /// Reports a key that the command has changed: see [`Store::changed`].
-    fn changed(&mut self, key: &[u8]);
+    fn remove(&mut self, table: u32, key: &[u8]) {
+        self.delete(table, key);
+    }
+    /// Reports a key that the command has changed: see [`Store::changed`]. The default tells
+    /// nobody.
+    fn changed(&mut self, _key: &[u8]) {}
     /// Reports a change of a record in a [`Storage`](crate::Storage).
     fn record_changed(&mut self, _: Change) {}
 }

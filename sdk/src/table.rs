@@ -5,6 +5,8 @@ use std::marker::PhantomData;
 use crate::error::{Error, Result};
 use crate::store::{ReadAccess, Store};
 
+pub use crate::deprecated::Packed;
+
 /// A table of the engine whose values all have the type `T`. The table's number and the type are
 /// part of the engine's layout.
 pub struct Table<T> {

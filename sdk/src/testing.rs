@@ -32,9 +32,12 @@
 //!
 //! A command that exceeds one of the host's limits for writes panics here. In a node, it traps.
 
+mod deprecated;
 mod memory;
 mod notation;
 
+#[allow(deprecated, reason = "for programs of release cf07655")]
+pub use deprecated::{Bench, play, script};
 pub use memory::MemoryTables;
 pub use notation::{show, words};
 

@@ -7,10 +7,13 @@ use crate::commands::{
 };
 use crate::global::Global;
 use clap::{Parser, Subcommand};
+use std::sync::LazyLock;
+
+static VERSION: LazyLock<String> = LazyLock::new(outboard_wire::version_text);
 
 /// A replicated key-value store with hot-swappable WebAssembly engines
 #[derive(Parser, Debug)]
-#[command(name = "outboard", version, max_term_width = 110, arg_required_else_help = true)]
+#[command(name = "outboard", version = VERSION.as_str(), max_term_width = 110, arg_required_else_help = true)]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) global: Global,

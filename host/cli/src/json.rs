@@ -28,6 +28,9 @@ pub(crate) fn engine(engine: &EngineRecord) -> Value {
         "layout": engine.layout.to_string(),
         "converts": engine.converts.iter().map(|it| format!("{} -> {}", it.source, it.target)).collect::<Vec<_>>(),
         "reads": engine.reads.iter().map(Layout::to_string).collect::<Vec<_>>(),
+        // Release cf07655 had only the numbers of layouts.
+        "schema": engine.layout.number,
+        "reads_schemas": engine.reads.iter().map(|layout| layout.number).collect::<Vec<_>>(),
         "bytes": engine.bytes,
     })
 }

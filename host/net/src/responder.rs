@@ -34,11 +34,18 @@ pub struct Responder {
     id: u64,
     charge: Charge,
     exchange: Arc<Exchange>,
+    translate: fn(Bytes) -> Bytes,
 }
 
 impl Responder {
     pub(crate) fn new(id: u64, charge: Charge, exchange: Arc<Exchange>) -> Responder {
-        Responder { id, charge, exchange }
+        Responder { id, charge, exchange, translate: std::convert::identity }
+    }
+
+    /// Passes the response through this function before it is sent, for a client that speaks an
+    /// older protocol.
+    pub fn translate_with(&mut self, translate: fn(Bytes) -> Bytes) {
+        self.translate = translate;
     }
 
     /// A handle to the client that waits for the response.
@@ -55,7 +62,8 @@ impl Responder {
     /// Queues the response. Never blocks. If the response does not fit into
     /// [`CLIENT_FRAME_BYTES_MAX`] with its id, the connection is closed.
     pub fn send(self, response: Bytes) {
-        let Responder { id, mut charge, exchange } = self;
+        let Responder { id, mut charge, exchange, translate } = self;
+        let response = translate(response);
         if response.len() > CLIENT_FRAME_BYTES_MAX - ID_BYTES {
             tracing::error!(bytes = response.len(), "response is too long for a frame");
             return CloseCode::TooLarge.close(&exchange.connection, None);

@@ -71,6 +71,7 @@ mod peer_connections;
 mod peers;
 mod permission;
 mod private_folder;
+mod protocols;
 mod recovery;
 mod reply;
 mod run;

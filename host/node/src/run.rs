@@ -46,6 +46,7 @@ use crate::pacing::Pacer;
 use crate::peer_connections;
 use crate::peers::{self, PeerTransport};
 use crate::permission;
+use crate::protocols;
 use crate::reply::{GatewayReply, ReplyHandle};
 use crate::settings::TICK;
 use crate::task_context::TaskContext;
@@ -263,10 +264,10 @@ impl EventLoop<'_> {
 
     /// Decodes a client's request, checks its permission, and passes it to the core with a reply
     /// handle.
-    fn on_request(&mut self, principal: &Principal, encoded: Bytes, responder: Responder, actions: &mut Vec<Action>) {
+    fn on_request(&mut self, principal: &Principal, frame: Bytes, mut responder: Responder, actions: &mut Vec<Action>) {
         let reply = |responder| ReplyHandle::Client(responder, self.gateway.metrics().clone());
-        match Request::decode(&encoded) {
-            Ok(request) => {
+        match protocols::decode_request(frame, &mut responder) {
+            Ok((request, encoded)) => {
                 let component = self.core.component().map(Arc::as_ref);
                 if let Some(why) =
                     permission::denial_reason(&self.control.borrow(), component, principal, &request.body)
@@ -289,10 +290,10 @@ impl EventLoop<'_> {
                     return reply(responder).send(answer);
                 }
                 let owner = Owner::from(principal.clone());
-                let event = Event::Request { request, encoded: Some(encoded), owner, reply: reply(responder) };
+                let event = Event::Request { request, encoded, owner, reply: reply(responder) };
                 self.core.on_event(event, self.clock.now(), actions);
             }
-            Err(error) => reply(responder).send(Response::Invalid(error.to_string())),
+            Err(why) => reply(responder).send(Response::Invalid(why)),
         }
     }
 

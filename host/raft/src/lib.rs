@@ -128,6 +128,7 @@
 //!   members. `reads` has the reads of the leader and of the followers.
 //! - `membership` has the members and counts quorums, `log` is the log as the core sees it,
 //!   `suspension` handles lost data, `ready` collects the work for the owner.
+//! - `deprecated` has the names of an earlier release.
 //!
 //! Comments cite "In Search of an Understandable Consensus Algorithm" as the paper and Diego
 //! Ongaro's "Consensus: Bridging Theory and Practice" as the thesis.
@@ -137,6 +138,7 @@
 //! tests. The crate `tests/model` searches all states of small clusters, disables each safety check
 //! in turn, and compares the core with another implementation.
 
+mod deprecated;
 mod follower;
 mod leader;
 mod log;
@@ -155,10 +157,12 @@ mod tests;
 mod timer;
 mod types;
 
+#[allow(deprecated, reason = "for programs of release cf07655")]
+pub use deprecated::{Refusal, Start};
 pub use log::Terms;
 pub use membership::{Membership, MembershipChange, MembershipStep};
 pub use message::{Envelope, Message};
-pub use raft::Raft;
+pub use raft::{Raft, StartState};
 pub use reads::READS_WAITING_MAX;
 pub use ready::{
     Barrier, LogAnswer, LogPurpose, LogRequest, Persist, PersistId, ReadId, Ready, SnapshotMeta, SnapshotRequest,

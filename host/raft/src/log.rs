@@ -213,6 +213,19 @@ impl Terms {
         Terms { base, last: base, runs: VecDeque::new() }
     }
 
+    /// Creates the terms of a log from the first position of every term. Panics if the positions
+    /// contradict each other.
+    pub(crate) fn from_runs(base: Position, firsts: &[Position], last: Position) -> Terms {
+        let mut terms = Terms::starting_after(base);
+        for first in firsts {
+            assert!(first.index > terms.last.index, "the first positions of terms ascend");
+            terms.last.index = first.index.previous();
+            terms.append(*first);
+        }
+        assert!(last.index >= terms.last.index && last.term == terms.last.term, "the log ends in its last term");
+        Terms { last, ..terms }
+    }
+
     /// Returns the position after which the log begins.
     pub fn base(&self) -> Position {
         self.base

@@ -17,13 +17,32 @@ pub struct Raft {
     pub(crate) role: Role,
 }
 
-impl Raft {
-    /// Creates a follower from the state of a new node or from the recovered state. Fails if the
-    /// configuration is invalid or if parts of the state contradict each other.
-    pub fn new(initial: InitialState) -> Result<Raft, InvalidState> {
-        let mut shared = Shared::new(initial)?;
+/// What [`Raft::new`] accepts: an [`InitialState`], or the deprecated `Start`.
+pub trait StartState {
+    /// What [`Raft::new`] returns.
+    type Started;
+
+    /// The same as [`Raft::new`].
+    fn start(self) -> Self::Started;
+}
+
+impl StartState for InitialState {
+    type Started = Result<Raft, InvalidState>;
+
+    fn start(self) -> Result<Raft, InvalidState> {
+        let mut shared = Shared::new(self)?;
         let timer = shared.new_timer();
         Ok(Raft { shared, role: Role::Follower(Follower::new(None, timer)) })
+    }
+}
+
+impl Raft {
+    /// Creates a follower from the [`InitialState`] of a new node or from the recovered one.
+    /// Returns [`InvalidState`] if the configuration is invalid or if parts of the state contradict
+    /// each other.
+    #[allow(clippy::new_ret_no_self, reason = "the result is a `Raft`, or a `Result` with one")]
+    pub fn new<S: StartState>(initial: S) -> S::Started {
+        initial.start()
     }
 
     /// Advances the clock by one tick.
@@ -454,6 +473,7 @@ impl Raft {
 
     /// Returns what a leader knows about its peers, in ascending order of their ids. It is empty
     /// for other roles.
+    #[allow(deprecated, reason = "it fills the deprecated field")]
     pub fn progress(&self) -> Vec<PeerProgress> {
         let Role::Leader(leader) = &self.role else { return Vec::new() };
         let describe = |(id, peer): (&NodeId, &Progress)| PeerProgress {
@@ -469,6 +489,7 @@ impl Raft {
             inflight_messages: peer.inflight.messages(),
             inflight_bytes: peer.inflight.bytes(),
             is_live: peer.is_live(self.shared.config.election_timeout_ticks),
+            heard: peer.is_live(self.shared.config.election_timeout_ticks),
             suspended: peer.is_suspended(),
             caught_up: peer.is_caught_up(),
         };

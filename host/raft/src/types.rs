@@ -210,7 +210,6 @@ pub enum RoleKind {
 }
 
 /// The reason why a request was refused. A refused request has no effect.
-#[non_exhaustive]
 #[derive(Copy, Clone, Eq, PartialEq, Hash, Debug)]
 pub enum RaftError {
     /// This node is not the leader.
@@ -252,6 +251,9 @@ pub struct PeerProgress {
     pub inflight_bytes: usize,
     /// Whether the peer has responded within the last election timeout.
     pub is_live: bool,
+    /// The same as `is_live`.
+    #[deprecated(note = "use `is_live`")]
+    pub heard: bool,
     /// Whether the peer lost data and must not be counted until it is readmitted.
     pub suspended: bool,
     /// Whether a learner that is to become a voter has caught up.

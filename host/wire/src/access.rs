@@ -4,6 +4,7 @@
 //! Here, a token is its number and the public half of its secret, so that no request and no log
 //! entry contains a secret.
 
+pub use crate::deprecated::{Enrols, Standing, Wish};
 use crate::numbered;
 use serde::{Deserialize, Serialize};
 use std::fmt;

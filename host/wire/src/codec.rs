@@ -11,6 +11,11 @@ use std::sync::Arc;
 /// its own versions.
 pub const VERSION: u8 = 4;
 
+/// This program's version, protocol and highest format level: `0.2.0 (protocol 4, format level 4)`.
+pub fn version_text() -> String {
+    format!("{} (protocol {VERSION}, format level {})", env!("CARGO_PKG_VERSION"), crate::FORMAT_LEVEL)
+}
+
 /// Why a message could not be decoded.
 #[derive(Clone, Eq, PartialEq, Debug, thiserror::Error)]
 pub enum CodecError {
@@ -18,7 +23,10 @@ pub enum CodecError {
     #[error("the message is empty")]
     Empty,
     /// The sender uses another protocol version.
-    #[error("protocol version {0} instead of {VERSION}: run the same version of outboard on both sides")]
+    #[error(
+        "outboard {program} received a message of protocol {0}: upgrade the side with the older protocol",
+        program = version_text()
+    )]
     Version(u8),
     /// The message is damaged, truncated or of another type.
     #[error("the message is malformed: {0}")]

@@ -4,9 +4,10 @@
 //! postcard.
 //!
 //! Every message starts with the protocol version, [`VERSION`]. A message with another version is
-//! rejected with an error that names it. Decoding handles untrusted bytes: it returns errors, never
-//! panics, and allocates no more than the length of the message justifies. This crate does no I/O
-//! and defines only the shape of messages, not what they do.
+//! rejected with an error that names it, except for the requests that [`protocol_1`] translates.
+//! Decoding handles untrusted bytes: it returns errors, never panics, and allocates no more than
+//! the length of the message justifies. This crate does no I/O and defines only the shape of
+//! messages, not what they do.
 //!
 //! Tests are beside the code; `codec.rs` tests the decoding of damaged messages.
 
@@ -16,6 +17,7 @@ pub mod changes;
 pub mod client;
 mod codec;
 pub mod command;
+mod deprecated;
 pub mod engine_change;
 pub mod gateway;
 pub mod level_zero;
@@ -23,9 +25,10 @@ pub mod limits;
 pub mod metrics;
 mod numbered;
 pub mod peer;
+pub mod protocol_1;
 pub mod status;
 pub mod wakeups;
 pub mod window;
 
-pub use codec::{Blob, CodecError, Parts, VERSION};
+pub use codec::{Blob, CodecError, Parts, VERSION, version_text};
 pub use command::FORMAT_LEVEL;

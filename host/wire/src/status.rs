@@ -1,6 +1,8 @@
 //! The status of a node and of a cluster, as `outboard status` shows it.
 
 use crate::command::EngineRecord;
+#[allow(deprecated, reason = "for programs of release cf07655")]
+pub use crate::deprecated::{Agreement, ChainMark};
 use crate::engine_change::ConversionProgress;
 use crate::limits::{CLOCK_SKEW_MS_MAX, LOG_TIME_AHEAD_MS_MAX};
 use serde::{Deserialize, Serialize};

@@ -6,6 +6,8 @@ use syn::parse::{Parse, ParseStream};
 use syn::punctuated::Punctuated;
 use syn::{Error, Expr, Ident, LitStr, Path, Result, Token, bracketed, parenthesized, token};
 
+use crate::deprecated::Schemas;
+
 /// The fields of the macro call, which can have any order.
 #[derive(Default)]
 pub(crate) struct Engine {
@@ -18,6 +20,7 @@ pub(crate) struct Engine {
     open: Option<Path>,
     storage: Option<Path>,
     commands: Option<Commands>,
+    schemas: Schemas,
 }
 
 /// A list of functions, or the path of a list that several engines share.
@@ -57,6 +60,7 @@ impl Parse for Engine {
                 "open" => once(&field, &mut engine.open, input.parse()?)?,
                 "storage" => once(&field, &mut engine.storage, input.parse()?)?,
                 "commands" => once(&field, &mut engine.commands, input.parse()?)?,
+                "schema" | "reads_schemas" | "migrate" => engine.schemas.parse_field(&field, input)?,
                 _ => {
                     let known = "unknown field: an engine has name, version, layout and commands, \
                                  and optionally reads, converts, caches, open and storage";
@@ -72,14 +76,14 @@ impl Parse for Engine {
     }
 }
 
-fn once<T>(field: &Ident, place: &mut Option<T>, value: T) -> Result<()> {
+pub(crate) fn once<T>(field: &Ident, place: &mut Option<T>, value: T) -> Result<()> {
     if place.replace(value).is_some() {
         return Err(Error::new(field.span(), format!("duplicate field `{field}`")));
     }
     Ok(())
 }
 
-fn list<T: Parse>(input: ParseStream<'_>) -> Result<Vec<T>> {
+pub(crate) fn list<T: Parse>(input: ParseStream<'_>) -> Result<Vec<T>> {
     let list;
     bracketed!(list in input);
     Ok(Punctuated::<T, Token![,]>::parse_terminated(&list)?.into_iter().collect())
@@ -129,7 +133,7 @@ impl Parse for Conversion {
 }
 
 impl Conversion {
-    fn expand(&self, own: &Option<Layout>) -> TokenStream {
+    fn expand(&self, own: &Option<TokenStream>) -> TokenStream {
         let Conversion { other, functions } = self;
         let forward = &functions[0];
         let back = functions.get(1).into_iter();
@@ -152,7 +156,7 @@ impl Engine {
         let needed = [
             ("name", self.name.is_some()),
             ("version", self.version.is_some()),
-            ("layout", self.layout.is_some()),
+            ("layout", self.schemas.replaces_layout(self.layout.is_some())? || self.layout.is_some()),
             ("commands", self.commands.is_some()),
         ];
         match needed.iter().find(|(_, present)| !present) {
@@ -165,8 +169,9 @@ impl Engine {
     pub(crate) fn expand(self) -> TokenStream {
         let name = self.name;
         let version = self.version;
-        let layout = self.layout;
-        let reads = self.reads.unwrap_or_default();
+        let layout = self.layout.map(ToTokens::into_token_stream).or_else(|| self.schemas.layout(&name));
+        let reads = self.reads.into_iter().flatten().map(ToTokens::into_token_stream).chain(self.schemas.reads(&name));
+        let checks = self.schemas.checks();
         let conversions = self.converts.unwrap_or_default();
         let conversions = conversions.iter().map(|conversion| conversion.expand(&layout));
         let commands = self.commands;
@@ -191,6 +196,8 @@ impl Engine {
                 storage: #storage,
             }
             .checked();
+
+            #checks
 
             #[cfg(target_family = "wasm")]
             #[doc(hidden)]

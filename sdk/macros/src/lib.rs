@@ -5,6 +5,7 @@
 //! types. The generated code contains no logic of its own: it calls functions of `outboard_sdk`.
 
 mod command;
+mod deprecated;
 mod engine;
 
 use proc_macro::TokenStream;

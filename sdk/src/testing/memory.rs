@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use crate::conversion::Change;
-use crate::hash::stable_hash;
-use crate::store::{Pair, ReadTables, Tables};
+use crate::store::{Pair, ReadTables, Tables, keys_by_position};
 
 /// The host's limits, in bytes (see `wit/engine.wit`).
 const KEY_BYTES_MAX: usize = (64 << 10) - 9;
@@ -125,20 +124,7 @@ impl ReadTables for MemoryTables {
 
     fn list_keys(&self, table: u32, position: u64, limit: u32) -> (Vec<Vec<u8>>, Option<u64>) {
         assert_indexed(table);
-        let keys = self.tables.get(&table).into_iter().flat_map(BTreeMap::keys);
-        let mut keys: Vec<(u64, &Vec<u8>)> = keys.map(|key| (stable_hash(key) >> 11, key)).collect();
-        keys.retain(|(found, _)| *found >= position);
-        keys.sort();
-        let mut listed = Vec::new();
-        let mut last = None;
-        for (position, key) in keys {
-            if listed.len() >= limit as usize && last != Some(position) {
-                return (listed, Some(position));
-            }
-            last = Some(position);
-            listed.push(key.clone());
-        }
-        (listed, None)
+        keys_by_position(self.tables.get(&table).into_iter().flat_map(BTreeMap::keys), position, limit)
     }
 }
 

@@ -5,6 +5,7 @@
 //! | --- | --- | --- |
 //! | `peer` | frames between nodes | [`messages`] |
 //! | `client` | requests and responses, as a node and as a client reads them | [`messages`] |
+//! | `protocol_1` | requests of the oldest client protocol, and the translation of responses | [`messages`] |
 //! | `entry` | commands in log entries | [`messages`] |
 //! | `bulk` | the first frame of a stream, and its response | [`messages`] |
 //! | `join` | tokens, join requests, responses and certificate requests | [`messages`] |
@@ -45,9 +46,10 @@ pub struct Target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 9] = [
+pub const TARGETS: [Target; 10] = [
     Target { name: "peer", read: messages::peer, tries: 20_000 },
     Target { name: "client", read: messages::client, tries: 20_000 },
+    Target { name: "protocol_1", read: messages::protocol_1, tries: 20_000 },
     Target { name: "entry", read: messages::entry, tries: 20_000 },
     Target { name: "bulk", read: messages::bulk, tries: 10_000 },
     Target { name: "join", read: messages::join, tries: 10_000 },

@@ -37,6 +37,17 @@ pub fn client(bytes: &[u8]) -> bool {
     request.is_ok() || response.is_ok() || reply.is_ok()
 }
 
+/// Decodes a request of protocol 1, and translates a response into that protocol.
+pub fn protocol_1(bytes: &[u8]) -> bool {
+    let response = outboard_wire::protocol_1::translate_response(Bytes::copy_from_slice(bytes));
+    assert!(outboard_wire::protocol_1::is_used_by(&response), "every response is translated");
+    let request = outboard_wire::protocol_1::decode_request(bytes);
+    if let Ok(request) = &request {
+        assert_eq!(Request::decode(&request.encode()).as_ref(), Ok(request), "{ROUND_TRIP}");
+    }
+    request.is_ok()
+}
+
 /// Decodes a command in a log entry.
 pub fn entry(bytes: &[u8]) -> bool {
     let command = TimestampedCommand::decode(bytes);

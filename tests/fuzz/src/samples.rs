@@ -35,6 +35,7 @@ pub fn samples(target: &str) -> Vec<Sample> {
     match target {
         "peer" => peer(),
         "client" => client(),
+        "protocol_1" => protocol_1(),
         "entry" => entry(),
         "bulk" => bulk(),
         "join" => join(),
@@ -119,6 +120,17 @@ fn client() -> Vec<Sample> {
         ("answer", answer(Response::Reply(Bytes::from_static(b"*2\r\n$3\r\nAna\r\n:7\r\n")))),
         ("rejected", answer(Response::Rejected("WRONGTYPE".into()))),
         ("reply", b"%1\r\n+key\r\n*3\r\n_\r\n#t\r\n,1.5\r\n".to_vec()),
+    ]
+}
+
+fn protocol_1() -> Vec<Sample> {
+    let reply = ResponseFrame { leader: None, response: Response::Reply(Bytes::from_static(b":7\r\n")) };
+    vec![
+        ("command", b"\x01\x64\x00\x02\x04INCR\x01n\x00\x01\x07\x09\x08".to_vec()),
+        ("transaction", b"\x01\x64\x07\x01\x02\x03GET\x01n\x01\x04\x00".to_vec()),
+        ("watch", b"\x01\x64\x08\x00\x02\x01a\x01b".to_vec()),
+        ("status", b"\x01\x64\x01".to_vec()),
+        ("response", reply.encode()),
     ]
 }
 

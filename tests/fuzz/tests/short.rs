@@ -25,6 +25,11 @@ fn requests_and_responses() {
 }
 
 #[test]
+fn messages_of_protocol_1() {
+    check("protocol_1");
+}
+
+#[test]
 fn commands_in_entries() {
     check("entry");
 }

@@ -131,7 +131,7 @@ impl Core {
                 let reason = reason.to_owned();
                 context.reply.send(Response::ChangeRefused { reason, can_be_forced: false });
             }
-            RaftError::NotLeader { .. } | RaftError::Overloaded | _ => {
+            RaftError::NotLeader { .. } | RaftError::Overloaded => {
                 self.on_refused(error, PendingRequest { body: RequestBody::Admin(request), context });
             }
         }

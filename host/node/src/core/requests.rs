@@ -115,7 +115,7 @@ impl Core {
             RaftError::NotLeader { .. } | RaftError::Transferring => self.queue_until_leader(request),
             RaftError::Overloaded if request.context.maybe_applied => self.postpone(request),
             RaftError::Overloaded => request.context.reply.send(Response::Overloaded),
-            RaftError::MembershipBusy | RaftError::AtRisk(_) | RaftError::Rejected(_) | _ => {
+            RaftError::MembershipBusy | RaftError::AtRisk(_) | RaftError::Rejected(_) => {
                 request.context.end(&error.to_string());
             }
         }

@@ -9,9 +9,11 @@ pub(crate) mod snapshot;
 use crate::enrolment;
 use crate::permission;
 use crate::task_context::TaskContext;
+use bytes::Bytes;
 use outboard_identity::Principal;
 use outboard_net::{BulkStream, NetError};
 use outboard_wire::bulk::{BulkHeader, BulkReply};
+use outboard_wire::{CodecError, protocol_1};
 
 /// Handles an incoming bulk stream.
 pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
@@ -50,6 +52,7 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
             Ok(BulkHeader::Fetch { .. } | BulkHeader::Snapshot { .. } | BulkHeader::Certify(_) | BulkHeader::Authority),
             Principal::Client { .. },
         ) => answer(&mut stream, BulkReply::Refused("only a node may do this".into())).await,
+        (Err(CodecError::Version(protocol_1::VERSION)), _) => finish(&mut stream, protocol_1::refuse_transfer()).await,
         (Err(error), _) => answer(&mut stream, BulkReply::Refused(error.to_string())).await,
     };
     if let Err(error) = served {
@@ -59,6 +62,10 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
 
 /// Sends the reply and closes the stream.
 pub(crate) async fn answer(stream: &mut BulkStream, reply: BulkReply) -> Result<(), NetError> {
-    stream.write_frame(reply.encode().into()).await?;
+    finish(stream, reply.encode().into()).await
+}
+
+async fn finish(stream: &mut BulkStream, last_frame: Bytes) -> Result<(), NetError> {
+    stream.write_frame(last_frame).await?;
     stream.finish().await
 }
