@@ -222,14 +222,16 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
         Code::Diverged => (
             "the replicas have diverged",
             "The nodes applied the same log but have different data. The cause is a disk or a processor that \
-             silently changed data, or a bug in Outboard. A node that differs from a majority of the voters \
-             repairs itself within seconds: it stops serving requests, discards its tables and installs a \
-             snapshot. Run `outboard status` again to see whether it has. If no majority has the same data, no \
-             node discards anything, and you have to decide which nodes are right. First start all nodes, because \
-             a node that is down may complete a majority. Then compare the values on each node \
-             (`outboard get KEY --consistency stale --endpoint HOST:PORT`), remove the nodes that are wrong with \
-             `outboard member remove NODE`, and let each of them join again in a new directory with \
-             `outboard join`.",
+             silently changed data, or a bug in Outboard. If the nodes run different versions, which `outboard \
+             status` then says, they may also count fuel differently: run one version on all. If an engine recurses \
+             without a bound, its stack overflows at another depth with another version or processor architecture. A \
+             node that differs from a majority of the voters repairs itself within seconds: it stops serving \
+             requests, discards its tables and installs a snapshot. Run `outboard status` again to see whether it \
+             has. If no majority has the same data, no node discards anything, and you have to decide which nodes \
+             are right. First start all nodes, because a node that is down may complete a majority. Then compare the \
+             values on each node (`outboard get KEY --consistency stale --endpoint HOST:PORT`), remove the nodes \
+             that are wrong with `outboard member remove NODE`, and let each of them join again in a new directory \
+             with `outboard join`.",
         ),
         Code::BackupUnusable => (
             "the backup cannot be used",

@@ -6,17 +6,22 @@ use wasmtime::{Config, Engine, OptLevel, WasmFeatures};
 
 use crate::limits::{GUEST_STACK_BYTES, Limits};
 
-/// Increase this with every change that can affect the outcome of a command: another major version
-/// of wasmtime (its fuel costs can change), a setting below that a guest can observe, the fuel
-/// prices of host calls, the stack size, the limits for the writes and replies of an entry, or the
-/// rules for replies.
+/// Increase this with every change that can affect the outcome of a command: a version of wasmtime
+/// with other fuel costs, a setting below that a guest can observe, the fuel prices of host calls,
+/// the stack size, the limits for the writes and replies of an entry, or the rules for replies.
 const ENVIRONMENT_REVISION: u32 = 5;
-/// Major version of wasmtime. Patch releases keep the fuel costs.
+/// Major version of wasmtime. Even a patch release may change fuel costs: `tests/determinism.rs`
+/// pins them.
 const WASMTIME_LINE: u32 = 48;
+/// Release 654df0a hashed the name of its architecture. All architectures use this one, so that its
+/// nodes on x86 have the same environment as newer nodes.
+const ARCHITECTURE: &str = "x86_64";
 
-/// A number that is the same on two nodes if, and only if, every command has the same outcome on
-/// both. It depends on the architecture, because the size of stack frames determines how deep a
-/// recursion can get. This is the only property of the architecture that a guest can observe.
+/// A number that is the same on two nodes if they count the same fuel and have the same limits.
+///
+/// It does not depend on the architecture. A guest can observe that only in the depth at which the
+/// native stack overflows, which also changes with the compiler's version. An engine must not rely
+/// on that depth; if one does, the comparison of state hashes finds the node that differs.
 pub(crate) fn environment(limits: &Limits) -> u32 {
     let Limits {
         apply_fuel,
@@ -31,8 +36,8 @@ pub(crate) fn environment(limits: &Limits) -> u32 {
         log_lines_max: _,
     } = limits;
     let text = format!(
-        "{WASMTIME_LINE} {ENVIRONMENT_REVISION} {} {apply_fuel} {open_fuel} {memory_bytes_max} {reply_bytes_max}",
-        std::env::consts::ARCH
+        "{WASMTIME_LINE} {ENVIRONMENT_REVISION} {ARCHITECTURE} {apply_fuel} {open_fuel} {memory_bytes_max} \
+         {reply_bytes_max}"
     );
     let hash = blake3::hash(text.as_bytes());
     u32::from_le_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes"))

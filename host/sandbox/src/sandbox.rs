@@ -81,8 +81,8 @@ impl Sandbox {
         self
     }
 
-    /// A number that is the same on two nodes if, and only if, every command has the same outcome
-    /// on both.
+    /// A number that is the same on two nodes if they count the same fuel and have the same limits,
+    /// whatever their architectures.
     pub fn environment(&self) -> u32 {
         config::environment(&self.inner.limits)
     }

@@ -1,4 +1,5 @@
-//! Two nodes with different histories have the same outcomes and the same writes.
+//! Two nodes with different histories, versions or architectures have the same outcomes and the
+//! same writes.
 
 mod common;
 
@@ -106,4 +107,29 @@ fn nodes_with_different_pasts_agree_on_every_outcome_and_every_write() {
             assert!(steady == shaken, "seed {seed}, index {index}, {}", &line[..line.len().min(80)]);
         }
     }
+}
+
+/// wasmtime promises nothing about fuel between its versions. If these numbers change, a command
+/// near the limit has another outcome in a replayed log, and on a node of the other version.
+#[test]
+fn commands_cost_the_same_fuel_as_in_release_654df0a() {
+    let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
+    let component = admitted(&sandbox, include_bytes!("../../../tests/fixtures/releases/654df0a/kv-basic.wasm"));
+    let mut txn = common::transaction();
+    let large = format!("SET large {}", "x".repeat(500_000));
+    let lines =
+        ["SET color blue", "SET color red", &large, "GET large", "GET none", "KEYS *o[a-m]*", "DEL color", "SET"];
+    let fuel = lines.map(|line| {
+        let mut fresh = Applier::new(&sandbox, component.clone(), 1);
+        fresh.apply(&mut txn, at(1), &words(line)).expect("no fault");
+        txn.commit_command();
+        fresh.fuel_spent()
+    });
+    assert_eq!(fuel, [13_858, 11_427, 1_144_321, 1_135_187, 3_683, 652_363, 35_137, 4_242]);
+}
+
+/// The voters need the same number to change engines, also during a rolling upgrade.
+#[test]
+fn every_architecture_has_the_environment_of_release_654df0a_on_x86() {
+    assert_eq!(Sandbox::new(Limits::default(), None).expect("a sandbox").environment(), 558_473_362);
 }

@@ -16,6 +16,7 @@ pub(crate) mod join;
 pub(crate) mod leader;
 pub(crate) mod manual;
 pub(crate) mod member;
+mod mixed_versions;
 pub(crate) mod recover;
 pub(crate) mod redis;
 pub(crate) mod scan;

@@ -3,6 +3,7 @@
 
 use crate::code::Code;
 use crate::commands::engine::changes;
+use crate::commands::mixed_versions;
 use crate::commands::time;
 use crate::error::CliError;
 use crate::global::Global;
@@ -92,6 +93,7 @@ fn exit_status(status: &ClusterStatus, time: Option<LogTime>) -> Result<(), CliE
         Health::Diverged => {
             let found = problems(status);
             let what = if found.is_empty() { comparison(status) } else { found.join("; ") };
+            let what = what + &mixed_versions::note(status).map(|note| format!("; {note}")).unwrap_or_default();
             Err(CliError::new(Code::Diverged, format!("the replicas have diverged: {what}"))
                 .help("outboard explain OB8002"))
         }
@@ -218,7 +220,7 @@ fn warnings(status: &ClusterStatus) -> Vec<String> {
         let off = units::signed(member.clock_ahead_ms.unwrap_or(0));
         format!("the clock of {} is off by {off}: check its time synchronization", member.name)
     };
-    wrong.map(text).chain(low_disks(status)).collect()
+    wrong.map(text).chain(low_disks(status)).chain(mixed_versions::note(status)).collect()
 }
 
 fn table(status: &ClusterStatus) -> Vec<String> {

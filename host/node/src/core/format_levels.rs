@@ -19,6 +19,8 @@ pub(super) struct FormatLevels {
     own: u8,
     /// Levels of the peers that this node is connected to.
     peers: BTreeMap<NodeId, u8>,
+    /// The version that each peer has reported last, also if it is no longer connected.
+    versions: BTreeMap<NodeId, String>,
     /// When this node last proposed a higher level.
     proposed_us: Option<u64>,
 }
@@ -28,7 +30,7 @@ const PROPOSE_AGAIN_US: u64 = 1_000_000;
 
 impl FormatLevels {
     pub(super) fn new(own: u8) -> FormatLevels {
-        FormatLevels { own, peers: BTreeMap::new(), proposed_us: None }
+        FormatLevels { own, peers: BTreeMap::new(), versions: BTreeMap::new(), proposed_us: None }
     }
 
     /// The version and format level that this node reports to its peers.
@@ -38,6 +40,14 @@ impl FormatLevels {
 
     pub(super) fn on_program(&mut self, from: NodeId, program: &Program) {
         self.peers.insert(from, program.format_level);
+        self.versions.insert(from, program.version.clone());
+    }
+
+    /// Names both versions if the peer runs another one than this node, for a log line.
+    pub(super) fn version_difference(&self, peer: NodeId) -> Option<String> {
+        let own = self.own_program().version;
+        let other = self.versions.get(&peer).filter(|other| **other != own)?;
+        Some(format!("this node runs {own} and {peer} runs {other}, which may be the cause"))
     }
 
     pub(super) fn on_peer_down(&mut self, peer: NodeId) {
@@ -98,5 +108,15 @@ mod tests {
         assert_eq!(levels.common(NodeId(1), nodes()), Some(3));
         levels.on_peer_down(NodeId(2));
         assert_eq!(levels.common(NodeId(1), nodes()), None, "n2 may come back with an older version");
+    }
+
+    #[test]
+    fn only_a_peer_of_another_version_is_named() {
+        let mut levels = FormatLevels::new(4);
+        levels.on_program(NodeId(2), &levels.own_program());
+        levels.on_program(NodeId(3), &Program { version: "0.1.0".into(), format_level: 3 });
+        levels.on_peer_down(NodeId(3));
+        assert_eq!(levels.version_difference(NodeId(2)), None);
+        assert!(levels.version_difference(NodeId(3)).is_some_and(|text| text.contains("n3 runs 0.1.0")));
     }
 }

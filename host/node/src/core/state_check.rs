@@ -130,6 +130,7 @@ impl Core {
                 peer = %NodeId(found.with),
                 first = found.first_entry(),
                 engine = found.engine,
+                versions = self.format_levels.version_difference(NodeId(found.with)),
                 "state hash mismatch: this node and a peer have diverged, and no majority agrees on a state; \
                  see `outboard explain OB8002`"
             );
@@ -174,6 +175,7 @@ impl Core {
             first = found.first_entry(),
             engine = found.engine,
             peer = %with,
+            versions = self.format_levels.version_difference(with),
             "this node has diverged from the majority: discarding the tables and fetching a snapshot"
         );
         self.pending.end(ISOLATED);
