@@ -24,6 +24,7 @@ mod operators;
 mod positions;
 mod readmes;
 mod redis;
+mod releases;
 mod sessions;
 mod signals;
 mod size;

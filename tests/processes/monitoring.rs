@@ -20,7 +20,7 @@ fn start() -> (Cluster, Vec<SocketAddr>) {
 }
 
 /// The status code and the body of a page. HTTP/1.0 answers are sent in one piece.
-fn get(address: SocketAddr, path: &str) -> Option<(u16, String)> {
+pub(crate) fn get(address: SocketAddr, path: &str) -> Option<(u16, String)> {
     let mut stream = TcpStream::connect(address).ok()?;
     stream.set_read_timeout(Some(Duration::from_secs(30))).ok()?;
     write!(stream, "GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n").ok()?;

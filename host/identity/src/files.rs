@@ -117,12 +117,13 @@ mod tests {
     use std::os::unix::fs::{MetadataExt, chown};
 
     #[test]
-    #[allow(clippy::print_stderr, reason = "a skipped test says why")]
     fn credentials_keep_their_owner_when_root_replaces_them() {
         let folder = tempfile::tempdir().expect("a directory");
         write_private(folder.path(), KEY_FILE, b"old").expect("writable");
         if chown(folder.path().join(KEY_FILE), Some(4410), None).is_err() {
-            return eprintln!("skipped: only root can change the owner of a file");
+            // Not `eprintln!`, which the test runner hides if the test passes.
+            let said = b"\n*** SKIPPED: only root can change the owner of a file ***\n";
+            return std::io::Write::write_all(&mut std::io::stderr(), said).expect("stderr is writable");
         }
         for name in [KEY_FILE, "other.pem"] {
             write_private(folder.path(), name, b"new").expect("writable");

@@ -1,0 +1,60 @@
+//! Compiles and runs the source programs of each release, and runs its built engine.
+
+use super::{RELEASES, fixture};
+use crate::OUTBOARD;
+use outboard_tests::{Cluster, runtime};
+use serde_json::json;
+
+#[allow(deprecated, unreachable_pub, clippy::all, reason = "these programs never change")]
+#[path = "../../fixtures/releases/cf07655"]
+mod of_cf07655 {
+    pub mod client;
+    pub mod engine;
+    pub mod raft;
+}
+
+#[allow(deprecated, unreachable_pub, clippy::all, reason = "these programs never change")]
+#[path = "../../fixtures/releases/654df0a"]
+mod of_654df0a {
+    pub mod client;
+    pub mod engine;
+    pub mod raft;
+}
+
+#[test]
+fn the_sources_of_engines_run() {
+    of_cf07655::engine::run();
+    of_654df0a::engine::run();
+}
+
+#[test]
+fn a_schema_is_the_layout_that_nodes_assume_for_the_built_engine() {
+    assert_eq!(of_cf07655::engine::ENGINE.layout.to_string(), "visits/1");
+}
+
+#[test]
+fn the_users_of_raft_run() {
+    of_cf07655::raft::run();
+    of_654df0a::raft::run().expect("the state is valid");
+}
+
+#[test]
+fn the_clients_run() {
+    let cluster = Cluster::start(OUTBOARD, 1);
+    let context = cluster.client_context();
+    runtime().block_on(of_cf07655::client::run(&context)).expect("the client of cf07655 succeeds");
+    runtime().block_on(of_654df0a::client::run(&context)).expect("the client of 654df0a succeeds");
+}
+
+#[test]
+fn the_built_engines_run_and_can_be_replaced_by_the_default_engine() {
+    for release in RELEASES {
+        let engine = fixture(release, "kv-basic.wasm");
+        let cluster = Cluster::start_with(OUTBOARD, 1, engine.to_str().expect("the path is valid UTF-8"));
+        cluster.run(["put", "color", release]).ok();
+        assert_eq!(cluster.run(["scan", "--values"]).ok().text(), format!("color\t{release}"));
+        let upgraded = cluster.run(["engine", "upgrade", "kv", "--trial", "0", "-o", "json"]).ok().document();
+        assert_eq!((&upgraded["from"]["schema"], &upgraded["to"]["reads_schemas"]), (&json!(1), &json!([1])));
+        assert_eq!(cluster.run(["get", "color"]).ok().text(), release);
+    }
+}
