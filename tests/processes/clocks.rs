@@ -85,3 +85,18 @@ fn after_a_start_with_clocks_a_day_ahead_status_warns_and_an_admin_steps_the_tim
         cluster.settled();
     }
 }
+
+#[test]
+fn a_single_voter_replaces_the_certificate_that_it_signed_while_its_clock_was_a_year_ahead() {
+    let Some(clocks) = WrongClocks::find() else { return };
+    let mut cluster = Cluster::start(OUTBOARD, 1);
+    cluster.kill(1);
+    cluster.set_environment(1, clocks.environment("+365d"));
+    cluster.start_node(1);
+    cluster.wait_for_log(1, "renewed this node's certificate");
+    cluster.kill(1);
+    cluster.set_environment(1, Vec::new());
+    cluster.start_node(1);
+    wait_for("a valid certificate", || (cluster.run(["time", "step-back"]).code == Some(0)).then_some(()));
+    assert!(keeps_a_key_with_a_fixed_expiry(&cluster));
+}

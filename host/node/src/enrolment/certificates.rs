@@ -146,12 +146,12 @@ pub(crate) async fn renew_client(context: TaskContext, principal: Principal, req
     responder.send(ResponseFrame { leader: None, response }.encode().into());
 }
 
-/// Renews this node's own certificate after two thirds of its lifetime. Returns false if this has
-/// to be tried again soon.
+/// Renews this node's own certificate after two thirds of its lifetime, or if it is not valid yet
+/// because clocks were ahead when it was signed. Returns false if this has to be tried again soon.
 pub(super) async fn renew(context: &TaskContext, dir: &Path) -> bool {
     let credentials = context.net.credentials();
     let Some(now) = context.real_time.now() else { return false };
-    if !credentials.renewal_due(now) {
+    if credentials.check_date(now).is_ok() && !credentials.renewal_due(now) {
         return true;
     }
     match try_renew(context, &credentials, dir).await {
