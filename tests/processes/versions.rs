@@ -169,7 +169,10 @@ fn a_rolling_upgrade_from_a_released_program_fails_no_request() {
         cluster.run(["leader", "transfer", leader, "--timeout", "60s"]).ok();
         serve_for_a_while(&cluster);
     }
-    cluster.run(["engine", "upgrade", "redb", "--trial", "0", "--timeout", "110s"]).ok();
+    let engine = cluster.folder().join("kv.wasm");
+    let engine = engine.to_str().expect("the path is valid UTF-8");
+    Program::new(OUTBOARD, cluster.folder()).run(["engine", "extract", "kv", engine]).ok();
+    cluster.run(["engine", "upgrade", engine, "--trial", "0s", "--timeout", "110s"]).ok();
     replace(&mut cluster, 2, &released);
     assert_eq!(cluster.status().0["format_level"].as_u64(), level);
     replace(&mut cluster, 2, OUTBOARD);

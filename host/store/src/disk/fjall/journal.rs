@@ -204,3 +204,57 @@ impl Batches {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A batch that ends at this index and writes a key of its own.
+    fn batch(applied: u8) -> Vec<u8> {
+        let item = |key: &[u8], value: &[u8]| {
+            let length = (value.len() as u32).to_le_bytes();
+            let key_length = (key.len() as u16).to_le_bytes();
+            [&[ITEM, VALUE, UNCOMPRESSED][..], &[0; 8], &key_length, &length, &length, key, value].concat()
+        };
+        let items = [item(META_KEY, &[1, applied, 0, 0, 0, 0, 0, 0, 0]), item(&[applied; 9], b"value")].concat();
+        let checksum = xxhash_rust::xxh3::xxh3_64(&items).to_le_bytes();
+        [&[START, 2, 0, 0, 0][..], &[0; 8], &items, &[END], &checksum, &TRAILER].concat()
+    }
+
+    fn journal(applied: &[u8]) -> Vec<u8> {
+        applied.iter().copied().flat_map(batch).chain([0; 100]).collect()
+    }
+
+    /// The batches that are used after sorted files at index 10.
+    fn used(journals: &[(u64, Vec<u8>)], log_base: u64) -> Vec<u8> {
+        let folder = tempfile::tempdir().expect("a directory");
+        for (number, bytes) in journals {
+            fs::write(folder.path().join(format!("{number}.jnl")), bytes).expect("written");
+        }
+        let journal = Journal::read(folder.path(), Some(10), log_base).expect("readable");
+        let used: Vec<u8> = journal.writes().map(|(key, _)| key[0]).filter(|applied| *applied > 0).collect();
+        assert_eq!(journal.applied(), Some(used.last().map_or(10, |last| u64::from(*last))));
+        used
+    }
+
+    #[test]
+    fn a_journal_that_may_follow_a_gap_is_used_only_if_the_log_lacks_its_entries() {
+        let both = [(9, journal(&[9, 10, 11, 12])), (10, journal(&[13, 14]))];
+        assert_eq!(used(&both, 13), [11, 12, 13, 14]);
+        assert_eq!(used(&both, 12), [11, 12]);
+        assert_eq!(used(&both[1..], 5), [0u8; 0]);
+        assert_eq!(used(&[(0, journal(&[13, 14]))], 5), [13, 14]);
+    }
+
+    #[test]
+    fn nothing_after_a_damaged_batch_is_used() {
+        let intact = journal(&[10, 11, 12, 13]);
+        let length = batch(0).len();
+        // The sequence number of a batch has no checksum, and is not used.
+        for place in (0..length).filter(|place| !(5..13).contains(place)) {
+            let mut damaged = intact.clone();
+            damaged[2 * length + place] ^= 1;
+            assert_eq!(used(&[(3, damaged), (4, journal(&[14]))], 99), [11], "byte {place}");
+        }
+    }
+}
