@@ -22,8 +22,8 @@ const CHECK_PAUSE: Duration = Duration::from_secs(1);
 const CHECK_PAUSE_FACTOR: u32 = 100;
 /// Maximum of that pause.
 const CHECK_PAUSE_MAX: Duration = Duration::from_secs(15);
-/// Maximum duration of a pass. The pause after it is four times as long as the pass, because it
-/// causes much I/O, and as long as the pass if the disk is nearly full.
+/// Maximum duration of a pass. It causes much I/O, so if clients are writing, the pause after it is
+/// four times as long as the pass, or as long as the pass if the disk is nearly full.
 const PASS_TIME_MAX: Duration = Duration::from_secs(30);
 /// Pause after a pass that has failed for lack of space.
 const BLOCKED_PAUSE: Duration = Duration::from_secs(3);
@@ -99,8 +99,10 @@ impl Reclaimer {
             pass.step(tree)?
         };
         let elapsed = began.elapsed();
+        let is_idle = tree.committed_bytes() - self.checked.1 < GARBAGE_BYTES_MIN;
         let (pause, reclaimed) = match progress {
             Progress::Continues => return Ok(Reclaimed::Part),
+            Progress::Done if is_idle => (Duration::ZERO, Reclaimed::Rest),
             Progress::Done => (if saves_space { elapsed } else { 4 * elapsed }, Reclaimed::Rest),
             Progress::Blocked => (BLOCKED_PAUSE, Reclaimed::Nothing),
         };

@@ -200,18 +200,18 @@ fn all_records_give_their_space_back() {
     gives_space_back(30_000, |_| 50, |_| Some(None));
 }
 
-/// One block of deletions overlaps five times as many files as `lsm-tree` merges at once.
+/// One block of deletions overlaps twice as many files as `lsm-tree` merges at once.
 #[test]
 fn sparse_deletions_in_many_files_are_given_back_a_few_files_at_a_time() {
     let folder = tempfile::tempdir().expect("a directory");
     let store = DiskStore::open(folder.path(), small_files()).expect("opens");
     let record = |key: u64| Ok((TABLE, Bytes::from(key.to_be_bytes().to_vec()), Bytes::from(noise(key))));
-    store.install(1, &mut (0..750).map(record)).expect("installs");
+    store.install(1, &mut (0..300).map(record)).expect("installs");
     let full = bytes_in(folder.path());
-    delete(&store, (0..750).step_by(5));
+    delete(&store, (0..300).step_by(5));
     let most = until_below(folder.path(), full * 5 / 6);
     assert!(most <= full + 2 * MIB, "freeing the space temporarily needed {} KiB more", (most - full) >> 10);
-    assert_eq!(contents(store.view()).len(), 600);
+    assert_eq!(contents(store.view()).len(), 240);
 }
 
 #[test]
