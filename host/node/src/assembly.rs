@@ -75,7 +75,8 @@ pub(crate) fn assemble(
     let published = PublishedState::new(machine.publish());
     let durability = settings.durability;
     let metrics = settings.metrics.clone();
-    let core = Core::new(raft, &machine, wal.epoch(), transport.clone(), settings);
+    let mut core = Core::new(raft, &machine, wal.epoch(), transport.clone(), settings);
+    core.on_log_opened(&wal.sizes_up_to(machine.applied_state().position.index));
     let (append, append_jobs) = channel();
     let (apply, apply_jobs) = channel();
     let (queries, query_jobs) = channel();

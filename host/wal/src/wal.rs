@@ -113,6 +113,25 @@ impl Wal {
         self.segments.bytes_on_disk()
     }
 
+    /// Divides the entries up to `upto` by their segments. Returns the last index of each part and
+    /// the disk space that it uses, in bytes, oldest first.
+    pub fn sizes_up_to(&self, upto: Index) -> Vec<(Index, u64)> {
+        let upto = upto.min(self.last().index);
+        let active = self.segments.list.back().map(|segment| segment.id);
+        let mut sizes = Vec::new();
+        let mut before = self.base().index;
+        for segment in &self.segments.list {
+            let last = self.catalog.last_up_to(segment.id).min(upto);
+            if last > before {
+                let next = self.catalog.location(last.next()).filter(|next| next.segment == segment.id);
+                let end = if Some(segment.id) == active { segment.end } else { segment.capacity };
+                sizes.push((last, u64::from(next.map_or(end, |next| next.offset))));
+                before = last;
+            }
+        }
+        sizes
+    }
+
     /// Writes the hard state and the entries. They are durable only after [`Wal::sync`]. The
     /// entries replace everything in the log from the index of the first one on.
     ///

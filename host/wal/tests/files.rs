@@ -46,6 +46,24 @@ fn what_was_written_is_there_after_reopening() {
 }
 
 #[test]
+fn a_reopened_log_knows_the_size_of_its_entries_up_to_any_index() {
+    let folder = tempfile::tempdir().unwrap();
+    let (mut wal, _) = recover(folder.path()).unwrap();
+    fill(&mut wal, 1, 300);
+    wal.compact(Index(70)).unwrap();
+    drop(wal);
+    let (wal, _) = recover(folder.path()).unwrap();
+    assert_eq!(wal.sizes_up_to(Index(70)), []);
+    for upto in [71, 200, 300] {
+        let sizes = wal.sizes_up_to(Index(upto));
+        assert!(sizes.is_sorted_by(|one, next| one.0 < next.0) && sizes.last().unwrap().0 == Index(upto));
+        // The first segment also holds some compacted entries.
+        let bytes: u64 = sizes.iter().map(|(_, bytes)| bytes).sum();
+        assert!(((upto - 70) * 1_000..(upto - 50) * 1_100).contains(&bytes), "{bytes} bytes up to {upto}");
+    }
+}
+
+#[test]
 fn a_folder_in_use_is_locked() {
     let folder = tempfile::tempdir().unwrap();
     let (wal, _) = recover(folder.path()).unwrap();

@@ -6,7 +6,10 @@
 //!
 //! Entries that the tables contain but that are not durable there must be kept, so the tables are
 //! made durable when there are too many.
+//!
+//! The sizes begin with what the log holds at the start, so restarts do not change its bound.
 
+use super::Core;
 use outboard_raft::Index;
 use std::collections::VecDeque;
 
@@ -17,7 +20,8 @@ const KEPT_PARTS: u64 = 4_096;
 pub(super) struct LogRetention {
     /// For parts of the applied log: the last index, and the total size of all entries up to it.
     applied: VecDeque<(Index, u64)>,
-    /// Total size of the entries that were committed since the node started, in bytes.
+    /// Total size of the applied entries that the log held at the start, and of those that were
+    /// committed since, in bytes.
     committed_bytes: u64,
     /// How much log to keep although the durable tables contain it, in bytes.
     keep_bytes: u64,
@@ -38,6 +42,14 @@ pub(super) struct Damage {
     pub(super) upto: Index,
 }
 
+impl Core {
+    /// Counts the entries that the log and the durable tables hold at the start. `sizes` has the
+    /// last index and the bytes of consecutive parts of them.
+    pub(crate) fn on_log_opened(&mut self, sizes: &[(Index, u64)]) {
+        self.log.on_opened(sizes);
+    }
+}
+
 impl LogRetention {
     pub(super) fn new(keep_bytes: u64, unpersisted_bytes_max: u64) -> LogRetention {
         LogRetention {
@@ -50,6 +62,14 @@ impl LogRetention {
             durable: Index(0),
             damage: None,
         }
+    }
+
+    fn on_opened(&mut self, sizes: &[(Index, u64)]) {
+        for (last, bytes) in sizes {
+            self.committed_bytes += bytes;
+            self.applied.push_back((*last, self.committed_bytes));
+        }
+        self.persisted_at = self.committed_bytes;
     }
 
     pub(super) fn on_committed(&mut self, bytes: usize) {
@@ -152,6 +172,16 @@ mod tests {
             }
         }
         assert_eq!(asked, [18]);
+    }
+
+    #[test]
+    fn the_log_of_earlier_runs_counts_towards_the_bound() {
+        let mut log = LogRetention::new(300, 450);
+        log.on_opened(&[(Index(2), 200), (Index(4), 200), (Index(5), 100)]);
+        assert_eq!(log.on_tables_durable(Index(5)), Some(Index(2)));
+        log.on_committed(200);
+        assert!(!log.on_applied(Index(6)), "the earlier entries are durable in the tables");
+        assert_eq!(log.on_tables_durable(Index(5)), Some(Index(4)));
     }
 
     #[test]
