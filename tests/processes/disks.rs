@@ -171,7 +171,7 @@ fn on_small_disks(megabytes: u32) -> Option<(Cluster, Vec<Tmpfs>)> {
 }
 
 /// Writes until a write is refused because a disk is full. Returns the number of successful writes.
-fn fill(redis: &mut Redis, value_bytes: usize) -> usize {
+pub(crate) fn fill(redis: &mut Redis, value_bytes: usize) -> usize {
     let refused = (0..100_000).find(|number: &usize| {
         let key = format!("k{number}");
         let reply = redis.call([&b"SET"[..], key.as_bytes(), &noise(*number as u64, value_bytes)]);
@@ -228,7 +228,7 @@ fn a_node_starts_on_a_disk_that_other_programs_have_filled() {
 }
 
 /// Returns incompressible text, which is printed unchanged in every output format.
-fn noise(seed: u64, bytes: usize) -> Vec<u8> {
+pub(crate) fn noise(seed: u64, bytes: usize) -> Vec<u8> {
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let next = || {
         state ^= state << 13;

@@ -28,6 +28,7 @@ mod releases;
 mod sessions;
 mod signals;
 mod size;
+mod space;
 mod speed;
 mod unauthorized;
 mod upgrades;

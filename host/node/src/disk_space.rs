@@ -9,7 +9,8 @@
 //!
 //! The disk can still fill up, because of other programs or because writes arrive faster than nodes
 //! can report. The node then halts. At its next start it deletes the ballast, which frees enough
-//! space to start, to take part in the cluster, and to delete data.
+//! space to start, to take part in the cluster, and to delete data. A running node lends the
+//! ballast to the tables if they need space to free at least as much.
 
 use outboard_wire::limits::{DISK_BALLAST_BYTES_MAX, DISK_RESERVE_BYTES_MAX, DISK_RESERVE_BYTES_MIN};
 use outboard_wire::status::DiskSpace;
@@ -60,10 +61,34 @@ impl NodeDisk {
         Ok(true)
     }
 
+    /// Deletes the ballast if the tables would free at least as much with its space.
+    /// `blocked_bytes` is what they cannot free now. Returns whether it did.
+    pub(crate) fn lend_ballast(&self, blocked_bytes: u64) -> bool {
+        blocked_bytes > 0
+            && (1..=blocked_bytes).contains(&self.ballast_bytes())
+            && std::fs::remove_file(self.dir.join(BALLAST)).is_ok()
+    }
+
+    /// Creates the ballast again after [`NodeDisk::lend_ballast`] if the tables have freed enough,
+    /// even if the disk still counts as full. Returns whether they have.
+    pub(crate) fn return_ballast(&self, space: DiskSpace) -> bool {
+        let has_space = space.free >= 3 * self.ballast_size(space.total);
+        if has_space {
+            self.ensure_ballast(space.total);
+        }
+        has_space
+    }
+
     /// Creates the ballast if it is missing and the disk is not full.
     pub(crate) fn renew_ballast(&self, space: DiskSpace) {
-        let wanted = self.ballast_size(space.total);
-        if wanted == 0 || space.is_full(true) || self.dir.join(BALLAST).exists() {
+        if !space.is_full(true) {
+            self.ensure_ballast(space.total);
+        }
+    }
+
+    fn ensure_ballast(&self, total: u64) {
+        let wanted = self.ballast_size(total);
+        if wanted == 0 || self.dir.join(BALLAST).exists() {
             return;
         }
         // A failure is not reported as an error, because the node can run without ballast.
@@ -185,6 +210,11 @@ mod tests {
         assert_eq!(std::fs::metadata(ballast()).expect("it is there").len(), MIB / 4);
         assert!(roomy.ballast_bytes() >= MIB / 4);
         assert!(!roomy.release_ballast().expect("looked at") && ballast().exists());
+
+        assert!(!roomy.lend_ballast(MIB / 8), "the tables would free less than it takes");
+        assert!(roomy.lend_ballast(MIB) && !ballast().exists());
+        assert!(!roomy.return_ballast(DiskSpace { free: MIB / 2, ..before }) && !ballast().exists());
+        assert!(roomy.return_ballast(DiskSpace { free: MIB - 1, ..before }) && ballast().exists());
 
         // With such a large reserve, this disk counts as full.
         let full = NodeDisk::new(folder.path(), Some(free.saturating_mul(16)));

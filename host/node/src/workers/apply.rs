@@ -95,7 +95,12 @@ impl ApplyWorker {
     /// used if there are none. Returns false if there is nothing to do.
     pub(crate) fn step(&mut self) -> Result<bool, Halt> {
         if self.queue.is_empty() || self.stalled {
-            return self.machine.remove_garbage();
+            let has_removed = self.machine.remove_garbage()?;
+            if has_removed {
+                // The view of the last entry would keep the removed tables on disk.
+                self.published.put(self.machine.publish());
+            }
+            return Ok(has_removed);
         }
         let applied = self.machine.apply(&mut self.queue, APPLY_BATCH_BYTES)?;
         self.publish(applied);

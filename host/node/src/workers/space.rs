@@ -18,10 +18,19 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Runs until the sender of `end` is dropped.
 pub(crate) fn run(disk: &NodeDisk, store: &Arc<dyn Store>, loop_sender: &LoopSender, end: &Receiver<()>) {
     let mut reported: Option<(DiskSpace, Instant)> = None;
+    let mut is_lent = false;
     loop {
         match disk.measure(store.merge_bytes()) {
             Ok(space) => {
-                disk.renew_ballast(space);
+                match store.blocked_bytes() {
+                    0 if is_lent => is_lent = !disk.return_ballast(space),
+                    0 => disk.renew_ballast(space),
+                    blocked if disk.lend_ballast(blocked) => {
+                        tracing::warn!("the disk is full: deleted the ballast file so that the tables can shrink");
+                        is_lent = true;
+                    }
+                    _ => {}
+                }
                 store.save_space(space.is_low());
                 if reported.is_none_or(|(before, at)| at.elapsed() >= REPORT_INTERVAL || has_changed(before, space)) {
                     loop_sender.event(Event::DiskSpace(space));
