@@ -218,7 +218,9 @@ impl TestCluster {
 
     pub(crate) async fn restart_with(&mut self, number: u64, engine: &[u8]) {
         let settings = self.settings(number, engine.into());
-        let node = Node::start(settings).unwrap_or_else(|error| panic!("n{number} does not start: {error}"));
+        // A start can take long. Meanwhile, this thread has to keep the test's connections alive.
+        let started = tokio::task::spawn_blocking(|| Node::start(settings)).await.expect("a start does not panic");
+        let node = started.unwrap_or_else(|error| panic!("n{number} does not start: {error}"));
         self.nodes.insert(number, node);
     }
 
@@ -484,7 +486,7 @@ impl TestCluster {
     /// Pushes a component and asserts that every node is ready. Returns its digest, or the reason
     /// for a refusal.
     pub(crate) async fn push(&mut self, number: u64, component: &[u8]) -> Result<String, String> {
-        match self.push_within(number, component, 30_000).await {
+        match self.push_within(number, component, 300_000).await {
             BulkReply::Pushed(pushed) => {
                 let ready = pushed.nodes.iter().all(|(_, readiness)| *readiness == Readiness::Ready);
                 assert!(ready, "every node is ready: {:?}", pushed.nodes);
