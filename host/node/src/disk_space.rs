@@ -72,7 +72,7 @@ impl NodeDisk {
     /// Creates the ballast again after [`NodeDisk::lend_ballast`] if the tables have freed enough,
     /// even if the disk still counts as full. Returns whether they have.
     pub(crate) fn return_ballast(&self, space: DiskSpace) -> bool {
-        let has_space = space.free >= 3 * self.ballast_size(space.total);
+        let has_space = space.free >= 2 * self.ballast_size(space.total);
         if has_space {
             self.ensure_ballast(space.total);
         }
@@ -104,9 +104,13 @@ impl NodeDisk {
         Ok(rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, bytes)?)
     }
 
-    /// Size of the ballast, in bytes: a quarter of the reserve, up to a limit.
+    /// Size of the ballast, in bytes: a quarter of the reserve, up to a limit. With the default
+    /// reserve, it also holds eight files of the tables, which they need to shrink if their records
+    /// are small.
     fn ballast_size(&self, total: u64) -> u64 {
-        (self.reserve.unwrap_or_else(|| default_reserve(total)) / 4).min(DISK_BALLAST_BYTES_MAX)
+        let files = (8 * DiskLayout::of(total).table_file).min(total / 8);
+        let default = (default_reserve(total) / 4).max(files);
+        self.reserve.map_or(default, |reserve| reserve / 4).min(DISK_BALLAST_BYTES_MAX)
     }
 
     /// Space that the ballast takes on the disk, in bytes.
@@ -168,6 +172,9 @@ mod tests {
     fn the_reserve_follows_the_size_of_the_disk() {
         let reserves = [260 * MIB, 2 * GIB, 10 * GIB, 100 * GIB, 1_024 * GIB].map(default_reserve);
         assert_eq!(reserves, [65 * MIB, 512 * MIB, GIB, 4 * GIB, 4 * GIB]);
+        let disk = NodeDisk::new(Path::new("."), None);
+        let ballasts = [256 * MIB, 2 * GIB, 100 * GIB].map(|total| disk.ballast_size(total));
+        assert_eq!(ballasts, [32 * MIB, 128 * MIB, 256 * MIB]);
     }
 
     #[test]
@@ -213,7 +220,7 @@ mod tests {
 
         assert!(!roomy.lend_ballast(MIB / 8), "the tables would free less than it takes");
         assert!(roomy.lend_ballast(MIB) && !ballast().exists());
-        assert!(!roomy.return_ballast(DiskSpace { free: MIB / 2, ..before }) && !ballast().exists());
+        assert!(!roomy.return_ballast(DiskSpace { free: MIB / 4, ..before }) && !ballast().exists());
         assert!(roomy.return_ballast(DiskSpace { free: MIB - 1, ..before }) && ballast().exists());
 
         // With such a large reserve, this disk counts as full.
