@@ -59,7 +59,7 @@ use bytes::Bytes;
 use outboard_identity::Principal;
 use outboard_net::{Counters, NetEvent, Responder, RevocationList};
 use outboard_raft::{NodeId, SnapshotMeta};
-use outboard_wire::client::{LocalRequest, Owner, Request, RequestBody, Response};
+use outboard_wire::client::{LocalRequest, Owner, Request, RequestBody, Response, UpdateRequest};
 use outboard_wire::gateway::GatewayRequest;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::Divergence;
@@ -267,8 +267,18 @@ impl EventLoop<'_> {
     fn on_request(&mut self, principal: &Principal, frame: Bytes, mut responder: Responder, actions: &mut Vec<Action>) {
         let reply = |responder| ReplyHandle::Client(responder, self.gateway.metrics().clone());
         match protocols::decode_request(frame, &mut responder) {
-            Ok((request, encoded)) => {
+            Ok((mut request, encoded)) => {
                 let component = self.core.component().map(Arc::as_ref);
+                let may_open_sessions = || {
+                    let open = RequestBody::Update(UpdateRequest::SessionOpen);
+                    permission::denial_reason(&self.control.borrow(), component, principal, &open).is_none()
+                };
+                // Only a request of protocol 1 has no encoding to pass on.
+                if encoded.is_none()
+                    && let Some(response) = protocols::pretend_session(&mut request.body, may_open_sessions)
+                {
+                    return reply(responder).send(response);
+                }
                 if let Some(why) =
                     permission::denial_reason(&self.control.borrow(), component, principal, &request.body)
                 {

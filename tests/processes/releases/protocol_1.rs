@@ -3,6 +3,7 @@
 use super::fixture;
 use crate::OUTBOARD;
 use bytes::Bytes;
+use outboard_client::Context;
 use outboard_net::ClientConnection;
 use outboard_tests::{Cluster, runtime};
 use outboard_wire::client::{Response, ResponseFrame};
@@ -75,4 +76,35 @@ fn requests_for_data_are_served_and_others_get_an_error_that_the_old_client_can_
         assert!(matches!(&response, Response::Invalid(why) if names_both(why)), "{response:?}");
     });
     assert_eq!(cluster.run(["get", "n"]).ok().text(), "2");
+}
+
+/// A client of that release opens a session before any command, and readers could do that.
+#[test]
+fn a_reader_can_run_commands_and_gets_a_real_session_when_it_becomes_a_writer() {
+    let cluster = Cluster::start(OUTBOARD, 1);
+    cluster.run(["put", "n", "1"]).ok();
+    let token = cluster.run(["token", "create", "--client", "reader"]).ok().text().to_owned();
+    let (node, path) = (cluster.address(1).to_string(), cluster.folder().join("ana.toml"));
+    let context = path.to_str().expect("the path is valid UTF-8");
+    cluster.program().run(["join", &node, &token, "--name", "ana", "-c", context]).ok();
+    let credentials = Context::load_file(&path).expect("`join` has written it").credentials;
+    let ask = |request: &str, session: &[u8]| {
+        let response = runtime().block_on(async {
+            let connection = ClientConnection::connect(cluster.address(1), &credentials).await.expect("it connects");
+            connection.request(frame(request, session, &[]).into()).await.expect("a response")
+        });
+        without_head(&response).to_vec()
+    };
+    let (open, incr) = ("01a08d060a", "01a08d06000204494e4352016e0001 SESSION 0101");
+    let opened = ask(open, &[]);
+    assert_eq!(opened[0], 0x11, "the session opens");
+    assert_eq!(ask("01a08d06000203474554016e0001 SESSION 0101", &opened[1..]), b"\x00\x07$1\r\n1\r\n");
+    assert_eq!(ask(incr, &opened[1..])[0], 0x19, "a write is forbidden");
+
+    cluster.run(["client", "role", "ana", "writer"]).ok();
+    assert_eq!(ask(incr, &opened[1..]), [0x12], "the session has expired");
+    let opened = ask(open, &[]);
+    for _ in 0..2 {
+        assert_eq!(ask(incr, &opened[1..]), b"\x00\x04:2\r\n");
+    }
 }
