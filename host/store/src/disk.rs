@@ -28,6 +28,7 @@ mod runs;
 mod tables;
 #[cfg(test)]
 mod tests;
+mod verify;
 mod view;
 mod worker;
 
@@ -88,6 +89,11 @@ impl DiskStore {
         })
     }
 
+    /// Whether `folder` contains tables, so that [`DiskStore::open`] would not create any.
+    pub fn exists(folder: impl AsRef<Path>) -> Result<bool, StoreError> {
+        directory::has_database(folder.as_ref())
+    }
+
     fn latest(&self) -> Arc<DiskView> {
         self.latest.read().expect("no holder of this lock panics").clone()
     }
@@ -103,7 +109,8 @@ impl DiskStore {
 
     fn check_halted(&self) -> Result<(), StoreError> {
         match self.halted.get() {
-            Some(HaltCause { cause, full }) => Err(StoreError::Halted { cause: cause.clone(), full: *full }),
+            Some(HaltCause::Damage(what)) => Err(StoreError::Corrupt { what: what.clone() }),
+            Some(HaltCause::Write { cause, full }) => Err(StoreError::Halted { cause: cause.clone(), full: *full }),
             None => Ok(()),
         }
     }
@@ -113,9 +120,12 @@ impl DiskStore {
         self.halted.get_or_init(|| {
             // The worker has halted the store before. Keep its cause without a second prefix.
             if let StoreError::Halted { cause, full } = &error {
-                return HaltCause { cause: cause.clone(), full: *full };
+                return HaltCause::Write { cause: cause.clone(), full: *full };
             }
-            HaltCause { cause: error.to_string(), full: matches!(error, StoreError::Full { .. }) }
+            if let StoreError::Corrupt { what } = &error {
+                return HaltCause::Damage(what.clone());
+            }
+            HaltCause::Write { cause: error.to_string(), full: matches!(error, StoreError::Full { .. }) }
         });
         error
     }
@@ -246,6 +256,25 @@ impl Store for DiskStore {
         self.install_in_steps(applied, records, &mut |_| {})
     }
 
+    fn check_files(&self, on_read: &mut dyn FnMut(u64) -> bool) -> Result<(), StoreError> {
+        let tables = self.latest().tables().clone();
+        if !verify::has_intact_list(tables.tree()) {
+            // The list in memory is right. With the next file, the worker writes it again.
+            let _turn = self.write_lock.lock().unwrap_or_else(|turn| turn.into_inner());
+            tables.tree().close_small_buffer();
+            tables.worker().wake();
+        }
+        // Files that are written from now on are left to the next call, so that this one ends.
+        let end = verify::next_number(tables.tree());
+        // Tables that an install has replaced must not stay on the disk for this check.
+        let mut on_read = |bytes| on_read(bytes) && self.latest().tables().number() == tables.number();
+        let mut first = 0;
+        while let Some(number) = verify::next_file(tables.tree(), first..end, &mut on_read)? {
+            first = number + 1;
+        }
+        Ok(())
+    }
+
     fn save_space(&self, saves_space: bool) {
         self.latest().tables().worker().save_space(saves_space);
     }
@@ -268,9 +297,9 @@ impl Store for DiskStore {
 }
 
 /// The failure that halted the store.
-struct HaltCause {
-    cause: String,
-    full: bool,
+enum HaltCause {
+    Write { cause: String, full: bool },
+    Damage(String),
 }
 
 /// The completed step of an install.

@@ -26,6 +26,7 @@
 //!   commits.
 //! - After a failed write, the store is halted; it does not retry. The exception is a full disk,
 //!   for which it waits.
+//! - Damaged files give [`StoreError::Corrupt`], never other records. Opening them changes nothing.
 //!
 //! The store does not interpret values, does not know about engines, and uses no network. Tests:
 //! `tests/store`, most of which compare the store with a plain map.

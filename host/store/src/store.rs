@@ -95,6 +95,13 @@ pub trait Store: Send + Sync {
         records: &mut dyn Iterator<Item = Result<(Table, Bytes, Bytes), StoreError>>,
     ) -> Result<(), StoreError>;
 
+    /// Reads all files of the tables and compares them with their checksums, while the store is in
+    /// use. Calls `on_read` with the size of each part that it has read, in bytes, and ends early
+    /// if that returns false. A store in memory has nothing to check.
+    fn check_files(&self, _on_read: &mut dyn FnMut(u64) -> bool) -> Result<(), StoreError> {
+        Ok(())
+    }
+
     /// Sets whether the disk is nearly full. The store then frees the space of deleted records
     /// sooner, at the cost of more I/O.
     fn save_space(&self, saves_space: bool);

@@ -17,7 +17,8 @@ use bytes::Bytes;
 use crate::{
     StoreError,
     disk::error::classify_io,
-    disk::tables::{Opened, Options, Tables},
+    disk::tables::{self, Opened, Options, Tables},
+    disk::verify,
 };
 
 /// Suffix of an incomplete database.
@@ -41,10 +42,19 @@ pub(crate) fn open(folder: &Path, options: &Options) -> Result<Opened, StoreErro
     Ok(opened)
 }
 
-/// Opens the database with this number.
+/// Whether the directory contains a complete database.
+pub(crate) fn has_database(folder: &Path) -> Result<bool, StoreError> {
+    Ok(!FolderContents::in_folder(folder)?.numbers.is_empty())
+}
+
+/// Opens the database with this number, unless its files are damaged.
 pub(crate) fn open_number(folder: &Path, number: u64, options: &Options) -> Result<Opened, StoreError> {
-    super::fjall::refuse(&folder.join(number.to_string()))?;
-    let tables = Tables::open(&folder.join(number.to_string()), number, options)?;
+    let database = folder.join(number.to_string());
+    super::fjall::refuse(&database)?;
+    let lock = tables::lock(&database)?;
+    verify::before_opening(&database)?;
+    drop(lock);
+    let tables = Tables::open(&database, number, options)?;
     let applied = tables.tree().applied()?;
     Ok(Opened { tables: Arc::new(tables), applied })
 }

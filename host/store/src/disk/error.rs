@@ -17,10 +17,15 @@ pub(crate) const READING: &str = "reading the tables";
 pub(crate) fn classify(folder: &Path, operation: &'static str, error: lsm_tree::Error) -> StoreError {
     use lsm_tree::Error;
     let what = match error {
+        Error::Io(error) if [OPENING, READING].contains(&operation) => return classify_read(folder, operation, error),
         Error::Io(error) => match damage(&error) {
             Some(what) => what,
             None => return classify_io(operation, error),
         },
+        // The list of files matches its checksum, so its format is no accident.
+        Error::InvalidVersion(version) if operation == OPENING => {
+            return StoreError::Format { found: format!("lsm-tree {version}"), known: "lsm-tree 3".into() };
+        }
         Error::ChecksumMismatch { .. } => "the checksum of a block does not match".into(),
         Error::Decompress(_) => "a block cannot be decompressed".into(),
         Error::InvalidVersion(version) => format!("a file has the unknown format {version}"),
@@ -45,7 +50,30 @@ pub(crate) fn classify_io(operation: &'static str, source: io::Error) -> StoreEr
     }
 }
 
-/// Reports damage in the database in `folder`.
+/// Converts the error of reading a file of a database. A file that is missing, or that the disk
+/// cannot read, is damage too.
+pub(crate) fn classify_read(path: &Path, operation: &'static str, source: io::Error) -> StoreError {
+    let what = if source.kind() == io::ErrorKind::NotFound {
+        Some("a file is missing".into())
+    } else if source.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) {
+        Some(format!("the disk cannot read a file: {source}"))
+    } else {
+        damage(&source)
+    };
+    what.map_or_else(|| classify_io(operation, source), |what| corrupt(path, operation, &what))
+}
+
+/// Returns what is damaged, if that is why a merge in the database in `folder` has failed.
+pub(crate) fn damage_in_merge(folder: &Path, error: lsm_tree::Error) -> Option<String> {
+    const MERGING: &str = "merging the tables";
+    let error = match error {
+        lsm_tree::Error::Io(error) if error.kind() == io::ErrorKind::NotFound => classify_read(folder, MERGING, error),
+        error => classify(folder, MERGING, error),
+    };
+    if let StoreError::Corrupt { what } = error { Some(what) } else { None }
+}
+
+/// Reports damage in the database in `folder`, or in one of its files.
 pub(crate) fn corrupt(folder: &Path, operation: &str, what: &str) -> StoreError {
     StoreError::Corrupt { what: format!("{operation} in {}: {what}", folder.display()) }
 }

@@ -61,7 +61,7 @@ const FORMAT: u8 = 2;
 
 const LOCK: &str = "lock";
 /// Name of the directory that `lsm-tree` uses.
-const TREE: &str = "tree";
+pub(crate) const TREE: &str = "tree";
 
 /// Maximum number of write buffers that stay in memory although they are on disk. A buffer that is
 /// closed early is small, so one alone would hold few of the recent keys.
@@ -652,7 +652,7 @@ impl Tree {
 }
 
 /// The lock of a directory.
-struct Lock(File);
+pub(crate) struct Lock(File);
 
 impl Drop for Lock {
     /// Closing the file is not enough: a child process that is just starting has it open, too.
@@ -662,7 +662,7 @@ impl Drop for Lock {
 }
 
 /// Locks the directory for this process.
-fn lock(folder: &Path) -> Result<Lock, StoreError> {
+pub(crate) fn lock(folder: &Path) -> Result<Lock, StoreError> {
     let io = |source| error::classify_io(OPENING, source);
     let file = OpenOptions::new().create(true).truncate(false).write(true).open(folder.join(LOCK)).map_err(io)?;
     match file.try_lock() {

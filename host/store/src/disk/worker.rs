@@ -67,6 +67,8 @@ struct State {
     full: Option<(Instant, String)>,
     /// The first error other than a full disk.
     failed: Option<String>,
+    /// What is damaged, if that is the cause of this error.
+    damage: Option<String>,
     /// Whether the disk is nearly full, so that the space of deleted records must be freed soon.
     saves_space: bool,
     /// Size of the garbage that cannot be removed because the disk is full, in bytes.
@@ -163,6 +165,9 @@ impl Drop for Worker {
 
 impl State {
     fn check(&self) -> Result<(), StoreError> {
+        if let Some(what) = &self.damage {
+            return Err(StoreError::Corrupt { what: what.clone() });
+        }
         match &self.failed {
             Some(cause) => Err(StoreError::Halted { cause: cause.clone(), full: false }),
             None => Ok(()),
@@ -217,7 +222,7 @@ impl Job {
         while !self.shared.state().ending {
             let files = Files::begin(&self.shared.tree);
             if let Err(error) = self.step() {
-                self.on_error(files, &error);
+                self.on_error(files, error);
             }
         }
     }
@@ -285,9 +290,9 @@ impl Job {
 
     /// After an error on a full disk, removes incomplete files and schedules another attempt. Any
     /// other error halts the store.
-    fn on_error(&mut self, files: Files, error: &lsm_tree::Error) {
+    fn on_error(&mut self, files: Files, error: lsm_tree::Error) {
         let tree = &self.shared.tree;
-        let is_full = matches!(error, lsm_tree::Error::Io(error) if error::is_full(error));
+        let is_full = matches!(&error, lsm_tree::Error::Io(error) if error::is_full(error));
         let is_clean = is_full && files.remove_new(tree).unwrap_or(false);
         let wrote_buffers = std::mem::take(&mut self.writes_buffers);
         let mut state = self.shared.state();
@@ -295,6 +300,7 @@ impl Job {
             state
                 .failed
                 .get_or_insert_with(|| format!("writing the tables in {} failed: {error}", tree.folder.display()));
+            state.damage = error::damage_in_merge(&tree.folder, error);
             state.ending = true;
         } else if wrote_buffers {
             let since = state.full.as_ref().map_or_else(Instant::now, |(since, _)| *since);

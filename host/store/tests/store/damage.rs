@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use outboard_store::{DiskStore, Store, StoreError, Table};
+use outboard_store::{Batch, DiskStore, Store, StoreError, Table};
 
 use crate::{commit, contents, open, small};
 
@@ -20,60 +20,123 @@ fn write_commit(store: &dyn Store, applied: u64) {
     commit(store, applied, &writes);
 }
 
-#[test]
-fn a_flipped_bit_gives_an_error_or_an_earlier_commit_and_never_a_panic() {
-    let folder = tempfile::tempdir().expect("a directory");
-    let path = folder.path().join("tables");
-    // Distribute the records over several files.
-    let store = open(&path);
+/// Writes a store whose records are distributed over several files, and overwrite each other.
+fn filled(path: &Path) -> DiskStore {
+    let store = open(path);
     (1..=COMMITS).for_each(|applied| write_commit(&store, applied));
     store.install(COMMITS, &mut store.view().records()).expect("installs");
-    commit(&store, COMMITS + 1, &[(TABLE, b"in another file", Some(b"1"))]);
+    commit(&store, COMMITS + 1, &[(TABLE, b"same", Some(b"in another file"))]);
     store.persist().expect("persists");
-    let latest = contents(store.view());
-    drop(store);
+    store
+}
 
+/// The names and the bytes of all files of a store.
+fn files_of(path: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut files = Vec::new();
-    list(&path, &mut files);
-    let files: Vec<_> = files.into_iter().map(|file| (fs::read(&file).expect("reads"), file)).collect();
-    let mut refused = 0;
-    let mut served = 0;
-    for (damaged, (good, _)) in files.iter().enumerate() {
-        for position in (0..good.len()).step_by(1.max(good.len() / 12)) {
-            // An open store writes to its files, so restore them before each attempt.
-            fs::remove_dir_all(&path).expect("removes");
-            for (number, (bytes, file)) in files.iter().enumerate() {
-                let mut bytes = bytes.clone();
-                if number == damaged {
-                    bytes[position] ^= 0x10;
-                }
-                fs::create_dir_all(file.parent().expect("it is in a directory")).expect("makes");
-                fs::write(file, bytes).expect("writes");
-            }
-            let opened = DiskStore::open(&path, small());
-            let read = opened.and_then(|store| store.view().records().collect::<Result<Vec<_>, _>>());
-            let file = files[damaged].1.display();
-            match read {
-                Err(StoreError::Locked { .. } | StoreError::KeyTooLong { .. } | StoreError::Halted { .. }) => {
-                    panic!("{file}: a flipped bit must not cause this error")
-                }
-                Err(error) => {
-                    refused += 1;
-                    let text = error.to_string();
-                    let is_damage = matches!(error, StoreError::Corrupt { .. });
-                    let names_place = text.contains(path.to_str().expect("text"));
-                    assert!(!is_damage || names_place && !text.contains(" { "), "{file}: {text}");
-                }
-                Ok(records) => {
-                    served += 1;
-                    for (table, key, value) in records {
-                        assert_eq!(latest.get(&(table, key.to_vec())).map(Vec::as_slice), Some(&value[..]));
-                    }
-                }
-            }
+    list(path, &mut files);
+    files.into_iter().map(|file| (file.clone(), fs::read(file).expect("reads"))).collect()
+}
+
+/// A file with single bits flipped, truncated, emptied and deleted.
+fn damaged_forms(good: &[u8]) -> Vec<Option<Vec<u8>>> {
+    // Every byte of the small files, which are the lists of the others.
+    let step = if good.len() < 600 { 1 } else { good.len() / 40 };
+    let flipped = (0..good.len()).step_by(step).map(|position| {
+        let mut bytes = good.to_vec();
+        bytes[position] ^= 1 << (position % 8);
+        bytes
+    });
+    let cut = [good.len() - 1, good.len() / 2, 0].map(|bytes| good[..bytes].to_vec());
+    flipped.chain(cut).map(Some).chain([None]).collect()
+}
+
+fn write_or_delete(file: &Path, bytes: Option<&[u8]>) {
+    bytes.map_or_else(|| fs::remove_file(file), |bytes| fs::write(file, bytes)).expect("the file can be changed");
+}
+
+#[test]
+fn damage_in_any_file_is_found_before_the_store_opens_and_nothing_is_changed() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let path = folder.path().join("tables");
+    let latest = contents(filled(&path).view());
+    // This removes the files that are no longer valid.
+    drop(open(&path));
+    let files = files_of(&path);
+    assert!(files.len() >= 4, "there are `current`, the list and several sorted files");
+    for (file, good) in &files {
+        for form in damaged_forms(good) {
+            write_or_delete(file, form.as_deref());
+            let before = files_of(&path);
+            let error = DiskStore::open(&path, small()).err().unwrap_or_else(|| panic!("{} opens", file.display()));
+            assert!(matches!(error, StoreError::Corrupt { .. }), "{}: {error}", file.display());
+            let is_named = error.to_string().contains(file.to_str().expect("text"));
+            assert!(is_named || file.ends_with("current"), "{}: {error}", file.display());
+            assert!(files_of(&path) == before, "the files have changed after damage in {}", file.display());
+        }
+        write_or_delete(file, Some(good));
+    }
+    assert_eq!(contents(open(&path).view()), latest);
+}
+
+#[test]
+fn a_check_of_an_open_store_finds_damage_in_each_sorted_file_although_no_read_needs_it() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let path = folder.path().join("tables");
+    drop(filled(&path));
+    let store = open(&path);
+    let mut files = files_of(&path);
+    files.retain(|(file, _)| file.parent().is_some_and(|parent| parent.ends_with("tree/tables")));
+    let mut read = 0;
+    let checked = store.check_files(&mut |bytes| {
+        read += bytes;
+        true
+    });
+    checked.expect("the files are intact");
+    assert_eq!(read, files.iter().map(|(_, bytes)| bytes.len() as u64).sum());
+    for (file, good) in &files {
+        for form in damaged_forms(good).into_iter().rev().take(6) {
+            write_or_delete(file, form.as_deref());
+            let error = store.check_files(&mut |_| true).expect_err("the file is damaged");
+            let is_named = error.to_string().contains(file.to_str().expect("text"));
+            assert!(matches!(error, StoreError::Corrupt { .. }) && is_named, "{error}");
+        }
+        write_or_delete(file, Some(good));
+    }
+}
+
+#[test]
+fn a_list_of_files_that_is_damaged_while_the_store_is_open_is_written_again() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let path = folder.path().join("tables");
+    drop(filled(&path));
+    let store = open(&path);
+    let latest = contents(store.view());
+    fs::write(path.join("2/tree/current"), "damaged").expect("writes");
+    store.check_files(&mut |_| true).expect("no record is lost");
+    store.persist().expect("persists");
+    drop(store);
+    assert_eq!(contents(open(&path).view()), latest);
+}
+
+#[test]
+fn a_merge_that_meets_a_damaged_block_reports_damage_and_not_a_failed_write() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let path = folder.path().join("tables");
+    drop(filled(&path));
+    let store = open(&path);
+    for (file, mut bytes) in files_of(&path) {
+        if let Some(position) = bytes.windows(7).position(|value| value == b"another") {
+            bytes[position] ^= 1;
+            fs::write(file, bytes).expect("writes");
         }
     }
-    assert!(refused > 0 && served > 0, "{refused} refused, {served} served");
+    let failed = (COMMITS + 2..COMMITS + 200).find_map(|applied| {
+        let mut batch = Batch::new(applied);
+        batch.put(TABLE, b"z", "new").expect("the key is short");
+        store.commit(batch).and_then(|()| store.persist()).err()
+    });
+    assert!(matches!(failed, Some(StoreError::Corrupt { .. })), "{failed:?}");
+    assert!(matches!(store.persist(), Err(StoreError::Corrupt { .. })));
 }
 
 fn list(folder: &Path, files: &mut Vec<PathBuf>) {
