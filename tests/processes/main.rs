@@ -10,6 +10,7 @@ mod backups;
 mod clocks;
 mod command_line;
 mod crashes;
+mod damaged_files;
 mod demo;
 mod disks;
 mod engine_changes;

@@ -212,26 +212,26 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
         ),
         Code::Corrupt => (
             "data on disk is damaged",
-            "Data that was safely on disk no longer matches its checksum. The message names the file and the \
-             offset. Do not delete anything: the node does not serve damaged data, and the other nodes have \
-             copies. If the node fails to start again and again, remove it with `outboard member remove NODE`, \
-             keep its directory until the cluster is healthy, and add a new node with `outboard join` in another \
-             directory. If the log of a node is missing or is an older copy, the acknowledgements of the node do \
-             not count until the other nodes have restored its data.",
+            "Data that was safely on disk is missing or no longer matches its checksum. The message names the file. \
+             A node replaces a damaged log or damaged tables by itself if other voters exist, so this one is \
+             probably the only voter. Do not delete anything. Check your newest backup with `outboard backup verify \
+             FILE`, and restore it with `outboard backup restore FILE --data-dir NEW_DIR`. If there are other voters \
+             and the node fails to start again and again, remove it with `outboard member remove NODE`, keep its \
+             directory until the cluster is healthy, and add a new node with `outboard join` in another directory.",
         ),
         Code::Diverged => (
             "the replicas have diverged",
-            "The nodes applied the same log but have different data. The cause is a disk or a processor that \
-             silently changed data, or a bug in Outboard. If the nodes run different versions, which `outboard \
-             status` then says, they may also count fuel differently: run one version on all. If an engine recurses \
-             without a bound, its stack overflows at another depth with another version or processor architecture. A \
-             node that differs from a majority of the voters repairs itself within seconds: it stops serving \
-             requests, discards its tables and installs a snapshot. Run `outboard status` again to see whether it \
-             has. If no majority has the same data, no node discards anything, and you have to decide which nodes \
-             are right. First start all nodes, because a node that is down may complete a majority. Then compare the \
-             values on each node (`outboard get KEY --consistency stale --endpoint HOST:PORT`), remove the nodes \
-             that are wrong with `outboard member remove NODE`, and let each of them join again in a new directory \
-             with `outboard join`.",
+            "The nodes applied the same log but have different data. The cause is a disk or a processor that silently \
+             changed data, or a bug in Outboard. If the nodes run different versions, which `outboard status` then \
+             says, they may also count fuel differently: run one version on all. If an engine recurses without a \
+             bound, its stack overflows at another depth with another version or processor architecture. A node that \
+             differs from a majority of the voters repairs itself within seconds: it stops serving requests, discards \
+             its tables and installs a snapshot. Run `outboard status` again to see whether it has. If no majority \
+             has the same data, or all of its nodes have it from snapshots of one node, no node discards anything, \
+             and you have to decide which nodes are right. First start all nodes, because a node that is down may \
+             complete a majority. Then compare the values on each node (`outboard get KEY --consistency stale \
+             --endpoint HOST:PORT`), remove the nodes that are wrong with `outboard member remove NODE`, and let each \
+             of them join again in a new directory with `outboard join`.",
         ),
         Code::BackupUnusable => (
             "the backup cannot be used",

@@ -10,6 +10,8 @@ const REJOIN_HELP: &str = "to join again, delete the data directory and run: out
 const NEWER: &str = "start the node with the version that the other nodes run, or with the one that wrote the data";
 const FREE_SPACE_HELP: &str = "free some disk space and start the node again";
 const DELETE_NOTHING: &str = "do not delete anything; see outboard explain OB8001";
+const RESTORE_BACKUP: &str = "do not delete anything; check your newest backup with outboard backup verify FILE, and \
+                              restore it with outboard backup restore FILE --data-dir NEW_DIR";
 
 /// Converts the error of creating the data directory of a node or of a cluster.
 pub(crate) fn not_formed(error: FormError) -> CliError {
@@ -42,6 +44,7 @@ pub(crate) fn not_started(error: StartError) -> CliError {
         }
         StartError::Removed { .. } => CliError::new(Code::Removed, message).help(REJOIN_HELP),
         StartError::Corrupt(_) => CliError::new(Code::Corrupt, message).help(DELETE_NOTHING),
+        StartError::DamagedTables(_) => CliError::new(Code::Corrupt, message).help(RESTORE_BACKUP),
         StartError::NewerFormat(_) => unknown_format(message, NEWER),
         StartError::Full(_) => CliError::new(Code::DiskFull, message).help(FREE_SPACE_HELP),
         StartError::Folder { .. } => CliError::new(Code::Folder, message),
@@ -59,6 +62,7 @@ pub(crate) fn halted(halt: Halt) -> CliError {
     let message = halt.to_string();
     match halt.kind {
         HaltKind::Corruption => CliError::new(Code::Corrupt, message).help(DELETE_NOTHING),
+        HaltKind::DamagedTables => CliError::new(Code::Corrupt, message).help(RESTORE_BACKUP),
         HaltKind::Removed => CliError::new(Code::Removed, message).help(REJOIN_HELP),
         HaltKind::NewerFormat => unknown_format(message, NEWER),
         HaltKind::Full => CliError::new(Code::DiskFull, message).help(FREE_SPACE_HELP),

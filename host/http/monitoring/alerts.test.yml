@@ -102,8 +102,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: outboard, instance: n1 }
             exp_annotations:
-              summary: 'The log of n1 is damaged'
-              description: 'The node replaces the damaged part as soon as its tables contain it. Check the disk.'
+              summary: 'The log or the tables of n1 are damaged'
+              description: 'The node has not finished replacing the damaged part. Check the disk.'
   - interval: 1m
     input_series:
       - series: 'outboard_full_disks{job="outboard", instance="n1"}'

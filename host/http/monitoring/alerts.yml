@@ -71,8 +71,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'The log of {{ $labels.instance }} is damaged'
-          description: 'The node replaces the damaged part as soon as its tables contain it. Check the disk.'
+          summary: 'The log or the tables of {{ $labels.instance }} are damaged'
+          description: 'The node has not finished replacing the damaged part. Check the disk.'
       - alert: OutboardDiskFull
         expr: >-
           max by (job) (outboard_full_disks) > 0

@@ -85,7 +85,7 @@ fn log(page: &mut Exposition, report: &NodeReport) {
     page.gauge("outboard_log_first_index", "Index of the first entry in the node's log.")
         .value(status.log_first as f64);
     page.gauge("outboard_log_last_index", "Index of the last entry in the node's log.").value(status.log_last as f64);
-    page.gauge("outboard_log_damaged", "Whether a part of the log is damaged and not yet replaced.")
+    page.gauge("outboard_log_damaged", "Whether the tables or a part of the log are damaged and not yet replaced.")
         .value(flag(status.damage.is_some()));
     page.gauge("outboard_caught_up", "Whether the node has caught up with the others since it started.")
         .value(flag(report.behind_ms.is_some()));

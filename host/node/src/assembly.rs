@@ -8,6 +8,7 @@ use crate::recovery::RecoveredNode;
 use crate::workers::append::{AppendJob, AppendWorker};
 use crate::workers::apply::{ApplyJob, ApplyWorker};
 use crate::workers::changes::{ChangeHistory, ChangesWorker};
+use crate::workers::content::{self, ContentWorker};
 use crate::workers::persist::PersistJob;
 use crate::workers::query::{LongReads, LongWorker, QueryWorker};
 use crate::workers::{LoopSender, PublishedState};
@@ -24,6 +25,7 @@ pub(crate) struct Workers {
     pub(crate) query: QueryWorker,
     pub(crate) queries: Receiver<Vec<Query>>,
     pub(crate) changes: ChangesWorker,
+    pub(crate) content: ContentWorker,
     /// Workers for long reads. They take their jobs from the query worker.
     pub(crate) long_reads: Vec<LongWorker>,
     pub(crate) persist_jobs: Receiver<PersistJob>,
@@ -85,10 +87,18 @@ pub(crate) fn assemble(
     let long = Arc::new(LongReads::default());
     let long_worker =
         || LongWorker::new(sandbox.clone(), published.clone(), loop_sender.clone(), long.clone(), metrics.clone());
+    let (slices, content) = content::new(loop_sender.clone());
     let workers = Workers {
         append: AppendWorker::new(wal, durability, transport.clone(), loop_sender.clone(), metrics.clone()),
         append_jobs,
-        apply: ApplyWorker::new(machine, published.clone(), loop_sender.clone(), append.clone(), changes.clone()),
+        apply: ApplyWorker::new(
+            machine,
+            published.clone(),
+            loop_sender.clone(),
+            append.clone(),
+            changes.clone(),
+            slices,
+        ),
         apply_jobs,
         long_reads: std::iter::repeat_with(long_worker).take(LONG_READ_THREADS).collect(),
         query: QueryWorker::new(
@@ -102,6 +112,7 @@ pub(crate) fn assemble(
         ),
         queries: query_jobs,
         changes: ChangesWorker::new(changes.clone()),
+        content,
         persist_jobs,
     };
     (core, workers, Jobs { append, apply, queries, persist, changes }, published)

@@ -53,6 +53,10 @@ pub enum StartError {
     /// data.
     #[error("{0}")]
     Corrupt(String),
+    /// The tables are damaged, and no other voter can replace them. What to do: do not delete
+    /// anything, and restore a backup.
+    #[error("{0}")]
+    DamagedTables(String),
     /// The disk is full. What to do: free some space and start the node again.
     #[error("{0}")]
     Full(String),
@@ -101,7 +105,7 @@ impl StartError {
     pub(crate) fn store(error: StoreError, dir: &std::path::Path) -> StartError {
         match error {
             StoreError::Locked { .. } => StartError::Locked { dir: dir.to_owned() },
-            StoreError::Corrupt { .. } => StartError::Corrupt(error.to_string()),
+            StoreError::Corrupt { .. } => StartError::DamagedTables(error.to_string()),
             StoreError::Full { .. } => StartError::Full(error.to_string()),
             StoreError::Format { .. } => StartError::NewerFormat(error.to_string()),
             StoreError::Io { source, .. } => StartError::Folder { path: dir.join("tables"), source },
@@ -135,8 +139,10 @@ pub enum HaltKind {
     Disk,
     /// A disk is full.
     Full,
-    /// Durable data is damaged.
+    /// The log is damaged.
     Corruption,
+    /// The tables are damaged, and no other voter can replace them.
+    DamagedTables,
     /// A fault of this machine that is not caused by an engine, such as a lack of memory.
     Machine,
     /// The cluster has written data that requires a newer version of Outboard.
@@ -146,6 +152,11 @@ pub enum HaltKind {
 }
 
 impl Halt {
+    /// The only voter has found this damage in its tables.
+    pub(crate) fn last_copy_damaged(what: &str) -> Halt {
+        Halt { kind: HaltKind::DamagedTables, reason: format!("{what}; no other voter has the data") }
+    }
+
     /// This node has received data of a higher format level than it supports.
     pub(crate) fn newer_format(what: &str, found: u8, supported: u8) -> Halt {
         let reason = format!(
@@ -175,7 +186,7 @@ impl From<WalError> for Halt {
 impl From<StoreError> for Halt {
     fn from(error: StoreError) -> Halt {
         let kind = match &error {
-            StoreError::Corrupt { .. } => HaltKind::Corruption,
+            StoreError::Corrupt { .. } => HaltKind::DamagedTables,
             StoreError::Full { .. } | StoreError::Halted { full: true, .. } => HaltKind::Full,
             StoreError::Format { .. } => HaltKind::NewerFormat,
             StoreError::Locked { .. }

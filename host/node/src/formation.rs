@@ -14,6 +14,8 @@
 //! DIR/moving       exists until the cluster has confirmed a new address
 //! DIR/log/         the log                        (host/wal/FORMAT.md)
 //! DIR/tables/      the tables                     (host/store/FORMAT.md)
+//! DIR/damaged/     damaged tables, until a snapshot has replaced them (`damaged_tables.rs`)
+//! DIR/voters       the voters, for a start with damaged tables (`last_voters.rs`)
 //! DIR/engines/     engine components, named by digest
 //! DIR/compiled/    compiled engine components: a cache, which may be deleted
 //! DIR/incoming/    incomplete snapshots: received chunks survive a restart

@@ -24,12 +24,13 @@
 //! - [`disk_space`]: how much disk space a node keeps free.
 //! - [`assembly`]: creates the core and the workers, and the queues between them.
 //! - [`workers`]: the threads that write the log, apply entries, run queries, make the tables
-//!   durable, and re-read old log segments in search of damage.
+//!   durable, and re-read the log and the tables in search of damage.
 //! - [`task_context`]: the handles that async tasks beside the event loop need.
 //! - [`transfer`]: transfers that are too long for one message: snapshots and engine components.
 //! - [`gateway`]: the interface through which listeners for other protocols, such as Redis, send
 //!   requests.
 //! - [`recovery`]: opens the log and the tables at startup and repairs what it can.
+//!   [`damaged_tables`] sets tables aside for a snapshot, if [`last_voters`] knows another voter.
 //! - [`migration`]: converts the tables of the first release at startup.
 //! - [`stepped`]: the same node without threads, for the simulator.
 //! - [`backup`]: the format of backups, and the creation of a new cluster from one.
@@ -44,7 +45,8 @@
 //! - Every change goes through the same steps: propose, append, replicate, commit, apply.
 //! - The handle for a client's reply travels with the log entry.
 //! - A failed write or sync, a damaged log, or a fault beneath the engine (of the tables or of
-//!   memory) halts the node ([`Halt`]). The node never retries such an operation.
+//!   memory) halts the node ([`Halt`]). The node never retries such an operation. If other voters
+//!   exist, it replaces damaged tables instead.
 //!
 //! Unit tests are next to the code. Tests of whole nodes are in this crate's `tests/`, tests with
 //! real processes in the workspace's `tests/`.
@@ -55,6 +57,7 @@ mod command_costs;
 mod component_store;
 mod control;
 mod core;
+mod damaged_tables;
 mod disk_space;
 pub mod enrolment;
 mod error;
@@ -63,6 +66,7 @@ mod gateway;
 mod history;
 mod inspect;
 mod keys;
+mod last_voters;
 mod migration;
 mod node;
 mod own_address;

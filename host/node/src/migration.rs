@@ -155,7 +155,8 @@ fn check_engine(folder: &DataFolder, state: Option<&AppliedState>, sandbox: &San
 fn not_migrated(error: StoreError, dir: &Path) -> StartError {
     let explain = |text| format!("cannot migrate the data of the first release, which is unchanged: {text}");
     let error = StartError::store(error, dir);
-    if let StartError::Corrupt(text) = error {
+    // The tables are not set aside, so that the operator can still go back to the first release.
+    if let StartError::DamagedTables(text) = error {
         StartError::Corrupt(explain(text))
     } else if let StartError::Full(text) = error {
         StartError::Full(explain(text) + "; the migration needs space for an uncompressed copy of the tables")

@@ -1,6 +1,7 @@
 //! A running node: it is opened from its data directory, runs on its own threads, and is stopped or
 //! killed by its owner.
 
+mod open;
 mod startup;
 
 use crate::core::Event;
@@ -11,10 +12,11 @@ use crate::own_address;
 use crate::settings::NodeSettings;
 use crate::workers::threads::thread;
 use crate::workers::{Clock, LoopMessage, LoopSender, RealTime};
+use open::NodeParts;
 use outboard_identity::ClusterId;
 use outboard_net::{Counters, Net};
 use outboard_raft::NodeId;
-use startup::{NetInputs, Next, NodeParts, bind};
+use startup::{NetInputs, Next, bind};
 use std::net::SocketAddr;
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -288,6 +290,7 @@ impl NodeRunner {
 fn not_restarted(error: StartError) -> Halt {
     let kind = match &error {
         StartError::Corrupt(_) => HaltKind::Corruption,
+        StartError::DamagedTables(_) => HaltKind::DamagedTables,
         StartError::NewerFormat(_) => HaltKind::NewerFormat,
         StartError::Full(_) => HaltKind::Full,
         StartError::Locked { .. }

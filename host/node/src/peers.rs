@@ -54,7 +54,10 @@ pub(crate) fn send_other(transport: &dyn PeerTransport, to: NodeId, message: &Pe
         PeerMessage::Forward { .. } | PeerMessage::ForwardReply { .. } | PeerMessage::ReadLocally { .. } => {
             Lane::Forward
         }
-        PeerMessage::Raft(_) | PeerMessage::StateHashes(_) | PeerMessage::DiskSpace(_) => Lane::Append,
+        PeerMessage::Raft(_)
+        | PeerMessage::StateHashes(_)
+        | PeerMessage::StateReport(_)
+        | PeerMessage::DiskSpace(_) => Lane::Append,
         PeerMessage::Clock(_) | PeerMessage::Program(_) => Lane::Control,
     };
     transport.send(to, lane, message.encode_in_parts())

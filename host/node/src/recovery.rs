@@ -41,9 +41,9 @@ pub(crate) struct Recovery<'a> {
     pub(crate) members: InitialMembers,
     /// Whether the node has started before, so that a log must exist.
     pub(crate) begun: bool,
-    /// Whether the tables were discarded because they differed from those of a majority. They are
-    /// restored from a snapshot.
-    pub(crate) diverged: bool,
+    /// Whether the tables were removed because they were damaged, or differed from those of a
+    /// majority. They are restored from a snapshot.
+    pub(crate) tables_removed: bool,
     /// The highest format level that this node supports.
     pub(crate) format_level_max: u8,
     /// Configuration of Raft.
@@ -69,12 +69,17 @@ impl<'a> Recovery<'a> {
             cluster: folder.cluster.0,
             members: folder.initial_members.clone(),
             begun: folder.begun,
-            diverged: folder.diverged.is_some(),
+            tables_removed: folder.diverged.is_some(),
             format_level_max,
             config,
             loss_name,
             stopwatch,
         }
+    }
+
+    /// Recovery that only looks at the log in this data directory.
+    pub(crate) fn offline(folder: &'a DataFolder) -> Recovery<'a> {
+        Recovery::of(folder, outboard_wire::FORMAT_LEVEL, raft_config(0, MemoryBudget::default()), 0, || 0)
     }
 }
 
@@ -120,6 +125,13 @@ impl Recovery<'_> {
             Inspection::Intact(sound) if self.lacks_tables(&machine) && sound.last().index > Index(0) => {
                 self.discard_log(sound)?
             }
+            Inspection::Intact(sound) if sound.base().index > machine.applied_state().position.index => {
+                let (dir, applied, base) = (self.dir.display(), machine.applied_state().position, sound.base());
+                return Err(StartError::DamagedTables(format!(
+                    "the tables in {dir} are at {applied}, but the log begins after {base}: the tables are older \
+                     than the log"
+                )));
+            }
             Inspection::Intact(mut sound) => {
                 if self.begun && sound.is_new() {
                     self.missing(&mut sound, &machine)?;
@@ -142,14 +154,6 @@ impl Recovery<'_> {
     fn raft(&self, wal: &mut Wal, recovered: Recovered, machine: &StateMachine) -> Result<Raft, StartError> {
         let head = machine.applied_state();
         let applied = head.position;
-        if recovered.base.index > applied.index {
-            let base = recovered.base;
-            let dir = self.dir.display();
-            return Err(StartError::Corrupt(format!(
-                "the tables in {dir} are at {applied}, but the log begins after {base}: the tables are older \
-                 than the log"
-            )));
-        }
         let mut loss = self.known_loss(wal, recovered.loss)?;
         if recovered.hard_state.term < applied.term {
             loss = Some(self.replace_lost_log(wal, machine)?);
@@ -191,7 +195,7 @@ impl Recovery<'_> {
 
     /// Whether the tables were discarded and not replaced by a snapshot yet.
     fn lacks_tables(&self, machine: &StateMachine) -> bool {
-        self.diverged && machine.applied_state().position.index == Index(0)
+        self.tables_removed && machine.applied_state().position.index == Index(0)
     }
 
     fn wrong(&self, error: WalError) -> StartError {

@@ -39,6 +39,7 @@
 use crate::assembly::Jobs;
 use crate::control::Control;
 use crate::core::{Action, Core, Event, OwnerAction, StopReason};
+use crate::damaged_tables::DamagedTables;
 use crate::enrolment;
 use crate::error::Halt;
 use crate::gateway::GatewayReceiver;
@@ -87,6 +88,8 @@ pub(crate) enum LoopExit {
     /// This node's state differs from that of a majority. The node discards its tables and
     /// restarts.
     Diverged(Divergence),
+    /// This node's tables are damaged, as this text says. The node sets them aside and restarts.
+    Damaged(String),
     /// The node cannot continue safely.
     Halted(Halt),
 }
@@ -112,6 +115,7 @@ pub(crate) struct EventLoop<'a> {
     pub(crate) gateway: &'a mut GatewayReceiver,
     /// The access rules that the network layer enforces now.
     pub(crate) access: RevocationList,
+    pub(crate) damaged_tables: DamagedTables,
 }
 
 /// The input of one turn.
@@ -399,6 +403,10 @@ impl EventLoop<'_> {
             OwnerAction::SendSnapshot(request) => drop(tokio::spawn(snapshot::send(self.context.clone(), request))),
             OwnerAction::PrepareEngine(engine) => drop(tokio::spawn(component::prepare(self.context.clone(), engine))),
             OwnerAction::ProbePeer(peer) => self.probe(peer),
+            OwnerAction::DeleteDamagedTables => {
+                let damaged_tables = self.damaged_tables.clone();
+                tokio::task::spawn_blocking(move || damaged_tables.delete());
+            }
             OwnerAction::End(ending) => return Some(ending.into()),
         }
         None
@@ -411,6 +419,8 @@ impl From<StopReason> for LoopExit {
             StopReason::Stopped => LoopExit::Stopped,
             StopReason::Removed(at) => LoopExit::Removed(format!("it is no longer a member, as of log entry {at}")),
             StopReason::Diverged(found) => LoopExit::Diverged(found),
+            StopReason::Damaged(what) => LoopExit::Damaged(what),
+            StopReason::LastCopyDamaged(what) => LoopExit::Halted(Halt::last_copy_damaged(&what)),
         }
     }
 }

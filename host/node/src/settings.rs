@@ -24,7 +24,7 @@ pub struct NodeSettings {
     pub advertise: Option<String>,
     /// The memory budget of the node.
     pub memory: MemoryBudget,
-    /// Segment size of the log, and how it is checked for damage.
+    /// Segment size of the log, and how the log and the tables are checked for damage.
     pub log: LogOptions,
     /// Free disk space to keep, in bytes. If a voter has less, the cluster rejects writes that add
     /// data.
@@ -40,15 +40,17 @@ pub struct NodeSettings {
     pub format_level: u8,
 }
 
-/// Segment size of the log, and how fast old segments are read again to detect damage.
+/// Segment size of the log, and how fast the log and the tables are read again to detect damage.
 #[derive(Clone, Debug)]
 pub struct LogOptions {
     /// Size of a log segment, in bytes.
     pub segment_bytes: u64,
-    /// Maximum rate at which closed segments are checked, in bytes per second.
+    /// Maximum rate at which closed segments are checked, and also the tables, in bytes per second.
     pub scrub_bytes_per_second: u64,
-    /// Pause between two checks of all segments.
+    /// Pause between two checks of all segments, and the longest one for the tables.
     pub scrub_pause: Duration,
+    /// Pause between two comparisons of the whole content of the tables with that of the peers.
+    pub compare_pause: Duration,
 }
 
 impl Default for LogOptions {
@@ -57,6 +59,7 @@ impl Default for LogOptions {
             segment_bytes: outboard_wal::Options::default().segment_bytes,
             scrub_bytes_per_second: 8 << 20,
             scrub_pause: Duration::from_secs(600),
+            compare_pause: Duration::from_secs(60),
         }
     }
 }

@@ -18,11 +18,13 @@
 //! | `full_disks` | refuses commands that add data while the disk of a voter is full |
 //! | `level_zero` | the rules for entries of the first release |
 //! | `time_step` | steps the log's time back |
+//! | `copies` | the records of a snapshot, and the confirmation of an installed one |
 //! | `batch` | the results of a batch, and which part of an outcome enters the hash chain |
 
 mod access;
 mod batch;
 mod commands;
+mod copies;
 mod engine_change;
 mod engines;
 mod full_disks;
@@ -31,6 +33,7 @@ mod time_step;
 
 use crate::command_costs::CommandCosts;
 use crate::component_store::ComponentStore;
+use crate::control::content::{RecordPosition, Slice};
 use crate::control::level_zero::LevelZero;
 use crate::control::{AppliedState, Chain, Control, InitialMembers, Sessions, Watchers};
 use crate::error::Halt;
@@ -90,6 +93,8 @@ pub(crate) struct Applied {
     pub(crate) replies: Vec<(ReplyHandle, Response)>,
     /// What the commands have changed, in order; `None` if a snapshot has replaced the tables.
     pub(crate) changes: Option<EncodedChanges>,
+    /// The slice of the tables whose hash the last entry asks for.
+    pub(crate) slice: Option<Slice>,
 }
 
 /// A monotonic clock in microseconds, to measure how long an upgrade takes. A simulator provides
@@ -127,6 +132,8 @@ pub(crate) struct StateMachine {
     trial_time: TrialTime,
     /// Where the search for tables that are no longer used continues, if there may be any.
     garbage: Option<(Table, Bytes)>,
+    /// Index of the last snapshot that was installed since the node started.
+    installed_at: Index,
 }
 
 impl StateMachine {
@@ -167,6 +174,7 @@ impl StateMachine {
             trial_applier: None,
             trial_time: TrialTime::default(),
             garbage: FIRST_GARBAGE,
+            installed_at: Index(0),
         };
         machine.try_load();
         Ok(machine)
@@ -342,6 +350,10 @@ impl StateMachine {
             Command::StepTimeBack { to_ms } => self.changed(batch, |machine, batch| machine.step_back(*to_ms, batch)),
             // The level was set above.
             Command::FormatLevel(_) => Ok((outcome::CONTROL, Response::Done)),
+            Command::CheckContent { table, key } => {
+                batch.slice_start = Some(RecordPosition { table: Table(*table), key: Bytes::copy_from_slice(key.0) });
+                Ok((outcome::CONTROL, Response::Done))
+            }
             Command::InitEngine(engine) => {
                 self.changed(batch, |machine, batch| machine.first_engine(at, engine, batch))
             }
@@ -385,6 +397,7 @@ impl StateMachine {
             self.applied_state.save(&mut batch.txn)?;
             self.store.commit(batch.txn.into_batch(index.0))?;
         }
+        let chain = StateHash { index: index.0, hash: self.applied_state.chain };
         Ok(Applied {
             index,
             state_hashes: batch.state_hashes,
@@ -395,6 +408,7 @@ impl StateMachine {
             missing_engine: batch.missing_engine,
             replies: batch.replies,
             changes: Some(batch.changes),
+            slice: batch.slice_start.map(|start| Slice::of(&self.store.view(), &self.generations(), chain, start)),
         })
     }
 
@@ -437,6 +451,7 @@ impl StateMachine {
         self.applier = None;
         self.standby = None;
         self.garbage = FIRST_GARBAGE;
+        self.installed_at = meta.position.index;
         self.try_load();
         Ok(Applied {
             index: meta.position.index,
@@ -448,6 +463,7 @@ impl StateMachine {
             missing_engine: None,
             replies: Vec::new(),
             changes: None,
+            slice: None,
         })
     }
 }

@@ -16,7 +16,7 @@ use crate::assembly::{Jobs, Workers, assemble};
 use crate::component_store::ComponentStore;
 use crate::control::{InitialMembers, Member};
 use crate::core::{Action, Core, CoreSettings, EngineCheck, Event, OwnerAction, StopReason};
-use crate::error::{Halt, StartError};
+use crate::error::{Halt, HaltKind, StartError};
 use crate::peers::PeerTransport;
 use crate::recovery::{Recovery, raft_config};
 use crate::reply::ReplyHandle;
@@ -39,6 +39,7 @@ use outboard_wire::status::{Divergence, NodeStatus, StateHash};
 use std::collections::{BTreeSet, VecDeque};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 pub use crate::core::Now;
@@ -59,9 +60,11 @@ pub struct Settings {
     pub cluster: u128,
     /// Whether the node has started before, so that its log must exist.
     pub begun: bool,
-    /// Whether its tables were discarded because they differed from those of a majority, and not
-    /// replaced yet.
+    /// Whether its tables were removed because they were damaged or differed from those of a
+    /// majority, and not replaced yet.
     pub diverged: bool,
+    /// Pause between two comparisons of the content of the tables.
+    pub compare_pause: Duration,
     /// Number of the last data loss that its log has recorded.
     pub last_loss: u64,
     /// Randomizes the election timeouts. It should be different for each node and each start.
@@ -118,6 +121,8 @@ pub struct FlushOutput {
     pub removed_at: Option<Index>,
     /// The node's state differs from that of a majority. Open the node again without its tables.
     pub diverged: Option<Divergence>,
+    /// The node's tables are damaged. Open the node again without them.
+    pub damaged: Option<String>,
 }
 
 /// A request that waits for its response.
@@ -167,6 +172,8 @@ pub struct SteppedNode {
     log_busy: bool,
     tables_queue: VecDeque<ApplyJob>,
     tables_busy: bool,
+    /// Whether the apply worker has ended, because it has found damage.
+    tables_ended: bool,
     queries: Vec<crate::core::Query>,
     /// Staged snapshots that the core has decided to install.
     staged: Vec<(Position, Vec<Bytes>)>,
@@ -194,7 +201,7 @@ impl SteppedNode {
             cluster: settings.cluster,
             members: initial_members,
             begun: settings.begun,
-            diverged: settings.diverged,
+            tables_removed: settings.diverged,
             format_level_max: settings.format_level,
             config: (settings.limits)(raft_config(settings.seed, MemoryBudget::default())),
             loss_name: now.wall_ms.max(settings.last_loss + 1),
@@ -218,6 +225,8 @@ impl SteppedNode {
             durability: settings.durability,
             own_engine: crate::inspect::record(&settings.engine),
             restoring: None,
+            table_damage: None,
+            compare_pause: settings.compare_pause,
             log_keep_bytes: settings.log_keep_bytes,
             log_unpersisted_bytes: u64::MAX,
             metrics: Arc::default(),
@@ -242,6 +251,7 @@ impl SteppedNode {
             log_busy: false,
             tables_queue: VecDeque::new(),
             tables_busy: false,
+            tables_ended: false,
             queries: Vec::new(),
             staged: Vec::new(),
         })
@@ -382,7 +392,7 @@ impl SteppedNode {
         }
         self.core.flush(now, &mut self.actions);
         for action in std::mem::take(&mut self.actions) {
-            self.execute(action, &mut output);
+            self.execute(action, &mut output)?;
         }
         self.tables_queue.extend(self.workers.apply_jobs.try_iter());
         self.queries.extend(self.workers.queries.try_iter().flatten());
@@ -391,7 +401,7 @@ impl SteppedNode {
         Ok(output)
     }
 
-    fn execute(&mut self, action: Action, output: &mut FlushOutput) {
+    fn execute(&mut self, action: Action, output: &mut FlushOutput) -> Result<(), Halt> {
         if let Action::Log(AppendJob::Persist(persist)) = &action {
             output.appended.extend_from_slice(&persist.entries);
         }
@@ -399,14 +409,17 @@ impl SteppedNode {
             output.committed.extend(committed.iter().map(|committed| committed.entry.clone()));
         }
         match self.jobs.execute(action, &*self.frames) {
-            None => {}
+            None | Some(OwnerAction::DeleteDamagedTables) => {}
             Some(OwnerAction::SendSnapshot(request)) => output.snapshots.push(request),
             Some(OwnerAction::PrepareEngine(engine)) => output.engines.push(engine),
             Some(OwnerAction::ProbePeer(peer)) => output.probe = Some(peer),
             Some(OwnerAction::End(StopReason::Stopped)) => output.stopped = true,
             Some(OwnerAction::End(StopReason::Removed(at))) => output.removed_at = Some(at),
             Some(OwnerAction::End(StopReason::Diverged(found))) => output.diverged = Some(found),
+            Some(OwnerAction::End(StopReason::Damaged(what))) => output.damaged = Some(what),
+            Some(OwnerAction::End(StopReason::LastCopyDamaged(what))) => return Err(Halt::last_copy_damaged(&what)),
         }
+        Ok(())
     }
 
     fn install(&mut self, meta: SnapshotMeta) {
@@ -444,15 +457,30 @@ impl SteppedNode {
 
     /// Whether the apply worker has jobs.
     pub fn has_table_work(&self) -> bool {
-        self.tables_busy || !self.tables_queue.is_empty()
+        !self.tables_ended && (self.tables_busy || !self.tables_queue.is_empty())
     }
 
-    /// Lets the apply worker take all jobs and apply one batch.
+    /// Lets the apply worker take all jobs and apply one batch, and the content worker hash a slice.
     pub fn tables_step(&mut self) -> Result<(), Halt> {
-        for job in std::mem::take(&mut self.tables_queue) {
-            self.workers.apply.on_job(job)?;
+        let apply = &mut self.workers.apply;
+        let taken = std::mem::take(&mut self.tables_queue).into_iter().try_for_each(|job| apply.on_job(job));
+        let stepped = taken.and_then(|()| apply.step()).map(|is_busy| self.tables_busy = is_busy);
+        self.tables_ended |= stepped.is_err();
+        self.workers.content.step();
+        self.unless_damaged(stepped)
+    }
+
+    /// Checks the files of the tables, as the scrub worker does.
+    pub fn check_tables(&mut self) -> Result<(), Halt> {
+        self.unless_damaged(self.store.check_files(&mut |_| true).map_err(Halt::from))
+    }
+
+    /// Returns the error of a worker, except that damage in the tables is reported to the core.
+    fn unless_damaged(&self, result: Result<(), Halt>) -> Result<(), Halt> {
+        match result {
+            Err(halt) if halt.kind == HaltKind::DamagedTables => self.loop_sender.fail(halt),
+            other => return other,
         }
-        self.tables_busy = self.workers.apply.step()?;
         Ok(())
     }
 
@@ -463,8 +491,10 @@ impl SteppedNode {
 
     /// Runs all waiting reads on the latest state.
     pub fn queries_step(&mut self, now: Now) -> Result<(), Halt> {
-        self.workers.query.answer_all(std::mem::take(&mut self.queries), || now.mono_us)?;
-        self.workers.long_reads.iter_mut().try_for_each(|worker| worker.step(now.mono_us))
+        let Workers { query, long_reads, .. } = &mut self.workers;
+        let short = query.answer_all(std::mem::take(&mut self.queries), || now.mono_us);
+        let all = short.and_then(|()| long_reads.iter_mut().try_for_each(|worker| worker.step(now.mono_us)));
+        self.unless_damaged(all)
     }
 
     /// Answers the requests for changes that can be answered now.
@@ -485,7 +515,7 @@ impl SteppedNode {
             frames.push(frame);
             true
         };
-        snapshot::read_out(published.records(), take)?;
+        snapshot::read_out(self.loop_sender.reporting_damage(published.snapshot_records(self.id)), take)?;
         Ok((published.state.snapshot_meta(), frames))
     }
 

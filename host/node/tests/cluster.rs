@@ -22,6 +22,8 @@ mod heavy;
 mod reads;
 #[path = "cluster/sessions.rs"]
 mod sessions;
+#[path = "cluster/tables.rs"]
+mod tables;
 
 use harness::{TEST_TIMEOUT, TestCluster};
 use outboard_wire::client::Response;

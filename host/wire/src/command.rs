@@ -31,6 +31,9 @@ pub struct Digest(pub [u8; 32]);
 /// - Level 4: nodes compare the content of their tables, and an admin can step the log's time back.
 pub const FORMAT_LEVEL: u8 = 4;
 
+/// The format level from which nodes compare the content of their tables.
+pub const CONTENT_CHECK_LEVEL: u8 = 4;
+
 /// A command with the time at which the leader proposed it: the payload of one log entry.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
 pub struct TimestampedCommand<'a> {
@@ -141,6 +144,13 @@ pub enum Command<'a> {
     },
     /// Forgets an engine that is not in use.
     EngineRemove(Digest),
+    /// Lets each node hash a slice of its tables as of this entry. It changes nothing.
+    CheckContent {
+        /// The table in which the slice begins.
+        table: u64,
+        /// The key at which the slice begins.
+        key: Blob<'a>,
+    },
     /// Sets log time back. Sessions, watchers and tokens keep the time that they have left.
     StepTimeBack {
         /// The new log time, in milliseconds since 1970.
@@ -167,6 +177,7 @@ numbered!(Command<'a> {
     15 => EngineConvertStep { change },
     16 => EngineChangeEnd { change, keeps_new, reason },
     17 => EngineRemove(digest),
+    18 => CheckContent { table, key },
     19 => StepTimeBack { to_ms },
 });
 
@@ -201,8 +212,9 @@ impl Command<'_> {
             | Command::EngineConvert(_)
             | Command::EngineConvertStep { .. }
             | Command::EngineChangeEnd { .. }
-            | Command::StepTimeBack { .. }
-            | Command::EngineRemove(_) => None,
+            | Command::EngineRemove(_)
+            | Command::CheckContent { .. }
+            | Command::StepTimeBack { .. } => None,
         }
     }
 
@@ -215,6 +227,7 @@ impl Command<'_> {
             | Command::EngineChangeEnd { .. }
             | Command::EngineRemove(_) => 2,
             Command::Access(AccessCommand::MemberAddress { .. }) => 3,
+            Command::CheckContent { .. } => CONTENT_CHECK_LEVEL,
             Command::StepTimeBack { .. } => 4,
             Command::Engine(_)
             | Command::InitEngine(_)
@@ -417,6 +430,7 @@ impl TimestampedCommand<'_> {
             Command::SessionCommand { arguments, .. } => bytes(arguments) + 48,
             Command::Transaction { commands, .. } => commands.iter().map(|c| bytes(c) + 4).sum::<usize>() + 64,
             Command::Watch { keys, .. } => bytes(keys) + 32,
+            Command::CheckContent { key, .. } => key.0.len() + 32,
             Command::Unwatch { .. } | Command::SessionOpen { .. } | Command::SessionClose { .. } => 32,
             Command::InitEngine(_)
             | Command::EngineStage(_)

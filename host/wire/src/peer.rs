@@ -56,6 +56,20 @@ pub enum PeerMessage {
     Clock(ClockReading),
     /// The sender's program version. Sent on each new connection.
     Program(Program),
+    /// Takes the place of `StateHashes` from format level 4 on.
+    StateReport(StateReport),
+}
+
+/// What a node tells its peers about its state, so that they can compare theirs with it.
+#[derive(Clone, Eq, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub struct StateReport {
+    /// Recent values of the sender's hash chain.
+    pub chain: Vec<StateHash>,
+    /// The newest hashes of slices of the sender's tables.
+    pub content: Vec<StateHash>,
+    /// The node whose state the sender has copied with a snapshot, until all members have had the
+    /// same content as the copy.
+    pub copied_from: Option<u64>,
 }
 
 /// The clocks of a node, all read at the same moment.
@@ -137,6 +151,7 @@ impl PeerMessage {
             | PeerMessage::ForwardReply { .. }
             | PeerMessage::ReadLocally { .. }
             | PeerMessage::StateHashes(_)
+            | PeerMessage::StateReport(_)
             | PeerMessage::DiskSpace(_)
             | PeerMessage::Clock(_)
             | PeerMessage::Program(_) => Vec::new(),
@@ -153,6 +168,7 @@ impl PeerMessage {
             }
             PeerMessage::ReadLocally { .. } => 32,
             PeerMessage::StateHashes(marks) => marks.len() * 40 + 8,
+            PeerMessage::StateReport(report) => (report.chain.len() + report.content.len()) * 40 + 16,
             PeerMessage::DiskSpace(_) => 32,
             PeerMessage::Clock(_) | PeerMessage::Program(_) => 40,
         }
@@ -187,6 +203,7 @@ impl PeerMessage {
             }
             Frame::Clock(reading) => PeerMessage::Clock(reading),
             Frame::Program(program) => PeerMessage::Program(program),
+            Frame::StateReport(report) => PeerMessage::StateReport(report),
         })
     }
 }
@@ -221,6 +238,7 @@ enum Frame<'a> {
     },
     Clock(ClockReading),
     Program(Program),
+    StateReport(StateReport),
 }
 
 impl<'a> From<&'a PeerMessage> for Frame<'a> {
@@ -242,6 +260,7 @@ impl<'a> From<&'a PeerMessage> for Frame<'a> {
             }
             PeerMessage::Clock(reading) => Frame::Clock(*reading),
             PeerMessage::Program(program) => Frame::Program(program.clone()),
+            PeerMessage::StateReport(report) => Frame::StateReport(report.clone()),
         }
     }
 }

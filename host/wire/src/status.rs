@@ -64,7 +64,7 @@ pub struct NodeStatus {
     /// Whether the node has lost data that its peers have not restored yet. Its acknowledgements do
     /// not count until then.
     pub suspended: bool,
-    /// Damage in the log that was found while the node was running and is not repaired yet.
+    /// Damage in the log or in the tables that the node has found and not repaired yet.
     pub damage: Option<String>,
     /// The node's wall clock when it responded, in milliseconds since 1970.
     pub wall_ms: u64,

@@ -82,6 +82,7 @@ fn entries_are_stored_as_fixed_bytes() {
     check("step-time-back", Command::StepTimeBack { to_ms: 1_700_000_000_000 });
     check("full-disks", Command::FullDisks { nodes: vec![2, 3] });
     check("format-level", Command::FormatLevel(2));
+    check("check-content", Command::CheckContent { table: 1 << 32, key: Blob(b"k") });
 }
 
 #[test]

@@ -16,7 +16,7 @@ use outboard_wire::client::{
 use outboard_wire::command::{
     Command, Conversion, Digest, EngineReadiness, EngineRecord, Layout, Owner, TimestampedCommand, Upgrade,
 };
-use outboard_wire::peer::{ClockReading, ForwardOutcome, PeerMessage, Program};
+use outboard_wire::peer::{ClockReading, ForwardOutcome, PeerMessage, Program, StateReport};
 use outboard_wire::status::{DiskSpace, StateHash};
 use outboard_wire::{Blob, FORMAT_LEVEL};
 use std::sync::Arc;
@@ -70,6 +70,7 @@ fn peer() -> Vec<Sample> {
     let response = Bytes::from_static(b"answer");
     let reply = PeerMessage::ForwardReply { ticket: 3, outcome, response };
     let state_hash = |index| StateHash { index, hash: [index as u8; 32] };
+    let state_report = StateReport { chain: vec![state_hash(2)], content: vec![state_hash(1)], copied_from: Some(3) };
     vec![
         ("append", consensus(append)),
         ("vote", consensus(Message::Vote { last: Position::new(70_000, 299), transfer: true })),
@@ -88,6 +89,7 @@ fn peer() -> Vec<Sample> {
         ("forward-reply", reply.encode()),
         ("program", PeerMessage::Program(Program { version: "0.1.0".into(), format_level: 1 }).encode()),
         ("read-locally", PeerMessage::ReadLocally { ticket: 3, index: Index(7), time_ms: 1 }.encode()),
+        ("state-report", PeerMessage::StateReport(state_report).encode()),
         ("pulse", PeerMessage::StateHashes(vec![state_hash(1), state_hash(2)]).encode()),
         ("disk", PeerMessage::DiskSpace(DiskSpace { total: 1 << 40, free: 1 << 30, reserve: 1 << 34 }).encode()),
         ("clock", PeerMessage::Clock(ClockReading { wall_ms: 1 << 40, mono_us: 5, log_us: Some(1 << 50) }).encode()),
@@ -163,6 +165,7 @@ fn entry() -> Vec<Sample> {
         ("enrol", stamped(Command::Access(AccessCommand::Enrol(enrolment)))),
         ("close", stamped(Command::SessionClose { session: 7, owner: Owner::Node(2) })),
         ("full-disks", stamped(Command::FullDisks { nodes: vec![2, 3] })),
+        ("check-content", stamped(Command::CheckContent { table: 1 << 32, key: Blob(b"k") })),
         ("format-level", stamped(Command::FormatLevel(2))),
     ]
 }

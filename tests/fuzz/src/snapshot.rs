@@ -129,6 +129,7 @@ fn node() -> SteppedNode {
         cluster: 1,
         begun: false,
         diverged: false,
+        compare_pause: std::time::Duration::MAX,
         last_loss: 0,
         seed: 1,
         limits: |config| config,

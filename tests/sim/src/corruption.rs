@@ -1,12 +1,13 @@
 //! Silently changes a value in the tables of one node. The node must detect that its state differs
 //! from the others', discard its tables and install a snapshot, whatever other faults occur.
 //!
-//! A leader may have sent its wrong state to another node in a snapshot. If no majority of the
-//! voters then has the same state, no node discards its own, and the operator must decide.
+//! A leader may have sent its wrong state to another node in a snapshot. A node with the right state
+//! must keep it all the same. If no majority of the voters has reached the same state independently,
+//! the operator must decide.
 //!
 //! Until the difference is detected, responses from the wrong state are not linearizable. So the
-//! fault only changes a counter that no client uses. The operator increments it until all nodes
-//! agree on it, because a difference only shows when a command reads or writes the value.
+//! fault only changes a counter that no client uses. In half of the cases, the operator increments
+//! it, so that the hash chains differ. In the others, only the hashes of the content can show it.
 
 use crate::checks::{Checked, violation};
 use crate::clients::{Purpose, command};
@@ -16,17 +17,19 @@ use crate::plan::{Fault, MILLI, SECOND};
 use crate::simulation::{Simulation, Step};
 use crate::store::SimStore;
 use outboard_raft::NodeId;
+use outboard_store::Table;
 use outboard_wire::access::MemberChange;
 use outboard_wire::client::{AdminRequest, Consistency, RequestBody};
 use outboard_wire::status::{Divergence, DivergenceStage};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Key of the counter.
 const KEY: &str = "counter";
 /// New value of a changed counter, which no counter reaches by itself.
 const CHANGED: &str = "9000000";
+/// A record that marks a wrong state, and travels with it in snapshots. No node reads its table.
+const MARK: (Table, &[u8]) = (Table::control(1_000), b"wrong");
 
 impl Simulation<'_> {
     /// Changes the counter in the tables of this node. Returns false if the cluster could not
@@ -44,7 +47,10 @@ impl Simulation<'_> {
         };
         self.trace.line(self.now, || format!("a value in the tables of n{} is corrupted", number + 1));
         store.change_silently(table, &key, [&value[..1], CHANGED.as_bytes()].concat());
-        self.plan_in(MILLI, Step::Count);
+        store.change_silently(MARK.0, MARK.1, Vec::new());
+        if self.fault_random(Fault::SilentCorruption).percent(50) {
+            self.plan_in(MILLI, Step::Count);
+        }
         true
     }
 
@@ -82,22 +88,21 @@ impl Simulation<'_> {
         if self.figures.of(Fault::SilentCorruption) == 0 {
             return violation("isolation", format!("{id} discards tables that are not corrupted: {found:?}"));
         }
+        // If members were removed, the wrong state may be the only one that the voters have left.
+        let is_marked = |node: &SimNode| node.store.intact_view().get(MARK.0, MARK.1).is_ok_and(|mark| mark.is_some());
+        let founders: BTreeSet<NodeId> = (1..=self.plan.nodes).map(NodeId).collect();
+        if !is_marked(&self.nodes[number]) && founders.len() > 1 && founders.is_subset(&self.checks.membership().voters)
+        {
+            return violation("isolation", format!("{id} discards the right state: {found:?}"));
+        }
         self.trace.line(self.now, || format!("{id} discards its tables: {found:?}"));
         self.figures.restored += 1;
-        self.end_process(number);
-        let plan = self.plan;
-        let node = &mut self.nodes[number];
-        node.store = Arc::new(SimStore::new(plan.mutation.filter(|_| number == 0)));
-        node.past.clear();
-        node.diverged = true;
-        node.lost = true;
-        let after = self.streams.times.scale(10 * MILLI, SECOND);
-        self.plan_in(after, Step::Start { node: number });
+        self.restart_without_tables(number);
         Ok(())
     }
 
     /// After the faults have ended: if the nodes report that no majority of the voters has the same
-    /// state, removes one voter after another until there is a majority.
+    /// state, removes one member after another until there is a majority.
     pub(crate) fn decide_on_states(&mut self) {
         if self.figures.of(Fault::SilentCorruption) == 0 {
             return;
@@ -112,7 +117,7 @@ impl Simulation<'_> {
 
     /// As `outboard explain OB8002` recommends, the operator waits for a voter that is down,
     /// because it may complete a majority. A voter that never comes back is removed first, then one
-    /// that does not have the most frequent state.
+    /// that does not have the most frequent state, then a learner that differs from all voters.
     fn voter_to_remove(&self) -> Option<NodeId> {
         let [membership] = self.checks.possible_memberships()[..] else { return None };
         let voters = &membership.voters;
@@ -120,16 +125,22 @@ impl Simulation<'_> {
         let mut states = BTreeMap::<_, Vec<NodeId>>::new();
         let mut is_undecided = false;
         for voter in voters.iter().filter(|voter| !is_gone(voter)) {
-            let status = self.nodes[voter.0 as usize - 1].live.as_ref()?.status();
+            let node = &self.nodes[voter.0 as usize - 1];
+            let status = node.live.as_ref()?.status();
             is_undecided |= status.diverged.is_some_and(|found| found.stage == DivergenceStage::Undecided);
             let newest = status.state_hashes.first()?;
-            states.entry((newest.index, newest.hash)).or_default().push(*voter);
+            states.entry((newest.index, newest.hash, is_changed(&node.store))).or_default().push(*voter);
         }
         // Hashes are only comparable at the same index.
         let are_comparable = states.first_key_value()?.0.0 == states.last_key_value()?.0.0;
         let most = states.values().max_by_key(|nodes| (nodes.len(), Reverse(nodes[0])))?;
-        if !is_undecided || !are_comparable || 2 * most.len() > voters.len() {
-            return None;
+        if !is_undecided || !are_comparable {
+            let is_undecided = |learner: &&NodeId| {
+                let live = self.nodes.get(learner.0 as usize - 1).and_then(|node| node.live.as_ref());
+                live.and_then(|live| live.status().diverged)
+                    .is_some_and(|found| found.stage == DivergenceStage::Undecided)
+            };
+            return membership.learners.iter().find(is_undecided).copied().filter(|_| states.len() == 1);
         }
         let differs = |voter: &&NodeId| !most.contains(voter);
         voters.iter().find(is_gone).or_else(|| voters.iter().find(differs)).copied()

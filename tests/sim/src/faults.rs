@@ -134,6 +134,7 @@ impl Simulation<'_> {
             Fault::Wipe => return Ok(self.wipe(node)),
             Fault::Emptied => return self.empty(node),
             Fault::SilentCorruption => return Ok(self.corrupt(node)),
+            Fault::TableDamage => return Ok(self.damage_tables(node)),
             Fault::Upgrade => self.push_engine(),
             Fault::Transfer => self.transfer(),
             Fault::Loss

@@ -126,7 +126,7 @@ impl Simulation<'_> {
         let mut places = Vec::new();
         for number in members {
             let node = &self.nodes[*number];
-            let Some(live) = &node.live else { return Ok(false) };
+            let Some(live) = node.live.as_ref().filter(|_| !node.store.is_damaged()) else { return Ok(false) };
             let status = live.status();
             match status.diverged {
                 Some(found) if self.figures.of(Fault::SilentCorruption) == 0 => {

@@ -52,4 +52,5 @@ pub mod shrink;
 pub mod simulation;
 mod steps;
 pub mod store;
+mod table_damage;
 pub mod trace;

@@ -8,6 +8,7 @@ use crate::mutation::Mutation;
 use crate::node::{Damage, Input, Misdirecting};
 use crate::plan::{Fault, MILLI, SECOND};
 use crate::simulation::{Simulation, Step};
+use crate::store::SimStore;
 use outboard_node::stepped::{Settings, SteppedNode};
 use outboard_node::{Durability, Halt, HaltKind, StartError};
 use outboard_raft::{Config, NodeId};
@@ -16,6 +17,7 @@ use outboard_wire::command::Digest;
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Cluster ID. All simulations share it.
 const CLUSTER: u128 = 0x5eed;
@@ -41,6 +43,7 @@ impl Simulation<'_> {
         self.trace.note(&[1, self.now, number as u64, u64::from(opened.is_ok())]);
         match opened {
             Ok(live) => self.on_started(number, live),
+            Err(StartError::DamagedTables(what)) => self.on_damage_found(number, &what),
             Err(error) => self.on_start_refused(number, error),
         }
     }
@@ -82,6 +85,7 @@ impl Simulation<'_> {
             cluster: CLUSTER,
             begun: node.begun,
             diverged: node.diverged,
+            compare_pause: Duration::from_micros(self.plan.compare_us),
             last_loss: node.last_loss,
             seed: self.plan.seed.wrapping_mul(0x9e37_79b9).wrapping_add(node.epoch << 8 | node.id.0),
             limits: if self.plan.narrow { narrow } else { |config| config },
@@ -195,7 +199,7 @@ impl Simulation<'_> {
                 [Fault::FailedSync, Fault::FailedPersist].iter().any(|fault| self.plan.rate(*fault).is_some())
             }
             HaltKind::Corruption => node.damage.is_some() || node.misdirecting == Misdirecting::Landed,
-            HaltKind::Machine | HaltKind::NewerFormat | HaltKind::Removed => false,
+            HaltKind::DamagedTables | HaltKind::Machine | HaltKind::NewerFormat | HaltKind::Removed => false,
         };
         if !explained {
             return violation("halts", format!("{} halts although no fault explains it: {}", node.id, halt.reason));
@@ -206,6 +210,19 @@ impl Simulation<'_> {
         let after = self.streams.times.scale(10 * MILLI, 3 * SECOND);
         self.plan_in(after, Step::Start { node: number });
         Ok(())
+    }
+
+    /// Restarts a node with empty tables, which a snapshot has to fill.
+    pub(crate) fn restart_without_tables(&mut self, number: usize) {
+        self.end_process(number);
+        let plan = self.plan;
+        let node = &mut self.nodes[number];
+        node.store = Arc::new(SimStore::new(plan.mutation.filter(|_| number == 0)));
+        node.past.clear();
+        node.diverged = true;
+        node.lost = true;
+        let after = self.streams.times.scale(10 * MILLI, SECOND);
+        self.plan_in(after, Step::Start { node: number });
     }
 
     /// Ends the process; its disks keep everything that was written.

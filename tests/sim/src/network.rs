@@ -121,6 +121,7 @@ impl Simulation<'_> {
             | PeerMessage::ForwardReply { .. }
             | PeerMessage::ReadLocally { .. }
             | PeerMessage::StateHashes(_)
+            | PeerMessage::StateReport(_)
             | PeerMessage::DiskSpace(_)
             | PeerMessage::Clock(_)
             | PeerMessage::Program(_) => Ok(()),
@@ -262,6 +263,8 @@ impl Simulation<'_> {
         let Some(live) = &self.nodes[from].live else { return Ok(()) };
         let (meta, frames) = match live.snapshot() {
             Ok(snapshot) => snapshot,
+            // The node replaces its tables, and another leader sends the snapshot.
+            Err(_) if self.nodes[from].store.was_damaged() => return Ok(()),
             Err(error) => return violation("snapshots", error.to_string()),
         };
         let at = meta.position;

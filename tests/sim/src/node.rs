@@ -76,7 +76,7 @@ pub(crate) struct SimNode {
     pub(crate) misdirecting: Misdirecting,
     /// The node had lost data at its last start.
     pub(crate) lost: bool,
-    /// The node has discarded wrong tables and has not installed a snapshot yet.
+    /// The node has removed wrong or damaged tables and has not installed a snapshot yet.
     pub(crate) diverged: bool,
     /// The node refused to start and stays down until the faults have ended.
     pub(crate) refused: bool,
@@ -166,13 +166,18 @@ impl SimNode {
 
     /// Returns whether the node's disks lack durable data, or may turn out to.
     pub(crate) fn is_missing_data(&self) -> bool {
-        self.damage.is_some() || self.is_suspended() || self.misdirecting != Misdirecting::No || self.is_removed
+        self.damage.is_some()
+            || self.store.was_damaged()
+            || self.is_suspended()
+            || self.misdirecting != Misdirecting::No
+            || self.is_removed
     }
 
     /// Returns whether the disks have no pending fault that must not be combined with another.
     pub(crate) fn is_sound(&self) -> bool {
         self.live.is_some()
             && self.damage.is_none()
+            && !self.store.was_damaged()
             && !self.is_suspended()
             && self.misdirecting == Misdirecting::No
             && !self.loses_power

@@ -80,11 +80,13 @@ pub enum Fault {
     Sleep,
     /// Changes a value in the tables of a node without an invalid checksum.
     SilentCorruption,
+    /// Damages the files of the tables of a node, so that reading them fails.
+    TableDamage,
 }
 
 impl Fault {
     /// All faults.
-    pub const ALL: [Fault; 33] = [
+    pub const ALL: [Fault; 34] = [
         Fault::Loss,
         Fault::Duplication,
         Fault::Reordering,
@@ -118,6 +120,7 @@ impl Fault {
         Fault::ClockPace,
         Fault::Sleep,
         Fault::SilentCorruption,
+        Fault::TableDamage,
     ];
 
     /// Returns the name on the command line and in the report.
@@ -156,6 +159,7 @@ impl Fault {
             Fault::ClockPace => "clock-pace",
             Fault::Sleep => "sleep",
             Fault::SilentCorruption => "silent-corruption",
+            Fault::TableDamage => "table-damage",
         }
     }
 
@@ -219,6 +223,8 @@ pub struct Plan {
     pub tables_us: (u64, u64),
     /// Interval at which the tables are persisted, in microseconds.
     pub persist_us: u64,
+    /// Pause between two comparisons of the content of the tables, in microseconds.
+    pub compare_us: u64,
     /// Size of a log segment, in bytes.
     pub segment_bytes: u64,
     /// Size of the log that is kept although the tables are durable, in bytes.
@@ -262,6 +268,7 @@ impl Plan {
             sync_us: (sync_low, sync_low * random.between(1, 6)),
             tables_us: (tables_low, tables_low * random.between(1, 6)),
             persist_us: random.scale(100 * MILLI, 5 * SECOND),
+            compare_us: Random::of(seed, "compare").scale(300 * MILLI, 5 * SECOND),
             segment_bytes: random.scale(1 << 10, 64 << 10),
             log_keep_bytes: if random.percent(65) { random.scale(1, 16 << 10) } else { 1 << 30 },
             narrow: random.percent(40),

@@ -68,6 +68,8 @@ pub struct Figures {
     pub snapshots: u64,
     /// Nodes that discarded a wrong state.
     pub restored: u64,
+    /// Nodes that set damaged tables aside.
+    pub set_aside: u64,
     /// Damaged logs that a start detected.
     pub damage_reported: u64,
     /// Damage that affected no data that was still needed.
@@ -125,6 +127,7 @@ impl Figures {
             removal_notices,
             snapshots,
             restored,
+            set_aside,
             damage_reported,
             damage_harmless,
             healed_us,
@@ -153,6 +156,7 @@ impl Figures {
         self.removal_notices += removal_notices;
         self.snapshots += snapshots;
         self.restored += restored;
+        self.set_aside += set_aside;
         self.damage_reported += damage_reported;
         self.damage_harmless += damage_harmless;
         self.healed_us += healed_us;
@@ -177,8 +181,8 @@ impl fmt::Display for Figures {
         writeln!(f, "{} frames sent, {} frames blocked", self.frames, self.frames_blocked)?;
         write!(f, "{} elected leaders, {} leadership transfers, ", self.terms, self.transfers)?;
         writeln!(f, "{} engine upgrades, {} snapshots", self.upgrades, self.snapshots)?;
-        write!(f, "{} wrong states replaced, {} damaged logs detected, ", self.restored, self.damage_reported)?;
-        writeln!(f, "{} logs with harmless damage", self.damage_harmless)?;
+        write!(f, "{} wrong states replaced, {} damaged tables set aside, ", self.restored, self.set_aside)?;
+        writeln!(f, "{} damaged logs detected, {} with harmless damage", self.damage_reported, self.damage_harmless)?;
         write!(f, "{} nodes joined, {} nodes notified of their removal, ", self.joined, self.removal_notices)?;
         writeln!(f, "{} membership changes, {} refused changes", self.changes, self.changes_refused)?;
         let mean = self.healed_us as f64 / 1e6 / self.schedules.max(1) as f64;

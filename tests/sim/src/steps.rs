@@ -9,7 +9,6 @@ use crate::plan::{Fault, MILLI, SECOND};
 use crate::simulation::{Simulation, Step};
 use outboard_node::Halt;
 use outboard_raft::{NodeId, Payload};
-use outboard_store::Store;
 
 /// Time after its timeout at which a request without a response violates an invariant, in
 /// microseconds.
@@ -96,6 +95,9 @@ impl Simulation<'_> {
         }
         if let Some(found) = output.diverged {
             return self.on_diverged(number, &found);
+        }
+        if let Some(what) = output.damaged {
+            return self.on_damage_found(number, &what);
         }
         if let Some(at) = output.removed_at {
             return self.on_left(number, at);
@@ -204,7 +206,8 @@ impl Simulation<'_> {
             return violation("responses", format!("{} did not respond to a request in time", self.nodes[number].id));
         }
         for (ticket, response) in responses {
-            if response.is_none() {
+            // A worker that finds damage ends, and its requests end like those of a lost connection.
+            if response.is_none() && !self.nodes[number].store.was_damaged() {
                 return violation("responses", format!("{} dropped a request", self.nodes[number].id));
             }
             self.send_response(ticket, response);
@@ -220,7 +223,7 @@ impl Simulation<'_> {
             Some(_) | None => return,
         };
         let node = &mut self.nodes[number];
-        node.past.push_back((node.disk.memory().fork(), node.store.view()));
+        node.past.push_back((node.disk.memory().fork(), node.store.intact_view()));
         if node.past.len() > kept {
             node.past.pop_front();
         }
@@ -317,8 +320,8 @@ impl Simulation<'_> {
 
     pub(crate) fn on_persist(&mut self, number: usize, epoch: u64) -> Checked {
         let Some(live) = self.nodes[number].of_epoch(epoch) else { return Ok(()) };
-        if let Err(error) = live.persist() {
-            return self.on_halt(number, Halt::from(error));
+        if let Err(halt) = live.persist().map_err(Halt::from).and_then(|()| live.check_tables()) {
+            return self.on_halt(number, halt);
         }
         self.trace.note(&[8, self.now, number as u64]);
         let after = self.plan.persist_us + self.streams.times.below(100 * MILLI);

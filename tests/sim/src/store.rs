@@ -4,6 +4,7 @@
 
 use crate::mutation::Mutation;
 use crate::random::Random;
+use crate::table_damage::{DamagedView, damage};
 use bytes::Bytes;
 use outboard_store::{Batch, MemoryStore, Store, StoreError, Table, View};
 use std::collections::VecDeque;
@@ -22,6 +23,10 @@ pub struct SimStore {
 
 struct Disk {
     fails: bool,
+    /// The first table that cannot be read.
+    damaged_from: Option<Table>,
+    /// Whether they were ever damaged. A view from before a snapshot may still be in use.
+    was_damaged: bool,
     durable: Arc<dyn View>,
     /// States after the durable one, in ascending order.
     later: VecDeque<Arc<dyn View>>,
@@ -34,7 +39,13 @@ impl SimStore {
     }
 
     fn over(tables: MemoryStore, mutation: Option<Mutation>) -> SimStore {
-        let disk = Mutex::new(Disk { fails: false, durable: tables.view(), later: VecDeque::new() });
+        let disk = Mutex::new(Disk {
+            fails: false,
+            damaged_from: None,
+            was_damaged: false,
+            durable: tables.view(),
+            later: VecDeque::new(),
+        });
         SimStore { tables, disk, mutation }
     }
 
@@ -42,10 +53,11 @@ impl SimStore {
     pub fn after_power_loss(&self, random: &mut Random) -> SimStore {
         let disk = self.disk();
         let survived = match random.below(disk.later.len() as u64 + 2) {
-            0 | 1 => &disk.durable,
-            version => &disk.later[version as usize - 2],
+            0 | 1 => disk.durable.clone(),
+            version => disk.later[version as usize - 2].clone(),
         };
-        self.restored_to(survived)
+        drop(disk);
+        self.restored_to(&survived)
     }
 
     /// Returns the tables as recovery finds them after the process has ended.
@@ -58,7 +70,33 @@ impl SimStore {
     pub fn restored_to(&self, view: &Arc<dyn View>) -> SimStore {
         let tables = MemoryStore::new();
         tables.install(view.applied(), &mut view.clone().records()).expect("the records of a view are sorted");
-        SimStore::over(tables, self.mutation)
+        let restored = SimStore::over(tables, self.mutation);
+        if let Some(first) = self.disk().damaged_from {
+            restored.damage_from(first);
+        }
+        restored
+    }
+
+    /// Returns a view that can read everything, whatever is damaged.
+    pub fn intact_view(&self) -> Arc<dyn View> {
+        self.tables.view()
+    }
+
+    /// Makes the tables from `first` on unreadable for all later views, until a snapshot is
+    /// installed.
+    pub fn damage_from(&self, first: Table) {
+        let mut disk = self.disk();
+        (disk.damaged_from, disk.was_damaged) = (Some(first), true);
+    }
+
+    /// Returns whether tables are unreadable.
+    pub fn is_damaged(&self) -> bool {
+        self.disk().damaged_from.is_some()
+    }
+
+    /// Returns whether tables have been unreadable since this store was opened.
+    pub fn was_damaged(&self) -> bool {
+        self.disk().was_damaged
     }
 
     /// Returns all records that the engine has written.
@@ -89,7 +127,13 @@ impl SimStore {
 
 impl Store for SimStore {
     fn view(&self) -> Arc<dyn View> {
-        self.tables.view()
+        let intact = self.tables.view();
+        let Some(first) = self.disk().damaged_from else { return intact };
+        Arc::new(DamagedView { intact, first })
+    }
+
+    fn check_files(&self, _: &mut dyn FnMut(u64) -> bool) -> Result<(), StoreError> {
+        if self.is_damaged() { Err(damage()) } else { Ok(()) }
     }
 
     fn commit(&self, mut batch: Batch) -> Result<(), StoreError> {
@@ -136,6 +180,7 @@ impl Store for SimStore {
     ) -> Result<(), StoreError> {
         self.tables.install(applied, records)?;
         let mut disk = self.disk();
+        disk.damaged_from = None;
         disk.durable = self.tables.view();
         disk.later.clear();
         Ok(())

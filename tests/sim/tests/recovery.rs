@@ -30,6 +30,7 @@ impl SingleNode {
             cluster: 7,
             begun: false,
             diverged: false,
+            compare_pause: std::time::Duration::MAX,
             last_loss: 0,
             seed: 1,
             limits: |config| config,
@@ -148,7 +149,7 @@ fn n4_a_log_that_begins_after_the_tables_is_rejected_and_not_changed() {
     let log = past.old_log.fork();
     drop(SingleNode::open(&log, &tables(&past.new_tables)).unwrap());
     let error = SingleNode::open(&log.fork(), &tables(&past.old_tables)).map(|_| ()).unwrap_err();
-    assert!(matches!(error, StartError::Corrupt(_)), "{error}");
+    assert!(matches!(error, StartError::DamagedTables(_)), "{error}");
     assert!(error.to_string().contains("older than the log"), "{error}");
     assert_recovers(&log, &tables(&past.new_tables));
 }

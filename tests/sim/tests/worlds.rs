@@ -40,6 +40,7 @@ fn a_fixed_set_of_seeds_violates_no_invariant() {
         "too few membership changes: {figures}"
     );
     assert!(figures.of(Fault::Wipe) > 5, "too few lost disks: {figures}");
+    assert!(figures.set_aside > 5 && figures.restored > 2, "too few repaired tables: {figures}");
 }
 
 #[test]

@@ -158,7 +158,7 @@ fn problems(status: &ClusterStatus) -> Vec<String> {
             lines.push(format!("{name} lost data; its acknowledgements do not count until peers restore it"));
         }
         if let Some(damage) = &node.damage {
-            lines.push(format!("{name} is repairing its log: {damage}"));
+            lines.push(format!("{name} is repairing its data: {damage}"));
         }
     }
     lines

@@ -25,8 +25,8 @@ use outboard_wire::limits::{CLIENTS_MAX, TOKEN_KEPT_MS, TOKEN_TTL_MS_MAX, TOKEN_
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-const TOKENS: Table = Table::control(6);
-const CLIENTS: Table = Table::control(7);
+pub(super) const TOKENS: Table = Table::control(6);
+pub(super) const CLIENTS: Table = Table::control(7);
 /// Name of the client that every cluster starts with.
 pub(crate) const ADMIN: &str = "admin";
 

@@ -16,7 +16,7 @@ use outboard_wire::limits::{ADDRESS_BYTES_MAX, MEMBERS_MAX, NAME_BYTES_MAX, NODE
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-const MEMBERS: Table = Table::control(5);
+pub(super) const MEMBERS: Table = Table::control(5);
 /// Key of the next node number.
 const NEXT: &[u8] = b"next";
 

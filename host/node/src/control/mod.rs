@@ -5,6 +5,7 @@
 //! | table | key | value |
 //! | --- | --- | --- |
 //! | 0 | `head` | [`AppliedState`]: position, time, chain, membership, engine, and so on |
+//! | 0 | `copied-from` | the source of the last snapshot, on this node only ([`origin`]) |
 //! | 1 | digest | `EngineRecord` of a staged engine |
 //! | 2 | digest, node (8 bytes, big-endian) | `EngineReadiness` |
 //! | 3 | session (8 bytes, big-endian) | session: owner, last use, settled sequence, replies |
@@ -34,6 +35,7 @@
 mod access;
 mod applied_state;
 mod chain;
+pub(crate) mod content;
 mod directory;
 mod engine_changes;
 #[cfg(test)]
@@ -41,6 +43,7 @@ mod formats;
 mod full_disks;
 mod leases;
 pub(crate) mod level_zero;
+pub(crate) mod origin;
 mod sessions;
 mod state_hashes;
 mod upgrade;
@@ -90,6 +93,8 @@ pub(crate) struct Control {
     /// The format level of the cluster.
     pub(crate) format_level: u8,
     pub(crate) changes: EngineChanges,
+    /// The [`origin`] of the tables when they were opened or installed.
+    pub(crate) copied_from: Option<NodeId>,
 }
 
 impl Control {
@@ -108,6 +113,7 @@ impl Control {
             full_disks: applied_state.full_disks.clone(),
             format_level: applied_state.format_level,
             changes: EngineChanges::load(view)?,
+            copied_from: origin::load(view)?,
             ..Control::default()
         };
         for (_, value) in read_all(view, ENGINES)? {

@@ -10,6 +10,8 @@
 //! between the last equal and the first different index that it knows, until there are none left in
 //! between. The result is exact for recent entries. For older ones it is accurate to a multiple of
 //! 256.
+//!
+//! A second instance compares the hashes of the content (`content.rs`) in the same way.
 
 use outboard_raft::{Membership, NodeId};
 use outboard_wire::limits::{STATE_HASHES_KEPT_MAX, STATE_HASHES_RECENT_MAX};
@@ -45,6 +47,8 @@ pub(crate) struct StateHashes {
 struct Peer {
     /// The hashes of the peer's last message.
     reported: Vec<StateHash>,
+    /// The node whose state the peer has copied, unless the copy was confirmed (`origin.rs`).
+    copied_from: Option<NodeId>,
     /// The last index with equal hashes; 0 if there is none.
     equal_at: u64,
     /// The first index with different hashes.
@@ -67,7 +71,8 @@ pub(crate) struct Difference {
 pub(crate) enum Comparison {
     /// No peer has a different state, or a majority has the same state as this node.
     Equal,
-    /// A majority of the voters has the same state, and this node has a different one.
+    /// A majority of the voters has the same state, and this node has a different one. Their states
+    /// are not all copies of one.
     Minority(Difference),
     /// There are different states, and no majority is known to have the same one.
     NoMajority(Difference),
@@ -97,11 +102,17 @@ impl StateHashes {
 
     /// Compares a peer's hashes with those of this node. Returns the response to the peer, if there
     /// is one: hashes that narrow down the first difference.
-    pub(crate) fn on_peer(&mut self, node: NodeId, mut reported: Vec<StateHash>) -> Option<Vec<StateHash>> {
+    pub(crate) fn on_peer(
+        &mut self,
+        node: NodeId,
+        mut reported: Vec<StateHash>,
+        copied_from: Option<NodeId>,
+    ) -> Option<Vec<StateHash>> {
         reported.truncate(PEER_HASHES_MAX);
         reported.sort_unstable_by_key(|hash| hash.index);
         let before = self.difference(node);
-        self.peers.entry(node).or_default().reported = reported;
+        let peer = self.peers.entry(node).or_default();
+        (peer.reported, peer.copied_from) = (reported, copied_from);
         self.compare(node);
         let found = self.difference(node).filter(|found| Some(*found) != before)?;
         (found.differs_at - found.equal_at > 1).then(|| self.between(found.equal_at, found.differs_at))
@@ -136,6 +147,24 @@ impl StateHashes {
         differs_at.map(|differs_at| Difference { with: node, equal_at: *equal_at, differs_at })
     }
 
+    /// Whether the last message of a peer had this hash.
+    pub(crate) fn has_reported(&self, node: NodeId, hash: StateHash) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.reported.contains(&hash))
+    }
+
+    /// Whether the state of a peer is a copy that is not confirmed yet.
+    pub(crate) fn is_copy(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.copied_from.is_some())
+    }
+
+    /// Whether the nodes with this hash have reached it independently, so that it cannot be the
+    /// fault of one node that snapshots have spread. The only voter needs no second witness.
+    fn is_independent(&self, hash: StateHash, membership: &Membership) -> bool {
+        let witnesses = self.peers.iter().filter(|(_, peer)| peer.reported.contains(&hash));
+        let sources: BTreeSet<NodeId> = witnesses.map(|(node, peer)| peer.copied_from.unwrap_or(*node)).collect();
+        sources.len() > 1 || membership.voters.union(&membership.outgoing).count() == 1
+    }
+
     /// Compares the state of this node with that of a majority of the voters.
     pub(crate) fn assess(&self, own: NodeId, membership: &Membership) -> Comparison {
         let differences = || self.peers.keys().filter_map(|node| self.difference(*node));
@@ -163,7 +192,9 @@ impl StateHashes {
             }
             // Only hashes that differ from this node's count: before the first difference, all are
             // equal.
-            let is_right = |hash| hash != ours.hash && is_majority(hash);
+            let is_right = |hash| {
+                hash != ours.hash && is_majority(hash) && self.is_independent(StateHash { index, hash }, membership)
+            };
             let majority = differences().find(|found| hash_of(found.with).is_some_and(is_right));
             if let Some(found) = majority {
                 return Comparison::Minority(found);
@@ -238,8 +269,8 @@ mod tests {
             if to_diverged.is_none() && to_right.is_none() {
                 return;
             }
-            let from_diverged = to_diverged.and_then(|reported| diverged.on_peer(RIGHT, reported));
-            to_diverged = to_right.and_then(|reported| right.on_peer(DIVERGED, reported));
+            let from_diverged = to_diverged.and_then(|reported| diverged.on_peer(RIGHT, reported, None));
+            to_diverged = to_right.and_then(|reported| right.on_peer(DIVERGED, reported, None));
             to_right = from_diverged;
         }
         panic!("the search does not end");
@@ -289,7 +320,7 @@ mod tests {
             let id = |at: usize| NodeId(at as u64 + 1);
             for from in others {
                 let reported = nodes[*from].for_peers();
-                nodes[at].on_peer(id(*from), reported);
+                nodes[at].on_peer(id(*from), reported, None);
             }
             nodes[at].assess(id(at), voters)
         }
@@ -315,6 +346,22 @@ mod tests {
         for at in 0..3 {
             let others: Vec<usize> = (0..3).filter(|other| *other != at).collect();
             assert!(matches!(assess(&mut nodes, at, &others, &voters()), Comparison::NoMajority(_)), "n{}", at + 1);
+        }
+    }
+
+    #[test]
+    fn a_majority_of_copies_of_one_state_does_not_outvote_this_node() {
+        let others = hashes(1..=600, Some(500)).for_peers();
+        // The sources of the states of n2 and n3.
+        let cases = [([None, Some(2)], false), ([Some(7); 2], false), ([None, Some(1)], true), ([None; 2], true)];
+        for (sources, is_outvoted) in cases {
+            let mut own = hashes(1..=600, None);
+            for (node, source) in [2, 3].into_iter().zip(sources) {
+                own.on_peer(NodeId(node), others.clone(), source.map(NodeId));
+            }
+            let found = own.difference(NodeId(2)).expect("they differ");
+            let expected = if is_outvoted { Comparison::Minority(found) } else { Comparison::NoMajority(found) };
+            assert_eq!(own.assess(NodeId(1), &voters()), expected, "{sources:?}");
         }
     }
 
@@ -347,7 +394,7 @@ mod tests {
     fn a_hash_ahead_of_this_node_is_compared_when_it_gets_there() {
         let right = hashes(1..=300, None);
         let mut behind = hashes(1..=200, Some(150));
-        assert_eq!(behind.on_peer(NodeId(1), right.for_peers()), None);
+        assert_eq!(behind.on_peer(NodeId(1), right.for_peers(), None), None);
         assert_eq!(behind.difference(NodeId(1)), None);
         behind.on_applied(&hashes(201..=300, Some(150)).recent.into_iter().collect::<Vec<_>>());
         behind.compare_all();

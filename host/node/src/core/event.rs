@@ -2,6 +2,7 @@
 //! out.
 
 use crate::control::Control;
+use crate::control::content::HashedSlice;
 use crate::reply::ReplyHandle;
 use crate::workers::append::AppendJob;
 use crate::workers::apply::ApplyJob;
@@ -58,6 +59,10 @@ pub(crate) enum Event {
     DiskSpace(DiskSpace),
     /// A part of the log is damaged. All entries after `upto` are intact.
     LogDamaged { what: String, upto: Index },
+    /// The tables are damaged, as this text says.
+    TablesDamaged(String),
+    /// The content worker has hashed a slice of the tables.
+    SliceHashed(HashedSlice),
     /// A snapshot transfer to a peer ended, successfully if `ok`.
     SnapshotSent { to: NodeId, at: Position, ok: bool },
     /// A snapshot from a peer was received completely and staged on this node's disk.
@@ -129,6 +134,8 @@ pub(crate) enum OwnerAction {
     PrepareEngine(EngineRecord),
     /// Find out whether the process of this peer has ended. If so, report `Event::PeerStopped`.
     ProbePeer(NodeId),
+    /// Delete the tables that were set aside: this node has all data again.
+    DeleteDamagedTables,
     /// End the node. No further actions follow.
     End(StopReason),
 }
@@ -143,6 +150,11 @@ pub(crate) enum StopReason {
     /// Its tables differ from a majority's. Record that in the data directory, then restart the
     /// node without them.
     Diverged(Divergence),
+    /// Its tables are damaged, as this text says. Record that in the data directory, then restart
+    /// the node without them.
+    Damaged(String),
+    /// Its tables are damaged, and it is the only voter.
+    LastCopyDamaged(String),
 }
 
 /// A read that the query worker runs on the tables.

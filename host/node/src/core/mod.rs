@@ -40,6 +40,7 @@
 //! | `time_step` | steps the log's time back |
 //! | `positions` | refuses requests for changes from beyond the end of the log |
 //! | `state_check` | compares this node's state with that of a majority, and isolates a wrong one |
+//! | `content_check` | lets all nodes hash the content of their tables, slice by slice |
 //! | `lifecycle` | stopping, and leaving the cluster |
 //!
 //! To add a request, define it in `outboard_wire::client`, and add its rule and its code to the
@@ -59,6 +60,7 @@ pub(crate) mod admin;
 mod admission;
 mod clock;
 pub(crate) mod commands;
+mod content_check;
 mod disks;
 mod engine_change;
 mod engines;
@@ -95,6 +97,7 @@ use crate::workers::append::AppendJob;
 use crate::workers::apply::ApplyJob;
 use crate::workers::query::RunningReads;
 use clock::LogClock;
+use content_check::ContentCheck;
 use disks::Disks;
 use engine_change::ChangeProgress;
 use engines::Engines;
@@ -109,13 +112,14 @@ use outboard_sandbox::Component;
 use outboard_wire::client::{NodeAddress, Owner, Response};
 use outboard_wire::command::EngineRecord;
 use outboard_wire::metrics::Metrics;
-use outboard_wire::peer::PeerMessage;
+use outboard_wire::peer::{PeerMessage, StateReport};
 use outboard_wire::status::{Divergence, StateHash};
 use pending::PendingRequests;
 use state_check::StateCheck;
 use status::Status;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The settings of a [`Core`].
 pub(crate) struct CoreSettings {
@@ -128,6 +132,10 @@ pub(crate) struct CoreSettings {
     /// Set if the tables were discarded because they differed from a majority's, and no snapshot
     /// has replaced them yet.
     pub(crate) restoring: Option<Divergence>,
+    /// What is damaged, if the tables were set aside and the data is not restored yet.
+    pub(crate) table_damage: Option<String>,
+    /// Pause between two comparisons of the whole content of the tables with that of the peers.
+    pub(crate) compare_pause: Duration,
     /// How much log to keep although the durable tables contain it, in bytes. Followers that lag
     /// read it.
     pub(crate) log_keep_bytes: u64,
@@ -167,6 +175,7 @@ pub(crate) struct Core {
     disks: Disks,
     format_levels: FormatLevels,
     state_check: StateCheck,
+    content_check: ContentCheck,
     status: Status,
     lifecycle: Lifecycle,
     measurements: Measurements,
@@ -214,7 +223,8 @@ impl Core {
             log: LogRetention::new(settings.log_keep_bytes, settings.log_unpersisted_bytes),
             disks: Disks::new(now.mono_us),
             format_levels: FormatLevels::new(machine.format_level_max()),
-            state_check: StateCheck::new(state_hash, settings.restoring),
+            state_check: StateCheck::new(state_hash, settings.restoring, settings.table_damage),
+            content_check: ContentCheck::new(machine.control().copied_from, settings.compare_pause, now.mono_us),
             lifecycle: Lifecycle::default(),
             measurements: Measurements::new(settings.metrics, now),
             connected_peers: BTreeSet::new(),
@@ -252,12 +262,15 @@ impl Core {
             Event::Applied(report) => self.on_applied(report, out),
             Event::TablesDurable { index, bytes } => {
                 self.disks.tables_bytes = bytes;
+                let may_compact = self.log.damage().is_some() || !self.keeps_log_for_witness();
                 let upto = self.log.on_tables_durable(index);
-                self.compact_log(upto, out);
+                self.compact_log(upto.filter(|_| may_compact), out);
             }
             Event::LogBytes(bytes) => self.disks.log_bytes = bytes,
             Event::DiskSpace(space) => self.on_disk_space(space, out),
             Event::LogDamaged { what, upto } => self.on_log_damaged(what, upto, out),
+            Event::TablesDamaged(what) => self.on_tables_damaged(what, out),
+            Event::SliceHashed(slice) => self.on_slice_hashed(slice, out),
             Event::SnapshotSent { to, at, ok } => {
                 self.log.on_snapshot_ended();
                 self.raft.on_snapshot_sent(to, at, ok);
@@ -267,6 +280,7 @@ impl Core {
                 self.raft.on_snapshot_installed(&meta);
                 self.state_check.on_replaced();
                 self.on_applied(report, out);
+                self.content_check.on_replaced(meta.position.index, self.control.copied_from);
             }
             // The flush that follows starts the next reads.
             Event::ReadsFinished => {}
@@ -349,7 +363,10 @@ impl Core {
         }
         if let Some(loss_id) = ready.readmitted {
             tracing::info!(loss_id, "peers restored the lost data; this node's acknowledgements count again");
-            self.state_check.on_readmitted();
+            if self.state_check.on_readmitted().is_some() {
+                self.add_event("a snapshot has replaced the damaged tables");
+            }
+            out.push(Action::Owner(OwnerAction::DeleteDamagedTables));
             out.push(Action::Log(AppendJob::ClearLoss));
         }
     }
@@ -369,12 +386,13 @@ impl Core {
         self.measure_lag();
         self.run_housekeeping(out);
         self.raise_format_level();
+        self.propose_content_check();
         let pulse = self.ticks.is_multiple_of(STATE_HASH_TICKS);
         self.ticks = self.ticks.wrapping_add(1);
         if pulse {
             self.send_state_hashes(out);
-            self.check_state();
-            for to in self.control.directory.nodes().filter(|peer| *peer != self.raft.id()) {
+            self.check_state(out);
+            for to in self.peers() {
                 out.push(self.send_clock(to));
             }
             self.clock.check_own_wall(self.now);
@@ -407,10 +425,10 @@ impl Core {
             }
             PeerMessage::DiskSpace(space) => self.disks.on_peer(from, space, self.now.mono_us),
             PeerMessage::ReadLocally { ticket, index, time_ms } => self.on_read_locally(ticket, index, time_ms, out),
-            PeerMessage::StateHashes(hashes) => {
-                self.measurements.on_peer_applied(hashes.first().map_or(0, |newest| newest.index));
-                self.on_state_hashes(from, hashes, out);
+            PeerMessage::StateHashes(chain) => {
+                self.on_state_report(from, StateReport { chain, ..StateReport::default() }, out);
             }
+            PeerMessage::StateReport(report) => self.on_state_report(from, report, out),
             PeerMessage::Clock(reading) => {
                 self.clock.on_reading(from, reading, self.raft.leader() == Some(from), self.now);
             }
@@ -599,6 +617,11 @@ impl Core {
         self.clock.real_us(self.now)
     }
 
+    /// All other nodes in the directory.
+    fn peers(&self) -> Vec<NodeId> {
+        self.control.directory.nodes().filter(|peer| *peer != self.raft.id()).collect()
+    }
+
     fn is_leader(&self) -> bool {
         self.raft.role() == RoleKind::Leader
     }
@@ -649,7 +672,9 @@ impl Core {
         let Some(ending) = self.lifecycle.poll(self.now, work) else { return };
         self.pending.end(match ending {
             StopReason::Removed(_) => "this node was removed from the cluster",
-            StopReason::Stopped | StopReason::Diverged(_) => "the node is stopping",
+            StopReason::Stopped | StopReason::Diverged(_) | StopReason::Damaged(_) | StopReason::LastCopyDamaged(_) => {
+                "the node is stopping"
+            }
         });
         out.push(Action::Owner(OwnerAction::End(ending)));
     }

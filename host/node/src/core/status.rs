@@ -223,7 +223,7 @@ impl Core {
             diverged: self.state_check.divergence(),
             refused: self.status.rejected,
             suspended: raft.is_suspended(),
-            damage: self.log.damage().map(|damage| damage.what.clone()),
+            damage: self.log.damage().map(|damage| damage.what.clone()).or_else(|| self.state_check.damage()),
             disk: self.disks.own(),
             full_disks: self.control.full_disks.nodes().iter().copied().collect(),
             wall_ms: self.now.wall_ms,

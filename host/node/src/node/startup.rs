@@ -1,40 +1,33 @@
-//! Startup of a node: opens its parts from the data directory, connects them, starts the worker
-//! threads and the async tasks, and runs the event loop.
+//! Startup of a node: connects its parts, starts the worker threads and the async tasks, and runs
+//! the event loop.
 
 use super::LoopInputs;
+use super::open::NodeParts;
 use crate::assembly::{Jobs, assemble};
-use crate::component_store::{ComponentStore, InsertError};
 use crate::control::Member;
 use crate::core::CoreSettings;
-use crate::disk_space::{DiskLayout, NodeDisk};
+use crate::damaged_tables::DamagedTables;
+use crate::disk_space::NodeDisk;
 use crate::enrolment;
 use crate::error::{Halt, HaltKind, StartError};
 use crate::formation::{self, DataFolder};
-use crate::inspect::record;
-use crate::migration;
+use crate::last_voters;
 use crate::own_address;
 use crate::peer_connections;
 use crate::peers::PeerTransport;
-use crate::private_folder;
-use crate::recovery::{RecoveredNode, Recovery, raft_config};
 use crate::run::{EventLoop, LoopExit};
 use crate::settings::NodeSettings;
 use crate::signer::Signer;
 use crate::task_context::TaskContext;
-use crate::transfer::snapshot;
 use crate::workers::threads::Threads;
 use crate::workers::{Clock, LoopSender, RealTime, persist, scrub, space};
 use outboard_net::{JoinRequest, Net, NetError, NetEvent, TimeSource};
-use outboard_sandbox::{Limits, Sandbox};
-use outboard_store::{DiskStore, Store};
+use outboard_store::Store;
 use outboard_wal::{FileDisk, Scrubber};
-use outboard_wire::command::EngineRecord;
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use outboard_wire::limits::{BACKUPS_MAX, MemoryBudget, REQUESTS_BEFORE_LOOP_MAX};
-use outboard_wire::status::{Divergence, DivergenceStage};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -44,98 +37,16 @@ use tokio::sync::{Semaphore, mpsc, watch};
 /// peers.
 const NET_EVENTS_MAX: usize = 2 * REQUESTS_BEFORE_LOOP_MAX;
 
-/// All parts of a node that are stored in its data directory, opened and checked.
-pub(super) struct NodeParts {
-    node: RecoveredNode,
-    store: Arc<dyn Store>,
-    own_engine: EngineRecord,
-    incoming: PathBuf,
-    disk: NodeDisk,
-    layout: DiskLayout,
-    /// Set if the tables were discarded and no snapshot has replaced them yet.
-    restoring: Option<Divergence>,
-}
-
 /// What to do after the event loop has ended.
 pub(super) enum Next {
     /// The node has ended.
     Ended,
-    /// The node's state was wrong. This is recorded in the data directory. The node must restart
+    /// The node's state was wrong or damaged. This is recorded in the data directory. The node must restart
     /// without its tables.
     Restart,
 }
 
 impl NodeParts {
-    /// Opens and repairs the log, the tables and the engines. No network connection is made yet.
-    pub(super) fn open(folder: &DataFolder, settings: &NodeSettings) -> Result<NodeParts, StartError> {
-        let dir = &folder.dir;
-        private_folder::protect(dir)?;
-        let disk = NodeDisk::new(dir, settings.disk_reserve);
-        let unmeasured = |source| StartError::Folder { path: dir.clone(), source };
-        if disk.release_ballast().map_err(unmeasured)? {
-            tracing::warn!("the disk is full: deleted the ballast file so that the node can start");
-        }
-        let layout = DiskLayout::of(disk.measure(0).map_err(unmeasured)?.total);
-        let seed = folder.node.0 ^ u64::from(std::process::id()) << 32 ^ (folder.cluster.0 as u64);
-        let loss_name = Clock::start().now().wall_ms.max(folder.last_loss + 1);
-        let memory = settings.memory;
-        let mut config = raft_config(seed, memory);
-        config.uncommitted_bytes_max = config.uncommitted_bytes_max.min(layout.uncommitted as usize);
-        let recovery = Recovery::of(folder, settings.format_level, config, loss_name, stopwatch);
-        let files = Box::new(FileDisk::new(dir.join("log")));
-        let segment_bytes = settings.log.segment_bytes.min(layout.log_segment);
-        let options = outboard_wal::Options { segment_bytes, sync: true };
-        let log = recovery.log(files, options)?;
-        let tables = dir.join("tables");
-        if folder.diverged.as_ref().is_some_and(|found| found.stage == DivergenceStage::Isolated) {
-            tracing::warn!("this node diverged from the majority: discarding the tables; a snapshot will replace them");
-            discard(&tables)?;
-        }
-        let options = outboard_store::Options {
-            cache_bytes: memory.table_cache(),
-            write_buffer_bytes: layout.table_buffer.min(memory.table_write_buffer()),
-            file_bytes: layout.table_file,
-        };
-        let limits = Limits { machine_code_bytes_max: memory.machine_code(), ..Limits::default() };
-        let mut sandbox = Sandbox::new(limits, Some(dir.join("compiled")))?;
-        if settings.compiles_apart {
-            sandbox = sandbox.compile_apart();
-        }
-        migration::migrate(folder, &log, &options, &sandbox)?;
-        let store = DiskStore::open(&tables, options).map_err(|error| StartError::store(error, dir))?;
-        let store: Arc<dyn Store> = Arc::new(store);
-        let engines = dir.join("engines");
-        let component_store = ComponentStore::open(engines.clone(), sandbox)
-            .map_err(|source| StartError::Folder { path: engines, source })?;
-        let own_engine = component_store.insert(&settings.engine).map_err(|error| match error {
-            InsertError::Refused(refusal) => StartError::Engine(refusal),
-            InsertError::Io { path, source } => StartError::Folder { path, source },
-        })?;
-        let incoming = dir.join("incoming");
-        snapshot::clean_up(&incoming).map_err(|source| StartError::Folder { path: incoming.clone(), source })?;
-        let node = recovery.open_node(log, store.clone(), component_store)?;
-        // Entries that are not applied yet may register engines.
-        if node.wal.last().index == node.machine.applied_state().position.index {
-            let control = node.machine.control();
-            let mut digests: Vec<_> = control.engines().map(|engine| engine.digest).collect();
-            // A new member may still have to apply entries with engines that were removed since.
-            let base = node.raft.base().index.0;
-            let changes = control.changes.list().into_iter();
-            let needed = changes.filter(|change| change.ended.as_ref().is_none_or(|end| end.at.index > base));
-            digests.extend(needed.flat_map(|change| [change.from.engine.digest, change.to.engine.digest]));
-            digests.push(record(&own_engine).digest);
-            node.machine.component_store().retain(&digests, base);
-        }
-        folder.mark_log_created(node.wal.data_loss().map(|loss| loss.loss_id))?;
-        let restoring = folder.diverged.clone().filter(|_| node.raft.is_suspended());
-        let restoring = restoring.map(|found| Divergence { stage: DivergenceStage::Restoring, ..found });
-        if folder.diverged != restoring {
-            folder.note_divergence(restoring.as_ref())?;
-        }
-        let own_engine = record(&own_engine);
-        Ok(NodeParts { node, store, own_engine, incoming, disk, layout, restoring })
-    }
-
     /// Starts the worker threads and async tasks, runs the event loop, and then shuts everything
     /// down in order.
     pub(super) async fn run(
@@ -158,6 +69,8 @@ impl NodeParts {
             durability: settings.durability,
             own_engine: self.own_engine,
             restoring: self.restoring,
+            table_damage: self.table_damage,
+            compare_pause: settings.log.compare_pause,
             log_keep_bytes: self.layout.log_keep,
             log_unpersisted_bytes: self.layout.log_unpersisted,
             metrics: inputs.gateway.metrics().clone(),
@@ -224,11 +137,13 @@ impl NodeParts {
             control,
             gateway,
             access,
+            damaged_tables: DamagedTables::in_dir(&folder.dir),
         }
         .run()
         .await;
         let (next, noted) = match &ending {
             LoopExit::Diverged(found) => (Next::Restart, folder.note_divergence(Some(found))),
+            LoopExit::Damaged(what) => (Next::Restart, DamagedTables::in_dir(&folder.dir).record(what)),
             LoopExit::Stopped | LoopExit::Removed(_) | LoopExit::Killed | LoopExit::Halted(_) => (Next::Ended, Ok(())),
         };
         if let LoopExit::Removed(reason) = &ending {
@@ -237,7 +152,7 @@ impl NodeParts {
             );
             enrolment::delete_on_removal(&signer, &folder.dir);
         }
-        if let LoopExit::Stopped | LoopExit::Removed(_) | LoopExit::Diverged(_) = ending {
+        if let LoopExit::Stopped | LoopExit::Removed(_) | LoopExit::Diverged(_) | LoopExit::Damaged(_) = ending {
             net.close().await;
         }
         drop(net);
@@ -245,14 +160,12 @@ impl NodeParts {
         // Without this record, the node would restart with the same wrong tables.
         noted.map(|()| next).map_err(|error| Halt {
             kind: HaltKind::Disk,
-            reason: format!(
-                "the node has diverged from the majority, and this cannot be recorded in the data directory: {error}"
-            ),
+            reason: format!("the tables must be replaced, and this cannot be recorded in the data directory: {error}"),
         })
     }
 }
 
-/// Starts the threads that check old segments of the log and measure the disk.
+/// Starts the threads that check the files of the log and the tables, and measure the disk.
 fn start_maintenance(
     threads: &mut Threads,
     folder: &DataFolder,
@@ -265,24 +178,17 @@ fn start_maintenance(
     let scrubber = Scrubber::new(Box::new(FileDisk::new(folder.dir.join("log"))), folder.cluster.0);
     let options = settings.log.clone();
     let suspects = jobs.append.clone();
-    threads.spawn_task("scrub", move |end| scrub::run(scrubber, &options, &suspects, end));
+    threads.spawn_task("scrub", move |end| scrub::check_log(scrubber, &options, &suspects, end));
+    let (tables, options, to_loop) = (store.clone(), settings.log.clone(), loop_sender.clone());
+    threads.spawn_task("verify", move |end| scrub::check_tables(&*tables, &options, &to_loop, end));
     threads.spawn_task("space", move |end| space::run(&disk, &store, &loop_sender, end));
-}
-
-/// Deletes the tables.
-fn discard(tables: &Path) -> Result<(), StartError> {
-    match std::fs::remove_dir_all(tables) {
-        Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
-            Err(StartError::Folder { path: tables.to_owned(), source })
-        }
-        Ok(()) | Err(_) => Ok(()),
-    }
 }
 
 /// Starts the async tasks that run beside the event loop until the node ends.
 fn begin_tasks(context: &TaskContext, folder: &DataFolder, joins: mpsc::Receiver<JoinRequest>) {
     tokio::spawn(peer_connections::maintain_connections(context.clone(), folder.known.clone()));
     tokio::spawn(peer_connections::watch_for_removal(context.clone()));
+    tokio::spawn(last_voters::maintain(folder.dir.clone(), context.control.clone()));
     tokio::spawn(enrolment::maintain_identity(context.clone(), folder.dir.clone()));
     tokio::spawn(enrolment::serve_joins(context.clone(), folder.initial_members.clone(), joins));
 }
@@ -320,12 +226,4 @@ pub(super) async fn bind(
         StartError::net(error)
     })?;
     Ok((Arc::new(net), NetInputs { events: net_events, joins: join_requests }))
-}
-
-/// A monotonic time in microseconds, used to measure how long engine upgrades take.
-fn stopwatch() -> u64 {
-    use std::sync::LazyLock;
-    use std::time::Instant;
-    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
-    u64::try_from(START.elapsed().as_micros()).unwrap_or(u64::MAX)
 }

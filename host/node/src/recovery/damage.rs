@@ -98,9 +98,8 @@ impl Recovery<'_> {
     /// Whether this node is the only voter, so that no other one has the lost data.
     fn is_alone(&self, machine: &StateMachine) -> bool {
         let membership = &machine.applied_state().membership;
-        // Discarded tables had a different state than a majority, so there are other voters,
-        // although the tables no longer list them.
-        !self.diverged && membership.voters.iter().chain(&membership.outgoing).all(|voter| *voter == self.node)
+        // Tables are removed only if there are other voters, which the new tables do not list yet.
+        !self.tables_removed && membership.voters.iter().chain(&membership.outgoing).all(|voter| *voter == self.node)
     }
 }
 

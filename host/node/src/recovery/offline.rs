@@ -19,7 +19,7 @@
 
 mod new_history;
 
-use super::{Recovery, raft_config};
+use super::Recovery;
 use crate::control::{AppliedState, Control};
 use crate::error::StartError;
 use crate::formation::DataFolder;
@@ -27,8 +27,6 @@ use crate::migration;
 use outboard_raft::{Membership, NodeId, Position, Term};
 use outboard_store::{DiskStore, Store};
 use outboard_wal::{FileDisk, Inspection, IntactLog, WalError};
-use outboard_wire::FORMAT_LEVEL;
-use outboard_wire::limits::MemoryBudget;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -229,8 +227,7 @@ fn end_of_log(log: &IntactLog, applied: Position) -> Result<Option<(Position, Op
 
 /// Opens a log from which no data was lost. Other logs can't be used for a recovery.
 fn open(dir: &Path, folder: &DataFolder) -> Result<IntactLog, StartError> {
-    let recovery = Recovery::of(folder, FORMAT_LEVEL, raft_config(0, MemoryBudget::default()), 0, || 0);
-    match recovery.log(Box::new(FileDisk::new(dir.join("log"))), outboard_wal::Options::default())? {
+    match Recovery::offline(folder).log(Box::new(FileDisk::new(dir.join("log"))), outboard_wal::Options::default())? {
         Inspection::Intact(log) if folder.begun && log.is_new() => {
             Err(StartError::Corrupt("its log is missing: leave this node out".into()))
         }

@@ -1,6 +1,7 @@
 //! The results that a batch of entries collects until it is committed, and the part of an outcome
 //! that enters the hash chain.
 
+use crate::control::content::RecordPosition;
 use crate::reply::ReplyHandle;
 use crate::workers::changes::EncodedChanges;
 use outboard_store::{Transaction, View};
@@ -55,6 +56,9 @@ pub(super) struct Batch {
     pub(super) bytes: usize,
     /// Fuel that the engine has used.
     pub(super) fuel: u64,
+    /// The start of the slice whose hash the last entry asks for. The batch ends with that entry,
+    /// so that all nodes hash the same state.
+    pub(super) slice_start: Option<RecordPosition>,
 }
 
 impl Batch {
@@ -73,6 +77,7 @@ impl Batch {
             missing_engine: None,
             bytes: 0,
             fuel: 0,
+            slice_start: None,
         }
     }
 
@@ -95,7 +100,7 @@ impl Batch {
     /// the fuel that it has used.
     pub(super) fn is_full(&self, bytes_max: usize) -> bool {
         let full = self.bytes + self.txn.batch_bytes() >= bytes_max;
-        full || self.txn.batch_len() >= BATCH_KEYS_MAX || self.fuel >= BATCH_FUEL_MAX
+        full || self.txn.batch_len() >= BATCH_KEYS_MAX || self.fuel >= BATCH_FUEL_MAX || self.slice_start.is_some()
     }
 }
 

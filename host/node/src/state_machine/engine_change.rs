@@ -14,8 +14,8 @@
 //! Invariant: until a change ends or cannot be reversed any more, the tables of the standby are
 //! always those that a conversion of the active tables would yield.
 
+use super::StateMachine;
 use super::batch::Batch;
-use super::{Published, StateMachine};
 use crate::control::{ActiveEngine, Chain, UpgradeStep};
 use crate::error::Halt;
 use crate::trial::Comparison;
@@ -582,17 +582,6 @@ impl StateMachine {
         }
         self.garbage = None;
         Ok(false)
-    }
-}
-
-impl Published {
-    /// All records that belong into a snapshot.
-    pub(crate) fn records(&self) -> outboard_store::RecordIter {
-        let used = self.generations.clone();
-        Box::new(self.view.clone().records().filter(move |record| match record {
-            Ok((table, ..)) => table.generation() == 0 || used.contains(&table.generation()),
-            Err(_) => true,
-        }))
     }
 }
 

@@ -85,6 +85,7 @@ impl StateMachine {
             | Command::Access(_)
             | Command::FullDisks { .. }
             | Command::FormatLevel(_)
+            | Command::CheckContent { .. }
             | Command::EngineConvertStep { .. }
             | Command::EngineChangeEnd { .. }
             | Command::StepTimeBack { .. }
@@ -127,6 +128,7 @@ impl StateMachine {
             missing_engine,
             replies: Vec::new(),
             changes: Some(Default::default()),
+            slice: None,
         })
     }
 }

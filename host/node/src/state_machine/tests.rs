@@ -344,7 +344,8 @@ fn a_node_that_stops_does_not_first_apply_its_backlog() {
     let loop_sender = LoopSender(tokio::sync::mpsc::unbounded_channel().0);
     let store = machine.store.clone();
     let changes = Arc::new(ChangeHistory::new(0, 0));
-    ApplyWorker::new(machine.machine, published, loop_sender, std::sync::mpsc::channel().0, changes)
+    let (slices, _) = crate::workers::content::new(loop_sender.clone());
+    ApplyWorker::new(machine.machine, published, loop_sender, std::sync::mpsc::channel().0, changes, slices)
         .run(&queue, &std::sync::mpsc::channel().0);
     assert_eq!(store.applied(), applied.index.0, "the entry stays in the log and is applied after the next start");
 }

@@ -99,6 +99,7 @@ fn read(context: &TaskContext, published: Published, only: Option<KeyPrefix>) ->
         }
         (only, _) => records(&published, only),
     };
+    let records = context.loop_sender.reporting_damage(records);
     let write = move |take: &mut (dyn FnMut(Bytes) -> bool + Send)| backup::write(&info, component, records, take);
     Ok(Frames::from_reader(move |take| at_low_priority(|| write(take))))
 }

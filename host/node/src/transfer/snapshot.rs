@@ -73,8 +73,7 @@ async fn stream_out(
     let mut stream = context.net.open_bulk(request.to, header.encode().into()).await.map_err(text)?;
     // Both iterators are created now, so that the view can be dropped. It would keep all write
     // buffers in memory that are filled during the transfer.
-    let all = published.records();
-    let again = published.records();
+    let [all, again] = [(); 2].map(|()| context.loop_sender.reporting_damage(published.snapshot_records(context.id)));
     drop(published);
     let chunks = send_list(&mut stream, all).await?;
     let reply = read_reply(&mut stream).await?;

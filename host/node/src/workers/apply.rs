@@ -6,15 +6,16 @@
 
 use super::append::AppendJob;
 use super::changes::ChangeHistory;
+use super::content::SliceSender;
 use super::persist::{PersistJob, ReplayTime};
-use super::{LoopMessage, LoopSender, PublishedState};
+use super::{LoopSender, PublishedState};
 use crate::core::{ApplyReport, Event};
 use crate::error::Halt;
 use crate::reply::CommittedEntry;
 use crate::settings::APPLY_BATCH_BYTES;
 use crate::state_machine::{Applied, StateMachine};
 use crate::transfer::snapshot::Staged;
-use outboard_raft::SnapshotMeta;
+use outboard_raft::{Index, SnapshotMeta};
 use outboard_sandbox::processor_time;
 use outboard_wire::wakeups;
 use std::collections::VecDeque;
@@ -31,6 +32,8 @@ pub(crate) enum ApplyJob {
         meta: SnapshotMeta,
         staged: Staged,
     },
+    /// All members had the same content as this node at this index.
+    ConfirmCopy(Index),
 }
 
 /// The apply worker.
@@ -40,6 +43,7 @@ pub(crate) struct ApplyWorker {
     loop_sender: LoopSender,
     log: Sender<AppendJob>,
     changes: Arc<ChangeHistory>,
+    slices: SliceSender,
     queue: VecDeque<CommittedEntry>,
     stalled: bool,
 }
@@ -57,14 +61,15 @@ impl ApplyWorker {
         loop_sender: LoopSender,
         log: Sender<AppendJob>,
         changes: Arc<ChangeHistory>,
+        slices: SliceSender,
     ) -> ApplyWorker {
-        ApplyWorker { machine, published, loop_sender, log, changes, queue: VecDeque::new(), stalled: false }
+        ApplyWorker { machine, published, loop_sender, log, changes, slices, queue: VecDeque::new(), stalled: false }
     }
 
     /// Runs until the queue is closed. An error of the sandbox or of the disk halts the node.
     pub(crate) fn run(mut self, jobs: &Receiver<ApplyJob>, persist: &Sender<PersistJob>) {
         if let Err(halt) = self.apply_until_closed(jobs, persist) {
-            self.loop_sender.send(LoopMessage::Halt(halt));
+            self.loop_sender.fail(halt);
         }
     }
 
@@ -112,6 +117,7 @@ impl ApplyWorker {
             ApplyJob::Entries(entries) => self.queue.extend(entries),
             ApplyJob::Resume => self.resume(),
             ApplyJob::Install { meta, staged } => self.install(meta, staged)?,
+            ApplyJob::ConfirmCopy(at) => self.machine.confirm_copy(at)?,
         }
         Ok(())
     }
@@ -126,6 +132,9 @@ impl ApplyWorker {
     fn publish(&mut self, mut applied: Applied) {
         self.stalled = applied.missing_engine.is_some();
         let replies = std::mem::take(&mut applied.replies);
+        if let Some(slice) = applied.slice.take() {
+            self.slices.send(slice);
+        }
         let changes = applied.changes.take();
         // Before the replies, so that a client that subscribes after it has received one does not
         // get the changes that the reply confirms.

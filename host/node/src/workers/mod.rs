@@ -1,6 +1,6 @@
 //! The worker threads, one for each kind of blocking work: appending to the log, applying entries,
-//! running queries, telling clients about changes, making the tables durable, checking old log
-//! segments, and measuring disk space.
+//! running queries, telling clients about changes, making the tables durable, hashing their content,
+//! checking the files of the log and the tables, and measuring disk space.
 //! Each thread takes jobs from a queue, reports results to the core, and ends when the sender of
 //! the queue is dropped.
 //!
@@ -11,6 +11,7 @@
 pub(crate) mod append;
 pub(crate) mod apply;
 pub(crate) mod changes;
+pub(crate) mod content;
 pub(crate) mod persist;
 pub(crate) mod query;
 pub(crate) mod scrub;
@@ -18,9 +19,10 @@ pub(crate) mod space;
 pub(crate) mod threads;
 
 use crate::core::{Event, Now};
-use crate::error::Halt;
+use crate::error::{Halt, HaltKind};
 use crate::state_machine::Published;
 use outboard_raft::SnapshotMeta;
+use outboard_store::{RecordIter, StoreError};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -46,6 +48,26 @@ pub(crate) struct LoopSender(pub(crate) UnboundedSender<LoopMessage>);
 impl LoopSender {
     pub(crate) fn event(&self, event: Event) {
         self.send(LoopMessage::Event(event));
+    }
+
+    /// Reports the error with which a worker ends. It halts the node, except that the core decides
+    /// about damaged tables.
+    pub(crate) fn fail(&self, halt: Halt) {
+        if halt.kind == HaltKind::DamagedTables {
+            self.event(Event::TablesDamaged(halt.reason));
+        } else {
+            self.send(LoopMessage::Halt(halt));
+        }
+    }
+
+    /// Passes records on, and tells the event loop if reading them finds damage.
+    pub(crate) fn reporting_damage(&self, records: RecordIter) -> RecordIter {
+        let sender = self.clone();
+        Box::new(records.inspect(move |record| {
+            if let Err(error @ StoreError::Corrupt { .. }) = record {
+                sender.event(Event::TablesDamaged(error.to_string()));
+            }
+        }))
     }
 
     pub(crate) fn send(&self, message: LoopMessage) {

@@ -3,7 +3,7 @@
 //!
 //! Invariant: the log is never compacted beyond the durable state of the tables.
 
-use super::{LoopMessage, LoopSender};
+use super::LoopSender;
 use crate::core::Event;
 use crate::error::Halt;
 use crate::settings::{PERSIST_ENTRIES_MIN, PERSIST_EVERY, PERSIST_FEW_EVERY, REPLAY_TIME_MAX};
@@ -68,7 +68,7 @@ pub(crate) fn run(store: &Arc<dyn Store>, loop_sender: &LoopSender, jobs: &Recei
                 Err(error @ StoreError::Full { .. }) => {
                     tracing::warn!(%error, "the tables can't be made durable until the disk has free space")
                 }
-                Err(error) => return loop_sender.send(LoopMessage::Halt(Halt::from(error))),
+                Err(error) => return loop_sender.fail(Halt::from(error)),
             }
             persisted = Instant::now();
         }

@@ -20,7 +20,7 @@ mod long;
 
 pub(crate) use long::{LongReads, LongWorker};
 
-use super::{Clock, LoopMessage, LoopSender, PublishedState};
+use super::{Clock, LoopSender, PublishedState};
 use crate::core::{Event, Query};
 use crate::error::Halt;
 use crate::peers;
@@ -128,7 +128,7 @@ impl QueryWorker {
                 queries.extend(more);
             }
             if let Err(halt) = self.answer_all(queries, || clock.mono_us()) {
-                self.loop_sender.send(LoopMessage::Halt(halt));
+                self.loop_sender.fail(halt);
                 return self.long.close();
             }
             let now_us = clock.mono_us();
@@ -148,10 +148,14 @@ impl QueryWorker {
         let published = self.published.get();
         let mut started_us = mono_us();
         let mut sent_us = started_us;
-        for query in queries {
+        let mut queries = queries.into_iter();
+        while let Some(query) = queries.next() {
             let received_us = query.received_us;
             let is_measured = query.reply.is_for_client();
-            let is_answered = self.answer(&published, query, started_us)?;
+            let is_answered = self.answer(&published, query, started_us).inspect_err(|_| {
+                self.replies.extend(queries.by_ref().map(|query| (query.reply, unreadable())));
+                self.send_replies();
+            })?;
             let ended_us = mono_us();
             if is_answered && is_measured {
                 self.metrics.observe_read(received_us, started_us, ended_us);
@@ -190,7 +194,14 @@ impl QueryWorker {
         let fuel = self.fuel;
         let outcome = self.reader.read(published, &query, |querier, at, arguments| {
             querier.try_query(published.view.clone(), at, arguments, fuel)
-        })?;
+        });
+        let outcome = match outcome {
+            Ok(outcome) => outcome,
+            Err(halt) => {
+                self.replies.push((query.reply, unreadable()));
+                return Err(halt);
+            }
+        };
         match outcome {
             None => {
                 self.recently_long.insert(&query, mono_us);
@@ -221,6 +232,11 @@ impl QueryWorker {
             ));
         }
     }
+}
+
+/// The response to reads that this node cannot run. The client tries another node.
+fn unreadable() -> Response {
+    Response::NotDone("this node has failed to run a read; its log says why".into())
 }
 
 /// A read on a new engine gets this fraction of a query's time limit, half a second, before it is

@@ -1,12 +1,14 @@
-//! The scrub worker. It slowly reads all closed segments of the log again and again, because a disk
-//! does not report a lost bit until it is read.
+//! The scrub workers. They slowly read the closed segments of the log and the files of the tables
+//! again and again, because a disk does not report a lost bit until it is read.
 //!
-//! A suspicious segment is reported to the append worker, which checks it. The scrub worker never
-//! writes, limits its read rate, and stops reading if the disk returns an error. Tests are in
-//! `tests/cluster/damage.rs` and in the `tests/scrubbing.rs` of the log.
+//! A suspicious segment is reported to the append worker, which checks it, and damaged tables to the
+//! core. The workers limit their read rate. Tests are in
+//! `tests/cluster/damage.rs` and `tests/cluster/tables.rs`, and in the `tests/scrubbing.rs` of the log.
 
+use super::LoopSender;
 use super::append::AppendJob;
 use crate::settings::LogOptions;
+use outboard_store::{Store, StoreError};
 use outboard_wal::{ScrubStep, Scrubber};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
@@ -14,8 +16,14 @@ use std::time::Duration;
 /// The longest pause between two steps, however low the read rate is.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// Runs until the sender of `end` is dropped.
-pub(crate) fn run(mut scrubber: Scrubber, options: &LogOptions, log: &Sender<AppendJob>, end: &Receiver<()>) {
+/// The shortest pause between two checks of the tables, unless the options ask for a shorter one.
+const TABLES_PAUSE_MIN: Duration = Duration::from_secs(10);
+/// The pause after a check of the tables is this many times as long as the check, so that small
+/// tables are checked often.
+const TABLES_PAUSE_FACTOR: u32 = 10;
+
+/// Checks the log until the sender of `end` is dropped.
+pub(crate) fn check_log(mut scrubber: Scrubber, options: &LogOptions, log: &Sender<AppendJob>, end: &Receiver<()>) {
     loop {
         let pause = match scrubber.step() {
             Ok(ScrubStep::Read(bytes)) => pace(bytes, options.scrub_bytes_per_second),
@@ -28,11 +36,36 @@ pub(crate) fn run(mut scrubber: Scrubber, options: &LogOptions, log: &Sender<App
                 return tracing::error!(%error, "checks of old log segments have stopped: the disk returned an error");
             }
         };
-        match end.recv_timeout(pause) {
-            Ok(()) | Err(RecvTimeoutError::Timeout) => {}
-            Err(RecvTimeoutError::Disconnected) => return,
+        if !wait(end, pause) {
+            return;
         }
     }
+}
+
+/// Checks the tables until the sender of `end` is dropped, or until they are damaged.
+pub(crate) fn check_tables(store: &dyn Store, options: &LogOptions, loop_sender: &LoopSender, end: &Receiver<()>) {
+    loop {
+        let mut took = Duration::ZERO;
+        let checked = store.check_files(&mut |bytes| {
+            let pause = pace(bytes, options.scrub_bytes_per_second);
+            took += pause;
+            wait(end, pause)
+        });
+        match checked {
+            Ok(()) => {}
+            Err(error @ StoreError::Corrupt { .. }) => return loop_sender.fail(error.into()),
+            // For example, too many files are open.
+            Err(error) => tracing::warn!(%error, "a check of the tables has ended early"),
+        }
+        if !wait(end, (took * TABLES_PAUSE_FACTOR).max(TABLES_PAUSE_MIN).min(options.scrub_pause)) {
+            return;
+        }
+    }
+}
+
+/// Waits for this long. Returns false at once if the sender of `end` is dropped.
+fn wait(end: &Receiver<()>, pause: Duration) -> bool {
+    end.recv_timeout(pause) != Err(RecvTimeoutError::Disconnected)
 }
 
 /// How long reading this many bytes should take.

@@ -24,8 +24,18 @@ impl Threads {
     /// Starts the threads that read and write the log and the tables for the event loop. Returns
     /// the queue of the persist worker, for which the caller starts a thread.
     pub(crate) fn start(node: &str, workers: Workers, jobs: &Jobs, clock: Clock) -> (Threads, Receiver<PersistJob>) {
-        let Workers { append, append_jobs, apply, apply_jobs, query, queries, changes, long_reads, persist_jobs } =
-            workers;
+        let Workers {
+            append,
+            append_jobs,
+            apply,
+            apply_jobs,
+            query,
+            queries,
+            changes,
+            content,
+            long_reads,
+            persist_jobs,
+        } = workers;
         let mut threads =
             Threads { node: node.to_owned(), persist: jobs.persist.clone(), running: Vec::new(), threads: Vec::new() };
         threads.spawn("append", move || append.run(&append_jobs));
@@ -33,6 +43,7 @@ impl Threads {
         threads.spawn("apply", move || apply.run(&apply_jobs, &persist));
         threads.spawn("query", move || query.run(&queries, clock));
         threads.spawn("changes", move || changes.run());
+        threads.spawn("content", move || content.run());
         for worker in long_reads {
             threads.spawn("read", move || worker.run(clock));
         }
@@ -67,11 +78,13 @@ impl Threads {
         match ending {
             LoopExit::Halted(halt) => Err(halt),
             LoopExit::Removed(reason) => Err(Halt { kind: HaltKind::Removed, reason }),
-            LoopExit::Stopped | LoopExit::Killed | LoopExit::Diverged(_) if broken => Err(Halt {
-                kind: HaltKind::Machine,
-                reason: "a worker thread panicked; the reason is in the log above".into(),
-            }),
-            LoopExit::Stopped | LoopExit::Killed | LoopExit::Diverged(_) => Ok(()),
+            LoopExit::Stopped | LoopExit::Killed | LoopExit::Diverged(_) | LoopExit::Damaged(_) if broken => {
+                Err(Halt {
+                    kind: HaltKind::Machine,
+                    reason: "a worker thread panicked; the reason is in the log above".into(),
+                })
+            }
+            LoopExit::Stopped | LoopExit::Killed | LoopExit::Diverged(_) | LoopExit::Damaged(_) => Ok(()),
         }
     }
 }
@@ -89,7 +102,7 @@ pub(crate) fn lower_priority() {
     /// With this value, a thread gets a tenth of a processor that another thread also uses.
     const NICE: i32 = 10;
     if let Err(error) = rustix::process::setpriority_process(Some(rustix::thread::gettid()), NICE) {
-        tracing::warn!(%error, "long reads and backups run with normal priority: it can't be lowered");
+        tracing::warn!(%error, "background work runs with normal priority: it can't be lowered");
     }
 }
 

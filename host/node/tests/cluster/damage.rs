@@ -11,7 +11,12 @@ const WRITES: usize = 60;
 
 /// Small segments that a few writes fill, and a scrubber without long pauses.
 fn small() -> LogOptions {
-    LogOptions { segment_bytes: 4 << 10, scrub_bytes_per_second: 1 << 30, scrub_pause: Duration::from_millis(20) }
+    LogOptions {
+        segment_bytes: 4 << 10,
+        scrub_bytes_per_second: 1 << 30,
+        scrub_pause: Duration::from_millis(20),
+        ..LogOptions::default()
+    }
 }
 
 async fn filled(nodes: u64) -> TestCluster {

@@ -3,9 +3,18 @@
 
 use super::reply;
 use crate::harness::TestCluster;
+use outboard_node::LogOptions;
 use outboard_wire::access::{NodeRole, TokenPurpose};
 use outboard_wire::client::Response;
 use outboard_wire::status::DivergenceStage;
+use std::time::Duration;
+
+/// A cluster that does not compare its content, so that a difference stays hidden until a command
+/// meets it.
+async fn start(nodes: u64) -> TestCluster {
+    let options = LogOptions { compare_pause: Duration::MAX, ..LogOptions::default() };
+    TestCluster::start_with_log(nodes, outboard_embedded::KV, options).await
+}
 
 /// Sets the counter `n` to 7, and changes it to 5 in the tables of this node.
 async fn corrupt(cluster: &mut TestCluster, victim: u64) {
@@ -47,14 +56,19 @@ async fn heals(cluster: &mut TestCluster, victim: u64) {
 }
 
 #[tokio::test]
-async fn a_follower_and_then_the_leader_replace_a_state_that_was_changed_silently() {
-    let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
+async fn a_follower_replaces_a_state_that_was_changed_silently() {
+    let mut cluster = start(3).await;
     let leader = cluster.leader().await;
     let follower = leader % 3 + 1;
     corrupt(&mut cluster, follower).await;
     let gateway = cluster.node(follower).gateway();
     heals(&mut cluster, follower).await;
     drop(gateway);
+}
+
+#[tokio::test]
+async fn a_leader_replaces_a_state_that_was_changed_silently() {
+    let mut cluster = start(3).await;
     let victim = cluster.leader().await;
     corrupt(&mut cluster, victim).await;
     let other = victim % 3 + 1;
@@ -65,7 +79,7 @@ async fn a_follower_and_then_the_leader_replace_a_state_that_was_changed_silentl
 /// The directory of this node lists only itself. It knows the other nodes only from its tables.
 #[tokio::test]
 async fn the_first_node_of_a_grown_cluster_replaces_a_diverged_state() {
-    let mut cluster = TestCluster::start(1, outboard_embedded::KV).await;
+    let mut cluster = start(1).await;
     let token = cluster.token(TokenPurpose::Node(NodeRole::Voter), 2).await;
     for number in 2..=3 {
         assert_eq!(cluster.join(1, &token).await.expect("let in"), number);
@@ -77,7 +91,7 @@ async fn the_first_node_of_a_grown_cluster_replaces_a_diverged_state() {
 
 #[tokio::test]
 async fn if_two_nodes_have_diverged_neither_discards_its_state() {
-    let mut cluster = TestCluster::start(2, outboard_embedded::KV).await;
+    let mut cluster = start(2).await;
     corrupt(&mut cluster, 2).await;
     // The write is answered with the state of the leader.
     assert!(matches!(cluster.transfer(2, 1).await, Response::Transferred { to: 1, .. }));

@@ -121,3 +121,76 @@ fn two_nodes_that_differ_wait_for_the_third_one() {
     (0..100).for_each(|_| cluster.tick());
     assert!(cluster.nodes.iter().all(|node| node.status().diverged.is_none()));
 }
+
+#[test]
+fn a_wrong_record_that_no_command_reads_is_found_by_the_hash_of_the_content() {
+    for offset in 0..2 {
+        let (mut cluster, _, victim) = with_wrong_counter(|leader| (leader + offset) % 3);
+        until_restored(&mut cluster, victim);
+        assert_eq!(cluster.discarded.iter().map(|(number, _)| *number).collect::<Vec<_>>(), [victim]);
+        let read = cluster.ask(victim, &["GET", "n"]);
+        assert_eq!(cluster.answer(read), reply("$1\r\n7\r\n"));
+    }
+}
+
+/// Lets a node miss so many entries that it needs a snapshot, and connects it again.
+fn let_fall_behind(cluster: &mut SteppedCluster, leader: usize, behind: usize) {
+    cluster.fill(leader);
+    cluster.persist();
+    cluster.disconnected = None;
+    let last = cluster.nodes[leader].raft().last().index;
+    cluster.until("the node to catch up", |cluster| (cluster.nodes[behind].raft().applied() >= last).then_some(()));
+}
+
+#[test]
+fn a_wrong_state_does_not_win_a_majority_through_a_snapshot() {
+    let (mut cluster, leader, _) = with_wrong_counter(|leader| leader);
+    let (right, behind) = ((leader + 1) % 3, (leader + 2) % 3);
+    cluster.disconnected = Some(behind);
+    let_fall_behind(&mut cluster, leader, behind);
+    assert_eq!(cluster.snapshots, 1, "the leader has copied its wrong record");
+    // First only the content differs, then the hash chains too.
+    for _ in 0..2 {
+        (0..200).for_each(|_| cluster.tick());
+        assert!(cluster.discarded.is_empty(), "{:?}", cluster.discarded);
+        assert_eq!(cluster.nodes[right].status().diverged.map(|found| found.stage), Some(DivergenceStage::Undecided));
+        let counted = cluster.ask(leader, &["INCR", "n"]);
+        cluster.answer(counted);
+        // The copy remembers its source.
+        cluster.reopen(behind);
+    }
+}
+
+#[test]
+fn a_leader_keeps_its_log_for_the_node_that_can_show_which_state_is_right() {
+    let (mut cluster, leader, _) = with_wrong_counter(|leader| leader);
+    let behind = (leader + 2) % 3;
+    cluster.disconnected = Some(behind);
+    let counted = cluster.ask(leader, &["INCR", "n"]);
+    assert_eq!(cluster.answer(counted), reply(":6\r\n"));
+    (0..40).for_each(|_| cluster.tick());
+    let_fall_behind(&mut cluster, leader, behind);
+    until_restored(&mut cluster, leader);
+    assert_eq!(cluster.discarded.iter().map(|(number, _)| *number).collect::<Vec<_>>(), [leader]);
+    let read = cluster.ask(leader, &["GET", "n"]);
+    assert_eq!(cluster.answer(read), reply("$1\r\n8\r\n"));
+}
+
+#[test]
+fn a_copy_counts_as_a_witness_once_all_nodes_have_had_its_content() {
+    let mut cluster = SteppedCluster::with_engine(1);
+    let leader = cluster.until("a leader", |cluster| cluster.leader());
+    let written = cluster.ask(leader, &["SET", "n", "7"]);
+    assert_eq!(cluster.answer(written), ok());
+    let (victim, behind) = ((leader + 1) % 3, (leader + 2) % 3);
+    cluster.disconnected = Some(behind);
+    let_fall_behind(&mut cluster, leader, behind);
+    assert_eq!(cluster.snapshots, 1);
+    // This is much less than the usual pause between two comparisons.
+    (0..60).for_each(|_| cluster.tick());
+    cluster.reopen(behind);
+    cluster.corrupt(victim, "n", "5");
+    let counted = cluster.ask(leader, &["INCR", "n"]);
+    assert_eq!(cluster.answer(counted), reply(":8\r\n"));
+    until_restored(&mut cluster, victim);
+}

@@ -16,6 +16,8 @@ use std::sync::Arc;
 
 /// Logs are compacted when they exceed this size, in bytes.
 const LOG_KEEP_BYTES: u64 = 8 << 10;
+/// Pause between two comparisons of the content of the tables: 400 ticks.
+const COMPARE_PAUSE: std::time::Duration = std::time::Duration::from_secs(20);
 /// Maximum number of ticks to wait for something; no test needs nearly as many.
 const TICKS_MAX: u32 = 600;
 
@@ -323,6 +325,7 @@ pub(crate) fn settings(id: u64, sandbox: &Sandbox, engine: &Arc<Component>) -> S
         cluster: 7,
         begun: false,
         diverged: false,
+        compare_pause: COMPARE_PAUSE,
         last_loss: 0,
         seed: id,
         limits: same,

@@ -10,7 +10,7 @@ use crate::core::Query;
 use crate::error::Halt;
 use crate::reply::ClientId;
 use crate::workers::threads::lower_priority;
-use crate::workers::{Clock, LoopMessage, LoopSender, PublishedState};
+use crate::workers::{Clock, LoopSender, PublishedState};
 use bytes::Bytes;
 use outboard_sandbox::Sandbox;
 use outboard_wire::client::Response;
@@ -215,7 +215,7 @@ impl LongWorker {
         lower_priority();
         while let Some(query) = self.reads.next() {
             if let Err(halt) = self.answer(query, move || clock.mono_us()) {
-                return self.loop_sender.send(LoopMessage::Halt(halt));
+                return self.loop_sender.fail(halt);
             }
         }
     }

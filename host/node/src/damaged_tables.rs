@@ -1,0 +1,161 @@
+//! Sets damaged tables aside, so that a snapshot can replace them. They are deleted when the other
+//! nodes have restored all data, and not before: until then they might be the last copy of some.
+//!
+//! ```text
+//! DIR/damaged/found      what is damaged; the next start moves the tables
+//! DIR/damaged/reason     the same file, once the tables are moved
+//! DIR/damaged/tables-N/  the damaged tables; N rises if their replacement is damaged too
+//! ```
+//!
+//! Each step is one rename, so a start after a crash continues with the next one. Tests:
+//! `tests/cluster/tables.rs`.
+
+use crate::error::StartError;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+const FOLDER: &str = "damaged";
+/// The name of [`FOLDER`] while it is being deleted.
+const OBSOLETE: &str = "damaged.old";
+const FOUND: &str = "found";
+const REASON: &str = "reason";
+/// Maximum number of tables that are set aside at the same time. A disk that damages more of them
+/// during one repair is broken.
+const COPIES_MAX: u32 = 3;
+
+/// The damaged tables in a data directory, if it has any.
+#[derive(Clone)]
+pub(crate) struct DamagedTables {
+    dir: PathBuf,
+}
+
+impl DamagedTables {
+    pub(crate) fn in_dir(dir: &Path) -> DamagedTables {
+        DamagedTables { dir: dir.to_owned() }
+    }
+
+    /// Records durably that the tables are damaged. The caller knows that other voters exist.
+    pub(crate) fn record(&self, what: &str) -> Result<(), StartError> {
+        let folder = self.dir.join(FOLDER);
+        let write = || {
+            fs::create_dir_all(&folder)?;
+            let mut file = File::create(folder.join(FOUND))?;
+            // On a full disk, the name of the file must do.
+            file.write_all(what.as_bytes()).and_then(|()| file.sync_all()).unwrap_or_default();
+            sync(&folder)?;
+            sync(&self.dir)
+        };
+        write().map_err(|source| StartError::Folder { path: folder.clone(), source })
+    }
+
+    /// Moves the tables if damage was recorded. Returns what is damaged, for as long as tables are
+    /// set aside.
+    pub(crate) fn set_aside(&self) -> Result<Option<String>, StartError> {
+        let folder = self.dir.join(FOLDER);
+        let failed = |source| StartError::Folder { path: folder.clone(), source };
+        if let Some(what) = read(&folder.join(FOUND)).map_err(failed)? {
+            let tables = self.dir.join("tables");
+            if tables.try_exists().map_err(failed)? {
+                let mut places = (1..=COPIES_MAX).map(|number| folder.join(format!("tables-{number}")));
+                let place = places.find(|place| !place.exists()).ok_or_else(|| {
+                    StartError::Corrupt(format!(
+                        "{what}; this has happened more than {COPIES_MAX} times during one repair, so the disk is \
+                         probably broken"
+                    ))
+                })?;
+                fs::rename(&tables, &place).map_err(failed)?;
+                sync(&folder).and_then(|()| sync(&self.dir)).map_err(failed)?;
+                tracing::warn!(to = %place.display(), "set the damaged tables aside; a snapshot will replace them");
+            }
+            fs::rename(folder.join(FOUND), folder.join(REASON)).and_then(|()| sync(&folder)).map_err(failed)?;
+        }
+        read(&folder.join(REASON)).map_err(failed)
+    }
+
+    /// Deletes the tables that were set aside, because this node has all data again.
+    pub(crate) fn delete(&self) {
+        let folder = self.dir.join(FOLDER);
+        let obsolete = self.dir.join(OBSOLETE);
+        let delete = || {
+            if obsolete.try_exists()? {
+                fs::remove_dir_all(&obsolete)?;
+            }
+            // New damage may have been recorded in the meantime.
+            if folder.try_exists()? && !folder.join(FOUND).try_exists()? {
+                fs::rename(&folder, &obsolete)?;
+                fs::remove_dir_all(&obsolete)?;
+                tracing::info!("the tables are repaired; deleted the damaged ones");
+            }
+            io::Result::Ok(())
+        };
+        if let Err(error) = delete() {
+            tracing::warn!(%error, "cannot delete the damaged tables; the next start tries again");
+        }
+    }
+}
+
+/// Returns the text of a file, or `None` if it does not exist.
+fn read(path: &Path) -> io::Result<Option<String>> {
+    match fs::read(path) {
+        Ok(bytes) if bytes.is_empty() => Ok(Some("the tables are damaged".into())),
+        Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+fn sync(folder: &Path) -> io::Result<()> {
+    File::open(folder)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn create_tables(dir: &Path, content: &str) {
+        fs::create_dir(dir.join("tables")).expect("there are no tables");
+        fs::write(dir.join("tables/file"), content).expect("writable");
+    }
+
+    #[test]
+    fn tables_are_moved_once_and_kept_until_they_are_deleted() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let damaged = DamagedTables::in_dir(dir.path());
+        create_tables(dir.path(), "old");
+        assert_eq!(damaged.set_aside().expect("nothing to do"), None);
+        damaged.record("a flipped bit").expect("writable");
+        damaged.delete();
+        assert_eq!(damaged.set_aside().expect("moved").as_deref(), Some("a flipped bit"));
+        create_tables(dir.path(), "new");
+        assert_eq!(damaged.set_aside().expect("nothing to do").as_deref(), Some("a flipped bit"));
+        let content = |path| fs::read_to_string(dir.path().join(path)).expect("the file exists");
+        assert_eq!((content("damaged/tables-1/file"), content("tables/file")), ("old".into(), "new".into()));
+        damaged.delete();
+        assert_eq!(damaged.set_aside().expect("nothing to do"), None);
+        assert_eq!(fs::read_dir(dir.path()).expect("a directory").count(), 1, "only the new tables are left");
+    }
+
+    #[test]
+    fn a_start_continues_after_a_crash_that_followed_the_move() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let damaged = DamagedTables::in_dir(dir.path());
+        create_tables(dir.path(), "old");
+        damaged.record("a flipped bit").expect("writable");
+        fs::rename(dir.path().join("tables"), dir.path().join("damaged/tables-1")).expect("moved");
+        assert_eq!(damaged.set_aside().expect("continued").as_deref(), Some("a flipped bit"));
+        assert!(dir.path().join("damaged/tables-1/file").exists());
+    }
+
+    #[test]
+    fn a_disk_that_damages_every_replacement_ends_the_repair() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let damaged = DamagedTables::in_dir(dir.path());
+        for copy in 1..=COPIES_MAX + 1 {
+            create_tables(dir.path(), "damaged");
+            damaged.record("a flipped bit").expect("writable");
+            assert_eq!(damaged.set_aside().is_ok(), copy <= COPIES_MAX);
+        }
+        assert!(dir.path().join("tables/file").exists());
+    }
+}
