@@ -150,6 +150,16 @@ impl DiskStore {
         tables.worker().wake();
     }
 
+    /// Replaces a damaged list of files by the one in memory. The worker writes that with its next
+    /// file, so an empty commit is enough.
+    fn write_list_again(&self) {
+        let _turn = self.write_lock.lock().unwrap_or_else(|turn| turn.into_inner());
+        let latest = self.latest();
+        latest.tables().write(Batch::new(latest.applied()));
+        self.publish(latest.tables().clone(), latest.applied());
+        self.close_buffer(latest.tables());
+    }
+
     /// Returns the size of the write buffers that are not on disk yet, in bytes.
     #[cfg(test)]
     pub(crate) fn unflushed_bytes(&self) -> u64 {
@@ -259,10 +269,7 @@ impl Store for DiskStore {
     fn check_files(&self, on_read: &mut dyn FnMut(u64) -> bool) -> Result<(), StoreError> {
         let tables = self.latest().tables().clone();
         if !verify::has_intact_list(tables.tree()) {
-            // The list in memory is right. With the next file, the worker writes it again.
-            let _turn = self.write_lock.lock().unwrap_or_else(|turn| turn.into_inner());
-            tables.tree().close_small_buffer();
-            tables.worker().wake();
+            self.write_list_again();
         }
         // Files that are written from now on are left to the next call, so that this one ends.
         let end = verify::next_number(tables.tree());
