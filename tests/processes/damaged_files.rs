@@ -129,7 +129,7 @@ fn start_and_scan(cluster: &Cluster) -> Result<CommandResult, CommandResult> {
 
 #[test]
 fn the_only_voter_answers_rightly_or_refuses_clearly_whichever_file_is_damaged() {
-    let mut cluster = Cluster::start_with(OUTBOARD, 1, "redb");
+    let mut cluster = Cluster::start_with(OUTBOARD, 1, "kv-basic");
     let expected = fill(&mut cluster);
     let dir = cluster.dir(1);
     // Afterwards, the directory also has the engine that a start without `--engine` adds.
@@ -155,7 +155,13 @@ fn the_only_voter_answers_rightly_or_refuses_clearly_whichever_file_is_damaged()
                         start.assert_exit(8).assert_stderr(["no other voter", "outboard backup restore"]);
                     }
                     let after = read_files(dir);
-                    let changed = files.iter().find(|(path, before)| after.get(*path) != Some(before));
+                    // A start that gets past the tables records itself at the end of the log.
+                    let may_grow = |file: &Path| file.starts_with("log") && !path.starts_with("tables");
+                    let is_kept = |file: &Path, before: &Content| match after.get(file) {
+                        Some(now) if may_grow(file) => now.written.starts_with(&before.written),
+                        now => now == Some(before),
+                    };
+                    let changed = files.iter().find(|(file, before)| !is_kept(file, before));
                     assert!(changed.is_none(), "{case}: the start has changed {:?}", changed.map(|(path, _)| path));
                     refused += 1;
                 }
