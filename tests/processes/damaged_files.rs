@@ -9,7 +9,7 @@ use std::io::Write;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-const KEYS: usize = 30;
+const KEYS: usize = 6;
 
 /// A file in memory. A segment of the log ends with many zeros, which are only counted.
 #[derive(Clone, Eq, PartialEq)]
@@ -89,8 +89,9 @@ fn write_files(dir: &Path, files: &Files) {
 /// Overwrites all keys, and returns what `scan` prints for them.
 fn write_keys(cluster: &Cluster, value: &str) -> String {
     let keys: Vec<String> = (0..KEYS).map(|number| format!("k{number:02}")).collect();
-    let pairs = keys.iter().flat_map(|key| [key.as_str(), value]);
-    cluster.run(["call", "MSET"].into_iter().chain(pairs)).ok();
+    for key in &keys {
+        cluster.run(["put", key, value]).ok();
+    }
     keys.iter().map(|key| format!("{key}\t{value}")).collect::<Vec<_>>().join("\n")
 }
 

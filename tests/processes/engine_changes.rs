@@ -136,8 +136,13 @@ fn clients_notice_no_misbehaviour_of_a_new_engine_and_operators_read_about_it() 
     let cluster = Cluster::start(OUTBOARD, 3);
     let clients = Clients::start(&cluster, 4, Duration::from_millis(20));
     let shown = |what: &str, reason: &str| {
+        let mut last = String::new();
         wait_for("the reason in the status", || {
             let status = cluster.run(["engine", "status"]).ok();
+            if last != status.text() {
+                last = status.text().to_owned();
+                println!("waiting for {what:?} and {reason:?} in: {last}");
+            }
             (status.text().contains(what) && status.text().contains(reason)).then_some(())
         });
     };

@@ -150,9 +150,17 @@ impl Nodes {
             return Err(CliError::new(Code::Usage, format!("{} is already running", slot.name)).help(":status"));
         }
         let began = Instant::now();
-        // The killed node released its ports when its threads ended.
-        let listener = until_free(|| std::future::ready(Listener::on_loopback(slot.redis))).await?;
-        let status_page = until_free(|| std::future::ready(HttpListener::on_loopback(slot.http))).await?;
+        // The killed node released its ports when its threads ended. If another demo has taken
+        // those of the listeners since, they move to spare ones, and the demo says so.
+        let listener = match until_free(|| std::future::ready(Listener::on_loopback(slot.redis))).await {
+            Ok(listener) => listener,
+            Err(error) => redis_listeners(1)?.pop().ok_or(error)?,
+        };
+        let status_page = match until_free(|| std::future::ready(HttpListener::on_loopback(slot.http))).await {
+            Ok(status_page) => status_page,
+            Err(error) => http_listeners(1)?.pop().ok_or(error)?,
+        };
+        (slot.redis, slot.http) = (listener.address(), status_page.address());
         let start = || async {
             let started = spawn_start(slot.dir.clone(), self.settings.clone()).await;
             started.expect("starting a node doesn't panic")
