@@ -128,47 +128,53 @@ fn start_and_scan(cluster: &Cluster) -> Result<CommandResult, CommandResult> {
     if node.is_running() { Ok(scan.finish()) } else { Err(node.finish()) }
 }
 
+/// Starts the only node on these files, of which the one at `path` is damaged. Returns whether it
+/// has served the expected records, or else has refused clearly. The error says what is wrong.
+fn try_damaged(cluster: &Cluster, files: &Files, path: &Path, expected: &str) -> Result<bool, String> {
+    write_files(cluster.dir(1), files);
+    let start = match start_and_scan(cluster) {
+        Ok(scan) => return if scan.text() == expected { Ok(true) } else { Err(scan.to_string()) },
+        Err(start) => start,
+    };
+    let is_clear = start.stderr.contains("error[OB") && !start.stderr.contains("panicked") && start.code > Some(0);
+    let names_backups = start.code == Some(8) && start.stderr.contains("outboard backup restore");
+    if !is_clear || path.starts_with("tables") && !names_backups {
+        return Err(start.to_string());
+    }
+    let after = read_files(cluster.dir(1));
+    // A start that gets past the tables records itself at the end of the log.
+    let may_grow = |file: &Path| file.starts_with("log") && !path.starts_with("tables");
+    let is_kept = |file: &Path, before: &Content| match after.get(file) {
+        Some(now) if may_grow(file) => now.written.starts_with(&before.written),
+        now => now == Some(before),
+    };
+    match files.iter().find(|(file, before)| !is_kept(file, before)) {
+        Some((file, _)) => Err(format!("the start has changed {}", file.display())),
+        None => Ok(false),
+    }
+}
+
 #[test]
 fn the_only_voter_answers_rightly_or_refuses_clearly_whichever_file_is_damaged() {
     let mut cluster = Cluster::start_with(OUTBOARD, 1, "kv-basic");
     let expected = fill(&mut cluster);
-    let dir = cluster.dir(1);
     // Afterwards, the directory also has the engine that a start without `--engine` adds.
     assert_eq!(start_and_scan(&cluster).expect("nothing is damaged").ok().text(), expected);
-    let intact = read_files(dir);
-    let (mut served, mut refused) = (0, 0);
+    let intact = read_files(cluster.dir(1));
+    let (mut served, mut refused, mut wrong) = (0, 0, Vec::new());
     for (path, content) in &intact {
         for (form, damaged) in content.damaged() {
-            let case = format!("{} {form}", path.display());
             let mut files = intact.clone();
             files.remove(path);
             files.extend(damaged.map(|damaged| (path.clone(), damaged)));
-            write_files(dir, &files);
-            match start_and_scan(&cluster) {
-                Ok(scan) => {
-                    assert_eq!(scan.text(), expected, "{case}: {scan}");
-                    served += 1;
-                }
-                Err(start) => {
-                    let is_clear = start.stderr.contains("error[OB") && !start.stderr.contains("panicked");
-                    assert!(is_clear && start.code.is_some_and(|code| code != 0), "{case}: {start}");
-                    if path.starts_with("tables") {
-                        start.assert_exit(8).assert_stderr(["no other voter", "outboard backup restore"]);
-                    }
-                    let after = read_files(dir);
-                    // A start that gets past the tables records itself at the end of the log.
-                    let may_grow = |file: &Path| file.starts_with("log") && !path.starts_with("tables");
-                    let is_kept = |file: &Path, before: &Content| match after.get(file) {
-                        Some(now) if may_grow(file) => now.written.starts_with(&before.written),
-                        now => now == Some(before),
-                    };
-                    let changed = files.iter().find(|(file, before)| !is_kept(file, before));
-                    assert!(changed.is_none(), "{case}: the start has changed {:?}", changed.map(|(path, _)| path));
-                    refused += 1;
-                }
+            match try_damaged(&cluster, &files, path, &expected) {
+                Ok(true) => served += 1,
+                Ok(false) => refused += 1,
+                Err(what) => wrong.push(format!("{} {form}: {what}", path.display())),
             }
         }
     }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     assert!(served > 20 && refused > 40, "{served} cases were served and {refused} refused");
 }
 

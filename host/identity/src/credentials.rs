@@ -153,6 +153,19 @@ impl Credentials {
         principal::is_signed_by(&self.der().0, ca).unwrap_or(false)
     }
 
+    /// Checks the signatures of the certificates that were loaded from `dir`. A flipped bit can
+    /// leave a certificate that parses, and with which every handshake fails.
+    pub fn check_signatures(&self, dir: &Path) -> Result<(), CredentialsError> {
+        let damaged = |name, what: &str| Err(CredentialsError::Damaged { path: dir.join(name), what: what.into() });
+        if !self.trusted.iter().all(|ca| principal::is_signed_by(ca, ca).unwrap_or(false)) {
+            return damaged(CA_FILE, "the certificate does not match its own signature");
+        }
+        if !self.is_signed_by(&self.trusted[0]) {
+            return damaged(CERTIFICATE_FILE, "it does not match the signature of the certificate authority");
+        }
+        Ok(())
+    }
+
     /// Checks whether other credentials can replace these while connections are open. They must
     /// have the same cluster, the same principal and the same authority's key.
     pub fn check_replacement(&self, other: &Credentials) -> Result<(), String> {

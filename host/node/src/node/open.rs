@@ -5,7 +5,7 @@ use crate::component_store::{ComponentStore, InsertError};
 use crate::damaged_tables::DamagedTables;
 use crate::disk_space::{DiskLayout, NodeDisk};
 use crate::error::StartError;
-use crate::formation::DataFolder;
+use crate::formation::{DataFolder, IDENTITY};
 use crate::inspect::record;
 use crate::last_voters;
 use crate::migration;
@@ -41,6 +41,7 @@ impl NodeParts {
     /// Opens and repairs the log, the tables and the engines. No network connection is made yet.
     pub(super) fn open(folder: &DataFolder, settings: &NodeSettings) -> Result<NodeParts, StartError> {
         private_folder::protect(&folder.dir)?;
+        folder.credentials.check_signatures(&folder.dir.join(IDENTITY))?;
         let what = match NodeParts::try_open(folder, settings) {
             Err(StartError::DamagedTables(what)) => what,
             opened => return opened,
