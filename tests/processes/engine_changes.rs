@@ -148,7 +148,16 @@ fn clients_notice_no_misbehaviour_of_a_new_engine_and_operators_read_about_it() 
     };
     for (misbehaviour, reason) in MISBEHAVIOURS {
         let engine = broken_engine(&cluster, misbehaviour);
-        cluster.run(["engine", "upgrade", &engine]).assert_exit(7).assert_stderr(["trial", reason]);
+        // On a busy machine, a trial can end before it has run a command. The switch fails then.
+        let refused = wait_for("a trial with commands", || {
+            let result = cluster.run(["engine", "upgrade", &engine]);
+            let is_tried = !result.stderr.contains(", 0 commands");
+            if !is_tried {
+                cluster.run(["engine", "rollback"]);
+            }
+            is_tried.then_some(result)
+        });
+        refused.assert_exit(7).assert_stderr(["the trial of the new engine failed", reason]);
         shown("the trial failed", reason);
         // Without a trial, the cluster returns to the old engine when the new one fails.
         cluster.run(["engine", "upgrade", &engine, "--trial", "0s"]);
