@@ -66,10 +66,10 @@ pub(crate) fn classify_read(path: &Path, operation: &'static str, source: io::Er
 /// Returns what is damaged, if that is why a merge in the database in `folder` has failed.
 pub(crate) fn damage_in_merge(folder: &Path, error: lsm_tree::Error) -> Option<String> {
     const MERGING: &str = "merging the tables";
-    let error = match error {
-        lsm_tree::Error::Io(error) if error.kind() == io::ErrorKind::NotFound => classify_read(folder, MERGING, error),
-        error => classify(folder, MERGING, error),
-    };
+    if matches!(&error, lsm_tree::Error::Io(error) if error.kind() == io::ErrorKind::NotFound) {
+        return Some(format!("{MERGING} in {}: a file is missing", folder.display()));
+    }
+    let error = classify(folder, MERGING, error);
     if let StoreError::Corrupt { what } = error { Some(what) } else { None }
 }
 

@@ -229,7 +229,7 @@ fn an_old_view_keeps_its_records_but_does_not_keep_deletions_in_the_way_of_new_v
         std::thread::sleep(Duration::from_millis(10));
     }
     assert!(contents(store.view()) == map && contents(view) == old);
-    assert_eq!(backup.map(|record| record.expect("its files exist")).count(), old.len());
+    assert_eq!(backup.collect::<Result<Vec<_>, _>>().expect("readable").len(), old.len());
     until_below(folder.path(), 64 << 10);
 }
 
