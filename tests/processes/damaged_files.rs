@@ -23,17 +23,21 @@ struct Content {
 type Files = BTreeMap<PathBuf, Content>;
 
 impl Content {
+    fn new(bytes: &[u8], size: u64, mode: u32) -> Content {
+        let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+        Content { written: bytes[..end].to_vec(), size, mode }
+    }
+
     fn read(path: &Path) -> Content {
         /// The tests write less than this into a segment, in bytes.
-        const SEGMENT_BYTES_USED: u64 = 1 << 20;
+        const SEGMENT_BYTES_USED: u64 = 128 << 10;
         let file = File::open(path).expect("the file can be read");
         let metadata = file.metadata().expect("the file exists");
         let is_segment = path.parent().is_some_and(|folder| folder.ends_with("log"));
         let mut written = Vec::new();
         let mut used = std::io::Read::take(file, if is_segment { SEGMENT_BYTES_USED } else { u64::MAX });
         std::io::copy(&mut used, &mut written).expect("the file can be read");
-        written.truncate(written.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1));
-        Content { written, size: metadata.len(), mode: metadata.mode() }
+        Content::new(&written, metadata.len(), metadata.mode())
     }
 
     fn write(&self, path: &Path) {
@@ -56,7 +60,7 @@ impl Content {
             forms.push((format!("a bit of byte {position} flipped"), Some(flipped)));
         }
         for (name, kept) in [("truncated", bytes / 2), ("emptied", 0)] {
-            let cut = Content { written: self.written[..kept].to_vec(), size: kept as u64, mode: self.mode };
+            let cut = Content::new(&self.written[..kept], kept as u64, self.mode);
             forms.push((name.to_owned(), Some(cut)));
         }
         forms
