@@ -2,6 +2,8 @@
 
 use crate::{Program, skip};
 
+const ATTEMPTS_MAX: usize = 100;
+
 /// Starts programs with a wrong wall clock. Their monotonic clocks stay correct.
 #[derive(Clone, Debug)]
 pub struct WrongClocks {
@@ -17,7 +19,12 @@ impl WrongClocks {
             return None;
         }
         let home = std::env::temp_dir();
-        let environment = Program::new("faketime", &home).run(["-f", "+0", "env"]).ok();
+        // `faketime` fails if a killed process with the same id has left its semaphore behind. Each
+        // attempt has another id.
+        let attempt = || Program::new("faketime", &home).run(["-f", "+0", "env"]);
+        let mut attempts = std::iter::repeat_with(attempt).take(ATTEMPTS_MAX);
+        let environment =
+            attempts.find(|result| result.text().contains("LD_PRELOAD=")).unwrap_or_else(|| attempt().ok());
         let preload = environment.text().lines().find_map(|line| line.strip_prefix("LD_PRELOAD="));
         let preload = preload.expect("faketime sets LD_PRELOAD").replace("libfaketime.so", "libfaketimeMT.so");
         Some(WrongClocks { preload })
