@@ -6,13 +6,14 @@ use std::{
 };
 
 use bytes::Bytes;
-use outboard_store::{Batch, DiskStore, Options, Store, Table};
+use outboard_store::{Batch, DiskStore, MemoryStore, Options, Store, Table};
 
 use crate::{Map, contents};
 
 const TABLE: Table = Table::engine(1, 0);
 const MIB: u64 = 1 << 20;
 const VALUE_BYTES: usize = 50_000;
+const COMMIT_WRITES: usize = 20;
 
 fn options() -> Options {
     Options { cache_bytes: MIB, write_buffer_bytes: MIB, file_bytes: MIB }
@@ -123,8 +124,8 @@ fn the_space_of_deleted_records_is_freed_in_all_levels() {
 }
 
 /// Commits a value of this size for each key, or its deletion, and applies the same to the model.
-fn write(store: &DiskStore, map: &mut Map, writes: impl Iterator<Item = (u64, Option<usize>)>) {
-    for writes in writes.collect::<Vec<_>>().chunks(20) {
+fn write(store: &impl Store, map: &mut Map, writes: impl Iterator<Item = (u64, Option<usize>)>) {
+    for writes in writes.collect::<Vec<_>>().chunks(COMMIT_WRITES) {
         let mut batch = Batch::new(store.applied() + 1);
         for (key, bytes) in writes {
             let key = key.to_be_bytes();
@@ -157,10 +158,12 @@ fn gives_space_back(keys: u64, before: fn(u64) -> usize, change: fn(u64) -> Opti
         let mut store = DiskStore::open(folder.path(), small_files()).expect("opens");
         let mut map = Map::new();
         // In this order, every level has keys of the whole range.
-        write(&store, &mut map, (0..keys).map(|key| key * 7_919 % keys).map(|key| (key, Some(before(key)))));
+        let filling = || (0..keys).map(|key| key * 7_919 % keys).map(|key| (key, Some(before(key))));
+        let changes = || (0..keys).filter_map(|key| Some((key, change(key)?)));
+        write(&store, &mut map, filling());
         store.persist().expect("persists");
         let full = bytes_in(folder.path());
-        write(&store, &mut map, (0..keys).filter_map(|key| Some((key, change(key)?))));
+        write(&store, &mut map, changes());
         if restarts {
             store.persist().expect("persists");
             drop(store);
@@ -171,7 +174,12 @@ fn gives_space_back(keys: u64, before: fn(u64) -> usize, change: fn(u64) -> Opti
         until_below(folder.path(), left);
         assert!(contents(store.view()) == map, "the records have changed");
         drop(store);
-        assert!(contents(DiskStore::open(folder.path(), small_files()).expect("opens").view()) == map);
+        // The last commits are not durable if the pass began before them.
+        let store = DiskStore::open(folder.path(), small_files()).expect("opens");
+        let mut durable = Map::new();
+        let writes = filling().chain(changes()).take(store.applied() as usize * COMMIT_WRITES);
+        write(&MemoryStore::default(), &mut durable, writes);
+        assert!(contents(store.view()) == durable, "the records are not those of commit {}", store.applied());
     }
 }
 
