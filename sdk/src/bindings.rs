@@ -52,6 +52,34 @@ pub mod outboard {
                         .finish()
                 }
             }
+            /// What the client has chosen for a command. It is part of the log.
+            #[repr(C)]
+            #[derive(Clone, Copy)]
+            pub struct Context {
+                /// The selected database: below the manifest's `databases`.
+                pub database: u32,
+                /// The version of Redis' protocol that the client speaks: 2 or 3. The host translates the types
+                /// of RESP3, so only replies whose structure differs have to look at it.
+                pub protocol: u8,
+                /// True if the client expects a failure to keep the writes before it, as in Redis. In a
+                /// transaction, the host then discards only the writes of the rejected command.
+                pub keeps_going: bool,
+                /// True if the client can wait (see `waiting`). Always false in a transaction.
+                pub may_wait: bool,
+                /// True if the command is the `retry` of a client that has waited.
+                pub has_waited: bool,
+            }
+            impl ::core::fmt::Debug for Context {
+                fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+                    f.debug_struct("Context")
+                        .field("database", &self.database)
+                        .field("protocol", &self.protocol)
+                        .field("keeps-going", &self.keeps_going)
+                        .field("may-wait", &self.may_wait)
+                        .field("has-waited", &self.has_waited)
+                        .finish()
+                }
+            }
             /// Which arguments of a command are keys, in the numbering of Redis: the command's name is
             /// argument 0. `GET k` is (1, 1, 1), `MSET k v k v …` is (1, -1, 2), and a command without keys
             /// is (0, 0, 0).
@@ -78,13 +106,17 @@ pub mod outboard {
             /// With `keys`, the host rejects a key that is too long before it reaches the log.
             #[derive(Clone)]
             pub struct CommandSpec {
-                /// Name in capitals. Clients may write it in any case.
+                /// Name in capitals. Clients may write it in any case. `XINFO|STREAM` is a subcommand: its
+                /// second word counts as the first argument.
                 pub name: _rt::String,
                 /// One line of help for users: `GET key -- the value, or nil.`
                 pub summary: _rt::String,
                 /// True if the command goes through the log and runs in `apply`. False if it runs in `query`,
                 /// on a read-only view of the tables.
                 pub writes: bool,
+                /// True if the command may call `waiting.wait`. The later commands of its client start only
+                /// after its reply.
+                pub waits: bool,
                 /// Minimum and maximum number of arguments after the name. Without a maximum there is no limit.
                 pub arguments_min: u32,
                 pub arguments_max: Option<u32>,
@@ -96,6 +128,7 @@ pub mod outboard {
                         .field("name", &self.name)
                         .field("summary", &self.summary)
                         .field("writes", &self.writes)
+                        .field("waits", &self.waits)
                         .field("arguments-min", &self.arguments_min)
                         .field("arguments-max", &self.arguments_max)
                         .field("keys", &self.keys)
@@ -170,11 +203,19 @@ pub mod outboard {
                 /// True if the engine keeps data in its own memory between commands. The host then replaces the
                 /// instance after every rejected command, so that a cache never holds what the tables don't.
                 pub caches: bool,
+                /// The number of databases that clients can select: 1 to 256.
+                pub databases: u32,
+                /// True if the engine reports every change of a key through `changes`. The host then assumes
+                /// nothing about the keys among a command's arguments.
+                pub reports_keys: bool,
                 /// All commands: at most 1,024, each name once.
                 ///
-                /// The leader itself runs two optional commands, which have no arguments. `HOUSEKEEPING-DUE` (a
-                /// read) returns when the engine next has work that no client requests, in milliseconds since
-                /// 1970, or nil. `HOUSEKEEPING` (a write) does a small part of this work and returns the same.
+                /// The host itself runs three optional commands. `HOUSEKEEPING-DUE` (a read) returns when the
+                /// engine next has work that no client requests, in milliseconds since 1970, or nil.
+                /// `HOUSEKEEPING` (a write) does a small part of this work and returns the same.
+                /// `HOUSEKEEPING-WATCH key…` (a write) runs before a client begins to watch keys. It removes
+                /// those that have expired, and returns the last millisecond in which all others exist, or nil.
+                /// A transaction of that client fails after this time.
                 pub commands: _rt::Vec<CommandSpec>,
             }
             impl ::core::fmt::Debug for Manifest {
@@ -187,6 +228,8 @@ pub mod outboard {
                         .field("converts", &self.converts)
                         .field("publishes", &self.publishes)
                         .field("caches", &self.caches)
+                        .field("databases", &self.databases)
+                        .field("reports-keys", &self.reports_keys)
                         .field("commands", &self.commands)
                         .finish()
                 }
@@ -194,7 +237,7 @@ pub mod outboard {
         }
         /// Ordered maps from bytes to bytes, stored by the host. Tables need not be created. A command sees
         /// its own writes. If it is rejected or traps, none of them are kept. In `query`, `open` and
-        /// `records` the tables are read-only: `put`, `delete` and `remove` trap.
+        /// `records` the tables are read-only: the functions that write trap.
         ///
         /// A table has a number below 2^30, or, if it is *indexed*, a number from 2^31 to 2^31 + 2^30 - 1.
         /// The host counts the records of an indexed table and can list its keys in a stable order. This
@@ -222,7 +265,7 @@ pub mod outboard {
                     let len0 = vec0.len();
                     let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.2.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
                     unsafe extern "C" {
                         #[link_name = "get"]
                         fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
@@ -264,7 +307,7 @@ pub mod outboard {
                     let ptr1 = vec1.as_ptr().cast::<u8>();
                     let len1 = vec1.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.2.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
                     unsafe extern "C" {
                         #[link_name = "put"]
                         fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8, _: usize);
@@ -285,7 +328,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.2.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
                     unsafe extern "C" {
                         #[link_name = "delete"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize) -> i32;
@@ -308,7 +351,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.2.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
                     unsafe extern "C" {
                         #[link_name = "remove"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -318,6 +361,45 @@ pub mod outboard {
                         unreachable!()
                     }
                     wit_import1(_rt::as_i32(&table), ptr0.cast_mut(), len0);
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Removes all records of a table, at a cost that does not grow beyond that of a few thousand
+            /// removals. The host frees the space of a large table in the background. Clearing a large table
+            /// cancels a change of the engine that is in progress, or ends its way back.
+            #[allow(async_fn_in_trait)]
+            pub fn clear(table: u32) -> () {
+                unsafe {
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
+                    unsafe extern "C" {
+                        #[link_name = "clear"]
+                        fn wit_import0(_: i32);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import0(_: i32) {
+                        unreachable!()
+                    }
+                    wit_import0(_rt::as_i32(&table));
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Exchanges the records of two tables in constant time. Traps unless both or none are indexed.
+            /// It affects a change of the engine like clearing a large table.
+            #[allow(async_fn_in_trait)]
+            pub fn swap(one: u32, other: u32) -> () {
+                unsafe {
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
+                    unsafe extern "C" {
+                        #[link_name = "swap"]
+                        fn wit_import0(_: i32, _: i32);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import0(_: i32, _: i32) {
+                        unreachable!()
+                    }
+                    wit_import0(_rt::as_i32(&one), _rt::as_i32(&other));
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
@@ -349,7 +431,7 @@ pub mod outboard {
                     };
                     let ptr3 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.2.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
                     unsafe extern "C" {
                         #[link_name = "scan"]
                         fn wit_import4(
@@ -405,7 +487,7 @@ pub mod outboard {
             pub fn count(table: u32) -> u64 {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.2.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
                     unsafe extern "C" {
                         #[link_name = "count"]
                         fn wit_import0(_: i32) -> i64;
@@ -433,7 +515,7 @@ pub mod outboard {
                         RetArea([::core::mem::MaybeUninit::uninit(); 16 + 2 * ::core::mem::size_of::<*const u8>()]);
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.2.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
                     unsafe extern "C" {
                         #[link_name = "list-keys"]
                         fn wit_import1(_: i32, _: i64, _: i32, _: *mut u8);
@@ -465,7 +547,8 @@ pub mod outboard {
                 }
             }
         }
-        /// Functions that report what a command has changed. They trap in `query`, `open` and `records`.
+        /// Functions that report what a command has changed. They trap in `query`, `open` and `records`,
+        /// and for a database that the manifest does not have. Nothing is reported if the command fails.
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
         pub mod changes {
             #[used]
@@ -475,10 +558,54 @@ pub mod outboard {
             pub type Bytes = super::super::super::outboard::engine::types::Bytes;
             pub type Change = super::super::super::outboard::engine::types::Change;
             #[allow(unused_unsafe, clippy::all)]
-            /// Reports that the running command has changed the data that clients see under `key`, for
-            /// clients that watch keys (as with WATCH in Redis). The host knows the keys among a command's
-            /// arguments from its `key-positions`; a command has to report only others. If a command without
-            /// key positions writes and reports nothing, the host assumes that it has changed every key.
+            /// Reports that something has happened to a key, for clients that watch it or follow the changes.
+            /// `event` has up to 64 bytes, such as `set` or `expired`. With an empty event, only transactions
+            /// that watch the key notice the change. If the reports of a log entry exceed 4 MiB, the host
+            /// assumes that any key may have changed.
+            #[allow(async_fn_in_trait)]
+            pub fn report(database: u32, key: &[u8], event: &str) -> () {
+                unsafe {
+                    let vec0 = key;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = event;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.3.0")]
+                    unsafe extern "C" {
+                        #[link_name = "report"]
+                        fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8, _: usize);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8, _: usize) {
+                        unreachable!()
+                    }
+                    wit_import2(_rt::as_i32(&database), ptr0.cast_mut(), len0, ptr1.cast_mut(), len1);
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Reports that any key of a database may have changed. It also wakes all who wait there.
+            #[allow(async_fn_in_trait)]
+            pub fn report_all(database: u32) -> () {
+                unsafe {
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.3.0")]
+                    unsafe extern "C" {
+                        #[link_name = "report-all"]
+                        fn wit_import0(_: i32);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import0(_: i32) {
+                        unreachable!()
+                    }
+                    wit_import0(_rt::as_i32(&database));
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Reports a key of the selected database, with the command's name as the event. Unless the
+            /// engine `reports-keys`, the host assumes the same about the keys among the arguments of a
+            /// command that writes; and if there are none and nothing is reported, about every key.
             #[allow(async_fn_in_trait)]
             pub fn report_key(key: &[u8]) -> () {
                 unsafe {
@@ -486,7 +613,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.2.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.3.0")]
                     unsafe extern "C" {
                         #[link_name = "report-key"]
                         fn wit_import1(_: *mut u8, _: usize);
@@ -496,6 +623,31 @@ pub mod outboard {
                         unreachable!()
                     }
                     wit_import1(ptr0.cast_mut(), len0);
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Sends a message to the subscribers of a channel. Traps if the messages and the wakes of a log
+            /// entry exceed 8 MiB.
+            #[allow(async_fn_in_trait)]
+            pub fn publish(channel: &[u8], text: &[u8]) -> () {
+                unsafe {
+                    let vec0 = channel;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = text;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.3.0")]
+                    unsafe extern "C" {
+                        #[link_name = "publish"]
+                        fn wit_import2(_: *mut u8, _: usize, _: *mut u8, _: usize);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(_: *mut u8, _: usize, _: *mut u8, _: usize) {
+                        unreachable!()
+                    }
+                    wit_import2(ptr0.cast_mut(), len0, ptr1.cast_mut(), len1);
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
@@ -533,7 +685,7 @@ pub mod outboard {
                         None => (0i32, ::core::ptr::null_mut(), 0usize),
                     };
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.2.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.3.0")]
                     unsafe extern "C" {
                         #[link_name = "report-record"]
                         fn wit_import6(
@@ -573,6 +725,90 @@ pub mod outboard {
                         result5_1,
                         result5_2,
                     );
+                }
+            }
+        }
+        /// Lets clients wait for data. A waiting client is not part of the replicated state: it has run a
+        /// command that found nothing, and runs another one when it is its turn.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod waiting {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            pub type Bytes = super::super::super::outboard::engine::types::Bytes;
+            pub type Packed = super::super::super::outboard::engine::types::Packed;
+            #[allow(unused_unsafe, clippy::all)]
+            /// Declares that the reply of the running command means "nothing yet". If the context has
+            /// `may-wait`, the client gets that reply only after `timeout-ms` (0: never). Until then it runs
+            /// `retry` (empty: the same command) whenever one of the `keys` of its database is woken for it.
+            ///
+            /// Clients that write take turns in the order of their first attempts, one queue for each key and
+            /// `class`. So if one client of a class finds nothing at a key, no other one may find anything.
+            /// Clients that read are all woken at once. Traps for more than 1,024 keys, for a class of more
+            /// than 64 KiB, and if all together exceed 1 MiB.
+            #[allow(async_fn_in_trait)]
+            pub fn wait(keys: &[u8], class: &[u8], timeout_ms: u64, retry: &[u8]) -> () {
+                unsafe {
+                    let vec0 = keys;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = class;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    let vec2 = retry;
+                    let ptr2 = vec2.as_ptr().cast::<u8>();
+                    let len2 = vec2.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/waiting@0.3.0")]
+                    unsafe extern "C" {
+                        #[link_name = "wait"]
+                        fn wit_import3(_: *mut u8, _: usize, _: *mut u8, _: usize, _: i64, _: *mut u8, _: usize);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import3(
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: i64,
+                        _: *mut u8,
+                        _: usize,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import3(
+                        ptr0.cast_mut(),
+                        len0,
+                        ptr1.cast_mut(),
+                        len1,
+                        _rt::as_i64(&timeout_ms),
+                        ptr2.cast_mut(),
+                        len2,
+                    );
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Declares that up to `count` waiting clients of each class can now find something at a key. It
+            /// replaces the count of an earlier call. A count that is too high costs one attempt in vain; so
+            /// does a command that takes something without lowering it. Traps where `changes` does.
+            #[allow(async_fn_in_trait)]
+            pub fn wake(database: u32, key: &[u8], count: u32) -> () {
+                unsafe {
+                    let vec0 = key;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/waiting@0.3.0")]
+                    unsafe extern "C" {
+                        #[link_name = "wake"]
+                        fn wit_import1(_: i32, _: *mut u8, _: usize, _: i32);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: i32, _: *mut u8, _: usize, _: i32) {
+                        unreachable!()
+                    }
+                    wit_import1(_rt::as_i32(&database), ptr0.cast_mut(), len0, _rt::as_i32(&count));
                 }
             }
         }
@@ -627,7 +863,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/log@0.2.0")]
+                    #[link(wasm_import_module = "outboard:engine/log@0.3.0")]
                     unsafe extern "C" {
                         #[link_name = "write"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -656,6 +892,7 @@ pub mod exports {
                 pub type Bytes = super::super::super::super::outboard::engine::types::Bytes;
                 pub type Packed = super::super::super::super::outboard::engine::types::Packed;
                 pub type Moment = super::super::super::super::outboard::engine::types::Moment;
+                pub type Context = super::super::super::super::outboard::engine::types::Context;
                 pub type Manifest = super::super::super::super::outboard::engine::types::Manifest;
                 #[doc(hidden)]
                 #[allow(non_snake_case, unused_unsafe)]
@@ -673,6 +910,8 @@ pub mod exports {
                             converts: converts2,
                             publishes: publishes2,
                             caches: caches2,
+                            databases: databases2,
+                            reports_keys: reports_keys2,
                             commands: commands2,
                         } = result0;
                         let vec3 = (name2.into_bytes()).into_boxed_slice();
@@ -799,6 +1038,12 @@ pub mod exports {
                             false => 0,
                         })
                             as u8;
+                        *ptr1.add(4 + 15 * ::core::mem::size_of::<*const u8>()).cast::<i32>() = _rt::as_i32(databases2);
+                        *ptr1.add(8 + 15 * ::core::mem::size_of::<*const u8>()).cast::<u8>() = (match reports_keys2 {
+                            true => 1,
+                            false => 0,
+                        })
+                            as u8;
                         let vec22 = commands2;
                         let len22 = vec22.len();
                         let layout22 = _rt::alloc::Layout::from_size_align(
@@ -817,6 +1062,7 @@ pub mod exports {
                                     name: name18,
                                     summary: summary18,
                                     writes: writes18,
+                                    waits: waits18,
                                     arguments_min: arguments_min18,
                                     arguments_max: arguments_max18,
                                     keys: keys18,
@@ -834,6 +1080,11 @@ pub mod exports {
                                 *base.add(3 * ::core::mem::size_of::<*const u8>()).cast::<usize>() = len20;
                                 *base.add(2 * ::core::mem::size_of::<*const u8>()).cast::<*mut u8>() = ptr20.cast_mut();
                                 *base.add(4 * ::core::mem::size_of::<*const u8>()).cast::<u8>() = (match writes18 {
+                                    true => 1,
+                                    false => 0,
+                                })
+                                    as u8;
+                                *base.add(1 + 4 * ::core::mem::size_of::<*const u8>()).cast::<u8>() = (match waits18 {
                                     true => 1,
                                     false => 0,
                                 })
@@ -865,8 +1116,8 @@ pub mod exports {
                                     _rt::as_i32(step21);
                             }
                         }
-                        *ptr1.add(17 * ::core::mem::size_of::<*const u8>()).cast::<usize>() = len22;
-                        *ptr1.add(16 * ::core::mem::size_of::<*const u8>()).cast::<*mut u8>() = result22;
+                        *ptr1.add(8 + 17 * ::core::mem::size_of::<*const u8>()).cast::<usize>() = len22;
+                        *ptr1.add(8 + 16 * ::core::mem::size_of::<*const u8>()).cast::<*mut u8>() = result22;
                         ptr1
                     }
                 }
@@ -929,8 +1180,8 @@ pub mod exports {
                                 _rt::cabi_dealloc(l19, l20, 1);
                             }
                         }
-                        let l21 = *arg0.add(16 * ::core::mem::size_of::<*const u8>()).cast::<*mut u8>();
-                        let l22 = *arg0.add(17 * ::core::mem::size_of::<*const u8>()).cast::<usize>();
+                        let l21 = *arg0.add(8 + 16 * ::core::mem::size_of::<*const u8>()).cast::<*mut u8>();
+                        let l22 = *arg0.add(8 + 17 * ::core::mem::size_of::<*const u8>()).cast::<usize>();
                         let base27 = l21;
                         let len27 = l22;
                         for i in 0..len27 {
@@ -968,21 +1219,33 @@ pub mod exports {
                     arg0: i64,
                     arg1: i64,
                     arg2: i64,
-                    arg3: *mut u8,
-                    arg4: usize,
+                    arg3: i32,
+                    arg4: i32,
+                    arg5: i32,
+                    arg6: i32,
+                    arg7: i32,
+                    arg8: *mut u8,
+                    arg9: usize,
                 ) -> *mut u8 {
                     unsafe {
                         #[cfg(target_arch = "wasm32")]
                         _rt::run_ctors_once();
                         let result1 = {
-                            let len0 = arg4;
+                            let len0 = arg9;
                             T_::apply(
                                 super::super::super::super::outboard::engine::types::Moment {
                                     index: arg0 as u64,
                                     time_ms: arg1 as u64,
                                     seed: arg2 as u64,
                                 },
-                                <_ as From<_rt::Vec<_>>>::from(_rt::Vec::from_raw_parts(arg3.cast(), len0, len0)),
+                                super::super::super::super::outboard::engine::types::Context {
+                                    database: arg3 as u32,
+                                    protocol: arg4 as u8,
+                                    keeps_going: _rt::bool_lift(arg5 as u8),
+                                    may_wait: _rt::bool_lift(arg6 as u8),
+                                    has_waited: _rt::bool_lift(arg7 as u8),
+                                },
+                                <_ as From<_rt::Vec<_>>>::from(_rt::Vec::from_raw_parts(arg8.cast(), len0, len0)),
                             )
                         };
                         let ptr2 = (&raw mut _RET_AREA.0).cast::<u8>();
@@ -1036,21 +1299,33 @@ pub mod exports {
                     arg0: i64,
                     arg1: i64,
                     arg2: i64,
-                    arg3: *mut u8,
-                    arg4: usize,
+                    arg3: i32,
+                    arg4: i32,
+                    arg5: i32,
+                    arg6: i32,
+                    arg7: i32,
+                    arg8: *mut u8,
+                    arg9: usize,
                 ) -> *mut u8 {
                     unsafe {
                         #[cfg(target_arch = "wasm32")]
                         _rt::run_ctors_once();
                         let result1 = {
-                            let len0 = arg4;
+                            let len0 = arg9;
                             T_::query(
                                 super::super::super::super::outboard::engine::types::Moment {
                                     index: arg0 as u64,
                                     time_ms: arg1 as u64,
                                     seed: arg2 as u64,
                                 },
-                                <_ as From<_rt::Vec<_>>>::from(_rt::Vec::from_raw_parts(arg3.cast(), len0, len0)),
+                                super::super::super::super::outboard::engine::types::Context {
+                                    database: arg3 as u32,
+                                    protocol: arg4 as u8,
+                                    keeps_going: _rt::bool_lift(arg5 as u8),
+                                    may_wait: _rt::bool_lift(arg6 as u8),
+                                    has_waited: _rt::bool_lift(arg7 as u8),
+                                },
+                                <_ as From<_rt::Vec<_>>>::from(_rt::Vec::from_raw_parts(arg8.cast(), len0, len0)),
                             )
                         };
                         let ptr2 = (&raw mut _RET_AREA.0).cast::<u8>();
@@ -1111,51 +1386,57 @@ pub mod exports {
                     /// reply is one value in RESP3 notation: `+OK\r\n`, `$3\r\nAna\r\n`, `:7\r\n`, `_\r\n` or an
                     /// array of such values. An error is the text of a Redis error without the leading minus sign
                     /// (`ERR value is not an integer or out of range`); the host then discards the transaction.
+                    ///
+                    /// Two more replies are allowed: `*-1\r\n`, the nil array of protocol 2, and `-ERR …\r\n`, an
+                    /// error whose writes are kept.
                     #[allow(async_fn_in_trait)]
-                    fn apply(at: Moment, command: Packed) -> Result<Bytes, _rt::String>;
+                    fn apply(at: Moment, context: Context, command: Packed) -> Result<Bytes, _rt::String>;
                     /// Runs a command that only reads, on a view of the tables that does not change.
                     #[allow(async_fn_in_trait)]
-                    fn query(at: Moment, command: Packed) -> Result<Bytes, _rt::String>;
+                    fn query(at: Moment, context: Context, command: Packed) -> Result<Bytes, _rt::String>;
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_commands_0_2_0_cabi {
+                macro_rules! __export_outboard_engine_commands_0_3_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/commands@0.2.0#describe")] unsafe extern "C" fn
+                        "outboard:engine/commands@0.3.0#describe")] unsafe extern "C" fn
                         export_describe() -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_describe_cabi::<$ty > () } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/commands@0.2.0#describe")] unsafe
+                        "cabi_post_outboard:engine/commands@0.3.0#describe")] unsafe
                         extern "C" fn _post_return_describe(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_describe::<$ty > (arg0) } }
-                        #[unsafe (export_name = "outboard:engine/commands@0.2.0#open")]
+                        #[unsafe (export_name = "outboard:engine/commands@0.3.0#open")]
                         unsafe extern "C" fn export_open() { unsafe {
                         $($path_to_types)*:: _export_open_cabi::<$ty > () } } #[unsafe
-                        (export_name = "outboard:engine/commands@0.2.0#apply")] unsafe
+                        (export_name = "outboard:engine/commands@0.3.0#apply")] unsafe
                         extern "C" fn export_apply(arg0 : i64, arg1 : i64, arg2 : i64,
-                        arg3 : * mut u8, arg4 : usize,) -> * mut u8 { unsafe {
+                        arg3 : i32, arg4 : i32, arg5 : i32, arg6 : i32, arg7 : i32, arg8
+                        : * mut u8, arg9 : usize,) -> * mut u8 { unsafe {
                         $($path_to_types)*:: _export_apply_cabi::<$ty > (arg0, arg1,
-                        arg2, arg3, arg4) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/commands@0.2.0#apply")] unsafe extern
-                        "C" fn _post_return_apply(arg0 : * mut u8,) { unsafe {
-                        $($path_to_types)*:: __post_return_apply::<$ty > (arg0) } }
-                        #[unsafe (export_name = "outboard:engine/commands@0.2.0#query")]
-                        unsafe extern "C" fn export_query(arg0 : i64, arg1 : i64, arg2 :
-                        i64, arg3 : * mut u8, arg4 : usize,) -> * mut u8 { unsafe {
-                        $($path_to_types)*:: _export_query_cabi::<$ty > (arg0, arg1,
-                        arg2, arg3, arg4) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/commands@0.2.0#query")] unsafe extern
+                        arg2, arg3, arg4, arg5, arg6, arg7, arg8, arg9) } } #[unsafe
+                        (export_name = "cabi_post_outboard:engine/commands@0.3.0#apply")]
+                        unsafe extern "C" fn _post_return_apply(arg0 : * mut u8,) {
+                        unsafe { $($path_to_types)*:: __post_return_apply::<$ty > (arg0)
+                        } } #[unsafe (export_name =
+                        "outboard:engine/commands@0.3.0#query")] unsafe extern "C" fn
+                        export_query(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4
+                        : i32, arg5 : i32, arg6 : i32, arg7 : i32, arg8 : * mut u8, arg9
+                        : usize,) -> * mut u8 { unsafe { $($path_to_types)*::
+                        _export_query_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
+                        arg6, arg7, arg8, arg9) } } #[unsafe (export_name =
+                        "cabi_post_outboard:engine/commands@0.3.0#query")] unsafe extern
                         "C" fn _post_return_query(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_query::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_commands_0_2_0_cabi;
+                pub use __export_outboard_engine_commands_0_3_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
-                struct _RetArea([::core::mem::MaybeUninit<u8>; 18 * ::core::mem::size_of::<*const u8>()]);
+                struct _RetArea([::core::mem::MaybeUninit<u8>; 8 + 18 * ::core::mem::size_of::<*const u8>()]);
                 static mut _RET_AREA: _RetArea =
-                    _RetArea([::core::mem::MaybeUninit::uninit(); 18 * ::core::mem::size_of::<*const u8>()]);
+                    _RetArea([::core::mem::MaybeUninit::uninit(); 8 + 18 * ::core::mem::size_of::<*const u8>()]);
             }
             /// Conversions between layouts. With them, an engine can take over the tables of an engine that
             /// uses another layout, and the cluster can later return to the old engine.
@@ -1469,31 +1750,31 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_conversion_0_2_0_cabi {
+                macro_rules! __export_outboard_engine_conversion_0_3_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/conversion@0.2.0#convert")] unsafe extern "C" fn
+                        "outboard:engine/conversion@0.3.0#convert")] unsafe extern "C" fn
                         export_convert(arg0 : * mut u8, arg1 : usize, arg2 : i32, arg3 :
                         * mut u8, arg4 : usize, arg5 : i32, arg6 : * mut u8, arg7 :
                         usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_convert_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/conversion@0.2.0#convert")] unsafe
+                        "cabi_post_outboard:engine/conversion@0.3.0#convert")] unsafe
                         extern "C" fn _post_return_convert(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_convert::<$ty > (arg0) } }
                         #[unsafe (export_name =
-                        "outboard:engine/conversion@0.2.0#records")] unsafe extern "C" fn
+                        "outboard:engine/conversion@0.3.0#records")] unsafe extern "C" fn
                         export_records(arg0 : i32, arg1 : i32, arg2 : * mut u8, arg3 :
                         usize, arg4 : i32,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_records_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4) } }
                         #[unsafe (export_name =
-                        "cabi_post_outboard:engine/conversion@0.2.0#records")] unsafe
+                        "cabi_post_outboard:engine/conversion@0.3.0#records")] unsafe
                         extern "C" fn _post_return_records(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_records::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_conversion_0_2_0_cabi;
+                pub use __export_outboard_engine_conversion_0_3_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea([::core::mem::MaybeUninit<u8>; 3 * ::core::mem::size_of::<*const u8>()]);
@@ -1656,92 +1937,113 @@ macro_rules! __export_engine_impl {
     };
     ($ty:ident with_types_in $($path_to_types_root:tt)*) => {
         $($path_to_types_root)*::
-        exports::outboard::engine::commands::__export_outboard_engine_commands_0_2_0_cabi!($ty
+        exports::outboard::engine::commands::__export_outboard_engine_commands_0_3_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::commands);
         $($path_to_types_root)*::
-        exports::outboard::engine::conversion::__export_outboard_engine_conversion_0_2_0_cabi!($ty
+        exports::outboard::engine::conversion::__export_outboard_engine_conversion_0_3_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::conversion);
         const _ : () = { #[cfg(target_arch = "wasm32")] #[unsafe (link_section =
-        "component-type:wit-bindgen:0.60.0:outboard:engine@0.2.0:engine:imports and exports")]
+        "component-type:wit-bindgen:0.60.0:outboard:engine@0.3.0:engine:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 1564] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2006] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x9f\x0b\x01A\x02\x01\
-A\x12\x01B\x18\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\
-\x03\x05indexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x03\x05firsty\
-\x04lastz\x04stepy\x04\0\x0dkey-positions\x03\0\x06\x01ky\x01r\x06\x04names\x07s\
-ummarys\x06writes\x7f\x0darguments-miny\x0darguments-max\x08\x04keys\x07\x04\0\x0c\
-command-spec\x03\0\x09\x01r\x02\x04names\x06numbery\x04\0\x06layout\x03\0\x0b\x01\
-r\x02\x06source\x0c\x06target\x0c\x04\0\x0aconversion\x03\0\x0d\x01k\x01\x01r\x04\
-\x05tabley\x03key\x01\x06before\x0f\x05after\x0f\x04\0\x06change\x03\0\x10\x01p\x0c\
-\x01p\x0e\x01k\x0c\x01p\x0a\x01r\x08\x04names\x07versions\x06layout\x0c\x05reads\
-\x12\x08converts\x13\x09publishes\x14\x06caches\x7f\x08commands\x15\x04\0\x08man\
-ifest\x03\0\x16\x03\0\x1boutboard:engine/types@0.2.0\x05\0\x02\x03\0\0\x05bytes\x02\
-\x03\0\0\x06packed\x01B\x15\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\
-\x01\x02\x04\0\x06packed\x03\0\x02\x01k\x01\x01@\x02\x05tabley\x03key\x01\0\x04\x04\
-\0\x03get\x01\x05\x01@\x03\x05tabley\x03key\x01\x05value\x01\x01\0\x04\0\x03put\x01\
-\x06\x01@\x02\x05tabley\x03key\x01\0\x7f\x04\0\x06delete\x01\x07\x01@\x02\x05tab\
-ley\x03key\x01\x01\0\x04\0\x06remove\x01\x08\x01@\x05\x05tabley\x05start\x01\x03\
-end\x04\x05limity\x07reverse\x7f\0\x03\x04\0\x04scan\x01\x09\x01@\x01\x05tabley\0\
-w\x04\0\x05count\x01\x0a\x01kw\x01o\x02\x03\x0b\x01@\x03\x05tabley\x08positionw\x05\
-limity\0\x0c\x04\0\x09list-keys\x01\x0d\x03\0\x1coutboard:engine/tables@0.2.0\x05\
-\x03\x02\x03\0\0\x06change\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\
-\x03\x02\x01\x04\x04\0\x06change\x03\0\x02\x01@\x01\x03key\x01\x01\0\x04\0\x0are\
-port-key\x01\x04\x01@\x01\x06change\x03\x01\0\x04\0\x0dreport-record\x01\x05\x03\
-\0\x1doutboard:engine/changes@0.2.0\x05\x05\x01B\x04\x01m\x05\x05trace\x05debug\x04\
-info\x04warn\x05error\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\
-\0\x04\0\x05write\x01\x02\x03\0\x19outboard:engine/log@0.2.0\x05\x06\x02\x03\0\0\
-\x06moment\x02\x03\0\0\x08manifest\x01B\x10\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\
-\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\x07\x04\0\x06\
-moment\x03\0\x04\x02\x03\x02\x01\x08\x04\0\x08manifest\x03\0\x06\x01@\0\0\x07\x04\
-\0\x08describe\x01\x08\x01@\0\x01\0\x04\0\x04open\x01\x09\x01j\x01\x01\x01s\x01@\
-\x02\x02at\x05\x07command\x03\0\x0a\x04\0\x05apply\x01\x0b\x04\0\x05query\x01\x0b\
-\x04\0\x1eoutboard:engine/commands@0.2.0\x05\x09\x02\x03\0\0\x06layout\x01B\x0e\x02\
-\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x0a\x04\0\x06layout\x03\0\
-\x02\x02\x03\x02\x01\x04\x04\0\x06change\x03\0\x04\x01p\x05\x01j\0\x01s\x01@\x03\
-\x06source\x03\x06target\x03\x07changes\x06\0\x07\x04\0\x07convert\x01\x08\x01o\x02\
-y\x01\x01k\x09\x01@\x02\x05after\x0a\x05limity\0\x06\x04\0\x07records\x01\x0b\x04\
-\0\x20outboard:engine/conversion@0.2.0\x05\x0b\x04\0\x1coutboard:engine/engine@0\
-.2.0\x04\0\x0b\x0c\x01\0\x06engine\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\
-\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xd9\x0e\x01A\x02\x01\
+A\x15\x01B\x1a\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\
+\x03\x05indexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databa\
+sey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07c\
+ontext\x03\0\x06\x01r\x03\x05firsty\x04lastz\x04stepy\x04\0\x0dkey-positions\x03\
+\0\x08\x01ky\x01r\x07\x04names\x07summarys\x06writes\x7f\x05waits\x7f\x0dargumen\
+ts-miny\x0darguments-max\x0a\x04keys\x09\x04\0\x0ccommand-spec\x03\0\x0b\x01r\x02\
+\x04names\x06numbery\x04\0\x06layout\x03\0\x0d\x01r\x02\x06source\x0e\x06target\x0e\
+\x04\0\x0aconversion\x03\0\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06before\x11\
+\x05after\x11\x04\0\x06change\x03\0\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\
+\x0a\x04names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\x09publishe\
+s\x16\x06caches\x7f\x09databasesy\x0creports-keys\x7f\x08commands\x17\x04\0\x08m\
+anifest\x03\0\x18\x03\0\x1boutboard:engine/types@0.3.0\x05\0\x02\x03\0\0\x05byte\
+s\x02\x03\0\0\x06packed\x01B\x19\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\
+\x02\x01\x02\x04\0\x06packed\x03\0\x02\x01k\x01\x01@\x02\x05tabley\x03key\x01\0\x04\
+\x04\0\x03get\x01\x05\x01@\x03\x05tabley\x03key\x01\x05value\x01\x01\0\x04\0\x03\
+put\x01\x06\x01@\x02\x05tabley\x03key\x01\0\x7f\x04\0\x06delete\x01\x07\x01@\x02\
+\x05tabley\x03key\x01\x01\0\x04\0\x06remove\x01\x08\x01@\x01\x05tabley\x01\0\x04\
+\0\x05clear\x01\x09\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04swap\x01\x0a\x01@\x05\
+\x05tabley\x05start\x01\x03end\x04\x05limity\x07reverse\x7f\0\x03\x04\0\x04scan\x01\
+\x0b\x01@\x01\x05tabley\0w\x04\0\x05count\x01\x0c\x01kw\x01o\x02\x03\x0d\x01@\x03\
+\x05tabley\x08positionw\x05limity\0\x0e\x04\0\x09list-keys\x01\x0f\x03\0\x1coutb\
+oard:engine/tables@0.3.0\x05\x03\x02\x03\0\0\x06change\x01B\x0e\x02\x03\x02\x01\x01\
+\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x04\x04\0\x06change\x03\0\x02\x01@\x03\x08\
+databasey\x03key\x01\x05events\x01\0\x04\0\x06report\x01\x04\x01@\x01\x08databas\
+ey\x01\0\x04\0\x0areport-all\x01\x05\x01@\x01\x03key\x01\x01\0\x04\0\x0areport-k\
+ey\x01\x06\x01@\x02\x07channel\x01\x04text\x01\x01\0\x04\0\x07publish\x01\x07\x01\
+@\x01\x06change\x03\x01\0\x04\0\x0dreport-record\x01\x08\x03\0\x1doutboard:engin\
+e/changes@0.3.0\x05\x05\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\
+\x02\x01\x02\x04\0\x06packed\x03\0\x02\x01@\x04\x04keys\x03\x05class\x01\x0atime\
+out-msw\x05retry\x03\x01\0\x04\0\x04wait\x01\x04\x01@\x03\x08databasey\x03key\x01\
+\x05county\x01\0\x04\0\x04wake\x01\x05\x03\0\x1doutboard:engine/waiting@0.3.0\x05\
+\x06\x01B\x04\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05level\
+\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x19\
+outboard:engine/log@0.3.0\x05\x07\x02\x03\0\0\x06moment\x02\x03\0\0\x07context\x02\
+\x03\0\0\x08manifest\x01B\x12\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\
+\x02\x01\x02\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\x08\x04\0\x06moment\x03\0\
+\x04\x02\x03\x02\x01\x09\x04\0\x07context\x03\0\x06\x02\x03\x02\x01\x0a\x04\0\x08\
+manifest\x03\0\x08\x01@\0\0\x09\x04\0\x08describe\x01\x0a\x01@\0\x01\0\x04\0\x04\
+open\x01\x0b\x01j\x01\x01\x01s\x01@\x03\x02at\x05\x07context\x07\x07command\x03\0\
+\x0c\x04\0\x05apply\x01\x0d\x04\0\x05query\x01\x0d\x04\0\x1eoutboard:engine/comm\
+ands@0.3.0\x05\x0b\x02\x03\0\0\x06layout\x01B\x0e\x02\x03\x02\x01\x01\x04\0\x05b\
+ytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06layout\x03\0\x02\x02\x03\x02\x01\x04\x04\
+\0\x06change\x03\0\x04\x01p\x05\x01j\0\x01s\x01@\x03\x06source\x03\x06target\x03\
+\x07changes\x06\0\x07\x04\0\x07convert\x01\x08\x01o\x02y\x01\x01k\x09\x01@\x02\x05\
+after\x0a\x05limity\0\x06\x04\0\x07records\x01\x0b\x04\0\x20outboard:engine/conv\
+ersion@0.3.0\x05\x0d\x04\0\x1coutboard:engine/engine@0.3.0\x04\0\x0b\x0c\x01\0\x06\
+engine\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254\
+.2\x10wit-bindgen-rust\x060.60.0";
         };
     };
 }
 #[doc(inline)]
 pub use __export_engine_impl as export_component;
 #[cfg(target_arch = "wasm32")]
-#[unsafe(link_section = "component-type:wit-bindgen:0.60.0:outboard:engine@0.2.0:engine-with-all-of-its-exports-removed:encoded world")]
+#[unsafe(link_section = "component-type:wit-bindgen:0.60.0:outboard:engine@0.3.0:engine-with-all-of-its-exports-removed:encoded world")]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 1231] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xb2\x08\x01A\x02\x01\
-A\x0b\x01B\x18\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\
-\x03\x05indexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x03\x05firsty\
-\x04lastz\x04stepy\x04\0\x0dkey-positions\x03\0\x06\x01ky\x01r\x06\x04names\x07s\
-ummarys\x06writes\x7f\x0darguments-miny\x0darguments-max\x08\x04keys\x07\x04\0\x0c\
-command-spec\x03\0\x09\x01r\x02\x04names\x06numbery\x04\0\x06layout\x03\0\x0b\x01\
-r\x02\x06source\x0c\x06target\x0c\x04\0\x0aconversion\x03\0\x0d\x01k\x01\x01r\x04\
-\x05tabley\x03key\x01\x06before\x0f\x05after\x0f\x04\0\x06change\x03\0\x10\x01p\x0c\
-\x01p\x0e\x01k\x0c\x01p\x0a\x01r\x08\x04names\x07versions\x06layout\x0c\x05reads\
-\x12\x08converts\x13\x09publishes\x14\x06caches\x7f\x08commands\x15\x04\0\x08man\
-ifest\x03\0\x16\x03\0\x1boutboard:engine/types@0.2.0\x05\0\x02\x03\0\0\x05bytes\x02\
-\x03\0\0\x06packed\x01B\x15\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\
-\x01\x02\x04\0\x06packed\x03\0\x02\x01k\x01\x01@\x02\x05tabley\x03key\x01\0\x04\x04\
-\0\x03get\x01\x05\x01@\x03\x05tabley\x03key\x01\x05value\x01\x01\0\x04\0\x03put\x01\
-\x06\x01@\x02\x05tabley\x03key\x01\0\x7f\x04\0\x06delete\x01\x07\x01@\x02\x05tab\
-ley\x03key\x01\x01\0\x04\0\x06remove\x01\x08\x01@\x05\x05tabley\x05start\x01\x03\
-end\x04\x05limity\x07reverse\x7f\0\x03\x04\0\x04scan\x01\x09\x01@\x01\x05tabley\0\
-w\x04\0\x05count\x01\x0a\x01kw\x01o\x02\x03\x0b\x01@\x03\x05tabley\x08positionw\x05\
-limity\0\x0c\x04\0\x09list-keys\x01\x0d\x03\0\x1coutboard:engine/tables@0.2.0\x05\
-\x03\x02\x03\0\0\x06change\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\
-\x03\x02\x01\x04\x04\0\x06change\x03\0\x02\x01@\x01\x03key\x01\x01\0\x04\0\x0are\
-port-key\x01\x04\x01@\x01\x06change\x03\x01\0\x04\0\x0dreport-record\x01\x05\x03\
-\0\x1doutboard:engine/changes@0.2.0\x05\x05\x01B\x04\x01m\x05\x05trace\x05debug\x04\
-info\x04warn\x05error\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\
-\0\x04\0\x05write\x01\x02\x03\0\x19outboard:engine/log@0.2.0\x05\x06\x04\0<outbo\
-ard:engine/engine-with-all-of-its-exports-removed@0.2.0\x04\0\x0b,\x01\0&engine-\
-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0d\
-wit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 1634] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xc5\x0b\x01A\x02\x01\
+A\x0d\x01B\x1a\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\
+\x03\x05indexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databa\
+sey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07c\
+ontext\x03\0\x06\x01r\x03\x05firsty\x04lastz\x04stepy\x04\0\x0dkey-positions\x03\
+\0\x08\x01ky\x01r\x07\x04names\x07summarys\x06writes\x7f\x05waits\x7f\x0dargumen\
+ts-miny\x0darguments-max\x0a\x04keys\x09\x04\0\x0ccommand-spec\x03\0\x0b\x01r\x02\
+\x04names\x06numbery\x04\0\x06layout\x03\0\x0d\x01r\x02\x06source\x0e\x06target\x0e\
+\x04\0\x0aconversion\x03\0\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06before\x11\
+\x05after\x11\x04\0\x06change\x03\0\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\
+\x0a\x04names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\x09publishe\
+s\x16\x06caches\x7f\x09databasesy\x0creports-keys\x7f\x08commands\x17\x04\0\x08m\
+anifest\x03\0\x18\x03\0\x1boutboard:engine/types@0.3.0\x05\0\x02\x03\0\0\x05byte\
+s\x02\x03\0\0\x06packed\x01B\x19\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\
+\x02\x01\x02\x04\0\x06packed\x03\0\x02\x01k\x01\x01@\x02\x05tabley\x03key\x01\0\x04\
+\x04\0\x03get\x01\x05\x01@\x03\x05tabley\x03key\x01\x05value\x01\x01\0\x04\0\x03\
+put\x01\x06\x01@\x02\x05tabley\x03key\x01\0\x7f\x04\0\x06delete\x01\x07\x01@\x02\
+\x05tabley\x03key\x01\x01\0\x04\0\x06remove\x01\x08\x01@\x01\x05tabley\x01\0\x04\
+\0\x05clear\x01\x09\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04swap\x01\x0a\x01@\x05\
+\x05tabley\x05start\x01\x03end\x04\x05limity\x07reverse\x7f\0\x03\x04\0\x04scan\x01\
+\x0b\x01@\x01\x05tabley\0w\x04\0\x05count\x01\x0c\x01kw\x01o\x02\x03\x0d\x01@\x03\
+\x05tabley\x08positionw\x05limity\0\x0e\x04\0\x09list-keys\x01\x0f\x03\0\x1coutb\
+oard:engine/tables@0.3.0\x05\x03\x02\x03\0\0\x06change\x01B\x0e\x02\x03\x02\x01\x01\
+\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x04\x04\0\x06change\x03\0\x02\x01@\x03\x08\
+databasey\x03key\x01\x05events\x01\0\x04\0\x06report\x01\x04\x01@\x01\x08databas\
+ey\x01\0\x04\0\x0areport-all\x01\x05\x01@\x01\x03key\x01\x01\0\x04\0\x0areport-k\
+ey\x01\x06\x01@\x02\x07channel\x01\x04text\x01\x01\0\x04\0\x07publish\x01\x07\x01\
+@\x01\x06change\x03\x01\0\x04\0\x0dreport-record\x01\x08\x03\0\x1doutboard:engin\
+e/changes@0.3.0\x05\x05\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\
+\x02\x01\x02\x04\0\x06packed\x03\0\x02\x01@\x04\x04keys\x03\x05class\x01\x0atime\
+out-msw\x05retry\x03\x01\0\x04\0\x04wait\x01\x04\x01@\x03\x08databasey\x03key\x01\
+\x05county\x01\0\x04\0\x04wake\x01\x05\x03\0\x1doutboard:engine/waiting@0.3.0\x05\
+\x06\x01B\x04\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05level\
+\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x19\
+outboard:engine/log@0.3.0\x05\x07\x04\0<outboard:engine/engine-with-all-of-its-e\
+xports-removed@0.3.0\x04\0\x0b,\x01\0&engine-with-all-of-its-exports-removed\x03\
+\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-\
+bindgen-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {

@@ -4,11 +4,13 @@
 //! does not know where the tables are stored.
 
 use crate::args::Args;
+use crate::context::Context;
 use crate::conversion::Conversion;
+use crate::dispatch::{self, find};
 use crate::error::{Error, Result};
 use crate::shape::ArgumentSpec;
 use crate::storage::Storage;
-use crate::store::{Moment, ReadTables, Store, Tables, View};
+use crate::store::{Moment, ReadAccess, ReadTables, Store, Tables, View};
 use std::fmt;
 
 pub use crate::conversion::Record;
@@ -57,8 +59,9 @@ impl fmt::Display for Layout {
 pub type Open = fn(&View<'_>);
 
 /// A command, created by `#[command]` from a function.
+#[derive(Copy, Clone)]
 pub struct Command {
-    /// Name in capitals.
+    /// Name in capitals; `XINFO|STREAM` for a subcommand.
     pub name: &'static str,
     /// Help text for users: the first paragraph of the function's doc comment.
     pub summary: &'static str,
@@ -66,9 +69,13 @@ pub struct Command {
     pub arguments: ArgumentSpec,
     /// The function that runs the command.
     pub run: Handler,
-    /// [`name_code`] of the name. A lookup compares it before it compares names.
+    /// [`name_code`] of the name. A lookup compares it before it compares names. The highest bit,
+    /// which no name sets, is [`WAITS`].
     pub code: u64,
 }
+
+/// Set in [`Command::code`] if the command may let its client wait.
+pub const WAITS: u64 = 1 << 63;
 
 /// The function of a command. A write receives a [`Store`], a read a [`View`].
 #[derive(Copy, Clone)]
@@ -100,10 +107,10 @@ impl Engine {
         while one < self.commands.len() {
             let mut other = one + 1;
             while other < self.commands.len() {
-                assert!(
-                    !is_same_name(self.commands[one].name, self.commands[other].name),
-                    "two commands have the same name"
-                );
+                if (self.commands[one].code ^ self.commands[other].code) & !WAITS == 0 {
+                    let is_same = self.commands[one].name.eq_ignore_ascii_case(self.commands[other].name);
+                    assert!(!is_same, "two commands have the same name");
+                }
                 other += 1;
             }
             one += 1;
@@ -113,26 +120,54 @@ impl Engine {
 
     /// Runs any command. After an `Err`, the caller must discard the command's writes.
     pub fn apply(&self, tables: &mut dyn Tables, at: Moment, command: Vec<Vec<u8>>) -> Result<Vec<u8>> {
-        let (found, args) = self.find(command)?;
-        match (found.run, &self.storage) {
-            (Handler::Write(run), None) => run(&mut Store::new(tables, at), args),
-            (Handler::Write(run), Some(storage)) => {
-                storage.run(tables, |records| run(&mut Store::new(records, at), args))
-            }
-            (Handler::Read(run), None) => run(&View::new(&*tables, at), args),
-            (Handler::Read(run), Some(storage)) => storage.query(|records| run(&View::new(records, at), args)),
+        self.apply_in(tables, at, Context::default(), command)
+    }
+
+    /// Runs any command like [`Engine::apply`], with what its client has chosen.
+    pub fn apply_in(
+        &self,
+        tables: &mut dyn Tables,
+        at: Moment,
+        context: Context,
+        command: Vec<Vec<u8>>,
+    ) -> Result<Vec<u8>> {
+        let found = find(self.commands, &command)?;
+        let Handler::Write(run) = found.run else { return self.read(found, tables, at, context, command) };
+        let run = |tables: &mut dyn Tables| run(&mut Store::new(tables, at).with_context(context), found.args(command));
+        match &self.storage {
+            None => run(tables),
+            Some(storage) => storage.run(tables, run),
         }
     }
 
     /// Runs a command that reads. Returns an error for one that writes.
     pub fn query(&self, tables: &dyn ReadTables, at: Moment, command: Vec<Vec<u8>>) -> Result<Vec<u8>> {
-        let (found, args) = self.find(command)?;
-        match found.run {
-            Handler::Read(run) => match &self.storage {
-                None => run(&View::new(tables, at), args),
-                Some(storage) => storage.query(|records| run(&View::new(records, at), args)),
-            },
-            Handler::Write(_) => Err(Error::new(format!("ERR '{}' writes and can't run as a query", found.name))),
+        self.query_in(tables, at, Context::default(), command)
+    }
+
+    /// Runs a command like [`Engine::query`], with what its client has chosen.
+    pub fn query_in(
+        &self,
+        tables: &dyn ReadTables,
+        at: Moment,
+        context: Context,
+        command: Vec<Vec<u8>>,
+    ) -> Result<Vec<u8>> {
+        self.read(find(self.commands, &command)?, tables, at, context, command)
+    }
+
+    fn read(
+        &self,
+        found: &Command,
+        tables: &dyn ReadTables,
+        at: Moment,
+        context: Context,
+        command: Vec<Vec<u8>>,
+    ) -> Result<Vec<u8>> {
+        let run = |tables: &dyn ReadTables| found.query(&View::new(tables, at).with_context(context), command);
+        match &self.storage {
+            None => run(tables),
+            Some(storage) => storage.query(tables, run),
         }
     }
 
@@ -148,23 +183,7 @@ impl Engine {
 
     /// Finds a command by its name, in any case.
     pub fn command(&self, name: &[u8]) -> Option<&Command> {
-        let code = name_code(name);
-        self.commands.iter().find(|command| command.code == code && command.name.as_bytes().eq_ignore_ascii_case(name))
-    }
-
-    /// Finds the command and checks the number of its arguments.
-    fn find(&self, command: Vec<Vec<u8>>) -> Result<(&Command, Args)> {
-        let Some(found) = command.first().and_then(|name| self.command(name)) else {
-            return Err(Error::unknown_command(&command));
-        };
-        let given = command.len() - 1;
-        let too_many = found.arguments.max.is_some_and(|max| given > max as usize);
-        if given < found.arguments.min as usize || too_many {
-            return Err(Error::wrong_count(found.name));
-        }
-        let mut words = command.into_iter();
-        words.next();
-        Ok((found, Args::new(found.name, words)))
+        dispatch::named(self.commands, name)
     }
 }
 
@@ -173,6 +192,49 @@ impl Command {
     pub const fn writes(&self) -> bool {
         matches!(self.run, Handler::Write(_))
     }
+
+    /// Whether the command may let its client wait.
+    pub const fn waits(&self) -> bool {
+        self.code & WAITS != 0
+    }
+
+    /// Runs the command within another one. `words` are those for which [`find`] has returned it.
+    /// An `Err` does not undo its writes unless the outer command fails too.
+    pub fn apply(&self, store: &mut Store<'_>, words: Vec<Vec<u8>>) -> Result<Vec<u8>> {
+        match self.run {
+            Handler::Write(run) => run(store, self.args(words)),
+            Handler::Read(run) => run(&store.view(), self.args(words)),
+        }
+    }
+
+    /// Runs the command like [`Command::apply`] if it only reads.
+    pub fn query(&self, view: &View<'_>, words: Vec<Vec<u8>>) -> Result<Vec<u8>> {
+        match self.run {
+            Handler::Read(run) => run(view, self.args(words)),
+            Handler::Write(_) => Err(Error::new(format!("ERR '{}' writes and can't run as a query", self.name))),
+        }
+    }
+
+    fn args(&self, words: Vec<Vec<u8>>) -> Args {
+        let mut words = words.into_iter();
+        words.next();
+        Args::new(self.name, words)
+    }
+}
+
+/// Returns the commands of several lists in one array: see `concat_commands!`.
+pub const fn concat<const N: usize>(lists: &[&[Command]]) -> [Command; N] {
+    let mut all = [lists[0][0]; N];
+    let (mut list, mut filled) = (0, 0);
+    while list < lists.len() {
+        let mut at = 0;
+        while at < lists[list].len() {
+            all[filled] = lists[list][at];
+            (at, filled) = (at + 1, filled + 1);
+        }
+        list += 1;
+    }
+    all
 }
 
 /// Returns the first eight bytes of a name, in capitals, as a number.
@@ -196,8 +258,4 @@ const fn is_engine_name(name: &str) -> bool {
         at += 1;
     }
     !name.is_empty() && name.len() <= NAME_BYTES_MAX
-}
-
-const fn is_same_name(one: &str, other: &str) -> bool {
-    one.eq_ignore_ascii_case(other)
 }

@@ -8,6 +8,7 @@ use std::sync::Once;
 
 use crate::bindings::exports::outboard::engine::{commands, conversion};
 use crate::bindings::outboard::engine::{log, types};
+use crate::context::{Context, Protocol};
 use crate::conversion::{Change, Conversion, Record};
 use crate::engine::{Command, Engine, Layout};
 use crate::host::HostTables;
@@ -19,11 +20,15 @@ pub use crate::deprecated::Exported;
 pub trait ExportedEngine {
     /// The engine.
     const ENGINE: &'static Engine;
+    /// The number of databases that clients can select.
+    const DATABASES: u32 = 1;
+    /// Whether the commands report every change of a key.
+    const REPORTS_KEYS: bool = false;
 }
 
 impl<T: ExportedEngine> commands::Guest for T {
     fn describe() -> types::Manifest {
-        manifest(T::ENGINE)
+        manifest::<T>()
     }
 
     fn open() {
@@ -34,12 +39,14 @@ impl<T: ExportedEngine> commands::Guest for T {
         }
     }
 
-    fn apply(at: types::Moment, command: Vec<u8>) -> Result<Vec<u8>, String> {
-        T::ENGINE.apply(&mut HostTables, moment(at), unpacked(&command).collect()).map_err(crate::Error::into_text)
+    fn apply(at: types::Moment, chosen: types::Context, command: Vec<u8>) -> Result<Vec<u8>, String> {
+        let reply = T::ENGINE.apply_in(&mut HostTables, moment(at), context(chosen), unpacked(&command).collect());
+        reply.map_err(crate::Error::into_text)
     }
 
-    fn query(at: types::Moment, command: Vec<u8>) -> Result<Vec<u8>, String> {
-        T::ENGINE.query(&HostTables, moment(at), unpacked(&command).collect()).map_err(crate::Error::into_text)
+    fn query(at: types::Moment, chosen: types::Context, command: Vec<u8>) -> Result<Vec<u8>, String> {
+        let reply = T::ENGINE.query_in(&HostTables, moment(at), context(chosen), unpacked(&command).collect());
+        reply.map_err(crate::Error::into_text)
     }
 }
 
@@ -83,6 +90,17 @@ pub(crate) fn unpacked(mut packed: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     })
 }
 
+/// Creates a buffer of the type `packed`.
+#[cfg(target_family = "wasm")]
+pub(crate) fn packed(parts: &[Vec<u8>]) -> Vec<u8> {
+    let mut packed = Vec::new();
+    for part in parts {
+        packed.extend_from_slice(&(part.len() as u32).to_le_bytes());
+        packed.extend_from_slice(part);
+    }
+    packed
+}
+
 /// Logs a panic. The panic then becomes a trap, and the host discards the command.
 fn report_panic(panic: &PanicHookInfo<'_>) {
     log::write(log::Level::Error, &panic.to_string());
@@ -90,6 +108,12 @@ fn report_panic(panic: &PanicHookInfo<'_>) {
 
 fn moment(at: types::Moment) -> Moment {
     Moment { index: at.index, time_ms: at.time_ms, seed: at.seed }
+}
+
+fn context(chosen: types::Context) -> Context {
+    let types::Context { database, protocol, keeps_going, may_wait, has_waited } = chosen;
+    let protocol = if protocol == 2 { Protocol::Resp2 } else { Protocol::Resp3 };
+    Context { database, protocol, keeps_going, may_wait, has_waited }
 }
 
 fn layout(layout: Layout) -> types::Layout {
@@ -100,7 +124,8 @@ fn conversion(conversion: &Conversion) -> types::Conversion {
     types::Conversion { source: layout(conversion.source), target: layout(conversion.target) }
 }
 
-fn manifest(engine: &Engine) -> types::Manifest {
+fn manifest<T: ExportedEngine>() -> types::Manifest {
+    let engine = T::ENGINE;
     let from_records = engine
         .storage
         .map(|storage| types::Conversion { source: layout(storage.layout), target: layout(engine.layout) });
@@ -112,6 +137,8 @@ fn manifest(engine: &Engine) -> types::Manifest {
         converts: engine.conversions.iter().map(conversion).chain(from_records).collect(),
         publishes: engine.storage.map(|storage| layout(storage.layout)),
         caches: engine.caches,
+        databases: T::DATABASES,
+        reports_keys: T::REPORTS_KEYS,
         commands: engine.commands.iter().map(command_spec).collect(),
     }
 }
@@ -122,6 +149,7 @@ fn command_spec(command: &Command) -> types::CommandSpec {
         name: command.name.to_owned(),
         summary: command.summary.to_owned(),
         writes: command.writes(),
+        waits: command.waits(),
         arguments_min: command.arguments.min,
         arguments_max: command.arguments.max,
         keys: types::KeyPositions { first: keys.first, last: keys.last, step: keys.step },

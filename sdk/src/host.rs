@@ -2,21 +2,22 @@
 
 use crate::conversion::Change;
 use crate::store::{Pair, ReadTables, Tables};
+use crate::waiting::Wait;
 
 #[cfg(not(target_family = "wasm"))]
 use crate::testing::lent;
 
 /// The tables that the node stores for this engine. Commands receive a [`Store`](crate::Store) or a
-/// [`View`](crate::View) instead; only a [`Storage`](crate::Storage) needs this type. The tables
-/// are accessible while a command runs.
+/// [`View`](crate::View) instead; only a [`Storage`](crate::Storage) and callbacks that can't be
+/// given a store need this type. The tables are accessible while a command runs.
 #[derive(Copy, Clone, Debug)]
 pub struct HostTables;
 
 #[cfg(target_family = "wasm")]
 mod node {
     use super::*;
-    use crate::bindings::outboard::engine::{changes, tables, types};
-    use crate::guest::unpacked;
+    use crate::bindings::outboard::engine::{changes, tables, types, waiting};
+    use crate::guest::{packed, unpacked};
 
     impl ReadTables for HostTables {
         fn get(&self, table: u32, key: &[u8]) -> Option<Vec<u8>> {
@@ -37,6 +38,10 @@ mod node {
             let (keys, next) = tables::list_keys(table, position, limit);
             (unpacked(&keys).collect(), next)
         }
+
+        fn wait(&self, wait: Wait) {
+            waiting::wait(&packed(&wait.keys), &wait.class, wait.timeout_ms, &packed(&wait.retry));
+        }
     }
 
     impl Tables for HostTables {
@@ -54,6 +59,30 @@ mod node {
 
         fn changed(&mut self, key: &[u8]) {
             changes::report_key(key);
+        }
+
+        fn clear(&mut self, table: u32) {
+            tables::clear(table);
+        }
+
+        fn swap(&mut self, one: u32, other: u32) {
+            tables::swap(one, other);
+        }
+
+        fn notify(&mut self, database: u32, event: &str, key: &[u8]) {
+            changes::report(database, key, event);
+        }
+
+        fn notify_all(&mut self, database: u32) {
+            changes::report_all(database);
+        }
+
+        fn publish(&mut self, channel: &[u8], text: &[u8]) {
+            changes::publish(channel, text);
+        }
+
+        fn wake(&mut self, database: u32, key: &[u8], count: u32) {
+            waiting::wake(database, key, count);
         }
 
         fn record_changed(&mut self, change: Change) {
@@ -80,6 +109,10 @@ impl ReadTables for HostTables {
     fn list_keys(&self, table: u32, position: u64, limit: u32) -> (Vec<Vec<u8>>, Option<u64>) {
         lent(|tables| tables.list_keys(table, position, limit))
     }
+
+    fn wait(&self, wait: Wait) {
+        lent(|tables| tables.wait(wait));
+    }
 }
 
 #[cfg(not(target_family = "wasm"))]
@@ -98,6 +131,30 @@ impl Tables for HostTables {
 
     fn changed(&mut self, key: &[u8]) {
         lent(|tables| tables.changed(key));
+    }
+
+    fn clear(&mut self, table: u32) {
+        lent(|tables| tables.clear(table));
+    }
+
+    fn swap(&mut self, one: u32, other: u32) {
+        lent(|tables| tables.swap(one, other));
+    }
+
+    fn notify(&mut self, database: u32, event: &str, key: &[u8]) {
+        lent(|tables| tables.notify(database, event, key));
+    }
+
+    fn notify_all(&mut self, database: u32) {
+        lent(|tables| tables.notify_all(database));
+    }
+
+    fn publish(&mut self, channel: &[u8], text: &[u8]) {
+        lent(|tables| tables.publish(channel, text));
+    }
+
+    fn wake(&mut self, database: u32, key: &[u8], count: u32) {
+        lent(|tables| tables.wake(database, key, count));
     }
 
     fn record_changed(&mut self, change: Change) {

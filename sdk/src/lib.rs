@@ -43,7 +43,8 @@
 //!
 //! - [`args`]: the types that a command can have as parameters.
 //! - [`reply`]: the types that a command can return.
-//! - [`Store`] and [`View`]: tables, time and random numbers.
+//! - [`Store`] and [`View`]: tables, time, random numbers, events and messages.
+//! - [`Wait`]: commands that let their client wait.
 //! - [`testing`]: native tests.
 //!
 //! A command that is declared as `read` can't write, because its [`View`] has no method for it:
@@ -71,7 +72,10 @@
 //!   this command into the log, and repeats it until nothing is due. If it fails, the leader tries
 //!   again after a minute.
 //!
-//! Both are optional. `engines/kv` removes expired keys in this way.
+//! Both are optional. `engines/kv` removes expired keys in this way. An engine whose keys expire
+//! also defines `HOUSEKEEPING-WATCH key [key ...]`, a write that runs before a client watches keys.
+//! It removes those that have expired, and returns the last millisecond in which all others exist,
+//! or nil. The client's transaction fails after that time.
 //!
 //! # Determinism
 //!
@@ -91,8 +95,10 @@
 pub mod bindings;
 
 pub mod args;
+mod context;
 mod conversion;
 mod deprecated;
+mod dispatch;
 #[doc(hidden)]
 pub mod engine;
 pub mod error;
@@ -114,11 +120,14 @@ pub mod store;
 pub mod table;
 #[cfg(not(target_family = "wasm"))]
 pub mod testing;
+mod waiting;
 
 pub use args::{Args, FromArgs, Key, OneOrMore, Value};
+pub use context::{Context, Protocol};
 pub use conversion::{Change, Conversion, ConvertRecord, Converted, Record};
 #[allow(deprecated, reason = "for programs of release cf07655")]
 pub use deprecated::{IsCommand, Many, Packed, Read, Run, Shape, Status};
+pub use dispatch::find as find_command;
 pub use engine::{Command, CommandDefinition, Engine, Handler, Layout};
 pub use error::{Error, Result};
 pub use hash::stable_hash;
@@ -129,11 +138,15 @@ pub use shape::{ArgumentSpec, KeyPositions};
 pub use storage::{ListRecords, ReadRecords, Storage, WriteRecords};
 pub use store::{Moment, Pair, ReadAccess, ReadTables, Store, Tables, View, indexed};
 pub use table::{Table, TableValue};
+pub use waiting::Wait;
 
 /// Turns a function into a command: `#[command(write)]` or `#[command(read)]`.
 ///
 /// The command is named after the function, or explicitly: `#[command(read, name = "TYPE")]`. The
 /// first paragraph of the function's doc comment is the help text that users see.
+///
+/// `name = "ORDER|CANCEL"` is a subcommand, which clients call as `ORDER CANCEL …`. A command that
+/// may let its client [`Wait`] declares that: `#[command(write, waits)]`.
 pub use outboard_sdk_macros::command;
 
 /// Turns the crate into an engine. Also defines a static `ENGINE` for tests.
@@ -146,6 +159,9 @@ pub use outboard_sdk_macros::command;
 ///   the first function to its own layout, with the second one back. Each function converts one
 ///   [`Record`]. The second one is optional; without it, the cluster can't return to the old
 ///   engine.
+/// - `databases: 16` lets clients select one of several databases: see [`Context`].
+/// - `reports_keys: true` declares that the commands call [`Store::notify`] for every key that they
+///   change. Otherwise the node assumes that a write has changed the keys among its arguments.
 /// - `caches: true` declares that the engine keeps data in its own memory between commands.
 /// - `open: function` runs when an instance starts, to fill such caches.
 /// - `storage: STORAGE` keeps the records in another storage library: see [`Storage`].
@@ -161,6 +177,15 @@ pub use outboard_sdk_macros::engine;
 #[macro_export]
 macro_rules! commands {
     ($($command:ty),* $(,)?) => { &[$(<$command as $crate::CommandDefinition>::COMMAND),*] };
+}
+
+/// Joins lists of commands: `const ALL: &[Command] = concat_commands![STRINGS, commands![mine]];`.
+/// The first list must not be empty.
+#[macro_export]
+macro_rules! concat_commands {
+    ($($list:expr),+ $(,)?) => {
+        &const { $crate::engine::concat::<{ 0 $(+ <[$crate::Command]>::len($list))+ }>(&[$($list),+]) }
+    };
 }
 
 /// A map that iterates in the order of its keys, which is the same on every node.

@@ -37,6 +37,32 @@ pub trait Reply {
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub struct SimpleString(pub &'static str);
 
+/// A reply that is already one value in RESP3 notation.
+#[derive(Clone, Eq, PartialEq, Debug, Default)]
+pub struct Encoded(pub Vec<u8>);
+
+impl Reply for Encoded {
+    fn write(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.0);
+    }
+
+    fn bytes_hint(&self) -> usize {
+        self.0.len()
+    }
+}
+
+/// An error as a reply. Unlike with an `Err`, the writes of the command are kept.
+#[derive(Clone, Eq, PartialEq, Debug)]
+pub struct KeptError(pub crate::Error);
+
+impl Reply for KeptError {
+    fn write(&self, out: &mut Vec<u8>) {
+        out.push(b'-');
+        out.extend_from_slice(self.0.text().as_bytes());
+        out.extend_from_slice(b"\r\n");
+    }
+}
+
 /// An array of byte strings that can be very long. It writes each element as soon as it receives
 /// it. A `Vec<Vec<u8>>` with a million short keys would need several times as much memory as the
 /// reply, and the memory of an instance is limited.
@@ -98,6 +124,16 @@ pub fn write_nil(out: &mut Vec<u8>) {
 /// Appends the header of an array, such as `*2\r\n`. The caller appends the elements.
 pub fn write_array_header(out: &mut Vec<u8>, elements: usize) {
     write_header(out, b'*', elements as u64);
+}
+
+/// Appends the header of a map, such as `%1\r\n`. The caller appends each key and its value.
+pub fn write_map_header(out: &mut Vec<u8>, pairs: usize) {
+    write_header(out, b'%', pairs as u64);
+}
+
+/// Appends the header of a set, such as `~2\r\n`. The caller appends the elements.
+pub fn write_set_header(out: &mut Vec<u8>, elements: usize) {
+    write_header(out, b'~', elements as u64);
 }
 
 /// Maximum overhead of a byte string, in bytes: the sign, 20 digits and two line breaks.

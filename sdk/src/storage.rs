@@ -12,6 +12,7 @@ use crate::conversion::{Change, Record};
 use crate::engine::Layout;
 use crate::error::Result;
 use crate::store::{Pair, ReadTables, Tables};
+use crate::waiting::Wait;
 
 /// Access to the records that a storage library keeps. These functions find their blocks with
 /// [`HostTables`](crate::HostTables).
@@ -59,10 +60,14 @@ impl Storage {
     }
 
     /// Runs a command that only reads.
-    pub(crate) fn query(&self, run: impl FnOnce(&dyn ReadTables) -> Result<Vec<u8>>) -> Result<Vec<u8>> {
+    pub(crate) fn query(
+        &self,
+        node: &dyn ReadTables,
+        run: impl FnOnce(&dyn ReadTables) -> Result<Vec<u8>>,
+    ) -> Result<Vec<u8>> {
         let mut run = Some(run);
         let mut reply = None;
-        (self.read)(&mut |records| reply = run.take().map(|run| run(records)));
+        (self.read)(&mut |records| reply = run.take().map(|run| run(&Stored { records, node })));
         reply.expect("a storage calls the function")
     }
 
@@ -81,6 +86,12 @@ impl Storage {
     }
 }
 
+/// The records of the storage, and the node for everything else.
+struct Stored<'a> {
+    records: &'a dyn ReadTables,
+    node: &'a dyn ReadTables,
+}
+
 /// Reports each change of a record to the node at once, because the memory of an engine could not
 /// hold all changes of a large command.
 struct Watched<'a> {
@@ -96,23 +107,32 @@ impl Watched<'_> {
     }
 }
 
-impl ReadTables for Watched<'_> {
-    fn get(&self, table: u32, key: &[u8]) -> Option<Vec<u8>> {
-        self.records.get(table, key)
-    }
+macro_rules! read_from_records {
+    ($($type:ty),*) => {$(
+        impl ReadTables for $type {
+            fn get(&self, table: u32, key: &[u8]) -> Option<Vec<u8>> {
+                self.records.get(table, key)
+            }
 
-    fn scan(&self, table: u32, start: &[u8], end: Option<&[u8]>, limit: u32, reverse: bool) -> Vec<Pair> {
-        self.records.scan(table, start, end, limit, reverse)
-    }
+            fn scan(&self, table: u32, start: &[u8], end: Option<&[u8]>, limit: u32, reverse: bool) -> Vec<Pair> {
+                self.records.scan(table, start, end, limit, reverse)
+            }
 
-    fn count(&self, table: u32) -> u64 {
-        self.records.count(table)
-    }
+            fn count(&self, table: u32) -> u64 {
+                self.records.count(table)
+            }
 
-    fn list_keys(&self, table: u32, position: u64, limit: u32) -> (Vec<Vec<u8>>, Option<u64>) {
-        self.records.list_keys(table, position, limit)
-    }
+            fn list_keys(&self, table: u32, position: u64, limit: u32) -> (Vec<Vec<u8>>, Option<u64>) {
+                self.records.list_keys(table, position, limit)
+            }
+
+            fn wait(&self, wait: Wait) {
+                self.node.wait(wait);
+            }
+        }
+    )*};
 }
+read_from_records!(Stored<'_>, Watched<'_>);
 
 impl Tables for Watched<'_> {
     fn put(&mut self, table: u32, key: &[u8], value: &[u8]) {
@@ -139,5 +159,21 @@ impl Tables for Watched<'_> {
 
     fn changed(&mut self, key: &[u8]) {
         self.node.changed(key);
+    }
+
+    fn notify(&mut self, database: u32, event: &str, key: &[u8]) {
+        self.node.notify(database, event, key);
+    }
+
+    fn notify_all(&mut self, database: u32) {
+        self.node.notify_all(database);
+    }
+
+    fn publish(&mut self, channel: &[u8], text: &[u8]) {
+        self.node.publish(channel, text);
+    }
+
+    fn wake(&mut self, database: u32, key: &[u8], count: u32) {
+        self.node.wake(database, key, count);
     }
 }

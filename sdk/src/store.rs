@@ -2,12 +2,17 @@
 //!
 //! A command that is declared as `read` receives a [`View`], which has no method to write. A
 //! command that is declared as `write` receives a [`Store`]. Both access the tables through the
-//! traits at the end of this file, which the host (`guest.rs`) and the tables in memory for tests
-//! (`testing.rs`) implement.
+//! traits [`ReadTables`] and [`Tables`].
 
-use crate::conversion::Change;
-use crate::hash::stable_hash;
+mod tables;
+
+use crate::context::Context;
 use crate::random::Random;
+use crate::waiting::Wait;
+
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use tables::keys_by_position;
+pub use tables::{ReadTables, Tables};
 
 pub use crate::deprecated::Read;
 
@@ -38,15 +43,34 @@ pub struct Moment {
 }
 
 /// Read-only access to the tables, which do not change while the command runs.
+#[derive(Copy, Clone)]
 pub struct View<'a> {
     tables: &'a dyn ReadTables,
     moment: Moment,
+    context: Context,
 }
 
 impl<'a> View<'a> {
     /// Creates a view. Only code that runs engines needs this; a command receives its view.
     pub fn new(tables: &'a dyn ReadTables, moment: Moment) -> View<'a> {
-        View { tables, moment }
+        View { tables, moment, context: Context::default() }
+    }
+
+    /// Returns the view with another context.
+    pub fn with_context(self, context: Context) -> View<'a> {
+        View { context, ..self }
+    }
+
+    /// What the client has chosen: its database and its protocol.
+    pub fn context(&self) -> Context {
+        self.context
+    }
+
+    /// Declares that the reply means "nothing yet": see [`Wait`].
+    pub fn wait(&self, wait: Wait) {
+        if self.context.may_wait {
+            self.tables.wait(wait);
+        }
     }
 
     /// Returns the value of `key`.
@@ -70,14 +94,14 @@ impl<'a> View<'a> {
     }
 
     /// Iterates over all records of a range, which it fetches page by page.
-    pub fn pages<'v>(&'v self, table: u32, start: &[u8], end: Option<&[u8]>) -> Records<'v> {
+    pub fn pages(&self, table: u32, start: &[u8], end: Option<&[u8]>) -> Records<'a> {
         let start = start.to_vec();
         let end = end.map(<[u8]>::to_vec);
         Records { tables: self.tables, table, start, end, page: Vec::new().into_iter(), page_records: PAGE_RECORDS_MIN }
     }
 
     /// Iterates over all records whose key begins with `prefix`, which it fetches page by page.
-    pub fn prefixed<'v>(&'v self, table: u32, prefix: &[u8]) -> Records<'v> {
+    pub fn prefixed(&self, table: u32, prefix: &[u8]) -> Records<'a> {
         self.pages(table, prefix, after_prefix(prefix).as_deref())
     }
 
@@ -118,12 +142,28 @@ impl<'a> View<'a> {
 pub struct Store<'a> {
     tables: &'a mut dyn Tables,
     moment: Moment,
+    context: Context,
 }
 
 impl<'a> Store<'a> {
     /// Creates a store. Only code that runs engines needs this; a command receives its store.
     pub fn new(tables: &'a mut dyn Tables, moment: Moment) -> Store<'a> {
-        Store { tables, moment }
+        Store { tables, moment, context: Context::default() }
+    }
+
+    /// Returns the store with another context.
+    pub fn with_context(self, context: Context) -> Store<'a> {
+        Store { context, ..self }
+    }
+
+    /// Lends the store with another selected database.
+    pub fn select(&mut self, database: u32) -> Store<'_> {
+        Store { tables: self.tables, moment: self.moment, context: Context { database, ..self.context } }
+    }
+
+    /// What the client has chosen: its database and its protocol.
+    pub fn context(&self) -> Context {
+        self.context
     }
 
     /// Returns the value of `key`.
@@ -151,12 +191,55 @@ impl<'a> Store<'a> {
         self.tables.remove(table, key);
     }
 
+    /// Removes all records of a table, however many there are. The node frees the space of a large
+    /// table in the background. That ends the way back from an upgrade that has converted the
+    /// tables.
+    pub fn clear(&mut self, table: u32) {
+        self.tables.clear(table);
+    }
+
+    /// Exchanges the records of two tables, of which both or none are [`indexed`]. That ends the
+    /// way back from an upgrade that has converted the tables.
+    pub fn swap(&mut self, one: u32, other: u32) {
+        self.tables.swap(one, other);
+    }
+
+    /// Reports what has happened to a key of the selected database, such as `set` or `expired`.
+    /// Subscribers and `outboard watch` receive the event, and transactions that watch the key
+    /// fail. With an empty event, only the latter happens.
+    pub fn notify(&mut self, event: &str, key: &[u8]) {
+        self.tables.notify(self.context.database, event, key);
+    }
+
+    /// Reports that any key of the selected database may have changed, and wakes all who wait
+    /// there.
+    pub fn notify_all(&mut self) {
+        self.tables.notify_all(self.context.database);
+    }
+
+    /// Sends a message to the subscribers of a channel on all nodes, if the command succeeds.
+    pub fn publish(&mut self, channel: impl AsRef<[u8]>, text: impl AsRef<[u8]>) {
+        self.tables.publish(channel.as_ref(), text.as_ref());
+    }
+
+    /// Declares that the reply means "nothing yet": see [`Wait`].
+    pub fn wait(&self, wait: Wait) {
+        self.view().wait(wait);
+    }
+
+    /// Declares that up to `count` clients that [`Wait`] at a key of the selected database can now
+    /// find something. It replaces an earlier count, so a command that takes something can call it
+    /// too, and thus spare the next client an attempt in vain.
+    pub fn wake(&mut self, key: &[u8], count: u64) {
+        self.tables.wake(self.context.database, key, count.try_into().unwrap_or(u32::MAX));
+    }
+
     /// Reports that this command has changed the data that clients see under `key`, for clients
     /// that watch the key.
     ///
     /// The host knows the keys among the command's arguments, so only others have to be reported.
     /// If a command without such keys writes and reports nothing, the host assumes that it has
-    /// changed every key.
+    /// changed every key. It assumes nothing about an engine that declares `reports_keys`.
     pub fn changed(&mut self, key: &[u8]) {
         self.tables.changed(key);
     }
@@ -190,13 +273,13 @@ pub trait ReadAccess {
 
 impl ReadAccess for View<'_> {
     fn view(&self) -> View<'_> {
-        View { tables: self.tables, moment: self.moment }
+        *self
     }
 }
 
 impl ReadAccess for Store<'_> {
     fn view(&self) -> View<'_> {
-        View { tables: &*self.tables, moment: self.moment }
+        View { tables: &*self.tables, moment: self.moment, context: self.context }
     }
 }
 
@@ -250,71 +333,6 @@ fn after_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
     let mut after = prefix[..=last].to_vec();
     after[last] += 1;
     Some(after)
-}
-
-/// Tables that can be read.
-pub trait ReadTables {
-    /// Returns the value of `key`.
-    fn get(&self, table: u32, key: &[u8]) -> Option<Vec<u8>>;
-    /// Returns up to `limit` records with `start <= key < end` in order, and at least one if the
-    /// range has any. With `reverse`, begins at the end of the range.
-    fn scan(&self, table: u32, start: &[u8], end: Option<&[u8]>, limit: u32, reverse: bool) -> Vec<Pair>;
-    /// The number of records of an indexed table. The default scans the whole table.
-    fn count(&self, table: u32) -> u64 {
-        all_keys(self, table).count() as u64
-    }
-    /// Keys of an indexed table: see [`View::list_keys`]. The default scans the whole table.
-    fn list_keys(&self, table: u32, position: u64, limit: u32) -> (Vec<Vec<u8>>, Option<u64>) {
-        keys_by_position(all_keys(self, table), position, limit)
-    }
-}
-
-fn all_keys(tables: &(impl ReadTables + ?Sized), table: u32) -> impl Iterator<Item = Vec<u8>> {
-    let mut start = Vec::new();
-    let pages = std::iter::from_fn(move || {
-        let page = tables.scan(table, &start, None, PAGE_RECORDS_MAX, false);
-        start = [&page.last()?.0[..], &[0]].concat();
-        Some(page)
-    });
-    pages.flatten().map(|(key, _)| key)
-}
-
-/// Computes the result of [`ReadTables::list_keys`] from all keys of a table.
-pub(crate) fn keys_by_position<K: AsRef<[u8]> + Ord>(
-    keys: impl Iterator<Item = K>,
-    position: u64,
-    limit: u32,
-) -> (Vec<Vec<u8>>, Option<u64>) {
-    let keys = keys.map(|key| (stable_hash(key.as_ref()) >> 11, key));
-    let mut keys: Vec<(u64, K)> = keys.filter(|(found, _)| *found >= position).collect();
-    keys.sort();
-    let mut listed = Vec::new();
-    let mut last = None;
-    for (position, key) in keys {
-        if listed.len() >= limit as usize && last != Some(position) {
-            return (listed, Some(position));
-        }
-        last = Some(position);
-        listed.push(key.as_ref().to_vec());
-    }
-    (listed, None)
-}
-
-/// Tables that can be written.
-pub trait Tables: ReadTables {
-    /// Sets `key` to `value`.
-    fn put(&mut self, table: u32, key: &[u8], value: &[u8]);
-    /// Removes `key`. Returns true if it existed.
-    fn delete(&mut self, table: u32, key: &[u8]) -> bool;
-    /// Removes `key`, which must exist.
-    fn remove(&mut self, table: u32, key: &[u8]) {
-        self.delete(table, key);
-    }
-    /// Reports a key that the command has changed: see [`Store::changed`]. The default tells
-    /// nobody.
-    fn changed(&mut self, _key: &[u8]) {}
-    /// Reports a change of a record in a [`Storage`](crate::Storage).
-    fn record_changed(&mut self, _: Change) {}
 }
 
 #[cfg(test)]

@@ -33,16 +33,19 @@
 //! A command that exceeds one of the host's limits for writes panics here. In a node, it traps.
 
 mod deprecated;
+mod effects;
 mod memory;
 mod notation;
 
 #[allow(deprecated, reason = "for programs of release cf07655")]
 pub use deprecated::{Bench, play, script};
+pub use effects::Effects;
 pub use memory::MemoryTables;
 pub use notation::{show, words};
 
+use crate::context::Context;
 use crate::conversion::{Change, Conversion, Converted, Record};
-use crate::engine::{Engine, Layout};
+use crate::engine::{Command, Engine, Layout};
 use crate::host::HostTables;
 use crate::random::Random;
 use crate::store::{Moment, ReadTables};
@@ -53,6 +56,7 @@ pub struct TestEngine {
     engine: &'static Engine,
     tables: MemoryTables,
     moment: Moment,
+    context: Context,
     /// The previous engine, or the reason why a rollback is not possible.
     previous: Result<Previous, String>,
 }
@@ -71,7 +75,14 @@ impl TestEngine {
     /// Creates an engine with empty tables.
     pub fn new(engine: &'static Engine) -> TestEngine {
         let moment = Moment { index: 0, time_ms: START_MS, seed: 0 };
-        TestEngine { engine, tables: MemoryTables::default(), moment, previous: no_way_back() }
+        let context = Context { may_wait: true, ..Context::default() };
+        TestEngine { engine, tables: MemoryTables::default(), moment, context, previous: no_way_back() }
+    }
+
+    /// What the client has chosen for the next commands, such as its database. A command that would
+    /// wait replies at once: see [`Effects::wait`].
+    pub fn context_mut(&mut self) -> &mut Context {
+        &mut self.context
     }
 
     /// Runs a command. Returns its reply in RESP3 notation, or the text of its error. After an
@@ -84,15 +95,18 @@ impl TestEngine {
     /// Runs a command like [`TestEngine::call`], but takes ownership of its arguments. Benchmarks
     /// use it to avoid measuring a copy.
     pub fn call_owned(&mut self, command: Vec<Vec<u8>>) -> Result<Vec<u8>, String> {
-        let known = command.first().and_then(|name| self.engine.command(name));
+        let named = command.first().and_then(|name| self.engine.command(name));
+        let known = named.or_else(|| crate::find_command(self.engine.commands, &command).ok());
+        let context = Context { may_wait: self.context.may_wait && known.is_some_and(Command::waits), ..self.context };
         if !known.is_some_and(|command| command.writes()) {
-            let result = lend(&mut self.tables, |tables| self.engine.query(tables, self.moment, command));
+            self.tables.effects = Effects::default();
+            let result = lend(&mut self.tables, |tables| self.engine.query_in(tables, self.moment, context, command));
             return result.map_err(crate::Error::into_text);
         }
         self.moment.index += 1;
         self.moment.seed = Random::new(self.moment.index).next_u64();
         self.tables.begin();
-        let result = lend(&mut self.tables, |tables| self.engine.apply(tables, self.moment, command));
+        let result = lend(&mut self.tables, |tables| self.engine.apply_in(tables, self.moment, context, command));
         match &result {
             Ok(_) => {
                 let changes = self.tables.changes();
@@ -274,7 +288,7 @@ fn converted(conversion: &Conversion, tables: &MemoryTables) -> MemoryTables {
 ///
 /// Each line has the form `command => reply`, with the reply as [`TestEngine::run`] returns it. If
 /// a reply has several lines, they follow on lines that begin with `|`. Lines that begin with `#`
-/// are comments. `.wait 500` advances the clock by 500 ms.
+/// are comments. `.wait 500` advances the clock by 500 ms, and `.select 3` selects a database.
 pub fn run_script(engine: &'static Engine, story: &str) -> TestEngine {
     let mut test_engine = TestEngine::new(engine);
     continue_script(&mut test_engine, story);
@@ -290,6 +304,10 @@ pub fn continue_script(engine: &mut TestEngine, story: &str) {
         }
         if let Some(time) = line.strip_prefix(".wait ") {
             engine.advance_ms(time.trim().parse().expect("a number of milliseconds"));
+            continue;
+        }
+        if let Some(database) = line.strip_prefix(".select ") {
+            engine.context.database = database.trim().parse().expect("the number of a database");
             continue;
         }
         let (command, reply) = line.split_once("=>").unwrap_or_else(|| panic!("line {at} has no =>: {line}"));

@@ -1,4 +1,5 @@
-//! Implements `#[command(write)]` and `#[command(read)]`, each with an optional `name = "…"`.
+//! Implements `#[command(write)]` and `#[command(read)]`, each with an optional `name = "…"` and
+//! `waits`.
 
 use proc_macro2::{Span, TokenStream};
 use quote::{ToTokens, format_ident, quote};
@@ -10,6 +11,7 @@ use syn::{Error, Expr, ExprLit, FnArg, Ident, ItemFn, Lit, LitStr, Meta, Result,
 /// The arguments of the attribute.
 pub(crate) struct Attribute {
     writes: bool,
+    waits: bool,
     name: Option<LitStr>,
 }
 
@@ -22,16 +24,19 @@ impl Parse for Attribute {
             "read" => false,
             _ => return Err(Error::new(word.span(), direction)),
         };
-        let mut name = None;
-        if input.parse::<Option<Token![,]>>()?.is_some() && !input.is_empty() {
+        let mut attribute = Attribute { writes, waits: false, name: None };
+        while input.parse::<Option<Token![,]>>()?.is_some() && !input.is_empty() {
             let key: Ident = input.call(Ident::parse_any)?;
-            if key != "name" {
-                return Err(Error::new(key.span(), "expected name = \"…\""));
+            if key == "waits" {
+                attribute.waits = true;
+            } else if key == "name" {
+                input.parse::<Token![=]>()?;
+                attribute.name = Some(input.parse()?);
+            } else {
+                return Err(Error::new(key.span(), "expected name = \"…\" or waits"));
             }
-            input.parse::<Token![=]>()?;
-            name = Some(input.parse()?);
         }
-        Ok(Attribute { writes, name })
+        Ok(attribute)
     }
 }
 
@@ -53,6 +58,10 @@ pub(crate) fn expand(attribute: &Attribute, function: &ItemFn) -> Result<TokenSt
     } else {
         (quote!(Read), quote!(&::outboard_sdk::View<'_>))
     };
+    // The second word of a subcommand is an argument that the function does not see.
+    let (second_word, first_spec) =
+        if name.contains('|') { (quote!(args.take()?;), quote!(ONE)) } else { (quote!(), quote!(EMPTY)) };
+    let waits = attribute.waits.then(|| quote!(| ::outboard_sdk::engine::WAITS));
 
     Ok(quote! {
         #function
@@ -64,6 +73,7 @@ pub(crate) fn expand(attribute: &Attribute, function: &ItemFn) -> Result<TokenSt
         impl ::outboard_sdk::CommandDefinition for #ident {
             const COMMAND: ::outboard_sdk::Command = {
                 fn run(store: #store, mut args: ::outboard_sdk::Args) -> ::outboard_sdk::Result<::std::vec::Vec<u8>> {
+                    #second_word
                     #(let #places = <#parsed as ::outboard_sdk::FromArgs>::from_args(&mut args)?;)*
                     args.finish()?;
                     let reply = #ident(store, #(#passed),*)?;
@@ -72,10 +82,10 @@ pub(crate) fn expand(attribute: &Attribute, function: &ItemFn) -> Result<TokenSt
                 ::outboard_sdk::Command {
                     name: #name,
                     summary: #summary,
-                    arguments: ::outboard_sdk::ArgumentSpec::EMPTY
+                    arguments: ::outboard_sdk::ArgumentSpec::#first_spec
                         #(.then(<#parsed as ::outboard_sdk::FromArgs>::SPEC))*,
                     run: ::outboard_sdk::Handler::#variant(run),
-                    code: ::outboard_sdk::engine::name_code(#name.as_bytes()),
+                    code: ::outboard_sdk::engine::name_code(#name.as_bytes()) #waits,
                 }
             };
         }
@@ -136,8 +146,10 @@ fn command_name(attribute: &Attribute, ident: &Ident) -> Result<String> {
     };
     let name = name.to_ascii_uppercase();
     let fits = |byte: u8| byte.is_ascii_uppercase() || byte.is_ascii_digit() || matches!(byte, b'_' | b'-' | b'.');
-    if name.is_empty() || !name.bytes().all(fits) {
-        return Err(Error::new(span, "a command's name consists of ASCII letters, digits, '_', '-' and '.'"));
+    if name.splitn(2, '|').any(|word| word.is_empty() || !word.bytes().all(fits)) {
+        let rule = "a command's name consists of ASCII letters, digits, '_', '-' and '.', or is two such words with \
+                    '|' between them";
+        return Err(Error::new(span, rule));
     }
     Ok(name)
 }

@@ -17,6 +17,8 @@ pub(crate) struct Engine {
     reads: Option<Vec<Layout>>,
     converts: Option<Vec<Conversion>>,
     caches: Option<Expr>,
+    databases: Option<Expr>,
+    reports_keys: Option<Expr>,
     open: Option<Path>,
     storage: Option<Path>,
     commands: Option<Commands>,
@@ -57,13 +59,15 @@ impl Parse for Engine {
                 "reads" => once(&field, &mut engine.reads, list(input)?)?,
                 "converts" => once(&field, &mut engine.converts, list(input)?)?,
                 "caches" => once(&field, &mut engine.caches, input.parse()?)?,
+                "databases" => once(&field, &mut engine.databases, input.parse()?)?,
+                "reports_keys" => once(&field, &mut engine.reports_keys, input.parse()?)?,
                 "open" => once(&field, &mut engine.open, input.parse()?)?,
                 "storage" => once(&field, &mut engine.storage, input.parse()?)?,
                 "commands" => once(&field, &mut engine.commands, input.parse()?)?,
                 "schema" | "reads_schemas" | "migrate" => engine.schemas.parse_field(&field, input)?,
                 _ => {
                     let known = "unknown field: an engine has name, version, layout and commands, \
-                                 and optionally reads, converts, caches, open and storage";
+                                 and optionally reads, converts, databases, reports_keys, caches, open and storage";
                     return Err(Error::new(field.span(), known));
                 }
             }
@@ -180,6 +184,8 @@ impl Engine {
             Some(path) => quote!(::core::option::Option::Some(#path)),
             None => quote!(::core::option::Option::None),
         };
+        let databases = self.databases.map_or_else(|| quote!(1), |databases| quote!(#databases));
+        let reports_keys = self.reports_keys.map_or_else(|| quote!(false), |reports| quote!(#reports));
         let open = optional(self.open);
         let storage = optional(self.storage);
         quote! {
@@ -199,12 +205,19 @@ impl Engine {
 
             #checks
 
+            const OUTBOARD_DATABASES: u32 = #databases;
+            const OUTBOARD_REPORTS_KEYS: bool = #reports_keys;
+            const _: () = assert!(matches!(OUTBOARD_DATABASES, 1..=256), "an engine has 1 to 256 databases");
+            const _: bool = OUTBOARD_REPORTS_KEYS;
+
             #[cfg(target_family = "wasm")]
             #[doc(hidden)]
             mod outboard_component {
                 struct Component;
                 impl ::outboard_sdk::guest::ExportedEngine for Component {
                     const ENGINE: &'static ::outboard_sdk::Engine = &super::ENGINE;
+                    const DATABASES: u32 = super::OUTBOARD_DATABASES;
+                    const REPORTS_KEYS: bool = super::OUTBOARD_REPORTS_KEYS;
                 }
                 ::outboard_sdk::bindings::export_component!(Component with_types_in ::outboard_sdk::bindings);
             }

@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+use super::Effects;
 use crate::conversion::Change;
 use crate::store::{Pair, ReadTables, Tables, keys_by_position};
+use crate::waiting::Wait;
 
 /// The host's limits, in bytes (see `wit/engine.wit`).
 const KEY_BYTES_MAX: usize = (64 << 10) - 9;
 const VALUE_BYTES_MAX: usize = (1 << 20) + 256;
 const COMMAND_BYTES_MAX: usize = 32 << 20;
 const PAGE_BYTES_MAX: usize = 4 << 20;
+const WAIT_KEYS_MAX: usize = 1024;
 
 /// Ordered tables in memory, with an undo log for the running command.
 #[derive(Clone, Default)]
@@ -21,12 +24,19 @@ pub struct MemoryTables {
     command_bytes: usize,
     /// The keys that the running command, or the last one, has reported as changed.
     changed: Vec<Vec<u8>>,
+    pub(super) effects: Effects,
 }
 
 impl MemoryTables {
-    /// Prepares for the next command: clears the list of changed keys.
+    /// Prepares for the next command: forgets what the last one has reported.
     pub fn begin(&mut self) {
         self.changed.clear();
+        self.effects = Effects::default();
+    }
+
+    /// The events, messages, wakes and the wait of the last command.
+    pub fn effects(&self) -> &Effects {
+        &self.effects
     }
 
     /// The keys that the last command reported with [`crate::Store::changed`], in that order.
@@ -63,6 +73,16 @@ impl MemoryTables {
             };
         }
         self.command_bytes = 0;
+        self.effects = Effects::default();
+    }
+
+    /// Replaces all records of a table without counting them as writes, and returns the old ones.
+    fn replace(&mut self, table: u32, records: BTreeMap<Vec<u8>, Vec<u8>>) -> BTreeMap<Vec<u8>, Vec<u8>> {
+        let old = self.tables.remove(&table).unwrap_or_default();
+        self.undo.extend(old.iter().map(|(key, value)| (table, key.clone(), Some(value.clone()))));
+        self.undo.extend(records.keys().map(|key| (table, key.clone(), None)));
+        self.tables.insert(table, records);
+        old
     }
 
     /// Iterates over all records, ordered by table and key. The result is equal for engines in the
@@ -126,6 +146,11 @@ impl ReadTables for MemoryTables {
         assert_indexed(table);
         keys_by_position(self.tables.get(&table).into_iter().flat_map(BTreeMap::keys), position, limit)
     }
+
+    fn wait(&self, wait: Wait) {
+        assert!(wait.keys.len() <= WAIT_KEYS_MAX, "the host would trap: a wait for {} keys", wait.keys.len());
+        self.effects.wait.get_or_init(|| wait);
+    }
 }
 
 fn assert_indexed(table: u32) {
@@ -156,6 +181,35 @@ impl Tables for MemoryTables {
 
     fn changed(&mut self, key: &[u8]) {
         self.changed.push(key.to_vec());
+    }
+
+    fn clear(&mut self, table: u32) {
+        self.replace(table, BTreeMap::new());
+    }
+
+    fn swap(&mut self, one: u32, other: u32) {
+        assert!((one ^ other) & 1 << 31 == 0, "the host would trap: only one of the swapped tables is indexed");
+        let records = self.replace(one, BTreeMap::new());
+        let others = self.replace(other, records);
+        if one != other {
+            self.replace(one, others);
+        }
+    }
+
+    fn notify(&mut self, database: u32, event: &str, key: &[u8]) {
+        self.effects.events.push((database, event.to_owned(), key.to_vec()));
+    }
+
+    fn notify_all(&mut self, database: u32) {
+        self.effects.changed_databases.push(database);
+    }
+
+    fn publish(&mut self, channel: &[u8], text: &[u8]) {
+        self.effects.messages.push((channel.to_vec(), text.to_vec()));
+    }
+
+    fn wake(&mut self, database: u32, key: &[u8], count: u32) {
+        self.effects.wakes.push((database, key.to_vec(), count));
     }
 }
 

@@ -63,7 +63,9 @@ fn show_value(rest: &mut &[u8], indent: &str, out: &mut String) {
         "," => out.push_str(&format!("(double) {text}")),
         "#" => out.push_str(if text == "t" { "(true)" } else { "(false)" }),
         "_" => out.push_str("(nil)"),
-        "$" => {
+        "*" if text == "-1" => out.push_str("(nil)"),
+        "-" => out.push_str(&format!("(error) {text}")),
+        "$" | "=" => {
             let length: usize = text.parse().expect("a byte string's length");
             let bytes = take(rest, length);
             assert_eq!(take(rest, 2), b"\r\n", "a byte string ends with a line break");

@@ -1,0 +1,49 @@
+//! Finds the command that a client means.
+
+use crate::engine::{Command, WAITS, name_code};
+use crate::error::{Error, Result, until_zero};
+
+/// Finds the command or subcommand that these words call, in any case, and checks the number of its
+/// arguments. The errors are those of Redis.
+pub fn find<'a>(commands: &'a [Command], words: &[Vec<u8>]) -> Result<&'a Command> {
+    let found = match words.first().and_then(|name| named(commands, name)) {
+        Some(found) => found,
+        None => subcommand(commands, words)?,
+    };
+    let given = words.len() - 1;
+    let too_many = found.arguments.max.is_some_and(|max| given > max as usize);
+    if given < found.arguments.min as usize || too_many {
+        return Err(Error::wrong_count(found.name));
+    }
+    Ok(found)
+}
+
+/// Finds a command that is not a subcommand.
+pub(crate) fn named<'a>(commands: &'a [Command], name: &[u8]) -> Option<&'a Command> {
+    let code = name_code(name);
+    let is_it =
+        |command: &&Command| command.code & !WAITS == code && command.name.as_bytes().eq_ignore_ascii_case(name);
+    commands.iter().find(is_it).filter(|_| !name.contains(&b'|'))
+}
+
+fn subcommand<'a>(commands: &'a [Command], words: &[Vec<u8>]) -> Result<&'a Command> {
+    let name = words.first().map_or(&[][..], Vec::as_slice);
+    let mut container = None;
+    for command in commands.iter().filter(|command| command.name.as_bytes().get(name.len()) == Some(&b'|')) {
+        let (first, rest) = command.name.split_at(name.len());
+        if first.as_bytes().eq_ignore_ascii_case(name) {
+            if words.get(1).is_some_and(|word| word.eq_ignore_ascii_case(&rest.as_bytes()[1..])) {
+                return Ok(command);
+            }
+            container = Some(first);
+        }
+    }
+    Err(match (container, words.get(1)) {
+        (None, _) => Error::unknown_command(words),
+        (Some(container), None) => Error::wrong_count(container),
+        (Some(container), Some(word)) => {
+            let word = String::from_utf8_lossy(until_zero(&word[..word.len().min(128)]));
+            Error::new(format!("ERR unknown subcommand '{word}'. Try {container} HELP."))
+        }
+    })
+}

@@ -1,0 +1,100 @@
+//! The traits through which commands reach their tables and their clients. The host (`host.rs`) and
+//! the tables in memory for tests (`testing/memory.rs`) implement them.
+
+use super::{PAGE_RECORDS_MAX, Pair};
+use crate::conversion::Change;
+use crate::hash::stable_hash;
+use crate::waiting::Wait;
+
+/// Tables that can be read.
+pub trait ReadTables {
+    /// Returns the value of `key`.
+    fn get(&self, table: u32, key: &[u8]) -> Option<Vec<u8>>;
+    /// Returns up to `limit` records with `start <= key < end` in order, and at least one if the
+    /// range has any. With `reverse`, begins at the end of the range.
+    fn scan(&self, table: u32, start: &[u8], end: Option<&[u8]>, limit: u32, reverse: bool) -> Vec<Pair>;
+    /// The number of records of an indexed table. The default scans the whole table.
+    fn count(&self, table: u32) -> u64 {
+        all_keys(self, table).count() as u64
+    }
+    /// Keys of an indexed table: see [`View::list_keys`](super::View::list_keys). The default scans the whole table.
+    fn list_keys(&self, table: u32, position: u64, limit: u32) -> (Vec<Vec<u8>>, Option<u64>) {
+        keys_by_position(all_keys(self, table), position, limit)
+    }
+    /// Lets the client wait: see [`Wait`]. The default does not.
+    fn wait(&self, _: Wait) {}
+}
+
+fn all_keys(tables: &(impl ReadTables + ?Sized), table: u32) -> impl Iterator<Item = Vec<u8>> {
+    all_records(tables, table).map(|(key, _)| key)
+}
+
+fn all_records(tables: &(impl ReadTables + ?Sized), table: u32) -> impl Iterator<Item = Pair> {
+    let mut start = Vec::new();
+    let pages = std::iter::from_fn(move || {
+        let page = tables.scan(table, &start, None, PAGE_RECORDS_MAX, false);
+        start = [&page.last()?.0[..], &[0]].concat();
+        Some(page)
+    });
+    pages.flatten()
+}
+
+/// Computes the result of [`ReadTables::list_keys`] from all keys of a table.
+pub(crate) fn keys_by_position<K: AsRef<[u8]> + Ord>(
+    keys: impl Iterator<Item = K>,
+    position: u64,
+    limit: u32,
+) -> (Vec<Vec<u8>>, Option<u64>) {
+    let keys = keys.map(|key| (stable_hash(key.as_ref()) >> 11, key));
+    let mut keys: Vec<(u64, K)> = keys.filter(|(found, _)| *found >= position).collect();
+    keys.sort();
+    let mut listed = Vec::new();
+    let mut last = None;
+    for (position, key) in keys {
+        if listed.len() >= limit as usize && last != Some(position) {
+            return (listed, Some(position));
+        }
+        last = Some(position);
+        listed.push(key.as_ref().to_vec());
+    }
+    (listed, None)
+}
+
+/// Tables that can be written.
+pub trait Tables: ReadTables {
+    /// Sets `key` to `value`.
+    fn put(&mut self, table: u32, key: &[u8], value: &[u8]);
+    /// Removes `key`. Returns true if it existed.
+    fn delete(&mut self, table: u32, key: &[u8]) -> bool;
+    /// Removes `key`, which must exist.
+    fn remove(&mut self, table: u32, key: &[u8]) {
+        self.delete(table, key);
+    }
+    /// Removes all records of a table. The default removes them one by one.
+    fn clear(&mut self, table: u32) {
+        for key in all_keys(self, table).collect::<Vec<_>>() {
+            self.remove(table, &key);
+        }
+    }
+    /// Exchanges the records of two tables. The default moves them one by one.
+    fn swap(&mut self, one: u32, other: u32) {
+        let moves = [(one, other), (other, one)].map(|(from, to)| (to, all_records(self, from).collect::<Vec<_>>()));
+        for (to, records) in moves {
+            self.clear(to);
+            records.iter().for_each(|(key, value)| self.put(to, key, value));
+        }
+    }
+    /// Reports a key that the command has changed. The default tells nobody, like those of the
+    /// following methods.
+    fn changed(&mut self, _key: &[u8]) {}
+    /// Reports what has happened to a key.
+    fn notify(&mut self, _database: u32, _event: &str, _key: &[u8]) {}
+    /// Reports that any key of a database may have changed.
+    fn notify_all(&mut self, _database: u32) {}
+    /// Sends a message to the subscribers of a channel.
+    fn publish(&mut self, _channel: &[u8], _text: &[u8]) {}
+    /// Gives turns to clients that wait at a key.
+    fn wake(&mut self, _database: u32, _key: &[u8], _count: u32) {}
+    /// Reports a change of a record in a [`Storage`](crate::Storage).
+    fn record_changed(&mut self, _: Change) {}
+}
