@@ -1,0 +1,42 @@
+//! The commands that the node itself runs.
+
+use outboard_sdk::{Command, Key, ReadAccess, Result, Store, View, command, commands};
+
+use crate::keyspace::{DATABASES, Database, sweep};
+
+pub(crate) const COMMANDS: &[Command] = commands![housekeeping, housekeeping_due, housekeeping_watch];
+
+/// Number of expired keys, and of parts of deleted values, that one HOUSEKEEPING removes.
+const STEP_RECORDS: u32 = 2_000;
+
+/// HOUSEKEEPING -- frees some expired and deleted data, and returns when more is due. The leader
+/// runs it.
+#[command(write)]
+fn housekeeping(store: &mut Store) -> Result<Option<u64>> {
+    // Each database is the first now and then, so that none waits for a busy one.
+    let first = store.random().below(DATABASES.into()) as u32;
+    let mut left = STEP_RECORDS;
+    for database in (first..DATABASES).chain(0..first) {
+        left = left.saturating_sub(sweep::sweep(&mut store.select(database), left));
+    }
+    housekeeping_due(&store.view())
+}
+
+/// HOUSEKEEPING-DUE -- when HOUSEKEEPING next has work, in milliseconds since 1970, or nil.
+#[command(read, name = "HOUSEKEEPING-DUE")]
+fn housekeeping_due(store: &View) -> Result<Option<u64>> {
+    let mut context = store.context();
+    let due_ms = |database| {
+        context.database = database;
+        sweep::due_ms(&store.with_context(context))
+    };
+    Ok((0..DATABASES).filter_map(due_ms).min())
+}
+
+/// HOUSEKEEPING-WATCH key [key ...] -- removes the keys that have expired, and returns the first
+/// expiry of the others, or nil. WATCH runs it.
+#[command(write, name = "HOUSEKEEPING-WATCH")]
+fn housekeeping_watch(store: &mut Store, keys: Vec<Key>) -> Result<Option<u64>> {
+    let mut database = Database::open(store);
+    Ok(keys.iter().filter_map(|key| database.find_existing(key).record()?.expires_ms).min())
+}

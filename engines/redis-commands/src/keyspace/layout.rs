@@ -1,0 +1,163 @@
+//! The layout `redis/1`.
+//!
+//! Database `d` has four tables from number `4 * d` on:
+//!
+//! | Table            | Key                          | Value                                      |
+//! |------------------|------------------------------|--------------------------------------------|
+//! | keys (indexed)   | the client's key             | a [`Record`]                               |
+//! | expiries         | expiry, the client's key     | empty                                      |
+//! | parts            | number of an owner, a suffix | what does not fit into the owner's record  |
+//! | state            | see `sweep.rs`               | counters, and the queue of garbage         |
+//!
+//! An expiry is the last millisecond in which the key exists, since 1970. It has 8 bytes, which are
+//! big-endian in keys and little-endian in values. The tables from [`FIRST_SHARED_TABLE`] on belong
+//! to no database.
+
+use outboard_sdk::{Error, Result, indexed};
+
+use super::parts::Owner;
+use crate::codec::Reader;
+
+/// The number of databases.
+pub const DATABASES: u32 = 16;
+
+/// The first table after those of the databases.
+pub(crate) const FIRST_SHARED_TABLE: u32 = 4 * DATABASES;
+
+/// Maximum length of a client's key, in bytes. It leaves room for what the tables add to it.
+pub(crate) const KEY_BYTES_MAX: usize = (64 << 10) - 256;
+
+/// The tables of a database.
+#[derive(Copy, Clone)]
+pub(crate) struct DatabaseTables {
+    pub(crate) keys: u32,
+    pub(crate) expiries: u32,
+    pub(crate) parts: u32,
+    pub(crate) state: u32,
+}
+
+impl DatabaseTables {
+    pub(crate) const fn of(database: u32) -> DatabaseTables {
+        let first = 4 * database;
+        DatabaseTables { keys: indexed(first), expiries: first + 1, parts: first + 2, state: first + 3 }
+    }
+
+    pub(crate) fn all(self) -> [u32; 4] {
+        [self.keys, self.expiries, self.parts, self.state]
+    }
+}
+
+/// The type of a key's value. Never renumber them.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(crate) enum Kind {
+    /// A string that is the body of its record.
+    String = 0,
+    /// A string in parts.
+    LongString = 1,
+    List = 2,
+    Set = 3,
+    SortedSet = 4,
+    Hash = 5,
+    Stream = 6,
+}
+
+impl Kind {
+    const ALL: [Kind; 7] =
+        [Kind::String, Kind::LongString, Kind::List, Kind::Set, Kind::SortedSet, Kind::Hash, Kind::Stream];
+
+    /// The name that TYPE returns.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Kind::String | Kind::LongString => "string",
+            Kind::List => "list",
+            Kind::Set => "set",
+            Kind::SortedSet => "zset",
+            Kind::Hash => "hash",
+            Kind::Stream => "stream",
+        }
+    }
+}
+
+/// The record of a key: one byte with twice its [`Kind`], plus 1 if it expires; the expiry, if any;
+/// its [`Owner`], unless it is a [`Kind::String`]; and the body, which its type defines. So a
+/// string has the same record as in `kv/1`.
+#[derive(Clone, Debug)]
+pub(crate) struct Record {
+    pub(crate) kind: Kind,
+    pub(crate) expires_ms: Option<u64>,
+    pub(crate) owner: Owner,
+    bytes: Vec<u8>,
+    body_start: usize,
+}
+
+impl Record {
+    /// Creates a record whose body `write_body` appends.
+    pub(crate) fn new(
+        kind: Kind,
+        expires_ms: Option<u64>,
+        owner: Owner,
+        body_bytes: usize,
+        write_body: impl FnOnce(&mut Vec<u8>),
+    ) -> Record {
+        let mut bytes = Vec::with_capacity(32 + body_bytes);
+        bytes.push(2 * kind as u8 + u8::from(expires_ms.is_some()));
+        if let Some(expires_ms) = expires_ms {
+            bytes.extend_from_slice(&expires_ms.to_le_bytes());
+        }
+        if kind != Kind::String {
+            owner.encode(&mut bytes);
+        }
+        let body_start = bytes.len();
+        write_body(&mut bytes);
+        Record { kind, expires_ms, owner, bytes, body_start }
+    }
+
+    pub(crate) fn string(value: &[u8], expires_ms: Option<u64>) -> Record {
+        Record::new(Kind::String, expires_ms, Owner::default(), value.len(), |out| out.extend_from_slice(value))
+    }
+
+    pub(crate) fn decode(bytes: Vec<u8>) -> Record {
+        let mut reader = Reader(&bytes);
+        let [tag] = reader.array();
+        let kind = *Kind::ALL.get(usize::from(tag / 2)).expect("a record has the layout redis/1");
+        let expires_ms = (tag % 2 == 1).then(|| u64::from_le_bytes(reader.array()));
+        let owner = if kind == Kind::String { Owner::default() } else { Owner::decode(&mut reader) };
+        let body_start = bytes.len() - reader.0.len();
+        Record { kind, expires_ms, owner, bytes, body_start }
+    }
+
+    /// Returns the same value with another expiry and owner.
+    pub(crate) fn with(&self, expires_ms: Option<u64>, owner: Owner) -> Record {
+        Record::new(self.kind, expires_ms, owner, self.body().len(), |out| out.extend_from_slice(self.body()))
+    }
+
+    /// The stored form.
+    pub(crate) fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    pub(crate) fn body(&self) -> &[u8] {
+        &self.bytes[self.body_start..]
+    }
+
+    /// Whether the key exists at this time. As in Redis, it still does in the millisecond of its
+    /// expiry.
+    pub(crate) fn is_live(&self, now_ms: u64) -> bool {
+        self.expires_ms.is_none_or(|expires_ms| now_ms <= expires_ms)
+    }
+
+    pub(crate) fn expect(&self, kind: Kind) -> Result<()> {
+        if self.kind == kind { Ok(()) } else { Err(Error::WRONG_TYPE) }
+    }
+}
+
+/// Returns a key of the table of expiries.
+pub(crate) fn expiry_key(expires_ms: u64, key: &[u8]) -> Vec<u8> {
+    [&expires_ms.to_be_bytes(), key].concat()
+}
+
+/// Splits a key of the table of expiries into expiry and client's key.
+pub(crate) fn split_expiry_key(bytes: &[u8]) -> (u64, &[u8]) {
+    let mut reader = Reader(bytes);
+    (u64::from_be_bytes(reader.array()), reader.0)
+}

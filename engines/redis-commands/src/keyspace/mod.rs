@@ -1,0 +1,214 @@
+//! Finds, writes and removes the keys of the selected database.
+//!
+//! All writes of keys go through [`Database`], so that after every command each key that expires
+//! has exactly one entry among the expiries, and all parts belong to a key or are queued as garbage.
+
+mod layout;
+mod parts;
+pub(crate) mod sweep;
+
+use outboard_sdk::{Error, ReadAccess, Result, Store, View};
+
+use crate::codec::Reader;
+pub use layout::DATABASES;
+pub(crate) use layout::{DatabaseTables, FIRST_SHARED_TABLE, KEY_BYTES_MAX, Kind, Record, expiry_key};
+pub(crate) use parts::{Owner, Parts, PartsMut};
+
+/// A type of value that is encoded in the body of its key's record, and may have parts.
+pub(crate) trait Collection: Default {
+    const KIND: Kind;
+    fn decode(body: &mut Reader<'_>) -> Self;
+    fn encode(&self, out: &mut Vec<u8>);
+    /// Whether the key is removed instead of being saved. The value must have no parts left then.
+    fn is_gone(&self) -> bool;
+}
+
+/// Returns the record of a key, unless it has expired.
+pub(crate) fn live(store: &impl ReadAccess, key: &[u8]) -> Option<Record> {
+    let view = store.view();
+    let record = Record::decode(view.get(DatabaseTables::of(view.context().database).keys, key)?);
+    record.is_live(view.now_ms()).then_some(record)
+}
+
+/// Returns the value of a key and its parts, or an error if it has another type.
+pub(crate) fn read<'a, C: Collection>(view: View<'a>, key: &[u8]) -> Result<Option<(C, Parts<'a>)>> {
+    let Some(record) = live(&view, key) else { return Ok(None) };
+    record.expect(C::KIND)?;
+    Ok(Some((C::decode(&mut Reader(record.body())), Parts::new(view, record.owner))))
+}
+
+/// The selected database, for a command that writes.
+pub(crate) struct Database<'a, 's> {
+    pub(crate) store: &'a mut Store<'s>,
+    tables: DatabaseTables,
+}
+
+/// A key and its record. There must be only one slot for a key at a time.
+pub(crate) struct Slot<'k> {
+    pub(crate) key: &'k [u8],
+    record: Option<Record>,
+}
+
+impl Slot<'_> {
+    /// The record, if the key exists.
+    pub(crate) fn record(&self) -> Option<&Record> {
+        self.record.as_ref()
+    }
+}
+
+/// A collection that a command changes. It is empty if the key does not exist.
+pub(crate) struct Open<'k, C> {
+    pub(crate) slot: Slot<'k>,
+    pub(crate) value: C,
+    owner: Owner,
+    expires_ms: Option<u64>,
+}
+
+impl<'k, C: Collection> Open<'k, C> {
+    /// An empty collection without an expiry, which replaces whatever the slot holds when it is
+    /// saved. Until then, the old value can still be read.
+    pub(crate) fn replacing(slot: Slot<'k>) -> Open<'k, C> {
+        Open { slot, value: C::default(), owner: Owner::default(), expires_ms: None }
+    }
+
+    pub(crate) fn exists(&self) -> bool {
+        self.slot.record.is_some()
+    }
+
+    pub(crate) fn read<'a>(&'a self, database: &'a Database<'_, '_>) -> (&'a C, Parts<'a>) {
+        (&self.value, Parts::new(database.view(), self.owner))
+    }
+
+    /// Gives access for changes, after which the collection must be saved.
+    pub(crate) fn edit<'a, 's>(&'a mut self, database: &'a mut Database<'_, 's>) -> (&'a mut C, PartsMut<'a, 's>) {
+        (&mut self.value, PartsMut::new(database.store, &mut self.owner))
+    }
+}
+
+impl ReadAccess for Database<'_, '_> {
+    fn view(&self) -> View<'_> {
+        self.store.view()
+    }
+}
+
+impl<'a, 's> Database<'a, 's> {
+    /// Opens the selected database. This may remove keys that have expired.
+    pub(crate) fn open(store: &'a mut Store<'s>) -> Database<'a, 's> {
+        sweep::now_and_then(store);
+        Database { tables: DatabaseTables::of(store.context().database), store }
+    }
+
+    pub(crate) fn notify(&mut self, event: &str, key: &[u8]) {
+        self.store.notify(event, key);
+    }
+
+    /// Looks up a key that the command may create. Fails if it is too long.
+    pub(crate) fn find<'k>(&mut self, key: &'k [u8]) -> Result<Slot<'k>> {
+        if key.len() > KEY_BYTES_MAX {
+            return Err(Error::constant("ERR key is too long"));
+        }
+        Ok(self.find_existing(key))
+    }
+
+    /// Looks up a key that the command does not create. Removes it if it has expired.
+    pub(crate) fn find_existing<'k>(&mut self, key: &'k [u8]) -> Slot<'k> {
+        let mut slot = Slot { key, record: self.store.get(self.tables.keys, key).map(Record::decode) };
+        if slot.record.as_ref().is_some_and(|record| !record.is_live(self.store.now_ms())) {
+            self.remove(&mut slot);
+            self.notify("expired", key);
+        }
+        slot
+    }
+
+    /// Looks up a collection. Fails if the key has another type.
+    pub(crate) fn collection<'k, C: Collection>(&mut self, key: &'k [u8]) -> Result<Open<'k, C>> {
+        let slot = self.find(key)?;
+        let Some(record) = &slot.record else { return Ok(Open::replacing(slot)) };
+        record.expect(C::KIND)?;
+        let value = C::decode(&mut Reader(record.body()));
+        Ok(Open { value, owner: record.owner, expires_ms: record.expires_ms, slot })
+    }
+
+    /// Saves a collection and reports the event. If the collection is gone, this removes its key
+    /// and also reports `del`.
+    pub(crate) fn save<C: Collection>(&mut self, open: &mut Open<'_, C>, event: &str) {
+        self.notify(event, open.slot.key);
+        if self.save_silently(open) {
+            self.notify("del", open.slot.key);
+        }
+    }
+
+    /// Saves a collection without an event. Returns true if that has removed its key.
+    pub(crate) fn save_silently<C: Collection>(&mut self, open: &mut Open<'_, C>) -> bool {
+        if !open.value.is_gone() {
+            let hint = open.slot.record.as_ref().filter(|old| old.kind == C::KIND).map_or(0, |old| old.body().len());
+            let record = Record::new(C::KIND, open.expires_ms, open.owner, hint + 64, |out| open.value.encode(out));
+            self.put(&mut open.slot, record);
+            return false;
+        }
+        let old = self.take(&mut open.slot);
+        if let Some(old) = old.as_ref().filter(|old| old.owner.number != open.owner.number) {
+            sweep::discard_parts(self.store, old.owner.number);
+        }
+        open.expires_ms = None;
+        old.is_some()
+    }
+
+    /// Stores a record. The parts of the old one become garbage unless the new one has them.
+    pub(crate) fn put(&mut self, slot: &mut Slot<'_>, record: Record) {
+        // Right after the lookup, the host still knows whether the key is new.
+        self.store.put(self.tables.keys, slot.key, record.bytes());
+        let old = slot.record.take();
+        self.move_expiry(slot.key, old.as_ref().and_then(|old| old.expires_ms), record.expires_ms);
+        if let Some(old) = old {
+            if old.owner.number != record.owner.number {
+                sweep::discard_parts(self.store, old.owner.number);
+            }
+            if old.kind != record.kind {
+                on_removed(self.store, slot.key, &old);
+            }
+        }
+        slot.record = Some(record);
+    }
+
+    /// Removes a key and returns its record. Its parts can be read until the command ends.
+    pub(crate) fn remove(&mut self, slot: &mut Slot<'_>) -> Option<Record> {
+        let record = self.take(slot)?;
+        sweep::discard_parts(self.store, record.owner.number);
+        Some(record)
+    }
+
+    /// Removes a key but not its parts, so the record must be put under another key.
+    pub(crate) fn take(&mut self, slot: &mut Slot<'_>) -> Option<Record> {
+        let record = slot.record.take()?;
+        self.store.remove(self.tables.keys, slot.key);
+        self.move_expiry(slot.key, record.expires_ms, None);
+        on_removed(self.store, slot.key, &record);
+        Some(record)
+    }
+
+    /// Gives access to the parts of an owner that no [`Open`] holds.
+    pub(crate) fn parts<'p>(&'p mut self, owner: &'p mut Owner) -> PartsMut<'p, 's> {
+        PartsMut::new(self.store, owner)
+    }
+
+    fn move_expiry(&mut self, key: &[u8], from_ms: Option<u64>, to_ms: Option<u64>) {
+        if from_ms == to_ms {
+            return;
+        }
+        if let Some(from_ms) = from_ms {
+            self.store.remove(self.tables.expiries, &expiry_key(from_ms, key));
+        }
+        if let Some(to_ms) = to_ms {
+            self.store.put(self.tables.expiries, &expiry_key(to_ms, key), b"");
+            sweep::on_expiry(self.store, to_ms);
+        }
+    }
+}
+
+/// Clients that wait in a consumer group get an error when its stream is gone.
+fn on_removed(store: &mut Store<'_>, key: &[u8], record: &Record) {
+    if record.kind == Kind::Stream {
+        store.wake(key, u64::MAX);
+    }
+}

@@ -1,0 +1,174 @@
+//! Removes expired keys and the parts of deleted values, in small steps: in HOUSEKEEPING, and in
+//! some of the commands that write, so that garbage can't grow faster than it is removed. What a
+//! step removes depends only on the log entry and the tables.
+//!
+//! The table of a database's state has its [`State`] under the empty key. Its other keys are the
+//! positions of a queue (8 bytes, big-endian). Each holds the key at which the removal of one
+//! owner's parts continues. Every search begins where the last one has ended, because a store on
+//! disk is slow to skip records that were removed.
+
+use outboard_sdk::{ReadAccess, Store};
+
+use super::layout::{DatabaseTables, Record, split_expiry_key};
+use super::parts::{OWNER_BYTES, part_key};
+use crate::codec::{Reader, put_number};
+
+/// One in this many commands that write also sweeps. The command's seed decides which. Even a
+/// search that finds nothing costs more than most commands.
+const ONE_IN: u64 = 64;
+/// Number of records that such a command removes at most.
+const RECORDS_PER_WRITE: u32 = 128;
+
+#[derive(Clone, Eq, PartialEq, Default)]
+struct State {
+    last_owner: u64,
+    /// The positions of the queue of garbage.
+    garbage: std::ops::Range<u64>,
+    /// No key expires before this time.
+    swept_ms: u64,
+    /// The last log entry in which a sweep has removed something.
+    swept_index: u64,
+}
+
+impl State {
+    fn load(store: &impl ReadAccess) -> State {
+        let Some(bytes) = store.view().get(tables(store).state, b"") else { return State::default() };
+        let mut reader = Reader(&bytes);
+        let [last_owner, start, end, swept_ms, swept_index] = std::array::from_fn(|_| reader.number());
+        State { last_owner, garbage: start..end, swept_ms, swept_index }
+    }
+
+    fn save(&self, store: &mut Store<'_>) {
+        let mut bytes = Vec::with_capacity(32);
+        for number in [self.last_owner, self.garbage.start, self.garbage.end, self.swept_ms, self.swept_index] {
+            put_number(&mut bytes, number);
+        }
+        store.put(tables(store).state, b"", &bytes);
+    }
+
+    fn queue(&mut self, store: &mut Store<'_>, owner: u64) {
+        store.put(tables(store).state, &self.garbage.end.to_be_bytes(), &part_key(owner, b""));
+        self.garbage.end += 1;
+    }
+}
+
+fn tables(store: &impl ReadAccess) -> DatabaseTables {
+    DatabaseTables::of(store.view().context().database)
+}
+
+/// Returns a number that no value of the selected database has had.
+pub(super) fn new_owner(store: &mut Store<'_>) -> u64 {
+    let mut state = State::load(store);
+    state.last_owner += 1;
+    state.save(store);
+    state.last_owner
+}
+
+/// Queues the parts of a value for removal.
+pub(super) fn discard_parts(store: &mut Store<'_>, owner: u64) {
+    if owner != 0 {
+        let mut state = State::load(store);
+        state.queue(store, owner);
+        state.save(store);
+    }
+}
+
+/// Makes sure that sweeps find a new expiry. It can be before the start of the next search, because
+/// an admin may have stepped the log's time back.
+pub(super) fn on_expiry(store: &mut Store<'_>, expires_ms: u64) {
+    let state = State::load(store);
+    if expires_ms < state.swept_ms {
+        State { swept_ms: expires_ms, ..state }.save(store);
+    }
+}
+
+/// Sweeps for some commands, but once per log entry at most: a long transaction could not pay for
+/// more.
+pub(super) fn now_and_then(store: &mut Store<'_>) {
+    if store.moment().seed.is_multiple_of(ONE_IN) && State::load(store).swept_index != store.moment().index {
+        sweep(store, RECORDS_PER_WRITE);
+    }
+}
+
+/// Removes up to `limit` expired keys of the selected database, the oldest first, and up to `limit`
+/// parts. Returns the larger of the two numbers.
+pub(crate) fn sweep(store: &mut Store<'_>, limit: u32) -> u32 {
+    let mut state = State::load(store);
+    let removed = remove_expired(store, &mut state, limit).max(remove_garbage(store, &mut state, limit));
+    if removed > 0 {
+        State { swept_index: store.moment().index, ..state }.save(store);
+    }
+    removed
+}
+
+/// The number of records that one search returns. Records may be long, and fuel pays for bytes.
+const PAGE_RECORDS: u32 = 32;
+/// A record counts as one more for each this many bytes.
+const RECORD_BYTES: usize = 4096;
+
+fn weight(bytes: usize) -> u32 {
+    1 + (bytes / RECORD_BYTES) as u32
+}
+
+fn remove_expired(store: &mut Store<'_>, state: &mut State, limit: u32) -> u32 {
+    let DatabaseTables { keys, expiries, .. } = tables(store);
+    let end = store.now_ms().to_be_bytes();
+    let mut start = state.swept_ms.to_be_bytes().to_vec();
+    let mut removed = 0;
+    while removed < limit {
+        let page = store.scan(expiries, &start, Some(&end), PAGE_RECORDS.min(limit - removed));
+        if page.is_empty() {
+            break;
+        }
+        for (entry, _) in page {
+            let (expires_ms, key) = split_expiry_key(&entry);
+            let record = Record::decode(store.get(keys, key).expect("every expiry has its key"));
+            store.remove(keys, key);
+            store.remove(expiries, &entry);
+            store.notify("expired", key);
+            super::on_removed(store, key, &record);
+            if record.owner.number != 0 {
+                state.queue(store, record.owner.number);
+            }
+            state.swept_ms = expires_ms;
+            removed += weight(4 * key.len() + record.bytes().len());
+            start = entry;
+        }
+    }
+    removed
+}
+
+fn remove_garbage(store: &mut Store<'_>, state: &mut State, limit: u32) -> u32 {
+    let DatabaseTables { parts, state: queue, .. } = tables(store);
+    let mut removed = 0;
+    while removed < limit && !state.garbage.is_empty() {
+        let position = state.garbage.start.to_be_bytes();
+        let start = store.get(queue, &position).expect("every position of the queue has a record");
+        let owner = u64::from_be_bytes(Reader(&start[..OWNER_BYTES]).array());
+        let page = store.scan(parts, &start, Some(&part_key(owner + 1, b"")), PAGE_RECORDS);
+        for (key, value) in &page {
+            store.remove(parts, key);
+            removed += weight(key.len() + value.len());
+        }
+        match page.last() {
+            Some((last, _)) => store.put(queue, &position, last),
+            None => {
+                store.remove(queue, &position);
+                state.garbage.start += 1;
+                removed += 2;
+            }
+        }
+    }
+    removed
+}
+
+/// Returns when the selected database next has something to sweep, in milliseconds since 1970.
+pub(crate) fn due_ms(store: &impl ReadAccess) -> Option<u64> {
+    let state = State::load(store);
+    let view = store.view();
+    if !state.garbage.is_empty() {
+        return Some(view.now_ms());
+    }
+    let next = view.scan(tables(store).expiries, &state.swept_ms.to_be_bytes(), None, 1);
+    next.first().map(|(entry, _)| split_expiry_key(entry).0.saturating_add(1))
+}

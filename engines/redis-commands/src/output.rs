@@ -1,0 +1,91 @@
+//! Builds replies piece by piece.
+
+use outboard_sdk::{Protocol, ReadAccess, Reply, reply};
+
+use crate::numbers::format_double;
+
+/// A reply in the making. It has the types of RESP3, which the node translates for RESP2. Only the
+/// methods that say so depend on the client's protocol.
+pub(crate) struct Output {
+    bytes: Vec<u8>,
+    protocol: Protocol,
+}
+
+impl Output {
+    pub(crate) fn new(store: &impl ReadAccess) -> Output {
+        Output { bytes: Vec::new(), protocol: store.view().context().protocol }
+    }
+
+    pub(crate) fn is_resp2(&self) -> bool {
+        self.protocol == Protocol::Resp2
+    }
+
+    /// Appends any value that a command can return.
+    pub(crate) fn value(&mut self, value: impl Reply) -> &mut Output {
+        value.write(&mut self.bytes);
+        self
+    }
+
+    pub(crate) fn bulk(&mut self, bytes: impl AsRef<[u8]>) -> &mut Output {
+        reply::write_bytes(&mut self.bytes, bytes.as_ref());
+        self
+    }
+
+    pub(crate) fn double(&mut self, number: f64) -> &mut Output {
+        self.raw(b",").raw(format_double(number).as_bytes()).raw(b"\r\n")
+    }
+
+    pub(crate) fn nil(&mut self) -> &mut Output {
+        self.raw(b"_\r\n")
+    }
+
+    /// Appends nil in the place of an array, which RESP2 distinguishes.
+    pub(crate) fn nil_array(&mut self) -> &mut Output {
+        if self.is_resp2() { self.raw(b"*-1\r\n") } else { self.nil() }
+    }
+
+    pub(crate) fn array(&mut self, elements: usize) -> &mut Output {
+        reply::write_array_header(&mut self.bytes, elements);
+        self
+    }
+
+    pub(crate) fn map(&mut self, pairs: usize) -> &mut Output {
+        reply::write_map_header(&mut self.bytes, pairs);
+        self
+    }
+
+    pub(crate) fn set(&mut self, elements: usize) -> &mut Output {
+        reply::write_set_header(&mut self.bytes, elements);
+        self
+    }
+
+    /// Begins an array of pairs, each of which begins with [`Output::pair`]. It is flat in RESP2.
+    pub(crate) fn pairs(&mut self, pairs: usize) -> &mut Output {
+        self.array(if self.is_resp2() { 2 * pairs } else { pairs })
+    }
+
+    pub(crate) fn pair(&mut self) -> &mut Output {
+        if self.is_resp2() { self } else { self.array(2) }
+    }
+
+    /// Appends encoded bytes.
+    pub(crate) fn raw(&mut self, bytes: &[u8]) -> &mut Output {
+        self.bytes.extend_from_slice(bytes);
+        self
+    }
+
+    /// Ends a chain of calls.
+    pub(crate) fn done(&mut self) -> Output {
+        Output { bytes: std::mem::take(&mut self.bytes), protocol: self.protocol }
+    }
+}
+
+impl Reply for Output {
+    fn write(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.bytes);
+    }
+
+    fn bytes_hint(&self) -> usize {
+        self.bytes.len()
+    }
+}

@@ -1,0 +1,5 @@
+//! Commands.
+
+use outboard_sdk::{Command, commands};
+
+pub(crate) const COMMANDS: &[Command] = commands![];

@@ -1,0 +1,352 @@
+//! A counted tree: a sequence of elements, each a key and a value of any length.
+//!
+//! It is a B+ tree whose inner pages count the elements below each child. So finding an element by
+//! its key or its rank, inserting and removing cost O(log n). Pages are fetched by their numbers and
+//! nothing is scanned, so a queue does not slow down over the records that it has removed. The root
+//! is part of the tree's owner: a small tree has no records of its own.
+//!
+//! A tree is either ordered by its keys, which are unique, or all its keys are empty.
+
+mod balance;
+mod page;
+#[cfg(test)]
+mod tests;
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+
+use outboard_sdk::Pair;
+
+use crate::codec::{Reader, put_bytes, put_number};
+use crate::keyspace::{Parts, PartsMut};
+use balance::Growth;
+use page::{Cell, Entry, entries};
+
+/// A counted tree. The methods that change it write its pages; the caller saves the tree itself.
+#[derive(Clone, Default, Debug)]
+pub(crate) struct Tree {
+    len: u64,
+    /// The number of levels below the root.
+    height: u8,
+    root: Vec<u8>,
+}
+
+/// What to descend to.
+#[derive(Copy, Clone)]
+enum Target<'k> {
+    /// The first element whose key is not less than this one, or the end of the leaf before it.
+    Key(&'k [u8]),
+    /// The element with this rank, or the end of the last leaf.
+    Rank(u64),
+}
+
+/// A page on the way from the root to a leaf.
+struct Step<'t> {
+    /// 0 for the root.
+    number: u64,
+    page: Cow<'t, [u8]>,
+    /// The start of the entry that leads on, or of the target in the leaf.
+    at: usize,
+}
+
+/// The way to a target.
+struct Path<'t> {
+    steps: Vec<Step<'t>>,
+    rank: u64,
+    /// Whether the element there has the wanted key.
+    is_found: bool,
+}
+
+impl<'t> Path<'t> {
+    fn leaf(&self) -> &Step<'t> {
+        self.steps.last().expect("a path begins at the root")
+    }
+
+    fn entry(&self) -> Entry<'_> {
+        Entry::at(&self.leaf().page, self.leaf().at)
+    }
+
+    /// Separates the path from the tree, so that both can be changed.
+    fn into_owned(self) -> Path<'static> {
+        let own = |Step { number, page, at }| Step { number, page: Cow::Owned(page.into_owned()), at };
+        Path { steps: self.steps.into_iter().map(own).collect(), ..self }
+    }
+}
+
+impl Tree {
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Tree {
+        Tree { len: reader.number(), height: reader.number() as u8, root: reader.bytes().to_vec() }
+    }
+
+    /// Appends the tree's root, which has at most 2 KiB.
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        put_number(out, self.len);
+        put_number(out, self.height.into());
+        put_bytes(out, &self.root);
+    }
+
+    pub(crate) fn len(&self) -> u64 {
+        self.len
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    /// Returns the rank of a key or, as an error, the number of smaller keys.
+    pub(crate) fn search(&self, parts: &Parts<'_>, key: &[u8]) -> Result<u64, u64> {
+        let path = self.descend(parts, Target::Key(key));
+        if path.is_found { Ok(path.rank) } else { Err(path.rank) }
+    }
+
+    /// Returns the number of smaller keys.
+    pub(crate) fn rank(&self, parts: &Parts<'_>, key: &[u8]) -> u64 {
+        self.descend(parts, Target::Key(key)).rank
+    }
+
+    /// Returns the value of a key.
+    pub(crate) fn get(&self, parts: &Parts<'_>, key: &[u8]) -> Option<Vec<u8>> {
+        let path = self.descend(parts, Target::Key(key));
+        path.is_found.then(|| path.entry().value.load(parts).into_owned())
+    }
+
+    /// Returns the element with this rank.
+    pub(crate) fn at(&self, parts: &Parts<'_>, rank: u64) -> Option<Pair> {
+        (rank < self.len).then(|| load(parts, &self.descend(parts, Target::Rank(rank)).entry()))
+    }
+
+    /// Iterates over the elements with these ranks. It holds one leaf in memory.
+    pub(crate) fn range<'t>(&'t self, parts: Parts<'t>, ranks: std::ops::Range<u64>, reverse: bool) -> Elements<'t> {
+        let ranks = ranks.start..ranks.end.min(self.len);
+        Elements { tree: self, parts, ranks, reverse, leaf: Cow::Borrowed(&[]), starts: Vec::new() }
+    }
+
+    /// Sets the value of a key. Returns true if the key is new.
+    pub(crate) fn insert(&mut self, parts: &mut PartsMut<'_, '_>, key: &[u8], value: &[u8]) -> bool {
+        let path = self.descend(&parts.read(), Target::Key(key)).into_owned();
+        let is_new = !path.is_found;
+        if is_new {
+            self.insert_into(parts, path, [(key, value)]);
+        } else {
+            self.replace_value(parts, path, value);
+        }
+        is_new
+    }
+
+    /// Inserts elements so that the first gets this rank. In a tree with keys, they must be in
+    /// order and go at its end.
+    pub(crate) fn insert_at<'e>(
+        &mut self,
+        parts: &mut PartsMut<'_, '_>,
+        rank: u64,
+        elements: impl IntoIterator<Item = (&'e [u8], &'e [u8])>,
+    ) {
+        assert!(rank <= self.len, "elements are inserted within the tree or at its end");
+        let path = self.descend(&parts.read(), Target::Rank(rank)).into_owned();
+        self.insert_into(parts, path, elements);
+    }
+
+    /// Sets the value of the element with this rank.
+    pub(crate) fn set_at(&mut self, parts: &mut PartsMut<'_, '_>, rank: u64, value: &[u8]) {
+        assert!(rank < self.len, "only an existing element gets a new value");
+        let path = self.descend(&parts.read(), Target::Rank(rank)).into_owned();
+        self.replace_value(parts, path, value);
+    }
+
+    /// Removes a key. Returns true if it existed.
+    pub(crate) fn remove(&mut self, parts: &mut PartsMut<'_, '_>, key: &[u8]) -> bool {
+        let path = self.descend(&parts.read(), Target::Key(key));
+        if !path.is_found {
+            return false;
+        }
+        let path = path.into_owned();
+        self.remove_from(parts, path, 1, None);
+        true
+    }
+
+    /// Removes the elements with these ranks, one leaf at a time.
+    pub(crate) fn remove_range(&mut self, parts: &mut PartsMut<'_, '_>, ranks: std::ops::Range<u64>) {
+        self.drain(parts, ranks, None);
+    }
+
+    /// Removes the elements with these ranks and returns them.
+    pub(crate) fn take_range(&mut self, parts: &mut PartsMut<'_, '_>, ranks: std::ops::Range<u64>) -> Vec<Pair> {
+        let mut taken = Vec::new();
+        self.drain(parts, ranks, Some(&mut taken));
+        taken
+    }
+
+    fn drain(&mut self, parts: &mut PartsMut<'_, '_>, ranks: std::ops::Range<u64>, mut taken: Option<&mut Vec<Pair>>) {
+        let mut left = ranks.end.min(self.len).saturating_sub(ranks.start);
+        while left > 0 {
+            let path = self.descend(&parts.read(), Target::Rank(ranks.start)).into_owned();
+            left -= self.remove_from(parts, path, left, taken.as_deref_mut());
+        }
+    }
+
+    fn insert_into<'e>(
+        &mut self,
+        parts: &mut PartsMut<'_, '_>,
+        path: Path<'static>,
+        elements: impl IntoIterator<Item = (&'e [u8], &'e [u8])>,
+    ) {
+        let (mut encoded, mut added) = (Vec::new(), 0);
+        for (key, value) in elements {
+            Cell::key(parts, key).encode(&mut encoded);
+            Cell::value(parts, value).encode(&mut encoded);
+            added += 1;
+        }
+        let at = path.leaf().at;
+        let growth = match path.rank {
+            rank if rank == self.len => Growth::AtEnd,
+            0 => Growth::AtStart,
+            _ => Growth::Anywhere,
+        };
+        self.splice(parts, path, at..at, &encoded, added, growth);
+    }
+
+    fn replace_value(&mut self, parts: &mut PartsMut<'_, '_>, path: Path<'static>, value: &[u8]) {
+        let entry = path.entry();
+        let mut encoded = Vec::new();
+        entry.value.free(parts);
+        entry.key.encode(&mut encoded);
+        Cell::value(parts, value).encode(&mut encoded);
+        let at = entry.at;
+        self.splice(parts, path, at, &encoded, 0, Growth::Anywhere);
+    }
+
+    /// Removes up to `limit` elements of a leaf from the path's target on, and returns how many.
+    fn remove_from(
+        &mut self,
+        parts: &mut PartsMut<'_, '_>,
+        path: Path<'static>,
+        limit: u64,
+        mut taken: Option<&mut Vec<Pair>>,
+    ) -> u64 {
+        let Step { page, at, .. } = path.leaf();
+        let (mut end, mut removed) = (*at, 0);
+        while removed < limit && end < page.len() {
+            let entry = Entry::at(page, end);
+            if let Some(taken) = &mut taken {
+                taken.push(load(&parts.read(), &entry));
+            }
+            entry.key.free(parts);
+            entry.value.free(parts);
+            (end, removed) = (entry.at.end, removed + 1);
+        }
+        let at = *at..end;
+        self.splice(parts, path, at, &[], -(removed as i64), Growth::Anywhere);
+        removed
+    }
+
+    fn descend(&self, parts: &Parts<'_>, target: Target<'_>) -> Path<'_> {
+        let mut steps = Vec::with_capacity(usize::from(self.height) + 1);
+        let (mut number, mut page, mut rank) = (0, Cow::Borrowed(&self.root[..]), 0);
+        for _ in 0..self.height {
+            let entry = match target {
+                Target::Key(key) => child_with_key(parts, &page, key, &mut rank),
+                Target::Rank(wanted) => child_with_rank(&page, wanted, &mut rank),
+            };
+            let (at, child) = (entry.at.start, entry.child().page);
+            steps.push(Step { number, page, at });
+            (number, page) = (child, Cow::Owned(parts.numbered(child)));
+        }
+        let (at, is_found) = match target {
+            Target::Key(key) => {
+                let starts = starts(&page);
+                let found = starts.binary_search_by(|start| Entry::at(&page, *start).key.compare(parts, key));
+                let (Ok(before) | Err(before)) = found;
+                rank += before as u64;
+                (starts.get(before).copied(), found.is_ok())
+            }
+            Target::Rank(wanted) => {
+                let before = (wanted - std::mem::replace(&mut rank, wanted)) as usize;
+                (entries(&page).nth(before).map(|entry| entry.at.start), false)
+            }
+        };
+        steps.push(Step { number, at: at.unwrap_or(page.len()), page });
+        Path { steps, rank, is_found }
+    }
+}
+
+/// Where each entry of a page begins.
+fn starts(page: &[u8]) -> Vec<usize> {
+    let mut starts = Vec::with_capacity(page.len() / 8);
+    entries(page).for_each(|entry| starts.push(entry.at.start));
+    starts
+}
+
+/// Chooses the child for a key, and adds the elements before it to `rank`.
+fn child_with_key<'p>(parts: &Parts<'_>, page: &'p [u8], key: &[u8], rank: &mut u64) -> Entry<'p> {
+    let mut places = Vec::with_capacity(page.len() / 16);
+    let mut before = *rank;
+    for entry in entries(page) {
+        places.push((entry.at.start, before));
+        before += entry.child().count;
+    }
+    let is_passed = |(start, _): &(usize, u64)| Entry::at(page, *start).key.compare(parts, key) != Ordering::Greater;
+    let (start, before) = places[places[1..].partition_point(is_passed)];
+    *rank = before;
+    Entry::at(page, start)
+}
+
+/// Chooses the child for a rank, and adds the elements before it to `rank`.
+fn child_with_rank<'p>(page: &'p [u8], wanted: u64, rank: &mut u64) -> Entry<'p> {
+    let mut entry = Entry::at(page, 0);
+    while entry.at.end < page.len() && *rank + entry.child().count <= wanted {
+        *rank += entry.child().count;
+        entry = Entry::at(page, entry.at.end);
+    }
+    entry
+}
+
+fn load(parts: &Parts<'_>, entry: &Entry<'_>) -> Pair {
+    (entry.key.load(parts).into_owned(), entry.value.load(parts).into_owned())
+}
+
+/// An iterator over keys and values, created by [`Tree::range`].
+pub(crate) struct Elements<'t> {
+    tree: &'t Tree,
+    parts: Parts<'t>,
+    /// The ranks that are in no leaf that was read.
+    ranks: std::ops::Range<u64>,
+    reverse: bool,
+    leaf: Cow<'t, [u8]>,
+    /// Where the remaining entries of the leaf begin, the next one last.
+    starts: Vec<usize>,
+}
+
+impl Iterator for Elements<'_> {
+    type Item = Pair;
+
+    fn next(&mut self) -> Option<Pair> {
+        if self.starts.is_empty() && !self.ranks.is_empty() {
+            self.fetch();
+        }
+        Some(load(&self.parts, &Entry::at(&self.leaf, self.starts.pop()?)))
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        // No reply can hold more, and a caller that stops early must not reserve that much.
+        (self.starts.len(), None)
+    }
+}
+
+impl Elements<'_> {
+    fn fetch(&mut self) {
+        let next = if self.reverse { self.ranks.end - 1 } else { self.ranks.start };
+        let mut path = self.tree.descend(&self.parts, Target::Rank(next));
+        let Step { page, at, .. } = path.steps.pop().expect("a path begins at the root");
+        let wanted = usize::try_from(self.ranks.end - self.ranks.start).unwrap_or(usize::MAX);
+        if self.reverse {
+            self.starts = starts(&page[..Entry::at(&page, at).at.end]);
+            self.starts.drain(..self.starts.len().saturating_sub(wanted));
+            self.ranks.end -= self.starts.len() as u64;
+        } else {
+            self.starts = entries(&page[at..]).take(wanted).map(|entry| at + entry.at.start).collect();
+            self.starts.reverse();
+            self.ranks.start += self.starts.len() as u64;
+        }
+        self.leaf = page;
+    }
+}

@@ -1,0 +1,150 @@
+//! The pages of a tree.
+//!
+//! A page is a sequence of entries, each a key and a value. Both are stored as a [`Cell`]. In an
+//! inner page, the value is a [`Child`], and the key is not greater than any key below that child
+//! and greater than all keys before it. The key of the first entry is ignored.
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+use std::ops::Range;
+
+use crate::codec::{Reader, put_number};
+use crate::keyspace::{Parts, PartsMut};
+
+/// A key or value above this length, in bytes, has a part of its own.
+const INLINE_BYTES_MAX: usize = 256;
+/// Length of the beginning that a page keeps of such a key, in bytes. Most comparisons need no
+/// more.
+const KEY_PREFIX_BYTES: usize = 64;
+
+/// A key or value in a page: twice the length of the inline bytes, plus 1 if it is long; the inline
+/// bytes; and if it is long, the number of the part with the remaining bytes.
+#[derive(Copy, Clone)]
+pub(super) struct Cell<'a> {
+    inline: &'a [u8],
+    rest: Option<u64>,
+}
+
+impl<'a> Cell<'a> {
+    pub(super) const EMPTY: Cell<'static> = Cell { inline: b"", rest: None };
+
+    pub(super) fn key(parts: &mut PartsMut<'_, '_>, key: &'a [u8]) -> Cell<'a> {
+        Cell::new(parts, key, KEY_PREFIX_BYTES)
+    }
+
+    pub(super) fn value(parts: &mut PartsMut<'_, '_>, value: &'a [u8]) -> Cell<'a> {
+        Cell::new(parts, value, 0)
+    }
+
+    fn new(parts: &mut PartsMut<'_, '_>, bytes: &'a [u8], prefix_bytes: usize) -> Cell<'a> {
+        if bytes.len() <= INLINE_BYTES_MAX {
+            return Cell { inline: bytes, rest: None };
+        }
+        let (inline, rest) = bytes.split_at(prefix_bytes);
+        Cell { inline, rest: Some(parts.add_numbered(rest)) }
+    }
+
+    #[inline]
+    fn decode(reader: &mut Reader<'a>) -> Cell<'a> {
+        let header = reader.number();
+        let inline = reader.take((header / 2) as usize);
+        Cell { inline, rest: (header % 2 == 1).then(|| reader.number()) }
+    }
+
+    pub(super) fn encode(self, out: &mut Vec<u8>) {
+        put_number(out, 2 * self.inline.len() as u64 + u64::from(self.rest.is_some()));
+        out.extend_from_slice(self.inline);
+        if let Some(rest) = self.rest {
+            put_number(out, rest);
+        }
+    }
+
+    pub(super) fn load(self, parts: &Parts<'_>) -> Cow<'a, [u8]> {
+        match self.rest {
+            None => Cow::Borrowed(self.inline),
+            Some(rest) if self.inline.is_empty() => Cow::Owned(parts.numbered(rest)),
+            Some(rest) => Cow::Owned([self.inline, &parts.numbered(rest)].concat()),
+        }
+    }
+
+    pub(super) fn free(self, parts: &mut PartsMut<'_, '_>) {
+        if let Some(rest) = self.rest {
+            parts.remove_numbered(rest);
+        }
+    }
+
+    pub(super) fn compare(self, parts: &Parts<'_>, key: &[u8]) -> Ordering {
+        match (self.rest, key.strip_prefix(self.inline)) {
+            (Some(rest), Some(key_rest)) => parts.numbered(rest)[..].cmp(key_rest),
+            (None, _) | (_, None) => self.inline.cmp(key),
+        }
+    }
+}
+
+/// The value in an inner page: the number of a page and of the elements below it, in 6 bytes each,
+/// little-endian.
+#[derive(Copy, Clone)]
+pub(super) struct Child {
+    pub(super) page: u64,
+    pub(super) count: u64,
+}
+
+const CHILD_BYTES: usize = 12;
+
+impl Child {
+    fn bytes(self) -> [u8; CHILD_BYTES] {
+        let bytes = (u128::from(self.count) << 48 | u128::from(self.page)).to_le_bytes();
+        *bytes.first_chunk().expect("it has 16 bytes")
+    }
+
+    /// Appends an entry of an inner page.
+    pub(super) fn encode(self, key: Cell<'_>, out: &mut Vec<u8>) {
+        key.encode(out);
+        Cell { inline: &self.bytes(), rest: None }.encode(out);
+    }
+
+    /// Replaces the child of the entry that ends at `end`.
+    pub(super) fn overwrite(self, page: &mut [u8], end: usize) {
+        page[end - CHILD_BYTES..end].copy_from_slice(&self.bytes());
+    }
+}
+
+/// An entry and its place in a page.
+#[derive(Clone)]
+pub(super) struct Entry<'a> {
+    pub(super) key: Cell<'a>,
+    pub(super) value: Cell<'a>,
+    pub(super) at: Range<usize>,
+}
+
+impl<'a> Entry<'a> {
+    /// Decodes the entry that begins at `start`.
+    #[inline]
+    pub(super) fn at(page: &'a [u8], start: usize) -> Entry<'a> {
+        let mut reader = Reader(&page[start..]);
+        let (key, value) = (Cell::decode(&mut reader), Cell::decode(&mut reader));
+        Entry { key, value, at: start..page.len() - reader.0.len() }
+    }
+
+    #[inline]
+    pub(super) fn child(&self) -> Child {
+        let mut reader = Reader(self.value.inline);
+        let (low, high) = (u64::from_le_bytes(reader.array()), u32::from_le_bytes(reader.array()));
+        Child { page: low & ((1 << 48) - 1), count: low >> 48 | u64::from(high) << 16 }
+    }
+}
+
+#[inline]
+pub(super) fn entries(page: &[u8]) -> impl Iterator<Item = Entry<'_>> {
+    let mut start = 0;
+    std::iter::from_fn(move || {
+        let entry = (start < page.len()).then(|| Entry::at(page, start))?;
+        start = entry.at.end;
+        Some(entry)
+    })
+}
+
+/// The number of elements in a page and below it.
+pub(super) fn count(page: &[u8], is_leaf: bool) -> u64 {
+    entries(page).map(|entry| if is_leaf { 1 } else { entry.child().count }).sum()
+}

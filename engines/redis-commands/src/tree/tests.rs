@@ -1,0 +1,142 @@
+//! Compares trees with a vector after random changes.
+
+use outboard_sdk::testing::MemoryTables;
+use outboard_sdk::{Moment, Pair, Random, Store};
+
+use super::Tree;
+use super::balance::PAGE_BYTES_MAX;
+use super::page::entries;
+use crate::keyspace::{Database, DatabaseTables, Owner, Parts, PartsMut};
+
+#[derive(Default)]
+struct Bench {
+    tables: MemoryTables,
+    owner: Owner,
+    tree: Tree,
+    model: Vec<Pair>,
+}
+
+impl Bench {
+    fn with<T>(&mut self, run: impl FnOnce(&mut Tree, &mut PartsMut<'_, '_>, &mut Vec<Pair>) -> T) -> T {
+        let mut store = Store::new(&mut self.tables, Moment { seed: 1, ..Moment::default() });
+        let result = run(&mut self.tree, &mut Database::open(&mut store).parts(&mut self.owner), &mut self.model);
+        self.tables.keep();
+        result
+    }
+
+    fn parts(&self) -> usize {
+        self.tables.len(DatabaseTables::of(0).parts)
+    }
+
+    fn check(&mut self, random: &mut Random) {
+        self.with(|tree, parts, model| {
+            let parts = parts.read();
+            assert_eq!(checked_count(&parts, &tree.root, tree.height), tree.len());
+            assert!(tree.range(parts, 0..u64::MAX, false).eq(model.iter().cloned()));
+            let start = random.below(tree.len() + 1);
+            let end = start + random.below(tree.len() - start + 1);
+            assert!(tree.range(parts, start..end, true).eq(model[start as usize..end as usize].iter().rev().cloned()));
+            assert_eq!(tree.at(&parts, start).as_ref(), model.get(start as usize));
+        });
+    }
+
+    fn empty(&mut self) {
+        self.with(|tree, parts, _| tree.remove_range(parts, 0..u64::MAX));
+        assert_eq!((self.tree.len(), self.tree.height, self.parts()), (0, 0, 0), "an empty tree has no parts");
+    }
+}
+
+fn checked_count(parts: &Parts<'_>, page: &[u8], height: u8) -> u64 {
+    assert!(page.len() <= PAGE_BYTES_MAX);
+    let count = |entry: super::Entry<'_>| {
+        if height == 0 {
+            return 1;
+        }
+        let count = checked_count(parts, &parts.numbered(entry.child().page), height - 1);
+        assert!(count > 0 && count == entry.child().count);
+        count
+    };
+    entries(page).map(count).sum()
+}
+
+/// Returns one of `kinds` byte strings. Long ones differ only near their end.
+fn bytes(random: &mut Random, kinds: u64, lengths: &[usize]) -> Vec<u8> {
+    let number = random.below(kinds);
+    [vec![b'x'; lengths[number as usize % lengths.len()]], number.to_string().into_bytes()].concat()
+}
+
+const LENGTHS: [&[usize]; 4] = [&[0], &[0, 20, 63, 250, 255, 3000], &[240], &[300]];
+
+#[test]
+fn a_tree_with_keys_equals_a_sorted_vector() {
+    for (seed, lengths) in LENGTHS.into_iter().enumerate() {
+        let (mut bench, mut random) = (Bench::default(), Random::new(seed as u64));
+        for step in 0..6_000 {
+            let (key, value) = (bytes(&mut random, 2_000, lengths), bytes(&mut random, 100, &[0, 0, 0, 40, 400]));
+            let inserts = random.below(10) < if step < 3_000 { 8 } else { 1 };
+            bench.with(|tree, parts, model| {
+                let place = model.binary_search_by(|(other, _)| other.cmp(&key));
+                assert_eq!(tree.search(&parts.read(), &key), place.map(|at| at as u64).map_err(|at| at as u64));
+                assert_eq!(tree.get(&parts.read(), &key), place.ok().map(|at| model[at].1.clone()));
+                match inserts {
+                    true => assert_eq!(tree.insert(parts, &key, &value), place.is_err()),
+                    false => assert_eq!(tree.remove(parts, &key), place.is_ok()),
+                }
+                match (inserts, place) {
+                    (true, Ok(at)) => model[at].1 = value,
+                    (true, Err(at)) => model.insert(at, (key, value)),
+                    (false, Ok(at)) => drop(model.remove(at)),
+                    (false, Err(_)) => {}
+                }
+            });
+            if step % 300 == 0 {
+                bench.check(&mut random);
+            }
+        }
+        bench.empty();
+    }
+}
+
+#[test]
+fn a_tree_without_keys_equals_a_vector() {
+    for (seed, lengths) in LENGTHS.into_iter().enumerate() {
+        let (mut bench, mut random) = (Bench::default(), Random::new(seed as u64));
+        for step in 0..1_500 {
+            let len = bench.tree.len();
+            let rank = [0, len, random.below(len + 1)][random.below(3) as usize];
+            let count = [1, 1, 5, 60][random.below(4) as usize];
+            let values: Vec<Vec<u8>> = (0..count).map(|_| bytes(&mut random, 1_000, lengths)).collect();
+            let action = random.below(10);
+            bench.with(|tree, parts, model| {
+                let (at, end) = (rank as usize, len.min(rank + count) as usize);
+                if action == 0 && rank < len {
+                    tree.set_at(parts, rank, &values[0]);
+                    model[at].1 = values[0].clone();
+                } else if action < if step < 700 { 7 } else { 3 } {
+                    tree.insert_at(parts, rank, values.iter().map(|value| (&b""[..], &value[..])));
+                    model.splice(at..at, values.into_iter().map(|value| (Vec::new(), value)));
+                } else {
+                    assert!(tree.take_range(parts, rank..rank + count).into_iter().eq(model.drain(at..end)));
+                }
+            });
+            if step % 100 == 0 {
+                bench.check(&mut random);
+            }
+        }
+        bench.empty();
+    }
+}
+
+#[test]
+fn pages_are_full_after_appends_and_merged_after_removals() {
+    let mut bench = Bench::default();
+    let keys = || (0..10_000_u64).map(|number| (number, number.to_be_bytes()));
+    for (_, key) in keys() {
+        bench.with(|tree, parts, _| tree.insert(parts, &key, b""));
+    }
+    assert!(bench.parts() <= 10_000 * 10 / PAGE_BYTES_MAX + 2, "{} pages", bench.parts());
+    for (_, key) in keys().filter(|(number, _)| number % 50 != 0) {
+        bench.with(|tree, parts, _| tree.remove(parts, &key));
+    }
+    assert!(bench.parts() <= 5, "{} pages", bench.parts());
+}
