@@ -13,6 +13,7 @@
 
 mod bitmap;
 mod codec;
+mod elements;
 mod expiry;
 mod geo;
 mod hash;

@@ -1,0 +1,90 @@
+//! The elements of a small collection, in the order of their insertion.
+//!
+//! The stored form is their number, and then each name and value after its length.
+
+use std::ops::Range;
+
+use crate::codec::{Reader, put_bytes, put_number};
+
+const ELEMENTS_MAX: u64 = 128;
+const BYTES_MAX: usize = 4096;
+
+/// Names, which are unique, and their values.
+#[derive(Default)]
+pub(crate) struct Packed {
+    len: u64,
+    bytes: Vec<u8>,
+}
+
+impl Packed {
+    /// Takes the rest of a record.
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Packed {
+        Packed { len: reader.number(), bytes: reader.take(reader.0.len()).to_vec() }
+    }
+
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        put_number(out, self.len);
+        out.extend_from_slice(&self.bytes);
+    }
+
+    pub(crate) fn len(&self) -> u64 {
+        self.len
+    }
+
+    /// Whether the collection must move its elements to parts.
+    pub(crate) fn is_too_large(&self) -> bool {
+        self.len > ELEMENTS_MAX || self.bytes.len() > BYTES_MAX
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        let mut reader = Reader(&self.bytes);
+        std::iter::from_fn(move || (!reader.is_empty()).then(|| (reader.bytes(), reader.bytes())))
+    }
+
+    pub(crate) fn get(&self, name: &[u8]) -> Option<&[u8]> {
+        self.find(name).map(|(_, value)| value)
+    }
+
+    /// Sets the value of a name. Returns true if the name is new.
+    pub(crate) fn insert(&mut self, name: &[u8], value: &[u8]) -> bool {
+        let Some((at, _)) = self.find(name) else {
+            self.push(name, value);
+            return true;
+        };
+        let after = self.bytes.split_off(at.end);
+        self.bytes.truncate(at.start);
+        put_bytes(&mut self.bytes, name);
+        put_bytes(&mut self.bytes, value);
+        self.bytes.extend_from_slice(&after);
+        false
+    }
+
+    /// Appends a name that is new.
+    pub(crate) fn push(&mut self, name: &[u8], value: &[u8]) {
+        put_bytes(&mut self.bytes, name);
+        put_bytes(&mut self.bytes, value);
+        self.len += 1;
+    }
+
+    /// Removes a name. Returns true if it existed.
+    pub(crate) fn remove(&mut self, name: &[u8]) -> bool {
+        let Some((at, _)) = self.find(name) else { return false };
+        self.bytes.drain(at);
+        self.len -= 1;
+        true
+    }
+
+    /// Returns the bytes that an element occupies, and its value.
+    fn find(&self, wanted: &[u8]) -> Option<(Range<usize>, &[u8])> {
+        let mut reader = Reader(&self.bytes);
+        while !reader.is_empty() {
+            let start = self.bytes.len() - reader.0.len();
+            let (name, value) = (reader.bytes(), reader.bytes());
+            // Names tend to differ at their ends.
+            if name.last() == wanted.last() && name == wanted {
+                return Some((start..self.bytes.len() - reader.0.len(), value));
+            }
+        }
+        None
+    }
+}

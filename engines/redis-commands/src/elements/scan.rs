@@ -1,0 +1,88 @@
+//! One step of HSCAN, SSCAN or ZSCAN.
+//!
+//! The cursor is the [`position`] of the next element. So a scan returns each element that exists
+//! throughout exactly once, whatever happens to the others.
+
+use outboard_sdk::glob::Glob;
+use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Pair, Result, View};
+
+use super::position;
+use crate::output::Output;
+
+/// A step ends after elements of this size, in bytes, whatever its COUNT is.
+const STEP_BYTES: usize = 2 << 20;
+
+/// The cursor of a scan. As in Redis, it may have a sign and leading zeros, or be empty.
+pub(crate) struct Cursor(pub(crate) u64);
+
+impl FromArgs for Cursor {
+    const SPEC: ArgumentSpec = ArgumentSpec::ONE;
+
+    fn from_args(args: &mut Args) -> Result<Cursor> {
+        let parse = |text: &[u8]| std::str::from_utf8(text).ok()?.parse::<u64>().ok();
+        let cursor = match &args.keyword().unwrap_or_default()[..] {
+            [] => Some(0),
+            [b'-', b'+', ..] => None,
+            [b'-', digits @ ..] => parse(digits).map(u64::wrapping_neg),
+            digits => parse(digits),
+        };
+        cursor.map(Cursor).ok_or(Error::constant("ERR invalid cursor"))
+    }
+}
+
+/// The options of a step, and what it has found.
+pub(crate) struct Scan {
+    pattern: Option<Glob>,
+    count: u64,
+    found: Vec<Vec<u8>>,
+    next: u64,
+}
+
+impl Scan {
+    /// Parses `[MATCH pattern] [COUNT count]`. Redis ignores them if the key does not exist.
+    pub(crate) fn parse(mut args: Args, key_exists: bool) -> Result<Scan> {
+        let mut scan = Scan { pattern: None, count: 10, found: Vec::new(), next: 0 };
+        while let Some(word) = args.keyword().filter(|_| key_exists) {
+            match &word[..] {
+                b"MATCH" => {
+                    let pattern: Vec<u8> = args.option()?;
+                    scan.pattern = (pattern != b"*").then(|| Glob::new(&pattern));
+                }
+                b"COUNT" => match args.option::<i64>()? {
+                    count @ 1.. => scan.count = count.unsigned_abs(),
+                    _ => return Err(Error::SYNTAX),
+                },
+                _ => return Err(Error::SYNTAX),
+            }
+        }
+        Ok(scan)
+    }
+
+    /// Adds an element to the reply if it matches.
+    pub(crate) fn offer(&mut self, name: Vec<u8>, value: Option<Vec<u8>>) {
+        if self.pattern.as_ref().is_none_or(|pattern| pattern.matches(&name)) {
+            self.found.push(name);
+            self.found.extend(value);
+        }
+    }
+
+    /// Offers the first of these elements, which are ordered by their positions. `show` gives the
+    /// form of a value in the reply.
+    pub(crate) fn step(&mut self, elements: &mut dyn Iterator<Item = Pair>, show: fn(Vec<u8>) -> Option<Vec<u8>>) {
+        let (mut seen, mut bytes, mut last) = (0, 0, 0);
+        for (name, value) in elements {
+            let position = position(&name);
+            // Elements with the same position belong to the same step.
+            if (seen >= self.count || bytes >= STEP_BYTES) && position != last {
+                self.next = position;
+                return;
+            }
+            (seen, bytes, last) = (seen + 1, bytes + name.len() + value.len(), position);
+            self.offer(name, show(value));
+        }
+    }
+
+    pub(crate) fn reply(self, view: View<'_>) -> Output {
+        Output::new(&view).array(2).bulk(self.next.to_string()).value(self.found).done()
+    }
+}

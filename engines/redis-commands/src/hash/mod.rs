@@ -1,0 +1,219 @@
+//! Hashes. `encoding.rs` describes how they are stored.
+
+mod encoding;
+
+use outboard_sdk::args::parse_i64;
+use outboard_sdk::{Command, Error, Key, OneOrMore, Result, Store, Value, View, command, commands};
+
+use crate::elements::{Cursor, Rest, Sample, Scan, dictionary, read};
+use crate::keyspace::{Database, Open};
+use crate::output::Output;
+use encoding::Hash;
+
+pub(crate) const COMMANDS: &[Command] = commands![
+    hset,
+    hget,
+    hmset,
+    hmget,
+    hgetall,
+    hdel,
+    hincrby,
+    hexists,
+    hsetnx,
+    hlen,
+    hkeys,
+    hvals,
+    hstrlen,
+    hscan,
+    hrandfield,
+];
+
+/// Returns the value of a field. There is none if the key has another type.
+pub(crate) fn field_of(view: View<'_>, key: &[u8], field: &[u8]) -> Option<Vec<u8>> {
+    lookup(view, key, field).ok()?
+}
+
+fn lookup(view: View<'_>, key: &[u8], field: &[u8]) -> Result<Option<Vec<u8>>> {
+    let (hash, parts) = read::<Hash>(view, key)?;
+    Ok(hash.get(&parts, field))
+}
+
+/// Sets fields and reports the event. Returns how many of them are new.
+fn set_fields(
+    database: &mut Database<'_, '_>,
+    open: &mut Open<'_, Hash>,
+    fields: &[(Value, Value)],
+    event: &str,
+) -> u64 {
+    let (hash, mut parts) = open.edit(database);
+    let was_large = hash.is_large();
+    let added = fields.iter().map(|(field, value)| u64::from(hash.insert(&mut parts, field, value))).sum();
+    if was_large && added == 0 {
+        database.notify(event, open.slot.key);
+    } else {
+        database.save(open, event);
+    }
+    added
+}
+
+fn set(store: &mut Store<'_>, key: &[u8], fields: &[(Value, Value)]) -> Result<u64> {
+    let mut database = Database::open(store);
+    let mut open = database.collection(key)?;
+    Ok(set_fields(&mut database, &mut open, fields, "hset"))
+}
+
+/// Sets a field to what `change` makes of its value, unless that is `None`.
+fn update(
+    store: &mut Store<'_>,
+    key: &[u8],
+    field: Value,
+    event: &str,
+    change: &mut dyn FnMut(Option<Vec<u8>>) -> Result<Option<Vec<u8>>>,
+) -> Result<()> {
+    let mut database = Database::open(store);
+    let mut open = database.collection::<Hash>(key)?;
+    let (hash, parts) = open.read(&database);
+    if let Some(value) = change(hash.get(&parts, &field))? {
+        set_fields(&mut database, &mut open, &[(field, Value(value))], event);
+    }
+    Ok(())
+}
+
+/// HSET key field value [field value ...] -- sets the fields, and returns how many are new.
+#[command(write)]
+fn hset(store: &mut Store, key: Key, fields: OneOrMore<(Value, Value)>) -> Result<u64> {
+    set(store, &key, &fields)
+}
+
+/// HMSET key field value [field value ...] -- sets the fields.
+#[command(write)]
+fn hmset(store: &mut Store, key: Key, fields: OneOrMore<(Value, Value)>) -> Result<()> {
+    set(store, &key, &fields).map(drop)
+}
+
+/// HSETNX key field value -- sets the field unless it exists. Returns 1 if it is new, or 0.
+#[command(write)]
+fn hsetnx(store: &mut Store, key: Key, field: Value, value: Value) -> Result<u64> {
+    let mut unused = Some(value.0);
+    update(store, &key, field, "hset", &mut |old| Ok(unused.take_if(|_| old.is_none())))?;
+    Ok(unused.is_none().into())
+}
+
+/// HINCRBY key field increment -- adds an integer to the field, and returns the sum.
+#[command(write)]
+fn hincrby(store: &mut Store, key: Key, field: Value, increment: i64) -> Result<i64> {
+    let mut sum = 0;
+    update(store, &key, field, "hincrby", &mut |old| {
+        let old = old.map_or(Some(0), |old| parse_i64(&old)).ok_or("ERR hash value is not an integer")?;
+        sum = old.checked_add(increment).ok_or(Error::OVERFLOW)?;
+        Ok(Some(sum.to_string().into_bytes()))
+    })?;
+    Ok(sum)
+}
+
+/// HDEL key field [field ...] -- removes the fields, and returns how many existed.
+#[command(write)]
+fn hdel(store: &mut Store, key: Key, fields: OneOrMore<Value>) -> Result<u64> {
+    let mut database = Database::open(store);
+    let mut open = database.collection::<Hash>(&key)?;
+    let (hash, mut parts) = open.edit(&mut database);
+    let removed = fields.iter().map(|field| u64::from(hash.remove(&mut parts, field))).sum();
+    if removed > 0 {
+        database.save(&mut open, "hdel");
+    }
+    Ok(removed)
+}
+
+/// HGET key field -- the value of the field, or nil.
+#[command(read)]
+fn hget(store: &View, key: Key, field: Value) -> Result<Option<Vec<u8>>> {
+    lookup(*store, &key, &field)
+}
+
+/// HMGET key field [field ...] -- the value of each field, or nil.
+#[command(read)]
+fn hmget(store: &View, key: Key, fields: OneOrMore<Value>) -> Result<Vec<Option<Vec<u8>>>> {
+    let (hash, parts) = read::<Hash>(*store, &key)?;
+    Ok(fields.iter().map(|field| hash.get(&parts, field)).collect())
+}
+
+/// HEXISTS key field -- 1 if the field exists, or 0.
+#[command(read)]
+fn hexists(store: &View, key: Key, field: Value) -> Result<u64> {
+    Ok(lookup(*store, &key, &field)?.is_some().into())
+}
+
+/// HSTRLEN key field -- the length of the field's value in bytes, or 0.
+#[command(read)]
+fn hstrlen(store: &View, key: Key, field: Value) -> Result<u64> {
+    Ok(lookup(*store, &key, &field)?.map_or(0, |value| value.len() as u64))
+}
+
+/// HLEN key -- the number of fields.
+#[command(read)]
+fn hlen(store: &View, key: Key) -> Result<u64> {
+    Ok(read::<Hash>(*store, &key)?.0.len())
+}
+
+/// Replies with a header and with what `show` appends for each field and its value.
+fn list(
+    view: View<'_>,
+    key: &[u8],
+    header: fn(&mut Output, usize) -> &mut Output,
+    show: for<'o> fn(&'o mut Output, &[u8], &[u8]) -> &'o mut Output,
+) -> Result<Output> {
+    let (hash, parts) = read::<Hash>(view, key)?;
+    let mut out = Output::new(&view);
+    header(&mut out, hash.len() as usize);
+    hash.for_each(parts, &mut |field, value| _ = show(&mut out, field, value));
+    Ok(out)
+}
+
+/// HGETALL key -- all fields and their values.
+#[command(read)]
+fn hgetall(store: &View, key: Key) -> Result<Output> {
+    list(*store, &key, Output::map, |out, field, value| out.bulk(field).bulk(value))
+}
+
+/// HKEYS key -- all fields.
+#[command(read)]
+fn hkeys(store: &View, key: Key) -> Result<Output> {
+    list(*store, &key, Output::array, |out, field, _| out.bulk(field))
+}
+
+/// HVALS key -- the values of all fields.
+#[command(read)]
+fn hvals(store: &View, key: Key) -> Result<Output> {
+    list(*store, &key, Output::array, |out, _, value| out.bulk(value))
+}
+
+/// HSCAN key cursor [MATCH pattern] [COUNT count] -- the next cursor, and some fields with their
+/// values. A scan begins and ends with the cursor 0.
+#[command(read)]
+fn hscan(store: &View, key: Key, cursor: Cursor, options: Rest<0>) -> Result<Output> {
+    let (hash, parts) = read::<Hash>(*store, &key)?;
+    let mut scan = Scan::parse(options.0, hash.len() > 0)?;
+    if hash.is_large() {
+        scan.step(&mut dictionary::iter_from(parts, cursor.0), Some);
+    } else {
+        hash.for_each(parts, &mut |field, value| scan.offer(field.to_vec(), Some(value.to_vec())));
+    }
+    Ok(scan.reply(*store))
+}
+
+/// HRANDFIELD key [count [WITHVALUES]] -- a random field, or up to `count` different ones. With a
+/// negative count, fields may repeat.
+#[command(read)]
+fn hrandfield(store: &View, key: Key, options: Rest<0>) -> Result<Output> {
+    let sample = Sample::parse(options.0, Some(b"WITHVALUES"))?;
+    let (hash, parts) = read::<Hash>(*store, &key)?;
+    let mut out = sample.begin_reply(*store, hash.len())?;
+    hash.sample(parts, &sample, &mut store.random(), &mut |field, value| {
+        if sample.with_values {
+            out.pair().bulk(field).bulk(value);
+        } else {
+            out.bulk(field);
+        }
+    })?;
+    Ok(out)
+}

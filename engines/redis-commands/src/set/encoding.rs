@@ -1,0 +1,239 @@
+//! How a set is stored.
+//!
+//! The first byte of the body chooses one of three forms. The small ones have the order of Redis.
+//! A set that has left a form does not return to it.
+//!
+//! | Byte | Members            | Rest of the body                                         |
+//! |------|--------------------|----------------------------------------------------------|
+//! | 0    | up to 512 integers | the lowest, and the difference from each to the next     |
+//! | 1    | a few of any kind  | [`Packed`] names with empty values                       |
+//! | 2    | any                | a [`Tree`] whose keys are a [`position`] and the member  |
+//!
+//! The position has 8 bytes, big-endian.
+
+use std::iter::Peekable;
+
+use outboard_sdk::Pair;
+use outboard_sdk::args::parse_i64;
+
+use crate::codec::{Reader, put_number};
+use crate::elements::{Packed, position, reads_all};
+use crate::keyspace::{Collection, Kind, Parts, PartsMut};
+use crate::tree::{Elements, Tree};
+
+const INTEGERS_MAX: usize = 512;
+const POSITION_BYTES: usize = 8;
+
+pub(crate) enum Set {
+    Integers(Vec<i64>),
+    Small(Packed),
+    Large(Tree),
+}
+
+impl Default for Set {
+    fn default() -> Set {
+        Set::Integers(Vec::new())
+    }
+}
+
+impl Collection for Set {
+    const KIND: Kind = Kind::Set;
+
+    fn decode(body: &mut Reader<'_>) -> Set {
+        match body.array() {
+            [0] => {
+                let (mut integers, mut last) = (Vec::with_capacity(body.0.len() + 1), 0i64);
+                while !body.is_empty() {
+                    last = last.wrapping_add_unsigned(body.number());
+                    integers.push(last);
+                }
+                Set::Integers(integers)
+            }
+            [1] => Set::Small(Packed::decode(body)),
+            _ => Set::Large(Tree::decode(body)),
+        }
+    }
+
+    fn encode(&self, out: &mut Vec<u8>) {
+        match self {
+            Set::Integers(integers) => {
+                out.push(0);
+                let mut last = 0;
+                for integer in integers {
+                    put_number(out, integer.wrapping_sub(std::mem::replace(&mut last, *integer)) as u64);
+                }
+            }
+            Set::Small(packed) => {
+                out.push(1);
+                packed.encode(out);
+            }
+            Set::Large(tree) => {
+                out.push(2);
+                tree.encode(out);
+            }
+        }
+    }
+
+    fn is_gone(&self) -> bool {
+        self.len() == 0
+    }
+}
+
+impl Set {
+    /// Creates a set of members that differ from each other.
+    pub(super) fn build(parts: &mut PartsMut<'_, '_>, members: Vec<Vec<u8>>) -> Set {
+        if members.len() <= INTEGERS_MAX && members.iter().all(|member| parse_i64(member).is_some()) {
+            let mut set = Set::default();
+            members.iter().for_each(|member| _ = set.insert(parts, member));
+            return set;
+        }
+        let mut packed = Packed::default();
+        for member in &members {
+            packed.push(member, b"");
+            if packed.is_too_large() {
+                let mut keys: Vec<Vec<u8>> = members.into_iter().map(|member| tree_key(&member)).collect();
+                keys.sort();
+                let mut tree = Tree::default();
+                tree.insert_at(parts, 0, keys.iter().map(|key| (&key[..], &[][..])));
+                return Set::Large(tree);
+            }
+        }
+        Set::Small(packed)
+    }
+
+    pub(crate) fn len(&self) -> u64 {
+        match self {
+            Set::Integers(integers) => integers.len() as u64,
+            Set::Small(packed) => packed.len(),
+            Set::Large(tree) => tree.len(),
+        }
+    }
+
+    pub(crate) fn contains(&self, parts: &Parts<'_>, member: &[u8]) -> bool {
+        match self {
+            Set::Integers(integers) => parse_i64(member).is_some_and(|member| integers.binary_search(&member).is_ok()),
+            Set::Small(packed) => packed.get(member).is_some(),
+            Set::Large(tree) => tree.search(parts, &tree_key(member)).is_ok(),
+        }
+    }
+
+    pub(crate) fn members<'a>(&'a self, parts: Parts<'a>) -> Box<dyn Iterator<Item = Vec<u8>> + 'a> {
+        match self {
+            Set::Integers(integers) => Box::new(integers.iter().map(text)),
+            Set::Small(packed) => Box::new(packed.iter().map(|(member, _)| member.to_vec())),
+            Set::Large(tree) => Box::new(tree.range(parts, 0..tree.len(), false).map(|(key, _)| member(key))),
+        }
+    }
+
+    /// Iterates over the members with these ranks.
+    pub(super) fn members_at<'a>(&'a self, parts: Parts<'a>, ranks: &'a [u64]) -> impl Iterator<Item = Vec<u8>> {
+        let reads_all = reads_all(ranks.len() as u64, self.len());
+        let all: Vec<Vec<u8>> = if reads_all { self.members(parts).collect() } else { Vec::new() };
+        ranks.iter().map(move |&rank| {
+            let found = match self {
+                _ if reads_all => all.get(rank as usize).cloned(),
+                Set::Integers(integers) => integers.get(rank as usize).map(text),
+                Set::Small(packed) => packed.iter().nth(rank as usize).map(|(member, _)| member.to_vec()),
+                Set::Large(tree) => tree.at(&parts, rank).map(|(key, _)| member(key)),
+            };
+            found.expect("a rank is below the number of members")
+        })
+    }
+
+    /// Adds a member. Returns true if it is new.
+    pub(super) fn insert(&mut self, parts: &mut PartsMut<'_, '_>, member: &[u8]) -> bool {
+        let members = match self {
+            Set::Integers(integers) => {
+                match parse_i64(member).map(|integer| (integer, integers.binary_search(&integer))) {
+                    Some((_, Ok(_))) => return false,
+                    Some((integer, Err(rank))) if integers.len() < INTEGERS_MAX => {
+                        integers.insert(rank, integer);
+                        return true;
+                    }
+                    _ => integers.iter().map(text).chain([member.to_vec()]).collect(),
+                }
+            }
+            Set::Small(packed) => {
+                let is_new = packed.insert(member, b"");
+                if !packed.is_too_large() {
+                    return is_new;
+                }
+                packed.iter().map(|(member, _)| member.to_vec()).collect()
+            }
+            Set::Large(tree) => return tree.insert(parts, &tree_key(member), b""),
+        };
+        *self = Set::build(parts, members);
+        true
+    }
+
+    /// Removes a member. Returns true if it existed.
+    pub(super) fn remove(&mut self, parts: &mut PartsMut<'_, '_>, member: &[u8]) -> bool {
+        match self {
+            Set::Integers(integers) => {
+                let rank = parse_i64(member).and_then(|member| integers.binary_search(&member).ok());
+                rank.map(|rank| integers.remove(rank)).is_some()
+            }
+            Set::Small(packed) => packed.remove(member),
+            Set::Large(tree) => tree.remove(parts, &tree_key(member)),
+        }
+    }
+
+    /// Removes the member with this rank and returns it.
+    pub(super) fn take(&mut self, parts: &mut PartsMut<'_, '_>, rank: u64) -> Vec<u8> {
+        let taken = if let Set::Large(tree) = self {
+            tree.take_range(parts, rank..rank + 1).pop().map(|(key, _)| member(key))
+        } else {
+            let found = self.members_at(parts.read(), &[rank]).next();
+            found.inspect(|member| _ = self.remove(parts, member))
+        };
+        taken.expect("a rank is below the number of members")
+    }
+}
+
+/// Iterates over the members of a large set from a position on. Their values are empty.
+pub(super) fn iter_from<'a>(tree: &'a Tree, parts: Parts<'a>, position: u64) -> impl Iterator<Item = Pair> {
+    let first = tree.rank(&parts, &position.to_be_bytes());
+    tree.range(parts, first..tree.len(), false).map(|(key, value)| (member(key), value))
+}
+
+/// Tells which members of one set, asked in the order of that set, are also in another.
+pub(super) enum Probe<'a> {
+    Lookup(&'a Set, Parts<'a>),
+    /// Large sets have the same order, so those of similar sizes are read side by side.
+    Merge(Peekable<Elements<'a>>),
+}
+
+impl<'a> Probe<'a> {
+    pub(super) fn new(asking: &Set, other: &'a Set, parts: Parts<'a>) -> Probe<'a> {
+        match (asking, other) {
+            (Set::Large(asking), Set::Large(tree)) if reads_all(asking.len(), tree.len()) => {
+                Probe::Merge(tree.range(parts, 0..tree.len(), false).peekable())
+            }
+            _ => Probe::Lookup(other, parts),
+        }
+    }
+
+    pub(super) fn contains(&mut self, member: &[u8]) -> bool {
+        match self {
+            Probe::Lookup(set, parts) => set.contains(parts, member),
+            Probe::Merge(rest) => {
+                let wanted = tree_key(member);
+                while rest.next_if(|(key, _)| *key < wanted).is_some() {}
+                rest.peek().is_some_and(|(key, _)| *key == wanted)
+            }
+        }
+    }
+}
+
+fn text(integer: &i64) -> Vec<u8> {
+    integer.to_string().into_bytes()
+}
+
+fn tree_key(member: &[u8]) -> Vec<u8> {
+    [&position(member).to_be_bytes(), member].concat()
+}
+
+fn member(mut tree_key: Vec<u8>) -> Vec<u8> {
+    tree_key.drain(..POSITION_BYTES);
+    tree_key
+}

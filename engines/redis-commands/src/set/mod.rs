@@ -1,0 +1,163 @@
+//! Sets. `encoding.rs` describes how they are stored, and `algebra.rs` combines them.
+
+mod algebra;
+mod encoding;
+
+use outboard_sdk::{
+    Command, Key, OneOrMore, ReadAccess, Result, Store, Value, View, command, commands, concat_commands,
+};
+
+use crate::elements::{Cursor, Rest, Sample, Scan, distinct_ranks, pop_count, read};
+use crate::keyspace::{Database, Open};
+use crate::output::Output;
+pub(crate) use encoding::Set;
+
+const OWN_COMMANDS: &[Command] =
+    commands![sadd, srem, sismember, smembers, scard, spop, smismember, smove, srandmember, sscan];
+pub(crate) const COMMANDS: &[Command] = concat_commands![OWN_COMMANDS, algebra::COMMANDS];
+
+/// Returns all members of a set.
+pub(crate) fn members_of(view: View<'_>, key: &[u8]) -> Result<Vec<Vec<u8>>> {
+    let (set, parts) = read::<Set>(view, key)?;
+    Ok(set.members(parts).collect())
+}
+
+fn reply(view: View<'_>, members: &[Vec<u8>]) -> Output {
+    let mut out = Output::new(&view);
+    members.iter().fold(out.set(members.len()), Output::bulk);
+    out
+}
+
+/// Adds members and saves the set. Returns how many are new.
+fn add(database: &mut Database<'_, '_>, open: &mut Open<'_, Set>, members: &[Value]) -> u64 {
+    let (set, mut parts) = open.edit(database);
+    let added = members.iter().map(|member| u64::from(set.insert(&mut parts, member))).sum();
+    if added > 0 {
+        database.save(open, "sadd");
+    }
+    added
+}
+
+/// Removes members and saves the set. Returns how many existed.
+fn remove(database: &mut Database<'_, '_>, open: &mut Open<'_, Set>, members: &[Value]) -> u64 {
+    let (set, mut parts) = open.edit(database);
+    let removed = members.iter().map(|member| u64::from(set.remove(&mut parts, member))).sum();
+    if removed > 0 {
+        database.save(open, "srem");
+    }
+    removed
+}
+
+/// SADD key member [member ...] -- adds the members, and returns how many are new.
+#[command(write)]
+fn sadd(store: &mut Store, key: Key, members: OneOrMore<Value>) -> Result<u64> {
+    let mut database = Database::open(store);
+    let mut open = database.collection(&key)?;
+    Ok(add(&mut database, &mut open, &members))
+}
+
+/// SREM key member [member ...] -- removes the members, and returns how many existed.
+#[command(write)]
+fn srem(store: &mut Store, key: Key, members: OneOrMore<Value>) -> Result<u64> {
+    let mut database = Database::open(store);
+    let mut open = database.collection(&key)?;
+    Ok(remove(&mut database, &mut open, &members))
+}
+
+/// SMOVE source destination member -- moves the member to another set. Returns 1 if it was in the
+/// source, or 0.
+#[command(write)]
+fn smove(store: &mut Store, source: Key, destination: Key, member: Value) -> Result<u64> {
+    let mut database = Database::open(store);
+    let mut from = database.collection::<Set>(&source)?;
+    if !from.exists() || source == destination {
+        let (set, parts) = from.read(&database);
+        return Ok(set.contains(&parts, &member).into());
+    }
+    let (mut to, members) = (database.collection(&destination)?, [member]);
+    let moved = remove(&mut database, &mut from, &members);
+    if moved > 0 {
+        add(&mut database, &mut to, &members);
+    }
+    Ok(moved)
+}
+
+/// SPOP key [count] -- removes and returns a random member, or up to `count` of them.
+#[command(write)]
+fn spop(store: &mut Store, key: Key, options: Rest<0>) -> Result<Output> {
+    let count = pop_count(options.0)?;
+    let mut database = Database::open(store);
+    let mut open = database.collection::<Set>(&key)?;
+    let (wanted, len) = (count.unwrap_or(1), open.value.len());
+    let mut members = Vec::new();
+    if wanted >= len && len > 0 {
+        let (set, parts) = open.read(&database);
+        members.extend(set.members(parts));
+        database.remove(&mut open.slot);
+        database.notify("spop", &key);
+        database.notify("del", &key);
+    } else if wanted > 0 && len > 0 {
+        let ranks = distinct_ranks(&mut database.store.random(), wanted, len);
+        let (set, mut parts) = open.edit(&mut database);
+        members.extend(ranks.into_iter().rev().map(|rank| set.take(&mut parts, rank)));
+        database.save(&mut open, "spop");
+    }
+    Ok(match count {
+        Some(_) => reply(database.view(), &members),
+        None => Output::new(&database).value(members.pop()).done(),
+    })
+}
+
+/// SISMEMBER key member -- 1 if the set has the member, or 0.
+#[command(read)]
+fn sismember(store: &View, key: Key, member: Value) -> Result<u64> {
+    let (set, parts) = read::<Set>(*store, &key)?;
+    Ok(set.contains(&parts, &member).into())
+}
+
+/// SMISMEMBER key member [member ...] -- for each member, 1 if the set has it, or 0.
+#[command(read)]
+fn smismember(store: &View, key: Key, members: OneOrMore<Value>) -> Result<Vec<u64>> {
+    let (set, parts) = read::<Set>(*store, &key)?;
+    Ok(members.iter().map(|member| set.contains(&parts, member).into()).collect())
+}
+
+/// SCARD key -- the number of members.
+#[command(read)]
+fn scard(store: &View, key: Key) -> Result<u64> {
+    Ok(read::<Set>(*store, &key)?.0.len())
+}
+
+/// SMEMBERS key -- all members.
+#[command(read)]
+fn smembers(store: &View, key: Key) -> Result<Output> {
+    let (set, parts) = read::<Set>(*store, &key)?;
+    let mut out = Output::new(store);
+    set.members(parts).fold(out.set(set.len() as usize), Output::bulk);
+    Ok(out)
+}
+
+/// SRANDMEMBER key [count] -- a random member, or up to `count` different ones. With a negative
+/// count, members may repeat.
+#[command(read)]
+fn srandmember(store: &View, key: Key, options: Rest<0>) -> Result<Output> {
+    let sample = Sample::parse(options.0, None)?;
+    let (set, parts) = read::<Set>(*store, &key)?;
+    let mut out = sample.begin_reply(*store, set.len())?;
+    set.members_at(parts, &sample.ranks(&mut store.random(), set.len())?).fold(&mut out, Output::bulk);
+    Ok(out)
+}
+
+/// SSCAN key cursor [MATCH pattern] [COUNT count] -- the next cursor, and some members. A scan
+/// begins and ends with the cursor 0.
+#[command(read)]
+fn sscan(store: &View, key: Key, cursor: Cursor, options: Rest<0>) -> Result<Output> {
+    let (set, parts) = read::<Set>(*store, &key)?;
+    let mut scan = Scan::parse(options.0, set.len() > 0)?;
+    if let Set::Large(tree) = &set {
+        scan.step(&mut encoding::iter_from(tree, parts, cursor.0), |_| None);
+    } else {
+        set.members(parts).for_each(|member| scan.offer(member, None));
+    }
+    Ok(scan.reply(*store))
+}
