@@ -72,7 +72,7 @@ fn geoadd(store: &mut Store, key: Key, arguments: Rest<3>) -> Result<Output> {
         let score = take_point(&mut args)?.score();
         members.push((args.take()?, score));
     }
-    sorted_set::add(store, &key, &options, &members)
+    sorted_set::add(store, &key, &options, members)
 }
 
 /// GEOPOS key [member ...] -- the longitude and latitude of each member, or nil.

@@ -232,7 +232,8 @@ fn geosearchstore(store: &mut Store, destination: Key, source: Key, arguments: R
 }
 
 /// GEORADIUS key longitude latitude radius M|KM|FT|MI [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT
-/// count [ANY]] [ASC|DESC] [STORE key | STOREDIST key] -- returns or stores the members in a circle.
+/// count [ANY]] [ASC|DESC] [STORE key | STOREDIST key] -- returns or stores the members in a
+/// circle.
 #[command(write)]
 fn georadius(store: &mut Store, key: Key, arguments: Rest<4>) -> Result<Output> {
     list_or_store(store, &key, arguments.0, false)

@@ -11,21 +11,7 @@ use crate::output::Output;
 use encoding::Hash;
 
 pub(crate) const COMMANDS: &[Command] = commands![
-    hset,
-    hget,
-    hmset,
-    hmget,
-    hgetall,
-    hdel,
-    hincrby,
-    hexists,
-    hsetnx,
-    hlen,
-    hkeys,
-    hvals,
-    hstrlen,
-    hscan,
-    hrandfield,
+    hset, hget, hmset, hmget, hgetall, hdel, hincrby, hexists, hsetnx, hlen, hkeys, hvals, hstrlen, hscan, hrandfield,
 ];
 
 /// Returns the value of a field. There is none if the key has another type.

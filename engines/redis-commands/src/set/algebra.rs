@@ -1,11 +1,8 @@
 //! Intersections, unions and differences of sets.
 
-use std::collections::BTreeSet;
-
-use outboard_sdk::args::parse_i64;
 use outboard_sdk::{Command, Error, Key, OneOrMore, ReadAccess, Result, Store, View, command, commands};
 
-use super::encoding::{Probe, Set};
+use super::encoding::{Probe, Set, as_if_added, distinct};
 use super::reply;
 use crate::elements::{Rest, at_least, intersection_limit, read, save_result};
 use crate::keyspace::{Database, Open, Parts};
@@ -42,18 +39,7 @@ fn difference(view: View<'_>, keys: &[Key]) -> Result<Vec<Vec<u8>>> {
 }
 
 fn union(view: View<'_>, keys: &[Key]) -> Result<Vec<Vec<u8>>> {
-    let (inputs, mut seen) = (inputs(view, keys)?, BTreeSet::new());
-    let all = inputs.iter().flat_map(|(set, parts)| set.members(*parts));
-    Ok(as_if_added(all.filter(|member| seen.insert(member.clone())).collect()))
-}
-
-/// Gives members the order that a small set has after they were added one by one: the integers at
-/// the start ascend.
-fn as_if_added(mut members: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
-    let mut integers: Vec<i64> = members.iter().map_while(|member| parse_i64(member)).collect();
-    integers.sort_unstable();
-    members.iter_mut().zip(integers).for_each(|(member, integer)| *member = integer.to_string().into_bytes());
-    members
+    Ok(as_if_added(distinct(&mut inputs(view, keys)?.iter().flat_map(|(set, parts)| set.members(*parts)))))
 }
 
 fn store_result(

@@ -11,10 +11,11 @@
 //!
 //! The position has 8 bytes, big-endian.
 
+use std::collections::BTreeSet;
 use std::iter::Peekable;
 
-use outboard_sdk::Pair;
 use outboard_sdk::args::parse_i64;
+use outboard_sdk::{Pair, Value};
 
 use crate::codec::{Reader, put_number};
 use crate::elements::{Packed, position, reads_all};
@@ -84,7 +85,7 @@ impl Set {
     pub(super) fn build(parts: &mut PartsMut<'_, '_>, members: Vec<Vec<u8>>) -> Set {
         if members.len() <= INTEGERS_MAX && members.iter().all(|member| parse_i64(member).is_some()) {
             let mut set = Set::default();
-            members.iter().for_each(|member| _ = set.insert(parts, member));
+            members.iter().for_each(|member| set.insert(parts, member));
             return set;
         }
         let mut packed = Packed::default();
@@ -92,7 +93,7 @@ impl Set {
             packed.push(member, b"");
             if packed.is_too_large() {
                 let mut keys: Vec<Vec<u8>> = members.into_iter().map(|member| tree_key(&member)).collect();
-                keys.sort();
+                keys.sort_unstable();
                 let mut tree = Tree::default();
                 tree.insert_at(parts, 0, keys.iter().map(|key| (&key[..], &[][..])));
                 return Set::Large(tree);
@@ -140,30 +141,45 @@ impl Set {
         })
     }
 
-    /// Adds a member. Returns true if it is new.
-    pub(super) fn insert(&mut self, parts: &mut PartsMut<'_, '_>, member: &[u8]) -> bool {
+    /// Adds members. Returns how many are new.
+    pub(super) fn extend(&mut self, parts: &mut PartsMut<'_, '_>, members: Vec<Value>) -> u64 {
+        let len_before = self.len();
+        if members.len() > INTEGERS_MAX && !matches!(self, Set::Large(_)) {
+            // This writes each page once, so a command can add many more members.
+            let all = distinct(&mut self.members(parts.read()).chain(members.into_iter().map(|member| member.0)));
+            if all.len() as u64 > len_before {
+                *self = Set::build(parts, as_if_added(all));
+            }
+        } else {
+            members.iter().for_each(|member| self.insert(parts, member));
+        }
+        self.len() - len_before
+    }
+
+    fn insert(&mut self, parts: &mut PartsMut<'_, '_>, member: &[u8]) {
         let members = match self {
             Set::Integers(integers) => {
                 match parse_i64(member).map(|integer| (integer, integers.binary_search(&integer))) {
-                    Some((_, Ok(_))) => return false,
+                    Some((_, Ok(_))) => return,
                     Some((integer, Err(rank))) if integers.len() < INTEGERS_MAX => {
-                        integers.insert(rank, integer);
-                        return true;
+                        return integers.insert(rank, integer);
                     }
                     _ => integers.iter().map(text).chain([member.to_vec()]).collect(),
                 }
             }
             Set::Small(packed) => {
-                let is_new = packed.insert(member, b"");
+                packed.insert(member, b"");
                 if !packed.is_too_large() {
-                    return is_new;
+                    return;
                 }
                 packed.iter().map(|(member, _)| member.to_vec()).collect()
             }
-            Set::Large(tree) => return tree.insert(parts, &tree_key(member), b""),
+            Set::Large(tree) => {
+                tree.insert(parts, &tree_key(member), b"");
+                return;
+            }
         };
         *self = Set::build(parts, members);
-        true
     }
 
     /// Removes a member. Returns true if it existed.
@@ -223,6 +239,21 @@ impl<'a> Probe<'a> {
             }
         }
     }
+}
+
+/// Drops the members that have occurred before.
+pub(super) fn distinct(members: &mut dyn Iterator<Item = Vec<u8>>) -> Vec<Vec<u8>> {
+    let mut seen = BTreeSet::new();
+    members.filter(|member| seen.insert(member.clone())).collect()
+}
+
+/// Gives members the order that a small set has after they were added one by one: the integers at
+/// the start ascend.
+pub(super) fn as_if_added(mut members: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
+    let mut integers: Vec<i64> = members.iter().map_while(|member| parse_i64(member)).collect();
+    integers.sort_unstable();
+    members.iter_mut().zip(integers).for_each(|(member, integer)| *member = integer.to_string().into_bytes());
+    members
 }
 
 fn text(integer: &i64) -> Vec<u8> {

@@ -29,9 +29,9 @@ fn reply(view: View<'_>, members: &[Vec<u8>]) -> Output {
 }
 
 /// Adds members and saves the set. Returns how many are new.
-fn add(database: &mut Database<'_, '_>, open: &mut Open<'_, Set>, members: &[Value]) -> u64 {
+fn add(database: &mut Database<'_, '_>, open: &mut Open<'_, Set>, members: Vec<Value>) -> u64 {
     let (set, mut parts) = open.edit(database);
-    let added = members.iter().map(|member| u64::from(set.insert(&mut parts, member))).sum();
+    let added = set.extend(&mut parts, members);
     if added > 0 {
         database.save(open, "sadd");
     }
@@ -53,7 +53,7 @@ fn remove(database: &mut Database<'_, '_>, open: &mut Open<'_, Set>, members: &[
 fn sadd(store: &mut Store, key: Key, members: OneOrMore<Value>) -> Result<u64> {
     let mut database = Database::open(store);
     let mut open = database.collection(&key)?;
-    Ok(add(&mut database, &mut open, &members))
+    Ok(add(&mut database, &mut open, members.0))
 }
 
 /// SREM key member [member ...] -- removes the members, and returns how many existed.
@@ -74,10 +74,10 @@ fn smove(store: &mut Store, source: Key, destination: Key, member: Value) -> Res
         let (set, parts) = from.read(&database);
         return Ok(set.contains(&parts, &member).into());
     }
-    let (mut to, members) = (database.collection(&destination)?, [member]);
+    let (mut to, members) = (database.collection(&destination)?, vec![member]);
     let moved = remove(&mut database, &mut from, &members);
     if moved > 0 {
-        add(&mut database, &mut to, &members);
+        add(&mut database, &mut to, members);
     }
     Ok(moved)
 }

@@ -1,11 +1,11 @@
 //! Intersections, unions and differences of sorted sets. A plain set counts as a sorted set whose
 //! scores are all 1.
 
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use outboard_sdk::{Args, Command, Error, Key, ReadAccess, Result, Store, View, command, commands};
 
+use super::encoding::sort;
 use super::{Scored, SortedSet, reply, store_result};
 use crate::elements::{Rest, intersection_limit, read};
 use crate::keyspace::Parts;
@@ -155,7 +155,7 @@ impl<'a> Combination<'a> {
 fn list(view: View<'_>, name: &str, args: Args, operation: Operation) -> Result<Output> {
     let combination = Combination::parse(view, name, args, operation, Purpose::Reply)?;
     let mut members: Vec<Scored> = combination.members().collect();
-    members.sort_unstable_by(|a, b| a.1.partial_cmp(&b.1).unwrap_or(Ordering::Equal).then_with(|| a.0.cmp(&b.0)));
+    sort(&mut members);
     Ok(reply(view, members.len(), &mut members.into_iter(), combination.with_scores))
 }
 
@@ -211,7 +211,8 @@ fn zinterstore(store: &mut Store, destination: Key, arguments: Rest<2>) -> Resul
     combine_into(store, "zinterstore", &destination, arguments.0, Operation::Intersection)
 }
 
-/// ZDIFFSTORE destination numkeys key [key ...] -- stores the result of ZDIFF, and returns its size.
+/// ZDIFFSTORE destination numkeys key [key ...] -- stores the result of ZDIFF, and returns its
+/// size.
 #[command(write)]
 fn zdiffstore(store: &mut Store, destination: Key, arguments: Rest<2>) -> Result<u64> {
     combine_into(store, "zdiffstore", &destination, arguments.0, Operation::Difference)

@@ -4,6 +4,7 @@
 //! a [`dictionary`] also maps each member to its score. If it is 0, the set has always been so
 //! small that searching its tree is cheaper.
 
+use std::cmp::Ordering;
 use std::ops::Range;
 
 use outboard_sdk::Pair;
@@ -77,10 +78,10 @@ impl Collection for SortedSet {
 
 impl SortedSet {
     /// Creates a set of members that differ from each other.
-    pub(super) fn build(parts: &mut PartsMut<'_, '_>, members: Vec<Scored>) -> SortedSet {
+    pub(super) fn build(parts: &mut PartsMut<'_, '_>, mut members: Vec<Scored>) -> SortedSet {
+        sort(&mut members);
         let has_dictionary = members.iter().any(|(member, _)| needs_dictionary(members.len() as u64, member));
-        let mut keys: Vec<Vec<u8>> = members.into_iter().map(|(member, score)| tree_key(score, &member)).collect();
-        keys.sort();
+        let keys: Vec<Vec<u8>> = members.into_iter().map(|(member, score)| tree_key(score, &member)).collect();
         let mut tree = Tree::default();
         if !keys.is_empty() {
             tree.insert_at(parts, 0, keys.iter().map(|key| (&key[..], &[][..])));
@@ -198,6 +199,11 @@ impl SortedSet {
         }
         taken
     }
+}
+
+/// Sorts members by their ranks.
+pub(super) fn sort(members: &mut [Scored]) {
+    members.sort_unstable_by(|a, b| a.1.partial_cmp(&b.1).unwrap_or(Ordering::Equal).then_with(|| a.0.cmp(&b.0)));
 }
 
 fn needs_dictionary(len: u64, member: &[u8]) -> bool {

@@ -14,7 +14,7 @@ use outboard_sdk::{
     Args, Command, Error, Key, OneOrMore, Result, Store, Value, View, command, commands, concat_commands,
 };
 
-use crate::elements::{Cursor, Rest, Sample, Scan, dictionary, is_keyword, read, reads_all, save_result};
+use crate::elements::{Cursor, Rest, Sample, Scan, dictionary, is_keyword, position, read, reads_all, save_result};
 use crate::keyspace::{Database, Open};
 use crate::numbers::{format_double, parse_double};
 use crate::output::Output;
@@ -119,18 +119,24 @@ impl AddOptions {
 }
 
 /// Adds members or changes their scores, and returns the reply of ZADD.
-pub(crate) fn add(store: &mut Store<'_>, key: &[u8], options: &AddOptions, members: &[Scored]) -> Result<Output> {
+pub(crate) fn add(store: &mut Store<'_>, key: &[u8], options: &AddOptions, members: Vec<Scored>) -> Result<Output> {
     let mut database = Database::open(store);
     let mut open = database.collection::<SortedSet>(key)?;
     let (set, mut parts) = open.edit(&mut database);
     let (len_before, mut changed, mut score) = (set.len(), 0, None);
-    for (member, given) in members {
-        let old = set.score(&parts.read(), member);
-        // Only an increment can fail, and that has a single member.
-        score = options.new_score(old, *given)?;
-        if let Some(score) = score.filter(|score| old != Some(*score)) {
-            set.put(&mut parts, member, old, score);
-            changed += 1;
+    if len_before == 0 && members.len() > 1 && !options.only_existing && surely_differ(&members) {
+        // This needs no lookups and writes each page once, so a command can add many more members.
+        *set = SortedSet::build(&mut parts, members);
+        changed = set.len();
+    } else {
+        for (member, given) in members {
+            let old = set.score(&parts.read(), &member);
+            // Only an increment can fail, and that has a single member.
+            score = options.new_score(old, given)?;
+            if let Some(score) = score.filter(|score| old != Some(*score)) {
+                set.put(&mut parts, &member, old, score);
+                changed += 1;
+            }
         }
     }
     if changed > 0 {
@@ -143,6 +149,13 @@ pub(crate) fn add(store: &mut Store<'_>, key: &[u8], options: &AddOptions, membe
         out.value(if options.counts_changed { changed } else { open.value.len() - len_before });
     }
     Ok(out)
+}
+
+/// Whether the members have different positions, and hence differ themselves.
+fn surely_differ(members: &[Scored]) -> bool {
+    let mut positions: Vec<i64> = members.iter().map(|(member, _)| position(member) as i64).collect();
+    positions.sort_unstable();
+    positions.is_sorted_by(|a, b| a < b)
 }
 
 /// Runs ZADD, or ZINCRBY, which Redis parses in the same way.
@@ -166,7 +179,7 @@ fn parse_and_add(store: &mut Store<'_>, key: &[u8], mut args: Args, increments: 
         let score = parse_double(&args.take()?).ok_or(Error::NOT_A_FLOAT)?;
         members.push((args.take()?, score));
     }
-    add(store, key, &options, &members)
+    add(store, key, &options, members)
 }
 
 /// ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...] -- adds the members or sets
