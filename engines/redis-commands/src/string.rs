@@ -23,3 +23,8 @@ fn set(store: &mut Store, key: Key, value: Value) -> Result<()> {
     database.notify("set", &key);
     Ok(())
 }
+
+/// Returns the value of a key if it is a string.
+pub(crate) fn value_of(view: View<'_>, key: &[u8]) -> Option<Vec<u8>> {
+    keyspace::live(&view, key).filter(|record| record.kind == Kind::String).map(|record| record.body().to_vec())
+}

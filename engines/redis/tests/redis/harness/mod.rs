@@ -1,0 +1,101 @@
+//! Runs sequences of commands on the engine and on a real redis-server, in RESP2 and RESP3, and
+//! compares their replies, keyspace events and messages.
+//!
+//! - Both begin empty. The engine's clock stands still at the time at which the sequence begins,
+//!   so `expired` events are not compared.
+//! - A sequence may contain SELECT. Commands that can wait run as in a transaction.
+//! - A command that fails must have changed nothing, because a script may continue after it.
+//! - At the end, all keys are deleted, and HOUSEKEEPING must leave nothing of them.
+
+mod dice;
+mod native;
+mod server;
+mod step;
+mod value;
+
+use outboard_sdk::Protocol;
+
+pub(crate) use dice::Dice;
+pub(crate) use native::{assert_nothing_is_left, engine};
+use server::Server;
+pub(crate) use step::{Compare, Step};
+pub(crate) use value::Value;
+
+/// What a command has caused.
+struct Outcome {
+    reply: Value,
+    /// Channel and text of each keyspace event.
+    events: Vec<(Value, Value)>,
+    /// Channel and text of each other message.
+    messages: Vec<(Value, Value)>,
+}
+
+/// Compares one sequence for each seed below `seeds`: in RESP2 for even seeds, else in RESP3.
+pub(crate) fn compare(seeds: u64, generate: impl Fn(&mut Dice) -> Vec<Step>) {
+    let Some(server) = Server::start() else { return };
+    let seeds = std::env::var("REDIS_SEEDS").map_or(0..seeds, |range| {
+        let (start, end) = range.split_once("..").expect("REDIS_SEEDS is a range such as 0..1000");
+        start.parse().expect("a seed is a number")..end.parse().expect("a seed is a number")
+    });
+    for seed in seeds {
+        let protocol = if seed % 2 == 0 { Protocol::Resp2 } else { Protocol::Resp3 };
+        compare_on(&server, protocol, &generate(&mut Dice::new(seed)), &format!("seed {seed}"));
+    }
+}
+
+/// Compares one fixed sequence in both protocols.
+pub(crate) fn compare_steps(steps: &[Step]) {
+    let Some(server) = Server::start() else { return };
+    for protocol in [Protocol::Resp2, Protocol::Resp3] {
+        compare_on(&server, protocol, steps, "fixed sequence");
+    }
+}
+
+/// Compares commands that are written as for `redis-cli`, one on each line.
+pub(crate) fn compare_lines(lines: &str) {
+    compare_steps(&lines.lines().filter(|line| !line.trim().is_empty()).map(Step::line).collect::<Vec<_>>());
+}
+
+/// Prints the steps that have led to a panic.
+struct Trace<'a> {
+    title: String,
+    steps: &'a [Step],
+}
+
+impl Drop for Trace<'_> {
+    #[allow(clippy::print_stderr, reason = "it explains a failed test")]
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let lines: Vec<String> = self.steps.iter().map(|step| format!("  {step}")).collect();
+            eprintln!("{}, up to the failure:\n{}", self.title, lines[lines.len().saturating_sub(200)..].join("\n"));
+        }
+    }
+}
+
+fn compare_on(server: &Server, protocol: Protocol, steps: &[Step], title: &str) {
+    let mut trace = Trace { title: format!("{title} in {protocol:?}"), steps: &[] };
+    let mut engine = native::engine_at_present(protocol);
+    let mut ours = Vec::new();
+    for (at, step) in steps.iter().enumerate() {
+        trace.steps = &steps[..=at];
+        ours.push(native::run(&mut engine, &step.words));
+    }
+    let commands: Vec<_> = steps.iter().zip(&ours).map(|(step, ours)| step.words_for_redis(&ours.reply)).collect();
+    for (at, (ours, theirs)) in ours.iter().zip(server.run(protocol, &commands)).enumerate() {
+        trace.steps = &steps[..=at];
+        let step = &steps[at];
+        let differ = |what: &str, ours: &dyn std::fmt::Debug, theirs: &dyn std::fmt::Debug| {
+            panic!("{title}: the {what} of {step} differ\n  engine: {ours:?}\n  Redis:  {theirs:?}")
+        };
+        if !step.accepts(&ours.reply, &theirs.reply) {
+            differ("replies", &ours.reply, &theirs.reply);
+        }
+        if step.compares_events && ours.events != theirs.events {
+            differ("events", &ours.events, &theirs.events);
+        }
+        if ours.messages != theirs.messages {
+            differ("messages", &ours.messages, &theirs.messages);
+        }
+    }
+    assert_nothing_is_left(&mut engine);
+}
