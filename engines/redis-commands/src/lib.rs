@@ -26,6 +26,7 @@ mod list;
 mod long_double;
 mod numbers;
 mod output;
+mod rest;
 mod scripts;
 mod set;
 mod sort;

@@ -8,6 +8,8 @@
 //! A tree is either ordered by its keys, which are unique, or all its keys are empty.
 
 mod balance;
+mod batch;
+mod deque;
 mod page;
 #[cfg(test)]
 mod tests;
@@ -20,6 +22,7 @@ use outboard_sdk::Pair;
 use crate::codec::{Reader, put_bytes, put_number};
 use crate::keyspace::{Parts, PartsMut};
 use balance::Growth;
+pub(crate) use deque::{Deque, End};
 use page::{Cell, Entry, entries};
 
 /// A counted tree. The methods that change it write its pages; the caller saves the tree itself.
@@ -164,7 +167,7 @@ impl Tree {
         true
     }
 
-    /// Removes the elements with these ranks, one leaf at a time.
+    /// Removes the elements with these ranks.
     pub(crate) fn remove_range(&mut self, parts: &mut PartsMut<'_, '_>, ranks: std::ops::Range<u64>) {
         self.drain(parts, ranks, None);
     }
@@ -196,13 +199,16 @@ impl Tree {
             Cell::value(parts, value).encode(&mut encoded);
             added += 1;
         }
-        let at = path.leaf().at;
-        let growth = match path.rank {
+        let (at, growth) = (path.leaf().at, self.growth_at(path.rank));
+        self.splice(parts, path, at..at, &encoded, added, growth);
+    }
+
+    fn growth_at(&self, rank: u64) -> Growth {
+        match rank {
             rank if rank == self.len => Growth::AtEnd,
             0 => Growth::AtStart,
             _ => Growth::Anywhere,
-        };
-        self.splice(parts, path, at..at, &encoded, added, growth);
+        }
     }
 
     fn replace_value(&mut self, parts: &mut PartsMut<'_, '_>, path: Path<'static>, value: &[u8]) {
@@ -215,11 +221,11 @@ impl Tree {
         self.splice(parts, path, at, &encoded, 0, Growth::Anywhere);
     }
 
-    /// Removes up to `limit` elements of a leaf from the path's target on, and returns how many.
+    /// Removes up to `limit` elements from the path's target on, and returns how many.
     fn remove_from(
         &mut self,
         parts: &mut PartsMut<'_, '_>,
-        path: Path<'static>,
+        mut path: Path<'static>,
         limit: u64,
         mut taken: Option<&mut Vec<Pair>>,
     ) -> u64 {
@@ -230,11 +236,13 @@ impl Tree {
             if let Some(taken) = &mut taken {
                 taken.push(load(&parts.read(), &entry));
             }
-            entry.key.free(parts);
-            entry.value.free(parts);
+            entry.free(parts);
             (end, removed) = (entry.at.end, removed + 1);
         }
         let at = *at..end;
+        if at.len() == page.len() && taken.is_none() {
+            removed += batch::remove_next_leaves(parts, &mut path, limit - removed);
+        }
         self.splice(parts, path, at, &[], -(removed as i64), Growth::Anywhere);
         removed
     }
@@ -258,6 +266,10 @@ impl Tree {
                 let (Ok(before) | Err(before)) = found;
                 rank += before as u64;
                 (starts.get(before).copied(), found.is_ok())
+            }
+            Target::Rank(wanted) if wanted == self.len => {
+                rank = wanted;
+                (None, false)
             }
             Target::Rank(wanted) => {
                 let before = (wanted - std::mem::replace(&mut rank, wanted)) as usize;
@@ -320,10 +332,8 @@ impl Iterator for Elements<'_> {
     type Item = Pair;
 
     fn next(&mut self) -> Option<Pair> {
-        if self.starts.is_empty() && !self.ranks.is_empty() {
-            self.fetch();
-        }
-        Some(load(&self.parts, &Entry::at(&self.leaf, self.starts.pop()?)))
+        let start = self.next_start()?;
+        Some(load(&self.parts, &Entry::at(&self.leaf, start)))
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
@@ -333,6 +343,13 @@ impl Iterator for Elements<'_> {
 }
 
 impl Elements<'_> {
+    fn next_start(&mut self) -> Option<usize> {
+        if self.starts.is_empty() && !self.ranks.is_empty() {
+            self.fetch();
+        }
+        self.starts.pop()
+    }
+
     fn fetch(&mut self) {
         let next = if self.reverse { self.ranks.end - 1 } else { self.ranks.start };
         let mut path = self.tree.descend(&self.parts, Target::Rank(next));

@@ -12,7 +12,7 @@ use crate::codec::{Reader, put_number};
 use crate::keyspace::{Parts, PartsMut};
 
 /// A key or value above this length, in bytes, has a part of its own.
-const INLINE_BYTES_MAX: usize = 256;
+pub(super) const INLINE_BYTES_MAX: usize = 256;
 /// Length of the beginning that a page keeps of such a key, in bytes. Most comparisons need no
 /// more.
 const KEY_PREFIX_BYTES: usize = 64;
@@ -124,6 +124,13 @@ impl<'a> Entry<'a> {
         let mut reader = Reader(&page[start..]);
         let (key, value) = (Cell::decode(&mut reader), Cell::decode(&mut reader));
         Entry { key, value, at: start..page.len() - reader.0.len() }
+    }
+
+    /// Removes the parts of a long key or value.
+    #[inline]
+    pub(super) fn free(&self, parts: &mut PartsMut<'_, '_>) {
+        self.key.free(parts);
+        self.value.free(parts);
     }
 
     #[inline]

@@ -3,9 +3,9 @@
 use outboard_sdk::testing::MemoryTables;
 use outboard_sdk::{Moment, Pair, Random, Store};
 
-use super::Tree;
 use super::balance::PAGE_BYTES_MAX;
 use super::page::entries;
+use super::{Deque, End, Tree};
 use crate::keyspace::{Database, DatabaseTables, Owner, Parts, PartsMut};
 
 #[derive(Default)]
@@ -139,4 +139,66 @@ fn pages_are_full_after_appends_and_merged_after_removals() {
         bench.with(|tree, parts, _| tree.remove(parts, &key));
     }
     assert!(bench.parts() <= 5, "{} pages", bench.parts());
+}
+
+#[test]
+fn a_batch_of_changes_equals_the_single_changes() {
+    for (seed, lengths) in LENGTHS.into_iter().enumerate() {
+        let (mut bench, mut random) = (Bench::default(), Random::new(seed as u64));
+        for step in 0..60 {
+            let mut changes = outboard_sdk::Map::new();
+            for _ in 0..[1, 10, 300][step % 3] {
+                let value = (random.below(60) > step as u64).then(|| bytes(&mut random, 100, &[0, 0, 40, 400]));
+                changes.insert(bytes(&mut random, 1_000, lengths), value);
+            }
+            bench.with(|tree, parts, model| {
+                tree.apply(parts, &changes.iter().map(|(key, value)| (&key[..], value.as_deref())).collect::<Vec<_>>());
+                model.retain(|(key, _)| !changes.contains_key(key));
+                model.extend(changes.into_iter().filter_map(|(key, value)| Some((key, value?))));
+                model.sort();
+            });
+            bench.check(&mut random);
+        }
+        bench.empty();
+    }
+}
+
+#[test]
+fn a_deque_equals_a_vector() {
+    for (seed, lengths) in LENGTHS.into_iter().enumerate() {
+        let (mut bench, mut random, mut deque) = (Bench::default(), Random::new(seed as u64), Deque::default());
+        for step in 0..1_500 {
+            let (len, end) = (deque.len(), [End::Front, End::Back][random.below(2) as usize]);
+            let (rank, count) = (random.below(len.max(1)), [1, 1, 1, 3, 20, 200][random.below(6) as usize]);
+            let new: Vec<Pair> = (0..count).map(|_| (Vec::new(), bytes(&mut random, 1_000, lengths))).collect();
+            let action = random.below(12);
+            bench.with(|_, parts, model| {
+                if action == 0 && len > 0 {
+                    deque.set_at(parts, rank, &new[0].1);
+                    model[rank as usize] = new[0].clone();
+                } else if action == 1 && len > 0 {
+                    deque.insert_beside(parts, rank, end, &new[0].1);
+                    model.insert(rank as usize + usize::from(end == End::Back), new[0].clone());
+                } else if action == 2 {
+                    let ranks: Vec<u64> = (rank..len).step_by(1 + step % 40).take(count as usize).collect();
+                    deque.remove_ranks(parts, &ranks);
+                    ranks.iter().rev().for_each(|rank| drop(model.remove(*rank as usize)));
+                } else if action < if step < 600 { 9 } else { 6 } {
+                    deque.push(parts, end, &new.iter().map(|(key, value)| (&key[..], &value[..])).collect::<Vec<_>>());
+                    let at = if end == End::Front { 0 } else { model.len() };
+                    model.splice(at..at, new);
+                } else {
+                    let mut compare = |_: &[u8], value: &[u8]| {
+                        assert_eq!(value, model.remove(if end == End::Front { 0 } else { model.len() - 1 }).1);
+                        true
+                    };
+                    deque.pop(parts, end, count, Some(&mut compare));
+                }
+                assert_eq!(deque.len(), model.len() as u64);
+                assert_eq!(deque.at(parts.read(), rank).as_ref(), model.get(rank as usize));
+            });
+        }
+        bench.with(|_, parts, _| deque.pop(parts, End::Back, u64::MAX, None));
+        assert_eq!(bench.parts(), 0, "an empty deque has no parts");
+    }
 }
