@@ -7,11 +7,27 @@ use outboard_sdk::{Command, Error, Key, OneOrMore, Result, Store, Value, View, c
 
 use crate::elements::{Cursor, Rest, Sample, Scan, dictionary, read};
 use crate::keyspace::{Database, Open};
+use crate::long_double::LongDouble;
 use crate::output::Output;
 use encoding::Hash;
 
 pub(crate) const COMMANDS: &[Command] = commands![
-    hset, hget, hmset, hmget, hgetall, hdel, hincrby, hexists, hsetnx, hlen, hkeys, hvals, hstrlen, hscan, hrandfield,
+    hset,
+    hget,
+    hmset,
+    hmget,
+    hgetall,
+    hdel,
+    hincrby,
+    hexists,
+    hsetnx,
+    hlen,
+    hkeys,
+    hvals,
+    hincrbyfloat,
+    hstrlen,
+    hscan,
+    hrandfield,
 ];
 
 /// Returns the value of a field. There is none if the key has another type.
@@ -93,6 +109,23 @@ fn hincrby(store: &mut Store, key: Key, field: Value, increment: i64) -> Result<
         let old = old.map_or(Some(0), |old| parse_i64(&old)).ok_or("ERR hash value is not an integer")?;
         sum = old.checked_add(increment).ok_or(Error::OVERFLOW)?;
         Ok(Some(sum.to_string().into_bytes()))
+    })?;
+    Ok(sum)
+}
+
+/// HINCRBYFLOAT key field increment -- adds a number to the field, and returns the sum.
+#[command(write)]
+fn hincrbyfloat(store: &mut Store, key: Key, field: Value, increment: Value) -> Result<String> {
+    let increment = LongDouble::parse(&increment).ok_or(Error::NOT_A_FLOAT)?;
+    if !increment.is_finite() {
+        return Err(Error::constant("ERR value is NaN or Infinity"));
+    }
+    let mut sum = String::new();
+    update(store, &key, field, "hincrbyfloat", &mut |old| {
+        let old = LongDouble::parse(old.as_deref().unwrap_or(b"0")).ok_or("ERR hash value is not a float")?;
+        let finite = old.checked_add(increment).filter(|sum| sum.is_finite());
+        sum = finite.ok_or("ERR increment would produce NaN or Infinity")?.to_text();
+        Ok(Some(sum.clone().into_bytes()))
     })?;
     Ok(sum)
 }
