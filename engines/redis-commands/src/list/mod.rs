@@ -21,8 +21,7 @@ pub(crate) use ends::wait;
 pub(crate) const COMMANDS: &[Command] =
     concat_commands![ends::COMMANDS, commands![llen, lrange, lindex, lrem, ltrim, lpos, lset, linsert]];
 
-/// LTRIM builds a new list if it removes more than this many elements for each one that it keeps,
-/// and more than the square of it in all. The old list is then freed in the background.
+/// Copying an element costs at most as much as removing this many.
 const REBUILD_FACTOR: u64 = 32;
 
 #[derive(Default)]
@@ -116,12 +115,34 @@ impl Search {
 
 /// Replaces the value of a key with a list, or removes the key if there are no elements. Reports no
 /// event.
-pub(crate) fn replace<'k>(database: &mut Database<'_, '_>, slot: Slot<'k>, elements: &[Vec<u8>]) -> Slot<'k> {
+pub(crate) fn replace(database: &mut Database<'_, '_>, slot: Slot<'_>, elements: &[Vec<u8>]) {
     let mut open = Open::<List>::replacing(slot);
     let (list, mut parts) = open.edit(database);
     list.push(&mut parts, End::Back, elements);
     database.save_silently(&mut open);
-    open.slot
+}
+
+/// Whether trimming is cheaper if it copies the elements that it keeps.
+pub(crate) fn is_worth_rebuilding(kept: u64, removed: u64) -> bool {
+    removed > REBUILD_FACTOR * kept.max(REBUILD_FACTOR)
+}
+
+/// Replaces a collection with a new one that keeps its expiry, and reports the event. The old parts
+/// are freed in the background.
+pub(crate) fn rebuild<C: Collection>(
+    database: &mut Database<'_, '_>,
+    old: Open<'_, C>,
+    event: &str,
+    fill: &mut dyn FnMut(&mut C, &mut PartsMut<'_, '_>),
+) {
+    let expires_ms = old.slot.record().and_then(|record| record.expires_ms);
+    let mut open = Open::<C>::replacing(old.slot);
+    let (value, mut parts) = open.edit(database);
+    fill(value, &mut parts);
+    database.save(&mut open, event);
+    if let Some(record) = open.slot.record().map(|record| record.with(expires_ms, record.owner)) {
+        database.put(&mut open.slot, record);
+    }
 }
 
 /// Saves a list, and tells the clients that wait for it how many elements it has.
@@ -238,24 +259,21 @@ fn lrem(store: &mut Store, key: Key, count: i64, element: Value) -> Result<u64> 
 fn ltrim(store: &mut Store, key: Key, start: i64, stop: i64) -> Result<()> {
     let mut database = Database::open(store);
     let mut open = database.collection::<List>(&key)?;
-    let Some(expires_ms) = open.slot.record().map(|record| record.expires_ms) else { return Ok(()) };
+    if !open.exists() {
+        return Ok(());
+    }
     let (len, ranks) = (open.value.len(), open.value.ranks(start, stop));
     let kept = ranks.end - ranks.start;
     let (list, mut parts) = open.edit(&mut database);
-    if len - kept <= REBUILD_FACTOR * kept.max(REBUILD_FACTOR) {
+    if is_worth_rebuilding(kept, len - kept) {
+        let elements = list.elements(parts.read(), ranks);
+        rebuild(&mut database, open, "ltrim", &mut |list, parts| list.push(parts, End::Back, &elements));
+        database.store.wake(&key, kept);
+    } else {
         list.0.pop(&mut parts, End::Back, len - ranks.end, None);
         list.0.pop(&mut parts, End::Front, ranks.start, None);
         save(&mut database, &mut open, "ltrim");
-        return Ok(());
     }
-    let elements = list.elements(parts.read(), ranks);
-    let mut slot = replace(&mut database, open.slot, &elements);
-    database.notify("ltrim", &key);
-    match slot.record().map(|record| record.with(expires_ms, record.owner)) {
-        Some(record) => database.put(&mut slot, record),
-        None => database.notify("del", &key),
-    }
-    database.store.wake(&key, kept);
     Ok(())
 }
 

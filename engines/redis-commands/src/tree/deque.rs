@@ -105,6 +105,12 @@ impl Deque {
         found
     }
 
+    /// Returns the value of a key.
+    pub(crate) fn get(&self, parts: Parts<'_>, key: &[u8]) -> Option<Vec<u8>> {
+        let buffered = self.back.get(&parts, key).or_else(|| self.front.get(&parts, key));
+        buffered.or_else(|| self.middle(&parts).get(&parts, key))
+    }
+
     /// Returns the rank of a key or, as an error, the number of smaller keys.
     pub(crate) fn search(&self, parts: Parts<'_>, key: &[u8]) -> Result<u64, u64> {
         let after = |skipped, found: Result<u64, u64>| found.map(|rank| skipped + rank).map_err(|rank| skipped + rank);

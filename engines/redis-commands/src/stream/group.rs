@@ -1,0 +1,286 @@
+//! Consumer groups, consumers and pending entries as parts of their stream.
+//!
+//! | Part                       | Contents                                                      |
+//! |----------------------------|---------------------------------------------------------------|
+//! | `g`, while there are groups| a tree from the name of each group to the number of its part  |
+//! | a number for each group    | the fields of a [`Group`]                                     |
+//! | a number for each consumer | the fields of a [`Consumer`]                                  |
+//!
+//! A number that may be absent is stored as 0 or as itself plus 1.
+//!
+//! Invariant: an id is pending in a group exactly if it is pending at the consumer that its
+//! [`Pending`] names.
+
+use std::ops::RangeInclusive;
+
+use outboard_sdk::{Map, Result};
+
+use super::Stream;
+use super::id::Id;
+use crate::codec::{Reader, put_bytes, put_number};
+use crate::keyspace::{Parts, PartsMut};
+use crate::tree::Tree;
+
+const GROUPS: &[u8] = b"g";
+
+/// Maximum length of a consumer's name, in bytes.
+const CONSUMER_NAME_BYTES_MAX: usize = 64 << 10;
+
+pub(super) struct Group {
+    part: u64,
+    /// The last id that was delivered.
+    pub(super) last_id: Id,
+    /// The number of entries that were ever added up to `last_id`, if it is known.
+    pub(super) entries_read: Option<u64>,
+    /// From each id to its [`Pending`].
+    pub(super) pending: Tree,
+    /// From the name of each consumer to the number of its part.
+    pub(super) consumers: Tree,
+}
+
+pub(super) struct Consumer {
+    pub(super) part: u64,
+    /// When it last tried to read or claim, in milliseconds since 1970.
+    pub(super) seen_ms: u64,
+    /// When it last got an entry.
+    pub(super) active_ms: Option<u64>,
+    /// Ids without values.
+    pub(super) pending: Tree,
+    pub(super) name: Vec<u8>,
+}
+
+/// An entry that was delivered and not acknowledged.
+#[derive(Copy, Clone)]
+pub(super) struct Pending {
+    /// The part of its consumer.
+    pub(super) consumer: u64,
+    pub(super) delivered_ms: u64,
+    pub(super) deliveries: u64,
+}
+
+/// Changes of pending entries, which [`Group::save`] writes together. Each id has the consumer that
+/// it had before, and its new state.
+#[derive(Default)]
+pub(super) struct Changes(Map<Id, (Option<u64>, Option<Pending>)>);
+
+impl Changes {
+    pub(super) fn set(&mut self, id: Id, old: Option<Pending>, new: Option<Pending>) {
+        self.0.entry(id).or_insert((old.map(|old| old.consumer), None)).1 = new;
+    }
+
+    /// The state of an id after the changes.
+    pub(super) fn get(&self, group: &Group, parts: Parts<'_>, id: Id) -> Option<Pending> {
+        self.0.get(&id).map_or_else(|| group.pending(parts, id), |(_, new)| *new)
+    }
+}
+
+fn encoded(numbers: &[u64]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(16);
+    numbers.iter().for_each(|number| put_number(&mut bytes, *number));
+    bytes
+}
+
+/// Iterates over the keys and values of a tree of ids within a range.
+fn between<'a>(tree: &'a Tree, parts: Parts<'a>, ids: RangeInclusive<Id>) -> impl Iterator<Item = (Id, Vec<u8>)> {
+    let elements = tree.range(parts, tree.rank(&parts, &ids.start().key())..u64::MAX, false);
+    elements.map(|(key, value)| (Id::from_key(&key), value)).take_while(move |(id, _)| id <= ids.end())
+}
+
+impl Stream {
+    fn group_names(&self, parts: Parts<'_>) -> Tree {
+        if self.group_count == 0 {
+            return Tree::default();
+        }
+        Tree::decode(&mut Reader(&parts.get(GROUPS).expect("a stream with groups has their names")))
+    }
+
+    fn set_group_names(&mut self, parts: &mut PartsMut<'_, '_>, names: &Tree) {
+        self.group_count = names.len();
+        if names.is_empty() {
+            return parts.remove(GROUPS);
+        }
+        let mut bytes = Vec::new();
+        names.encode(&mut bytes);
+        parts.put(GROUPS, &bytes);
+    }
+
+    pub(super) fn group(&self, parts: Parts<'_>, name: &[u8]) -> Option<Group> {
+        Some(Group::load(parts, Reader(&self.group_names(parts).get(&parts, name)?).number()))
+    }
+
+    /// Passes each group and its name to a function, in the order of their names.
+    pub(super) fn visit_groups(&self, parts: Parts<'_>, visitor: &mut dyn FnMut(&[u8], Group)) {
+        for (name, part) in self.group_names(parts).range(parts, 0..u64::MAX, false) {
+            visitor(&name, Group::load(parts, Reader(&part).number()));
+        }
+    }
+
+    /// Adds a group that does not exist.
+    pub(super) fn add_group(&mut self, parts: &mut PartsMut<'_, '_>, name: &[u8], last_id: Id, read: Option<u64>) {
+        let (pending, consumers) = Default::default();
+        let part = parts.add_numbered(&Group { part: 0, last_id, entries_read: read, pending, consumers }.encode());
+        let mut names = self.group_names(parts.read());
+        names.insert(parts, name, &encoded(&[part]));
+        self.set_group_names(parts, &names);
+    }
+
+    pub(super) fn remove_group(&mut self, parts: &mut PartsMut<'_, '_>, name: &[u8], mut group: Group) {
+        for (_, part) in group.consumers.take_range(parts, 0..u64::MAX) {
+            Consumer::load(parts.read(), Reader(&part).number()).discard(parts);
+        }
+        group.pending.discard_short(parts);
+        parts.remove_numbered(group.part);
+        let mut names = self.group_names(parts.read());
+        names.remove(parts, name);
+        self.set_group_names(parts, &names);
+    }
+}
+
+impl Group {
+    fn load(parts: Parts<'_>, part: u64) -> Group {
+        let bytes = parts.numbered(part);
+        let reader = &mut Reader(&bytes);
+        let (last_id, entries_read) = (Id::decode(reader), reader.number().checked_sub(1));
+        Group { part, last_id, entries_read, pending: Tree::decode(reader), consumers: Tree::decode(reader) }
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        self.last_id.encode(&mut bytes);
+        put_number(&mut bytes, self.entries_read.map_or(0, |read| read + 1));
+        self.pending.encode(&mut bytes);
+        self.consumers.encode(&mut bytes);
+        bytes
+    }
+
+    pub(super) fn pending(&self, parts: Parts<'_>, id: Id) -> Option<Pending> {
+        self.pending.get(&parts, &id.key()).map(|bytes| Pending::decode(&bytes))
+    }
+
+    /// Iterates over the pending entries in a range: those of one consumer, or all.
+    pub(super) fn pending_in<'a>(
+        &'a self,
+        parts: Parts<'a>,
+        consumer: Option<&'a Consumer>,
+        ids: RangeInclusive<Id>,
+    ) -> impl Iterator<Item = (Id, Pending)> {
+        between(consumer.map_or(&self.pending, |consumer| &consumer.pending), parts, ids).map(move |(id, value)| {
+            let pending = if consumer.is_some() { self.pending(parts, id) } else { Some(Pending::decode(&value)) };
+            (id, pending.expect("what is pending at a consumer is pending in its group"))
+        })
+    }
+
+    pub(super) fn consumer(&self, parts: Parts<'_>, name: &[u8]) -> Option<Consumer> {
+        Some(Consumer::load(parts, Reader(&self.consumers.get(&parts, name)?).number()))
+    }
+
+    /// Iterates over the consumers in the order of their names.
+    pub(super) fn all_consumers<'a>(&'a self, parts: Parts<'a>) -> impl Iterator<Item = Consumer> {
+        let names = self.consumers.range(parts, 0..u64::MAX, false);
+        names.map(move |(_, part)| Consumer::load(parts, Reader(&part).number()))
+    }
+
+    /// Returns a consumer that is seen now, and whether it is new. The caller saves both.
+    pub(super) fn meet(&mut self, parts: &mut PartsMut<'_, '_>, name: &[u8], now_ms: u64) -> (Consumer, bool) {
+        if let Some(consumer) = self.consumer(parts.read(), name) {
+            return (Consumer { seen_ms: now_ms, ..consumer }, false);
+        }
+        let part = parts.add_numbered(b"");
+        self.consumers.insert(parts, name, &encoded(&[part]));
+        (Consumer { part, seen_ms: now_ms, active_ms: None, pending: Tree::default(), name: name.to_vec() }, true)
+    }
+
+    /// Removes a consumer and its pending entries. The caller saves the group.
+    pub(super) fn remove_consumer(&mut self, parts: &mut PartsMut<'_, '_>, consumer: Consumer) {
+        if consumer.pending.len() == self.pending.len() {
+            std::mem::take(&mut self.pending).discard_short(parts);
+        } else {
+            let ids = between(&consumer.pending, parts.read(), Id::MIN..=Id::MAX);
+            let keys: Vec<[u8; 16]> = ids.map(|(id, _)| id.key()).collect();
+            self.pending.apply(parts, &keys.iter().map(|key| (&key[..], None)).collect::<Vec<_>>());
+        }
+        self.consumers.remove(parts, &consumer.name);
+        consumer.discard(parts);
+    }
+
+    /// Writes the group, the consumer that the command acts for, and changes of pending entries.
+    pub(super) fn save(mut self, parts: &mut PartsMut<'_, '_>, mut acting: Option<Consumer>, changes: Changes) {
+        let rows: Vec<_> =
+            changes.0.into_iter().map(|(id, (old, new))| (id.key(), old, new, new.map(Pending::encode))).collect();
+        let own: Vec<_> = rows.iter().map(|(key, _, _, value)| (&key[..], value.as_deref())).collect();
+        self.pending.apply(parts, &own);
+        parts.put_numbered(self.part, &self.encode());
+
+        let mut moves = Map::<u64, Vec<(&[u8], Option<&[u8]>)>>::new();
+        if let Some(acting) = &acting {
+            moves.insert(acting.part, Vec::new());
+        }
+        for (key, old, new, _) in &rows {
+            let new = new.map(|new| new.consumer);
+            for (consumer, value) in [(*old, None), (new, Some(&b""[..]))] {
+                if let Some(consumer) = consumer.filter(|_| *old != new) {
+                    moves.entry(consumer).or_default().push((key, value));
+                }
+            }
+        }
+        for (part, changes) in moves {
+            let loaded = acting.take_if(|acting| acting.part == part);
+            let mut consumer = loaded.unwrap_or_else(|| Consumer::load(parts.read(), part));
+            consumer.pending.apply(parts, &changes);
+            consumer.save(parts);
+        }
+    }
+}
+
+impl Consumer {
+    pub(super) fn check_name(name: &[u8]) -> Result<()> {
+        if name.len() > CONSUMER_NAME_BYTES_MAX {
+            return Err("ERR the name of a consumer has at most 64 KiB".into());
+        }
+        Ok(())
+    }
+
+    pub(super) fn load(parts: Parts<'_>, part: u64) -> Consumer {
+        let bytes = parts.numbered(part);
+        let reader = &mut Reader(&bytes);
+        let (seen_ms, active_ms) = (reader.number(), reader.number().checked_sub(1));
+        Consumer { part, seen_ms, active_ms, pending: Tree::decode(reader), name: reader.bytes().to_vec() }
+    }
+
+    fn save(&self, parts: &mut PartsMut<'_, '_>) {
+        let mut bytes = encoded(&[self.seen_ms, self.active_ms.map_or(0, |active_ms| active_ms + 1)]);
+        self.pending.encode(&mut bytes);
+        put_bytes(&mut bytes, &self.name);
+        parts.put_numbered(self.part, &bytes);
+    }
+
+    fn discard(self, parts: &mut PartsMut<'_, '_>) {
+        self.pending.discard_short(parts);
+        parts.remove_numbered(self.part);
+    }
+}
+
+impl Pending {
+    fn decode(bytes: &[u8]) -> Pending {
+        let mut reader = Reader(bytes);
+        Pending { consumer: reader.number(), delivered_ms: reader.number(), deliveries: reader.number() }
+    }
+
+    fn encode(self) -> Vec<u8> {
+        encoded(&[self.consumer, self.delivered_ms, self.deliveries])
+    }
+
+    pub(super) fn idle_ms(self, now_ms: u64) -> u64 {
+        now_ms.saturating_sub(self.delivered_ms)
+    }
+}
+
+/// The names of consumers by their parts, each of which is read once.
+#[derive(Default)]
+pub(super) struct Names(Map<u64, Vec<u8>>);
+
+impl Names {
+    pub(super) fn of(&mut self, parts: Parts<'_>, pending: Pending) -> &[u8] {
+        self.0.entry(pending.consumer).or_insert_with(|| Consumer::load(parts, pending.consumer).name)
+    }
+}

@@ -1,0 +1,247 @@
+//! XREAD and XREADGROUP.
+
+use outboard_sdk::{Args, Command, Error, ReadAccess, Result, Store, View, Wait, command, commands, stable_hash};
+
+use super::group::{Changes, Consumer, Group, Pending};
+use super::id::Id;
+use super::{Stream, limit_of, no_key_or_group, reply_entry};
+use crate::keyspace::{self, Database, Parts};
+use crate::list::wait;
+use crate::output::Output;
+use crate::rest::Rest;
+use crate::tree::End;
+
+pub(super) const COMMANDS: &[Command] = commands![xread, xreadgroup];
+
+/// The class of a waiting consumer has this much of its group's name, in bytes, and a hash of all.
+const CLASS_NAME_BYTES_MAX: usize = 256;
+
+#[derive(Copy, Clone, Eq, PartialEq)]
+enum Reading {
+    Alone,
+    InGroup,
+}
+
+#[derive(Default)]
+struct Request {
+    count: i64,
+    timeout_ms: Option<u64>,
+    /// The names of the group and the consumer.
+    member: Option<(Vec<u8>, Vec<u8>)>,
+    no_ack: bool,
+    keys: Vec<Vec<u8>>,
+    ids: Vec<Vec<u8>>,
+}
+
+impl Request {
+    fn parse(mut args: Args, reading: Reading, now_ms: u64) -> Result<Request> {
+        let only_in_group = |option: &str| match reading {
+            Reading::InGroup => Ok(()),
+            Reading::Alone => Err(Error::new(format!(
+                "ERR The {option} option is only supported by XREADGROUP. You called XREAD instead."
+            ))),
+        };
+        let mut request = Request::default();
+        loop {
+            match (&args.keyword().ok_or(Error::SYNTAX)?[..], args.len()) {
+                (b"COUNT", 1..) => request.count = args.option()?,
+                (b"BLOCK", 1..) => request.timeout_ms = Some(parse_timeout(&args.take()?, now_ms)?),
+                (b"GROUP", 2..) => request.member = Some(only_in_group("GROUP").and_then(|()| args.option())?),
+                (b"NOACK", _) => request.no_ack = only_in_group("NOACK").map(|()| true)?,
+                (b"STREAMS", 1..) => break,
+                _ => return Err(Error::SYNTAX),
+            }
+        }
+        if args.len() % 2 == 1 {
+            let (name, id) = if reading == Reading::Alone { ("xread", '$') } else { ("xreadgroup", '>') };
+            return Err(Error::new(format!(
+                "ERR Unbalanced '{name}' list of streams: for each stream key an ID or '{id}' must be specified."
+            )));
+        }
+        request.keys = args.option()?;
+        request.ids = request.keys.split_off(request.keys.len() / 2);
+        Ok(request)
+    }
+}
+
+fn parse_timeout(text: &[u8], now_ms: u64) -> Result<u64> {
+    let timeout_ms = crate::numbers::integer(text).map_err(|_| "ERR timeout is not an integer or out of range")?;
+    if timeout_ms.checked_add_unsigned(now_ms).is_none() {
+        return Err("ERR timeout is out of range".into());
+    }
+    u64::try_from(timeout_ms).map_err(|_| "ERR timeout is negative".into())
+}
+
+/// The streams that have something for the reply.
+struct Found {
+    streams: usize,
+    body: Output,
+}
+
+impl Found {
+    /// Begins a stream, whose array of entries must follow.
+    fn stream(&mut self, key: &[u8]) -> &mut Output {
+        self.streams += 1;
+        if self.body.is_resp2() {
+            self.body.array(2);
+        }
+        self.body.bulk(key)
+    }
+
+    fn reply(self, view: View<'_>) -> Output {
+        let mut out = Output::new(&view);
+        match self.streams {
+            0 => out.nil_array(),
+            streams if out.is_resp2() => out.array(streams),
+            streams => out.map(streams),
+        }
+        .value(self.body)
+        .done()
+    }
+}
+
+/// XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...] -- the entries of each
+/// stream after its id; $ is the last one. With BLOCK, waits for an entry: forever if that is 0.
+#[command(read, waits)]
+fn xread(store: &View, rest: Rest<3>) -> Result<Output> {
+    let request = Request::parse(rest.0, Reading::Alone, store.now_ms())?;
+    let (mut found, mut ids) = (Found { streams: 0, body: Output::new(store) }, Vec::new());
+    for (key, id) in request.keys.iter().zip(&request.ids) {
+        let stream = match keyspace::read::<Stream>(*store, key) {
+            Err(_) if store.context().has_waited => None,
+            stream => stream?,
+        };
+        let id = match &id[..] {
+            b"$" => stream.as_ref().map_or(Id::MIN, |(stream, _)| stream.last_id),
+            b">" => {
+                return Err(Error::constant(
+                    "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> \
+                     option.",
+                ));
+            }
+            id => Id::parse(id)?,
+        };
+        ids.push(id);
+        if let Some((stream, parts)) = stream {
+            let ranks = stream.ranks_after(parts, id, limit_of(request.count));
+            if !ranks.is_empty() {
+                stream.reply(found.stream(key), parts, ranks, End::Front);
+            }
+        }
+    }
+    if let Some(timeout_ms) = request.timeout_ms.filter(|_| found.streams == 0) {
+        let options = format!("XREAD COUNT {} BLOCK {timeout_ms} STREAMS", request.count);
+        let mut retry: Vec<Vec<u8>> = options.split(' ').map(Vec::from).collect();
+        retry.extend_from_slice(&request.keys);
+        retry.extend(ids.iter().map(|id| id.to_string().into_bytes()));
+        wait(*store, Wait::on(request.keys, timeout_ms).class("stream").retry(retry))?;
+    }
+    Ok(found.reply(*store))
+}
+
+/// XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...]
+/// id [id ...] -- with the id >, delivers entries that no consumer of the group has got, which are
+/// pending until XACK. With another id, delivers the consumer's pending entries after it again.
+#[command(write, waits)]
+fn xreadgroup(store: &mut Store, rest: Rest<6>) -> Result<Output> {
+    let now_ms = store.now_ms();
+    let request = Request::parse(rest.0, Reading::InGroup, now_ms)?;
+    let (group_name, name) = request.member.as_ref().ok_or("ERR Missing GROUP option for XREADGROUP")?;
+    Consumer::check_name(name)?;
+    let mut database = Database::open(store);
+    let open_group = |database: &mut Database<'_, '_>, key| {
+        let open = database.collection::<Stream>(key)?;
+        let (stream, parts) = open.read(database);
+        let missing = || no_key_or_group(key, group_name, " in XREADGROUP with GROUP option");
+        let group = stream.group(parts, group_name).ok_or_else(missing)?;
+        Ok::<_, Error>((open, group))
+    };
+    // The first stream stays open. The others may be the same one, so they are opened again.
+    let (mut first, mut ids) = (None, Vec::new());
+    for (key, id) in request.keys.iter().zip(&request.ids) {
+        first.get_or_insert(open_group(&mut database, key)?);
+        ids.push(match &id[..] {
+            b">" => Id::MAX,
+            b"$" => {
+                return Err(Error::constant(
+                    "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this \
+                     consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just \
+                     return an empty result set.",
+                ));
+            }
+            id => Id::parse(id)?,
+        });
+    }
+    let mut found = Found { streams: 0, body: Output::new(&database) };
+    for (key, id) in request.keys.iter().zip(ids) {
+        let (mut open, mut group) = first.take().map_or_else(|| open_group(&mut database, key), Ok)?;
+        let (stream, mut parts) = open.edit(&mut database);
+        let (mut consumer, is_new) = group.meet(&mut parts, name, now_ms);
+        let mut delivery = Delivery { stream, parts: parts.read(), request: &request, changes: Changes::default() };
+        match id.next() {
+            Some(start) => delivery.again(found.stream(key), &group, &consumer, start),
+            None => delivery.first_time(&mut found, key, &mut group, &mut consumer),
+        }
+        let changes = delivery.changes;
+        group.save(&mut parts, Some(consumer), changes);
+        database.save_silently(&mut open);
+        if is_new {
+            database.notify("xgroup-createconsumer", key);
+        }
+    }
+    if let Some(timeout_ms) = request.timeout_ms.filter(|_| found.streams == 0) {
+        let short_name = &group_name[..group_name.len().min(CLASS_NAME_BYTES_MAX)];
+        let class = [b"group ", short_name, &stable_hash(group_name).to_be_bytes()].concat();
+        wait(database.view(), Wait::on(&request.keys, timeout_ms).class(class))?;
+    }
+    Ok(found.reply(database.view()))
+}
+
+/// Delivers entries of one stream to a consumer that has just been seen.
+struct Delivery<'a> {
+    stream: &'a Stream,
+    parts: Parts<'a>,
+    request: &'a Request,
+    changes: Changes,
+}
+
+impl Delivery<'_> {
+    fn first_time(&mut self, found: &mut Found, key: &[u8], group: &mut Group, consumer: &mut Consumer) {
+        let Delivery { stream, parts, .. } = *self;
+        let ranks = stream.ranks_after(parts, group.last_id, limit_of(self.request.count));
+        if ranks.is_empty() {
+            return;
+        }
+        let ids = stream.reply(found.stream(key), parts, ranks, End::Front);
+        for &id in &ids {
+            let counted = group.entries_read.filter(|_| !stream.has_gap_from(id));
+            group.entries_read = counted.map_or_else(|| stream.added_until(id), |read| Some(read + 1));
+            group.last_id = id;
+        }
+        if self.request.no_ack {
+            return;
+        }
+        consumer.active_ms = Some(consumer.seen_ms);
+        let new = Pending { consumer: consumer.part, delivered_ms: consumer.seen_ms, deliveries: 1 };
+        // XGROUP SETID and XCLAIM can make entries pending that the group has yet to deliver.
+        for (id, old) in group.pending_in(parts, None, ids[0]..=group.last_id) {
+            self.changes.set(id, Some(old), Some(old));
+        }
+        ids.into_iter().for_each(|id| self.changes.set(id, None, Some(new)));
+    }
+
+    fn again(&mut self, out: &mut Output, group: &Group, consumer: &Consumer, start: Id) {
+        let later = consumer.pending.len() - consumer.pending.rank(&self.parts, &start.key());
+        let count = later.min(limit_of(self.request.count)) as usize;
+        out.array(count);
+        for (id, old) in group.pending_in(self.parts, Some(consumer), start..=Id::MAX).take(count) {
+            let Some(fields) = self.stream.fields(self.parts, id) else {
+                out.array(2).value(id).nil();
+                continue;
+            };
+            reply_entry(out, id, &fields);
+            let new = Pending { delivered_ms: consumer.seen_ms, deliveries: old.deliveries + 1, ..old };
+            self.changes.set(id, Some(old), Some(new));
+        }
+    }
+}
