@@ -1,0 +1,208 @@
+//! Runs the commands that a script calls.
+//!
+//! Most are commands of the engine. A few others normally belong to the node, which a script can't
+//! reach, so they are answered here.
+
+use outboard_sdk::reply::encode;
+use outboard_sdk::{Command, Context, Error, HostTables, Moment, Protocol, Random, SimpleString, Store, View};
+
+use crate::keyspace::DATABASES;
+use crate::numbers::integer;
+
+/// The version of Redis that scripts see.
+pub(super) const REDIS_VERSION: &str = "7.2.4";
+pub(super) const REDIS_VERSION_NUMBER: u32 = 0x07_02_04;
+
+/// Commands that exist, but not for scripts.
+const FORBIDDEN: &str = "ACL ASKING AUTH BGREWRITEAOF BGSAVE CLIENT CLUSTER COMMAND CONFIG DEBUG DISCARD EVAL EVALSHA \
+    EVALSHA_RO EVAL_RO EXEC FAILOVER FCALL FCALL_RO FUNCTION HELLO LASTSAVE LATENCY MODULE MONITOR MULTI PSUBSCRIBE \
+    PSYNC PUBSUB PUNSUBSCRIBE QUIT READONLY READWRITE REPLCONF REPLICAOF RESET ROLE SAVE SCRIPT SHUTDOWN SLAVEOF \
+    SLOWLOG SPUBLISH SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE SYNC UNSUBSCRIBE UNWATCH WAITAOF WATCH";
+
+/// Why a call has failed.
+pub(super) enum Failure {
+    /// The command has not run.
+    Refused(&'static str),
+    /// The command has replied with an error.
+    Replied(Error),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        Failure::Replied(error)
+    }
+}
+
+const UNKNOWN: Failure = Failure::Refused("Unknown Redis command called from script");
+const WRONG_COUNT: Failure = Failure::Refused("Wrong number of args calling Redis command from script");
+const NOT_ALLOWED: Failure = Failure::Refused("This Redis command is not allowed from script");
+const READ_ONLY: Failure = Failure::Refused("Write commands are not allowed from read-only scripts.");
+
+/// The client that a script acts as.
+pub(super) struct Caller {
+    moment: Moment,
+    context: Context,
+    seeds: Random,
+    may_write: bool,
+    has_written: bool,
+}
+
+impl Caller {
+    pub(super) fn new(store: &View, may_write: bool) -> Caller {
+        let mut context = store.context();
+        (context.protocol, context.may_wait, context.has_waited) = (Protocol::Resp2, false, false);
+        Caller { moment: store.moment(), context, seeds: store.random(), may_write, has_written: false }
+    }
+
+    pub(super) fn protocol(&self) -> Protocol {
+        self.context.protocol
+    }
+
+    pub(super) fn set_protocol(&mut self, protocol: Protocol) {
+        self.context.protocol = protocol;
+    }
+
+    /// Whether the script has called a command that may write.
+    pub(super) fn has_written(&self) -> bool {
+        self.has_written
+    }
+
+    pub(super) fn next_seed(&mut self) -> u64 {
+        self.seeds.next_u64()
+    }
+
+    /// Runs a command, which has at least its name. The reply has the types of RESP3.
+    pub(super) fn call(&mut self, mut words: Vec<Vec<u8>>) -> Result<Vec<u8>, Failure> {
+        let command = match outboard_sdk::find_command(crate::COMMANDS, &words) {
+            Ok(command) => command,
+            Err(error) => return self.call_other(&words, error),
+        };
+        match command.name.as_bytes() {
+            [b'E', b'V', b'A', b'L', ..] | [b'S', b'C', b'R', b'I', b'P', b'T', ..] => return Err(NOT_ALLOWED),
+            name if name.starts_with(b"HOUSEKEEPING") => return Err(NOT_ALLOWED),
+            _ if command.writes() && !self.may_write => return Err(READ_ONLY),
+            b"XREAD" | b"XREADGROUP" => refuse_block(command, &words)?,
+            b"SORT" | b"SORT_RO" => self.order_set(&mut words)?,
+            _ => {}
+        }
+        let moment = Moment { seed: self.next_seed(), ..self.moment };
+        if command.writes() {
+            self.has_written = true;
+            Ok(command.apply(&mut Store::new(&mut HostTables, moment).with_context(self.context), words)?)
+        } else {
+            Ok(command.query(&View::new(&HostTables, moment).with_context(self.context), words)?)
+        }
+    }
+
+    /// Answers words for which the engine has the error `not_found`.
+    fn call_other(&mut self, words: &[Vec<u8>], not_found: Error) -> Result<Vec<u8>, Failure> {
+        let name = words[0].to_ascii_uppercase();
+        Ok(match (&name[..], &words[1..]) {
+            (b"PUBLISH", [_, _]) if !self.may_write => return Err(READ_ONLY),
+            (b"PUBLISH", [channel, text]) => {
+                self.has_written = true;
+                Store::new(&mut HostTables, self.moment).publish(channel, text);
+                encode(&0)
+            }
+            (b"TIME", []) => {
+                let now_ms = self.moment.time_ms;
+                encode(&[(now_ms / 1000).to_string(), (now_ms % 1000 * 1000).to_string()])
+            }
+            (b"SELECT", [database]) => {
+                let database = u32::try_from(integer(database)?).ok().filter(|database| *database < DATABASES);
+                self.context.database = database.ok_or(Error::constant("ERR DB index is out of range"))?;
+                encode(&())
+            }
+            (b"PING", []) => encode(&SimpleString("PONG")),
+            (b"PING" | b"ECHO", [text]) => encode(text),
+            (b"PING", _) => return Err(Error::wrong_count("ping").into()),
+            (b"WAIT", [replicas, timeout]) => integer(replicas).and(integer(timeout)).map(|_| encode(&0))?,
+            (b"INFO", sections) => info(sections),
+            _ if is_answered_here(&name) => return Err(WRONG_COUNT),
+            _ if is_forbidden(&name) => return Err(NOT_ALLOWED),
+            _ => {
+                return Err(match named(words).map(|command| command.arguments) {
+                    None => UNKNOWN,
+                    // In Redis, a command with optional arguments checks their maximum itself.
+                    Some(spec) if spec.max != Some(spec.min) && words.len() > spec.min as usize => not_found.into(),
+                    Some(_) => WRONG_COUNT,
+                });
+            }
+        })
+    }
+
+    /// In a script, Redis orders a set alphabetically if BY asks for no order.
+    fn order_set(&mut self, words: &mut Vec<Vec<u8>>) -> Result<(), Failure> {
+        let (mut at, mut patterns) = (2, Vec::new());
+        while at + 1 < words.len() {
+            let option = words[at].to_ascii_uppercase();
+            patterns.extend((option == b"BY").then_some(at + 1));
+            at += match &option[..] {
+                b"LIMIT" => 3,
+                b"BY" | b"GET" | b"STORE" => 2,
+                _ => 1,
+            };
+        }
+        if patterns.iter().any(|at| !words[*at].contains(&b'*'))
+            && self.call(vec![b"TYPE".to_vec(), words[1].clone()])? == b"+set\r\n"
+        {
+            for at in patterns.into_iter().rev() {
+                words.splice(at - 1..=at, [b"ALPHA".to_vec()]);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether these words name a command, whatever their number.
+pub(super) fn exists(words: &[Vec<u8>]) -> bool {
+    let name = words[0].to_ascii_uppercase();
+    named(words).is_some() || is_answered_here(&name) || is_forbidden(&name)
+}
+
+fn is_answered_here(name: &[u8]) -> bool {
+    matches!(name, b"PUBLISH" | b"TIME" | b"SELECT" | b"PING" | b"ECHO" | b"WAIT" | b"INFO")
+}
+
+fn is_forbidden(name: &[u8]) -> bool {
+    FORBIDDEN.split(' ').any(|forbidden| forbidden.as_bytes() == name)
+}
+
+/// The engine's command with this name. Without a second word, any of its subcommands.
+fn named(words: &[Vec<u8>]) -> Option<&'static Command> {
+    crate::COMMANDS.iter().find(|command| {
+        command.name.split('|').zip(words).all(|(part, word)| word.eq_ignore_ascii_case(part.as_bytes()))
+    })
+}
+
+fn refuse_block(command: &Command, words: &[Vec<u8>]) -> Result<(), Error> {
+    let mut at = 1;
+    while at + 1 < words.len() {
+        at += match &words[at].to_ascii_uppercase()[..] {
+            b"GROUP" => 3,
+            b"COUNT" => 2,
+            b"NOACK" => 1,
+            b"BLOCK" => {
+                let name = command.name.to_ascii_lowercase();
+                return Err(format!("ERR {name} command is not allowed with BLOCK option from scripts").into());
+            }
+            _ => break,
+        };
+    }
+    Ok(())
+}
+
+/// The part of INFO that is the same on every node.
+fn info(sections: &[Vec<u8>]) -> Vec<u8> {
+    let server = format!("redis_version:{REDIS_VERSION}\r\nredis_mode:standalone");
+    let is_named = |name: &str| sections.iter().any(|section| section.eq_ignore_ascii_case(name.as_bytes()));
+    let shows_all = sections.is_empty() || ["all", "default", "everything"].into_iter().any(is_named);
+    let mut shown = Vec::new();
+    for (name, lines) in [("Server", server.as_str()), ("Replication", "role:master")] {
+        if shows_all || is_named(name) {
+            shown.push(format!("# {name}\r\n{lines}\r\n"));
+        }
+    }
+    let text = shown.join("\r\n");
+    format!("={}\r\ntxt:{text}\r\n", text.len() + 4).into_bytes()
+}

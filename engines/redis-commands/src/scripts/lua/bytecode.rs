@@ -1,0 +1,145 @@
+//! The stored form of a compiled script.
+//!
+//! Every call loads it, so it is made for that: unlike in Lua's own format, each string appears
+//! once, and goes into the interpreter without a copy in between.
+//!
+//! The bytecode is a list of strings and then the main function. A function has its two line
+//! numbers, four bytes of counts and flags, and lists of its instructions, their lines, its
+//! constants, functions, local variables and upvalues. A list begins with its length. Instructions
+//! and their lines have 4 bytes, doubles 8, all little-endian; `codec.rs` encodes the rest.
+
+use outboard_sdk::Map;
+use rilua::vm::closure::{Closure, LuaClosure};
+use rilua::vm::proto::{LocalVar, Proto, ProtoRef};
+
+use super::api::{Api, Lua, Val};
+use crate::codec::{Reader, put_bytes, put_number};
+
+/// Changes with the format, with the version of rilua, and with what `source.rs` makes of a script.
+/// It is never 0.
+pub(in crate::scripts) const BYTECODE_VERSION: u8 = 1;
+
+// The first number of a constant.
+const NIL: u64 = 0;
+const FALSE: u64 = 1;
+const TRUE: u64 = 2;
+const DOUBLE: u64 = 3;
+const FIRST_STRING: u64 = 4;
+
+pub(super) fn encode(main: &Proto) -> Vec<u8> {
+    let mut encoder = Encoder::default();
+    encoder.function(main);
+    let mut bytecode = Vec::new();
+    put_number(&mut bytecode, encoder.numbers.len() as u64);
+    [bytecode, encoder.strings, encoder.functions].concat()
+}
+
+#[derive(Default)]
+struct Encoder<'a> {
+    /// The position of each string in the list.
+    numbers: Map<&'a [u8], u64>,
+    strings: Vec<u8>,
+    functions: Vec<u8>,
+}
+
+impl<'a> Encoder<'a> {
+    fn function(&mut self, proto: &'a Proto) {
+        self.number(proto.line_defined);
+        self.number(proto.last_line_defined);
+        self.functions.extend([proto.num_upvalues, proto.num_params, proto.is_vararg, proto.max_stack_size]);
+        for words in [&proto.code, &proto.line_info] {
+            self.number(words.len() as u32);
+            self.functions.extend(words.iter().flat_map(|word| word.to_le_bytes()));
+        }
+        // The compiler leaves nil in the place of a string.
+        let mut kinds: Vec<u64> = proto.constants.iter().map(|constant| kind(*constant)).collect();
+        for (at, string) in &proto.string_pool {
+            let next = self.numbers.len() as u64;
+            let number = *self.numbers.entry(string).or_insert(next);
+            if number == next {
+                put_bytes(&mut self.strings, string);
+            }
+            kinds[*at as usize] = FIRST_STRING + number;
+        }
+        self.number(kinds.len() as u32);
+        for (kind, constant) in kinds.into_iter().zip(&proto.constants) {
+            put_number(&mut self.functions, kind);
+            self.functions.extend(constant.as_number().into_iter().flat_map(f64::to_le_bytes));
+        }
+        self.number(proto.protos.len() as u32);
+        proto.protos.iter().for_each(|inner| self.function(inner));
+        self.number(proto.local_vars.len() as u32);
+        for local in &proto.local_vars {
+            put_bytes(&mut self.functions, local.name.as_bytes());
+            self.number(local.start_pc);
+            self.number(local.end_pc);
+        }
+        self.number(proto.upvalue_names.len() as u32);
+        proto.upvalue_names.iter().for_each(|name| put_bytes(&mut self.functions, name.as_bytes()));
+    }
+
+    fn number(&mut self, number: u32) {
+        put_number(&mut self.functions, number.into());
+    }
+}
+
+fn kind(constant: Val) -> u64 {
+    match (constant.as_bool(), constant.as_number()) {
+        (Some(false), _) => FALSE,
+        (Some(true), _) => TRUE,
+        (None, Some(_)) => DOUBLE,
+        (None, None) => NIL,
+    }
+}
+
+/// Returns the main function of bytecode from [`encode`].
+pub(super) fn load(lua: &mut Lua, bytecode: &[u8], chunk_name: &str) -> Val {
+    let reader = &mut Reader(bytecode);
+    let strings = list(reader, |reader| lua.string(reader.bytes()));
+    let main = LuaClosure::new(function(reader, &strings, chunk_name), lua.global);
+    Val::Function(lua.gc.alloc_closure(Closure::Lua(main)))
+}
+
+fn function(reader: &mut Reader, strings: &[Val], chunk_name: &str) -> ProtoRef {
+    let (line_defined, last_line_defined) = (reader.number() as u32, reader.number() as u32);
+    let [num_upvalues, num_params, is_vararg, max_stack_size] = reader.array();
+    ProtoRef::new(Proto {
+        code: words(reader),
+        line_info: words(reader),
+        constants: list(reader, |reader| match reader.number() {
+            NIL => Val::Nil,
+            FALSE => Val::Bool(false),
+            TRUE => Val::Bool(true),
+            DOUBLE => Val::Num(f64::from_le_bytes(reader.array())),
+            string => strings[(string - FIRST_STRING) as usize],
+        }),
+        protos: list(reader, |reader| function(reader, strings, chunk_name)),
+        local_vars: list(reader, |reader| LocalVar {
+            name: name(reader),
+            start_pc: reader.number() as u32,
+            end_pc: reader.number() as u32,
+        }),
+        upvalue_names: list(reader, name),
+        source: chunk_name.to_owned(),
+        line_defined,
+        last_line_defined,
+        num_upvalues,
+        num_params,
+        is_vararg,
+        max_stack_size,
+        string_pool: Vec::new(),
+    })
+}
+
+fn list<T>(reader: &mut Reader, mut element: impl FnMut(&mut Reader) -> T) -> Vec<T> {
+    (0..reader.number() as usize).map(|_| element(reader)).collect()
+}
+
+fn words(reader: &mut Reader) -> Vec<u32> {
+    let count = reader.number() as usize;
+    reader.take(4 * count).as_chunks().0.iter().map(|word| u32::from_le_bytes(*word)).collect()
+}
+
+fn name(reader: &mut Reader) -> String {
+    String::from_utf8(reader.bytes().to_vec()).expect("names are ASCII")
+}

@@ -1,0 +1,189 @@
+//! The library `redis`.
+
+use outboard_sdk::Protocol;
+use outboard_sdk::log::{self, Level};
+
+use super::api::{Api, Lua, LuaError, Outcome, Slot, Val, until_zero};
+use super::library::Member::{Function, Number, Text};
+use super::library::Members;
+use super::{numbers, replies};
+use crate::numbers::format_double;
+use crate::scripts::Sha;
+use crate::scripts::caller::{self, Caller, Failure};
+
+pub(super) const LIBRARY: Members = &[
+    ("call", Function(call)),
+    ("pcall", Function(protected_call)),
+    ("error_reply", Function(error_reply)),
+    ("status_reply", Function(status_reply)),
+    ("sha1hex", Function(sha1_hex)),
+    ("log", Function(write_log)),
+    ("setresp", Function(set_resp)),
+    ("set_repl", Function(set_repl)),
+    ("replicate_commands", Function(|lua| lua.give(Val::Bool(true)))),
+    ("acl_check_cmd", Function(acl_check_cmd)),
+    ("breakpoint", Function(|lua| lua.give(Val::Bool(false)))),
+    ("debug", Function(|_| Ok(0))),
+    ("LOG_DEBUG", Number(0.0)),
+    ("LOG_VERBOSE", Number(1.0)),
+    ("LOG_NOTICE", Number(2.0)),
+    ("LOG_WARNING", Number(3.0)),
+    ("REPL_NONE", Number(0.0)),
+    ("REPL_AOF", Number(1.0)),
+    ("REPL_SLAVE", Number(2.0)),
+    ("REPL_REPLICA", Number(2.0)),
+    ("REPL_ALL", Number(3.0)),
+    ("REDIS_VERSION", Text(caller::REDIS_VERSION)),
+    ("REDIS_VERSION_NUM", Number(caller::REDIS_VERSION_NUMBER as f64)),
+];
+
+pub(super) fn caller(lua: &mut Lua) -> &mut Caller {
+    lua.kept(Slot::Caller).expect("a script has a caller")
+}
+
+fn call(lua: &mut Lua) -> Outcome {
+    lua.gc_check()?;
+    match run_command(lua) {
+        Ok(reply) => lua.give(reply),
+        Err(error) => Err(lua.raise(error)),
+    }
+}
+
+fn protected_call(lua: &mut Lua) -> Outcome {
+    lua.gc_check()?;
+    let (Ok(reply) | Err(reply)) = run_command(lua);
+    lua.give(reply)
+}
+
+/// Runs the command in the arguments. Returns its reply, or a table with its error.
+fn run_command(lua: &mut Lua) -> Result<Val, Val> {
+    let words = words(lua).map_err(|problem| error_table(lua, problem))?;
+    match caller(lua).call(words) {
+        Ok(reply) => {
+            let protocol = caller(lua).protocol();
+            let value = replies::to_value(lua, &mut &reply[..], protocol);
+            if reply[0] == b'-' { Err(value) } else { Ok(value) }
+        }
+        Err(Failure::Refused(problem)) => Err(replies::command_error(lua, format!("ERR {problem}").as_bytes())),
+        Err(Failure::Replied(error)) => Err(replies::command_error(lua, error.text().as_bytes())),
+    }
+}
+
+fn words(lua: &Lua) -> Result<Vec<Vec<u8>>, &'static str> {
+    if lua.argument_count() == 0 {
+        return Err("Please specify at least one argument for this redis lib call");
+    }
+    let mut words = Vec::with_capacity(lua.argument_count());
+    for value in &lua.stack[lua.base..lua.top] {
+        words.push(match value.as_number() {
+            Some(number) => number_word(number).into_bytes(),
+            None => lua.bytes(*value).ok_or("Lua redis lib command arguments must be strings or integers")?.to_vec(),
+        });
+    }
+    Ok(words)
+}
+
+/// Unlike `tostring`, this keeps all digits.
+fn number_word(number: f64) -> String {
+    match numbers::exact(number) {
+        Some(integer) if integer.unsigned_abs() <= 1 << 62 => integer.to_string(),
+        _ if number.is_nan() => "-nan".to_owned(),
+        _ => format_double(number),
+    }
+}
+
+fn error_table(lua: &mut Lua, problem: &str) -> Val {
+    let text = lua.string(format!("ERR {problem}").as_bytes());
+    Val::Table(lua.record("err", text))
+}
+
+fn refuse(lua: &mut Lua, problem: &str) -> LuaError {
+    let error = error_table(lua, problem);
+    lua.raise(error)
+}
+
+/// Returns a table whose only field is made from the only argument, a string.
+fn give_reply(lua: &mut Lua, field: &str, convert: fn(&[u8]) -> Vec<u8>) -> Outcome {
+    let table = match lua.bytes(lua.argument(1)).filter(|_| lua.argument_count() == 1).map(convert) {
+        Some(text) => {
+            let text = lua.string(&text);
+            Val::Table(lua.record(field, text))
+        }
+        None => error_table(lua, "wrong number or type of arguments"),
+    };
+    lua.give(table)
+}
+
+fn status_reply(lua: &mut Lua) -> Outcome {
+    give_reply(lua, "ok", <[u8]>::to_vec)
+}
+
+/// The first word of the text is the error's code. A single word gets the code `ERR`.
+fn error_reply(lua: &mut Lua) -> Outcome {
+    give_reply(lua, "err", |text| {
+        let text = until_zero(text.strip_prefix(b"-").unwrap_or(text));
+        let (code, mut message) = match text.iter().position(|byte| *byte == b' ') {
+            Some(space) => (&text[..space], &text[space + 1..]),
+            None => (&b"ERR"[..], text),
+        };
+        while let [b'\r' | b'\n', rest @ ..] | [rest @ .., b'\r' | b'\n'] = message {
+            message = rest;
+        }
+        [code, b" ", message].concat()
+    })
+}
+
+fn sha1_hex(lua: &mut Lua) -> Outcome {
+    if lua.argument_count() != 1 {
+        return Err(refuse(lua, "wrong number of arguments"));
+    }
+    let sha = Sha::of(&lua.text(lua.argument(1)).unwrap_or_default());
+    lua.give_string(&sha.0)
+}
+
+fn write_log(lua: &mut Lua) -> Outcome {
+    let level = match lua.number(lua.argument(1)).map(numbers::truncate) {
+        _ if lua.argument_count() < 2 => return Err(refuse(lua, "redis.log() requires two arguments or more.")),
+        None => return Err(refuse(lua, "First argument must be a number (log level).")),
+        Some(level @ 0..=3) => [Level::Trace, Level::Debug, Level::Info, Level::Warn][level as usize],
+        Some(_) => return Err(refuse(lua, "Invalid debug level.")),
+    };
+    let parts: Vec<_> = (2..=lua.argument_count()).filter_map(|n| lua.text(lua.argument(n))).collect();
+    log::write(level, &String::from_utf8_lossy(&parts.join(&b' ')));
+    Ok(0)
+}
+
+/// The only argument as an integer, or 0 if it is no number.
+fn only_integer(lua: &mut Lua, function: &str) -> Outcome<i64> {
+    if lua.argument_count() != 1 {
+        return Err(refuse(lua, &format!("redis.{function}() requires one argument.")));
+    }
+    Ok(lua.number(lua.argument(1)).map_or(0, numbers::truncate))
+}
+
+fn set_resp(lua: &mut Lua) -> Outcome {
+    let protocol = match only_integer(lua, "setresp")? {
+        2 => Protocol::Resp2,
+        3 => Protocol::Resp3,
+        _ => return Err(refuse(lua, "RESP version must be 2 or 3.")),
+    };
+    caller(lua).set_protocol(protocol);
+    Ok(0)
+}
+
+/// Has no effect: every node has every write.
+fn set_repl(lua: &mut Lua) -> Outcome {
+    match only_integer(lua, "set_repl")? {
+        0..=3 => Ok(0),
+        _ => Err(refuse(lua, "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.")),
+    }
+}
+
+/// True for every command, because the engine does not know the user.
+fn acl_check_cmd(lua: &mut Lua) -> Outcome {
+    let words = words(lua).map_err(|problem| refuse(lua, problem))?;
+    if !caller::exists(&words) {
+        return Err(refuse(lua, "Invalid command passed to redis.acl_check_cmd()"));
+    }
+    lua.give(Val::Bool(true))
+}

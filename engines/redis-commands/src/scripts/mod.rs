@@ -1,0 +1,188 @@
+//! Lua scripts.
+//!
+//! Every call gets a new interpreter, and loads the script's bytecode from a table. Nothing stays
+//! in memory, so a script can't behave differently on two nodes.
+//!
+//! - `catalog` stores the scripts.
+//! - `caller` runs the commands that a script calls.
+//! - `lua` is the interpreter with its libraries. No other module knows which interpreter it is.
+
+mod caller;
+mod catalog;
+mod lua;
+mod shebang;
+
+use outboard_sdk::reply::{Encoded, KeptError, encode};
+use outboard_sdk::{Command, Error, OneOrMore, ReadAccess, Result, SimpleString, Store, Value, View};
+use outboard_sdk::{command, commands};
+
+use crate::numbers::integer;
+use caller::Caller;
+use catalog::{Origin, Script};
+use lua::Ending;
+use shebang::Access;
+
+pub(crate) const COMMANDS: &[Command] = commands![
+    evalsha,
+    eval,
+    evalsha_ro,
+    eval_ro,
+    script_load,
+    script_exists,
+    script_flush,
+    script_kill,
+    script_debug,
+    script_help,
+];
+
+const NO_SCRIPT: Error = Error::constant("NOSCRIPT No matching script. Please use EVAL.");
+
+/// The SHA-1 of a script's source, in lowercase hexadecimal digits.
+#[derive(Copy, Clone)]
+struct Sha([u8; 40]);
+
+impl Sha {
+    fn of(source: &[u8]) -> Sha {
+        let digest = sha1_smol::Sha1::from(source).digest().bytes();
+        let digit = |at: usize| digest[at / 2] >> if at.is_multiple_of(2) { 4 } else { 0 } & 15;
+        Sha(std::array::from_fn(|at| b"0123456789abcdef"[usize::from(digit(at))]))
+    }
+
+    fn parse(text: &[u8]) -> Result<Sha> {
+        let mut digits: [u8; 40] = text.try_into().map_err(|_| NO_SCRIPT)?;
+        digits.make_ascii_lowercase();
+        Ok(Sha(digits))
+    }
+}
+
+/// Divides the words after `numkeys` into keys and arguments.
+fn split<'a>(key_count: &[u8], words: &'a [Value]) -> Result<(&'a [Value], &'a [Value])> {
+    match integer(key_count)? {
+        ..0 => Err("ERR Number of keys can't be negative".into()),
+        count if count > words.len() as i64 => Err("ERR Number of keys can't be greater than number of args".into()),
+        count => Ok(words.split_at(count as usize)),
+    }
+}
+
+/// EVAL script numkeys [key ...] [arg ...] -- runs a Lua script as one transaction, and stores it
+/// for EVALSHA.
+#[command(write)]
+fn eval(store: &mut Store, source: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
+    let (keys, arguments) = split(&key_count, &words)?;
+    let sha = Sha::of(&source);
+    if let Some(script) = catalog::find_and_update(store, sha)? {
+        return reply(store, run(store, &script, keys, arguments));
+    }
+    let script = catalog::add(store, sha, &source, Origin::Eval)?;
+    match run(store, &script, keys, arguments) {
+        // The script itself is the only write, and clients expect EVALSHA to know it from now on.
+        Ending::Failed { error, has_written: false } => Ok(Encoded(encode(&KeptError(error)))),
+        ending @ (Ending::Failed { .. } | Ending::Returned(_)) => reply(store, ending),
+    }
+}
+
+/// EVALSHA sha1 numkeys [key ...] [arg ...] -- runs a stored script as one transaction.
+#[command(write)]
+fn evalsha(store: &mut Store, sha: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
+    let sha = Sha::parse(&sha)?;
+    let (keys, arguments) = split(&key_count, &words)?;
+    let script = catalog::find_and_update(store, sha)?.ok_or(NO_SCRIPT)?;
+    reply(store, run(store, &script, keys, arguments))
+}
+
+/// EVAL_RO script numkeys [key ...] [arg ...] -- runs a Lua script that only reads. It does not
+/// store the script.
+#[command(read)]
+fn eval_ro(store: &View, source: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
+    let (keys, arguments) = split(&key_count, &words)?;
+    let sha = Sha::of(&source);
+    let script = match catalog::find(store, sha)? {
+        Some(script) => script,
+        None => Script::compile(sha, &source, Origin::Eval)?,
+    };
+    query(store, &script, keys, arguments)
+}
+
+/// EVALSHA_RO sha1 numkeys [key ...] [arg ...] -- runs a stored script that only reads.
+#[command(read)]
+fn evalsha_ro(store: &View, sha: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
+    let sha = Sha::parse(&sha)?;
+    let (keys, arguments) = split(&key_count, &words)?;
+    query(store, &catalog::find(store, sha)?.ok_or(NO_SCRIPT)?, keys, arguments)
+}
+
+fn run(store: &Store, script: &Script, keys: &[Value], arguments: &[Value]) -> Ending {
+    let caller = Caller::new(&store.view(), script.access != Access::NoWrites);
+    lua::run(script.sha, script.bytecode(), keys, arguments, caller)
+}
+
+fn reply(store: &Store, ending: Ending) -> Result<Encoded> {
+    match ending {
+        Ending::Returned(reply) => Ok(Encoded(reply)),
+        Ending::Failed { error, .. } if store.context().keeps_going => Ok(Encoded(encode(&KeptError(error)))),
+        Ending::Failed { error, .. } => Err(error),
+    }
+}
+
+fn query(store: &View, script: &Script, keys: &[Value], arguments: &[Value]) -> Result<Encoded> {
+    if script.access == Access::Writes {
+        return Err("ERR Can not execute a script with write flag using *_ro command.".into());
+    }
+    match lua::run(script.sha, script.bytecode(), keys, arguments, Caller::new(store, false)) {
+        Ending::Returned(reply) => Ok(Encoded(reply)),
+        Ending::Failed { error, .. } => Err(error),
+    }
+}
+
+/// SCRIPT LOAD script -- stores a script until SCRIPT FLUSH, and returns its SHA-1.
+#[command(write, name = "SCRIPT|LOAD")]
+fn script_load(store: &mut Store, source: Value) -> Result<Vec<u8>> {
+    let sha = Sha::of(&source);
+    if catalog::origin(&store.view(), sha) != Some(Origin::Load) {
+        catalog::add(store, sha, &source, Origin::Load)?;
+    }
+    Ok(sha.0.to_vec())
+}
+
+/// SCRIPT EXISTS sha1 [sha1 ...] -- 1 for each script that is stored, 0 for the others.
+#[command(read, name = "SCRIPT|EXISTS")]
+fn script_exists(store: &View, shas: OneOrMore<Value>) -> Result<Vec<i64>> {
+    let exists = |sha: &Value| Sha::parse(sha).is_ok_and(|sha| catalog::origin(store, sha).is_some());
+    Ok(shas.iter().map(|sha| i64::from(exists(sha))).collect())
+}
+
+/// SCRIPT FLUSH [ASYNC | SYNC] -- removes all scripts.
+#[command(write, name = "SCRIPT|FLUSH")]
+fn script_flush(store: &mut Store, options: Vec<Value>) -> Result<()> {
+    match &options[..] {
+        [] => {}
+        [mode] if mode.eq_ignore_ascii_case(b"ASYNC") || mode.eq_ignore_ascii_case(b"SYNC") => {}
+        _ => return Err("ERR SCRIPT FLUSH only support SYNC|ASYNC option".into()),
+    }
+    catalog::clear(store);
+    Ok(())
+}
+
+/// SCRIPT KILL -- always replies NOTBUSY, because a script that runs too long fails by itself.
+#[command(read, name = "SCRIPT|KILL")]
+fn script_kill(_store: &View) -> Result<()> {
+    Err("NOTBUSY No scripts in execution right now.".into())
+}
+
+/// SCRIPT DEBUG NO -- does nothing. There is no debugger for scripts.
+#[command(read, name = "SCRIPT|DEBUG")]
+fn script_debug(_store: &View, mode: Value) -> Result<()> {
+    match &mode.to_ascii_uppercase()[..] {
+        b"NO" => Ok(()),
+        b"YES" | b"SYNC" => Err("ERR Outboard has no debugger for scripts; use redis.log".into()),
+        _ => Err("ERR Use SCRIPT DEBUG YES/SYNC/NO".into()),
+    }
+}
+
+/// SCRIPT HELP -- lists the subcommands of SCRIPT.
+#[command(read, name = "SCRIPT|HELP")]
+fn script_help(_store: &View) -> Result<Vec<SimpleString>> {
+    let subcommands = COMMANDS.iter().filter(|command| command.name.starts_with("SCRIPT|"));
+    let title = "SCRIPT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:";
+    Ok([title].into_iter().chain(subcommands.map(|command| command.summary)).map(SimpleString).collect())
+}
