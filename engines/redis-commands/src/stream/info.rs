@@ -21,11 +21,16 @@ fn existing<'a>(view: View<'a>, key: &[u8]) -> Result<(Stream, Parts<'a>)> {
 
 /// Appends the three fields that tell how far a group has read.
 fn progress(out: &mut Output, stream: &Stream, group: &Group) {
-    let counted = group.entries_read.filter(|_| stream.added > 0 && !stream.has_gap_from(group.last_id));
-    let read = counted.or_else(|| stream.added_until(group.last_id));
+    let is_before_all = group.last_id < stream.first_id && stream.max_deleted_id < stream.first_id;
+    let lag = if stream.len() == 0 || is_before_all {
+        Some(stream.len())
+    } else {
+        let counted = group.entries_read.filter(|_| !stream.has_gap_from(group.last_id));
+        counted.or_else(|| stream.added_until(group.last_id)).map(|read| stream.added.wrapping_sub(read))
+    };
     out.bulk("last-delivered-id").value(group.last_id);
     out.bulk("entries-read").value(group.entries_read.map(|read| read as i64));
-    out.bulk("lag").value(read.map(|read| stream.added.wrapping_sub(read) as i64));
+    out.bulk("lag").value(lag.map(|lag| lag as i64));
 }
 
 /// XINFO STREAM key [FULL [COUNT count]] -- describes a stream. FULL adds its groups and consumers,

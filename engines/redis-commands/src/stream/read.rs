@@ -214,7 +214,8 @@ impl Delivery<'_> {
         }
         let ids = stream.reply(found.stream(key), parts, ranks, End::Front);
         for &id in &ids {
-            let counted = group.entries_read.filter(|_| !stream.has_gap_from(id));
+            let counted =
+                group.entries_read.filter(|_| group.last_id >= stream.first_id && !stream.has_gap_from(group.last_id));
             group.entries_read = counted.map_or_else(|| stream.added_until(id), |read| Some(read + 1));
             group.last_id = id;
         }
