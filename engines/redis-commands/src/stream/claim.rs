@@ -214,8 +214,8 @@ fn xclaim(store: &mut Store, key: Key, group: Value, consumer: Value, idle: Valu
     Ok(out.array(claim.claimed).value(claim.entries).done())
 }
 
-/// XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID] -- like XCLAIM for up to
-/// 100 or count pending entries from the id start on. Returns the id at which to continue, the
+/// XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID] -- like XCLAIM for up
+/// to 100 or count pending entries from the id start on. Returns the id at which to continue, the
 /// entries, and the ids of those that no longer exist.
 #[command(write)]
 fn xautoclaim(store: &mut Store, key: Key, group: Value, name: Value, idle: Value, rest: Rest<1>) -> Result<Output> {

@@ -100,8 +100,9 @@ impl Found {
     }
 }
 
-/// XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...] -- the entries of each
-/// stream after its id; $ is the last one. With BLOCK, waits for an entry: forever if that is 0.
+/// XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...] -- the entries of
+/// each stream after its id; $ is the last one. With BLOCK, waits for an entry: forever if that is
+/// 0.
 #[command(read, waits)]
 fn xread(store: &View, rest: Rest<3>) -> Result<Output> {
     let request = Request::parse(rest.0, Reading::Alone, store.now_ms())?;

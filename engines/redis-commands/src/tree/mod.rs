@@ -1,9 +1,9 @@
 //! A counted tree: a sequence of elements, each a key and a value of any length.
 //!
 //! It is a B+ tree whose inner pages count the elements below each child. So finding an element by
-//! its key or its rank, inserting and removing cost O(log n). Pages are fetched by their numbers and
-//! nothing is scanned, so a queue does not slow down over the records that it has removed. The root
-//! is part of the tree's owner: a small tree has no records of its own.
+//! its key or its rank, inserting and removing cost O(log n). Pages are fetched by their numbers
+//! and nothing is scanned, so a queue does not slow down over the records that it has removed. The
+//! root is part of the tree's owner: a small tree has no records of its own.
 //!
 //! A tree is either ordered by its keys, which are unique, or all its keys are empty.
 

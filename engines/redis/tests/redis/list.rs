@@ -91,7 +91,7 @@ fn a_client_that_has_waited_skips_keys_of_other_types() {
 fn long_list(len: u32) -> TestEngine {
     let mut engine = engine();
     let words = ["RPUSH".to_owned(), "a".to_owned()].into_iter().chain((0..len).map(|at| format!("job-{at:08}")));
-    engine.call(&words.collect::<Vec<_>>()).unwrap();
+    engine.call(&words.collect::<Vec<_>>()).expect("the command succeeds");
     engine
 }
 
@@ -114,7 +114,7 @@ pub(crate) fn written(engine: &mut TestEngine, line: &str) -> Vec<usize> {
     // With this seed, the command does not sweep.
     let moment = outboard_sdk::Moment { index: 0, time_ms: engine.now_ms(), seed: 1 };
     let words = outboard_sdk::testing::words(line);
-    redis_engine::ENGINE.apply_in(&mut tables, moment, *engine.context_mut(), words).unwrap();
+    redis_engine::ENGINE.apply_in(&mut tables, moment, *engine.context_mut(), words).expect("the command succeeds");
     engine.run(line);
     tables.changes().iter().map(|change| change.after.as_ref().map_or(0, Vec::len)).collect()
 }

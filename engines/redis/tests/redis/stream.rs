@@ -37,7 +37,8 @@ const PATTERNS: &[&str] = &[
     "XACK <key> <group> <id>...",
     "XPENDING <key> <group>",
     "XPENDING <key> <group> [IDLE,<idle>] <range> <count> [<consumer>]",
-    "XCLAIM <key> <group> <consumer> <idle> <id>... [IDLE,5|TIME,-1] [RETRYCOUNT,<-1..5>] [FORCE] [JUSTID] [LASTID,<near>]",
+    "XCLAIM <key> <group> <consumer> <idle> <id>... [IDLE,5|TIME,-1] [RETRYCOUNT,<-1..5>] [FORCE] [JUSTID] \
+     [LASTID,<near>]",
     "XAUTOCLAIM <key> <group> <consumer> <idle> -|<bound> [COUNT,<count>] [JUSTID]",
     "XINFO STREAM,<key>|STREAM,<key>,FULL|STREAM,<key>,FULL,COUNT,<count>",
     "XINFO GROUPS,<key>|GROUPS,<key>|CONSUMERS,<key>,<group>",
@@ -121,7 +122,8 @@ fn wrong_claims_and_the_last_ids_equal_redis() {
         XAUTOCLAIM a g c 0 x; XAUTOCLAIM a g c 0 0 COUNT; XAUTOCLAIM a g c 0 0 COUNT 8000000000000000000
         XPENDING a g -; XPENDING a g IDLE x - +; XPENDING a g IDLE 1 - +; XPENDING a g - + x; XPENDING a g x + 1
         XPENDING a g - + 1 c d; XPENDING a g IDLE 1 - + 1 c d; XREAD NOACK STREAMS a 0; XREAD GROUP g c STREAMS a 0
-        XREADGROUP COUNT 1 NOACK STREAMS a >; XREAD BLOCK 9223372036854775807 STREAMS a 0; XRANGE a (- +; XRANGE a - (0-0
+        XREADGROUP COUNT 1 NOACK STREAMS a >; XREAD BLOCK 9223372036854775807 STREAMS a 0
+        XRANGE a (- +; XRANGE a - (0-0
         XADD a 18446744073709551615-18446744073709551615 f v; XADD a * f v; XREAD STREAMS a 7-1; XGROUP HELP x";
     compare_steps(&lines.split([';', '\n']).map(Step::line).collect::<Vec<_>>());
 }
@@ -166,7 +168,7 @@ fn ids_and_idle_times_follow_the_clock() {
 
 fn wait_of(engine: &mut TestEngine, line: &str) -> Wait {
     assert_eq!(engine.run(line), "(nil)");
-    engine.tables().effects().wait().unwrap().clone()
+    engine.tables().effects().wait().expect("the command waits").clone()
 }
 
 #[test]
