@@ -24,6 +24,7 @@ mod keys;
 mod keyspace;
 mod list;
 mod long_double;
+mod long_string;
 mod numbers;
 mod output;
 mod rest;
