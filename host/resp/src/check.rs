@@ -5,7 +5,7 @@
 //! Some values are refused deliberately: pushes, attributes and streamed values, which are not
 //! valid inside a reply; RESP2's `$-1` and `*-1`, which RESP3 writes as `_`; and an error as the
 //! whole reply, because a client would take it for a rejection and assume that nothing was written.
-//! An error inside an array is allowed.
+//! An error inside an array is allowed. Engines of contract 0.3 may also reply `*-1` and an error.
 
 use crate::DEPTH_MAX;
 use crate::token::{self, Token};
@@ -16,20 +16,31 @@ pub fn is_one_value(bytes: &[u8]) -> bool {
         // A fast path for the most common replies.
         b"+OK\r\n" | b"_\r\n" | b":0\r\n" | b":1\r\n" => true,
         [b'-' | b'!', ..] => false,
-        _ => skip_value(bytes) == Some(&[]),
+        _ => skip_value(bytes, false) == Some(&[]),
+    }
+}
+
+/// Like [`is_one_value`], but also allows the nil array of RESP2, and a simple error as the whole
+/// reply.
+pub fn is_one_reply(bytes: &[u8]) -> bool {
+    match bytes {
+        b"+OK\r\n" | b"_\r\n" | b":0\r\n" | b":1\r\n" => true,
+        [b'!', ..] => false,
+        _ => skip_value(bytes, true) == Some(&[]),
     }
 }
 
 /// Reads one value with all its children and returns the remaining bytes. The numbers of children
 /// that are left to read are kept in a fixed array instead of using recursion, so that an engine
 /// can't overflow the stack of the host.
-fn skip_value(mut rest: &[u8]) -> Option<&[u8]> {
+fn skip_value(mut rest: &[u8], has_nil_arrays: bool) -> Option<&[u8]> {
     let mut open = [0; DEPTH_MAX];
     let mut depth = 0;
     loop {
         let (token, after) = token::next(rest).ok()?;
         rest = after;
         let mut children = match token {
+            Token::Line(b'*', _) if has_nil_arrays => 0,
             Token::Line(kind, text) => is_scalar(kind, text).then_some(0)?,
             Token::Blob(b'=', text) => (text.get(3) == Some(&b':')).then_some(0)?,
             Token::Blob(..) => 0,

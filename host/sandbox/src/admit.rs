@@ -17,8 +17,9 @@ use crate::cache::Cache;
 use crate::compile::{NotCompiled, compile_apart, compile_here};
 use crate::component::{Code, Component, Digest, Manifest};
 use crate::contract::{
-    CommandParams, CommandParamsV1, CommandResults, Contract, ConvertParams, ConvertResults, DescribeParams,
-    DescribeResults, DescribeResultsV1, OpenParams, OpenResults, PACKAGE, RecordsParams, RecordsResults, WitManifest,
+    CommandParams, CommandParamsV1, CommandParamsV2, CommandResults, Contract, ConvertParams, ConvertResults,
+    DescribeParams, DescribeResults, DescribeResultsV1, DescribeResultsV2, OpenParams, OpenResults, PACKAGE,
+    RecordsParams, RecordsResults, WitManifest,
 };
 use crate::host::Host;
 use crate::instance;
@@ -142,9 +143,10 @@ pub enum AdmissionError {
 
 /// The interfaces that an engine of the current contract can import, for messages.
 fn allowed_imports() -> String {
-    let contract = Contract::V0_2;
-    let [one, two, three] = contract.imports().map(|name| contract.interface(name));
-    format!("{one}, {two} and {three}")
+    let contract = Contract::V0_3;
+    let mut names: Vec<String> = contract.imports().iter().map(|name| contract.interface(name)).collect();
+    let last = names.pop().unwrap_or_default();
+    format!("{} and {last}", names.join(", "))
 }
 
 /// Maximum size of a component that the node compiles itself if no other process can do it, in
@@ -235,7 +237,9 @@ fn check(
         query: exported("commands", "query")?,
         conversion: match contract {
             Contract::V0_1 => None,
-            Contract::V0_2 => Some([exported("conversion", "convert")?, exported("conversion", "records")?]),
+            Contract::V0_2 | Contract::V0_3 => {
+                Some([exported("conversion", "convert")?, exported("conversion", "records")?])
+            }
         },
         contract,
         pre,
@@ -282,7 +286,7 @@ fn check_foreign_imports(bytes: &[u8]) -> Result<(), AdmissionError> {
 /// reported for the newest version.
 fn contract(compiled: &component::Component) -> Contract {
     let fits = |contract: &Contract| compiled.get_export_index(None, contract.interface("commands")).is_some();
-    Contract::ALL.into_iter().find(fits).unwrap_or(Contract::V0_2)
+    Contract::ALL.into_iter().find(fits).unwrap_or(Contract::V0_3)
 }
 
 fn check_imports(engine: &Engine, compiled: &component::Component) -> Result<(), AdmissionError> {
@@ -341,7 +345,8 @@ fn describe(code: &Code, limits: &Limits) -> Result<Manifest, AdmissionError> {
     for (export, name) in [(code.apply, "apply"), (code.query, "query")] {
         match code.contract {
             Contract::V0_1 => check_type::<CommandParamsV1<'_>, CommandResults>(&mut store, instance, export, name)?,
-            Contract::V0_2 => check_type::<CommandParams<'_>, CommandResults>(&mut store, instance, export, name)?,
+            Contract::V0_2 => check_type::<CommandParamsV2<'_>, CommandResults>(&mut store, instance, export, name)?,
+            Contract::V0_3 => check_type::<CommandParams<'_>, CommandResults>(&mut store, instance, export, name)?,
         }
     }
     match code.contract {
@@ -349,6 +354,9 @@ fn describe(code: &Code, limits: &Limits) -> Result<Manifest, AdmissionError> {
             check_type::<DescribeParams, DescribeResultsV1>(&mut store, instance, code.describe, "describe")?;
         }
         Contract::V0_2 => {
+            check_type::<DescribeParams, DescribeResultsV2>(&mut store, instance, code.describe, "describe")?;
+        }
+        Contract::V0_3 => {
             check_type::<DescribeParams, DescribeResults>(&mut store, instance, code.describe, "describe")?;
         }
     }
@@ -361,7 +369,7 @@ fn describe(code: &Code, limits: &Limits) -> Result<Manifest, AdmissionError> {
     if first != second {
         return Err(AdmissionError::UnstableManifest);
     }
-    manifest::checked(first).map_err(|detail| AdmissionError::Manifest { detail })
+    manifest::checked(first, code.contract).map_err(|detail| AdmissionError::Manifest { detail })
 }
 
 fn check_type<P: ComponentNamedList + Lower, R: ComponentNamedList + Lift>(
@@ -393,6 +401,12 @@ fn call_describe(
             describe.call(&mut *store, ()).map(|(manifest,)| manifest.into())
         }
         Contract::V0_2 => {
+            let describe = instance
+                .get_typed_func::<DescribeParams, DescribeResultsV2>(&mut *store, code.describe)
+                .expect(checked);
+            describe.call(&mut *store, ()).map(|(manifest,)| manifest.into())
+        }
+        Contract::V0_3 => {
             let describe =
                 instance.get_typed_func::<DescribeParams, DescribeResults>(&mut *store, code.describe).expect(checked);
             describe.call(&mut *store, ()).map(|(manifest,)| manifest)

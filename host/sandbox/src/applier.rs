@@ -30,6 +30,7 @@ use crate::sandbox::Sandbox;
 use crate::spares::{Spare, Spares};
 use bytes::Bytes;
 use outboard_store::{Change, RangeIter, RecordIter, StoreError, Table, Transaction, View};
+use outboard_wire::context::{Context, words};
 use outboard_wire::limits::ENTRY_REPLY_BYTES_MAX;
 use std::sync::Arc;
 
@@ -58,7 +59,7 @@ pub struct Applier {
 pub struct Call<'a> {
     /// Index, timestamp and random seed for the engine.
     pub at: Moment,
-    /// Name of the command, followed by its arguments.
+    /// Name of the command, followed by its arguments. A context word may come first.
     pub command: &'a [&'a [u8]],
 }
 
@@ -117,7 +118,8 @@ impl Applier {
     pub fn apply(&mut self, txn: &mut Transaction, at: Moment, command: &[&[u8]]) -> Result<Outcome, NodeFault> {
         Ok(match self.transaction(txn, &[Call { at, command }])? {
             TransactionOutcome::Done(done) => {
-                Outcome::Reply(done.into_iter().next().expect("one command has one reply").reply)
+                let Done { reply, blocked, .. } = done.into_iter().next().expect("one command has one reply");
+                blocked.map_or(Outcome::Reply(reply), Outcome::Blocked)
             }
             TransactionOutcome::Rejected(_, text) => Outcome::Rejected(text),
             TransactionOutcome::Failed(_, failure) => Outcome::Failed(failure),
@@ -271,8 +273,13 @@ impl Applier {
         let mut reply_bytes = 0;
         let mut fuel_left = fuel;
         let is_level_zero = self.usual_limits.is_some();
+        instance.begin_entry();
         for (place, call) in calls.iter().enumerate() {
             let changes = txn.changes();
+            let keeps_going = self.component.manifest.can_keep_going() && Context::split(call.command).0.keeps_going;
+            if keeps_going {
+                txn.set_savepoint();
+            }
             let ended = self.call(&mut instance, txn, CallBudget::fuel(fuel_left), call);
             let used = fuel_left - instance.fuel_left();
             self.fuel_spent += used;
@@ -282,28 +289,38 @@ impl Applier {
             }
             fuel_left = if is_level_zero { fuel } else { instance.fuel_left() };
             run.refused_memory |= instance.was_refused_memory();
-            run.outcome = match ended {
-                Ok(Outcome::Reply(reply)) => {
-                    reply_bytes += reply.len();
-                    if reply_bytes <= if is_level_zero { level_zero::REPLIES_BYTES_MAX } else { ENTRY_REPLY_BYTES_MAX }
-                    {
-                        let wrote = txn.changes() > changes;
-                        let changed = instance.take_changed();
-                        done.push(Done { reply, wrote, changed });
-                        continue;
-                    }
-                    self.detail = None;
-                    TransactionOutcome::Failed(place, Failure::TooLarge)
+            let replied = match ended {
+                Ok(Outcome::Reply(reply)) => Ok(instance.done(reply, txn.changes() > changes)),
+                Ok(Outcome::Blocked(blocked)) => {
+                    let done = instance.done(blocked.reply.to_vec(), txn.changes() > changes);
+                    Ok(Done { blocked: Some(blocked), ..done })
                 }
-                Ok(Outcome::Rejected(text)) => TransactionOutcome::Rejected(place, text),
+                Ok(Outcome::Rejected(text)) if keeps_going => {
+                    txn.rollback_to_savepoint();
+                    Ok(Done::error(&text))
+                }
+                Ok(Outcome::Rejected(text)) => Err(TransactionOutcome::Rejected(place, text)),
                 Ok(Outcome::Failed(failure)) | Err(CallError::Failure(failure)) => {
                     self.detail = instance.take_panic();
-                    TransactionOutcome::Failed(place, failure)
+                    Err(TransactionOutcome::Failed(place, failure))
                 }
                 Err(CallError::Fault(fault)) => {
                     txn.rollback_command();
                     return Err(fault);
                 }
+            };
+            run.outcome = match replied {
+                Ok(command) => {
+                    reply_bytes += command.reply.len();
+                    if reply_bytes <= if is_level_zero { level_zero::REPLIES_BYTES_MAX } else { ENTRY_REPLY_BYTES_MAX }
+                    {
+                        done.push(command);
+                        continue;
+                    }
+                    self.detail = None;
+                    TransactionOutcome::Failed(place, Failure::TooLarge)
+                }
+                Err(outcome) => outcome,
             };
             txn.rollback_command();
             instance.take_reported();
@@ -327,7 +344,7 @@ impl Applier {
         call: &Call<'_>,
     ) -> Result<Outcome, CallError> {
         let Call { at, command } = *call;
-        let spec = command.first().and_then(|name| self.component.command(name));
+        let spec = self.component.find(words(command));
         let reads = spec.is_some_and(|spec| !spec.writes);
         // A failed command may have left some.
         drop(instance.take_changed());

@@ -55,20 +55,36 @@ pub struct Manifest {
     pub publishes: Option<Layout>,
     /// Whether the engine caches data in memory between commands.
     pub caches: bool,
+    /// The number of databases: 1 to 256.
+    pub databases: u32,
+    /// Whether the engine reports every change of a key.
+    pub reports_keys: bool,
+    /// Whether the engine is of contract 0.3 or later, and so receives the context of a command.
+    pub has_context: bool,
     /// The commands, each with a unique name.
     pub commands: Vec<CommandSpec>,
+}
+
+impl Manifest {
+    /// Whether a transaction can continue after a rejected command. The instance of an engine with
+    /// caches or published records might remember its writes.
+    pub fn can_keep_going(&self) -> bool {
+        self.has_context && !self.caches && self.publishes.is_none()
+    }
 }
 
 /// The description of a command.
 #[derive(Clone, Eq, PartialEq, Debug)]
 pub struct CommandSpec {
-    /// Name of the command, in uppercase.
+    /// Name of the command, in uppercase; `XINFO|STREAM` for a subcommand.
     pub name: String,
     /// One line of help text.
     pub summary: String,
     /// Whether the command writes. If so, it runs through the log and `apply`, otherwise with
     /// `query`.
     pub writes: bool,
+    /// Whether the command may let its client wait.
+    pub waits: bool,
     /// Minimum number of arguments after the name.
     pub arguments_min: u32,
     /// Maximum number of arguments after the name; `None` if there is no limit.
@@ -121,6 +137,7 @@ static PUBLISH: LazyLock<CommandSpec> = LazyLock::new(|| CommandSpec {
     name: "PUBLISH".to_owned(),
     summary: "PUBLISH channel message -- sends a message to the subscribers of a channel.".to_owned(),
     writes: true,
+    waits: false,
     arguments_min: 2,
     arguments_max: Some(2),
     keys: KeyPositions { first: 0, last: 0, step: 0 },
@@ -154,8 +171,32 @@ impl Component {
         self.engine_command(name).or_else(|| name.eq_ignore_ascii_case(b"PUBLISH").then(|| &*PUBLISH))
     }
 
+    /// Finds the command or subcommand that these words call: one of the engine, or PUBLISH.
+    pub fn find<A: AsRef<[u8]>>(&self, words: &[A]) -> Option<&CommandSpec> {
+        self.find_in_engine(words).or_else(|| self.command(words.first()?.as_ref()))
+    }
+
+    /// Finds the command or subcommand of the engine that these words call.
+    pub fn find_in_engine<A: AsRef<[u8]>>(&self, words: &[A]) -> Option<&CommandSpec> {
+        let name = words.first()?.as_ref();
+        self.engine_command(name).or_else(|| {
+            let second = words.get(1)?.as_ref();
+            (name.len() + second.len() < COMMAND_NAME_BYTES_MAX).then(|| self.named(&[name, b"|", second].concat()))?
+        })
+    }
+
+    /// Whether this name is the first word of subcommands, ignoring case.
+    pub fn has_subcommands(&self, name: &[u8]) -> bool {
+        let mut first_words = self.manifest.commands.iter().filter_map(|spec| spec.name.split_once('|'));
+        first_words.any(|(first, _)| first.as_bytes().eq_ignore_ascii_case(name))
+    }
+
     /// Finds a command of the engine by its name, ignoring case.
     pub fn engine_command(&self, name: &[u8]) -> Option<&CommandSpec> {
+        self.named(name).filter(|_| !name.contains(&b'|'))
+    }
+
+    fn named(&self, name: &[u8]) -> Option<&CommandSpec> {
         let mut capitals = [0; COMMAND_NAME_BYTES_MAX];
         let capitals = capitals.get_mut(..name.len())?;
         capitals.copy_from_slice(name);

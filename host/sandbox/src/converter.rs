@@ -13,7 +13,8 @@ use crate::limits::{Limits, WARM_FUEL_PART, WARM_MEMORY_BYTES_MAX};
 use crate::outcome::{CallError, Failure, NodeFault};
 use crate::sandbox::Sandbox;
 use crate::spares::Spares;
-use outboard_store::{Change, StoreError, Table, Transaction};
+use crate::table_map::{Stored, TableMap};
+use outboard_store::{Change, StoreError, Transaction};
 use outboard_wire::command::Conversion;
 use std::sync::Arc;
 
@@ -63,7 +64,8 @@ impl Converter {
         assert!(txn.command_bytes() == 0, "the writes of the last command are kept or discarded before a conversion");
         self.fuel_spent = 0;
         let Some(component) = self.component.clone() else {
-            changes.iter().try_for_each(|change| copy(txn, self.generation, change))?;
+            let map = TableMap::load(self.generation, |table, key| txn.get(table, key))?;
+            changes.iter().try_for_each(|change| copy(txn, &map, change))?;
             return Ok(Ok(()));
         };
         if let Some(warm) = self.warm.take()
@@ -124,9 +126,8 @@ impl Drop for Converter {
 }
 
 /// Makes the same change in the tables of another generation.
-fn copy(txn: &mut Transaction, generation: u32, change: &Change) -> Result<(), StoreError> {
-    let table = Table::engine(generation, change.table.number());
-    let index = index::of(table);
+fn copy(txn: &mut Transaction, map: &TableMap, change: &Change) -> Result<(), StoreError> {
+    let Stored { table, index } = map.stored(change.table.number());
     let exists = index.is_some() && txn.get(table, &change.key)?.is_some();
     match &change.after {
         Some(value) => txn.put(table, &change.key, value.clone())?,

@@ -5,10 +5,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use outboard_store::{Change, StoreError, Table, Transaction, View};
+use outboard_wire::context::Context;
+use outboard_wire::waiting::Blocked;
 use wasmtime::ResourceLimiter;
 
+use crate::effects::Effects;
 use crate::limits::{PARTS_MAX, TABLE_ELEMENTS_MAX};
 use crate::outcome::{CallError, Failure, NodeFault};
+use crate::table_map::TableMap;
 
 /// The data of a wasmtime store. Each instance has its own.
 pub(crate) struct Host {
@@ -19,6 +23,16 @@ pub(crate) struct Host {
     pub(crate) is_level_zero: bool,
     pub(crate) phase: Phase,
     pub(crate) tables: Tables,
+    map: CachedMap,
+    /// The number of databases of the engine.
+    pub(crate) databases: u32,
+    /// The context of the current command.
+    pub(crate) context: Context,
+    /// What the current command has reported.
+    pub(crate) effects: Effects,
+    /// What the current command waits for.
+    pub(crate) blocked: Option<Box<Blocked>>,
+    pub(crate) entry: EntryUsage,
     pub(crate) memory: Memory,
     pub(crate) log: Log,
     /// The keys that the current command has reported as changed.
@@ -31,6 +45,24 @@ pub(crate) struct Host {
     pub(crate) looked_up: Option<(Table, Vec<u8>, bool)>,
     /// The reason why a host function has ended the guest. The caller of the guest takes it.
     pub(crate) error: Option<CallError>,
+}
+
+/// What the commands of the current entry have used of its limits.
+#[derive(Default)]
+pub(crate) struct EntryUsage {
+    pub(crate) event_bytes: usize,
+    pub(crate) message_bytes: usize,
+    pub(crate) cleared_records: usize,
+}
+
+/// The map of the tables, which is read once for all calls on the same view.
+#[derive(Default)]
+struct CachedMap {
+    map: Option<TableMap>,
+    /// The applied index of that view.
+    applied: u64,
+    /// Whether this instance has changed the map since. That may have been discarded.
+    is_changed: bool,
 }
 
 /// Keys that a command has reported as changed.
@@ -147,6 +179,12 @@ impl Host {
             is_level_zero: false,
             phase: Phase::Describe,
             tables: Tables::Closed,
+            map: CachedMap::default(),
+            databases: 1,
+            context: Context::default(),
+            effects: Effects::default(),
+            blocked: None,
+            entry: EntryUsage::default(),
             memory: Memory { bytes: 0, bytes_max: memory_bytes_max, refused: false },
             log: Log { lines_left: 1, lines_dropped: 0, last_line: None },
             changed: ChangedKeys::default(),
@@ -156,8 +194,34 @@ impl Host {
         }
     }
 
-    pub(crate) fn table(&self, number: u32) -> Table {
-        Table::engine(self.generation, number)
+    /// Gives the guest its tables for a call.
+    pub(crate) fn set_tables(&mut self, tables: Tables) {
+        let applied = match &tables {
+            Tables::Closed => 0,
+            Tables::View(view) => view.applied(),
+            Tables::Transaction(transaction) => transaction.base().applied(),
+        };
+        if applied != self.map.applied {
+            self.map = CachedMap { map: None, applied, is_changed: false };
+        } else if self.map.is_changed {
+            self.map.map = None;
+        }
+        self.tables = tables;
+    }
+
+    /// The map of the tables. Reading it costs no fuel.
+    #[inline]
+    pub(crate) fn table_map(&mut self) -> Result<&TableMap, CallError> {
+        match &mut self.map.map {
+            Some(map) => Ok(map),
+            unknown => Ok(unknown.insert(TableMap::load(self.generation, |table, key| self.tables.get(table, key))?)),
+        }
+    }
+
+    /// The current call has written this map.
+    pub(crate) fn set_table_map(&mut self, map: TableMap) {
+        self.map.map = Some(map);
+        self.map.is_changed = true;
     }
 }
 

@@ -9,15 +9,17 @@ use wasmtime::{OutOfMemory, Store, Trap, UpdateDeadline};
 
 use crate::component::Component;
 use crate::contract::{
-    CommandParams, CommandParamsV1, CommandResults, Contract, ConvertParams, ConvertResults, OpenParams, OpenResults,
-    RecordsParams, RecordsResults, WitChange, WitChangeRef, pack,
+    CommandParams, CommandParamsV1, CommandParamsV2, CommandResults, Contract, ConvertParams, ConvertResults,
+    OpenParams, OpenResults, RecordsParams, RecordsResults, WitChange, WitChangeRef, pack,
 };
-use crate::host::{CHANGED_BYTES_MAX, Host, Phase, REPORTED_BYTES_MAX, Tables};
+use crate::effects::Effects;
+use crate::host::{CHANGED_BYTES_MAX, EntryUsage, Host, Phase, REPORTED_BYTES_MAX, Tables};
 use crate::limits::{Limits, REJECTION_BYTES_MAX};
-use crate::outcome::{CallError, Failure, Moment, NodeFault, Outcome};
+use crate::outcome::{CallError, Done, Failure, Moment, NodeFault, Outcome};
 use bytes::Bytes;
 use outboard_store::Change;
 use outboard_wire::command::Conversion;
+use outboard_wire::context::Context;
 
 pub(crate) struct Instance {
     store: Store<Host>,
@@ -37,7 +39,8 @@ pub(crate) struct Instance {
 #[derive(Copy, Clone)]
 enum CommandFunction {
     V0_1(TypedFunc<CommandParamsV1<'static>, CommandResults>),
-    V0_2(TypedFunc<CommandParams<'static>, CommandResults>),
+    V0_2(TypedFunc<CommandParamsV2<'static>, CommandResults>),
+    V0_3(TypedFunc<CommandParams<'static>, CommandResults>),
 }
 
 /// The buffer for arguments is released after a command that needed more than this, in bytes.
@@ -75,6 +78,7 @@ impl Instance {
         let mut store = store(code.pre.engine(), component.name.clone(), generation, limits);
         store.set_fuel(limits.open_fuel).expect("fuel is configured");
         store.data_mut().reported = component.manifest.publishes.is_some().then(Default::default);
+        store.data_mut().databases = component.manifest.databases;
         let instance = match code.pre.instantiate(&mut store) {
             Ok(instance) => instance,
             Err(error) => return Err(not_started(&mut store, &error)),
@@ -84,6 +88,7 @@ impl Instance {
         let mut command = |export| match code.contract {
             Contract::V0_1 => CommandFunction::V0_1(instance.get_typed_func(&mut store, export).expect(checked)),
             Contract::V0_2 => CommandFunction::V0_2(instance.get_typed_func(&mut store, export).expect(checked)),
+            Contract::V0_3 => CommandFunction::V0_3(instance.get_typed_func(&mut store, export).expect(checked)),
         };
         let apply = command(code.apply);
         let query = command(code.query);
@@ -152,6 +157,7 @@ impl Instance {
         conversion: &Conversion,
         changes: &[Change],
     ) -> (Tables, Result<Result<(), String>, CallError>) {
+        self.begin_entry();
         self.begin(Phase::Apply, tables, budget);
         let convert = self.convert.get_or_insert_with(|| {
             let [convert, _] = component.code.conversion.expect("its manifest has conversions");
@@ -198,6 +204,17 @@ impl Instance {
         (changed.bytes <= CHANGED_BYTES_MAX).then_some(changed.keys)
     }
 
+    /// The outcome of the last call, which has replied.
+    pub(crate) fn done(&mut self, reply: Vec<u8>, wrote: bool) -> Done {
+        let effects = std::mem::take(&mut self.store.data_mut().effects);
+        Done { reply, wrote, changed: self.take_changed(), effects, blocked: None }
+    }
+
+    /// Renews the limits that the commands of an entry share.
+    pub(crate) fn begin_entry(&mut self) {
+        self.store.data_mut().entry = EntryUsage::default();
+    }
+
     /// The fuel that the last call has left.
     pub(crate) fn fuel_left(&self) -> u64 {
         self.store.get_fuel().expect("fuel is configured")
@@ -237,24 +254,40 @@ impl Instance {
         command: &[&[u8]],
     ) -> (Tables, Result<Outcome, CallError>) {
         self.begin(phase, tables, budget);
+        let (context, command) = Context::split(command);
+        if u32::from(context.database) >= self.store.data().databases {
+            let rejected = Outcome::Rejected("ERR DB index is out of range".to_owned());
+            return (std::mem::take(&mut self.store.data_mut().tables), Ok(rejected));
+        }
+        self.store.data_mut().context = context;
+        if !matches!(function, CommandFunction::V0_1(_)) {
+            command.iter().for_each(|part| pack(part, &mut self.packed));
+        }
         let called = match function {
             CommandFunction::V0_1(function) => {
                 let function: TypedFunc<CommandParamsV1<'_>, CommandResults> = function;
                 function.call(&mut self.store, (at.into(), command))
             }
             CommandFunction::V0_2(function) => {
+                let function: TypedFunc<CommandParamsV2<'_>, CommandResults> = function;
+                function.call(&mut self.store, (at.into(), &self.packed))
+            }
+            CommandFunction::V0_3(function) => {
                 let function: TypedFunc<CommandParams<'_>, CommandResults> = function;
-                self.packed.clear();
-                command.iter().for_each(|part| pack(part, &mut self.packed));
-                let called = function.call(&mut self.store, (at.into(), &self.packed));
-                self.packed.shrink_to(PACKED_BYTES_MAX);
-                called
+                function.call(&mut self.store, (at.into(), context.into(), &self.packed))
             }
         };
+        self.packed.clear();
+        self.packed.shrink_to(PACKED_BYTES_MAX);
         let (tables, ended) = self.end(called);
-        let outcome = ended.and_then(|(answer,)| match answer {
-            Ok(reply) => self.checked_reply(reply),
-            Err(text) => checked_rejection(text),
+        let blocked = self.store.data_mut().blocked.take().filter(|_| context.may_wait);
+        let outcome = ended.and_then(|(answer,)| match (answer, blocked) {
+            (Ok(reply), None) => self.checked_reply(reply).map(Outcome::Reply),
+            (Ok(reply), Some(mut blocked)) => {
+                (blocked.reply, blocked.index) = (self.checked_reply(reply)?.into(), at.index);
+                Ok(Outcome::Blocked(blocked))
+            }
+            (Err(text), _) => checked_rejection(text),
         });
         (tables, outcome)
     }
@@ -264,7 +297,9 @@ impl Instance {
         self.store.set_epoch_deadline(budget.deadline_ticks);
         let host = self.store.data_mut();
         host.phase = phase;
-        host.tables = tables;
+        host.set_tables(tables);
+        host.effects = Effects::default();
+        host.blocked = None;
         host.memory.refused = false;
         host.looked_up = None;
         host.log.lines_left = self.log_lines_max;
@@ -288,14 +323,18 @@ impl Instance {
         (tables, called.map_err(|error| stopped(host, &error)))
     }
 
-    fn checked_reply(&self, reply: Vec<u8>) -> Result<Outcome, CallError> {
+    fn checked_reply(&self, reply: Vec<u8>) -> Result<Vec<u8>, CallError> {
         if reply.len() > self.reply_bytes_max {
             return Err(Failure::TooLarge.into());
         }
-        if !outboard_resp::is_one_value(&reply) {
+        let is_valid = match self.apply {
+            CommandFunction::V0_1(_) | CommandFunction::V0_2(_) => outboard_resp::is_one_value(&reply),
+            CommandFunction::V0_3(_) => outboard_resp::is_one_reply(&reply),
+        };
+        if !is_valid {
             return Err(Failure::MalformedReply.into());
         }
-        Ok(Outcome::Reply(reply))
+        Ok(reply)
     }
 }
 

@@ -17,7 +17,8 @@
 //! | `compile` `cache` | runs the compiler, saves compiled components |
 //! | `config` `limits` | settings, limits, deadlines |
 //! | `contract` `index` `host` `instance` `spares` | the guest interface, and instances |
-//! | `applier` `querier` `converter` `outcome` | commands, conversions and their outcomes |
+//! | `table_map` | where cleared and swapped tables are stored |
+//! | `applier` `querier` `converter` `outcome` `effects` | commands, conversions and their outcomes |
 //!
 //! Invariants: the outcome of an applied command is that of a fresh instance (see `applier`). It
 //! never depends on the memory, disk or speed of the host. This crate opens no tables, sends
@@ -34,6 +35,7 @@ mod component;
 mod config;
 mod contract;
 mod converter;
+mod effects;
 mod host;
 mod index;
 mod instance;
@@ -44,12 +46,14 @@ mod outcome;
 mod querier;
 mod sandbox;
 mod spares;
+mod table_map;
 
 pub use admit::AdmissionError;
 pub use applier::{Applier, Call};
 pub use compile::run_as_compiler;
 pub use component::{CommandSpec, Component, Digest, KeyPositions, Manifest};
 pub use converter::Converter;
+pub use effects::{Effects, Report, queue_key};
 pub use host::key_hash;
 pub use index::is_index;
 pub use limits::{
@@ -59,3 +63,4 @@ pub use limits::{
 pub use outcome::{Done, Failure, Moment, NodeFault, Outcome, TransactionOutcome};
 pub use querier::{Querier, processor_time};
 pub use sandbox::{Sandbox, SandboxError};
+pub use table_map::TableMap;

@@ -23,6 +23,12 @@ pub const INDEXED_KEY_BYTES_MAX: usize = KEY_BYTES_MAX - crate::index::POSITION_
 pub const VALUE_BYTES_MAX: usize = (1 << 20) + 256;
 /// Maximum length of a rejection, in bytes. An error is one line of text, not a way to return data.
 pub const REJECTION_BYTES_MAX: usize = 4 << 10;
+/// Maximum length of the name of an event, in bytes.
+pub(crate) const EVENT_BYTES_MAX: usize = 64;
+/// Maximum length of the class of a waiting client, in bytes.
+pub(crate) const WAIT_CLASS_BYTES_MAX: usize = 64 << 10;
+/// Maximum size of the keys, the class and the next command of a waiting client, in bytes.
+pub(crate) const WAIT_BYTES_MAX: usize = 1 << 20;
 /// Maximum length of a log line, in bytes. Longer lines are truncated.
 pub const LOG_LINE_BYTES_MAX: usize = 4 << 10;
 /// Maximum stack size of a guest, in bytes. `config.rs` explains the value.
@@ -53,6 +59,10 @@ pub(crate) mod price {
     pub(crate) const SCAN: u64 = 4_000;
     /// Each record that a scan returns, and each removed record that it skips.
     pub(crate) const RECORD: u64 = 800;
+    /// An event, a message, a wake, or a word of a wait.
+    pub(crate) const REPORT: u64 = 400;
+    /// Each moved table, when a table is cleared or swapped.
+    pub(crate) const MAPPED_TABLE: u64 = 100;
     /// Writing a log line.
     pub(crate) const LOG: u64 = 1_000;
     /// Number of bytes that are copied for one unit.

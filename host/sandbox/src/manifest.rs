@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::component::{COMMAND_NAME_BYTES_MAX, CommandSpec, KeyPositions, Manifest};
-use crate::contract::{WitCommandSpec, WitKeyPositions, WitManifest};
+use crate::contract::{Contract, WitCommandSpec, WitKeyPositions, WitManifest};
 use outboard_wire::command::{Conversion, Layout};
 
 const NAME_BYTES_MAX: usize = 64;
@@ -13,8 +13,10 @@ const LAYOUTS_MAX: usize = 64;
 const COMMANDS_MAX: usize = 1024;
 
 /// Returns the converted manifest, or a description of the first error.
-pub(crate) fn checked(manifest: WitManifest) -> Result<Manifest, String> {
-    let WitManifest { name, version, layout, reads, converts, publishes, caches, commands } = manifest;
+pub(crate) fn checked(manifest: WitManifest, contract: Contract) -> Result<Manifest, String> {
+    let WitManifest { name, version, layout, reads, converts, publishes, caches, databases, reports_keys, commands } =
+        manifest;
+    let has_context = contract == Contract::V0_3;
     let layout = Layout::from(layout);
     let reads: Vec<Layout> = reads.into_iter().map(Layout::from).collect();
     let converts: Vec<Conversion> = converts.into_iter().map(Conversion::from).collect();
@@ -34,20 +36,37 @@ pub(crate) fn checked(manifest: WitManifest) -> Result<Manifest, String> {
             )
         })?;
     }
+    check((1..=256).contains(&databases), || format!("it has {databases} databases instead of 1 to 256"))?;
     check(!commands.is_empty(), || "it has no commands".into())?;
     check(commands.len() <= COMMANDS_MAX, || format!("it has more than {COMMANDS_MAX} commands"))?;
     let mut names = BTreeSet::new();
     for spec in &commands {
-        check_command(spec)?;
+        check_command(spec, has_context)?;
         check(names.insert(&spec.name), || format!("it has two commands {}", spec.name))?;
     }
+    for (first, _) in commands.iter().filter_map(|spec| spec.name.split_once('|')) {
+        check(!names.contains(&first.to_owned()), || format!("its command {first} also has subcommands"))?;
+    }
     let commands = commands.into_iter().map(command).collect();
-    Ok(Manifest { name, version, layout, reads, converts, publishes, caches, commands })
+    Ok(Manifest {
+        name,
+        version,
+        layout,
+        reads,
+        converts,
+        publishes,
+        caches,
+        databases,
+        reports_keys,
+        has_context,
+        commands,
+    })
 }
 
-fn check_command(spec: &WitCommandSpec) -> Result<(), String> {
+fn check_command(spec: &WitCommandSpec, has_subcommands: bool) -> Result<(), String> {
     let name = &spec.name;
-    check(is_command_name(name), || {
+    let mut words = name.splitn(if has_subcommands { 2 } else { 1 }, '|');
+    check(name.len() <= COMMAND_NAME_BYTES_MAX && words.all(is_command_name), || {
         format!(
             "the command name {name:?} is not valid (1 to {COMMAND_NAME_BYTES_MAX} uppercase letters, digits, dots, \
              dashes and underscores)"
@@ -87,7 +106,7 @@ fn is_version(version: &str) -> bool {
 
 fn is_command_name(name: &str) -> bool {
     let letters = name.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'_'));
-    letters && (1..=COMMAND_NAME_BYTES_MAX).contains(&name.len())
+    letters && !name.is_empty()
 }
 
 /// Whether a call can have keys at these positions. Whether a given call does is checked when it
@@ -106,7 +125,7 @@ fn are_key_positions(keys: &WitKeyPositions, arguments_max: Option<u32>) -> bool
 }
 
 fn command(spec: WitCommandSpec) -> CommandSpec {
-    let WitCommandSpec { name, summary, writes, arguments_min, arguments_max, keys } = spec;
+    let WitCommandSpec { name, summary, writes, waits, arguments_min, arguments_max, keys } = spec;
     let WitKeyPositions { first, last, step } = keys;
-    CommandSpec { name, summary, writes, arguments_min, arguments_max, keys: KeyPositions { first, last, step } }
+    CommandSpec { name, summary, writes, waits, arguments_min, arguments_max, keys: KeyPositions { first, last, step } }
 }

@@ -1,8 +1,10 @@
 //! The results of a call: an [`Outcome`], which is the same on every node and can be recorded, or a
 //! [`NodeFault`], a problem of this node that is never the result of an entry.
 
+use crate::effects::Effects;
 use bytes::Bytes;
 use outboard_store::StoreError;
+use outboard_wire::waiting::Blocked;
 
 /// The context of a command in the replicated log.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
@@ -20,6 +22,8 @@ pub struct Moment {
 pub enum Outcome {
     /// Success: one valid RESP3 value.
     Reply(Vec<u8>),
+    /// The command has found nothing yet, and its client may wait.
+    Blocked(Box<Blocked>),
     /// The engine rejected the command with this text, a Redis error without the leading minus
     /// sign. Its writes are discarded.
     Rejected(String),
@@ -50,6 +54,18 @@ pub struct Done {
     /// The keys that the command has reported as changed. They do not include the keys among its
     /// arguments. `None` if there are so many that any key may have changed.
     pub changed: Option<Vec<Bytes>>,
+    /// Its events, messages and wakes.
+    pub effects: Effects,
+    /// What its client waits for, if it has found nothing yet.
+    pub blocked: Option<Box<Blocked>>,
+}
+
+impl Done {
+    /// A rejected command of a transaction that keeps going.
+    pub(crate) fn error(text: &str) -> Done {
+        let reply = format!("-{text}\r\n").into_bytes();
+        Done { reply, wrote: false, changed: Some(Vec::new()), effects: Effects::default(), blocked: None }
+    }
 }
 
 /// The reason why an engine failed. It is part of the replicated history. Its texts must therefore

@@ -21,6 +21,8 @@ pub(crate) const WRITE_BYTES: usize = 64;
 pub(crate) struct Overlay {
     writes: BTreeMap<Bytes, Write>,
     bytes: usize,
+    /// While there is a savepoint: the keys that were written since, with what they had there.
+    saved: Option<BTreeMap<Bytes, Option<Write>>>,
 }
 
 impl Overlay {
@@ -31,6 +33,9 @@ impl Overlay {
 
     /// Adds a write and replaces an earlier one of the same key.
     pub(crate) fn set(&mut self, encoded: Bytes, write: Write) {
+        if let Some(saved) = &mut self.saved {
+            saved.entry(encoded.clone()).or_insert_with(|| self.writes.get(&encoded).cloned());
+        }
         let key_bytes = encoded.len();
         self.bytes += size(key_bytes, &write);
         if let Some(old) = self.writes.insert(encoded, write) {
@@ -38,8 +43,23 @@ impl Overlay {
         }
     }
 
+    pub(crate) fn set_savepoint(&mut self) {
+        self.saved = Some(BTreeMap::new());
+    }
+
+    pub(crate) fn rollback_to_savepoint(&mut self) {
+        for (encoded, before) in self.saved.take().expect("a savepoint was set") {
+            let write = self.writes.remove(&encoded).expect("the key was written since");
+            self.bytes -= size(encoded.len(), &write);
+            if let Some(before) = before {
+                self.set(encoded, before);
+            }
+        }
+    }
+
     pub(crate) fn clear(&mut self) {
         self.writes.clear();
+        self.saved = None;
         self.bytes = 0;
     }
 
@@ -95,6 +115,7 @@ impl BatchWrites {
     /// Moves all writes of a command into the batch.
     pub(crate) fn absorb(&mut self, command: &mut Overlay) {
         command.bytes = 0;
+        command.saved = None;
         // This keeps the memory of the map for the next command.
         while let Some((encoded, write)) = command.writes.pop_first() {
             self.set(encoded, write);

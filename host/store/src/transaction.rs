@@ -255,6 +255,16 @@ impl Transaction {
         self.command.clear();
     }
 
+    /// Marks the current command's writes so far, in place of an earlier mark.
+    pub fn set_savepoint(&mut self) {
+        self.command.set_savepoint();
+    }
+
+    /// Discards the current command's writes after the mark, and the mark.
+    pub fn rollback_to_savepoint(&mut self) {
+        self.command.rollback_to_savepoint();
+    }
+
     /// Returns the accounting size of the kept writes in bytes, computed as in
     /// [`Transaction::command_bytes`].
     pub fn batch_bytes(&self) -> usize {

@@ -52,6 +52,42 @@ pub enum Effect<B = Bytes> {
         /// The message.
         text: B,
     },
+    /// The engine has reported events. Only [`crate::client::LocalRequest::Events`] returns this
+    /// and the next variant.
+    Events {
+        /// The database of the keys.
+        database: u8,
+        /// What has happened, in order.
+        events: Vec<KeyEvent<B>>,
+    },
+    /// Any key of this database may have been changed.
+    Database(u8),
+}
+
+/// Something that has happened to a key.
+#[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct KeyEvent<B = Bytes> {
+    /// The engine's name for it, such as `set` or `expired`. Empty for a change that has none.
+    pub event: B,
+    /// The key.
+    pub key: B,
+}
+
+impl Change {
+    /// The change for a client that knows neither events nor other databases than 0.
+    pub fn without_events(self) -> Option<Change> {
+        let effect = match self.effect {
+            Effect::Events { database: 0, events } => {
+                let mut keys: Vec<Bytes> = events.into_iter().map(|event| event.key).collect();
+                keys.dedup();
+                Effect::Keys(keys)
+            }
+            Effect::Database(0) => Effect::AnyKey,
+            Effect::Events { .. } | Effect::Database(_) => return None,
+            known @ (Effect::Keys(_) | Effect::AnyKey | Effect::Message { .. }) => known,
+        };
+        Some(Change { effect, ..self })
+    }
 }
 
 /// A part of the history.
@@ -74,7 +110,15 @@ impl ChangeFilter {
                 }
                 Effect::Keys(keys)
             }
-            Effect::AnyKey => Effect::AnyKey,
+            Effect::Events { database, events } => {
+                let events: Vec<KeyEvent> =
+                    events.iter().filter(|event| self.keys.matches(&event.key)).cloned().collect();
+                if events.is_empty() {
+                    return None;
+                }
+                Effect::Events { database: *database, events }
+            }
+            any @ (Effect::AnyKey | Effect::Database(_)) => any.clone(),
             Effect::Message { .. } if !self.messages => return None,
             message @ Effect::Message { .. } => message.clone(),
         };
@@ -99,7 +143,11 @@ impl<B: AsRef<[u8]>> Change<B> {
         const PER_KEY: usize = 64;
         let effect = match &self.effect {
             Effect::Keys(keys) => keys.iter().map(|key| key.as_ref().len() + PER_KEY).sum(),
-            Effect::AnyKey => 0,
+            Effect::Events { events, .. } => events
+                .iter()
+                .map(|KeyEvent { event, key }| event.as_ref().len() + key.as_ref().len() + 2 * PER_KEY)
+                .sum(),
+            Effect::AnyKey | Effect::Database(_) => 0,
             Effect::Message { channel, text } => channel.as_ref().len() + text.as_ref().len() + 2 * PER_KEY,
         };
         size_of::<Change>() + self.command.as_ref().len() + PER_KEY + effect

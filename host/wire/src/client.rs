@@ -10,6 +10,7 @@ use crate::command::{Digest, EngineReadiness, EngineRecord};
 pub use crate::command::{Owner, RequestId};
 use crate::engine_change::{ConversionProgress, EngineChange};
 use crate::status::{ClusterStatus, LogTime, NodeStatus};
+use crate::waiting::{Blocked, WaitRequest};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -37,12 +38,14 @@ pub enum RequestBody {
     Admin(AdminRequest),
     /// Is processed by the node that receives it.
     Local(LocalRequest),
+    /// Lets a client wait after [`Response::Blocked`].
+    Wait(WaitRequest),
 }
 
 /// An engine command.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
 pub struct CommandRequest {
-    /// The name, then the arguments.
+    /// The name, then the arguments. A [`crate::context`] word may come first.
     pub arguments: Vec<Bytes>,
     /// Consistency of a read. Writes are always linearizable.
     pub consistency: Consistency,
@@ -56,9 +59,9 @@ pub struct CommandRequest {
 /// error, or [`Response::WatchFailed`].
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
 pub struct TransactionRequest {
-    /// At most [`crate::limits::TRANSACTION_COMMANDS_MAX`] commands, each with its name first. The
-    /// list may be empty if there is a watcher; the response then only tells whether a watched key
-    /// was written.
+    /// At most [`crate::limits::LONG_TRANSACTION_COMMANDS_MAX`] commands, each as in a
+    /// [`CommandRequest`]. The list may be empty if there is a watcher; the response then only tells
+    /// whether a watched key was written.
     pub commands: Vec<Vec<Bytes>>,
     /// If set, the transaction runs only if this watcher exists and none of its keys was written.
     /// The watcher is consumed in any case.
@@ -100,6 +103,15 @@ pub enum UpdateRequest {
     Access(AccessCommand),
     /// Registers a component, which every node then tries to run. Only nodes send this.
     EngineStage(EngineRecord),
+    /// Like `Watch`, which is for database 0, in any database.
+    WatchIn {
+        /// The database of the keys.
+        database: u8,
+        /// The watcher to add the keys to.
+        watcher: Option<u64>,
+        /// The keys to watch.
+        keys: Vec<Bytes>,
+    },
 }
 
 /// A request to manage the cluster.
@@ -203,6 +215,13 @@ pub enum LocalRequest {
     CheckPermission {
         /// An encoded [`Request`].
         request: Bytes,
+    },
+    /// Like `Changes`, for all databases and with the events that the engine has reported.
+    Events {
+        /// Index of the first log entry to include.
+        from: Option<u64>,
+        /// The changes to include.
+        filter: ChangeFilter,
     },
 }
 
@@ -351,6 +370,10 @@ pub enum Response {
     },
     /// Log time and the voters' clocks.
     LogTime(LogTime),
+    /// The command has found nothing yet, and its client may wait.
+    Blocked(Box<Blocked>),
+    /// Whether it is the turn of a waiting client.
+    Turn(bool),
 }
 
 /// The first variant of [`Response`], borrowing its bytes. Decoding any other variant fails.
@@ -435,7 +458,7 @@ impl RequestBody {
         match self {
             RequestBody::Command(command) => command.id,
             RequestBody::Transaction(transaction) => transaction.id,
-            RequestBody::Update(_) | RequestBody::Admin(_) | RequestBody::Local(_) => None,
+            RequestBody::Update(_) | RequestBody::Admin(_) | RequestBody::Local(_) | RequestBody::Wait(_) => None,
         }
     }
 
@@ -445,7 +468,7 @@ impl RequestBody {
         match self {
             RequestBody::Command(command) => command.id = id,
             RequestBody::Transaction(transaction) => transaction.id = id,
-            RequestBody::Update(_) | RequestBody::Admin(_) | RequestBody::Local(_) => {}
+            RequestBody::Update(_) | RequestBody::Admin(_) | RequestBody::Local(_) | RequestBody::Wait(_) => {}
         }
     }
 
@@ -455,8 +478,10 @@ impl RequestBody {
         match self {
             RequestBody::Command(command) => argument_bytes(&command.arguments),
             RequestBody::Transaction(transaction) => transaction.argument_bytes(),
-            RequestBody::Update(UpdateRequest::Watch { keys, .. }) => argument_bytes(keys),
-            RequestBody::Update(_) | RequestBody::Admin(_) | RequestBody::Local(_) => 0,
+            RequestBody::Update(UpdateRequest::Watch { keys, .. } | UpdateRequest::WatchIn { keys, .. }) => {
+                argument_bytes(keys)
+            }
+            RequestBody::Update(_) | RequestBody::Admin(_) | RequestBody::Local(_) | RequestBody::Wait(_) => 0,
         }
     }
 }

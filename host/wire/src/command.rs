@@ -29,10 +29,16 @@ pub struct Digest(pub [u8; 32]);
 /// - Level 3: the address of a node can change ([`AccessCommand::MemberAddress`]), and nodes run
 ///   the command PUBLISH themselves, if the engine has no command of that name.
 /// - Level 4: nodes compare the content of their tables, and an admin can step the log's time back.
+///   Commands have a [`crate::context`], transactions can be longer, and a watcher ends when one of
+///   its keys expires.
 pub const FORMAT_LEVEL: u8 = 4;
 
 /// The format level from which nodes compare the content of their tables.
 pub const CONTENT_CHECK_LEVEL: u8 = 4;
+
+/// The format level that engines of contract 0.3 need, and with them contexts and long
+/// transactions.
+pub const CONTEXT_LEVEL: u8 = 4;
 
 /// A command with the time at which the leader proposed it: the payload of one log entry.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
@@ -156,6 +162,17 @@ pub enum Command<'a> {
         /// The new log time, in milliseconds since 1970.
         to_ms: u64,
     },
+    /// Like `Watch`, which is for database 0, in any database.
+    WatchIn {
+        /// The database of the keys.
+        database: u8,
+        /// If set, the keys are added to this watcher.
+        watcher: Option<u64>,
+        /// The owner of the watcher.
+        owner: Owner,
+        /// The keys to watch.
+        keys: Vec<Blob<'a>>,
+    },
 }
 
 numbered!(Command<'a> {
@@ -179,6 +196,7 @@ numbered!(Command<'a> {
     17 => EngineRemove(digest),
     18 => CheckContent { table, key },
     19 => StepTimeBack { to_ms },
+    20 => WatchIn { database, watcher, owner, keys },
 });
 
 /// Command numbers that are recognized in an entry without decoding it.
@@ -214,6 +232,7 @@ impl Command<'_> {
             | Command::EngineChangeEnd { .. }
             | Command::EngineRemove(_)
             | Command::CheckContent { .. }
+            | Command::WatchIn { .. }
             | Command::StepTimeBack { .. } => None,
         }
     }
@@ -229,6 +248,7 @@ impl Command<'_> {
             Command::Access(AccessCommand::MemberAddress { .. }) => 3,
             Command::CheckContent { .. } => CONTENT_CHECK_LEVEL,
             Command::StepTimeBack { .. } => 4,
+            Command::WatchIn { .. } => CONTEXT_LEVEL,
             Command::Engine(_)
             | Command::InitEngine(_)
             | Command::EngineStage(_)
@@ -429,7 +449,7 @@ impl TimestampedCommand<'_> {
             Command::Engine(arguments) => bytes(arguments) + 24,
             Command::SessionCommand { arguments, .. } => bytes(arguments) + 48,
             Command::Transaction { commands, .. } => commands.iter().map(|c| bytes(c) + 4).sum::<usize>() + 64,
-            Command::Watch { keys, .. } => bytes(keys) + 32,
+            Command::Watch { keys, .. } | Command::WatchIn { keys, .. } => bytes(keys) + 32,
             Command::CheckContent { key, .. } => key.0.len() + 32,
             Command::Unwatch { .. } | Command::SessionOpen { .. } | Command::SessionClose { .. } => 32,
             Command::InitEngine(_)

@@ -17,6 +17,7 @@ pub mod changes;
 pub mod client;
 mod codec;
 pub mod command;
+pub mod context;
 mod deprecated;
 pub mod engine_change;
 pub mod gateway;
@@ -27,6 +28,7 @@ mod numbered;
 pub mod peer;
 pub mod protocol_1;
 pub mod status;
+pub mod waiting;
 pub mod wakeups;
 pub mod window;
 

@@ -78,8 +78,10 @@ pub const WATCHED_KEYS_MAX: usize = 1 << 18;
 /// Time after which an unused watcher is invalidated, in milliseconds of log time.
 pub const WATCHER_AGE_MS_MAX: u64 = 600_000;
 
-/// Maximum number of commands in a transaction.
+/// Maximum number of commands in a transaction before format level 4.
 pub const TRANSACTION_COMMANDS_MAX: usize = 1_024;
+/// Maximum number of commands in a transaction. The fuel of its entry usually ends before that.
+pub const LONG_TRANSACTION_COMMANDS_MAX: usize = 65_536;
 /// Maximum total size of the arguments of all commands in a transaction, in bytes.
 pub const TRANSACTION_BYTES_MAX: usize = 8 << 20;
 
@@ -172,6 +174,17 @@ pub const CHANGES_WAITING_MAX: usize = 32_768;
 pub const CHANGES_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Size from which a response with changes is complete, in bytes. The client asks for the rest.
 pub const CHANGES_REPLY_BYTES: usize = 1 << 20;
+
+/// Maximum number of keys at which one blocked command waits. Beyond it, the command fails.
+pub const WAIT_KEYS_MAX: usize = 1_024;
+/// Maximum number of keys at which all blocked commands together wait. Further ones are answered
+/// with `Overloaded`, and ask again.
+pub const WAITED_KEYS_MAX: usize = 200_000;
+/// Time within which a blocked command must use its turn. After that, the next one gets a turn too.
+pub const TURN_TIME: Duration = Duration::from_millis(100);
+/// Maximum total size of the messages that the commands of one log entry publish and of the keys
+/// that they wake, in bytes. Beyond it, the whole entry fails.
+pub const ENTRY_MESSAGE_BYTES_MAX: usize = 8 << 20;
 
 /// Maximum number of connections from QUIC clients to one node. When it is exceeded, the client
 /// with the most connections loses the one that has been idle for longest. A new connection is

@@ -251,6 +251,8 @@ impl From<&Response> for ResponseKind {
             | Response::EngineCommands(_)
             | Response::Changes(_)
             | Response::LogTime(_)
+            | Response::Blocked(_)
+            | Response::Turn(_)
             | Response::ChangesGone { .. } => ResponseKind::Ok,
         }
     }

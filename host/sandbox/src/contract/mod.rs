@@ -1,0 +1,154 @@
+//! The interface between host and guest: the names and types of `wit/engine.wit` in Rust, and the
+//! host functions that a guest can import. They must match the WIT file. Admission checks every
+//! component against them.
+//!
+//! The host supports every version of the contract that was published ([`Contract`]). Components of
+//! an older version are translated here, so that no other module has to know about them.
+//!
+//! A host function never panics because of a guest's arguments. If it can't continue, it stores the
+//! reason in [`Host::error`] and traps; the caller of the guest checks this field first.
+
+mod clearing;
+mod reports;
+mod tables;
+mod types;
+
+use crate::host::{Host, Phase};
+use crate::level_zero;
+use crate::limits::price;
+use crate::outcome::{CallError, Failure};
+use wasmtime::component::{Linker, WasmStr};
+use wasmtime::{AsContextMut, Engine, StoreContextMut};
+
+pub(crate) use types::*;
+
+/// Prefix of the names of all our interfaces.
+pub(crate) const PACKAGE: &str = "outboard:engine/";
+
+/// A version of the contract.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(crate) enum Contract {
+    /// Layouts had a number only, commands were lists of lists, and there were no conversions.
+    V0_1,
+    /// Commands had no context and could not wait, and changes of keys had no events.
+    V0_2,
+    /// The version in `wit/engine.wit`.
+    V0_3,
+}
+
+impl Contract {
+    /// All versions, beginning with the newest.
+    pub(crate) const ALL: [Contract; 3] = [Contract::V0_3, Contract::V0_2, Contract::V0_1];
+
+    /// The full name of an interface.
+    pub(crate) fn interface(self, name: &str) -> String {
+        let version = match self {
+            Contract::V0_1 => "0.1.0",
+            Contract::V0_2 => "0.2.0",
+            Contract::V0_3 => "0.3.0",
+        };
+        format!("{PACKAGE}{name}@{version}")
+    }
+
+    /// The interfaces with functions that a component can import.
+    pub(crate) fn imports(self) -> &'static [&'static str] {
+        match self {
+            Contract::V0_1 => &["tables", "watch", "log"],
+            Contract::V0_2 => &["tables", "changes", "log"],
+            Contract::V0_3 => &["tables", "changes", "waiting", "log"],
+        }
+    }
+}
+
+/// Appends a byte string to a buffer of the type `packed`.
+pub(crate) fn pack(part: &[u8], out: &mut Vec<u8>) {
+    let length = u32::try_from(part.len()).expect("the limits keep every string below 4 GiB");
+    out.extend_from_slice(&length.to_le_bytes());
+    out.extend_from_slice(part);
+}
+
+/// Splits a buffer of the type `packed`, if it is one.
+fn unpack(mut packed: &[u8]) -> Option<Vec<&[u8]>> {
+    let mut parts = Vec::new();
+    while !packed.is_empty() {
+        let (length, rest) = packed.split_first_chunk()?;
+        let (part, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+        parts.push(part);
+        packed = rest;
+    }
+    Some(parts)
+}
+
+/// The result of a host function. An error ends the guest; its reason is in [`Host::error`].
+type Called<T> = wasmtime::Result<T>;
+type Guest<'a> = StoreContextMut<'a, Host>;
+
+/// Creates a linker with all functions that a component can import.
+pub(crate) fn linker(engine: &Engine) -> wasmtime::Result<Linker<Host>> {
+    let mut linker = Linker::new(engine);
+    tables::link(&mut linker)?;
+    reports::link(&mut linker)?;
+    for contract in Contract::ALL {
+        linker
+            .instance(&contract.interface("log"))?
+            .func_wrap("write", |guest: Guest<'_>, (level, message): (WitLevel, WasmStr)| {
+                write(guest, level, &message)
+            })?;
+    }
+    Ok(linker)
+}
+
+fn write(mut guest: Guest<'_>, level: WitLevel, message: &WasmStr) -> Called<()> {
+    // Decode the text in any case, so that an invalid string ends the guest even if the line is
+    // dropped.
+    let Ok(text) = message.to_str(&guest) else { return stop(guest, Failure::Trapped) };
+    let line = cut(&text).to_owned();
+    let bytes = text.len();
+    charge(&mut guest, price::LOG, bytes)?;
+    let host = guest.data_mut();
+    if host.phase == Phase::Describe || matches!(level, WitLevel::Error) {
+        host.log.last_line = Some(line.clone());
+    }
+    if !host.log.admits_a_line() {
+        return Ok(());
+    }
+    let engine = &*host.engine;
+    match (host.phase, level) {
+        // Engines are not expected to log in `describe`. If it fails, the error has the last line.
+        (Phase::Describe, _) => {}
+        (_, WitLevel::Trace) => tracing::trace!(target: "outboard::engine", engine, "{line}"),
+        (_, WitLevel::Debug) => tracing::debug!(target: "outboard::engine", engine, "{line}"),
+        (_, WitLevel::Info) => tracing::info!(target: "outboard::engine", engine, "{line}"),
+        (_, WitLevel::Warn) => tracing::warn!(target: "outboard::engine", engine, "{line}"),
+        (_, WitLevel::Error) => tracing::error!(target: "outboard::engine", engine, "{line}"),
+    }
+    Ok(())
+}
+
+fn cut(text: &str) -> &str {
+    &text[..text.floor_char_boundary(crate::limits::LOG_LINE_BYTES_MAX)]
+}
+
+/// Charges the fuel for a host call and for the bytes that it copies. The price depends only on the
+/// tables and the command, so it is the same on every node. If there is too little fuel, the guest
+/// ends.
+fn charge(guest: &mut Guest<'_>, price: u64, bytes: usize) -> Called<()> {
+    let price = price + u64::try_from(bytes).unwrap_or(u64::MAX) / price::BYTES_PER_FUEL;
+    let price = if guest.data().is_level_zero { level_zero::price(bytes) } else { price };
+    match guest.get_fuel()?.checked_sub(price) {
+        Some(left) => guest.set_fuel(left),
+        None => {
+            guest.data_mut().error = Some(Failure::OutOfFuel.into());
+            Err(ended())
+        }
+    }
+}
+
+fn stop<T>(mut guest: impl AsContextMut<Data = Host>, reason: impl Into<CallError>) -> Called<T> {
+    guest.as_context_mut().data_mut().error = Some(reason.into());
+    Err(ended())
+}
+
+fn ended() -> wasmtime::Error {
+    wasmtime::Error::msg("ended by the host")
+}

@@ -1,0 +1,174 @@
+//! The host functions of the interfaces `changes` and `waiting`.
+
+use super::{Called, Contract, Guest, WitChange, charge, stop, unpack};
+use crate::effects::{Report, queue_key};
+use crate::host::{CHANGED_BYTES_MAX, Host, KEY_OVERHEAD, Phase, REPORTED_BYTES_MAX, key_hash};
+use crate::limits::{EVENT_BYTES_MAX, WAIT_BYTES_MAX, WAIT_CLASS_BYTES_MAX, price};
+use crate::outcome::Failure;
+use bytes::Bytes;
+use outboard_store::Change;
+use outboard_wire::limits::{ARGUMENTS_MAX, ENTRY_MESSAGE_BYTES_MAX, WAIT_KEYS_MAX};
+use outboard_wire::waiting::{Blocked, Queues};
+use wasmtime::component::{Linker, WasmList, WasmStr};
+
+type List = WasmList<u8>;
+
+pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
+    let mut watch = linker.instance(&Contract::V0_1.interface("watch"))?;
+    watch.func_wrap("changed", |guest: Guest<'_>, (key,): (List,)| report_key(guest, &key))?;
+    for contract in [Contract::V0_2, Contract::V0_3] {
+        let mut changes = linker.instance(&contract.interface("changes"))?;
+        changes.func_wrap("report-key", |guest: Guest<'_>, (key,): (List,)| report_key(guest, &key))?;
+        changes.func_wrap("report-record", |guest: Guest<'_>, (change,): (WitChange,)| report_record(guest, change))?;
+        if contract == Contract::V0_3 {
+            changes.func_wrap("report", |guest: Guest<'_>, (database, key, event): (u32, List, WasmStr)| {
+                report(guest, database, &key, &event)
+            })?;
+            changes.func_wrap("report-all", |guest: Guest<'_>, (database,): (u32,)| report_all(guest, database))?;
+            changes.func_wrap("publish", |guest: Guest<'_>, (channel, text): (List, List)| {
+                publish(guest, &channel, &text)
+            })?;
+        }
+    }
+    let mut waiting = linker.instance(&Contract::V0_3.interface("waiting"))?;
+    waiting.func_wrap("wait", |guest: Guest<'_>, (keys, class, timeout_ms, retry): (List, List, u64, List)| {
+        wait(guest, &keys, &class, timeout_ms, &retry)
+    })?;
+    waiting.func_wrap("wake", |guest: Guest<'_>, (database, key, count): (u32, List, u32)| {
+        wake(guest, database, &key, count)
+    })
+}
+
+/// Charges for a report of this size, and returns the database if the guest may report there.
+fn admit(guest: &mut Guest<'_>, database: u32, bytes: usize) -> Called<u8> {
+    if guest.data().phase != Phase::Apply {
+        return stop(guest, Failure::ReadOnly);
+    }
+    // The host copies these bytes several times, and may hash them.
+    charge(guest, price::REPORT, 4 * bytes)?;
+    match u8::try_from(database) {
+        Ok(valid) if database < guest.data().databases => Ok(valid),
+        Ok(_) | Err(_) => stop(guest, Failure::Trapped),
+    }
+}
+
+/// Adds a report that refers to the guest's memory.
+fn add(guest: &mut Guest<'_>, add: impl FnOnce(&Guest<'_>, &mut crate::Effects)) {
+    let mut effects = std::mem::take(&mut guest.data_mut().effects);
+    add(guest, &mut effects);
+    guest.data_mut().effects = effects;
+}
+
+fn report(mut guest: Guest<'_>, database: u32, key: &List, event: &WasmStr) -> Called<()> {
+    let Some(event_bytes) =
+        event.to_str(&guest).ok().map(|event| event.len()).filter(|bytes| *bytes <= EVENT_BYTES_MAX)
+    else {
+        return stop(guest, Failure::Trapped);
+    };
+    let database = admit(&mut guest, database, key.len() + event_bytes)?;
+    if count_event(&mut guest, key.len() + event_bytes) {
+        add(&mut guest, |guest, effects| {
+            let event = event.to_str(guest).expect("it was valid before");
+            effects.push(Report::Event { database, event: event.as_bytes(), key: key.as_le_slice(guest) });
+        });
+    }
+    Ok(())
+}
+
+fn report_all(mut guest: Guest<'_>, database: u32) -> Called<()> {
+    let database = admit(&mut guest, database, 0)?;
+    count_message(&mut guest, 0)?;
+    guest.data_mut().effects.push(Report::Database(database));
+    Ok(())
+}
+
+/// Returns whether the entry can report another event of this size.
+fn count_event(guest: &mut Guest<'_>, bytes: usize) -> bool {
+    let host = guest.data_mut();
+    host.entry.event_bytes += bytes + KEY_OVERHEAD;
+    host.effects.lacks_events |= host.entry.event_bytes > CHANGED_BYTES_MAX;
+    !host.effects.lacks_events
+}
+
+fn count_message(guest: &mut Guest<'_>, bytes: usize) -> Called<()> {
+    guest.data_mut().entry.message_bytes += bytes + KEY_OVERHEAD;
+    if guest.data().entry.message_bytes > ENTRY_MESSAGE_BYTES_MAX { stop(guest, Failure::TooLarge) } else { Ok(()) }
+}
+
+fn publish(mut guest: Guest<'_>, channel: &List, text: &List) -> Called<()> {
+    admit(&mut guest, 0, channel.len() + text.len())?;
+    count_message(&mut guest, channel.len() + text.len() + 4 * KEY_OVERHEAD)?;
+    add(&mut guest, |guest, effects| {
+        effects.push(Report::Message { channel: channel.as_le_slice(guest), text: text.as_le_slice(guest) });
+    });
+    Ok(())
+}
+
+fn wake(mut guest: Guest<'_>, database: u32, key: &List, count: u32) -> Called<()> {
+    let database = admit(&mut guest, database, key.len())?;
+    count_message(&mut guest, 0)?;
+    let key = queue_key(database, key.as_le_slice(&guest));
+    guest.data_mut().effects.push(Report::Wake { key, count });
+    Ok(())
+}
+
+fn wait(mut guest: Guest<'_>, keys: &List, class: &List, timeout_ms: u64, retry: &List) -> Called<()> {
+    let bytes = keys.len() + class.len() + retry.len();
+    if class.len() > WAIT_CLASS_BYTES_MAX || bytes > WAIT_BYTES_MAX {
+        return stop(guest, Failure::TooLarge);
+    }
+    let (Some(keys), Some(retry)) = (unpack(keys.as_le_slice(&guest)), unpack(retry.as_le_slice(&guest))) else {
+        return stop(guest, Failure::Trapped);
+    };
+    if keys.len() > WAIT_KEYS_MAX || retry.len() > ARGUMENTS_MAX {
+        return stop(guest, Failure::TooLarge);
+    }
+    let words = (1 + keys.len() + retry.len()) as u64;
+    let database = guest.data().context.database;
+    let keys = keys.into_iter().map(|key| queue_key(database, key)).collect();
+    let retry = retry.into_iter().map(Bytes::copy_from_slice).collect();
+    let class = (guest.data().phase == Phase::Apply).then(|| key_hash(class.as_le_slice(&guest)));
+    charge(&mut guest, words * price::REPORT, 4 * bytes)?;
+    // The instance adds the reply and the index.
+    let blocked =
+        Blocked { reply: Bytes::new(), index: 0, timeout_ms, retry, queues: Queues { database, keys, class } };
+    guest.data_mut().blocked.get_or_insert(Box::new(blocked));
+    Ok(())
+}
+
+/// Reports a changed key.
+fn report_key(mut guest: Guest<'_>, key: &WasmList<u8>) -> Called<()> {
+    match guest.data().phase {
+        Phase::Apply => {}
+        Phase::Describe | Phase::Open | Phase::Query => return stop(guest, Failure::ReadOnly),
+    }
+    charge(&mut guest, price::WRITTEN, key.len())?;
+    let bytes = guest.data().changed.bytes + key.len() + KEY_OVERHEAD;
+    guest.data_mut().changed.bytes = bytes;
+    if bytes <= CHANGED_BYTES_MAX {
+        let key = Bytes::copy_from_slice(key.as_le_slice(&guest));
+        guest.data_mut().changed.keys.push(key);
+    }
+    Ok(())
+}
+
+/// Reports a change in the layout that the engine publishes. This costs the same whether or not the
+/// tables are being converted, so that it does not affect outcomes.
+fn report_record(mut guest: Guest<'_>, change: WitChange) -> Called<()> {
+    if guest.data().phase != Phase::Apply {
+        return stop(guest, Failure::ReadOnly);
+    }
+    let values = [&change.before, &change.after].into_iter().flatten().map(Vec::len).sum::<usize>();
+    let bytes = change.key.len() + values;
+    charge(&mut guest, price::WRITTEN, bytes)?;
+    let generation = guest.data().generation;
+    let Some(reported) = &mut guest.data_mut().reported else { return Ok(()) };
+    let Some(change) = change.checked(generation) else { return stop(guest, Failure::Trapped) };
+    reported.bytes += bytes + size_of::<Change>();
+    if reported.bytes <= REPORTED_BYTES_MAX {
+        reported.changes.push(change);
+    } else {
+        reported.changes = Vec::new();
+    }
+    Ok(())
+}

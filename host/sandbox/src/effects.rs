@@ -1,0 +1,79 @@
+//! What a command has reported besides its writes and its reply: events, messages and wakes.
+
+use crate::host::key_hash;
+
+/// The reports of a command, in their order. They share one buffer, because nearly every write has
+/// one.
+#[derive(Clone, Eq, PartialEq, Debug, Default)]
+pub struct Effects {
+    encoded: Vec<u8>,
+    /// Whether events are missing because there were too many. Any key may then have changed.
+    pub lacks_events: bool,
+}
+
+/// One report. `wit/engine.wit` explains them.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+#[expect(missing_docs, reason = "the fields are the parameters in the contract")]
+pub enum Report<'a> {
+    /// From `changes.report`.
+    Event { database: u8, event: &'a [u8], key: &'a [u8] },
+    /// From `changes.report-all`.
+    Database(u8),
+    /// From `changes.publish`.
+    Message { channel: &'a [u8], text: &'a [u8] },
+    /// From `waiting.wake`. The key is a [`queue_key`].
+    Wake { key: u64, count: u32 },
+}
+
+/// Identifies a key of a database among watched keys and those at which clients wait. In database 0
+/// it is the [`key_hash`].
+pub fn queue_key(database: u8, key: &[u8]) -> u64 {
+    key_hash(key) ^ u64::from(database).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}
+
+impl Effects {
+    pub(crate) fn push(&mut self, report: Report<'_>) {
+        let mut add = |kind: u8, database: u8, one: &[u8], other: &[u8]| {
+            self.encoded.reserve(64 + one.len() + other.len());
+            self.encoded.extend_from_slice(&[kind, database]);
+            crate::contract::pack(one, &mut self.encoded);
+            crate::contract::pack(other, &mut self.encoded);
+        };
+        match report {
+            Report::Event { database, event, key } => add(0, database, event, key),
+            Report::Database(database) => add(1, database, b"", b""),
+            Report::Message { channel, text } => add(2, 0, channel, text),
+            Report::Wake { key, count } => add(3, 0, &key.to_le_bytes(), &count.to_le_bytes()),
+        }
+    }
+
+    /// Whether the command has reported nothing.
+    pub fn is_empty(&self) -> bool {
+        self.encoded.is_empty() && !self.lacks_events
+    }
+
+    /// The reports.
+    pub fn reports(&self) -> impl Iterator<Item = Report<'_>> {
+        let mut rest = &self.encoded[..];
+        std::iter::from_fn(move || {
+            let (&[kind, database], after) = rest.split_first_chunk()?;
+            let (one, after) = next_part(after)?;
+            let (other, after) = next_part(after)?;
+            rest = after;
+            Some(match kind {
+                0 => Report::Event { database, event: one, key: other },
+                1 => Report::Database(database),
+                2 => Report::Message { channel: one, text: other },
+                _ => Report::Wake {
+                    key: u64::from_le_bytes(*one.first_chunk()?),
+                    count: u32::from_le_bytes(*other.first_chunk()?),
+                },
+            })
+        })
+    }
+}
+
+fn next_part(packed: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (length, rest) = packed.split_first_chunk()?;
+    rest.split_at_checked(u32::from_le_bytes(*length) as usize)
+}
