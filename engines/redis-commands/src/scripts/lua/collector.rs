@@ -30,6 +30,8 @@ fn measure(lua: &mut Lua) -> Outcome {
     let strings: usize = lua.gc.string_arena.iter().map(|(_, string, _)| string.len()).sum();
     let tables: usize = lua.gc.tables.iter().map(|(_, table, _)| table.estimated_memory()).sum();
     lua.gc.gc_state.estimate = (lua.gc.estimate_memory() + strings + tables).max(LIVE_BYTES_MIN);
+    // rilua multiplies this by 200, which can overflow 32 bits, before it counts anew.
+    lua.gc.gc_state.total_bytes = 0;
     await_collection(lua);
     Ok(0)
 }
