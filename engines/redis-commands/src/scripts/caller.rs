@@ -72,7 +72,7 @@ impl Caller {
     }
 
     /// Runs a command, which has at least its name. The reply has the types of RESP3.
-    pub(super) fn call(&mut self, mut words: Vec<Vec<u8>>) -> Result<Vec<u8>, Failure> {
+    pub(super) fn call(&mut self, words: Vec<Vec<u8>>) -> Result<Vec<u8>, Failure> {
         let command = match outboard_sdk::find_command(crate::COMMANDS, &words) {
             Ok(command) => command,
             Err(error) => return self.call_other(&words, error),
@@ -82,7 +82,6 @@ impl Caller {
             name if name.starts_with(b"HOUSEKEEPING") => return Err(NOT_ALLOWED),
             _ if command.writes() && !self.may_write => return Err(READ_ONLY),
             b"XREAD" | b"XREADGROUP" => refuse_block(command, &words)?,
-            b"SORT" | b"SORT_RO" => self.order_set(&mut words)?,
             _ => {}
         }
         let moment = Moment { seed: self.next_seed(), ..self.moment };
@@ -129,28 +128,6 @@ impl Caller {
                 });
             }
         })
-    }
-
-    /// In a script, Redis orders a set alphabetically if BY asks for no order.
-    fn order_set(&mut self, words: &mut Vec<Vec<u8>>) -> Result<(), Failure> {
-        let (mut at, mut patterns) = (2, Vec::new());
-        while at + 1 < words.len() {
-            let option = words[at].to_ascii_uppercase();
-            patterns.extend((option == b"BY").then_some(at + 1));
-            at += match &option[..] {
-                b"LIMIT" => 3,
-                b"BY" | b"GET" | b"STORE" => 2,
-                _ => 1,
-            };
-        }
-        if patterns.iter().any(|at| !words[*at].contains(&b'*'))
-            && self.call(vec![b"TYPE".to_vec(), words[1].clone()])? == b"+set\r\n"
-        {
-            for at in patterns.into_iter().rev() {
-                words.splice(at - 1..=at, [b"ALPHA".to_vec()]);
-            }
-        }
-        Ok(())
     }
 }
 

@@ -84,7 +84,7 @@ fn call(lua: &mut Lua, function: Val) -> Outcome<Val> {
     Ok(lua.pop())
 }
 
-/// Describes an error that no `pcall` has caught. The interpreter still has the frames of the calls.
+/// Describes an error that no `pcall` has caught. The interpreter still has the calls' frames.
 fn describe(lua: &mut Lua, error: &LuaError, sha: Sha) -> Error {
     let raised = lua.error_object;
     let message = match raised {

@@ -50,7 +50,8 @@ return redis.call('multi')
 return redis.call('eval', 'return 1', 0)
 return redis.call('script', 'flush')
 return redis.call('subscribe', 'c')
-return {redis.call('ping'), redis.call('ping', 'a'), redis.pcall('ping', 1, 2), redis.pcall('echo'), redis.call('wait', 0, 0)}
+return {redis.call('ping'), redis.call('ping', 'a'), redis.pcall('ping', 1, 2)}
+return {redis.pcall('echo'), redis.call('wait', 0, 0)}
 return {redis.call('echo', 2^53), redis.call('echo', 0.1), redis.call('echo', 1e19), redis.call('echo', 1/0)}
 redis.call('select', 3) redis.call('set', 'k', 'three') return redis.call('get', 'k')
 return redis.call('get', 'k')
@@ -64,6 +65,7 @@ return redis.call('info'):match('redis_version:(%d+%.%d+)')
 return redis.call('xread', 'COUNT', 1, 'BLOCK', 0, 'STREAMS', 's', '$')
 return redis.call('xreadgroup', 'GROUP', 'block', 'c', 'BLOCK', 0, 'STREAMS', 's', '>')
 redis.call('sadd', 'letters', 'c', 'b', 'aa', 'd', 'a') return redis.call('sort', 'letters', 'by', '_', 'get', '#')
+return redis.call('sort', 'letters', 'by', '_', 'desc', 'limit', 1, 3)
 local t = {} for i = 1, 7999 do t[i] = i end return redis.call('rpush', 'long', unpack(t))
 
 -- The rest of the library
@@ -76,4 +78,5 @@ return {redis.log(redis.LOG_DEBUG, 'a', 1), pcall(redis.log, 1)}
 return {select(2, pcall(redis.log, 'x', 1)), pcall(redis.log, 9, 1)}
 return {redis.acl_check_cmd('get', 'k'), pcall(redis.acl_check_cmd, 'nothing')}
 local names = {} for name in pairs(redis) do names[#names + 1] = name end table.sort(names) return names
-return {rawget(_G, 'nothing') == nil, rawget(_G, 'redis') == redis, redis.nothing == nil, getmetatable('').__index == string}
+return {rawget(_G, 'nothing') == nil, rawget(_G, 'redis') == redis}
+return {redis.nothing == nil, getmetatable('').__index == string}

@@ -130,7 +130,8 @@ fn damaged_input_is_decoded_or_refused_as_by_redis() {
         flushed([
             batch(dice, "cjson.decode(ARGV[i])", JSON, b"-"),
             batch(dice, "cmsgpack.unpack(ARGV[i])", MESSAGE_PACK, b"-"),
-            batch(dice, "struct.unpack(ARGV[i], ARGV[i + 1])", LAYOUT, PACKED),
+            // C does not define what Redis does with the sign of an integer of more than 8 bytes.
+            batch(dice, "struct.unpack(ARGV[i]:gsub('i%d%d', 'I16'):gsub('i9', 'I9'), ARGV[i + 1])", LAYOUT, PACKED),
         ])
     });
 }

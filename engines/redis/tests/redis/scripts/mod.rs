@@ -21,8 +21,8 @@ fn lines(text: &str) -> impl Iterator<Item = &str> {
 }
 
 fn load(engine: &mut TestEngine, source: &str) -> String {
-    let reply = engine.call(&["SCRIPT", "LOAD", source]).unwrap();
-    String::from_utf8(Value::parse(&reply).bytes().to_vec()).unwrap()
+    let reply = engine.call(&["SCRIPT", "LOAD", source]).expect("the script compiles");
+    String::from_utf8_lossy(Value::parse(&reply).bytes()).into_owned()
 }
 
 #[test]
