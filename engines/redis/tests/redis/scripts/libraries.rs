@@ -37,14 +37,15 @@ fn joined(dice: &mut Dice, most: u64, choices: &'static str) -> String {
     (0..dice.below(most + 1)).map(|_| pick(dice, choices)).collect()
 }
 
+/// Zero is computed, because the Lua of Redis takes the literals `0` and `-0` for the same one.
 fn number(dice: &mut Dice) -> String {
     let sign = dice.pick(&["", "", "-"]);
     match dice.below(4) {
-        0 => format!("{sign}{}", dice.below(300)),
-        1 => format!("{sign}(2^{} + {})", dice.below(63), dice.below(3) as i64 - 1),
+        0 => format!("{sign}{}", 1 + dice.below(300)),
+        1 => format!("{sign}(2^{} + {})", 1 + dice.below(62), dice.below(3) as i64 - 1),
         2 => format!("{sign}{}e{}", dice.below(1 << 53), dice.below(60) as i64 - 45),
         _ => {
-            format!("{sign}{}", pick(dice, "0.5 2.5 0.1 1e15 1e14 999999.5 0.0001 0.00001 1e100 1/0 99999999999999.9"))
+            format!("{sign}{}", pick(dice, "#'' 0.5 2.5 1e15 1e14 999999.5 0.0001 0.00001 1e100 1/0 99999999999999.9"))
         }
     }
 }
