@@ -13,6 +13,7 @@
 
 mod bitmap;
 mod codec;
+mod conversion;
 mod elements;
 mod expiry;
 mod geo;
@@ -38,6 +39,7 @@ mod tree;
 
 use outboard_sdk::{Command, concat_commands};
 
+pub use conversion::{from_kv, to_kv};
 pub use keyspace::DATABASES;
 
 /// All commands. The most frequent ones come first, because a lookup searches from the start.

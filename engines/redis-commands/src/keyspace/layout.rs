@@ -136,6 +136,10 @@ impl Record {
         &self.bytes
     }
 
+    pub(crate) fn into_bytes(self) -> Vec<u8> {
+        self.bytes
+    }
+
     pub(crate) fn body(&self) -> &[u8] {
         &self.bytes[self.body_start..]
     }

@@ -23,6 +23,11 @@ pub(crate) trait Collection: Default {
     fn is_gone(&self) -> bool;
 }
 
+/// Fails if a key is too long to be created.
+pub(crate) fn check_key(key: &[u8]) -> Result<()> {
+    if key.len() > KEY_BYTES_MAX { Err(Error::constant("ERR key is too long")) } else { Ok(()) }
+}
+
 /// Returns the record of a key, unless it has expired.
 pub(crate) fn live(store: &impl ReadAccess, key: &[u8]) -> Option<Record> {
     let view = store.view();
@@ -104,9 +109,7 @@ impl<'a, 's> Database<'a, 's> {
 
     /// Looks up a key that the command may create. Fails if it is too long.
     pub(crate) fn find<'k>(&mut self, key: &'k [u8]) -> Result<Slot<'k>> {
-        if key.len() > KEY_BYTES_MAX {
-            return Err(Error::constant("ERR key is too long"));
-        }
+        check_key(key)?;
         Ok(self.find_existing(key))
     }
 

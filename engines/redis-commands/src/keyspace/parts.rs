@@ -117,7 +117,7 @@ impl<'a, 's> PartsMut<'a, 's> {
         self.store.remove(self.table, &numbered_key(self.owner.number, number));
     }
 
-    /// Stores a part under a name, whose first byte must not be 0.
+    /// Stores a part under a name, whose first byte is 0 only for the copy of a numbered part.
     pub(crate) fn put(&mut self, name: &[u8], value: &[u8]) {
         let key = part_key(self.number(), name);
         self.store.put(self.table, &key, value);

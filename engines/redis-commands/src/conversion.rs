@@ -1,0 +1,56 @@
+//! Converts between the layout `kv/1` (`engines/kv-commands/src/record.rs`) and database 0 of
+//! `redis/1`. The record of a string has the same bytes in both. Each direction converts only the
+//! records of keys, and derives the other tables from them.
+
+use outboard_sdk::{Converted, Error, Record, Result, stable_hash};
+
+use crate::keyspace::{self, DATABASES, DatabaseTables, Kind, expiry_key};
+
+/// The tables of `kv/1`.
+const KV_RECORDS: u32 = 0;
+const KV_COUNT: u32 = 1;
+const KV_EXPIRIES: u32 = 2;
+const KV_ORDER: u32 = 3;
+
+/// An error quotes this many bytes of a key.
+const QUOTED_BYTES_MAX: usize = 64;
+
+/// Converts a record of `kv/1` to `redis/1`.
+pub fn from_kv(Record { table, key, value }: Record, converted: &mut Converted) -> Result<()> {
+    if table != KV_RECORDS {
+        return Ok(());
+    }
+    let tables = DatabaseTables::of(0);
+    let record = keyspace::Record::decode(value);
+    if let Some(expires_ms) = record.expires_ms {
+        converted.put(tables.expiries, expiry_key(expires_ms, &key), []);
+    }
+    converted.put(tables.keys, key, record.into_bytes());
+    Ok(())
+}
+
+/// Converts a record of `redis/1` to `kv/1`. Fails for a key that is not a string of database 0.
+pub fn to_kv(Record { table, key, value }: Record, converted: &mut Converted) -> Result<()> {
+    let Some(database) = (0..DATABASES).find(|database| DatabaseTables::of(*database).keys == table) else {
+        return Ok(());
+    };
+    let refuse = |reason: &str| {
+        let key = key[..key.len().min(QUOTED_BYTES_MAX)].escape_ascii();
+        Err(Error::new(format!("ERR the layout kv/1 cannot hold the key \"{key}\", which {reason}")))
+    };
+    let record = keyspace::Record::decode(value);
+    match record.kind {
+        _ if database != 0 => return refuse(&format!("is in database {database}")),
+        Kind::String => {}
+        Kind::LongString => return refuse("is a large bitmap"),
+        kind => return refuse(&format!("has the type {}", kind.name())),
+    }
+    if let Some(expires_ms) = record.expires_ms {
+        converted.put(KV_EXPIRIES, expiry_key(expires_ms, &key), []);
+    }
+    let position = (stable_hash(&key) >> 11).to_be_bytes();
+    converted.put(KV_ORDER, [&position[1..], &key].concat(), []);
+    converted.count(KV_COUNT, [], 1);
+    converted.put(KV_RECORDS, key, record.into_bytes());
+    Ok(())
+}

@@ -1,0 +1,75 @@
+//! Commands on whole databases. They take the same time for any number of keys.
+
+use outboard_sdk::args::parse_i64;
+use outboard_sdk::{Args, Command, Error, ReadAccess, Result, Store, Value, command, commands};
+
+use crate::keyspace::{DATABASES, DatabaseTables};
+use crate::numbers::integer;
+use crate::rest::Rest;
+
+pub(super) const COMMANDS: &[Command] = commands![flushdb, flushall, swapdb];
+
+/// Parses the number of a database.
+pub(super) fn parse_database(text: &[u8]) -> Result<u32> {
+    const TOO_LARGE: Error =
+        Error::constant("ERR value is out of range, value must between -2147483648 and 2147483647");
+    existing(i32::try_from(integer(text)?).map_err(|_| TOO_LARGE)?)
+}
+
+fn existing(number: i32) -> Result<u32> {
+    let database = u32::try_from(number).ok().filter(|database| *database < DATABASES);
+    database.ok_or(Error::constant("ERR DB index is out of range"))
+}
+
+fn has_keys(store: &Store, database: u32) -> bool {
+    store.view().count(DatabaseTables::of(database).keys) > 0
+}
+
+/// FLUSHDB [ASYNC|SYNC] -- removes all keys of the selected database.
+#[command(write)]
+fn flushdb(store: &mut Store, mode: Rest<0>) -> Result<()> {
+    check_mode(mode.0)?;
+    flush(store);
+    Ok(())
+}
+
+/// FLUSHALL [ASYNC|SYNC] -- removes all keys of all databases.
+#[command(write)]
+fn flushall(store: &mut Store, mode: Rest<0>) -> Result<()> {
+    check_mode(mode.0)?;
+    (0..DATABASES).for_each(|database| flush(&mut store.select(database)));
+    Ok(())
+}
+
+/// The mode has no effect: the keys are gone at once, and the node frees their space later.
+fn check_mode(mut args: Args) -> Result<()> {
+    match args.keyword().as_deref() {
+        None | Some(b"ASYNC" | b"SYNC") => args.finish(),
+        Some(_) => Err(Error::SYNTAX),
+    }
+}
+
+fn flush(store: &mut Store) {
+    let database = store.context().database;
+    if has_keys(store, database) {
+        DatabaseTables::of(database).all().into_iter().for_each(|table| store.clear(table));
+        store.notify_all();
+    }
+}
+
+/// SWAPDB index1 index2 -- exchanges the keys of two databases.
+#[command(write)]
+fn swapdb(store: &mut Store, one: Value, other: Value) -> Result<()> {
+    let parse = |text: &[u8]| i32::try_from(parse_i64(text)?).ok();
+    let one = parse(&one).ok_or(Error::constant("ERR invalid first DB index"))?;
+    let other = parse(&other).ok_or(Error::constant("ERR invalid second DB index"))?;
+    let (one, other) = (existing(one)?, existing(other)?);
+    if one != other && (has_keys(store, one) || has_keys(store, other)) {
+        for (table, other_table) in DatabaseTables::of(one).all().into_iter().zip(DatabaseTables::of(other).all()) {
+            store.swap(table, other_table);
+        }
+        store.select(one).notify_all();
+        store.select(other).notify_all();
+    }
+    Ok(())
+}

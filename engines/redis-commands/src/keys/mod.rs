@@ -1,0 +1,143 @@
+//! Commands on keys of any type, and on whole databases.
+
+mod copy;
+mod databases;
+mod object;
+
+use outboard_sdk::glob::Glob;
+use outboard_sdk::reply::LongArray;
+use outboard_sdk::{
+    Command, Error, Key, OneOrMore, Random, Result, SimpleString, Store, Value, View, command, commands,
+    concat_commands,
+};
+
+use crate::elements::Cursor;
+use crate::keyspace::{self, Database, DatabaseTables, Record};
+use crate::rest::Rest;
+
+pub(crate) const COMMANDS: &[Command] = concat_commands![
+    commands![del, unlink, exists, touch, r#type, scan, keys, randomkey, dbsize],
+    copy::COMMANDS,
+    databases::COMMANDS,
+    object::COMMANDS,
+];
+
+/// The number of positions that the keys of an indexed table can have.
+const POSITIONS: u64 = 1 << 53;
+/// Maximum number of keys that a page of SCAN examines, whatever COUNT says.
+const SCAN_COUNT_MAX: i64 = 10_000;
+/// A random key is one of this many after a random position. The first alone would be as likely as
+/// the gap before it is wide.
+const SAMPLE_WINDOW: u32 = 16;
+
+fn keys_table(view: &View) -> u32 {
+    DatabaseTables::of(view.context().database).keys
+}
+
+/// DEL key [key ...] -- removes the keys and returns how many existed.
+#[command(write)]
+fn del(store: &mut Store, keys: OneOrMore<Key>) -> Result<u64> {
+    let mut database = Database::open(store);
+    let mut removed = 0;
+    for key in keys.iter() {
+        let mut slot = database.find_existing(key);
+        if database.remove(&mut slot).is_some() {
+            database.notify("del", key);
+            removed += 1;
+        }
+    }
+    Ok(removed)
+}
+
+/// UNLINK key [key ...] -- the same as DEL, which also frees large values in the background.
+#[command(write)]
+fn unlink(store: &mut Store, keys: OneOrMore<Key>) -> Result<u64> {
+    del(store, keys)
+}
+
+/// EXISTS key [key ...] -- how many of the keys exist; a key that is given twice counts twice.
+#[command(read)]
+fn exists(store: &View, keys: OneOrMore<Key>) -> Result<u64> {
+    Ok(keys.iter().filter_map(|key| keyspace::live(store, key)).count() as u64)
+}
+
+/// TOUCH key [key ...] -- the same as EXISTS, since keys have no access time.
+#[command(read)]
+fn touch(store: &View, keys: OneOrMore<Key>) -> Result<u64> {
+    exists(store, keys)
+}
+
+/// TYPE key -- the type of the value, or `none`.
+#[command(read)]
+fn r#type(store: &View, key: Key) -> Result<SimpleString> {
+    Ok(SimpleString(keyspace::live(store, &key).map_or("none", |record| record.kind.name())))
+}
+
+/// DBSIZE -- how many keys there are, including expired keys that are not removed yet.
+#[command(read)]
+fn dbsize(store: &View) -> Result<u64> {
+    Ok(store.count(keys_table(store)))
+}
+
+/// KEYS pattern -- all keys that match the pattern, in the order of their bytes.
+#[command(read)]
+fn keys(store: &View, pattern: Value) -> Result<LongArray> {
+    let pattern = Glob::new(&pattern);
+    let records = store.prefixed(keys_table(store), pattern.literal_prefix()).filter(|(key, _)| pattern.matches(key));
+    Ok(records.filter_map(|(key, bytes)| Record::decode(bytes).is_live(store.now_ms()).then_some(key)).collect())
+}
+
+/// SCAN cursor [MATCH pattern] [COUNT number] [TYPE type] -- a page of keys, and the cursor of the
+/// next page or 0.
+///
+/// The cursor is a position in the order of the keys' hashes, so any node can return the next page.
+/// A key that exists from the first page to the last is returned exactly once.
+#[command(read)]
+fn scan(store: &View, cursor: Cursor, options: Rest<0>) -> Result<(String, LongArray)> {
+    let Rest(mut args) = options;
+    let (mut pattern, mut count, mut kind) = (None, 10, None);
+    while let Some(word) = args.keyword() {
+        match &word[..] {
+            b"MATCH" => pattern = Some(Glob::new(&args.option::<Value>()?)),
+            b"COUNT" => count = Some(args.option::<i64>()?).filter(|count| *count > 0).ok_or(Error::SYNTAX)?,
+            b"TYPE" => kind = Some(args.keyword().ok_or(Error::SYNTAX)?),
+            _ => return Err(Error::SYNTAX),
+        }
+    }
+    if cursor.0 >= POSITIONS {
+        return Ok(("0".to_owned(), LongArray::default()));
+    }
+    let (keys, next) = store.list_keys(keys_table(store), cursor.0, count.min(SCAN_COUNT_MAX) as u32);
+    let fits =
+        |record: Record| kind.as_ref().is_none_or(|kind| kind.eq_ignore_ascii_case(record.kind.name().as_bytes()));
+    let matching = keys.iter().filter(|key| pattern.as_ref().is_none_or(|pattern| pattern.matches(key)));
+    let found = matching.filter(|key| keyspace::live(store, key).is_some_and(fits));
+    Ok((next.unwrap_or(0).to_string(), found.collect()))
+}
+
+/// RANDOMKEY -- a random key, or nil if there is none.
+#[command(read)]
+fn randomkey(store: &View) -> Result<Option<Vec<u8>>> {
+    // The seed of a read changes only when something is written.
+    let mut random = Random::new(store.random().next_u64() ^ store.now_ms());
+    let mut position = random.below(POSITIONS);
+    let mut unseen = store.count(keys_table(store));
+    let mut window = Vec::new();
+    while unseen > 0 {
+        let (keys, next) = store.list_keys(keys_table(store), position, SAMPLE_WINDOW);
+        let new = unseen.min(keys.len() as u64);
+        window.extend(keys.into_iter().take(new as usize));
+        unseen -= new;
+        position = next.unwrap_or(0);
+        if window.len() < SAMPLE_WINDOW as usize && unseen > 0 {
+            continue;
+        }
+        while !window.is_empty() {
+            let key = window.swap_remove(random.below(window.len() as u64) as usize);
+            if keyspace::live(store, &key).is_some() {
+                return Ok(Some(key));
+            }
+        }
+    }
+    Ok(None)
+}

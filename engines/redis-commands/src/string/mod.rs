@@ -1,0 +1,198 @@
+//! Strings. These commands write a string as the body of its key's record. They also accept the
+//! long strings that the commands on bits create.
+
+mod counters;
+mod lcs;
+mod set;
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use outboard_sdk::{
+    Command, Error, Key, OneOrMore, ReadAccess, Reply, Result, Store, Value, View, command, commands, concat_commands,
+    reply,
+};
+
+use crate::keyspace::{self, Database, Kind, Record, Slot};
+use crate::long_string;
+
+pub(crate) const COMMANDS: &[Command] = concat_commands![
+    commands![get],
+    set::COMMANDS,
+    counters::COMMANDS,
+    commands![mget, getdel, cas, append, strlen, getrange, substr, setrange, lcs::lcs],
+];
+
+/// Maximum length of a string that these commands write, in bytes.
+const WRITE_BYTES_MAX: u64 = 1 << 20;
+/// Maximum number of bytes that they read of a long string. No reply can have more.
+const READ_BYTES_MAX: u64 = 16 << 20;
+
+/// A string as a reply. It is copied only when the reply is written.
+struct Text(Record);
+
+impl Text {
+    fn of(view: View<'_>, record: Record) -> Result<Text> {
+        Ok(Text(if record.kind == Kind::String { record } else { Record::string(&bytes(view, &record)?, None) }))
+    }
+
+    fn of_slot(view: View<'_>, slot: &Slot<'_>) -> Result<Option<Text>> {
+        slot.record().map(|record| Text::of(view, record.clone())).transpose()
+    }
+}
+
+impl Reply for Text {
+    fn write(&self, out: &mut Vec<u8>) {
+        reply::write_bytes(out, self.0.body());
+    }
+
+    fn bytes_hint(&self) -> usize {
+        self.0.body().len() + reply::FRAME_BYTES_MAX
+    }
+}
+
+fn is_string(record: &Record) -> bool {
+    matches!(record.kind, Kind::String | Kind::LongString)
+}
+
+/// Returns the length of a string, which is 0 for a missing key. Fails for another type.
+fn length(record: Option<&Record>) -> Result<u64> {
+    match record {
+        None => Ok(0),
+        Some(record) if is_string(record) => Ok(long_string::len(record)),
+        Some(_) => Err(Error::WRONG_TYPE),
+    }
+}
+
+/// Returns all bytes of a string. Fails for another type.
+fn bytes<'r>(view: View<'_>, record: &'r Record) -> Result<Cow<'r, [u8]>> {
+    if record.kind == Kind::String {
+        return Ok(Cow::Borrowed(record.body()));
+    }
+    part(view, record, 0..length(Some(record))?).map(Cow::Owned)
+}
+
+fn part(view: View<'_>, record: &Record, range: Range<u64>) -> Result<Vec<u8>> {
+    if range.end - range.start > READ_BYTES_MAX {
+        return Err(Error::constant("ERR the string is too long for one reply; read it in parts, with GETRANGE"));
+    }
+    Ok(long_string::read(view, record, range))
+}
+
+/// Returns the value of a key if it is a string.
+pub(crate) fn value_of(view: View<'_>, key: &[u8]) -> Option<Vec<u8>> {
+    bytes(view, &keyspace::live(&view, key)?).ok().map(Cow::into_owned)
+}
+
+/// Gives a key a new string and keeps its expiry.
+fn rewrite(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, value: &[u8], event: &str) {
+    let expires_ms = slot.record().and_then(|record| record.expires_ms);
+    database.put(slot, Record::string(value, expires_ms));
+    database.notify(event, slot.key);
+}
+
+/// GET key -- the value, or nil.
+#[command(read)]
+fn get(store: &View, key: Key) -> Result<Option<Text>> {
+    keyspace::live(store, &key).map(|record| Text::of(*store, record)).transpose()
+}
+
+/// MGET key [key ...] -- the values in the order of the keys, nil where there is no string.
+#[command(read)]
+fn mget(store: &View, keys: OneOrMore<Key>) -> Result<Vec<Option<Text>>> {
+    let records = keys.iter().map(|key| keyspace::live(store, key).filter(is_string));
+    records.map(|record| record.map(|record| Text::of(*store, record)).transpose()).collect()
+}
+
+/// GETDEL key -- removes a string and returns it, or nil.
+#[command(write)]
+fn getdel(store: &mut Store, key: Key) -> Result<Option<Text>> {
+    let mut database = Database::open(store);
+    let mut slot = database.find_existing(&key);
+    let text = Text::of_slot(database.view(), &slot)?;
+    if database.remove(&mut slot).is_some() {
+        database.notify("del", &key);
+    }
+    Ok(text)
+}
+
+/// CAS key expected new -- replaces the value if it is the expected one; 1 if it was replaced, 0 if
+/// it differs, nil if there is none.
+///
+/// Redis has no such command. It keeps the time to live, like APPEND.
+#[command(write)]
+fn cas(store: &mut Store, key: Key, expected: Value, new: Value) -> Result<Option<i64>> {
+    let mut database = Database::open(store);
+    let mut slot = database.find_existing(&key);
+    let Some(record) = slot.record() else { return Ok(None) };
+    if length(Some(record))? != expected.len() as u64 || *bytes(database.view(), record)? != *expected {
+        return Ok(Some(0));
+    }
+    rewrite(&mut database, &mut slot, &new, "set");
+    Ok(Some(1))
+}
+
+/// STRLEN key -- the length of the value; 0 if there is none.
+#[command(read)]
+fn strlen(store: &View, key: Key) -> Result<u64> {
+    length(keyspace::live(store, &key).as_ref())
+}
+
+/// GETRANGE key start end -- the bytes from start to end, both included; negative positions count
+/// from the value's end.
+#[command(read)]
+fn getrange(store: &View, key: Key, start: i64, end: i64) -> Result<Vec<u8>> {
+    let Some(record) = keyspace::live(store, &key) else { return Ok(Vec::new()) };
+    let length = length(Some(&record))? as i64;
+    // As in Redis, a position before the value counts as its first byte.
+    let place = |at: i64| if at < 0 { (at + length).max(0) } else { at };
+    let (first, last) = (place(start), place(end).min(length - 1));
+    if first > last || (end < start && start < 0) {
+        return Ok(Vec::new());
+    }
+    part(*store, &record, first as u64..last as u64 + 1)
+}
+
+/// SUBSTR key start end -- the same as GETRANGE.
+#[command(read)]
+fn substr(store: &View, key: Key, start: i64, end: i64) -> Result<Vec<u8>> {
+    getrange(store, key, start, end)
+}
+
+/// APPEND key value -- adds to the end of the value and returns its new length.
+#[command(write)]
+fn append(store: &mut Store, key: Key, value: Value) -> Result<u64> {
+    let mut database = Database::open(store);
+    let mut slot = database.find(&key)?;
+    let end = length(slot.record())?;
+    overwrite(&mut database, &mut slot, end, &value, "append")
+}
+
+/// SETRANGE key offset value -- overwrites the value from the offset on, and fills a gap with
+/// zeros; returns the new length.
+#[command(write)]
+fn setrange(store: &mut Store, key: Key, offset: i64, value: Value) -> Result<u64> {
+    let offset = u64::try_from(offset).map_err(|_| Error::constant("ERR offset is out of range"))?;
+    let mut database = Database::open(store);
+    if value.is_empty() {
+        return length(database.find_existing(&key).record());
+    }
+    let mut slot = database.find(&key)?;
+    overwrite(&mut database, &mut slot, offset, &value, "setrange")
+}
+
+/// Writes bytes into a string, and returns its new length.
+fn overwrite(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, at: u64, value: &[u8], event: &str) -> Result<u64> {
+    let new_length = length(slot.record())?.max(at + value.len() as u64);
+    if new_length > WRITE_BYTES_MAX {
+        return Err(Error::constant("ERR string exceeds maximum allowed size (proto-max-bulk-len)"));
+    }
+    let mut new = Vec::with_capacity(new_length as usize);
+    if let Some(record) = slot.record() {
+        new.extend_from_slice(&bytes(database.view(), record)?);
+    }
+    new.resize(new_length as usize, 0);
+    new[at as usize..][..value.len()].copy_from_slice(value);
+    rewrite(database, slot, &new, event);
+    Ok(new_length)
+}

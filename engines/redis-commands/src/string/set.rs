@@ -1,0 +1,190 @@
+//! SET and GETEX, which share their options, and the other commands that replace a whole value.
+
+use outboard_sdk::{
+    Args, Command, Error, Key, OneOrMore, ReadAccess, Reply, Result, Store, Value, command, commands, reply,
+};
+
+use super::Text;
+use crate::expiry::{self, Unit};
+use crate::keyspace::{self, Database, Record, Slot};
+use crate::numbers::integer;
+use crate::rest::Rest;
+
+pub(super) const COMMANDS: &[Command] = commands![set, setex, psetex, setnx, mset, msetnx, getset, getex];
+
+#[derive(Default)]
+struct Options {
+    /// Whether the key must exist (XX) or be missing (NX).
+    must_exist: Option<bool>,
+    returns_old: bool,
+    lifetime: Option<Lifetime>,
+}
+
+enum Lifetime {
+    Keep,
+    Persist,
+    /// The number is parsed after all options, because a syntax error takes precedence.
+    Until(Unit, Vec<u8>),
+}
+
+impl Options {
+    /// Parses the options of SET or GETEX. As in Redis, an option may occur twice.
+    fn parse(mut args: Args, is_set: bool) -> Result<Options> {
+        let mut options = Options::default();
+        while let Some(word) = args.keyword() {
+            match (&word[..], &options.lifetime) {
+                (b"GET", _) if is_set => options.returns_old = true,
+                (b"NX", _) if is_set && options.must_exist != Some(true) => options.must_exist = Some(false),
+                (b"XX", _) if is_set && options.must_exist != Some(false) => options.must_exist = Some(true),
+                (b"KEEPTTL", None | Some(Lifetime::Keep)) if is_set => options.lifetime = Some(Lifetime::Keep),
+                (b"PERSIST", None | Some(Lifetime::Persist)) if !is_set => options.lifetime = Some(Lifetime::Persist),
+                (word, before) => {
+                    let unit = Unit::named(word).ok_or(Error::SYNTAX)?;
+                    if !before.as_ref().is_none_or(|before| matches!(before, Lifetime::Until(old, _) if *old == unit)) {
+                        return Err(Error::SYNTAX);
+                    }
+                    options.lifetime = Some(Lifetime::Until(unit, args.option()?));
+                }
+            }
+        }
+        Ok(options)
+    }
+}
+
+/// Returns the expiry for a number, which must be positive. The expiry may be in the past.
+fn resolve(unit: Unit, number: &[u8], now_ms: u64, command: &str) -> Result<u64> {
+    let number = integer(number)?;
+    let expires_ms = unit.point_ms(number, now_ms).filter(|_| number > 0);
+    expires_ms.map(i64::unsigned_abs).ok_or_else(|| expiry::invalid(command))
+}
+
+/// Replaces the value of a key and its expiry.
+fn replace(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, value: &[u8], expires_ms: Option<u64>) {
+    database.put(slot, Record::string(value, expires_ms));
+    database.notify("set", slot.key);
+    if expires_ms.is_some() {
+        database.notify("expire", slot.key);
+    }
+}
+
+/// The reply of SET.
+enum Answer {
+    Done,
+    Old(Option<Text>),
+}
+
+impl Reply for Answer {
+    fn write(&self, out: &mut Vec<u8>) {
+        match self {
+            Answer::Done => ().write(out),
+            Answer::Old(Some(text)) => text.write(out),
+            Answer::Old(None) => reply::write_nil(out),
+        }
+    }
+}
+
+/// SET key value [NX|XX] [GET] [EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms|KEEPTTL] -- stores
+/// the value under the key.
+#[command(write)]
+fn set(store: &mut Store, key: Key, value: Value, options: Rest<0>) -> Result<Answer> {
+    let options = Options::parse(options.0, true)?;
+    let expires_ms = match &options.lifetime {
+        Some(Lifetime::Until(unit, number)) => Some(resolve(*unit, number, store.now_ms(), "set")?),
+        _ => None,
+    };
+    let mut database = Database::open(store);
+    let mut slot = database.find(&key)?;
+    let old = if options.returns_old { Text::of_slot(database.view(), &slot)? } else { None };
+    if options.must_exist.is_some_and(|must_exist| must_exist != slot.record().is_some()) {
+        return Ok(Answer::Old(old));
+    }
+    match options.lifetime {
+        Some(Lifetime::Keep) => super::rewrite(&mut database, &mut slot, &value, "set"),
+        _ => replace(&mut database, &mut slot, &value, expires_ms),
+    }
+    Ok(if options.returns_old { Answer::Old(old) } else { Answer::Done })
+}
+
+/// SETEX key seconds value -- stores a value that expires.
+#[command(write)]
+fn setex(store: &mut Store, key: Key, seconds: Value, value: Value) -> Result<()> {
+    let expires_ms = resolve(Unit::Seconds, &seconds, store.now_ms(), "setex")?;
+    set_expiring(store, &key, &value, expires_ms)
+}
+
+/// PSETEX key ms value -- stores a value that expires.
+#[command(write)]
+fn psetex(store: &mut Store, key: Key, ms: Value, value: Value) -> Result<()> {
+    let expires_ms = resolve(Unit::Ms, &ms, store.now_ms(), "psetex")?;
+    set_expiring(store, &key, &value, expires_ms)
+}
+
+fn set_expiring(store: &mut Store, key: &[u8], value: &[u8], expires_ms: u64) -> Result<()> {
+    let mut database = Database::open(store);
+    let mut slot = database.find(key)?;
+    replace(&mut database, &mut slot, value, Some(expires_ms));
+    Ok(())
+}
+
+/// SETNX key value -- stores the value if the key does not exist; 1 if it was stored, else 0.
+#[command(write)]
+fn setnx(store: &mut Store, key: Key, value: Value) -> Result<i64> {
+    let mut database = Database::open(store);
+    let mut slot = database.find(&key)?;
+    if slot.record().is_some() {
+        return Ok(0);
+    }
+    replace(&mut database, &mut slot, &value, None);
+    Ok(1)
+}
+
+/// GETSET key value -- stores the value and returns the previous one, or nil.
+#[command(write)]
+fn getset(store: &mut Store, key: Key, value: Value) -> Result<Option<Text>> {
+    let mut database = Database::open(store);
+    let mut slot = database.find(&key)?;
+    let old = Text::of_slot(database.view(), &slot)?;
+    replace(&mut database, &mut slot, &value, None);
+    Ok(old)
+}
+
+/// MSET key value [key value ...] -- stores all values in one step.
+#[command(write)]
+fn mset(store: &mut Store, pairs: OneOrMore<(Key, Value)>) -> Result<()> {
+    pairs.iter().try_for_each(|(key, _)| keyspace::check_key(key))?;
+    let mut database = Database::open(store);
+    for (key, value) in pairs {
+        let mut slot = database.find(&key)?;
+        replace(&mut database, &mut slot, &value, None);
+    }
+    Ok(())
+}
+
+/// MSETNX key value [key value ...] -- stores all values if none of the keys exists; 1 if they were
+/// stored, else 0.
+#[command(write)]
+fn msetnx(store: &mut Store, pairs: OneOrMore<(Key, Value)>) -> Result<i64> {
+    if pairs.iter().any(|(key, _)| keyspace::live(store, key).is_some()) {
+        return Ok(0);
+    }
+    mset(store, pairs).map(|()| 1)
+}
+
+/// GETEX key [EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms|PERSIST] -- returns the value, or
+/// nil, and sets or removes its time to live.
+#[command(write)]
+fn getex(store: &mut Store, key: Key, options: Rest<0>) -> Result<Option<Text>> {
+    let options = Options::parse(options.0, false)?;
+    let now_ms = store.now_ms();
+    let mut database = Database::open(store);
+    let mut slot = database.find_existing(&key);
+    let Some(text) = Text::of_slot(database.view(), &slot)? else { return Ok(None) };
+    match options.lifetime {
+        Some(Lifetime::Until(unit, number)) => {
+            expiry::set(&mut database, &mut slot, resolve(unit, &number, now_ms, "getex")?);
+        }
+        Some(Lifetime::Persist) => _ = expiry::remove(&mut database, &mut slot),
+        Some(Lifetime::Keep) | None => {}
+    }
+    Ok(Some(text))
+}
