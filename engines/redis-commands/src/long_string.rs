@@ -7,10 +7,10 @@
 
 use std::ops::Range;
 
-use outboard_sdk::{Error, Result, View};
+use outboard_sdk::{Error, ReadAccess, Result, View};
 
 use crate::codec::{Reader, put_number};
-use crate::keyspace::{Database, Kind, Owner, Parts, PartsMut, Record, Slot};
+use crate::keyspace::{self, Database, Kind, Owner, Parts, PartsMut, Record, Slot};
 
 /// Maximum length of a string, in bytes.
 pub(crate) const BYTES_MAX: u64 = 512 << 20;
@@ -23,6 +23,11 @@ pub(crate) const PART_BYTES: u64 = 4 << 10;
 /// Returns an error unless the record is a string of either kind.
 pub(crate) fn expect(record: &Record) -> Result<()> {
     if matches!(record.kind, Kind::String | Kind::LongString) { Ok(()) } else { Err(Error::WRONG_TYPE) }
+}
+
+/// Returns the record of a key, or an error if it is not a string.
+pub(crate) fn live(store: &impl ReadAccess, key: &[u8]) -> Result<Option<Record>> {
+    keyspace::live(store, key).map(|record| expect(&record).map(|()| record)).transpose()
 }
 
 /// The length of a string, in bytes.
@@ -72,8 +77,15 @@ pub(crate) fn pieces<'a>(view: View<'a>, record: &'a Record, range: Range<u64>) 
     }))
 }
 
+/// Returns the first stored part from an offset on, which is a multiple of [`PART_BYTES`].
+pub(crate) fn next_part(view: View<'_>, record: &Record, offset: u64) -> Option<(u64, Vec<u8>)> {
+    // A lookup is cheaper than a scan, and finds the part unless the string has a gap here.
+    let next = offset + PART_BYTES;
+    pieces(view, record, offset..next).next().or_else(|| pieces(view, record, next..u64::MAX).next())
+}
+
 /// Overwrites the string in a slot from `offset` on, and keeps its expiry. The string is created or
-/// extended with zeros as needed, but must not grow beyond [`BYTES_MAX`].
+/// extended with zeros as needed. The caller checks the new length.
 pub(crate) fn write(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, offset: u64, bytes: &[u8]) {
     let old = slot.record();
     let expires_ms = old.and_then(|old| old.expires_ms);
@@ -148,7 +160,8 @@ fn write_parts(parts: &mut PartsMut<'_, '_>, mut offset: u64, mut bytes: &[u8], 
         let mut part = if are_absent { None } else { parts.read().get(&name) }.unwrap_or_default();
         let existed = !part.is_empty();
         overwrite(&mut part, within, piece);
-        match part.iter().rposition(|byte| *byte != 0) {
+        let zeros = 8 * part.as_rchunks::<8>().1.iter().rev().take_while(|word| **word == [0; 8]).count();
+        match part[..part.len() - zeros].iter().rposition(|byte| *byte != 0) {
             Some(last) => parts.put(&name, &part[..=last]),
             None if existed => parts.remove(&name),
             None => {}

@@ -4,10 +4,12 @@
 //! `REDIS_SERVER` names the program, if it is not the `redis-server` on the PATH. Without version
 //! 7.2, the comparisons print a message and pass. `REDIS_SEEDS=0..10000` sets their seeds.
 
+mod bitmap;
 mod elements;
 mod geo;
 mod harness;
 mod hash;
+mod hyperloglog;
 mod list;
 mod scripts;
 mod set;
