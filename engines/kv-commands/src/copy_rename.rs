@@ -18,7 +18,7 @@ pub(crate) fn copy(store: &mut Store, source: Key, destination: Key, options: Co
     if to.record.is_some() && !options.replace {
         return Ok(0);
     }
-    keyspace.write(&mut to, record.value(), record.expires_ms())?;
+    keyspace.write(&mut to, record.value(), record.expires_ms(), "copy_to")?;
     Ok(1)
 }
 
@@ -51,8 +51,8 @@ fn give_over(keyspace: &mut Keyspace, from: &mut Slot, to: &mut Slot) -> Result<
     if from.key() == to.key() {
         return Ok(());
     }
-    keyspace.remove(from);
-    keyspace.write(to, record.value(), record.expires_ms())
+    keyspace.remove(from, "rename_from");
+    keyspace.write(to, record.value(), record.expires_ms(), "rename_to")
 }
 
 pub(crate) struct CopyOptions {

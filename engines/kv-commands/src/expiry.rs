@@ -1,7 +1,7 @@
 //! Commands for the expiry of keys.
 
 use outboard_sdk::args::parse_i64;
-use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Key, Result, Store, Value, View, command};
+use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Key, OneOrMore, Result, Store, Value, View, command};
 
 use crate::keyspace::{Keyspace, live, next_removal_ms};
 use crate::lifetime::{Unit, invalid_expiry};
@@ -66,7 +66,7 @@ pub(crate) fn persist(store: &mut Store, key: Key) -> Result<i64> {
     let mut keyspace = Keyspace::open(store);
     let mut slot = keyspace.find(&key);
     let Some(record) = slot.record.clone().filter(|record| record.expires_ms().is_some()) else { return Ok(0) };
-    keyspace.write(&mut slot, record.value(), None)?;
+    keyspace.write(&mut slot, record.value(), None, "persist")?;
     Ok(1)
 }
 
@@ -86,6 +86,14 @@ pub(crate) fn housekeeping(store: &mut Store) -> Result<Option<u64>> {
 #[command(read, name = "HOUSEKEEPING-DUE")]
 pub(crate) fn housekeeping_due(store: &View) -> Result<Option<u64>> {
     Ok(next_removal_ms(store))
+}
+
+/// HOUSEKEEPING-WATCH key [key ...] -- removes the keys that have expired, and returns the first
+/// expiry of the others, or nil. WATCH runs it.
+#[command(write, name = "HOUSEKEEPING-WATCH")]
+pub(crate) fn housekeeping_watch(store: &mut Store, keys: OneOrMore<Key>) -> Result<Option<u64>> {
+    let mut keyspace = Keyspace::open(store);
+    Ok(keys.iter().filter_map(|key| keyspace.find(key).record?.expires_ms()).min())
 }
 
 /// Returns the last millisecond in which the key exists, or why there is none.
@@ -135,8 +143,8 @@ fn set_expiry(
     }
     // A time that is not in the future removes the key at once.
     match u64::try_from(expires_ms) {
-        Ok(at_ms) if at_ms > now_ms => keyspace.write(&mut slot, record.value(), Some(at_ms))?,
-        Ok(_) | Err(_) => _ = keyspace.remove(&mut slot),
+        Ok(at_ms) if at_ms > now_ms => keyspace.write(&mut slot, record.value(), Some(at_ms), "expire")?,
+        Ok(_) | Err(_) => _ = keyspace.remove(&mut slot, "del"),
     }
     Ok(1)
 }

@@ -14,7 +14,7 @@ pub(crate) fn del(store: &mut Store, keys: OneOrMore<Key>) -> Result<i64> {
     let mut removed = 0;
     for key in keys {
         let mut slot = keyspace.find(&key);
-        removed += i64::from(keyspace.remove(&mut slot).is_some());
+        removed += i64::from(keyspace.remove(&mut slot, "del").is_some());
     }
     Ok(removed)
 }

@@ -2,7 +2,7 @@
 //!
 //! All writes go through this module, so that the tables are consistent after every command: each
 //! record is counted, has an entry in the scan order and, if it expires, an entry in the expiry
-//! table.
+//! table. Each change of a key is also reported here.
 //!
 //! The most frequent write, a new value for an existing key, costs one read and one write. A new
 //! key also changes the count and the scan order.
@@ -79,6 +79,11 @@ impl<'a, 's> Keyspace<'a, 's> {
         self.store.now_ms()
     }
 
+    /// Reports what has happened to a key, with the name that Redis has for the event.
+    pub(crate) fn notify(&mut self, event: &str, key: &[u8]) {
+        self.store.notify(event, key);
+    }
+
     /// Removes all keys, or returns an error if there are too many for one command.
     pub(crate) fn clear(&mut self) -> Result<()> {
         let too_much = || {
@@ -93,14 +98,12 @@ impl<'a, 's> Keyspace<'a, 's> {
             }
             places.push(place);
         }
-        // Without keys, write nothing: if a command writes but reports no changed keys, the host
-        // assumes that it has changed all of them.
         if places.is_empty() {
             return Ok(());
         }
+        self.store.notify_all();
         for place in places {
             let (_, key) = split_order_key(&place);
-            self.store.changed(key);
             self.store.remove(RECORDS, key);
             self.store.remove(ORDER, &place);
         }
@@ -119,13 +122,19 @@ impl<'a, 's> Keyspace<'a, 's> {
         let record = self.store.get(RECORDS, key).map(Record::from_table);
         let mut slot = Slot { key, record };
         if slot.record.as_ref().is_some_and(|record| !record.is_live(self.store.now_ms())) {
-            self.remove(&mut slot);
+            self.remove(&mut slot, "expired");
         }
         slot
     }
 
-    /// Stores a value in the slot. `expires_ms` is the new expiry, if any.
-    pub(crate) fn write(&mut self, slot: &mut Slot<'_>, value: &[u8], expires_ms: Option<u64>) -> Result<()> {
+    /// Stores a value in the slot and reports the event. `expires_ms` is the new expiry, if any.
+    pub(crate) fn write(
+        &mut self,
+        slot: &mut Slot<'_>,
+        value: &[u8],
+        expires_ms: Option<u64>,
+        event: &str,
+    ) -> Result<()> {
         check_value_length(value.len())?;
         let expired_ms = match &slot.record {
             Some(before) => before.expires_ms(),
@@ -140,21 +149,23 @@ impl<'a, 's> Keyspace<'a, 's> {
         let record = Record::new(value, expires_ms);
         self.store.put(RECORDS, slot.key, record.bytes());
         slot.record = Some(record);
+        self.notify(event, slot.key);
         Ok(())
     }
 
     /// Stores a value like [`Keyspace::write`], but keeps the expiry.
-    pub(crate) fn rewrite(&mut self, slot: &mut Slot<'_>, value: &[u8]) -> Result<()> {
+    pub(crate) fn rewrite(&mut self, slot: &mut Slot<'_>, value: &[u8], event: &str) -> Result<()> {
         let expires_ms = slot.record.as_ref().and_then(Record::expires_ms);
-        self.write(slot, value, expires_ms)
+        self.write(slot, value, expires_ms, event)
     }
 
-    /// Removes the slot's record and returns it.
-    pub(crate) fn remove(&mut self, slot: &mut Slot<'_>) -> Option<Record> {
+    /// Removes the slot's record and returns it. Reports the event if there is one to remove.
+    pub(crate) fn remove(&mut self, slot: &mut Slot<'_>, event: &str) -> Option<Record> {
         let record = slot.record.take()?;
         self.move_expiry(slot.key, record.expires_ms(), None);
         self.forget(slot.key);
         self.change_count(-1);
+        self.notify(event, slot.key);
         Some(record)
     }
 
@@ -205,11 +216,9 @@ impl<'a, 's> Keyspace<'a, 's> {
             self.store.remove(EXPIRY, &entry);
             let (expires_ms, key) = split_expiry_key(&entry);
             let record = self.store.get(RECORDS, key).map(Record::from_table);
-            // Report the key even if it has no record: if a command writes but reports no changed
-            // keys, the host assumes that it has changed all of them.
-            self.store.changed(key);
             if record.is_some_and(|record| record.expires_ms() == Some(expires_ms)) {
                 self.forget(key);
+                self.notify("expired", key);
                 removed += 1;
             }
         }

@@ -1,5 +1,4 @@
-//! The commands of the default engine: the Redis commands for keys, strings, counters and expiry.
-//! Their tables have the layout `kv/1`.
+//! The Redis commands for keys, strings, counters and expiry. Their tables have the layout `kv/1`.
 //!
 //! Two engines use them: `kv`, and `redb`, which keeps the tables in a database of its own.
 //!
@@ -20,8 +19,9 @@
 //! | DBSIZE            | also counts expired keys | the same; they are removed at other times   |
 //! | error texts       | quote any bytes          | replace invalid UTF-8 with U+FFFD           |
 //!
-//! - `kv` also has CAS (compare and set), and HOUSEKEEPING and HOUSEKEEPING-DUE, with which the
-//!   leader removes expired keys.
+//! - `kv` also has CAS (compare and set), and HOUSEKEEPING, HOUSEKEEPING-DUE and
+//!   HOUSEKEEPING-WATCH, with which the node removes expired keys.
+//! - Changes of keys are reported with the events of Redis. CAS reports `set`.
 //! - `kv` does not have DUMP, INCRBYFLOAT, LCS, MIGRATE, MOVE, OBJECT, RESTORE, SUBSTR, SWAPDB, bit
 //!   operations and other data types. INCRBYFLOAT is missing because Redis computes it with the
 //!   machine's `long double`, so its results differ between machines. The results of an engine must
@@ -95,6 +95,7 @@ pub const COMMANDS: &[outboard_sdk::Command] = outboard_sdk::commands![
     expiry::expiretime,
     expiry::housekeeping,
     expiry::housekeeping_due,
+    expiry::housekeeping_watch,
     expiry::persist,
     expiry::pexpire,
     expiry::pexpireat,

@@ -39,6 +39,6 @@ fn add(store: &mut Store, key: &[u8], by: i64) -> Result<i64> {
         None => 0,
     };
     let sum = number.checked_add(by).ok_or(Error::OVERFLOW)?;
-    keyspace.rewrite(&mut slot, sum.to_string().as_bytes())?;
+    keyspace.rewrite(&mut slot, sum.to_string().as_bytes(), "incrby")?;
     Ok(sum)
 }

@@ -44,7 +44,7 @@ pub(crate) fn setrange(store: &mut Store, key: Key, offset: i64, value: Value) -
         check_value_length(end)?;
         bytes.resize(bytes.len().max(end), 0);
         bytes[offset..end].copy_from_slice(&value);
-        keyspace.rewrite(&mut slot, &bytes)?;
+        keyspace.rewrite(&mut slot, &bytes, "setrange")?;
     }
     Ok(bytes.len() as i64)
 }

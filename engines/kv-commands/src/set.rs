@@ -23,8 +23,11 @@ pub(crate) fn set(store: &mut Store, key: Key, value: Value, options: SetOptions
         return Ok(Answer::Value(before.flatten()));
     }
     match expiry {
-        Expiry::Keep => keyspace.rewrite(&mut slot, &value)?,
-        Expiry::At(expires_ms) => keyspace.write(&mut slot, &value, expires_ms)?,
+        Expiry::Keep => keyspace.rewrite(&mut slot, &value, "set")?,
+        Expiry::At(expires_ms) => keyspace.write(&mut slot, &value, expires_ms, "set")?,
+    }
+    if let Expiry::At(Some(_)) = expiry {
+        keyspace.notify("expire", &key);
     }
     Ok(before.map_or(Answer::Done, Answer::Value))
 }
@@ -45,7 +48,9 @@ fn set_expiring(store: &mut Store, command: &str, key: &[u8], lifetime: ExpiryOp
     let mut keyspace = Keyspace::open(store);
     let expires_ms = lifetime.resolve(command, keyspace.now_ms())?;
     let mut slot = keyspace.find(key);
-    keyspace.write(&mut slot, value, Some(expires_ms))
+    keyspace.write(&mut slot, value, Some(expires_ms), "set")?;
+    keyspace.notify("expire", key);
+    Ok(())
 }
 
 /// SETNX key value -- stores the value if there is none; 1 if it was stored, else 0.
@@ -56,7 +61,7 @@ pub(crate) fn setnx(store: &mut Store, key: Key, value: Value) -> Result<i64> {
     if slot.record.is_some() {
         return Ok(0);
     }
-    keyspace.write(&mut slot, &value, None)?;
+    keyspace.write(&mut slot, &value, None, "set")?;
     Ok(1)
 }
 
@@ -66,7 +71,7 @@ pub(crate) fn getset(store: &mut Store, key: Key, value: Value) -> Result<Option
     let mut keyspace = Keyspace::open(store);
     let mut slot = keyspace.find(&key);
     let before = slot.record.clone();
-    keyspace.write(&mut slot, &value, None)?;
+    keyspace.write(&mut slot, &value, None, "set")?;
     Ok(before)
 }
 

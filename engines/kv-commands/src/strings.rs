@@ -24,7 +24,7 @@ pub(crate) fn mset(store: &mut Store, pairs: OneOrMore<(Key, Value)>) -> Result<
     let mut keyspace = Keyspace::open(store);
     for (key, value) in pairs {
         let mut slot = keyspace.find(&key);
-        keyspace.write(&mut slot, &value, None)?;
+        keyspace.write(&mut slot, &value, None, "set")?;
     }
     Ok(())
 }
@@ -52,7 +52,7 @@ pub(crate) fn cas(store: &mut Store, key: Key, expected: Value, new: Value) -> R
     if record.value() != &*expected {
         return Ok(Some(0));
     }
-    keyspace.rewrite(&mut slot, &new)?;
+    keyspace.rewrite(&mut slot, &new, "set")?;
     Ok(Some(1))
 }
 
@@ -61,7 +61,7 @@ pub(crate) fn cas(store: &mut Store, key: Key, expected: Value, new: Value) -> R
 pub(crate) fn getdel(store: &mut Store, key: Key) -> Result<Option<Record>> {
     let mut keyspace = Keyspace::open(store);
     let mut slot = keyspace.find(&key);
-    Ok(keyspace.remove(&mut slot))
+    Ok(keyspace.remove(&mut slot, "del"))
 }
 
 /// GETEX key [EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms|PERSIST] -- returns the value, or
@@ -74,13 +74,14 @@ pub(crate) fn getex(store: &mut Store, key: Key, change: GetexOptions) -> Result
     let Some(record) = slot.record.clone() else { return Ok(None) };
     match change {
         GetexOptions::Leave => {}
-        GetexOptions::Persist => keyspace.write(&mut slot, record.value(), None)?,
+        GetexOptions::Persist if record.expires_ms().is_none() => {}
+        GetexOptions::Persist => keyspace.write(&mut slot, record.value(), None, "persist")?,
         GetexOptions::Until(lifetime) => {
             let expires_ms = lifetime.resolve("getex", now_ms)?;
             if lifetime.is_absolute() && expires_ms <= now_ms {
-                keyspace.remove(&mut slot);
+                keyspace.remove(&mut slot, "del");
             } else {
-                keyspace.write(&mut slot, record.value(), Some(expires_ms))?;
+                keyspace.write(&mut slot, record.value(), Some(expires_ms), "expire")?;
             }
         }
     }
@@ -120,7 +121,7 @@ pub(crate) fn append(store: &mut Store, key: Key, value: Value) -> Result<i64> {
     let mut slot = keyspace.find(&key);
     let before = slot.record.as_ref().map_or(&b""[..], Record::value);
     let value = [before, &value].concat();
-    keyspace.rewrite(&mut slot, &value)?;
+    keyspace.rewrite(&mut slot, &value, "append")?;
     Ok(value.len() as i64)
 }
 

@@ -138,7 +138,7 @@ fn the_manifest_names_every_command_with_its_keys() {
             // These commands change keys that are not among their arguments.
             "FLUSHALL" | "FLUSHDB" | "HOUSEKEEPING" => (true, 0, 0, 0),
             "COPY" | "RENAME" | "RENAMENX" => (true, 1, 2, 1),
-            "DEL" | "UNLINK" => (true, 1, -1, 1),
+            "DEL" | "UNLINK" | "HOUSEKEEPING-WATCH" => (true, 1, -1, 1),
             "MSET" | "MSETNX" => (true, 1, -1, 2),
             _ => (true, 1, 1, 1),
         };
@@ -153,7 +153,7 @@ fn the_manifest_names_every_command_with_its_keys() {
         assert_eq!(keys(reading), positions, "{reading}");
     }
     let writing = ENGINE.commands.iter().filter(|command| command.writes()).count();
-    assert_eq!((writing, ENGINE.commands.len() - writing), (29, 16));
+    assert_eq!((writing, ENGINE.commands.len() - writing), (30, 16));
 }
 
 #[test]
@@ -237,18 +237,16 @@ fn a_flush_removes_all_records_but_the_key_count() {
 }
 
 #[test]
-fn a_flush_reports_the_keys_that_it_removes_and_writes_nothing_where_there_are_none() {
+fn a_flush_reports_the_database_and_does_nothing_if_it_is_empty() {
     let mut engine = TestEngine::new(&ENGINE);
     engine.run("MSET a 1 b 2");
     engine.run("SET c 3 PX 5");
     engine.advance_ms(10);
     assert_eq!(engine.run("FLUSHALL"), "OK");
-    let mut changed = engine.tables().changed().to_vec();
-    changed.sort_unstable();
-    assert_eq!(changed, [b"a", b"b", b"c"]);
+    assert_eq!(engine.tables().effects().changed_databases, [0]);
     let records = engine.tables().records().count();
     assert_eq!(engine.run("FLUSHALL"), "OK");
-    assert_eq!((engine.tables().changed().len(), engine.tables().records().count()), (0, records));
+    assert_eq!((engine.tables().effects().changed_databases.len(), engine.tables().records().count()), (0, records));
 }
 
 #[test]

@@ -18,6 +18,7 @@ outboard_sdk::engine! {
     version: "0.1.0",
     layout: "redb/1",
     storage: STORAGE,
+    reports_keys: true,
     commands: kv_commands::COMMANDS,
 }
 

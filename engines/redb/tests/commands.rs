@@ -24,7 +24,7 @@ fn every_command_finds_what_earlier_ones_have_written() {
 }
 
 #[test]
-fn replies_and_changed_keys_are_the_same_as_those_of_kv() {
+fn replies_and_events_are_the_same_as_those_of_kv() {
     let mut random = Random::new(7);
     let mut redb = TestEngine::new(&ENGINE);
     let mut kv = TestEngine::new(&kv::ENGINE);
@@ -43,7 +43,9 @@ fn replies_and_changed_keys_are_the_same_as_those_of_kv() {
             _ => vec!["SET", &key, &value],
         };
         assert_eq!(redb.call(&command), kv.call(&command), "{command:?}");
-        assert_eq!(redb.tables().changed(), kv.tables().changed(), "{command:?}");
+        let [ours, theirs] = [&redb, &kv].map(|engine| engine.tables().effects());
+        assert_eq!(ours.events, theirs.events, "{command:?}");
+        assert_eq!(ours.changed_databases, theirs.changed_databases, "{command:?}");
         redb.advance_ms(1);
         kv.advance_ms(1);
     }
