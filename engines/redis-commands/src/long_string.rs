@@ -1,9 +1,9 @@
 //! Access to ranges of a string, whether it is a [`Kind::String`] or a [`Kind::LongString`].
 //!
 //! The body of a long string is its length. Its bytes are in parts of [`PART_BYTES`], whose name is
-//! the byte 1 and their index (4 bytes, big-endian). A part lacks the zeros at its end, and one that
-//! has only zeros is absent. So a sparse bitmap takes little space, and changing a bit writes one
-//! part.
+//! the byte 1 and their index (4 bytes, big-endian). A part lacks the zeros at its end, and one
+//! that has only zeros is absent. So a sparse bitmap takes little space, and changing a bit writes
+//! one part.
 
 use std::ops::Range;
 

@@ -1,5 +1,5 @@
-//! Strings as arrays of bits. Bit 0 is the highest bit of the first byte, and the bits after the end
-//! of a string count as zeros. `long_string.rs` describes how large bitmaps are stored.
+//! Strings as arrays of bits. Bit 0 is the highest bit of the first byte, and the bits after the
+//! end of a string count as zeros. `long_string.rs` describes how large bitmaps are stored.
 
 mod combine;
 mod fields;
