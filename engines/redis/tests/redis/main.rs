@@ -6,10 +6,12 @@
 
 mod bitmap;
 mod elements;
+mod expiry;
 mod geo;
 mod harness;
 mod hash;
 mod hyperloglog;
+mod keys;
 mod list;
 mod scripts;
 mod set;
@@ -17,3 +19,4 @@ mod sort;
 mod sorted_set;
 mod stream;
 mod string;
+mod upgrade;
