@@ -39,11 +39,14 @@ pub fn to_kv(Record { table, key, value }: Record, converted: &mut Converted) ->
         Err(Error::new(format!("ERR the layout kv/1 cannot hold the key \"{key}\", which {reason}")))
     };
     let record = keyspace::Record::decode(value);
-    match record.kind {
-        _ if database != 0 => return refuse(&format!("is in database {database}")),
-        Kind::String => {}
-        Kind::LongString => return refuse("is a large bitmap"),
-        kind => return refuse(&format!("has the type {}", kind.name())),
+    if database != 0 {
+        return refuse(&format!("is in database {database}"));
+    }
+    if record.kind == Kind::LongString {
+        return refuse("is a large bitmap");
+    }
+    if record.kind != Kind::String {
+        return refuse(&format!("has the type {}", record.kind.name()));
     }
     if let Some(expires_ms) = record.expires_ms {
         converted.put(KV_EXPIRIES, expiry_key(expires_ms, &key), []);

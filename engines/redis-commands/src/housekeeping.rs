@@ -1,6 +1,6 @@
 //! The commands that the node itself runs.
 
-use outboard_sdk::{Command, Key, ReadAccess, Result, Store, View, command, commands};
+use outboard_sdk::{Command, Key, OneOrMore, ReadAccess, Result, Store, View, command, commands};
 
 use crate::keyspace::{DATABASES, Database, sweep};
 
@@ -36,7 +36,7 @@ fn housekeeping_due(store: &View) -> Result<Option<u64>> {
 /// HOUSEKEEPING-WATCH key [key ...] -- removes the keys that have expired, and returns the first
 /// expiry of the others, or nil. WATCH runs it.
 #[command(write, name = "HOUSEKEEPING-WATCH")]
-fn housekeeping_watch(store: &mut Store, keys: Vec<Key>) -> Result<Option<u64>> {
+fn housekeeping_watch(store: &mut Store, keys: OneOrMore<Key>) -> Result<Option<u64>> {
     let mut database = Database::open(store);
     Ok(keys.iter().filter_map(|key| database.find_existing(key).record()?.expires_ms).min())
 }

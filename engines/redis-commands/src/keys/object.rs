@@ -11,8 +11,9 @@ use crate::rest::Rest;
 use crate::set::Set;
 use crate::sorted_set::SortedSet;
 
-pub(super) const COMMANDS: &[Command] = concat_commands![OBJECT, commands![usage]];
-const OBJECT: &[Command] = commands![encoding, refcount, idletime, freq, help];
+pub(super) const COMMANDS: &[Command] = concat_commands![OBJECT, MEMORY];
+const OBJECT: &[Command] = commands![encoding, refcount, idletime, freq, object_help];
+const MEMORY: &[Command] = commands![usage, memory_help];
 
 /// Redis calls the encoding of a string up to this length `embstr`.
 const EMBEDDED_BYTES_MAX: usize = 44;
@@ -65,9 +66,18 @@ fn freq(store: &View, key: Key) -> Result<Option<i64>> {
 
 /// OBJECT HELP -- describes the subcommands of OBJECT.
 #[command(read, name = "OBJECT|HELP")]
-fn help(_store: &View) -> Result<Vec<SimpleString>> {
-    let lines = OBJECT.iter().map(|command| command.summary);
-    Ok(std::iter::once("OBJECT <subcommand> [<arg> ...]. Subcommands are:").chain(lines).map(SimpleString).collect())
+fn object_help(_store: &View) -> Result<Vec<SimpleString>> {
+    Ok(help("OBJECT <subcommand> [<arg> ...]. Subcommands are:", OBJECT))
+}
+
+/// MEMORY HELP -- describes the subcommands of MEMORY.
+#[command(read, name = "MEMORY|HELP")]
+fn memory_help(_store: &View) -> Result<Vec<SimpleString>> {
+    Ok(help("MEMORY <subcommand> [<arg> ...]. Subcommands are:", MEMORY))
+}
+
+fn help(title: &'static str, subcommands: &[Command]) -> Vec<SimpleString> {
+    std::iter::once(title).chain(subcommands.iter().map(|command| command.summary)).map(SimpleString).collect()
 }
 
 /// MEMORY USAGE key [SAMPLES count] -- a rough estimate of the bytes that a key and its value take,

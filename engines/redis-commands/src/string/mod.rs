@@ -51,17 +51,9 @@ impl Reply for Text {
     }
 }
 
-fn is_string(record: &Record) -> bool {
-    matches!(record.kind, Kind::String | Kind::LongString)
-}
-
 /// Returns the length of a string, which is 0 for a missing key. Fails for another type.
 fn length(record: Option<&Record>) -> Result<u64> {
-    match record {
-        None => Ok(0),
-        Some(record) if is_string(record) => Ok(long_string::len(record)),
-        Some(_) => Err(Error::WRONG_TYPE),
-    }
+    record.map_or(Ok(0), |record| long_string::expect(record).map(|()| long_string::len(record)))
 }
 
 /// Returns all bytes of a string. Fails for another type.
@@ -100,7 +92,8 @@ fn get(store: &View, key: Key) -> Result<Option<Text>> {
 /// MGET key [key ...] -- the values in the order of the keys, nil where there is no string.
 #[command(read)]
 fn mget(store: &View, keys: OneOrMore<Key>) -> Result<Vec<Option<Text>>> {
-    let records = keys.iter().map(|key| keyspace::live(store, key).filter(is_string));
+    let records =
+        keys.iter().map(|key| keyspace::live(store, key).filter(|record| long_string::expect(record).is_ok()));
     records.map(|record| record.map(|record| Text::of(*store, record)).transpose()).collect()
 }
 

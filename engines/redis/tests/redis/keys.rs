@@ -135,3 +135,11 @@ fn clients_that_wait_or_watch_learn_of_moved_keys() {
         assert_eq!(engine.tables().effects().changed_databases, databases, "{command}");
     }
 }
+
+#[test]
+fn help_describes_the_subcommands() {
+    for (name, subcommand) in [("OBJECT", "OBJECT ENCODING key"), ("MEMORY", "MEMORY USAGE key")] {
+        let help = harness::engine().run(&format!("{name} HELP"));
+        assert!(help.contains(&format!("{name} <subcommand> ")) && help.contains(subcommand), "{help}");
+    }
+}

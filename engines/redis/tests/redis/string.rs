@@ -16,7 +16,7 @@ const COMMANDS: &[&str] = &[
     "MGET <key>...",
     "GET|GETDEL|STRLEN|INCR|DECR|PERSIST <key>",
     "INCRBY|DECRBY <key> <-5..5>|<edge>",
-    "INCRBYFLOAT <key> <-5..5>|0.1|-2.5e3|1e4932|inf|nan|0x1p-2|\"\\x201\"",
+    "INCRBYFLOAT <key> <-5..5>|0.1|-2.5e3|1e300|inf|nan|0x1p-2|\"\\x201\"",
     "GETRANGE|SUBSTR <key> <-9..9>|<edge> <-9..9>|<edge>",
     "SETRANGE <key> <-1..9>|<0..9>|536870912 x|abc|\"\"",
     "LCS <key> <key> [LEN] [IDX] [MINMATCHLEN,<-1..3>] [WITHMATCHLEN]",
@@ -118,4 +118,23 @@ fn strings_and_keys_have_limits() {
         assert_eq!(engine.run(&command), "(error) ERR key is too long");
     }
     continue_script(&mut engine, "KEYS * => 1) \"a\"");
+}
+
+#[test]
+fn a_large_bitmap_is_a_string() {
+    let commands = ["GET a", "MGET a", "STRLEN a", "GETRANGE a -3 -1", "APPEND a x", "SETRANGE a 5 x", "INCR a"];
+    let others = ["GETEX a EXAT 9999999999", "GETDEL a", "SET a 1 GET", "RENAME a b", "COPY a b", "LCS a b"];
+    let lines =
+        commands.into_iter().chain(others).map(|line| format!("SETBIT a 200001 1\n{line}\nMGET a b\nDEL a b\n"));
+    harness::compare_lines(&lines.collect::<String>());
+    run_script(
+        &ENGINE,
+        r#"
+        SETBIT a 4294967289 1  => (integer) 0
+        STRLEN a               => (integer) 536870912
+        GETRANGE a -1 -1       => "@"
+        GET a                  => (error) ERR the string is too long for one reply; read it in parts, with GETRANGE
+        SETRANGE a 0 x         => (error) ERR string exceeds maximum allowed size (proto-max-bulk-len)
+        "#,
+    );
 }

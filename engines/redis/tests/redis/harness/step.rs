@@ -6,7 +6,7 @@ use super::value::{Value, quoted};
 
 type Words = Vec<Vec<u8>>;
 
-/// How two replies are compared. Errors must always be equal, except for `CustomWithErrors`.
+/// How two replies are compared. Errors must always be equal.
 #[derive(Copy, Clone)]
 pub(crate) enum Compare {
     Exact,
@@ -16,7 +16,6 @@ pub(crate) enum Compare {
     UnorderedPairs,
     /// A function of the engine's reply and that of Redis says whether they agree.
     Custom(fn(&Value, &Value) -> bool),
-    CustomWithErrors(fn(&Value, &Value) -> bool),
 }
 
 #[derive(Clone)]
@@ -66,7 +65,6 @@ impl Step {
 
     pub(super) fn accepts(&self, ours: &Value, theirs: &Value) -> bool {
         match self.compare {
-            Compare::CustomWithErrors(agree) => agree(ours, theirs),
             Compare::Custom(agree) if !ours.is_error() && !theirs.is_error() => agree(ours, theirs),
             Compare::Exact | Compare::Custom(_) => ours == theirs,
             Compare::Unordered => ours.sorted(1) == theirs.sorted(1),
