@@ -12,8 +12,15 @@ use std::process::Command;
 const GUESTS: [&[&str]; 4] = [
     &["sdk/macros"],
     &["sdk"],
-    &["engines/kv-commands", "engines/kv-basic", "engines/chaos", "engines/chaos-2", "engines/chaos-cache"],
-    &["engines/kv", "engines/redb"],
+    &[
+        "engines/kv-commands",
+        "engines/redis-commands",
+        "engines/kv-basic",
+        "engines/chaos",
+        "engines/chaos-2",
+        "engines/chaos-cache",
+    ],
+    &["engines/kv", "engines/redb", "engines/redis"],
 ];
 
 /// The tool that makes components, and the components that the program carries. Only the highest

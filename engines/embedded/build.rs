@@ -10,7 +10,8 @@ use anyhow::{Context, Result, ensure};
 use outboard_component::Build;
 
 /// The packages of the engines, and their directories below `engines`.
-const ENGINES: [(&str, &str); 6] = [
+const ENGINES: [(&str, &str); 7] = [
+    ("redis-engine", "redis"),
     ("kv", "kv"),
     ("kv-basic", "kv-basic"),
     ("redb-engine", "redb"),
@@ -19,7 +20,7 @@ const ENGINES: [(&str, &str); 6] = [
     ("chaos-cache", "chaos-cache"),
 ];
 /// What several engines use.
-const SHARED: [&str; 1] = ["kv-commands"];
+const SHARED: [&str; 2] = ["kv-commands", "redis-commands"];
 
 fn main() -> Result<()> {
     // Read this at run time: if a checkout is moved, cargo keeps using its compiled build scripts.

@@ -7,6 +7,10 @@
 /// The default engine: the Redis commands for keys, counters and expiry.
 pub const KV: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/kv.wasm"));
 
+/// The data commands of Redis 7.2, with scripts and blocking commands. A cluster can be upgraded
+/// from [`KV`] to it.
+pub const REDIS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/redis_engine.wasm"));
+
 /// The example engine. A running cluster can be upgraded from it to [`KV`], which uses the same
 /// tables.
 pub const KV_BASIC: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/kv_basic.wasm"));
@@ -36,6 +40,7 @@ pub fn misbehaving(misbehaviour: &[u8; 6]) -> Vec<u8> {
 /// Returns an engine that users can select by name.
 pub fn by_name(name: &str) -> Option<&'static [u8]> {
     match name {
+        "redis" => Some(REDIS),
         "kv" => Some(KV),
         "kv-basic" => Some(KV_BASIC),
         "redb" => Some(REDB),

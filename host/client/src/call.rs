@@ -7,9 +7,11 @@ use std::time::Duration;
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::retry_decision::RetryPolicy;
+use crate::waiting::Waiting;
 use bytes::Bytes;
 use outboard_resp::Reply;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
+use outboard_wire::context::Context;
 
 /// A command with its options. It is sent when it is awaited.
 #[must_use = "a call does nothing until it is awaited"]
@@ -20,12 +22,15 @@ pub struct Call<'a> {
     consistency: Consistency,
     idempotent: bool,
     timeout: Duration,
+    context: Context,
 }
 
 impl<'a> Call<'a> {
     pub(crate) fn new(client: &'a Client, arguments: Vec<Bytes>) -> Call<'a> {
         let options = client.options();
-        Call { client, arguments, consistency: options.consistency, idempotent: false, timeout: options.timeout }
+        let (consistency, timeout) = (options.consistency, options.timeout);
+        let context = Context { database: client.database, ..Context::default() };
+        Call { client, arguments, consistency, idempotent: false, timeout, context }
     }
 
     /// Declares that executing the command twice has the same effect as executing it once. This is
@@ -52,13 +57,47 @@ impl<'a> Call<'a> {
         self
     }
 
+    /// Lets a command such as BLPOP wait for data, for as long as its arguments say. Otherwise it
+    /// replies at once, as in a transaction. The timeout of the call applies to each attempt. If the
+    /// call is dropped while it waits, it takes nothing.
+    pub fn may_wait(mut self, may_wait: bool) -> Self {
+        self.context.may_wait = may_wait;
+        self
+    }
+
     /// Sends the command and returns the reply as the bytes that the engine wrote.
-    pub async fn send_raw(self) -> Result<Bytes, ClientError> {
-        let repeat = self.client.retry_policy(self.idempotent);
-        let body =
-            RequestBody::Command(CommandRequest { arguments: self.arguments, consistency: self.consistency, id: None });
-        let response = self.client.inner.call(body, repeat, self.timeout).await?;
+    pub async fn send_raw(mut self) -> Result<Bytes, ClientError> {
+        let command = self.context.attach(std::mem::take(&mut self.arguments));
+        let response =
+            if self.context.may_wait { Box::pin(self.wait(command)).await? } else { self.attempt(command).await? };
         if let Response::Reply(bytes) = response { Ok(bytes) } else { Err(unexpected_response("a command", &response)) }
+    }
+
+    async fn attempt(&self, arguments: Vec<Bytes>) -> Result<Response, ClientError> {
+        let body = RequestBody::Command(CommandRequest { arguments, consistency: self.consistency, id: None });
+        self.client.inner.call(body, self.client.retry_policy(self.idempotent), self.timeout).await
+    }
+
+    /// Repeats a command at each of its turns, until it is not blocked or its time is up.
+    async fn wait(&self, command: Vec<Bytes>) -> Result<Response, ClientError> {
+        let blocked = match self.attempt(command.clone()).await {
+            Ok(Response::Blocked(blocked)) => blocked,
+            // A cluster before format level 4 has taken the context for the name. No command can
+            // wait there.
+            Err(ClientError::Rejected(text))
+                if self.context.database == 0 && text.starts_with("ERR unknown command") =>
+            {
+                return self.attempt(Context::default().attach(command[1..].to_vec())).await;
+            }
+            other => return other,
+        };
+        let mut waiting = Waiting::new(self.client.inner.clone(), &command, *blocked);
+        while waiting.next_turn().await? {
+            let response = self.attempt(waiting.waiter.retry()).await?;
+            let Response::Blocked(blocked) = response else { return Ok(response) };
+            waiting.waiter.on_blocked(*blocked);
+        }
+        Ok(Response::Reply(waiting.waiter.reply().clone()))
     }
 
     /// Sends the command and returns the parsed reply. This does the same as awaiting the call, but
@@ -115,6 +154,7 @@ pub(crate) fn unexpected_response(question: &str, response: &Response) -> Client
         Response::AccessLists(_) => "lists of tokens and clients",
         Response::Certificate { .. } => "a certificate",
         Response::Changes(_) | Response::ChangesGone { .. } => "changes of the data",
+        Response::Blocked(_) | Response::Turn(_) => "the state of a blocked command",
         Response::LogTime(_) => "the log's time",
     };
     ClientError::Protocol(format!("unexpected response to {question}: {kind}"))

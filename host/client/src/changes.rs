@@ -21,13 +21,14 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 /// Time without a response after which the client checks that a node still responds.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 /// Pause before another attempt after a node could not answer.
-const PAUSE: Duration = Duration::from_millis(50);
+pub(crate) const PAUSE: Duration = Duration::from_millis(50);
 
 /// The changes of the data, one after another: see [`Client::changes`].
 #[derive(Debug)]
 pub struct ChangeStream {
     client: Client,
     filter: ChangeFilter,
+    has_events: bool,
     /// Where to continue; `None` until a node has told where the future begins.
     next: Option<u64>,
     received: VecDeque<Change>,
@@ -42,7 +43,13 @@ impl Client {
     /// Each waiting stream occupies one of the 8,192 requests that a connection can have in flight.
     /// Use several clients for more than a few thousand streams.
     pub fn changes(&self, filter: ChangeFilter, from: Option<u64>) -> ChangeStream {
-        ChangeStream { client: self.clone(), filter, next: from, received: VecDeque::new() }
+        ChangeStream { client: self.clone(), filter, has_events: false, next: from, received: VecDeque::new() }
+    }
+
+    /// Like [`Client::changes`], which has the keys of database 0, but for all databases and with
+    /// the events that the engine reports, such as `set` or `expired`.
+    pub fn events(&self, filter: ChangeFilter, from: Option<u64>) -> ChangeStream {
+        ChangeStream { has_events: true, ..self.changes(filter, from) }
     }
 }
 
@@ -76,16 +83,22 @@ impl ChangeStream {
     }
 
     async fn advance(&mut self) -> Result<(), ClientError> {
-        let Changes { next, changes } = self.request().await?;
+        let Changes { next, changes } = match self.request(self.has_events).await {
+            // A node of an earlier release does not know the request.
+            Err(ClientError::Invalid(_)) if self.has_events => self.request(false).await?,
+            other => other?,
+        };
         self.next = Some(next);
         self.received.extend(changes);
         Ok(())
     }
 
     /// Asks one node after another until one responds with changes.
-    async fn request(&self) -> Result<Changes, ClientError> {
+    async fn request(&self, has_events: bool) -> Result<Changes, ClientError> {
         let inner = &self.client.inner;
-        let request = LocalRequest::Changes { from: self.next, filter: self.filter.clone() };
+        let (from, filter) = (self.next, self.filter.clone());
+        let request =
+            if has_events { LocalRequest::Events { from, filter } } else { LocalRequest::Changes { from, filter } };
         let timeout_ms = CHANGES_WAIT_MAX.as_millis() as u32;
         let frame = Bytes::from(Request { timeout_ms, body: RequestBody::Local(request) }.encode());
         // How often a node has answered that it lacks some changes. Another one may have them.
@@ -138,7 +151,7 @@ impl ChangeStream {
 }
 
 /// Sends the request and waits for the response. Returns `None` if the node no longer responds.
-async fn ask(connection: &ClientConnection, link: &Link, frame: Bytes) -> Option<Response> {
+pub(crate) async fn ask(connection: &ClientConnection, link: &Link, frame: Bytes) -> Option<Response> {
     let answer = connection.request(frame);
     tokio::pin!(answer);
     loop {

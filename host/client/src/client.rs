@@ -55,6 +55,7 @@ impl Default for Options {
 #[derive(Clone, Debug)]
 pub struct Client {
     pub(crate) inner: Arc<Inner>,
+    pub(crate) database: u8,
 }
 
 impl Client {
@@ -85,7 +86,12 @@ impl Client {
         let links = (0..selector.len()).map(|node| Arc::new(Link::new(selector.address(node)))).collect();
         let endpoints = Mutex::new(Endpoints { selector, links });
         let inner = Inner { dialler, options, endpoints, sessions: Sessions::default() };
-        Ok(Client { inner: Arc::new(inner) })
+        Ok(Client { inner: Arc::new(inner), database: 0 })
+    }
+
+    /// Returns a clone whose commands and transactions use another database of the engine.
+    pub fn select(&self, database: u8) -> Client {
+        Client { inner: self.inner.clone(), database }
     }
 
     /// Prepares an engine command; the first argument is its name. The arguments are copied. The

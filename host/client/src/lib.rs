@@ -77,6 +77,7 @@ mod route;
 mod sessions;
 mod time;
 mod transaction;
+mod waiting;
 
 pub use backup::BackupStream;
 pub use call::Call;
@@ -90,6 +91,6 @@ pub use outboard_resp::{Reply, ReplyError};
 pub use transaction::{Transaction, Watch};
 
 pub use outboard_wire::bulk::KeyPrefix;
-pub use outboard_wire::changes::{Change, ChangeFilter, Effect, KeyFilter};
+pub use outboard_wire::changes::{Change, ChangeFilter, Effect, KeyEvent, KeyFilter};
 pub use outboard_wire::client::Consistency;
 pub use outboard_wire::status::LogTime;

@@ -12,6 +12,7 @@ use crate::retry_decision::RetryPolicy;
 use bytes::Bytes;
 use outboard_resp::Reply;
 use outboard_wire::client::{RequestBody, Response, TransactionRequest, UpdateRequest};
+use outboard_wire::context::Context;
 
 /// Commands that are executed atomically. The transaction is sent when it is awaited, and returns
 /// one reply for each command.
@@ -72,7 +73,10 @@ impl Client {
         keys: impl IntoIterator<Item = K>,
     ) -> Result<Watch, ClientError> {
         let keys = keys.into_iter().map(|key| Bytes::copy_from_slice(key.as_ref())).collect();
-        let body = RequestBody::Update(UpdateRequest::Watch { watcher, keys });
+        let body = RequestBody::Update(match self.database {
+            0 => UpdateRequest::Watch { watcher, keys },
+            database => UpdateRequest::WatchIn { database, watcher, keys },
+        });
         let response = self.inner.call(body, RetryPolicy::Idempotent, self.options().timeout).await?;
         if let Response::Watching { watcher } = response {
             Ok(Watch { number: watcher })
@@ -91,7 +95,7 @@ impl<'a> Transaction<'a> {
 
     /// Like [`Transaction::command`], without copying the arguments.
     pub fn command_bytes(mut self, arguments: Vec<Bytes>) -> Self {
-        self.commands.push(arguments);
+        self.commands.push(Context { database: self.client.database, ..Context::default() }.attach(arguments));
         self
     }
 

@@ -28,9 +28,8 @@ impl CommandCosts {
     /// Records the fuel that a command has used. The estimate rises to a higher value at once, and
     /// falls to a lower one over a few dozen commands.
     pub(crate) fn record(&self, command: &[&[u8]], fuel: u64) {
-        let Some(name) = command.first() else { return };
         let fuel = fuel.saturating_sub(argument_fuel(command)).max(UNKNOWN + 1);
-        let slot = self.slot(name);
+        let slot = self.slot(command);
         // Only the apply thread writes to the slots.
         let before = slot.load(Ordering::Relaxed);
         slot.store(fuel.max(before - before / 16), Ordering::Relaxed);
@@ -39,12 +38,12 @@ impl CommandCosts {
     /// Estimates the fuel that a command will use. Returns `None` for a command that was never
     /// applied here.
     pub(crate) fn expected(&self, command: &[Bytes]) -> Option<u64> {
-        let Some(name) = command.first() else { return Some(0) };
-        let learned = self.slot(name).load(Ordering::Relaxed);
+        let learned = self.slot(command).load(Ordering::Relaxed);
         (learned != UNKNOWN).then(|| learned.saturating_add(argument_fuel(command)).min(ENTRY_FUEL_MAX))
     }
 
-    fn slot(&self, name: &[u8]) -> &AtomicU64 {
+    fn slot<A: AsRef<[u8]>>(&self, command: &[A]) -> &AtomicU64 {
+        let name = outboard_wire::context::name(command);
         // FNV-1a. Upper and lower case are equal.
         let hash = name.iter().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
             (hash ^ u64::from(byte.to_ascii_uppercase())).wrapping_mul(0x0100_0000_01b3)

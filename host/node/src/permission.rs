@@ -69,6 +69,7 @@ pub(crate) fn rule(body: &RequestBody, component: Option<&Component>) -> Rule {
         RequestBody::Update(update) => updates::rule(update),
         RequestBody::Admin(request) => admin::rule(request),
         RequestBody::Local(request) => status::rule(request),
+        RequestBody::Wait(request) => crate::core::waiters::rule(request),
     }
 }
 

@@ -11,7 +11,9 @@
 //!
 //! | file | content |
 //! | --- | --- |
-//! | `commands` | engine commands: single, in a session, in a transaction; watched keys |
+//! | `commands` | engine commands: single, in a session, in a transaction |
+//! | `effects` | watched keys, events, messages and wakes |
+//! | `garbage` | the tables that are in use, and the deletion of all others |
 //! | `engines` | the active engine: activation of the first one, missing components |
 //! | `engine_change` | conversions, switches, and returns to the old engine |
 //! | `access` | members, tokens and clients |
@@ -25,9 +27,11 @@ mod access;
 mod batch;
 mod commands;
 mod copies;
+mod effects;
 mod engine_change;
 mod engines;
 mod full_disks;
+mod garbage;
 mod level_zero;
 mod time_step;
 
@@ -42,7 +46,8 @@ use crate::trial::{Trial, TrialTime};
 use crate::workers::changes::EncodedChanges;
 use batch::{Batch, chained, outcome};
 use bytes::Bytes;
-use engine_change::{FIRST_GARBAGE, Standby};
+use engine_change::Standby;
+use garbage::FIRST_GARBAGE;
 use outboard_raft::{Entry, Index, Membership, Payload, Position, SnapshotMeta, SplitMix64};
 use outboard_sandbox::{Applier, Component, Moment};
 use outboard_store::{RecordIter, Store, StoreError, Table, View};
@@ -52,6 +57,8 @@ use outboard_wire::engine_change::LogMoment;
 use outboard_wire::status::StateHash;
 use std::collections::VecDeque;
 use std::sync::Arc;
+
+pub(crate) use effects::Wake;
 
 #[cfg(test)]
 mod tests;
@@ -93,6 +100,8 @@ pub(crate) struct Applied {
     pub(crate) replies: Vec<(ReplyHandle, Response)>,
     /// What the commands have changed, in order; `None` if a snapshot has replaced the tables.
     pub(crate) changes: Option<EncodedChanges>,
+    /// The wakes of the entries, each with its index.
+    pub(crate) wakes: Vec<(u64, Wake)>,
     /// The slice of the tables whose hash the last entry asks for.
     pub(crate) slice: Option<Slice>,
 }
@@ -277,6 +286,8 @@ impl StateMachine {
         let text = chained(&response);
         batch.bytes += entry.bytes() + text.len();
         chain.begin(&self.applied_state.chain, index.0, outcome, &text);
+        chain.announced(&batch.announced);
+        batch.announced.clear();
         let moment = LogMoment { index: index.0, time_ms: self.applied_state.time_ms };
         self.after_command(moment, chain, batch)?;
         // `control/level_zero.rs` explains why level 0 has no hash chain.
@@ -326,7 +337,10 @@ impl StateMachine {
             Command::Transaction { commands, watcher, id: Some(id), owner } => {
                 self.once(*id, owner, |machine| machine.transaction(at, commands, *watcher, owner, batch))
             }
-            Command::Watch { watcher, owner, keys } => Ok((outcome::CONTROL, self.watch(index, *watcher, owner, keys))),
+            Command::Watch { watcher, owner, keys } => self.watch(at, (*watcher, owner), 0, keys, batch),
+            Command::WatchIn { database, watcher, owner, keys } => {
+                self.watch(at, (*watcher, owner), *database, keys, batch)
+            }
             Command::Unwatch { watcher, owner } => {
                 self.watchers.consume(*watcher, owner, self.applied_state.time_ms);
                 Ok((outcome::CONTROL, Response::Done))
@@ -398,6 +412,13 @@ impl StateMachine {
             self.store.commit(batch.txn.into_batch(index.0))?;
         }
         let chain = StateHash { index: index.0, hash: self.applied_state.chain };
+        let slice = match batch.slice_start {
+            Some(start) => {
+                let view = self.store.view();
+                Some(Slice::of(&view, &garbage::used_tables(&*view, &self.generations())?, chain, start))
+            }
+            None => None,
+        };
         Ok(Applied {
             index,
             state_hashes: batch.state_hashes,
@@ -408,7 +429,8 @@ impl StateMachine {
             missing_engine: batch.missing_engine,
             replies: batch.replies,
             changes: Some(batch.changes),
-            slice: batch.slice_start.map(|start| Slice::of(&self.store.view(), &self.generations(), chain, start)),
+            wakes: batch.wakes,
+            slice,
         })
     }
 
@@ -463,6 +485,7 @@ impl StateMachine {
             missing_engine: None,
             replies: Vec::new(),
             changes: None,
+            wakes: vec![(meta.position.index.0, Wake::All(None))],
             slice: None,
         })
     }

@@ -68,7 +68,12 @@ impl TableMap {
         self.places.len()
     }
 
-    /// Where the table with this number is.
+    /// The stored table that has the records of the table with this number.
+    pub fn table_of(&self, number: u32) -> Table {
+        self.table(self.place(number))
+    }
+
+    /// Where the table with this number and its index are.
     pub(crate) fn stored(&self, number: u32) -> Stored {
         let place = self.place(number);
         let index = match index::of(self.table(number)) {
@@ -119,6 +124,16 @@ impl TableMap {
         ranges.push(at(MAP_TABLE.into())..at(1 << 32));
         ranges.retain(|range| range.start < range.end);
         ranges
+    }
+
+    /// Like [`TableMap::ranges`], without the map and the indexes of moved tables.
+    pub fn record_ranges(&self) -> Vec<Range<Table>> {
+        let records = |range: Range<Table>| match range.start.number() {
+            MAP_TABLE => None,
+            FIRST_PLACE.. => Some(range.start..Table(range.start.0 + 1)),
+            _ => Some(range),
+        };
+        self.ranges().into_iter().filter_map(records).collect()
     }
 
     fn place(&self, number: u32) -> u32 {

@@ -124,7 +124,7 @@ pub(crate) async fn call(global: &Global, args: CallArgs, out: &mut Output) -> R
         command.push(args.encoding.read(argument)?);
     }
     let client = session::client(global).await?;
-    let answer = client.command(command).idempotent(args.idempotent).await;
+    let answer = client.command(command).idempotent(args.idempotent).may_wait(true).await;
     client.close().await;
     let answer = answer?;
     match out.format() {

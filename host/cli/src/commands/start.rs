@@ -45,7 +45,7 @@ pub(crate) struct StartArgs {
     /// --join
     #[arg(long, env = "OUTBOARD_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Engine of a new cluster: a file, kv, kv-basic or redb [default: kv]
+    /// Engine of a new cluster: a file, redis, kv, kv-basic or redb [default: kv]
     #[arg(long, env = "OUTBOARD_ENGINE", value_name = "FILE|NAME")]
     engine: Option<String>,
     /// Address to listen on [default: the address that is stored in the data directory]; if it is a

@@ -12,7 +12,7 @@ use crate::output::Output;
 use crate::{json, session};
 use bytes::Bytes;
 use clap::Args;
-use outboard_client::{Change, ChangeFilter, Effect, KeyFilter};
+use outboard_client::{Change, ChangeFilter, ClientError, Effect, KeyEvent, KeyFilter};
 use serde_json::{Value, json};
 
 /// Flags of `watch`.
@@ -53,16 +53,20 @@ pub(crate) async fn run(global: &Global, args: WatchArgs, out: &mut Output) -> R
         .help("read the data again, then watch without --from"));
     }
     let client = session::client(global).await?;
-    let mut changes = client.changes(ChangeFilter { keys, messages: false }, args.from);
+    let mut changes = client.events(ChangeFilter { keys, messages: false }, args.from);
     loop {
         let change = changes.next().await?;
         let mut lines = line(&change);
         let mut document = document(&change);
         document["cluster"] = cluster.as_str().into();
-        if let (true, Effect::Keys(keys)) = (args.values, &change.effect) {
+        if let (true, Some((database, keys))) = (args.values, changed_keys(&change)) {
             let mut values = Vec::new();
             for (key, line) in keys.iter().zip(&mut lines) {
-                let value = client.get(key).await?;
+                let value = match client.select(database).get(key).await {
+                    // The key holds something that GET does not read.
+                    Err(ClientError::Rejected(_)) => None,
+                    value => value?,
+                };
                 match &value {
                     Some(value) => *line = format!("{line}  {}", show(value)),
                     None => line.push_str("  (nil)"),
@@ -81,28 +85,56 @@ pub(crate) async fn run(global: &Global, args: WatchArgs, out: &mut Output) -> R
     }
 }
 
-/// One line for each key: index, time, command, key.
+/// The database and the keys of a change, unless it may concern any key.
+fn changed_keys(change: &Change) -> Option<(u8, Vec<&Bytes>)> {
+    match &change.effect {
+        Effect::Keys(keys) => Some((0, keys.iter().collect())),
+        Effect::Events { database, events } => Some((*database, events.iter().map(|event| &event.key).collect())),
+        Effect::AnyKey | Effect::Database(_) | Effect::Message { .. } => None,
+    }
+}
+
+/// One line for each key: index, time, command, key, and the event unless it is named like the
+/// command.
 fn line(change: &Change) -> Vec<String> {
     let command = String::from_utf8_lossy(&change.command);
     let start = format!("{}  {}  {command}", change.index, time_of_day(change.time_ms));
+    let place = |database: u8| if database == 0 { String::new() } else { format!("  (database {database})") };
     match &change.effect {
         Effect::Keys(keys) => keys.iter().map(|key| format!("{start}  {}", show(key))).collect(),
+        Effect::Events { database, events } => {
+            let line = |KeyEvent { event, key }: &KeyEvent| {
+                let is_plain = event.is_empty() || event.eq_ignore_ascii_case(&change.command);
+                let event = if is_plain { String::new() } else { format!("  ({})", show(event)) };
+                format!("{start}  {}{event}{}", show(key), place(*database))
+            };
+            events.iter().map(line).collect()
+        }
         Effect::AnyKey => vec![format!("{start}  (any key)")],
+        Effect::Database(database) => vec![format!("{start}  (any key){}", place(*database))],
         Effect::Message { .. } => Vec::new(),
     }
 }
 
+/// `events` has the event of each of the `keys`. It is null if the engine reports none.
 fn document(change: &Change) -> Value {
-    let keys = match &change.effect {
-        Effect::Keys(keys) => Value::from_iter(keys.iter().map(|key| json::bytes(key))),
-        Effect::AnyKey | Effect::Message { .. } => Value::Null,
+    let keys = changed_keys(change).map(|(_, keys)| Value::from_iter(keys.into_iter().map(|key| json::bytes(key))));
+    let (database, events) = match &change.effect {
+        Effect::Events { database, events } => {
+            (Some(*database), Value::from_iter(events.iter().map(|event| String::from_utf8_lossy(&event.event))))
+        }
+        Effect::Database(database) => (Some(*database), Value::Null),
+        Effect::Keys(_) => (Some(0), Value::Null),
+        Effect::AnyKey | Effect::Message { .. } => (None, Value::Null),
     };
     json!({
         "$type": "change",
         "index": json::id(change.index),
         "time_ms": json::id(change.time_ms),
         "command": String::from_utf8_lossy(&change.command),
+        "database": database,
         "keys": keys,
+        "events": events,
     })
 }
 
@@ -126,6 +158,10 @@ mod tests {
         assert_eq!(lines[0], "42  22:15:23.045Z  MSET  a");
         assert!(!lines[1].contains('\n'), "{lines:?}");
         assert_eq!(document(&change)["keys"][1], json!({ "base64": "Ygr/" }));
+        let events = vec![KeyEvent { event: "expired".into(), key: "a".into() }];
+        let expired = Change { effect: Effect::Events { database: 3, events }, ..change.clone() };
+        assert_eq!(line(&expired), ["42  22:15:23.045Z  MSET  a  (expired)  (database 3)"]);
+        assert_eq!((&document(&expired)["events"], &document(&expired)["database"]), (&json!(["expired"]), &json!(3)));
         let any = Change { effect: Effect::AnyKey, ..change };
         assert_eq!((line(&any).len(), &document(&any)["keys"]), (1, &Value::Null));
     }

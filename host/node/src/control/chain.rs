@@ -21,6 +21,13 @@ impl Chain {
         self.0.reset().update(&head).update(reply);
     }
 
+    /// Adds the messages and the wakes of the command. Engines before contract 0.3 have none.
+    pub(crate) fn announced(&mut self, bytes: &[u8]) {
+        if !bytes.is_empty() {
+            self.0.update(&(bytes.len() as u64).to_le_bytes()).update(bytes);
+        }
+    }
+
     /// Adds the writes of the command, ordered by key. Leaves out the records of engine changes,
     /// which contain the texts of errors: another version of this program may word them
     /// differently.

@@ -9,6 +9,7 @@ use super::{ENGINES, READINESS, access, directory};
 use bytes::Bytes;
 use outboard_store::{RecordIter, StoreError, Table, View};
 use outboard_wire::status::StateHash;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Size after which a slice ends, in bytes: keys, values, and [`RECORD_BYTES`] for each record.
@@ -50,11 +51,11 @@ pub(crate) struct HashedSlice {
 }
 
 impl Slice {
-    /// The slice of a view that begins at `start`. `generations` are those in use, in ascending
-    /// order. Each node deletes the records of the others at its own pace.
-    pub(crate) fn of(view: &Arc<dyn View>, generations: &[u32], chain: StateHash, start: RecordPosition) -> Slice {
+    /// The slice of a view that begins at `start`. `used` are the engines' tables that are in use,
+    /// in ascending order. Each node deletes the records of the others at its own pace.
+    pub(crate) fn of(view: &Arc<dyn View>, used: &[Range<Table>], chain: StateHash, start: RecordPosition) -> Slice {
         let control = CONTROL_TABLES.into_iter().map(|table| (table, table));
-        let engine = generations.iter().map(|used| (Table::engine(*used, 0), Table::engine(*used, u32::MAX)));
+        let engine = used.iter().map(|tables| (tables.start, Table(tables.end.0 - 1)));
         let ranges = control.chain(engine).filter(|(_, last)| start.table <= *last).map(|(first, last)| {
             let from = if start.table < first { (first, &b""[..]) } else { (start.table, &start.key[..]) };
             view.clone().records_between(from, Table(last.0.saturating_add(1)))
@@ -111,7 +112,16 @@ mod tests {
         records.iter().for_each(|(table, key, value)| batch.put(*table, key.as_bytes(), *value).expect("short"));
         store.commit(batch).expect("memory");
         let chain = StateHash { index: 9, hash: [7; 32] };
-        let hash = |start| Slice::of(&store.view(), &[2, 4], chain, start).hash(2 * RECORD_BYTES).expect("memory");
+        let hash = |start| {
+            Slice::of(
+                &store.view(),
+                &[2, 4].map(|used| Table::engine(used, 0)..Table::engine(used + 1, 0)),
+                chain,
+                start,
+            )
+            .hash(2 * RECORD_BYTES)
+            .expect("memory")
+        };
         let slices = std::iter::successors(Some(hash(RecordPosition::FIRST)), |slice| slice.next.clone().map(hash));
         slices.map(|slice| slice.hash.hash).collect()
     }

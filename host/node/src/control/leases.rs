@@ -188,11 +188,20 @@ impl<T: Leased> Leases<T> {
     pub(super) fn step_back(&mut self, by_ms: u64) {
         let numbers: Vec<u64> = self.by_number.keys().copied().collect();
         for number in numbers {
-            let Lease { owner, used_ms, .. } = &self.by_number[&number];
-            let (owner, used_ms) = (owner.clone(), used_ms.saturating_sub(by_ms));
-            let value = self.remove(number).expect("it was just found");
-            self.put(number, Lease { owner, used_ms, value });
+            self.set_used_ms(number, self.used_ms(number).saturating_sub(by_ms));
         }
+    }
+
+    /// The time of last use of a lease that exists.
+    pub(super) fn used_ms(&self, number: u64) -> u64 {
+        self.by_number[&number].used_ms
+    }
+
+    /// Sets the time of last use of a lease that exists.
+    pub(super) fn set_used_ms(&mut self, number: u64, used_ms: u64) {
+        let owner = self.by_number[&number].owner.clone();
+        let value = self.remove(number).expect("it was just found");
+        self.put(number, Lease { owner, used_ms, value });
     }
 
     /// Removes one lease if a limit on number or weight is exceeded after `owner` has added

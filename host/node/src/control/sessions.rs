@@ -21,6 +21,7 @@ use outboard_wire::limits::{
     SESSIONS_REPLY_BYTES_MAX,
 };
 use outboard_wire::numbered;
+use outboard_wire::waiting::Blocked;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
@@ -61,6 +62,7 @@ pub(super) enum KeptReply {
     Replies(Vec<Bytes>),
     WatchBroken,
     Invalid(String),
+    Blocked(Box<Blocked>),
 }
 
 numbered!(KeptReply {
@@ -70,6 +72,7 @@ numbered!(KeptReply {
     3 => Replies(replies),
     4 => WatchBroken,
     5 => Invalid(text),
+    6 => Blocked(blocked),
 });
 
 impl KeptReply {
@@ -84,6 +87,8 @@ impl KeptReply {
             KeptReply::Failed(text.clone())
         } else if let Response::Invalid(text) = response {
             KeptReply::Invalid(text.clone())
+        } else if let Response::Blocked(blocked) = response {
+            KeptReply::Blocked(blocked.clone())
         } else {
             assert!(*response == Response::WatchFailed, "commands and transactions have no other outcomes");
             KeptReply::WatchBroken
@@ -98,6 +103,7 @@ impl KeptReply {
             KeptReply::Replies(replies) => Response::Replies(replies),
             KeptReply::WatchBroken => Response::WatchFailed,
             KeptReply::Invalid(text) => Response::Invalid(text),
+            KeptReply::Blocked(blocked) => Response::Blocked(blocked),
         }
     }
 
@@ -107,6 +113,10 @@ impl KeptReply {
             KeptReply::Reply(reply) => reply.len(),
             KeptReply::Replies(replies) => replies.iter().map(|reply| reply.len() + REPLY_OVERHEAD_BYTES).sum(),
             KeptReply::Rejected(text) | KeptReply::Failed(text) | KeptReply::Invalid(text) => text.len(),
+            KeptReply::Blocked(blocked) => {
+                let retry: usize = blocked.retry.iter().map(|word| word.len() + REPLY_OVERHEAD_BYTES).sum();
+                REPLY_OVERHEAD_BYTES + blocked.reply.len() + 8 * blocked.queues.keys.len() + retry
+            }
             KeptReply::WatchBroken => 0,
         }
     }

@@ -12,7 +12,6 @@
 //! many. `state_machine/tests/transactions.rs` has more tests.
 
 use super::leases::{Leased, Leases, Limits};
-use outboard_sandbox::key_hash;
 use outboard_store::{StoreError, Table, Transaction, View};
 use outboard_wire::client::Response;
 use outboard_wire::command::Owner;
@@ -32,7 +31,7 @@ const LIMITS: Limits = Limits {
 /// Maximum number of expired watchers that are removed with one entry.
 const EXPIRED_PER_ENTRY: usize = 8;
 
-/// A hash from [`key_hash`].
+/// A hash from [`outboard_sandbox::queue_key`].
 type KeyHash = u64;
 
 /// All watchers whose keys have not been written.
@@ -83,15 +82,19 @@ impl Watchers {
     /// Watches these keys with an existing watcher, or with a new one whose number is the index of
     /// the entry. If the existing watcher is gone, the response is the same as for success: the
     /// transaction that depends on the watcher will fail.
-    pub(crate) fn watch<'a>(
+    ///
+    /// With `until_ms`, the watcher ends after that time, and never later than it would have before.
+    /// It counts as that much older for this, so the stored watcher needs no other time.
+    pub(crate) fn watch_until(
         &mut self,
         entry: u64,
         watcher: Option<u64>,
         owner: &Owner,
-        keys: impl Iterator<Item = &'a [u8]>,
+        keys: impl Iterator<Item = KeyHash>,
         now_ms: u64,
+        until_ms: Option<u64>,
     ) -> Response {
-        let keys: BTreeSet<KeyHash> = keys.map(key_hash).collect();
+        let keys: BTreeSet<KeyHash> = keys.collect();
         let id = watcher.unwrap_or(entry);
         let before = self.intact.get(id, owner, now_ms);
         if watcher.is_some() && before.is_none() {
@@ -104,7 +107,11 @@ impl Watchers {
             self.intact.insert(id, owner.clone(), now_ms, Watcher::default());
         }
         self.by_key.extend(keys.iter().map(|key| (*key, id)));
+        let used_ms = self.intact.used_ms(id);
         self.intact.change(id, owner, now_ms, |watcher| watcher.keys.extend(keys));
+        if let Some(until_ms) = until_ms {
+            self.intact.set_used_ms(id, used_ms.min(until_ms.saturating_sub(WATCHER_AGE_MS_MAX)));
+        }
         while let Some((id, watcher)) = self.intact.remove_excess(owner) {
             self.on_removed(id, &watcher);
         }
@@ -154,6 +161,7 @@ impl Watchers {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use outboard_sandbox::key_hash;
     use outboard_wire::limits::KEY_BYTES_MAX;
 
     const AGE: u64 = WATCHER_AGE_MS_MAX;
@@ -178,7 +186,7 @@ mod tests {
         keys: &[&str],
         now_ms: u64,
     ) -> Response {
-        watchers.watch(entry, watcher, owner, keys.iter().map(|key| key.as_bytes()), now_ms)
+        watchers.watch_until(entry, watcher, owner, keys.iter().map(|key| key_hash(key.as_bytes())), now_ms, None)
     }
 
     fn watching(watcher: u64) -> Response {
@@ -200,6 +208,16 @@ mod tests {
         assert!(!watchers.consume(5, &ana(), 0) && watchers.consume(6, &ana(), 0));
         assert!(!watchers.consume(6, &ana(), 0), "it is used up");
         assert!(watchers.is_idle() && watchers.intact.is_empty());
+    }
+
+    #[test]
+    fn a_watcher_ends_when_the_first_of_its_keys_expires() {
+        for (now_ms, is_intact) in [(2 * AGE + 400, true), (2 * AGE + 401, false)] {
+            let mut watchers = watchers();
+            watchers.watch_until(1, None, &ana(), [7].into_iter(), 2 * AGE, Some(2 * AGE + 400));
+            watchers.watch_until(2, Some(1), &ana(), [8].into_iter(), 2 * AGE + 300, Some(u64::MAX));
+            assert_eq!(watchers.consume(1, &ana(), now_ms), is_intact);
+        }
     }
 
     #[test]

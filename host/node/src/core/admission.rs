@@ -5,16 +5,21 @@ use crate::keys::keys;
 use bytes::Bytes;
 use outboard_sandbox::{CommandSpec, Component};
 use outboard_wire::client::{RequestId, Response, TransactionRequest, in_transaction};
+use outboard_wire::context::words;
 use outboard_wire::limits::{
-    ARGUMENTS_MAX, COMMAND_BYTES_MAX, KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_COMMANDS_MAX, VALUE_BYTES_MAX,
-    WATCHER_KEYS_MAX,
+    ARGUMENTS_MAX, COMMAND_BYTES_MAX, KEY_BYTES_MAX, LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_BYTES_MAX,
+    VALUE_BYTES_MAX, WATCHER_KEYS_MAX,
 };
 
 /// Checks one command. Returns whether it writes, or the error to answer it with.
 pub(super) fn admit(component: &Component, arguments: &[Bytes], id: Option<RequestId>) -> Result<bool, Response> {
+    let arguments = words(arguments);
     let Some(name) = arguments.first() else { return Err(Response::Invalid("the command is empty".into())) };
     within_limits(arguments)?;
-    let Some(spec) = component.command(name) else { return reject_without_id(id, || unknown(arguments)) };
+    let Some(spec) = component.find(arguments) else {
+        let text = if component.has_subcommands(name) { unknown_subcommand } else { unknown };
+        return reject_without_id(id, || text(arguments));
+    };
     let count = u32::try_from(arguments.len() - 1).expect("bounded above");
     if count < spec.arguments_min || spec.arguments_max.is_some_and(|max| count > max) {
         let name = spec.name.to_ascii_lowercase();
@@ -28,8 +33,9 @@ pub(super) fn admit(component: &Component, arguments: &[Bytes], id: Option<Reque
 /// without commands is valid if it has a watcher to check.
 pub(super) fn admit_all(component: &Component, transaction: &TransactionRequest) -> Result<(), Response> {
     let TransactionRequest { commands, watcher, id } = transaction;
-    if commands.len() > TRANSACTION_COMMANDS_MAX || commands.is_empty() && watcher.is_none() {
-        let text = format!("ERR a transaction has 1 to {TRANSACTION_COMMANDS_MAX} commands, or a watcher to check");
+    if commands.len() > LONG_TRANSACTION_COMMANDS_MAX || commands.is_empty() && watcher.is_none() {
+        let text =
+            format!("ERR a transaction has 1 to {LONG_TRANSACTION_COMMANDS_MAX} commands, or a watcher to check");
         return Err(Response::Rejected(text));
     }
     if commands.iter().flatten().map(Bytes::len).sum::<usize>() > TRANSACTION_BYTES_MAX {
@@ -103,6 +109,16 @@ fn unknown(arguments: &[Bytes]) -> String {
     let name = String::from_utf8_lossy(until_zero(name));
     let shown = String::from_utf8_lossy(&shown);
     format!("ERR unknown command '{name}', with args beginning with: {shown}").replace(['\r', '\n'], " ")
+}
+
+/// Builds Redis's error message for a missing or unknown subcommand.
+fn unknown_subcommand(arguments: &[Bytes]) -> String {
+    let name = String::from_utf8_lossy(&arguments[0]);
+    let Some(word) = arguments.get(1) else {
+        return format!("ERR wrong number of arguments for '{}' command", name.to_ascii_lowercase());
+    };
+    let word = String::from_utf8_lossy(until_zero(&word[..word.len().min(128)])).replace(['\r', '\n'], " ");
+    format!("ERR unknown subcommand '{word}'. Try {} HELP.", name.to_ascii_uppercase())
 }
 
 fn until_zero(bytes: &[u8]) -> &[u8] {

@@ -12,10 +12,11 @@ use crate::reply::ReplyHandle;
 use outboard_raft::{Barrier, Index, ReadId};
 use outboard_sandbox::Component;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, RequestId, Response, TransactionRequest};
+use outboard_wire::context::words;
 
 /// What an engine command requires.
 pub(crate) fn command_rule(command: &CommandRequest, component: Option<&Component>) -> Rule {
-    let spec = component.zip(command.arguments.first()).and_then(|(component, name)| component.command(name));
+    let spec = component.and_then(|component| component.find(words(&command.arguments)));
     let retry = if command.id.is_some() { RetryPolicy::Deduplicated } else { RetryPolicy::IfNotDone };
     match spec {
         Some(spec) if !spec.writes => Rule::new(READ, "run a command that reads", RetryPolicy::Idempotent),
@@ -130,7 +131,7 @@ impl Core {
             Consistency::Follower => self.clock.is_synchronized(),
         };
         let reads = |component: &Component| {
-            let spec = command.arguments.first().and_then(|name| component.command(name));
+            let spec = component.find(words(&command.arguments));
             // A request with an id may have been applied by an earlier engine, in which the command
             // wrote. Only the leader can tell.
             let may_be_answered = matches!(admission::admit(component, &command.arguments, command.id), Ok(true));

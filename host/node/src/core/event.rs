@@ -4,6 +4,7 @@
 use crate::control::Control;
 use crate::control::content::HashedSlice;
 use crate::reply::ReplyHandle;
+use crate::state_machine::Wake;
 use crate::workers::append::AppendJob;
 use crate::workers::apply::ApplyJob;
 use crate::workers::changes::ChangesRequest;
@@ -92,6 +93,8 @@ pub(crate) enum EngineCheck {
 pub(crate) struct ApplyReport {
     /// Index of the last applied entry.
     pub(crate) index: Index,
+    /// The wakes of the entries, each with its index.
+    pub(crate) wakes: Vec<(u64, Wake)>,
     /// New hashes of this node's state.
     pub(crate) state_hashes: Vec<StateHash>,
     /// The control state and the active engine's component, if either changed.

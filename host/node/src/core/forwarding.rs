@@ -21,6 +21,7 @@ use outboard_wire::access::AccessCommand;
 use outboard_wire::client::{LocalRequest, Owner, Request, RequestBody, Response, ResponseFrame, UpdateRequest};
 use outboard_wire::limits::REQUEST_TIMEOUT_MS_MAX;
 use outboard_wire::peer::{ForwardOutcome, PeerMessage};
+use outboard_wire::waiting::WaitRequest;
 
 /// Whether a node tells its own new address.
 fn is_own_address(body: &RequestBody, owner: &Owner) -> bool {
@@ -77,12 +78,14 @@ impl Core {
     ) {
         self.assign_request_id(to, &mut body, &mut context, out);
         let retry = self.retry_policy(&body);
+        let is_wait = matches!(body, RequestBody::Wait(WaitRequest::Turn { .. }));
         let left_ms = context.deadline_us.saturating_sub(self.now.mono_us) / 1_000;
         let timeout_ms = u32::try_from(left_ms).unwrap_or(REQUEST_TIMEOUT_MS_MAX);
         let encoded = context.encoded.take().unwrap_or_else(|| Request { timeout_ms, body }.encode().into());
         let client = context.reply.client().id().number();
         let ticket = self.send_forward(to, context.owner.clone(), client, encoded.clone(), out);
-        self.pending.forwarded.insert(ticket, ForwardedRequest { to, retry, encoded, context });
+        let forwarded = if is_wait { &mut self.pending.forwarded_waits } else { &mut self.pending.forwarded };
+        forwarded.insert(ticket, ForwardedRequest { to, retry, encoded, context });
     }
 
     fn retry_policy(&self, body: &RequestBody) -> RetryPolicy {
@@ -143,6 +146,14 @@ impl Core {
             };
             return self.node_session.on_opened(opened);
         }
+        if let Some(wait) = self.pending.forwarded_waits.remove(&ticket) {
+            return match outcome {
+                ForwardOutcome::NotDone | ForwardOutcome::Unknown => self.retry_later(wait),
+                ForwardOutcome::Decided | ForwardOutcome::Overloaded | ForwardOutcome::SessionGone => {
+                    wait.context.reply.send_encoded(answer, outcome)
+                }
+            };
+        }
         // If the request is unknown, its deadline has passed and it was already answered.
         let Some(mut forwarded) = self.pending.forwarded.remove(&ticket) else { return };
         match outcome {
@@ -198,7 +209,8 @@ impl Core {
         let leader = self.raft.leader();
         let is_stale = |forwarded: &mut ForwardedRequest| forwarded.retry.always() && Some(forwarded.to) != leader;
         let stale = self.pending.forwarded.extract_if(.., |_, forwarded| is_stale(forwarded));
-        let stale: Vec<ForwardedRequest> = stale.map(|(_, forwarded)| forwarded).collect();
+        let waits = self.pending.forwarded_waits.extract_if(.., |_, forwarded| is_stale(forwarded));
+        let stale: Vec<ForwardedRequest> = stale.chain(waits).map(|(_, forwarded)| forwarded).collect();
         for mut forwarded in stale {
             forwarded.context.maybe_applied |= forwarded.retry == RetryPolicy::Deduplicated;
             if let Some(request) = into_pending(forwarded) {

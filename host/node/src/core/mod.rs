@@ -28,6 +28,7 @@
 //! | `pending` | all pending requests and their deadlines |
 //! | `node_session` | the session that makes writes of this node's own listeners safe to retry |
 //! | `write_queue` | writes that wait until expensive ones before them are applied |
+//! | `waiters` | the queues of clients whose commands wait for data |
 //! | `admission` | checks commands before they reach the log |
 //! | `engines` | tests staged engines on this node, and reports the results |
 //! | `engine_change` | upgrades, conversions of tables, returns to the old engine |
@@ -80,6 +81,7 @@ mod state_check;
 pub(crate) mod status;
 mod time_step;
 pub(crate) mod updates;
+pub(crate) mod waiters;
 mod write_queue;
 
 pub use event::Now;
@@ -233,6 +235,7 @@ impl Core {
             status: Status { own, cluster, durability, started: now, rejected: 0, queries: Vec::new() },
         };
         core.update_own_address();
+        core.pending.waiters.forget_wakes(applied.position.index.0, now.mono_us);
         core
     }
 
@@ -308,6 +311,7 @@ impl Core {
         self.continue_engine_change();
         self.retry_parked(out);
         self.release_writes(out);
+        self.release_waiters(out);
         loop {
             // The end of earlier reads, in the last turn, can be what others wait for.
             self.start_reads(out);
@@ -489,6 +493,7 @@ impl Core {
         self.format_levels.on_peer_down(peer);
         self.raft.on_unreachable(peer);
         self.pending.on_peer_lost(peer);
+        self.pending.waiters.on_peer_lost(peer, self.now.mono_us);
         self.reroute(out);
     }
 
@@ -506,7 +511,11 @@ impl Core {
         if self.log.on_applied(report.index) {
             out.push(Action::PersistTables);
         }
+        self.pending.waiters.on_wakes(&report.wakes, self.now.mono_us);
         if let Some((control, component)) = report.control {
+            if component.as_ref().map(|new| new.digest()) != self.component.as_ref().map(|old| old.digest()) {
+                self.pending.waiters.forget_wakes(report.index.0, self.now.mono_us);
+            }
             self.log_own_role(&control);
             self.note_control_change(&control);
             self.control = control;

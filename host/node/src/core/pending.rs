@@ -6,6 +6,7 @@
 //! - A parked request waits for a leader, or for the component of the engine.
 
 use super::positions::UncheckedPositions;
+use super::waiters::Waiters;
 use super::write_queue::WriteQueue;
 use super::{Now, Query};
 use crate::reply::ReplyHandle;
@@ -25,6 +26,12 @@ pub(super) struct PendingRequests {
     pub(super) positions: UncheckedPositions,
     /// Requests that were forwarded to another node, by ticket.
     pub(super) forwarded: BTreeMap<u64, ForwardedRequest>,
+    /// Forwarded requests for a turn, by ticket. They take long, and there may be very many.
+    pub(super) forwarded_waits: BTreeMap<u64, ForwardedRequest>,
+    /// When their deadlines are checked next, in microseconds.
+    waits_checked_us: u64,
+    /// On the leader: clients that wait for their turn.
+    pub(super) waiters: Waiters,
     /// On the leader: writes that wait until expensive ones are applied.
     pub(super) writes: WriteQueue,
     /// Requests that wait for a leader, or for the component of the engine.
@@ -97,6 +104,9 @@ pub(super) struct Transfer {
 /// Number of tickets that a node can issue between two restarts, as a power of two.
 const TICKETS_PER_EPOCH_BITS: u32 = 40;
 
+/// Time between two checks of the deadlines of forwarded requests for a turn, in microseconds.
+const WAITS_CHECK_US: u64 = 1_000_000;
+
 impl PendingRequests {
     /// Creates the pending requests of a node's run number `epoch`. After a restart, answers to
     /// earlier requests may still arrive, so tickets of an earlier run must not be used again.
@@ -106,7 +116,8 @@ impl PendingRequests {
 
     /// Number of pending requests.
     pub(super) fn len(&self) -> usize {
-        let pending = self.awaiting_leader.len() + self.postponed.len() + self.writes.len();
+        let pending =
+            self.awaiting_leader.len() + self.postponed.len() + self.writes.len() + self.forwarded_waits.len();
         self.proposals.waiting.len() + self.reads.len() + self.positions.len() + self.forwarded.len() + pending
     }
 
@@ -143,6 +154,13 @@ impl PendingRequests {
         for (_, forwarded) in self.forwarded.extract_if(.., |_, forwarded| late(forwarded.context.deadline_us)) {
             forwarded.context.reply.send(lost(forwarded.retry, "the leader did not respond before the timeout"));
         }
+        self.waiters.expire(now.mono_us);
+        if late(self.waits_checked_us) {
+            self.waits_checked_us = now.mono_us + WAITS_CHECK_US;
+            for (_, wait) in self.forwarded_waits.extract_if(.., |_, wait| late(wait.context.deadline_us)) {
+                wait.context.end("the leader did not respond before the timeout");
+            }
+        }
         let why = if has_leader {
             "the leader was not reachable or not ready before the timeout"
         } else {
@@ -176,7 +194,8 @@ impl PendingRequests {
                 .reply
                 .send(lost(forwarded.retry, "the connection to the leader was lost before it responded"));
         }
-        for forwarded in self.forwarded.values_mut().filter(|forwarded| forwarded.to == peer) {
+        let all = self.forwarded.values_mut().chain(self.forwarded_waits.values_mut());
+        for forwarded in all.filter(|forwarded| forwarded.to == peer) {
             forwarded.to = NodeId(0);
         }
     }
@@ -192,6 +211,8 @@ impl PendingRequests {
         for query in all {
             query.reply.send(Response::NotDone(why.into()));
         }
+        std::mem::take(&mut self.forwarded_waits).into_values().for_each(|wait| wait.context.end(why));
+        self.waiters.drain().for_each(|request| request.context.end(why));
         for request in self.awaiting_leader.drain(..).chain(self.postponed.drain(..)).chain(self.writes.drain()) {
             request.context.end(why);
         }

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use outboard_raft::{NodeId, RaftError};
 use outboard_wire::client::{NodeAddress, Owner, Request, RequestBody, Response};
 use outboard_wire::limits::{PARKED_REQUESTS_MAX, PENDING_REQUESTS_MAX, REQUEST_TIMEOUT_MS_MAX};
+use outboard_wire::waiting::WaitRequest;
 
 /// Where the leader is, as seen from this node.
 enum Leader {
@@ -33,7 +34,7 @@ impl Core {
         request: Request,
         encoded: Option<Bytes>,
         owner: Owner,
-        reply: ReplyHandle,
+        mut reply: ReplyHandle,
         out: &mut Vec<Action>,
     ) {
         self.relay_own_address(&request, &owner, out);
@@ -44,6 +45,9 @@ impl Core {
         let is_status = matches!(&body, RequestBody::Local(request) if request.is_status());
         if self.state_check.is_isolated() && !is_status {
             return reply.send(Response::NotDone(ISOLATED.into()));
+        }
+        if matches!(body, RequestBody::Wait(WaitRequest::Turn { .. })) {
+            reply.expect_no_reply_soon();
         }
         let deadline_us = self.now.mono_us + u64::from(timeout_ms.min(REQUEST_TIMEOUT_MS_MAX)) * 1_000;
         let received_us = self.now.mono_us;
@@ -62,12 +66,15 @@ impl Core {
             (RequestBody::Command(command), _) if self.can_read_here(&command) => {
                 self.read_here(command, context, out);
             }
+            // Waiting clients must not take the places of other requests.
+            (body @ RequestBody::Wait(_), Leader::Unavailable) => self.postpone(PendingRequest { body, context }),
             (body, Leader::Unavailable) => self.queue_until_leader(PendingRequest { body, context }),
             (body, Leader::Peer(leader)) => self.forward(leader, body, context, out),
             (RequestBody::Command(command), Leader::Here) => self.process_command(command, context),
             (RequestBody::Transaction(transaction), Leader::Here) => self.process_transaction(transaction, context),
             (RequestBody::Update(update), Leader::Here) => self.process_update(update, context),
             (RequestBody::Admin(request), Leader::Here) => self.process_admin(request, context),
+            (RequestBody::Wait(request), Leader::Here) => self.process_wait(request, context),
         }
     }
 

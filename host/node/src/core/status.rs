@@ -10,7 +10,7 @@ use crate::control::Member;
 use crate::permission::{ANY, DATA, READ, Rule};
 use crate::reply::ReplyHandle;
 use crate::settings::{Durability, STATUS_TIMEOUT_MS};
-use crate::workers::changes::ChangesRequest;
+use crate::workers::changes::{ChangesRequest, Selection};
 use outboard_raft::{NodeId, RoleKind};
 use outboard_sandbox::{CommandSpec, Component};
 use outboard_wire::client::{CommandInfo, LocalRequest, NodeAddress, Request, RequestBody, Response, ResponseFrame};
@@ -35,7 +35,7 @@ pub(crate) fn rule(request: &LocalRequest) -> Rule {
         LocalRequest::EngineChanges | LocalRequest::StatusWithReasons | LocalRequest::NodeStatusWithReasons => {
             return Rule::new(DATA, "see changes of the engine", RetryPolicy::Idempotent);
         }
-        LocalRequest::Changes { .. } => {
+        LocalRequest::Changes { .. } | LocalRequest::Events { .. } => {
             return Rule::new(READ, "follow changes of the data", RetryPolicy::Idempotent);
         }
         LocalRequest::Renew { .. } => "renew a certificate",
@@ -89,12 +89,14 @@ impl Core {
             LocalRequest::EngineChanges => reply.send(Response::EngineChanges(self.control.changes.list())),
             LocalRequest::EngineCommands => reply.send(self.engine_commands()),
             // A node without a leader may have been cut off. Another one may know more.
-            LocalRequest::Changes { .. } if !self.reaches_leader() => {
+            LocalRequest::Changes { .. } | LocalRequest::Events { .. } if !self.reaches_leader() => {
                 reply.send(Response::NotDone("this node has no leader".into()));
             }
-            LocalRequest::Changes { from, filter } => {
+            LocalRequest::Changes { from, ref filter } | LocalRequest::Events { from, ref filter } => {
+                let selection =
+                    Selection { filter: filter.clone(), has_events: matches!(request, LocalRequest::Events { .. }) };
                 let wait = Duration::from_micros(deadline_us.saturating_sub(self.now.mono_us));
-                let request = ChangesRequest { from, is_beyond_log: false, filter, wait, reply };
+                let request = ChangesRequest { from, is_beyond_log: false, filter: selection, wait, reply };
                 self.request_changes(request, deadline_us, out);
             }
             // The event loop processes requests of connected clients.

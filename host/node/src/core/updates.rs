@@ -14,7 +14,7 @@ use outboard_wire::command::{Command, TimestampedCommand};
 /// What each of these requests requires.
 pub(crate) fn rule(update: &UpdateRequest) -> Rule {
     match update {
-        UpdateRequest::Watch { .. } | UpdateRequest::Unwatch { .. } => {
+        UpdateRequest::Watch { .. } | UpdateRequest::WatchIn { .. } | UpdateRequest::Unwatch { .. } => {
             Rule::new(WRITE, "watch keys", RetryPolicy::Idempotent)
         }
         UpdateRequest::SessionOpen | UpdateRequest::SessionClose { .. } => {
@@ -45,6 +45,9 @@ fn to_entry<'a>(update: &'a UpdateRequest, owner: &Owner) -> Command<'a> {
     let owner = owner.clone();
     match update {
         UpdateRequest::Watch { watcher, keys } => Command::Watch { watcher: *watcher, owner, keys: blobs(keys) },
+        UpdateRequest::WatchIn { database, watcher, keys } => {
+            Command::WatchIn { database: *database, watcher: *watcher, owner, keys: blobs(keys) }
+        }
         UpdateRequest::Unwatch { watcher } => Command::Unwatch { watcher: *watcher, owner },
         UpdateRequest::SessionOpen => Command::SessionOpen { owner },
         UpdateRequest::SessionClose { session } => Command::SessionClose { session: *session, owner },
@@ -59,7 +62,7 @@ impl Core {
         if let Err(answer) = self.check_owner(&update, &context.owner).and_then(|()| self.check_level(&update)) {
             return context.reply.send(answer);
         }
-        if let UpdateRequest::Watch { keys, .. } = &update
+        if let UpdateRequest::Watch { keys, .. } | UpdateRequest::WatchIn { keys, .. } = &update
             && let Err(answer) = admission::admit_keys(keys)
         {
             return context.reply.send(answer);
@@ -84,6 +87,7 @@ impl Core {
         let (what, again) = match update {
             UpdateRequest::EngineStage(_) => ("the engine", "push the engine"),
             UpdateRequest::Access(AccessCommand::MemberAddress { .. }) => ("a new address", "change the address"),
+            UpdateRequest::WatchIn { .. } => ("another database", "watch the keys"),
             UpdateRequest::Access(_)
             | UpdateRequest::Watch { .. }
             | UpdateRequest::Unwatch { .. }

@@ -1,6 +1,7 @@
 //! The results that a batch of entries collects until it is committed, and the part of an outcome
 //! that enters the hash chain.
 
+use super::Wake;
 use crate::control::content::RecordPosition;
 use crate::reply::ReplyHandle;
 use crate::workers::changes::EncodedChanges;
@@ -49,6 +50,10 @@ pub(super) struct Batch {
     pub(super) changes: EncodedChanges,
     /// The latest entry with changes, and their size in bytes.
     entry_changes: (u64, usize),
+    /// The wakes of the entries, each with its index.
+    pub(super) wakes: Vec<(u64, Wake)>,
+    /// The messages and wakes of the current entry's engine, for the hash chain.
+    pub(super) announced: Vec<u8>,
     pub(super) control_changed: bool,
     pub(super) has_stepped_back: bool,
     pub(super) missing_engine: Option<EngineRecord>,
@@ -72,6 +77,8 @@ impl Batch {
             replies: Vec::with_capacity(entries),
             changes: EncodedChanges::default(),
             entry_changes: (0, 0),
+            wakes: Vec::new(),
+            announced: Vec::new(),
             control_changed: false,
             has_stepped_back: false,
             missing_engine: None,
@@ -88,12 +95,22 @@ impl Batch {
             self.entry_changes = (change.index, 0);
         }
         self.entry_changes.1 += bytes;
-        if self.entry_changes.1 > ENTRY_CHANGES_BYTES_MAX && matches!(change.effect, Effect::Keys(_)) {
+        if self.entry_changes.1 > ENTRY_CHANGES_BYTES_MAX
+            && matches!(change.effect, Effect::Keys(_) | Effect::Events { .. })
+        {
             change.effect = Effect::AnyKey;
         } else {
             self.bytes += bytes;
         }
         self.changes.push(&change);
+    }
+
+    /// Adds the parts of a message or a wake to the hash of the current entry.
+    pub(super) fn announce(&mut self, parts: &[&[u8]]) {
+        for part in parts {
+            self.announced.extend_from_slice(&(part.len() as u32).to_le_bytes());
+            self.announced.extend_from_slice(part);
+        }
     }
 
     /// Whether the batch should be committed, because of its size in bytes or keys or because of
@@ -109,6 +126,7 @@ impl Batch {
 pub(super) fn chained(response: &Response) -> Cow<'_, [u8]> {
     Cow::Borrowed(match response {
         Response::Reply(bytes) => bytes,
+        Response::Blocked(blocked) => &blocked.reply,
         Response::Upgraded(upgraded) => &upgraded.to.digest.0,
         Response::Done => b"",
         Response::Replies(replies) => {
@@ -157,6 +175,7 @@ pub(super) fn chained(response: &Response) -> Cow<'_, [u8]> {
         | Response::AccessLists(_)
         | Response::Forbidden(_)
         | Response::Changes(_)
+        | Response::Turn(_)
         | Response::ChangesGone { .. }
         | Response::Certificate { .. } => unreachable!("this response is never the outcome of an entry"),
     })

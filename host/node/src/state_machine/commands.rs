@@ -8,15 +8,15 @@ use super::StateMachine;
 use super::batch::{Batch, outcome};
 use crate::control::Lookup;
 use crate::error::Halt;
-use crate::keys::keys;
 use bytes::Bytes;
-use outboard_raft::{Index, SplitMix64};
-use outboard_sandbox::{Call, Done, Moment, TransactionOutcome, key_hash};
+use outboard_raft::SplitMix64;
+use outboard_sandbox::{Call, Moment, TransactionOutcome};
 use outboard_wire::Blob;
 use outboard_wire::changes::{Change, Effect};
 use outboard_wire::client::{Response, in_transaction};
-use outboard_wire::command::{Owner, RequestId};
-use outboard_wire::limits::TRANSACTION_COMMANDS_MAX;
+use outboard_wire::command::{CONTEXT_LEVEL, Owner, RequestId};
+use outboard_wire::context::{has_context, words};
+use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_COMMANDS_MAX};
 
 /// The kind of outcome for the hash chain, and the response.
 pub(super) type Decided = (u8, Response);
@@ -29,6 +29,9 @@ impl StateMachine {
         batch: &mut Batch,
     ) -> Result<Decided, Halt> {
         let arguments = slices(arguments);
+        if has_context(&arguments) && !self.has_contexts() {
+            return Ok(unknown_command());
+        }
         if self.is_message(&arguments) {
             self.command_costs.record(&arguments, 0);
             batch.add_change(message(at, &arguments));
@@ -40,11 +43,9 @@ impl StateMachine {
                 if let Some(refused) = self.refuse_growth(batch)? {
                     return Ok(refused);
                 }
-                let Done { reply, wrote, changed } = done.into_iter().next().expect("one command has one reply");
-                if wrote {
-                    self.on_written(at, &arguments, changed, batch);
-                }
-                (outcome::REPLY, Response::Reply(reply.into()))
+                let done = done.into_iter().next().expect("one command has one reply");
+                self.on_done(at, &arguments, &done, batch);
+                (outcome::REPLY, done.blocked.map_or_else(|| Response::Reply(done.reply.into()), Response::Blocked))
             }
             TransactionOutcome::Rejected(_, text) => (outcome::REJECTED, Response::Rejected(text)),
             TransactionOutcome::Failed(_, failure) => (outcome::FAILED, Response::Failed(failure.to_string())),
@@ -78,14 +79,18 @@ impl StateMachine {
         owner: &Owner,
         batch: &mut Batch,
     ) -> Result<Decided, Halt> {
-        if commands.len() > TRANSACTION_COMMANDS_MAX || commands.is_empty() && watcher.is_none() {
-            let text = format!("a transaction has 1 to {TRANSACTION_COMMANDS_MAX} commands, or a watcher to check");
+        let commands_max = if self.has_contexts() { LONG_TRANSACTION_COMMANDS_MAX } else { TRANSACTION_COMMANDS_MAX };
+        if commands.len() > commands_max || commands.is_empty() && watcher.is_none() {
+            let text = format!("a transaction has 1 to {commands_max} commands, or a watcher to check");
             return Ok((outcome::REJECTED, Response::Invalid(text)));
         }
         if watcher.is_some_and(|watcher| !self.watchers.consume(watcher, owner, self.applied_state.time_ms)) {
             return Ok((outcome::WATCH_BROKEN, Response::WatchFailed));
         }
         let commands: Vec<Vec<&[u8]>> = commands.iter().map(|command| slices(command)).collect();
+        if !self.has_contexts() && commands.iter().any(|command| has_context(command)) {
+            return Ok(unknown_command());
+        }
         let call = |(place, command)| {
             // Each command has its own random seed. The first has the same as a single command.
             let seed = if place == 0 { at.seed } else { SplitMix64::mix(at.seed ^ place as u64) };
@@ -118,11 +123,9 @@ impl StateMachine {
                         replies.push(NO_SUBSCRIBERS);
                         continue;
                     }
-                    let Done { reply, wrote, changed } = done.next().expect("each command of the engine has a reply");
-                    if wrote {
-                        self.on_written(at, command, changed, batch);
-                    }
-                    replies.push(reply.into());
+                    let done = done.next().expect("each command of the engine has a reply");
+                    self.on_done(at, command, &done, batch);
+                    replies.push(done.reply.into());
                 }
                 (outcome::REPLIES, Response::Replies(replies))
             }
@@ -135,46 +138,19 @@ impl StateMachine {
         })
     }
 
-    pub(super) fn watch(&mut self, index: Index, watcher: Option<u64>, owner: &Owner, keys: &[Blob<'_>]) -> Response {
-        self.watchers.watch(index.0, watcher, owner, keys.iter().map(|key| key.0), self.applied_state.time_ms)
+    /// Whether commands can have a context, and transactions can be long. Released programs know
+    /// neither, and run no engine that has a context.
+    fn has_contexts(&self) -> bool {
+        self.applied_state.format_level >= CONTEXT_LEVEL
+            || self.applier.as_ref().is_some_and(|applier| applier.component().manifest().has_context)
     }
 
     /// Whether this is a message for subscribers, which changes no data.
     fn is_message(&self, command: &[&[u8]]) -> bool {
         // With an older format level, there may be nodes that run every command on the engine.
         self.applied_state.format_level >= 3
-            && matches!(command, [name, _, _] if name.eq_ignore_ascii_case(b"PUBLISH"))
+            && matches!(words(command), [name, _, _] if name.eq_ignore_ascii_case(b"PUBLISH"))
             && self.applier.as_ref().is_none_or(|applier| applier.component().engine_command(b"PUBLISH").is_none())
-    }
-
-    /// Breaks the watchers of all keys that a command may have written, and records the change for
-    /// clients that follow the changes. The keys are those among its arguments and those that it
-    /// has reported as changed. If there are neither, it may have written any key.
-    pub(super) fn on_written(
-        &mut self,
-        at: Moment,
-        arguments: &[&[u8]],
-        reported: Option<Vec<Bytes>>,
-        batch: &mut Batch,
-    ) {
-        let applier = self.applier.as_ref().expect("an engine ran the command");
-        let spec = arguments.first().and_then(|name| applier.component().engine_command(name));
-        let positions = spec.map(|spec| &spec.keys).filter(|keys| keys.first != 0);
-        let is_any = reported.as_ref().is_none_or(|reported| positions.is_none() && reported.is_empty());
-        let mut changed: Vec<Blob<'_>> = reported.iter().flatten().map(|key| Blob(key)).collect();
-        if let Some(positions) = positions {
-            changed.extend(keys(positions, arguments).map(|key| Blob(key)));
-        }
-        if !self.watchers.is_idle() {
-            if is_any {
-                self.watchers.on_write_anywhere();
-            }
-            changed.iter().for_each(|key| self.watchers.on_write(key_hash(key.0)));
-        }
-        let command = spec.map_or(&b""[..], |spec| spec.name.as_bytes());
-        let effect = if is_any { Effect::AnyKey } else { Effect::Keys(changed) };
-        let command = Blob(command);
-        batch.add_change(Change { index: at.index, time_ms: at.time_ms, command, effect });
     }
 }
 
@@ -184,9 +160,13 @@ const NO_SUBSCRIBERS: Bytes = Bytes::from_static(b":0\r\n");
 
 /// The message that a PUBLISH sends.
 fn message<'a>(at: Moment, command: &[&'a [u8]]) -> Change<Blob<'a>> {
-    let [channel, text] = [1, 2].map(|place| Blob(command[place]));
+    let [channel, text] = [1, 2].map(|place| Blob(words(command)[place]));
     let command = Blob(b"PUBLISH");
     Change { index: at.index, time_ms: at.time_ms, command, effect: Effect::Message { channel, text } }
+}
+
+fn unknown_command() -> Decided {
+    (outcome::REJECTED, Response::Rejected("ERR unknown command: a context needs format level 4".to_owned()))
 }
 
 fn no_engine() -> Decided {

@@ -16,14 +16,16 @@
 
 use super::StateMachine;
 use super::batch::Batch;
+use super::garbage::FIRST_GARBAGE;
 use crate::control::{ActiveEngine, Chain, UpgradeStep};
 use crate::error::Halt;
 use crate::trial::Comparison;
 use bytes::Bytes;
-use outboard_sandbox::{Applier, Call, Component, Converter, Moment, TransactionOutcome, is_index};
-use outboard_store::{Batch as StoreBatch, Change, Table, Transaction};
+use outboard_sandbox::{Applier, Call, Component, Converter, Moment, TableMap, TransactionOutcome};
+use outboard_store::{Change, Table, Transaction};
 use outboard_wire::client::{Response, Upgraded, engine_title};
 use outboard_wire::command::{Conversion, EngineRecord, Upgrade};
+use outboard_wire::context::{name, words};
 use outboard_wire::engine_change::{ChangeEnd, ChangeSide, CopyProgress, EngineChange, LogMoment};
 use outboard_wire::limits::{CONVERT_BYTES_MAX, CONVERT_RECORDS_MAX};
 use std::collections::BTreeMap;
@@ -35,10 +37,6 @@ use std::sync::Arc;
 const MIRROR_BYTES_MAX: usize = 64 << 20;
 /// Maximum number of conversions for one entry. Beyond it, the same happens.
 const MIRROR_CALLS_MAX: usize = 1024;
-/// Number of records that one commit deletes from tables that are no longer used.
-const GARBAGE_RECORDS: usize = 512;
-/// Where the search for such tables begins.
-pub(super) const FIRST_GARBAGE: Option<(Table, Bytes)> = Some((Table::engine(1, 0), Bytes::new()));
 /// The highest number of a table without an index. Tables with an index follow after the indexes.
 const LAST_PLAIN_TABLE: u32 = (1 << 31) - 1;
 
@@ -159,7 +157,8 @@ impl StateMachine {
         };
         let copy = change.copy.as_mut().expect("a change without a copy is complete");
         let is_published = change.from.engine.publishes.is_some();
-        let records = if is_published {
+        let map = TableMap::load(change.from.generation, |table, key| batch.txn.get(table, key))?;
+        let mut records = if is_published {
             let Some(applier) = &mut self.applier else { return Ok(Response::Done) };
             let after = copy.last.as_ref().map(|(table, key)| (*table, &key[..]));
             let listed = applier.published_records(&mut batch.txn, after, copy.slice)?;
@@ -177,7 +176,7 @@ impl StateMachine {
                 }
             }
         } else {
-            next_records(&batch.txn, change.from.generation, copy)?
+            next_records(&batch.txn, change.from.generation, &map, copy)?
         };
         if records.is_empty() {
             match &copy.last {
@@ -188,11 +187,15 @@ impl StateMachine {
             self.save_change(change, &mut batch.txn)?;
             return Ok(Response::Done);
         }
+        let last = records.last().map(|last| (last.table.number(), last.key.clone()));
+        if !is_published {
+            renumber(&mut records, &map);
+        }
         let converted = converter.convert(&mut batch.txn, conversion, &records)?;
         batch.fuel += converter.fuel_spent();
         match (converted, &records[..]) {
-            (Ok(()), [.., last]) => {
-                copy.last = Some((last.table.number(), last.key.clone()));
+            (Ok(()), [_, ..]) => {
+                copy.last = last;
                 copy.records += records.len() as u64;
                 copy.slice = (copy.slice * 2).min(CONVERT_RECORDS_MAX);
             }
@@ -267,15 +270,14 @@ impl StateMachine {
             self.command_costs.record(call.command, *fuel);
         }
         if let Some((change, tried)) = tried {
-            let name = calls.first().and_then(|call| call.command.first()).map_or(&b""[..], |name| name);
+            let name = calls.first().map_or(&b""[..], |call| name(call.command));
             self.trial.record(change, name, compare(&outcome, tried));
         }
         let TransactionOutcome::Failed(place, failure) = &outcome else { return Ok(Some(outcome)) };
         let failure = applier.describe(*failure);
         let change = self.control.changes.current().filter(|change| change.is_reversible());
         let (Some(change), Some(standby)) = (change, &self.standby) else { return Ok(Some(outcome)) };
-        let knows =
-            |call: &Call<'_>| call.command.first().is_some_and(|name| standby.component.engine_command(name).is_some());
+        let knows = |call: &Call<'_>| standby.component.find_in_engine(words(call.command)).is_some();
         if !calls.iter().all(knows) {
             return Ok(Some(outcome));
         }
@@ -287,7 +289,7 @@ impl StateMachine {
             // The commands fail on both engines, so the new one is not to blame.
             return Ok(Some(outcome));
         }
-        let name = calls.get(*place).and_then(|call| call.command.first()).map_or(&b""[..], |name| name);
+        let name = calls.get(*place).map_or(&b""[..], |call| name(call.command));
         self.engine_failure = Some(format!("{} failed: {failure}", String::from_utf8_lossy(name).to_ascii_uppercase()));
         self.applier = Some(old);
         Ok(Some(instead))
@@ -298,7 +300,7 @@ impl StateMachine {
     fn try_new_engine(&mut self, calls: &[Call<'_>], batch: &mut Batch) -> Option<(u64, Tried)> {
         let (change, component, generation) = self.candidate().filter(|_| self.trial.tries_writes())?;
         let began_us = (self.stopwatch)();
-        let knows = |call: &Call<'_>| call.command.first().is_some_and(|name| component.engine_command(name).is_some());
+        let knows = |call: &Call<'_>| component.find_in_engine(words(call.command)).is_some();
         if !self.trial_time.is_left(change, began_us) || !calls.iter().all(knows) {
             return None;
         }
@@ -342,6 +344,9 @@ impl StateMachine {
             batch.control_changed = true;
         }
         let reported = self.applier.as_mut().map_or_else(|| Some(Vec::new()), Applier::take_reported);
+        if TableMap::is_changed(&batch.txn, self.applied_state.generation) {
+            self.garbage = FIRST_GARBAGE;
+        }
         let changes = self.changes_to_mirror(&batch.txn, reported)?;
         chain.writes(&batch.txn);
         batch.txn.commit_command();
@@ -388,9 +393,16 @@ impl StateMachine {
             let wanted = |change: &Change| is_copied(change.table, &change.key);
             return Ok(reported.map(|reported| combined(reported.into_iter().filter(wanted))));
         }
-        let is_wanted =
-            |table: Table, key: &[u8]| table.generation() == generation && !is_index(table) && is_copied(table, key);
-        Ok(txn.command_changes(is_wanted, MIRROR_BYTES_MAX)?)
+        if TableMap::is_changed(txn, generation) {
+            return Ok(None);
+        }
+        let map = TableMap::load(generation, |table, key| txn.get(table, key))?;
+        let is_wanted = |table: Table, key: &[u8]| {
+            table.generation() == generation && map.number(table).is_some() && is_copied(table, key)
+        };
+        let mut changes = txn.command_changes(is_wanted, MIRROR_BYTES_MAX)?;
+        changes.iter_mut().for_each(|changes| renumber(changes, &map));
+        Ok(changes)
     }
 
     /// Converts changes for the standby engine. The inner error says which change cannot be
@@ -541,48 +553,6 @@ impl StateMachine {
         let change = self.control.changes.current().filter(|change| change.is_reversible())?;
         Some((change.id, self.standby.as_ref()?.component.clone(), change.from.generation))
     }
-
-    /// The generations whose tables are in use.
-    pub(super) fn generations(&self) -> Vec<u32> {
-        let current = self.control.changes.current().filter(|change| change.needs_standby());
-        let mut generations = vec![self.applied_state.generation];
-        generations.extend(current.map(|change| change.standby().generation));
-        generations.sort_unstable();
-        generations.dedup();
-        generations
-    }
-
-    /// Deletes some records of tables that are no longer used. Returns false if there are none.
-    /// These deletions are not part of the replicated state.
-    pub(crate) fn remove_garbage(&mut self) -> Result<bool, Halt> {
-        let Some((table, key)) = self.garbage.clone() else { return Ok(false) };
-        let mut first = 1;
-        for used in self.generations().into_iter().chain([u32::MAX]) {
-            let lowest = Table::engine(first, 0);
-            let start = if table < lowest { (lowest, &b""[..]) } else { (table, &key[..]) };
-            let mut batch = StoreBatch::new(self.store.applied());
-            let mut bytes = 0;
-            let mut last = None;
-            let records = self.store.view().records_between(start, Table::engine(used, 0));
-            for record in records.take(GARBAGE_RECORDS) {
-                let (table, key, value) = record?;
-                batch.delete(table, &key)?;
-                bytes += value.len();
-                last = Some((table, Bytes::copy_from_slice(&key)));
-                if bytes >= CONVERT_BYTES_MAX {
-                    break;
-                }
-            }
-            if last.is_some() {
-                self.store.commit(batch)?;
-                self.garbage = last;
-                return Ok(true);
-            }
-            first = used.saturating_add(1);
-        }
-        self.garbage = None;
-        Ok(false)
-    }
 }
 
 /// The outcome of commands on a new engine, or how it has failed.
@@ -631,7 +601,7 @@ fn combined(changes: impl Iterator<Item = Change>) -> Vec<Change> {
 }
 
 /// The next records to convert, as changes. They are at most as many as the progress says.
-fn next_records(txn: &Transaction, generation: u32, copy: &CopyProgress) -> Result<Vec<Change>, Halt> {
+fn next_records(txn: &Transaction, generation: u32, map: &TableMap, copy: &CopyProgress) -> Result<Vec<Change>, Halt> {
     let (number, key) = copy.last.as_ref().map_or((0, &b""[..]), |(number, key)| (*number, key));
     let start = Table::engine(generation, number);
     let end = match number {
@@ -641,10 +611,26 @@ fn next_records(txn: &Transaction, generation: u32, copy: &CopyProgress) -> Resu
     // The last converted record may still exist. It comes first then, and must not use up the
     // limits.
     let last_bytes = txn.get(start, key)?.map_or(0, |value| size_of::<Table>() + key.len() + value.len());
-    let records = txn.records_between((start, key), end, copy.slice as usize + 1, last_bytes + CONVERT_BYTES_MAX)?;
     let is_new = |table: Table, found: &[u8]| copy.last.is_none() || (table, found) > (start, key);
-    let new = records.into_iter().filter(|(table, found, _)| is_new(*table, found)).take(copy.slice as usize);
-    Ok(new.map(|(table, key, value)| Change { table, key, before: None, after: Some(value) }).collect())
+    for range in map.record_ranges().into_iter().filter(|range| range.end > start && range.start < end) {
+        let from = if range.start > start { (range.start, &b""[..]) } else { (start, key) };
+        let records =
+            txn.records_between(from, end.min(range.end), copy.slice as usize + 1, last_bytes + CONVERT_BYTES_MAX)?;
+        let new = records.into_iter().filter(|(table, found, _)| is_new(*table, found)).take(copy.slice as usize);
+        let new: Vec<_> =
+            new.map(|(table, key, value)| Change { table, key, before: None, after: Some(value) }).collect();
+        if !new.is_empty() {
+            return Ok(new);
+        }
+    }
+    Ok(Vec::new())
+}
+
+/// Replaces the places of tables by the numbers that their engine knows.
+fn renumber(changes: &mut [Change], map: &TableMap) {
+    for Change { table, .. } in changes {
+        *table = Table::engine(table.generation(), map.number(*table).unwrap_or(table.number()));
+    }
 }
 
 /// How many of the changes to convert with one call.

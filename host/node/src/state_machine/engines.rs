@@ -119,6 +119,7 @@ impl StateMachine {
         // During a change, the component of the standby engine may be missing as well.
         let missing_engine = self.missing();
         (missing_engine.as_ref() != Some(&wanted)).then(|| Applied {
+            wakes: Vec::new(),
             index: self.applied_state.position.index,
             state_hashes: Vec::new(),
             control: Some(self.control()),

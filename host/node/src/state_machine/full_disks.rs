@@ -6,7 +6,11 @@ use super::batch::{Batch, outcome};
 use super::commands::Decided;
 use crate::error::Halt;
 use outboard_raft::NodeId;
+use outboard_sandbox::TableMap;
 use outboard_wire::client::Response;
+
+/// Growth that is allowed for a command that moves tables, in bytes.
+const MAP_BYTES_MAX: u64 = 4 << 10;
 
 impl StateMachine {
     /// Sets which disks are full, as the leader has proposed.
@@ -25,6 +29,12 @@ impl StateMachine {
     /// returns the refusal in that case.
     pub(super) fn refuse_growth(&mut self, batch: &mut Batch) -> Result<Option<Decided>, Halt> {
         if self.applied_state.full_disks.is_empty() || self.applied_state.full_disks.admit(batch.txn.command_growth()?)
+        {
+            return Ok(None);
+        }
+        // Clearing a large table frees its space, but writes a record.
+        if TableMap::is_changed(&batch.txn, self.applied_state.generation)
+            && batch.txn.command_growth()? <= MAP_BYTES_MAX
         {
             return Ok(None);
         }

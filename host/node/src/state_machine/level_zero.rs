@@ -9,7 +9,7 @@ use super::batch::Batch;
 use crate::error::Halt;
 use crate::keys::keys;
 use outboard_raft::SplitMix64;
-use outboard_sandbox::{Call, Failure, Moment, TransactionOutcome};
+use outboard_sandbox::{Call, Done, Failure, Moment, TransactionOutcome};
 use outboard_wire::Blob;
 use outboard_wire::client::Response;
 use outboard_wire::command::{Command, RequestId};
@@ -134,13 +134,13 @@ impl StateMachine {
         }
         batch.bytes += reply_bytes;
         let component = applier.component().clone();
-        for (command, _) in commands.iter().zip(&done).filter(|(_, done)| done.wrote) {
+        for (command, done) in commands.iter().zip(&done).filter(|(_, done)| done.wrote) {
             let watchers = &mut self.level_zero.watchers;
             match command.first().and_then(|name| component.engine_command(name)).filter(|spec| spec.keys.first != 0) {
                 Some(spec) => keys(&spec.keys, command).for_each(|key| watchers.on_write(key)),
                 None => watchers.on_write_anywhere(),
             }
-            self.on_written(at, command, None, batch);
+            self.on_done(at, command, &Done { changed: None, ..done.clone() }, batch);
         }
         let mut replies: Vec<_> = done.into_iter().map(|done| done.reply.into()).collect();
         Ok(if is_transaction { Response::Replies(replies) } else { Response::Reply(replies.remove(0)) })

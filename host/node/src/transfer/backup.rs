@@ -14,7 +14,7 @@ use crate::task_context::TaskContext;
 use crate::workers::threads::lower_priority;
 use bytes::Bytes;
 use outboard_net::{BulkStream, NetError};
-use outboard_sandbox::Applier;
+use outboard_sandbox::{Applier, TableMap};
 use outboard_store::{Change, RecordIter, StoreError, Table, Transaction};
 use outboard_wire::access::Role;
 use outboard_wire::bulk::{BulkReply, KeyPrefix};
@@ -97,7 +97,7 @@ fn read(context: &TaskContext, published: Published, only: Option<KeyPrefix>) ->
             let applier = Applier::new(context.component_store.sandbox(), component, state.generation);
             Box::new(Listing::new(applier, Transaction::new(published.view), only))
         }
-        (only, _) => records(&published, only),
+        (only, _) => records(&published, only).map_err(|error| error.to_string())?,
     };
     let records = context.loop_sender.reporting_damage(records);
     let write = move |take: &mut (dyn FnMut(Bytes) -> bool + Send)| backup::write(&info, component, records, take);
@@ -123,15 +123,13 @@ fn clients(access: &AccessState) -> Vec<(String, Role)> {
 
 /// The records of the active engine, or some of them. As in a snapshot, only the iterator is kept:
 /// the view would also keep all files that are written later.
-fn records(published: &Published, only: Option<KeyPrefix>) -> RecordIter {
+fn records(published: &Published, only: Option<KeyPrefix>) -> Result<RecordIter, StoreError> {
     let generation = published.state.generation;
-    let view = published.view.clone();
-    let Some(KeyPrefix { table, prefix }) = only else {
-        return view.records_between((Table::engine(generation, 0), b""), Table::engine(generation + 1, 0));
-    };
-    let table = Table::engine(generation, table);
-    let all = view.records_between((table, &prefix), Table(table.0 + 1));
-    Box::new(all.take_while(move |record| record.as_ref().map_or(true, |(_, key, _)| key.starts_with(&prefix))))
+    let Some(KeyPrefix { table, prefix }) = only else { return published.engine_records() };
+    let stored = TableMap::of(&*published.view, generation)?.table_of(table);
+    let all = published.view.clone().records_between((stored, &prefix), Table(stored.0 + 1));
+    let wanted = all.take_while(move |record| record.as_ref().map_or(true, |(_, key, _)| key.starts_with(&prefix)));
+    Ok(Box::new(wanted.map(move |record| record.map(|(_, key, value)| (Table::engine(generation, table), key, value)))))
 }
 
 /// The records with a prefix, as an engine with storage of its own publishes them.

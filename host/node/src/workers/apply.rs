@@ -142,8 +142,8 @@ impl ApplyWorker {
         let note = self.report(applied);
         let answer = || replies.into_iter().for_each(|(reply, response)| reply.send(response));
         // The loop must receive a change of permissions before the client does, so that it already
-        // applies to the client's next request.
-        if note.control.is_some() {
+        // applies to the client's next request. The same holds for wakes, when it passes its turn on.
+        if note.control.is_some() || !note.wakes.is_empty() {
             self.loop_sender.event(Event::Applied(note));
             wakeups::after(answer);
         } else {
@@ -158,6 +158,7 @@ impl ApplyWorker {
         self.published.put(published);
         ApplyReport {
             index: applied.index,
+            wakes: applied.wakes,
             state_hashes: applied.state_hashes,
             control: applied.control.map(|control| (control, component)),
             time_ms: applied.time_ms,

@@ -82,12 +82,25 @@ impl EncodedChanges {
     }
 }
 
+/// The changes that a client wants to see, and whether it knows events and databases.
+pub(crate) struct Selection {
+    pub(crate) filter: ChangeFilter,
+    pub(crate) has_events: bool,
+}
+
+impl Selection {
+    fn select(&self, change: &Change) -> Option<Change> {
+        let selected = self.filter.select(change)?;
+        if self.has_events { Some(selected) } else { selected.without_events() }
+    }
+}
+
 /// A client that wants to see changes.
 pub(crate) struct ChangesRequest {
     pub(crate) from: Option<u64>,
     /// The leader has confirmed that the log ends before `from`.
     pub(crate) is_beyond_log: bool,
-    pub(crate) filter: ChangeFilter,
+    pub(crate) filter: Selection,
     /// How long to wait if there are no changes yet.
     pub(crate) wait: Duration,
     pub(crate) reply: ReplyHandle,
@@ -329,7 +342,7 @@ fn end_of(from: u64, batches: &[Arc<Batch>]) -> u64 {
 
 /// Selects changes from index `from` on, until the response is large enough. It always contains
 /// whole batches.
-fn select(from: u64, filter: &ChangeFilter, batches: &[Arc<Batch>]) -> Changes {
+fn select(from: u64, filter: &Selection, batches: &[Arc<Batch>]) -> Changes {
     let mut selected = Changes { next: from, changes: Vec::new() };
     let mut bytes = 0;
     for batch in batches {
@@ -359,7 +372,7 @@ struct Waiting {
 
 struct Waiter {
     from: u64,
-    filter: ChangeFilter,
+    filter: Selection,
     deadline: Instant,
     reply: ReplyHandle,
 }
@@ -368,14 +381,14 @@ impl Waiting {
     fn add(&mut self, waiter: Waiter) {
         let id = self.next_id;
         self.next_id += 1;
-        match &waiter.filter.keys {
+        match &waiter.filter.filter.keys {
             KeyFilter::Key(key) => _ = self.keys.insert((key.clone(), id)),
             KeyFilter::Prefix(prefix) => {
                 self.prefixes.insert((prefix.clone(), id));
                 *self.prefix_lengths.entry(prefix.len()).or_default() += 1;
             }
         }
-        if waiter.filter.messages {
+        if waiter.filter.filter.messages {
             self.messages.insert(id);
         }
         self.deadlines.insert((waiter.deadline, id));
@@ -384,7 +397,7 @@ impl Waiting {
 
     fn remove(&mut self, id: u64) -> Option<Waiter> {
         let waiter = self.by_id.remove(&id)?;
-        match &waiter.filter.keys {
+        match &waiter.filter.filter.keys {
             KeyFilter::Key(key) => _ = self.keys.remove(&(key.clone(), id)),
             KeyFilter::Prefix(prefix) => {
                 self.prefixes.remove(&(prefix.clone(), id));
@@ -417,18 +430,18 @@ impl Waiting {
         let of = |set: &BTreeSet<(Bytes, u64)>, key: Bytes, found: &mut BTreeSet<u64>| {
             found.extend(set.range((key.clone(), 0)..=(key, u64::MAX)).map(|(_, id)| *id));
         };
+        let of_key = |key: &Bytes, found: &mut BTreeSet<u64>| {
+            of(&self.keys, key.clone(), found);
+            for length in self.prefix_lengths.keys().take_while(|length| **length <= key.len()) {
+                of(&self.prefixes, key.slice(..*length), found);
+            }
+        };
         for change in changes {
             match &change.effect {
-                Effect::AnyKey => return self.by_id.keys().copied().collect(),
+                Effect::AnyKey | Effect::Database(_) => return self.by_id.keys().copied().collect(),
                 Effect::Message { .. } => found.extend(&self.messages),
-                Effect::Keys(keys) => {
-                    for key in keys {
-                        of(&self.keys, key.clone(), &mut found);
-                        for length in self.prefix_lengths.keys().take_while(|length| **length <= key.len()) {
-                            of(&self.prefixes, key.slice(..*length), &mut found);
-                        }
-                    }
-                }
+                Effect::Keys(keys) => keys.iter().for_each(|key| of_key(key, &mut found)),
+                Effect::Events { events, .. } => events.iter().for_each(|event| of_key(&event.key, &mut found)),
             }
         }
         found
@@ -465,7 +478,13 @@ mod tests {
             let (reply, response) = oneshot::channel();
             let filter = ChangeFilter { keys, messages: false };
             let reply = ReplyHandle::Local(reply);
-            self.history.request(ChangesRequest { from, is_beyond_log: false, filter, wait, reply });
+            self.history.request(ChangesRequest {
+                from,
+                is_beyond_log: false,
+                filter: Selection { filter, has_events: false },
+                wait,
+                reply,
+            });
             self.worker.step(false);
             response
         }

@@ -29,8 +29,10 @@ use crate::settings::QUERY_BATCH;
 use crate::state_machine::Published;
 use crate::trial::Comparison;
 use bytes::Bytes;
+use outboard_raft::SplitMix64;
 use outboard_sandbox::{Component, Failure, Moment, NodeFault, Outcome, Querier, Sandbox};
 use outboard_wire::client::Response;
+use outboard_wire::context::{self, words};
 use outboard_wire::limits::reads::{FORWARDED_REPLY_BYTES_MAX, SHORT_READ_FUEL_MAX};
 use outboard_wire::metrics::Metrics;
 use outboard_wire::peer::PeerMessage;
@@ -253,6 +255,8 @@ struct Reader {
     querier: Option<Querier>,
     /// Runs some reads on the new engine of a change before the switch.
     candidate: Option<(u64, Querier)>,
+    /// Gives each read its own seed.
+    random: SplitMix64,
     /// Number of reads that could have been tried.
     untried: u32,
     /// The last change and command for which a read took too long on the new engine. This thread
@@ -262,7 +266,15 @@ struct Reader {
 
 impl Reader {
     fn new(sandbox: Sandbox, loop_sender: LoopSender) -> Reader {
-        Reader { sandbox, loop_sender, querier: None, candidate: None, untried: 0, too_slow: None }
+        Reader {
+            sandbox,
+            loop_sender,
+            querier: None,
+            candidate: None,
+            random: SplitMix64::new(0),
+            untried: 0,
+            too_slow: None,
+        }
     }
 
     /// Calls `run` with the querier of the published engine. If the engine fails, and the cluster
@@ -285,17 +297,17 @@ impl Reader {
             None => Querier::new(&self.sandbox, component.clone(), generation),
         };
         let querier = self.querier.insert(querier);
-        let (at, arguments) = moment_and_arguments(published, query);
+        let (at, arguments) = moment_and_arguments(published, query, self.random.number());
         let mut outcome = run(querier, at, &arguments)?;
         if let Some(Outcome::Failed(failure)) = &outcome
             && *failure != Failure::TimedOut
             && let Some((change, component, generation)) = &published.fallback
-            && arguments.first().is_some_and(|name| component.command(name).is_some())
+            && component.find(words(&arguments)).is_some()
         {
             let failure = querier.describe(*failure);
             let mut old = Querier::new(&self.sandbox, component.clone(), *generation);
             let instead = run(&mut old, at, &arguments)?;
-            if matches!(instead, Some(Outcome::Reply(_) | Outcome::Rejected(_))) {
+            if matches!(instead, Some(Outcome::Reply(_) | Outcome::Blocked(_) | Outcome::Rejected(_))) {
                 self.report_failure(*change, &arguments, &failure);
             }
             if !matches!(instead, Some(Outcome::Failed(_))) {
@@ -315,8 +327,8 @@ impl Reader {
     /// for example in a loop without end. Returns `None` if the read is long for both.
     fn read_watched(&mut self, published: &Published, query: &Query) -> Result<Option<Response>, Halt> {
         let Some((change, component, generation)) = &published.fallback else { return Ok(None) };
-        let (at, arguments) = moment_and_arguments(published, query);
-        if arguments.first().is_none_or(|name| component.command(name).is_none()) {
+        let (at, arguments) = moment_and_arguments(published, query, self.random.number());
+        if component.find(words(&arguments)).is_none() {
             return Ok(None);
         }
         let limit = self.sandbox.limits().query_timeout / WATCHED_READ_TIME_PART;
@@ -328,14 +340,16 @@ impl Reader {
         }
         let mut old = Querier::new(&self.sandbox, component.clone(), *generation);
         let answered = old.try_query(published.view.clone(), at, &arguments, SHORT_READ_FUEL_MAX)?;
-        let Some(outcome @ (Outcome::Reply(_) | Outcome::Rejected(_))) = answered else { return Ok(None) };
+        let Some(outcome @ (Outcome::Reply(_) | Outcome::Blocked(_) | Outcome::Rejected(_))) = answered else {
+            return Ok(None);
+        };
         let failure = format!("it took more than {limit:?}, and the old engine answers it at once");
         self.report_failure(*change, &arguments, &failure);
         Ok(Some(response_to(outcome)))
     }
 
     fn report_failure(&self, change: u64, arguments: &[&[u8]], failure: &str) {
-        let name = String::from_utf8_lossy(arguments.first().copied().unwrap_or_default()).to_ascii_uppercase();
+        let name = String::from_utf8_lossy(context::name(arguments)).to_ascii_uppercase();
         self.loop_sender.event(Event::ReadFailed { change, reason: format!("{name} failed: {failure}") });
     }
 
@@ -349,7 +363,7 @@ impl Reader {
         run: impl Fn(&mut Querier, Moment, &[&[u8]]) -> Result<Option<Outcome>, NodeFault>,
     ) {
         self.untried += 1;
-        let Some(name) = arguments.first().filter(|name| component.command(name).is_some()) else { return };
+        let Some(name) = component.find(words(arguments)).map(|_| context::name(arguments)) else { return };
         let is_slow = |(slow, command): &(u64, Vec<u8>)| slow == change && command.eq_ignore_ascii_case(name);
         if !self.untried.is_multiple_of(TRIED_ONE_IN) || self.too_slow.as_ref().is_some_and(is_slow) {
             return;
@@ -374,6 +388,7 @@ impl Reader {
             (Outcome::Failed(_), _) | (_, Outcome::Failed(Failure::TimedOut)) => return,
             (_, Outcome::Failed(failure)) => Comparison::Failed(querier.describe(failure)),
             (Outcome::Reply(one), Outcome::Reply(other)) if *one == other => Comparison::Same,
+            (Outcome::Blocked(one), Outcome::Blocked(other)) if *one == other => Comparison::Same,
             (Outcome::Rejected(one), Outcome::Rejected(other)) if *one == other => Comparison::Same,
             _ => Comparison::Different,
         };
@@ -381,15 +396,16 @@ impl Reader {
     }
 }
 
-fn moment_and_arguments<'a>(published: &Published, query: &'a Query) -> (Moment, Vec<&'a [u8]>) {
+fn moment_and_arguments<'a>(published: &Published, query: &'a Query, random: u64) -> (Moment, Vec<&'a [u8]>) {
     let index = published.state.position.index.0;
-    let at = Moment { index, time_ms: time_ms(published, query), seed: index };
+    let at = Moment { index, time_ms: time_ms(published, query), seed: index ^ random };
     (at, query.arguments.iter().map(|argument| &argument[..]).collect())
 }
 
 fn response_to(outcome: Outcome) -> Response {
     match outcome {
         Outcome::Reply(bytes) => Response::Reply(bytes.into()),
+        Outcome::Blocked(blocked) => Response::Blocked(blocked),
         Outcome::Rejected(text) => Response::Rejected(text),
         Outcome::Failed(failure) => Response::Failed(failure.to_string()),
     }
@@ -431,7 +447,7 @@ impl RecentlyLong {
     }
 
     fn key(query: &Query) -> (ClientId, Bytes) {
-        let name = query.arguments.first().map_or(&b""[..], |name| name);
+        let name = context::name(&query.arguments);
         (query.reply.client().id(), name.to_ascii_uppercase().into())
     }
 }

@@ -40,7 +40,7 @@ pub(crate) struct DemoArgs {
     /// Run these commands, separated by ; or newlines, and stop at the first error
     #[arg(long, value_name = "SCRIPT")]
     exec: Option<String>,
-    /// Engine to start with: kv, kv-basic, redb or a file
+    /// Engine to start with: redis, kv, kv-basic, redb or a file
     #[arg(long, value_name = "NAME|FILE", default_value = "kv")]
     engine: String,
     /// Keep the data in this directory; a later demo with the same directory continues with it

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use outboard_wire::limits::COMPONENT_BYTES_MAX;
 
 /// The embedded engines that users can select by name.
-pub(crate) const EMBEDDED: [&str; 3] = ["kv", "kv-basic", "redb"];
+pub(crate) const EMBEDDED: [&str; 4] = ["redis", "kv", "kv-basic", "redb"];
 
 /// A component and its origin.
 #[derive(Clone, Debug)]

@@ -73,7 +73,7 @@ pub(crate) enum EngineCommand {
     List,
     /// Write an embedded engine to a file
     Extract {
-        /// Name of the engine: kv, kv-basic, redb or chaos
+        /// Name of the engine: redis, kv, kv-basic, redb or chaos
         name: String,
         /// Output file, or - for stdout
         file: PathBuf,

@@ -211,7 +211,7 @@ impl Shell<'_> {
                 }
                 Ok(StepOutput::of(&reply))
             }
-            Step::Call(command) => Ok(StepOutput::of(&self.client.command(command).await?)),
+            Step::Call(command) => Ok(StepOutput::of(&self.client.command(command).may_wait(true).await?)),
         }
     }
 
