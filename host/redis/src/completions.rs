@@ -12,6 +12,7 @@ use crate::memory_quota::MemoryQuota;
 use bytes::Bytes;
 use outboard_wire::client::Response;
 use outboard_wire::wakeups;
+use std::collections::BTreeMap;
 use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
@@ -38,6 +39,10 @@ pub(crate) enum Completion {
     Login(LoginOutcome),
     /// A text that was created outside of the connection's task.
     Text(Bytes),
+    /// The number of keys of each database that has told it in time.
+    KeyCounts(BTreeMap<u8, u64>),
+    /// A blocking command has ended without a reply, because its client has left.
+    Abandoned,
 }
 
 /// The result of a login.
@@ -57,7 +62,7 @@ impl Completion {
         match self {
             Completion::Answer(response) => response_bytes(response),
             Completion::Text(text) => text.len(),
-            Completion::NoMemory(_) | Completion::Login(_) => 0,
+            Completion::NoMemory(_) | Completion::Login(_) | Completion::KeyCounts(_) | Completion::Abandoned => 0,
         }
     }
 

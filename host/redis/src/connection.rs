@@ -29,7 +29,9 @@ mod subscribe;
 #[cfg(test)]
 mod tests;
 mod transaction;
+mod wait;
 
+use crate::blocking::StopSignal;
 use crate::commands::ParsedCommand;
 use crate::completions::Completion;
 use crate::input::InputBuffer;
@@ -67,7 +69,11 @@ pub(crate) struct Connection {
     output: Output,
     /// A command that has to wait for commands in progress.
     waiting: Option<ParsedCommand>,
-    /// The bytes of that command, for a read that may have to be repeated.
+    /// Set while a command runs that may let the client wait for data.
+    blocking: Option<Rc<StopSignal>>,
+    /// Set while a command starts that gets no reply, because of CLIENT REPLY.
+    is_muted: bool,
+    /// The bytes of the last command, for a read that may have to be repeated.
     last_command: Bytes,
     stage: Stage,
     /// Whether nothing has been received yet.
@@ -176,6 +182,8 @@ impl Connection {
             pending: Pending::new(),
             output: Output::default(),
             waiting: None,
+            blocking: None,
+            is_muted: false,
             last_command: Bytes::new(),
             stage: Stage::Open,
             new: true,
@@ -227,8 +235,11 @@ impl Connection {
         requests: &mut Vec<GatewayRequest>,
     ) -> io::Result<()> {
         for _ in 0..READS_PER_TURN {
-            if self.stage != Stage::Open || !self.needs_input {
+            if self.stage != Stage::Open {
                 return Ok(());
+            }
+            if !self.needs_input {
+                return self.read_ahead(cx, listener);
             }
             let Some(bytes_max) = self.readable_bytes(listener) else { return Ok(()) };
             let mut scratch = listener.scratch.borrow_mut();
@@ -409,7 +420,9 @@ impl Connection {
             started += 1;
             // Only commands that the listener implements can take long themselves.
             let is_own = matches!(call, ParsedCommand::Builtin { .. });
+            self.is_muted = self.session.replies.mutes_next();
             self.execute(call, &commands, listener, requests);
+            self.is_muted = false;
             self.last_command = Bytes::new();
             if (is_own || started % 8 == 0) && began.elapsed() >= TURN_TIME {
                 return Stall::TimeSliceOver;

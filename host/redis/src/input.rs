@@ -112,7 +112,9 @@ impl InputBuffer {
                 }
                 Step::Command { consumed } => {
                     let frame = self.take(consumed);
-                    let arguments = self.parser.ranges().iter().map(|range| frame.slice(range.clone())).collect();
+                    // The spare element is for a context word.
+                    let mut arguments = Vec::with_capacity(self.parser.ranges().len() + 1);
+                    arguments.extend(self.parser.ranges().iter().map(|range| frame.slice(range.clone())));
                     self.last = frame;
                     return Ok(Some(Request::Command(arguments)));
                 }

@@ -21,6 +21,7 @@
 //! | `input` `request` `inline` `http` | parsing commands from bytes |
 //! | `pipeline` `pending` `completions` | concurrency in a pipeline, order of replies, response queue |
 //! | `subscriptions` `connection/subscribe` | publish and subscribe, messages about keys |
+//! | `blocking` `request_ids` `connection/wait` | commands whose client waits for data |
 //! | `session` `commands/` | session state, commands that the listener implements |
 //! | `resp` `output` `transport` | encoding of replies, unsent replies, the socket and TLS |
 //! | `memory_quota` `connection/memory` | memory budgets, and what happens when they are used up |
@@ -39,6 +40,7 @@
 //! keeps a map, and compares replies with those of a real `redis-server` if one is installed.
 
 mod backend;
+mod blocking;
 mod commands;
 mod completions;
 mod connection;
@@ -55,6 +57,7 @@ mod output;
 mod pending;
 mod pipeline;
 mod request;
+mod request_ids;
 mod serve;
 mod session;
 mod source;
@@ -66,7 +69,7 @@ mod users;
 
 pub use backend::Backend;
 pub use input::fuzz_requests;
-pub use options::{InsecureListener, Options, TlsError, check_exposure, tls_from_pem};
+pub use options::{InsecureListener, Options, TlsError, UpgradeHint, check_exposure, tls_from_pem};
 pub use outboard_wire::limits::redis as limits;
 pub use serve::serve;
 pub use users::{Users, UsersError, user_line};

@@ -4,8 +4,10 @@
 //! It belongs to the listener's thread; only the [`CompletionQueue`] is used from other threads.
 
 use crate::backend::Backend;
+use crate::blocking::Blocking;
 use crate::commands::Commands;
 use crate::commands::client::ClientLists;
+use crate::commands::config::Tuning;
 use crate::completions::{Completion, CompletionQueue, Ticket};
 use crate::connection::Connection;
 use crate::limits::{MEMORY_WAIT_TIMEOUT, NEWCOMERS_PER_SOURCE_MAX, READ_BYTES, UNFINISHED_TIMEOUT};
@@ -75,6 +77,8 @@ pub(crate) struct ListenerState {
     pub(crate) logins: Logins,
     pub(crate) client_lists: ClientLists,
     pub(crate) subscriptions: Subscriptions,
+    pub(crate) blocking: Blocking,
+    pub(crate) tuning: Tuning,
     /// Requests of this turn, which are submitted together.
     submitted: RefCell<Vec<GatewayRequest>>,
     has_submitted: Notify,
@@ -133,7 +137,7 @@ impl ListenerState {
     pub(crate) fn new(backend: impl Backend, options: Options, address: SocketAddr) -> ListenerState {
         let completions = Arc::new(CompletionQueue::new(options.reply_bytes_max));
         ListenerState {
-            commands: RefCell::new(Rc::new(Commands::new(backend.manifest()))),
+            commands: RefCell::new(Rc::new(Commands::new(backend.manifest(), options.upgrade_hint))),
             backend: Box::new(backend),
             request_memory: MemoryQuota::new(options.request_bytes_max),
             logins: Logins::new(options.users.clone(), completions.clone()),
@@ -148,6 +152,8 @@ impl ListenerState {
             newcomers: RefCell::default(),
             client_lists: ClientLists::default(),
             subscriptions: Subscriptions::default(),
+            blocking: Blocking::default(),
+            tuning: Tuning::default(),
             submitted: RefCell::default(),
             has_submitted: Notify::new(),
             served: RefCell::default(),
@@ -165,7 +171,7 @@ impl ListenerState {
             (Some(_), None) | (None, Some(_)) => false,
         };
         if !same {
-            *commands = Rc::new(Commands::new(manifest));
+            *commands = Rc::new(Commands::new(manifest, self.options.upgrade_hint));
         }
         commands.clone()
     }
@@ -261,7 +267,8 @@ impl ListenerState {
         self.served.borrow().slots.iter().flatten().cloned().collect()
     }
 
-    fn connection(&self, ticket: Ticket) -> Option<ConnectionRef> {
+    /// Returns the connection of a request, if it is still open.
+    pub(crate) fn connection(&self, ticket: Ticket) -> Option<ConnectionRef> {
         let served = self.served.borrow();
         let connection = served.slots.get(ticket.slot)?.as_ref()?;
         (connection.borrow().connection_info().id == ticket.connection).then(|| connection.clone())

@@ -26,6 +26,20 @@ pub struct Options {
     pub reply_bytes_max: usize,
     /// Time that the node gets for one command, in milliseconds.
     pub timeout_ms: u32,
+    /// Whether a command that fails in MULTI or in a script keeps the writes before it, as in
+    /// Redis. Otherwise nothing is kept. Engines before contract 0.3 never keep them.
+    pub keeps_going: bool,
+    /// Advice for clients that need more than the active engine has.
+    pub upgrade_hint: Option<UpgradeHint>,
+}
+
+/// Advice that follows the error for a command or a database that the active engine lacks.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub struct UpgradeHint {
+    /// The commands of the recommended engine, in upper case. It also has the databases 0 to 15.
+    pub commands: &'static [&'static str],
+    /// The advice. A space separates it from the error.
+    pub text: &'static str,
 }
 
 impl Options {
@@ -40,6 +54,8 @@ impl Options {
             request_bytes_max: half(memory.requests()),
             reply_bytes_max: half(memory.replies()),
             timeout_ms: 5_000,
+            keeps_going: false,
+            upgrade_hint: None,
         }
     }
 }
@@ -59,6 +75,8 @@ impl fmt::Debug for Options {
             .field("request_bytes_max", &self.request_bytes_max)
             .field("reply_bytes_max", &self.reply_bytes_max)
             .field("timeout_ms", &self.timeout_ms)
+            .field("keeps_going", &self.keeps_going)
+            .field("upgrade_hint", &self.upgrade_hint)
             .finish()
     }
 }

@@ -33,6 +33,8 @@ pub(crate) enum Concurrency {
     ReadInLog,
     /// None: the command waits until all others are done, and all others wait for it.
     Alone,
+    /// None. The command may wait for any time, which says nothing about the load of the node.
+    Blocking,
 }
 
 /// The commands of a connection that are in progress.
@@ -88,7 +90,7 @@ impl Pipeline {
             Concurrency::Read => !self.alone && self.writes == 0 && self.reads_in_log == 0,
             Concurrency::Write => !self.alone && self.reads == 0,
             Concurrency::ReadInLog => !self.alone && self.reads == 0 && self.reads_in_log < READS_IN_LOG_MAX,
-            Concurrency::Alone => self.is_idle(),
+            Concurrency::Alone | Concurrency::Blocking => self.is_idle(),
         }
     }
 
@@ -116,13 +118,15 @@ impl Pipeline {
     /// Records that a command was sent to the node.
     pub(crate) fn start(&mut self, concurrency: Concurrency, argument_bytes: usize) {
         assert!(self.admits(concurrency), "a command starts only when it is admitted");
-        self.window.begin(self.in_flight(), Instant::now);
+        if concurrency != Concurrency::Blocking {
+            self.window.begin(self.in_flight(), Instant::now);
+        }
         match concurrency {
             Concurrency::Any => unreachable!("a command that is answered at once is never in progress"),
             Concurrency::Read => self.reads += 1,
             Concurrency::Write => self.writes += 1,
             Concurrency::ReadInLog => self.reads_in_log += 1,
-            Concurrency::Alone => self.alone = true,
+            Concurrency::Alone | Concurrency::Blocking => self.alone = true,
         }
         self.argument_bytes += argument_bytes;
     }
@@ -141,10 +145,12 @@ impl Pipeline {
             Concurrency::Read => self.reads -= 1,
             Concurrency::Write => self.writes -= 1,
             Concurrency::ReadInLog => self.reads_in_log -= 1,
-            Concurrency::Alone => self.alone = false,
+            Concurrency::Alone | Concurrency::Blocking => self.alone = false,
         }
         self.argument_bytes -= argument_bytes;
-        self.window.end(Instant::now);
+        if concurrency != Concurrency::Blocking {
+            self.window.end(Instant::now);
+        }
     }
 
     fn in_flight(&self) -> usize {

@@ -2,6 +2,7 @@
 //! time out.
 
 use crate::backend::Backend;
+use crate::blocking::run_blocking;
 use crate::commands::client::list_clients;
 use crate::completions::{Completion, Ticket};
 use crate::connection::Connection;
@@ -38,6 +39,7 @@ pub async fn serve(listener: TcpListener, mut options: Options, backend: impl Ba
     let submitting = tasks.spawn_local(submit(state.clone()));
     let following = tasks.spawn_local(follow(state.clone()));
     let listing = tasks.spawn_local(list_clients(state.clone()));
+    let blocking = tasks.spawn_local(run_blocking(state.clone()));
     let sweeping = tasks.spawn_local(sweep(state.clone()));
     // Dropped before the tasks, and so before the connections.
     let _last = LastDelivery(state);
@@ -49,6 +51,7 @@ pub async fn serve(listener: TcpListener, mut options: Options, backend: impl Ba
             ended = submitting => ended,
             ended = following => ended,
             ended = listing => ended,
+            ended = blocking => ended,
             ended = sweeping => ended,
         }
     });

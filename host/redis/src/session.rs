@@ -1,4 +1,4 @@
-//! The session state of a connection: protocol version, names, login, and the transaction that is
+//! The session state of a connection: protocol version, database, names, login, and the transaction that is
 //! being queued.
 
 use crate::commands::builtin::{LocalCommand, Spec};
@@ -7,13 +7,16 @@ use crate::subscriptions::Subscribed;
 use bytes::{Bytes, BytesMut};
 use outboard_resp::Protocol;
 use outboard_wire::client::argument_bytes;
-use outboard_wire::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_COMMANDS_MAX};
+use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_COMMANDS_MAX};
 use std::time::Instant;
 
 /// The session state of one connection.
 #[derive(Debug)]
 pub(crate) struct Session {
     pub(crate) protocol: Protocol,
+    /// Set by SELECT.
+    pub(crate) database: u8,
+    pub(crate) replies: Replies,
     /// Set by CLIENT SETNAME; empty by default.
     pub(crate) name: String,
     pub(crate) library_name: String,
@@ -26,6 +29,26 @@ pub(crate) struct Session {
     pub(crate) watch: Watch,
     pub(crate) subscribed: Subscribed,
     pub(crate) last: Last,
+}
+
+/// Which commands get a reply, as CLIENT REPLY has chosen.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(crate) enum Replies {
+    On,
+    Off,
+    /// All but the next one.
+    SkipNext,
+}
+
+impl Replies {
+    /// Returns whether the command that begins now gets no reply.
+    pub(crate) fn mutes_next(&mut self) -> bool {
+        let is_muted = *self != Replies::On;
+        if *self == Replies::SkipNext {
+            *self = Replies::On;
+        }
+        is_muted
+    }
 }
 
 /// State of WATCH.
@@ -55,10 +78,14 @@ pub(crate) struct Queue {
     pub(crate) commands: Vec<QueuedCommand>,
     /// Whether a command was refused while queueing, so that EXEC does nothing.
     pub(crate) is_aborted: bool,
+    /// Whether one of the commands is SELECT.
+    pub(crate) selects: bool,
     /// Size of the commands, including the overhead of keeping them, in bytes.
     bytes: usize,
     /// Number of commands with long replies.
     long: usize,
+    /// Number of commands that describe the client.
+    about_client: usize,
 }
 
 /// A command in a transaction.
@@ -71,8 +98,10 @@ pub(crate) enum QueuedCommand {
 /// Why a command cannot be added to a transaction.
 #[derive(Copy, Clone, Eq, PartialEq, Debug, thiserror::Error)]
 pub(crate) enum QueueError {
-    #[error("ERR a transaction has at most {TRANSACTION_COMMANDS_MAX} commands")]
+    #[error("ERR a transaction has at most {LONG_TRANSACTION_COMMANDS_MAX} commands")]
     Commands,
+    #[error("ERR a transaction has at most {TRANSACTION_COMMANDS_MAX} commands that describe the client")]
+    AboutClient,
     #[error("ERR a transaction is longer than {TRANSACTION_BYTES_MAX} bytes")]
     Bytes,
     #[error("ERR a transaction has at most {TRANSACTION_DESCRIPTIONS_MAX} commands that describe the server")]
@@ -85,6 +114,8 @@ impl Session {
     pub(crate) fn new(open: bool) -> Session {
         Session {
             protocol: Protocol::Resp2,
+            database: 0,
+            replies: Replies::On,
             name: String::new(),
             library_name: String::new(),
             library_version: String::new(),
@@ -116,7 +147,15 @@ impl Session {
 
 impl Queue {
     pub(crate) fn new() -> Queue {
-        Queue { since: Instant::now(), commands: Vec::new(), is_aborted: false, bytes: 0, long: 0 }
+        Queue {
+            since: Instant::now(),
+            commands: Vec::new(),
+            is_aborted: false,
+            selects: false,
+            bytes: 0,
+            long: 0,
+            about_client: 0,
+        }
     }
 
     /// Adds a command.
@@ -126,7 +165,7 @@ impl Queue {
         }
         let (QueuedCommand::Builtin(_, arguments) | QueuedCommand::Engine(arguments)) = &command;
         let bytes = argument_bytes(arguments);
-        if self.commands.len() >= TRANSACTION_COMMANDS_MAX {
+        if self.commands.len() >= LONG_TRANSACTION_COMMANDS_MAX {
             return Err(QueueError::Commands);
         }
         if self.bytes + bytes > TRANSACTION_BYTES_MAX {
@@ -138,6 +177,13 @@ impl Queue {
             }
             self.long += 1;
         }
+        if matches!(&command, QueuedCommand::Builtin(LocalCommand::ClientInfo | LocalCommand::ClientGetName, _)) {
+            if self.about_client >= TRANSACTION_COMMANDS_MAX {
+                return Err(QueueError::AboutClient);
+            }
+            self.about_client += 1;
+        }
+        self.selects |= matches!(&command, QueuedCommand::Builtin(LocalCommand::Select, _));
         self.bytes += bytes;
         self.commands.push(match command {
             QueuedCommand::Builtin(builtin, arguments) => QueuedCommand::Builtin(builtin, detached(&arguments)),
@@ -171,7 +217,7 @@ mod tests {
         let QueuedCommand::Engine(arguments) = &queue.commands[0] else { panic!("an engine's command") };
         assert_eq!(arguments, &["xxx", "", "x"]);
         assert!(large.is_unique(), "the queue does not keep the large buffer alive");
-        for _ in 1..TRANSACTION_COMMANDS_MAX {
+        for _ in 1..LONG_TRANSACTION_COMMANDS_MAX {
             queue.push(QueuedCommand::Engine(words("get k"))).expect("it fits");
         }
         assert_eq!(queue.push(QueuedCommand::Engine(words("get k"))), Err(QueueError::Commands));

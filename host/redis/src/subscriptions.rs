@@ -7,7 +7,7 @@
 use crate::commands::fits_exactly;
 use crate::listener_state::ListenerState;
 use bytes::Bytes;
-use outboard_wire::changes::{Change, ChangeFilter, Effect, KeyFilter};
+use outboard_wire::changes::{Change, ChangeFilter, Effect, KeyEvent, KeyFilter};
 use outboard_wire::client::{LocalRequest, RequestBody, Response};
 use outboard_wire::gateway::GatewayRequest;
 use outboard_wire::limits::CHANGES_WAIT_MAX;
@@ -19,8 +19,8 @@ use std::sync::Weak;
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 
-/// Channels with this prefix get messages about keys: `__keyspace@0__:KEY` and
-/// `__keyevent@0__:EVENT`. Redis sends these only if it is configured to, so `PSUBSCRIBE *` does
+/// Channels with this prefix get messages about keys: `__keyspace@N__:KEY` and
+/// `__keyevent@N__:EVENT`. Redis sends these only if it is configured to, so `PSUBSCRIBE *` does
 /// not include them here.
 const KEY_CHANNELS: &[u8] = b"__key";
 /// Pause after the node could not tell the changes.
@@ -210,7 +210,7 @@ async fn changes_from(state: &ListenerState, next: u64) -> Option<Response> {
     let (sender, response) = oneshot::channel();
     let filter = ChangeFilter { keys: KeyFilter::Prefix(Bytes::new()), messages: true };
     state.backend.submit(vec![GatewayRequest {
-        body: RequestBody::Local(LocalRequest::Changes { from: Some(next), filter }),
+        body: RequestBody::Local(LocalRequest::Events { from: Some(next), filter }),
         timeout_ms: CHANGES_WAIT_MAX.as_millis() as u32,
         client: Weak::new(),
         // An error means that the listener has ended.
@@ -221,18 +221,28 @@ async fn changes_from(state: &ListenerState, next: u64) -> Option<Response> {
 
 /// Sends a change to all connections that have subscribed to it.
 fn deliver(state: &Rc<ListenerState>, change: &Change) {
+    let wants_keys = state.subscriptions.tables.borrow().about_keys > 0;
     match &change.effect {
         Effect::Message { channel, text } => send(state, change.index, channel, text),
-        Effect::Keys(keys) if state.subscriptions.tables.borrow().about_keys > 0 => {
-            for (place, key) in keys.iter().enumerate() {
-                let Some(event) = event(&change.command, place) else { continue };
-                let event = Bytes::from(event);
-                send(state, change.index, &[b"__keyspace@0__:", &key[..]].concat().into(), &event);
-                send(state, change.index, &[b"__keyevent@0__:", &event[..]].concat().into(), key);
+        Effect::Events { database, events } if wants_keys => {
+            for KeyEvent { event, key } in events.iter().filter(|it| !it.event.is_empty()) {
+                send_event(state, change.index, *database, event, key);
             }
         }
-        Effect::Keys(_) | Effect::AnyKey => {}
+        Effect::Keys(keys) if wants_keys => {
+            for (place, key) in keys.iter().enumerate() {
+                let Some(event) = event(&change.command, place) else { continue };
+                send_event(state, change.index, 0, &event.into(), key);
+            }
+        }
+        Effect::Events { .. } | Effect::Keys(_) | Effect::AnyKey | Effect::Database(_) => {}
     }
+}
+
+fn send_event(state: &Rc<ListenerState>, index: u64, database: u8, event: &Bytes, key: &Bytes) {
+    let channel = |kind: &str, name: &[u8]| [format!("__key{kind}@{database}__:").as_bytes(), name].concat().into();
+    send(state, index, &channel("space", key), event);
+    send(state, index, &channel("event", event), key);
 }
 
 fn send(state: &Rc<ListenerState>, index: u64, channel: &Bytes, text: &Bytes) {
@@ -241,8 +251,9 @@ fn send(state: &Rc<ListenerState>, index: u64, channel: &Bytes, text: &Bytes) {
     }
 }
 
-/// Returns the name that Redis gives to the change of a command's key, by the place of the key
-/// among those of the command. `None` if the command only reads this key.
+/// Guesses the event for an engine that reports none: the name that Redis gives to the change of a
+/// command's key, by the place of the key among those of the command. `None` if the command only
+/// reads this key.
 fn event(command: &[u8], place: usize) -> Option<String> {
     Some(match (command, place) {
         (b"SETNX" | b"SETEX" | b"PSETEX" | b"MSET" | b"MSETNX" | b"GETSET" | b"CAS", _) => "set".to_owned(),

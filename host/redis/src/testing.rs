@@ -16,6 +16,7 @@ pub(crate) fn manifest() -> Arc<Manifest> {
         name: name.into(),
         summary: summary.into(),
         writes,
+        waits: false,
         arguments_min,
         arguments_max,
         keys: KeyPositions { first, last: first.cast_signed(), step: first },
@@ -28,6 +29,9 @@ pub(crate) fn manifest() -> Arc<Manifest> {
         converts: Vec::new(),
         publishes: None,
         caches: false,
+        databases: 1,
+        reports_keys: false,
+        has_context: false,
         commands: vec![
             command("GET", "GET key -- the value, or nil.", false, 1, Some(1), 1),
             command("SET", "SET key value [NX|XX] -- stores the value.", true, 2, None, 1),

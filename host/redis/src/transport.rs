@@ -6,8 +6,8 @@ use bytes::{BufMut, BytesMut};
 use rustls::ServerConnection;
 use std::io::{self, BufRead, ErrorKind, IoSlice, Write};
 use std::pin::{Pin, pin};
-use std::task::{Context, Poll, ready};
-use tokio::io::{AsyncReadExt, AsyncWrite};
+use std::task::{Context, Poll, Waker, ready};
+use tokio::io::{AsyncReadExt, AsyncWrite, Interest};
 use tokio::net::TcpStream;
 
 /// Maximum number of bytes that one read takes from a TLS socket: about one TLS record.
@@ -97,6 +97,15 @@ impl Transport {
             }
         }
         Pin::new(self.stream_mut()).poll_shutdown(cx)
+    }
+
+    /// Returns whether the end of the stream has arrived, even if data before it is still unread.
+    pub(crate) fn is_closed_by_peer(&self) -> bool {
+        match pin!(self.stream().ready(Interest::READABLE)).poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(Ok(ready)) => ready.is_read_closed(),
+            Poll::Ready(Err(_)) => true,
+            Poll::Pending => false,
+        }
     }
 
     /// Returns whether the TLS handshake is still in progress.

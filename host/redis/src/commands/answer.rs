@@ -12,6 +12,7 @@ use crate::request::integer;
 use crate::session::Session;
 use bytes::Bytes;
 use outboard_resp::Writer;
+use std::collections::BTreeMap;
 
 /// What a command needs for its answer.
 pub(crate) struct CommandContext<'a> {
@@ -34,6 +35,9 @@ const PUBSUB_HELP: &[(&str, &str)] = &[
     ("HELP", "Prints this help."),
 ];
 
+const FUNCTION_HELP: &[(&str, &str)] =
+    &[("FLUSH [ASYNC|SYNC]", "Accepted for compatibility; there are no functions."), ("HELP", "Prints this help.")];
+
 /// Answers one command, whose name and number of arguments have been checked.
 pub(crate) fn answer(command: LocalCommand, arguments: &[Bytes], context: &mut CommandContext<'_>, out: &mut Vec<u8>) {
     let mut writer = Writer::new(out, context.session.protocol);
@@ -41,7 +45,15 @@ pub(crate) fn answer(command: LocalCommand, arguments: &[Bytes], context: &mut C
     match command {
         LocalCommand::Ping => ping(arguments, writer),
         LocalCommand::Echo => writer.bulk(&arguments[1]),
-        LocalCommand::Select => select(&arguments[1], writer),
+        LocalCommand::Select => match selected(&arguments[1], context.commands) {
+            Ok(database) => {
+                context.session.database = database;
+                writer.ok();
+            }
+            Err(error) => writer.error(error),
+        },
+        LocalCommand::FunctionFlush => flush_functions(&arguments[2..], writer),
+        LocalCommand::FunctionHelp => help("FUNCTION", FUNCTION_HELP, writer),
         LocalCommand::Time => time(context.listener.backend.summary().time_us, writer),
         LocalCommand::Wait => wait(arguments, context, writer),
         LocalCommand::PubSubChannels if arguments.len() > 3 => writer.error(super::wrong_number("pubsub|channels")),
@@ -67,11 +79,14 @@ pub(crate) fn answer(command: LocalCommand, arguments: &[Bytes], context: &mut C
         LocalCommand::ClientGetName => writer.bulk(&context.session.name),
         LocalCommand::ClientHelp => help("CLIENT", client::HELP, writer),
         LocalCommand::ClientId => writer.integer(context.info.id.cast_signed()),
-        LocalCommand::ClientInfo => writer.text(&client::line(context.info, context.session, context.commands)),
+        LocalCommand::ClientInfo => {
+            writer.text(&client::line(context.info, context.session, context.commands, context.listener))
+        }
         LocalCommand::ClientList => unreachable!("the connection sends this command to the task that creates the list"),
         LocalCommand::ClientNoEvict | LocalCommand::ClientNoTouch => client::switch(&arguments[2], writer),
         LocalCommand::ClientSetInfo => client::set_info(arguments, context.session, writer),
         LocalCommand::ClientSetName => client::set_name(&arguments[2], context.session, writer),
+        LocalCommand::ClientUnblock => client::unblock(arguments, context.listener, writer),
         LocalCommand::CommandCount => writer.integer(docs::count(context.commands)),
         LocalCommand::CommandDocs if arguments.len() == 2 => {
             writer.raw(context.commands.listing(Listing::Docs, context.session.protocol));
@@ -90,10 +105,13 @@ pub(crate) fn answer(command: LocalCommand, arguments: &[Bytes], context: &mut C
             writer.ok();
         }
         LocalCommand::ConfigRewrite => writer.error("ERR The server is running without a config file"),
-        LocalCommand::ConfigSet => config::set(&arguments[2..], writer),
-        LocalCommand::Info => {
-            writer.text(&info::text(&info::Sections::of(&arguments[1..]), context.listener, context.commands, None))
-        }
+        LocalCommand::ConfigSet => config::set(&arguments[2..], context, writer),
+        LocalCommand::Info => writer.text(&info::text(
+            &info::Sections::of(&arguments[1..]),
+            context.listener,
+            context.commands,
+            &BTreeMap::new(),
+        )),
         // In a transaction, EXEC has already ended the watch.
         LocalCommand::Unwatch => writer.ok(),
     }
@@ -107,12 +125,20 @@ fn ping(arguments: &[Bytes], writer: &mut Writer<'_>) {
     }
 }
 
-fn select(index: &[u8], writer: &mut Writer<'_>) {
-    match integer(index).map(i32::try_from) {
-        Some(Ok(0)) => writer.ok(),
-        Some(Ok(_)) => writer.error("ERR DB index is out of range"),
-        Some(Err(_)) => writer.error("ERR value is out of range, value must between -2147483648 and 2147483647"),
-        None => writer.error(NOT_AN_INTEGER),
+/// Returns the database that the argument of SELECT names, or the error.
+pub(crate) fn selected(index: &[u8], commands: &Commands) -> Result<u8, Vec<u8>> {
+    let index = integer(index).ok_or(NOT_AN_INTEGER)?;
+    let index =
+        i32::try_from(index).or(Err("ERR value is out of range, value must between -2147483648 and 2147483647"))?;
+    let database = u8::try_from(index).ok().filter(|database| usize::from(*database) < commands.databases());
+    database.ok_or_else(|| commands.with_hint(b"ERR DB index is out of range".to_vec(), |_| (1..16).contains(&index)))
+}
+
+fn flush_functions(options: &[Bytes], writer: &mut Writer<'_>) {
+    match options {
+        [] => writer.ok(),
+        [mode] if mode.eq_ignore_ascii_case(b"sync") || mode.eq_ignore_ascii_case(b"async") => writer.ok(),
+        _ => writer.error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option"),
     }
 }
 

@@ -14,6 +14,7 @@ pub(crate) enum Builtin {
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub(crate) enum ConnectionCommand {
     Auth,
+    ClientReply,
     Discard,
     Exec,
     Hello,
@@ -40,6 +41,7 @@ pub(crate) enum LocalCommand {
     ClientNoTouch,
     ClientSetInfo,
     ClientSetName,
+    ClientUnblock,
     Command,
     CommandCount,
     CommandDocs,
@@ -52,6 +54,8 @@ pub(crate) enum LocalCommand {
     ConfigRewrite,
     ConfigSet,
     Echo,
+    FunctionFlush,
+    FunctionHelp,
     Info,
     Ping,
     PubSubChannels,
@@ -67,7 +71,7 @@ pub(crate) enum LocalCommand {
 }
 
 impl LocalCommand {
-    /// Returns whether the reply is so short that a transaction may contain a thousand of them.
+    /// Returns whether the reply is so short that a transaction may contain thousands of them.
     pub(crate) fn is_short(self) -> bool {
         match self {
             LocalCommand::ClientGetName
@@ -78,7 +82,9 @@ impl LocalCommand {
             | LocalCommand::ClientSetInfo
             | LocalCommand::ClientSetName
             | LocalCommand::CommandCount
+            | LocalCommand::ClientUnblock
             | LocalCommand::Echo
+            | LocalCommand::FunctionFlush
             | LocalCommand::Ping
             | LocalCommand::PubSubNumPat
             | LocalCommand::ReadOnly
@@ -99,6 +105,7 @@ impl LocalCommand {
             | LocalCommand::ConfigResetStat
             | LocalCommand::ConfigRewrite
             | LocalCommand::ConfigSet
+            | LocalCommand::FunctionHelp
             | LocalCommand::PubSubChannels
             | LocalCommand::PubSubHelp
             | LocalCommand::PubSubNumSub
@@ -116,7 +123,7 @@ pub(crate) struct Spec {
     pub(crate) arity: i64,
     /// `None` for a container that is not itself a command.
     pub(crate) builtin: Option<Builtin>,
-    /// The command group: `connection`, `pubsub`, `server` or `transactions`.
+    /// The command group: `connection`, `pubsub`, `scripting`, `server` or `transactions`.
     pub(crate) group: &'static str,
     /// The arguments, in the syntax of a summary in a manifest.
     pub(crate) usage: &'static str,
@@ -164,9 +171,13 @@ const fn spec(
 }
 
 const C: &str = "connection";
+const L: &str = "scripting";
 const P: &str = "pubsub";
 const S: &str = "server";
 const T: &str = "transactions";
+
+/// The only command of the listener that an engine can replace.
+pub(crate) const FUNCTION: &str = "function";
 
 /// All commands that the listener implements, sorted by name.
 pub(crate) const BUILTINS: &[Spec] = &[
@@ -243,6 +254,14 @@ pub(crate) const BUILTINS: &[Spec] = &[
                 "Accepted for compatibility; has no effect.",
             ),
             spec(
+                "client|reply",
+                3,
+                Builtin::ConnectionCommand(ConnectionCommand::ClientReply),
+                C,
+                "ON|OFF|SKIP",
+                "Chooses which commands of this connection get a reply.",
+            ),
+            spec(
                 "client|setinfo",
                 4,
                 Builtin::LocalCommand(LocalCommand::ClientSetInfo),
@@ -257,6 +276,14 @@ pub(crate) const BUILTINS: &[Spec] = &[
                 C,
                 "connection-name",
                 "Sets the connection name.",
+            ),
+            spec(
+                "client|unblock",
+                -3,
+                Builtin::LocalCommand(LocalCommand::ClientUnblock),
+                C,
+                "client-id [TIMEOUT|ERROR]",
+                "Ends the waiting of a blocked client of this node.",
             ),
         ],
     },
@@ -356,7 +383,7 @@ pub(crate) const BUILTINS: &[Spec] = &[
                 Builtin::LocalCommand(LocalCommand::ConfigSet),
                 S,
                 "parameter value [parameter value ...]",
-                "Not supported: settings are read-only.",
+                "Accepts the tuning settings of Redis, which have no effect. Other settings are read-only.",
             ),
         ],
     },
@@ -370,6 +397,32 @@ pub(crate) const BUILTINS: &[Spec] = &[
         "",
         "Executes the commands since MULTI atomically, as one log entry.",
     ),
+    Spec {
+        name: FUNCTION,
+        arity: -2,
+        builtin: None,
+        group: L,
+        usage: "",
+        summary: "A container for commands about functions, which Outboard does not have.",
+        subcommands: &[
+            spec(
+                "function|flush",
+                -2,
+                Builtin::LocalCommand(LocalCommand::FunctionFlush),
+                L,
+                "[ASYNC|SYNC]",
+                "Accepted for compatibility; has no effect.",
+            ),
+            spec(
+                "function|help",
+                2,
+                Builtin::LocalCommand(LocalCommand::FunctionHelp),
+                L,
+                "",
+                "Lists the subcommands of FUNCTION.",
+            ),
+        ],
+    },
     spec(
         "hello",
         -1,
@@ -485,7 +538,7 @@ pub(crate) const BUILTINS: &[Spec] = &[
         Builtin::LocalCommand(LocalCommand::Select),
         C,
         "index",
-        "Accepts only 0, because there is one database.",
+        "Selects one of the engine's databases.",
     ),
     spec(
         "subscribe",

@@ -1,7 +1,8 @@
 //! CLIENT: names of connections, and information about them.
 
 use super::Commands;
-use super::answer::SYNTAX;
+use super::answer::{NOT_AN_INTEGER, SYNTAX};
+use crate::blocking::Stop;
 use crate::completions::{Completion, Ticket};
 use crate::connection::ConnectionInfo;
 use crate::limits::{CLIENT_IDS_MAX, CLIENT_NAME_BYTES_MAX};
@@ -27,8 +28,10 @@ pub(crate) const HELP: &[(&str, &str)] = &[
     ),
     ("NO-EVICT (ON|OFF)", "Accepted for compatibility; has no effect."),
     ("NO-TOUCH (ON|OFF)", "Accepted for compatibility; has no effect."),
+    ("REPLY (ON|OFF|SKIP)", "Choose which commands of the current connection get a reply."),
     ("SETINFO <option> <value>", "Set LIB-NAME or LIB-VER."),
     ("SETNAME <name>", "Assign the name <name> to the current connection."),
+    ("UNBLOCK <clientid> [TIMEOUT|ERROR]", "End the waiting of a blocked client of this node."),
     ("HELP", "Prints this help."),
 ];
 
@@ -84,6 +87,24 @@ pub(crate) fn switch(word: &[u8], writer: &mut Writer<'_>) {
         writer.ok();
     } else {
         writer.error(SYNTAX);
+    }
+}
+
+/// Answers CLIENT UNBLOCK.
+pub(crate) fn unblock(arguments: &[Bytes], listener: &ListenerState, writer: &mut Writer<'_>) {
+    let stop = match &arguments[3..] {
+        [] => Stop::Timeout,
+        [reason] if reason.eq_ignore_ascii_case(b"timeout") => Stop::Timeout,
+        [reason] if reason.eq_ignore_ascii_case(b"error") => Stop::Error,
+        [_] => return writer.error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"),
+        _ => {
+            let start = "ERR unknown subcommand or wrong number of arguments for";
+            return writer.error(format!("{start} '{}'. Try CLIENT HELP.", String::from_utf8_lossy(&arguments[1])));
+        }
+    };
+    match integer(&arguments[2]) {
+        Some(id) => writer.integer(listener.blocking.unblock(id.cast_unsigned(), stop).into()),
+        None => writer.error(NOT_AN_INTEGER),
     }
 }
 
@@ -150,7 +171,7 @@ pub(crate) async fn list_clients(listener: Rc<ListenerState>) -> Infallible {
             for connection in some {
                 let connection = connection.borrow();
                 let start = text.len();
-                text += &line(connection.connection_info(), connection.session(), &commands);
+                text += &line(connection.connection_info(), connection.session(), &commands, &listener);
                 lines.insert(connection.connection_info().id, start..text.len());
             }
             tokio::task::yield_now().await;
@@ -172,9 +193,10 @@ pub(crate) async fn list_clients(listener: Rc<ListenerState>) -> Infallible {
 
 /// Describes a connection in the format of Redis. Fields that have no meaning here are included for
 /// programs that expect them.
-pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands) -> String {
+pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands, listener: &ListenerState) -> String {
     let (flags, queued) = match &session.transaction {
         Some(queue) => ("x", i64::try_from(queue.commands.len()).unwrap_or(i64::MAX)),
+        None if listener.blocking.is_blocked(info.id) => ("b", -1),
         None if session.subscribed.count() > 0 => ("P", -1),
         None => ("N", -1),
     };
@@ -188,15 +210,16 @@ pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands
     let mut line = String::with_capacity(320);
     writeln!(
         line,
-        "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={flags} db=0 sub={} psub={} ssub=0 multi={queued} \
-         qbuf={} qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl=0 oll=0 omem={} tot-mem={} events=r cmd={last} \
-         user={} redir=-1 resp={} lib-name={} lib-ver={}",
+        "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={flags} db={} sub={} psub={} ssub=0 \
+         multi={queued} qbuf={} qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl=0 oll=0 omem={} tot-mem={} \
+         events=r cmd={last} user={} redir=-1 resp={} lib-name={} lib-ver={}",
         info.id,
         info.peer,
         info.local,
         session.name,
         info.opened.elapsed().as_secs(),
         info.active.elapsed().as_secs(),
+        session.database,
         session.subscribed.channels.len(),
         session.subscribed.patterns.len(),
         info.input_bytes,

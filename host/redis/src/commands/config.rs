@@ -1,16 +1,20 @@
 //! CONFIG: settings that Redis clients ask for, under the names that Redis uses. They are
-//! read-only, because a node is configured by its own files and flags.
+//! read-only, because a node is configured by its own files and flags. The settings that only tune
+//! Redis can be set and read back, and have no effect.
 
 use super::answer::{CommandContext, SYNTAX};
 use super::fits;
 use crate::limits::{KEEPALIVE, NAMES_MAX};
+use crate::request::integer;
 use bytes::Bytes;
 use outboard_resp::Writer;
 use outboard_wire::limits::VALUE_BYTES_MAX;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 
 pub(crate) const HELP: &[(&str, &str)] = &[
     ("GET <pattern>", "Return parameters matching the glob-like <pattern> and their values."),
-    ("SET <directive> <value>", "Not supported: settings are read-only."),
+    ("SET <directive> <value>", "Accept a tuning setting, which has no effect. Others are read-only."),
     ("RESETSTAT", "Reset statistics reported by the INFO command."),
     ("REWRITE", "Not supported: settings are read-only."),
     ("HELP", "Prints this help."),
@@ -35,7 +39,51 @@ const NAMES: &[&str] = &[
     "tls-port",
 ];
 
+/// The settings that only tune Redis: the names of each, and its default.
+const TUNING: &[(&[&str], &str)] = &[
+    (&["busy-reply-threshold", "lua-time-limit"], "5000"),
+    (&["hash-max-listpack-entries", "hash-max-ziplist-entries"], "512"),
+    (&["hash-max-listpack-value", "hash-max-ziplist-value"], "64"),
+    (&["hll-sparse-max-bytes"], "3000"),
+    (&["lazyfree-lazy-eviction"], "no"),
+    (&["lazyfree-lazy-expire"], "no"),
+    (&["lazyfree-lazy-server-del"], "no"),
+    (&["lazyfree-lazy-user-del"], "no"),
+    (&["lazyfree-lazy-user-flush"], "no"),
+    (&["list-compress-depth"], "0"),
+    (&["list-max-listpack-size", "list-max-ziplist-size"], "-2"),
+    (&["sanitize-dump-payload"], "no"),
+    (&["set-max-intset-entries"], "512"),
+    (&["set-max-listpack-entries"], "128"),
+    (&["set-max-listpack-value"], "64"),
+    (&["stream-node-max-bytes"], "4096"),
+    (&["stream-node-max-entries"], "100"),
+    (&["zset-max-listpack-entries", "zset-max-ziplist-entries"], "128"),
+    (&["zset-max-listpack-value", "zset-max-ziplist-value"], "64"),
+];
+
+/// The values that clients have given to the tuning settings, by their index in [`TUNING`].
+#[derive(Default)]
+pub(crate) struct Tuning(RefCell<BTreeMap<usize, String>>);
+
+fn tuning_index(name: &[u8]) -> Option<usize> {
+    TUNING.iter().position(|(names, _)| names.iter().any(|known| known.as_bytes().eq_ignore_ascii_case(name)))
+}
+
+/// Checks that a value is of the same kind as the default.
+fn tuning_value(value: &[u8], default: &str) -> Result<String, &'static str> {
+    if integer(default.as_bytes()).is_some() {
+        integer(value).map(|number| number.to_string()).ok_or("argument couldn't be parsed into an integer")
+    } else {
+        let word = ["yes", "no"].into_iter().find(|word| word.as_bytes().eq_ignore_ascii_case(value));
+        word.map(str::to_owned).ok_or("argument must be 'yes' or 'no'")
+    }
+}
+
 fn value(name: &str, context: &CommandContext<'_>) -> String {
+    if let Some(index) = tuning_index(name.as_bytes()) {
+        return context.listener.tuning.0.borrow().get(&index).map_or(TUNING[index].1, String::as_str).to_owned();
+    }
     let local = context.info.local;
     let tls = context.listener.options.tls.is_some();
     let number = |number: usize| number.to_string();
@@ -49,7 +97,7 @@ fn value(name: &str, context: &CommandContext<'_>) -> String {
         "port" => number(if tls { 0 } else { local.port().into() }),
         "tls-port" => number(if tls { local.port().into() } else { 0 }),
         "cluster-enabled" => of("no"),
-        "databases" => of("1"),
+        "databases" => number(context.commands.databases()),
         "maxclients" => number(context.listener.options.connections_max),
         "maxmemory" | "timeout" => of("0"),
         "maxmemory-policy" => of("noeviction"),
@@ -73,7 +121,8 @@ pub(crate) fn show(patterns: &[Bytes], context: &CommandContext<'_>, writer: &mu
         let fitting = patterns.iter().any(|pattern| fits(pattern, name.as_bytes()));
         fitting.then(|| (plain.map_or(name.as_bytes(), |pattern| &pattern[..]), value(name, context)))
     };
-    let found: Vec<(&[u8], String)> = NAMES.iter().filter_map(|name| shown(name)).collect();
+    let names = NAMES.iter().chain(TUNING.iter().flat_map(|(names, _)| *names));
+    let found: Vec<(&[u8], String)> = names.filter_map(|name| shown(name)).collect();
     writer.map(found.len());
     for (name, value) in found {
         writer.bulk(name);
@@ -81,25 +130,44 @@ pub(crate) fn show(patterns: &[Bytes], context: &CommandContext<'_>, writer: &mu
     }
 }
 
-/// Answers CONFIG SET. Messages about keys cannot be turned off, so programs may turn them on.
-/// Everything else fails.
-pub(crate) fn set(pairs: &[Bytes], writer: &mut Writer<'_>) {
+/// Answers CONFIG SET, for all pairs or none.
+pub(crate) fn set(pairs: &[Bytes], context: &CommandContext<'_>, writer: &mut Writer<'_>) {
     if !pairs.len().is_multiple_of(2) {
         return writer.error(SYNTAX);
     }
-    if let [name, _] = pairs
-        && name.eq_ignore_ascii_case(b"notify-keyspace-events")
-    {
-        return writer.ok();
+    if pairs.len() > 2 * NAMES_MAX {
+        return writer.error("ERR too many parameters; set fewer at once");
     }
-    // As in Redis, the error names the first parameter.
-    let name = &pairs[0][..pairs[0].len().min(128)];
-    let error = if NAMES.iter().any(|known| known.as_bytes().eq_ignore_ascii_case(name)) {
-        [b"ERR CONFIG SET failed (possibly related to argument '", name, b"') - can't set immutable config"].concat()
-    } else {
-        [b"ERR Unknown option or number of arguments for CONFIG SET - '", name, b"'"].concat()
-    };
-    writer.error(error);
+    let changes: Result<Vec<_>, _> = pairs.chunks_exact(2).map(|pair| change(&pair[0], &pair[1], context)).collect();
+    match changes {
+        Ok(changes) => {
+            context.listener.tuning.0.borrow_mut().extend(changes.into_iter().flatten());
+            writer.ok();
+        }
+        Err(error) => writer.error(error),
+    }
+}
+
+/// Checks one pair of CONFIG SET. Returns the index and the new value if it is a tuning setting.
+fn change(name: &[u8], new: &[u8], context: &CommandContext<'_>) -> Result<Option<(usize, String)>, Vec<u8>> {
+    let name = &name[..name.len().min(128)];
+    let failed =
+        |why: &str| [b"ERR CONFIG SET failed (possibly related to argument '", name, b"') - ", why.as_bytes()].concat();
+    if let Some(index) = tuning_index(name) {
+        return tuning_value(new, TUNING[index].1).map(|new| Some((index, new))).map_err(failed);
+    }
+    match NAMES.iter().copied().find(|known| known.as_bytes().eq_ignore_ascii_case(name)) {
+        // Messages about keys cannot be turned off, so programs may turn them on.
+        Some("notify-keyspace-events") => Ok(None),
+        // Programs may ask for what is the case anyway.
+        Some(known @ ("appendonly" | "maxmemory" | "maxmemory-policy" | "save"))
+            if value(known, context).as_bytes() == new =>
+        {
+            Ok(None)
+        }
+        Some(_) => Err(failed("can't set immutable config")),
+        None => Err([b"ERR Unknown option or number of arguments for CONFIG SET - '", name, b"'"].concat()),
+    }
 }
 
 #[cfg(test)]

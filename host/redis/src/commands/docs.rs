@@ -1,9 +1,9 @@
 //! COMMAND: describes all commands in the format that `redis-cli` and client libraries expect. The
 //! descriptions of the engine's commands come from its manifest.
 
-use super::builtin::{BUILTINS, Spec};
+use super::builtin::Spec;
 use super::usage::{self, Argument, Kind};
-use super::{CommandRef, Commands, fits};
+use super::{CommandRef, Commands, Container, fits};
 use crate::limits::NAMES_MAX;
 use bytes::Bytes;
 use outboard_resp::Writer;
@@ -28,20 +28,24 @@ const SINCE: &str = super::info::REDIS_VERSION;
 enum Listed<'a> {
     Builtin(&'static Spec),
     Engine(&'a CommandSpec),
+    /// The first word of subcommands of the engine.
+    Container(&'a Container, &'a Commands),
 }
 
 fn listed(commands: &Commands) -> impl Iterator<Item = Listed<'_>> {
-    commands.of_engine().map(Listed::Engine).chain(BUILTINS.iter().map(Listed::Builtin))
+    let containers = commands.containers().map(|container| Listed::Container(container, commands));
+    commands.of_engine().map(Listed::Engine).chain(containers).chain(commands.of_listener().map(Listed::Builtin))
 }
 
 fn find<'a>(name: &[u8], commands: &'a Commands) -> Option<Listed<'a>> {
     if let Some(bar) = name.iter().position(|byte| *byte == b'|') {
-        let Some(CommandRef::Builtin(spec)) = commands.find(&name[..bar]) else { return None };
-        return spec.subcommand(&name[bar + 1..]).map(Listed::Builtin);
+        let subcommands = find(&name[..bar], commands)?.subcommands();
+        return subcommands.into_iter().find(|sub| sub.name().as_bytes().eq_ignore_ascii_case(name));
     }
     match commands.find(name)? {
         CommandRef::Builtin(spec) => Some(Listed::Builtin(spec)),
         CommandRef::Engine(place) => commands.engine_command(place).map(Listed::Engine),
+        CommandRef::Container(index) => Some(Listed::Container(commands.container(index), commands)),
     }
 }
 
@@ -101,13 +105,7 @@ pub(crate) fn list(options: &[Bytes], commands: &Commands, writer: &mut Writer<'
         }
         _ => return writer.error(super::answer::SYNTAX),
     };
-    let with_subcommands = listed(commands).flat_map(|command| {
-        let subcommands: &[Spec] = match command {
-            Listed::Builtin(spec) => spec.subcommands,
-            Listed::Engine(_) => &[],
-        };
-        [command].into_iter().chain(subcommands.iter().map(Listed::Builtin))
-    });
+    let with_subcommands = listed(commands).flat_map(|command| [command].into_iter().chain(command.subcommands()));
     let fitting: Vec<Listed<'_>> = with_subcommands
         .filter(|command| match filter {
             Filter::None => !command.name().contains('|'),
@@ -128,17 +126,27 @@ enum Filter<'a> {
     Pattern(&'a [u8]),
 }
 
-impl Listed<'_> {
+impl<'a> Listed<'a> {
+    fn subcommands(self) -> Vec<Listed<'a>> {
+        match self {
+            Listed::Builtin(spec) => spec.subcommands.iter().map(Listed::Builtin).collect(),
+            Listed::Engine(_) => Vec::new(),
+            Listed::Container(container, commands) => commands.subcommands(container).map(Listed::Engine).collect(),
+        }
+    }
+
     fn name(&self) -> String {
         match self {
             Listed::Builtin(spec) => spec.name.to_owned(),
             Listed::Engine(spec) => spec.name.to_ascii_lowercase(),
+            Listed::Container(container, _) => container.name.to_ascii_lowercase(),
         }
     }
 
     fn arity(&self) -> i64 {
         match self {
             Listed::Builtin(spec) => spec.arity,
+            Listed::Container(..) => -2,
             Listed::Engine(spec) => {
                 let least = i64::from(spec.arguments_min) + 1;
                 if spec.arguments_max == Some(spec.arguments_min) { least } else { -least }
@@ -150,8 +158,13 @@ impl Listed<'_> {
         match self {
             Listed::Builtin(spec) if spec.before_login() => &["noscript", "loading", "stale", "fast", "no_auth"],
             Listed::Builtin(_) => &["noscript", "loading", "stale", "fast"],
-            Listed::Engine(spec) if spec.writes => &["write"],
-            Listed::Engine(_) => &["readonly"],
+            Listed::Engine(spec) => match (spec.writes, spec.waits) {
+                (true, true) => &["write", "blocking"],
+                (true, false) => &["write"],
+                (false, true) => &["readonly", "blocking"],
+                (false, false) => &["readonly"],
+            },
+            Listed::Container(..) => &[],
         }
     }
 
@@ -160,13 +173,14 @@ impl Listed<'_> {
             Listed::Builtin(spec) => spec.group,
             Listed::Engine(spec) if spec.writes => "write",
             Listed::Engine(_) => "read",
+            Listed::Container(..) => "slow",
         }
     }
 
     fn keys(&self) -> KeyPositions {
         match self {
             Listed::Builtin(spec) if spec.name == "watch" => KeyPositions { first: 1, last: -1, step: 1 },
-            Listed::Builtin(_) => KeyPositions { first: 0, last: 0, step: 0 },
+            Listed::Builtin(_) | Listed::Container(..) => KeyPositions { first: 0, last: 0, step: 0 },
             Listed::Engine(spec) => spec.keys,
         }
     }
@@ -187,13 +201,12 @@ fn details(command: Listed<'_>, writer: &mut Writer<'_>) {
     writer.simple(&format!("@{}", command.category()));
     writer.set(0);
     key_specification(command, writer);
-    match command {
-        Listed::Builtin(spec) if !spec.subcommands.is_empty() => {
-            writer.array(spec.subcommands.len());
-            spec.subcommands.iter().for_each(|sub| details(Listed::Builtin(sub), writer));
-        }
-        Listed::Builtin(_) | Listed::Engine(_) => writer.set(0),
+    let subcommands = command.subcommands();
+    if subcommands.is_empty() {
+        return writer.set(0);
     }
+    writer.array(subcommands.len());
+    subcommands.into_iter().for_each(|sub| details(sub, writer));
 }
 
 /// Writes the key positions in the newer format, which counts the last key from the first.
@@ -232,14 +245,18 @@ fn key_specification(command: Listed<'_>, writer: &mut Writer<'_>) {
 
 /// Writes a name and its entry of COMMAND DOCS.
 fn documentation(command: Listed<'_>, commands: &Commands, writer: &mut Writer<'_>) {
-    let (since, group, summary, usage, subcommands): (_, _, _, _, &[Spec]) = match command {
-        Listed::Builtin(spec) => (SINCE, spec.group, spec.summary, Some(spec.usage), spec.subcommands),
+    let engine = || commands.manifest().expect("an engine command comes from a manifest");
+    let (since, group, summary, usage) = match command {
+        Listed::Builtin(spec) => (SINCE, spec.group, spec.summary, Some(spec.usage)),
         Listed::Engine(spec) => {
-            let (usage, summary) = usage::split(&spec.name, &spec.summary);
-            let manifest = commands.manifest().expect("an engine command comes from a manifest");
-            (manifest.version.as_str(), manifest.name.as_str(), summary, usage, &[])
+            let (usage, summary) = usage::split(&spec.name.replace('|', " "), &spec.summary);
+            (engine().version.as_str(), engine().name.as_str(), summary, usage)
+        }
+        Listed::Container(..) => {
+            (engine().version.as_str(), engine().name.as_str(), "A container for subcommands.", None)
         }
     };
+    let subcommands = command.subcommands();
     let arguments = usage.and_then(usage::parse).unwrap_or_default();
     writer.bulk(command.name());
     writer.map(3 + usize::from(!arguments.is_empty()) + usize::from(!subcommands.is_empty()));
@@ -254,7 +271,7 @@ fn documentation(command: Listed<'_>, commands: &Commands, writer: &mut Writer<'
     if !subcommands.is_empty() {
         writer.bulk("subcommands");
         writer.map(subcommands.len());
-        subcommands.iter().for_each(|sub| documentation(Listed::Builtin(sub), commands, writer));
+        subcommands.into_iter().for_each(|sub| documentation(sub, commands, writer));
     }
 }
 

@@ -5,9 +5,14 @@
 //! The section `outboard` names the actual leader.
 
 use super::Commands;
+use crate::completions::{Completion, CompletionQueue, Ticket};
 use crate::listener_state::ListenerState;
+use crate::request::integer;
 use bytes::Bytes;
+use outboard_wire::client::Response;
+use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::sync::{Arc, Mutex, PoisonError};
 
 /// The Redis version whose protocol and replies this listener implements. Some clients choose their
 /// features based on it.
@@ -37,8 +42,46 @@ impl Sections {
     }
 }
 
-/// Returns the text of the sections. `keys` is the number of keys, if the engine has returned it.
-pub(crate) fn text(sections: &Sections, listener: &ListenerState, commands: &Commands, keys: Option<u64>) -> String {
+/// Collects the number of keys of each database, and sends them to the connection after the last
+/// response. INFO is most needed when something is wrong, so a number may be missing.
+pub(crate) struct KeyCounter {
+    queue: Arc<CompletionQueue>,
+    ticket: Ticket,
+    keys: Mutex<BTreeMap<u8, u64>>,
+}
+
+impl KeyCounter {
+    pub(crate) fn new(queue: &Arc<CompletionQueue>, ticket: Ticket) -> Arc<KeyCounter> {
+        Arc::new(KeyCounter { queue: queue.clone(), ticket, keys: Mutex::default() })
+    }
+
+    /// Returns the callback for the response to DBSIZE in this database.
+    pub(crate) fn reply_for(self: &Arc<Self>, database: u8) -> Box<dyn FnOnce(Response) + Send> {
+        let counter = self.clone();
+        Box::new(move |response| {
+            if let Response::Reply(value) = response
+                && let Some(keys @ 1..) = value.strip_prefix(b":").and_then(|line| integer(line.trim_ascii_end()))
+            {
+                counter.keys.lock().unwrap_or_else(PoisonError::into_inner).insert(database, keys.cast_unsigned());
+            }
+        })
+    }
+}
+
+impl Drop for KeyCounter {
+    fn drop(&mut self) {
+        let keys = std::mem::take(self.keys.get_mut().unwrap_or_else(PoisonError::into_inner));
+        self.queue.push(self.ticket, Completion::KeyCounts(keys));
+    }
+}
+
+/// Returns the text of the sections. `keys` has the number of keys of each database to show.
+pub(crate) fn text(
+    sections: &Sections,
+    listener: &ListenerState,
+    commands: &Commands,
+    keys: &BTreeMap<u8, u64>,
+) -> String {
     let mut text = String::with_capacity(2_048);
     for section in &sections.0 {
         if !text.is_empty() {
@@ -54,7 +97,7 @@ pub(crate) fn text(sections: &Sections, listener: &ListenerState, commands: &Com
             "clients" => {
                 line("connected_clients", &listener.counters.connected.get());
                 line("maxclients", &listener.options.connections_max);
-                line("blocked_clients", &0);
+                line("blocked_clients", &listener.blocking.blocked_count());
                 line("tracking_clients", &0);
             }
             "memory" => memory(listener, &mut line),
@@ -79,8 +122,8 @@ pub(crate) fn text(sections: &Sections, listener: &ListenerState, commands: &Com
             }
             "cluster" => line("cluster_enabled", &0),
             "keyspace" => {
-                if let Some(keys) = keys.filter(|keys| *keys > 0) {
-                    line("db0", &format_args!("keys={keys},expires=0,avg_ttl=0"));
+                for (database, keys) in keys {
+                    line(&format!("db{database}"), &format_args!("keys={keys},expires=0,avg_ttl=0"));
                 }
             }
             _ => outboard(listener, commands, &mut line),
@@ -146,7 +189,7 @@ fn outboard(listener: &ListenerState, commands: &Commands, line: &mut Line<'_>) 
     line("voters", &summary.voters);
     line("durability", &summary.durability);
     line("engine", &summary.engine.map_or_else(|| "none".to_owned(), |engine| engine.title()));
-    line("engine_commands", &commands.of_engine().count());
+    line("engine_commands", &(commands.of_engine().count() + commands.containers().count()));
 }
 
 /// Returns the resident memory of the process, or 0 if the system has no `/proc`.

@@ -10,7 +10,8 @@ pub(crate) mod hello;
 pub(crate) mod info;
 pub(crate) mod usage;
 
-use builtin::{BUILTINS, Builtin, ConnectionCommand, Spec};
+use crate::options::UpgradeHint;
+use builtin::{BUILTINS, Builtin, ConnectionCommand, FUNCTION, Spec};
 use bytes::Bytes;
 use outboard_resp::{Protocol, Writer};
 use outboard_sandbox::{CommandSpec, Manifest};
@@ -30,9 +31,26 @@ pub(crate) struct Commands {
     manifest: Option<Arc<Manifest>>,
     /// Commands by name in upper case.
     by_name: HashMap<Box<[u8]>, CommandRef>,
+    containers: Vec<Container>,
+    hint: Option<UpgradeHint>,
     /// Replies that describe all commands, by kind and protocol version. They are long and stay the
     /// same until the engine changes, so they are cached.
     listings: [[OnceCell<Vec<u8>>; 2]; 2],
+}
+
+/// The subcommands of the engine that have the same first word.
+pub(crate) struct Container {
+    /// The first word, in upper case.
+    pub(crate) name: String,
+    /// The second word of each, and its index in the manifest.
+    subcommands: Vec<(String, usize)>,
+}
+
+impl Container {
+    /// Returns the index in the manifest of the subcommand with this second word, ignoring case.
+    pub(crate) fn find(&self, word: &[u8]) -> Option<usize> {
+        self.subcommands.iter().find(|(name, _)| name.as_bytes().eq_ignore_ascii_case(word)).map(|(_, place)| *place)
+    }
 }
 
 /// A reply that describes all commands.
@@ -51,6 +69,8 @@ pub(crate) enum CommandRef {
     Builtin(&'static Spec),
     /// A command of the engine, by its index in the manifest.
     Engine(usize),
+    /// The first word of subcommands of the engine, by its index among the containers.
+    Container(usize),
 }
 
 /// A command whose name and number of arguments have been checked.
@@ -58,9 +78,9 @@ pub(crate) enum CommandRef {
 pub(crate) enum ParsedCommand {
     /// A command that the listener implements.
     Builtin { builtin: Builtin, spec: &'static Spec, arguments: Vec<Bytes> },
-    /// A command of the engine, by its index in the manifest, whether it writes, and whether its
-    /// only argument is a key.
-    Engine { place: usize, writes: bool, takes_one_key: bool, arguments: Vec<Bytes> },
+    /// A command of the engine, by its index in the manifest, whether it writes, whether it may
+    /// let its client wait, and whether its only argument is a key.
+    Engine { place: usize, writes: bool, waits: bool, takes_one_key: bool, arguments: Vec<Bytes> },
     /// An unknown command, or a wrong number of arguments. `exec` is true if the command was
     /// EXEC, because an invalid EXEC ends the transaction.
     Rejected { error: Vec<u8>, exec: bool },
@@ -84,18 +104,43 @@ impl ParsedCommand {
 }
 
 impl Commands {
-    pub(crate) fn new(manifest: Option<Arc<Manifest>>) -> Commands {
-        let mut by_name = HashMap::new();
-        if let Some(manifest) = &manifest {
-            for (place, spec) in manifest.commands.iter().enumerate() {
+    pub(crate) fn new(manifest: Option<Arc<Manifest>>, hint: Option<UpgradeHint>) -> Commands {
+        let mut by_name: HashMap<Box<[u8]>, CommandRef> = HashMap::new();
+        let mut containers: Vec<Container> = Vec::new();
+        for (place, spec) in manifest.iter().flat_map(|manifest| &manifest.commands).enumerate() {
+            let Some((first, second)) = spec.name.split_once('|') else {
                 by_name.insert(spec.name.as_bytes().into(), CommandRef::Engine(place));
+                continue;
+            };
+            let named = by_name.entry(first.as_bytes().into()).or_insert_with(|| {
+                containers.push(Container { name: first.to_owned(), subcommands: Vec::new() });
+                CommandRef::Container(containers.len() - 1)
+            });
+            if let CommandRef::Container(index) = *named {
+                containers[index].subcommands.push((second.to_owned(), place));
             }
         }
         // The commands of the listener take precedence, because clients rely on them.
         for spec in BUILTINS {
-            by_name.insert(spec.name.to_ascii_uppercase().into_bytes().into(), CommandRef::Builtin(spec));
+            let name: Box<[u8]> = spec.name.to_ascii_uppercase().into_bytes().into();
+            if spec.name != FUNCTION || !by_name.contains_key(&name) {
+                by_name.insert(name, CommandRef::Builtin(spec));
+            }
         }
-        Commands { manifest, by_name, listings: Default::default() }
+        Commands { manifest, by_name, containers, hint, listings: Default::default() }
+    }
+
+    /// Returns the number of databases of the engine.
+    pub(crate) fn databases(&self) -> usize {
+        self.manifest.as_ref().map_or(1, |manifest| manifest.databases as usize)
+    }
+
+    /// Appends the advice to upgrade to an error, if there is an engine and the upgrade `helps`.
+    pub(crate) fn with_hint(&self, error: Vec<u8>, helps: impl FnOnce(&UpgradeHint) -> bool) -> Vec<u8> {
+        match self.hint.filter(|hint| self.manifest.is_some() && helps(hint)) {
+            Some(hint) => [error.trim_ascii_end(), b" ", hint.text.as_bytes()].concat(),
+            None => error,
+        }
     }
 
     pub(crate) fn manifest(&self) -> Option<&Arc<Manifest>> {
@@ -115,7 +160,27 @@ impl Commands {
         })
     }
 
-    /// Returns the commands of the engine that clients can call.
+    /// Returns the commands of the listener that clients can call.
+    pub(crate) fn of_listener(&self) -> impl Iterator<Item = &'static Spec> {
+        BUILTINS.iter().filter(|spec| matches!(self.find(spec.name.as_bytes()), Some(CommandRef::Builtin(_))))
+    }
+
+    /// Returns the containers of the engine that clients can call.
+    pub(crate) fn containers(&self) -> impl Iterator<Item = &Container> {
+        self.containers.iter().filter(|it| matches!(self.find(it.name.as_bytes()), Some(CommandRef::Container(_))))
+    }
+
+    /// Returns the container with this index.
+    pub(crate) fn container(&self, index: usize) -> &Container {
+        &self.containers[index]
+    }
+
+    /// Returns the subcommands in a container.
+    pub(crate) fn subcommands(&self, container: &Container) -> impl Iterator<Item = &CommandSpec> {
+        container.subcommands.iter().filter_map(|(_, place)| self.engine_command(*place))
+    }
+
+    /// Returns the commands of the engine that clients can call, without subcommands.
     pub(crate) fn of_engine(&self) -> impl Iterator<Item = &CommandSpec> {
         let commands = self.manifest.iter().flat_map(|manifest| manifest.commands.iter());
         commands.filter(|spec| matches!(self.find(spec.name.as_bytes()), Some(CommandRef::Engine(_))))
@@ -139,28 +204,40 @@ impl Commands {
     /// as Redis.
     pub(crate) fn parse_command(&self, arguments: Vec<Bytes>) -> ParsedCommand {
         let name = &arguments[0];
-        let count = arguments.len();
         match self.find(name) {
             Some(CommandRef::Builtin(spec)) => builtin_call(spec, arguments),
-            Some(CommandRef::Engine(place)) => {
-                let spec = self.engine_command(place).expect("the table was built from this manifest");
-                let least = spec.arguments_min as usize + 1;
-                let most = spec.arguments_max.map(|max| max as usize + 1);
-                if count < least || most.is_some_and(|most| count > most) {
-                    return ParsedCommand::Rejected {
-                        error: wrong_number(&spec.name.to_ascii_lowercase()),
-                        exec: false,
-                    };
-                }
-                let takes_one_key = count == 2 && spec.keys.first == 1;
-                ParsedCommand::Engine { place, writes: spec.writes, takes_one_key, arguments }
+            Some(CommandRef::Engine(place)) => self.engine_call(place, arguments),
+            Some(CommandRef::Container(index)) => {
+                let container = self.container(index);
+                let error = match arguments.get(1) {
+                    None => wrong_number(&container.name.to_ascii_lowercase()),
+                    Some(word) => match container.find(word) {
+                        Some(place) => return self.engine_call(place, arguments),
+                        None => unknown_subcommand(&container.name, word),
+                    },
+                };
+                ParsedCommand::Rejected { error, exec: false }
             }
             None if name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:") => {
                 ParsedCommand::HttpRequest
             }
             None if self.manifest.is_none() => ParsedCommand::NoEngineYet,
-            None => ParsedCommand::Rejected { error: unknown(&arguments), exec: false },
+            None => {
+                let is_listed =
+                    |hint: &UpgradeHint| hint.commands.iter().any(|it| name.eq_ignore_ascii_case(it.as_bytes()));
+                ParsedCommand::Rejected { error: self.with_hint(unknown(&arguments), is_listed), exec: false }
+            }
         }
+    }
+
+    fn engine_call(&self, place: usize, arguments: Vec<Bytes>) -> ParsedCommand {
+        let spec = self.engine_command(place).expect("the table was built from this manifest");
+        let count = arguments.len() - 1;
+        if count < spec.arguments_min as usize || spec.arguments_max.is_some_and(|max| count > max as usize) {
+            return ParsedCommand::Rejected { error: wrong_number(&spec.name.to_ascii_lowercase()), exec: false };
+        }
+        let takes_one_key = count == 1 && spec.keys.first == 1;
+        ParsedCommand::Engine { place, writes: spec.writes, waits: spec.waits, takes_one_key, arguments }
     }
 }
 
@@ -172,7 +249,7 @@ fn builtin_call(spec: &'static Spec, arguments: Vec<Bytes>) -> ParsedCommand {
     {
         return match spec.subcommand(name) {
             Some(subcommand) => builtin_call(subcommand, arguments),
-            None => ParsedCommand::Rejected { error: unknown_subcommand(spec, name), exec },
+            None => ParsedCommand::Rejected { error: unknown_subcommand(spec.name, name), exec },
         };
     }
     match spec.builtin {
@@ -186,8 +263,8 @@ pub(crate) fn wrong_number(name: &str) -> Vec<u8> {
     format!("ERR wrong number of arguments for '{name}' command").into_bytes()
 }
 
-fn unknown_subcommand(spec: &Spec, name: &[u8]) -> Vec<u8> {
-    let container = spec.name.to_ascii_uppercase();
+fn unknown_subcommand(container: &str, name: &[u8]) -> Vec<u8> {
+    let container = container.to_ascii_uppercase();
     [b"ERR unknown subcommand '", c_string(name, 128), b"'. Try ", container.as_bytes(), b" HELP."].concat()
 }
 
@@ -304,7 +381,7 @@ mod tests {
     use crate::testing::{manifest, words};
 
     fn judged(line: &str) -> String {
-        match Commands::new(Some(manifest())).parse_command(words(line)) {
+        match Commands::new(Some(manifest()), None).parse_command(words(line)) {
             ParsedCommand::Builtin { spec, .. } => format!("builtin {}", spec.name),
             ParsedCommand::Engine { place, writes, .. } => format!("engine {place} {writes}"),
             ParsedCommand::Rejected { error, exec } => {
@@ -331,8 +408,8 @@ mod tests {
         assert_eq!(judged("Client foo"), "ERR unknown subcommand 'foo'. Try CLIENT HELP.");
         assert_eq!(judged("FOO a b"), "ERR unknown command 'FOO', with args beginning with: 'a' 'b' ");
         assert_eq!(judged("HOST: x"), "attack");
-        assert!(matches!(Commands::new(None).parse_command(words("get k")), ParsedCommand::NoEngineYet));
-        assert!(matches!(Commands::new(None).parse_command(words("ping")), ParsedCommand::Builtin { .. }));
+        assert!(matches!(Commands::new(None, None).parse_command(words("get k")), ParsedCommand::NoEngineYet));
+        assert!(matches!(Commands::new(None, None).parse_command(words("ping")), ParsedCommand::Builtin { .. }));
         assert_eq!(
             judged(&"x".repeat(100)),
             format!("ERR unknown command '{}', with args beginning with: ", "x".repeat(100))

@@ -18,6 +18,7 @@ impl Connection {
     pub(crate) fn release(&mut self, listener: &ListenerState, requests: &mut Vec<GatewayRequest>) -> usize {
         self.clear_watch(listener, requests);
         self.end_subscriptions(listener);
+        self.end_blocking(listener);
         if !self.session.is_logged_in() && !self.pending.is_empty() {
             listener.logins.cancel(self.info.peer.into(), self.info.id);
         }
@@ -29,6 +30,7 @@ impl Connection {
     /// Disconnects the client if it has exceeded a timeout.
     pub(crate) fn check_timeouts(&mut self, now: Instant, listener: &ListenerState) {
         let over = |since: Instant, limit| now.saturating_duration_since(since) >= limit;
+        self.check_waiting_client();
         match self.stage {
             Stage::Open | Stage::Ending { .. } => {
                 if self.transport.is_handshaking() && over(self.info.opened, HANDSHAKE_TIMEOUT) {

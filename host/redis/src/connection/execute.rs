@@ -2,12 +2,13 @@
 //! and sends the others to the node.
 
 use super::replies::ReplyKind;
+use super::transaction::exec_concurrency;
 use super::{Connection, Stage};
-use crate::commands::answer::{CommandContext, answer};
+use crate::commands::answer::{CommandContext, SYNTAX, answer};
 use crate::commands::builtin::{Builtin, ConnectionCommand, LocalCommand};
 use crate::commands::client;
 use crate::commands::hello::{self, Hello, Login};
-use crate::commands::info::{self, Sections};
+use crate::commands::info::{self, KeyCounter, Sections};
 use crate::commands::{Commands, ParsedCommand};
 use crate::completions::{LoginOutcome, ReplyHandle, Ticket};
 use crate::http;
@@ -17,12 +18,14 @@ use crate::listener_state::{ListenerState, add};
 use crate::log_throttle::LogTopic;
 use crate::pipeline::Concurrency;
 use crate::request::ProtocolError;
-use crate::session::{Last, QueuedCommand, Session, Watch};
+use crate::session::{Last, QueuedCommand, Replies, Session, Watch};
 use crate::subscriptions::Topic;
 use bytes::Bytes;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, TransactionRequest};
+use outboard_wire::context::Context;
 use outboard_wire::gateway::GatewayRequest;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -94,8 +97,7 @@ impl Connection {
                 Concurrency::Alone
             }
             ParsedCommand::Builtin { builtin: Builtin::ConnectionCommand(ConnectionCommand::Exec), .. } => {
-                let requests = self.session.transaction.as_ref().is_some_and(|queue| !queue.is_aborted);
-                if requests { Concurrency::Write } else { Concurrency::Any }
+                self.session.transaction.as_ref().map_or(Concurrency::Any, exec_concurrency)
             }
             ParsedCommand::Builtin {
                 builtin:
@@ -110,6 +112,7 @@ impl Connection {
             {
                 Concurrency::Write
             }
+            ParsedCommand::Engine { waits: true, .. } if !queues => Concurrency::Blocking,
             ParsedCommand::Engine { writes: false, takes_one_key, .. } if !queues => {
                 // Other reads may concern much data, which would take too long in the log.
                 let may_go_through_log = *takes_one_key && self.consistency() == Consistency::Linearizable;
@@ -163,7 +166,7 @@ impl Connection {
                 }
                 self.execute_builtin(builtin, arguments, commands, listener, requests);
             }
-            ParsedCommand::Engine { place, arguments, .. } => {
+            ParsedCommand::Engine { place, writes, arguments, .. } => {
                 self.has_commanded = true;
                 self.session.last = Last::Engine(place);
                 if !self.session.is_logged_in() {
@@ -172,12 +175,17 @@ impl Connection {
                 if self.session.transaction.is_some() {
                     return self.queue(QueuedCommand::Engine(arguments), listener);
                 }
+                let may_wait = concurrency == Concurrency::Blocking;
+                let context = Context { may_wait, ..self.context(self.session.database, commands, listener) };
+                let arguments = context.attach(arguments);
                 let consistency = self.consistency();
                 let command = |arguments| RequestBody::Command(CommandRequest { arguments, consistency, id: None });
                 let (body, kind) = match concurrency {
-                    Concurrency::Read => {
-                        (command(arguments), ReplyKind::Read(std::mem::take(&mut self.last_command), consistency))
-                    }
+                    Concurrency::Blocking => return self.start_blocking(arguments, writes, listener),
+                    Concurrency::Read => (
+                        command(arguments),
+                        ReplyKind::Read(std::mem::take(&mut self.last_command), context, consistency),
+                    ),
                     Concurrency::ReadInLog => {
                         let commands = vec![arguments];
                         let transaction = TransactionRequest { commands, watcher: None, id: None };
@@ -206,6 +214,7 @@ impl Connection {
             // time.
             Builtin::ConnectionCommand(
                 ConnectionCommand::Auth
+                | ConnectionCommand::ClientReply
                 | ConnectionCommand::Hello
                 | ConnectionCommand::Subscribe
                 | ConnectionCommand::PSubscribe
@@ -254,6 +263,7 @@ impl Connection {
                 Ok(login) => self.log_in(login, None, listener),
                 Err(error) => self.reply_error(error.as_bytes(), listener),
             },
+            ConnectionCommand::ClientReply => self.choose_replies(&arguments[2], listener),
             ConnectionCommand::Hello => self.hello(&arguments, listener),
             ConnectionCommand::Multi => self.multi(listener),
             ConnectionCommand::Exec => self.exec(commands, listener, requests),
@@ -268,12 +278,26 @@ impl Connection {
                 self.clear_watch(listener, requests);
                 self.end_subscriptions(listener);
                 self.session = Session::new(listener.options.users.is_empty());
-                self.reply_now(|out, protocol| Writer::new(out, protocol).simple("RESET"));
+                self.push_now(|out, protocol| Writer::new(out, protocol).simple("RESET"));
             }
             ConnectionCommand::Quit => {
                 self.reply_now(|out, protocol| Writer::new(out, protocol).ok());
                 self.close();
             }
+        }
+    }
+
+    /// Answers CLIENT REPLY.
+    fn choose_replies(&mut self, mode: &[u8], listener: &ListenerState) {
+        if mode.eq_ignore_ascii_case(b"on") {
+            self.session.replies = Replies::On;
+            self.push_now(|out, protocol| Writer::new(out, protocol).ok());
+        } else if mode.eq_ignore_ascii_case(b"off") {
+            self.session.replies = Replies::Off;
+        } else if !mode.eq_ignore_ascii_case(b"skip") {
+            self.reply_error(SYNTAX.as_bytes(), listener);
+        } else if self.session.replies == Replies::On {
+            self.session.replies = Replies::SkipNext;
         }
     }
 
@@ -301,7 +325,7 @@ impl Connection {
         reply.clear();
         let mut context = CommandContext { listener, commands, session: &mut self.session, info: &self.info };
         answer(command, arguments, &mut context, &mut reply);
-        if reply.len() >= REPLY_BYTES_COPIED && self.pending.is_empty() {
+        if reply.len() >= REPLY_BYTES_COPIED && self.pending.is_empty() && !self.is_muted {
             return self.output.large(reply.into());
         }
         self.reply_now(|out, _| out.extend_from_slice(&reply));
@@ -316,9 +340,8 @@ impl Connection {
     fn list_clients(&mut self, options: &[Bytes], listener: &ListenerState) {
         match client::wanted(options) {
             Ok(wanted) => {
-                self.pipeline.start(Concurrency::Alone, 0);
-                let sequence = self.pending.push(ReplyKind::Text, Concurrency::Alone, 0);
-                listener.client_lists.request(self.ticket(sequence), wanted);
+                let ticket = self.expect(ReplyKind::Text, Concurrency::Alone, 0);
+                listener.client_lists.request(ticket, wanted);
             }
             Err(error) => self.reply_error(&error, listener),
         }
@@ -335,17 +358,21 @@ impl Connection {
     ) {
         let knows_keys = matches!(commands.parse_command(vec![DBSIZE]), ParsedCommand::Engine { writes: false, .. });
         if sections.want_keys() && knows_keys {
-            // A prompt answer is more useful here than an exact one.
-            let body = RequestBody::Command(CommandRequest {
-                arguments: vec![DBSIZE],
-                consistency: Consistency::Stale,
-                id: None,
-            });
-            self.send_request(body, ReplyKind::Info(sections), Concurrency::Alone, listener, requests);
-            let ask = requests.last_mut().expect("the request was just added");
-            ask.timeout_ms = ask.timeout_ms.min(KEYS_TIMEOUT_MS);
+            let ticket = self.expect(ReplyKind::Info(sections), Concurrency::Alone, 0);
+            let counter = KeyCounter::new(&listener.completions, ticket);
+            for database in (0..=u8::MAX).take(commands.databases()) {
+                let arguments = self.context(database, commands, listener).attach(vec![DBSIZE]);
+                // A prompt answer is more useful here than an exact one.
+                let request = CommandRequest { arguments, consistency: Consistency::Stale, id: None };
+                requests.push(GatewayRequest {
+                    body: RequestBody::Command(request),
+                    timeout_ms: listener.options.timeout_ms.min(KEYS_TIMEOUT_MS),
+                    client: Arc::downgrade(&self.alive),
+                    reply: counter.reply_for(database),
+                });
+            }
         } else {
-            let text = info::text(&sections, listener, commands, None);
+            let text = info::text(&sections, listener, commands, &BTreeMap::new());
             self.reply_now(|out, protocol| Writer::new(out, protocol).text(&text));
         }
     }
@@ -355,13 +382,13 @@ impl Connection {
         if listener.options.users.is_empty() {
             let is_right = name == crate::users::DEFAULT.as_bytes();
             let outcome = if is_right { LoginOutcome::Right } else { LoginOutcome::Wrong };
-            return self.write_login(name, outcome, hello, listener);
+            let write = |connection: &mut Connection| connection.write_login(name, outcome, hello, listener);
+            return if self.is_muted { self.without_output(write) } else { write(self) };
         }
         let checked = name.to_vec();
         let password = password.to_vec();
-        self.pipeline.start(Concurrency::Alone, 0);
-        let sequence = self.pending.push(ReplyKind::Login(name, hello), Concurrency::Alone, 0);
-        listener.logins.check(self.info.peer.into(), checked, password, self.ticket(sequence));
+        let ticket = self.expect(ReplyKind::Login(name, hello), Concurrency::Alone, 0);
+        listener.logins.check(self.info.peer.into(), checked, password, ticket);
     }
 
     /// Sends a request to the node.
@@ -373,13 +400,29 @@ impl Connection {
         listener: &ListenerState,
         requests: &mut Vec<GatewayRequest>,
     ) {
-        let bytes = body.argument_bytes();
-        let is_read = matches!(kind, ReplyKind::Read(..));
-        self.pipeline.start(concurrency, bytes);
-        let sequence = self.pending.push(kind, concurrency, bytes);
-        let reply = ReplyHandle::new(&listener.completions, self.ticket(sequence), is_read).into_reply();
+        let is_read = matches!(kind, ReplyKind::Read(..)) && !self.is_muted;
+        let ticket = self.expect(kind, concurrency, body.argument_bytes());
+        let reply = ReplyHandle::new(&listener.completions, ticket, is_read).into_reply();
         let client = Arc::downgrade(&self.alive);
         requests.push(GatewayRequest { body, timeout_ms: listener.options.timeout_ms, client, reply });
+    }
+
+    /// Records that a command is in progress, and returns the ticket for its response.
+    pub(super) fn expect(&mut self, kind: ReplyKind, concurrency: Concurrency, argument_bytes: usize) -> Ticket {
+        let kind = if self.is_muted { ReplyKind::Muted(Box::new(kind)) } else { kind };
+        self.pipeline.start(concurrency, argument_bytes);
+        let sequence = self.pending.push(kind, concurrency, argument_bytes);
+        self.ticket(sequence)
+    }
+
+    /// Returns the context of an engine's command in this database. An engine that does not know
+    /// contexts gets none in database 0, and the node rejects its commands in any other.
+    pub(super) fn context(&self, database: u8, commands: &Commands, listener: &ListenerState) -> Context {
+        if database == 0 && !commands.manifest().is_some_and(|manifest| manifest.has_context) {
+            return Context::default();
+        }
+        let is_resp2 = self.session.protocol == Protocol::Resp2;
+        Context { database, is_resp2, keeps_going: listener.options.keeps_going, ..Context::default() }
     }
 
     pub(super) fn ticket(&self, sequence: u64) -> Ticket {
@@ -388,8 +431,21 @@ impl Connection {
 
     /// Writes a reply in its place, after the replies that have not arrived yet.
     pub(super) fn reply_now(&mut self, reply: impl FnOnce(&mut Vec<u8>, Protocol)) {
+        if !self.is_muted {
+            self.push_now(reply);
+        }
+    }
+
+    /// Returns whether what is written now precedes all replies that have not arrived. Messages do
+    /// not wait for a blocking command.
+    pub(super) fn is_next_in_order(&self) -> bool {
+        self.pending.is_empty() || self.blocking.is_some()
+    }
+
+    /// Like [`Self::reply_now`], for what CLIENT REPLY does not turn off.
+    pub(super) fn push_now(&mut self, reply: impl FnOnce(&mut Vec<u8>, Protocol)) {
         let protocol = self.session.protocol;
-        if self.pending.is_empty() {
+        if self.is_next_in_order() {
             reply(self.output.small(), protocol);
         } else {
             self.pending.after_last(|out| reply(out, protocol));
@@ -413,7 +469,7 @@ impl Connection {
 
     /// Returns the consistency of reads. They are never stale while keys are watched, because a
     /// stale read could miss changes from before the WATCH.
-    fn consistency(&self) -> Consistency {
+    pub(super) fn consistency(&self) -> Consistency {
         if self.session.read_only && self.session.watch == Watch::None {
             Consistency::Stale
         } else {

@@ -125,10 +125,10 @@ impl Connection {
                 }
                 return;
             }
-            let ReplyKind::Read(command, consistency) = again.expect else {
+            let ReplyKind::Read(command, context, consistency) = again.expect else {
                 unreachable!("only reads are asked again")
             };
-            let arguments = input::parse(command.clone());
+            let arguments = context.attach(input::parse(command.clone()));
             let consistency = *consistency;
             let body = RequestBody::Command(CommandRequest { arguments, consistency, id: None });
             let reply = ReplyHandle::with_reserved(&listener.completions, self.ticket(sequence), bytes).into_reply();

@@ -9,10 +9,10 @@ use crate::completions::{Completion, LoginOutcome};
 use crate::limits::REPLY_BYTES_COPIED;
 use crate::listener_state::{ListenerState, add};
 use crate::log_throttle::LogTopic;
-use crate::request::integer;
 use bytes::Bytes;
 use outboard_resp::{Protocol, Writer, convert, is_resp2};
 use outboard_wire::client::{Consistency, Response, in_transaction};
+use outboard_wire::context::Context;
 use outboard_wire::gateway::GatewayRequest;
 use std::rc::Rc;
 
@@ -23,7 +23,7 @@ pub(super) enum ReplyKind {
     Write,
     /// The reply to a command that reads. Contains the bytes of the command, which is repeated if
     /// there was no memory for its reply.
-    Read(Bytes, Consistency),
+    Read(Bytes, Context, Consistency),
     /// The reply to PUBLISH on this channel.
     Publish(Bytes),
     /// The reply to a command that reads, from a transaction with only this command.
@@ -38,41 +38,67 @@ pub(super) enum ReplyKind {
     Login(Bytes, Option<Hello>),
     /// A text that the listener has created.
     Text,
+    /// The end of a command that may have let its client wait.
+    Blocking { writes: bool },
+    /// Like the inner kind, but the client does not want the reply.
+    Muted(Box<ReplyKind>),
 }
 
 impl Connection {
     pub(super) fn write_replies(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<GatewayRequest>) {
         while let Some((kind, completion, after)) = self.pending.pop() {
-            match (kind, completion) {
-                (ReplyKind::Write | ReplyKind::Read(..), Completion::Answer(Response::Reply(value))) => {
-                    self.write_value(value)
-                }
-                (ReplyKind::Publish(channel), Completion::Answer(Response::Reply(value))) => {
-                    self.write_published(&channel, value, listener);
-                }
-                (ReplyKind::ReadInLog, Completion::Answer(response)) => match only_reply(response) {
-                    Ok(value) => self.write_value(value),
-                    Err(response) => self.write_read_failure(&response, listener),
-                },
-                (ReplyKind::Read(..), Completion::Answer(response)) => self.write_read_failure(&response, listener),
-                (ReplyKind::Write | ReplyKind::Publish(_), Completion::Answer(response)) => {
-                    self.write_failure(&response, listener)
-                }
-                (ReplyKind::Transaction(plan), Completion::Answer(response)) => {
-                    self.write_transaction(plan, response, listener)
-                }
-                (ReplyKind::Watch, Completion::Answer(response)) => self.write_watch(&response, listener, requests),
-                (ReplyKind::Info(sections), Completion::Answer(response)) => {
-                    self.write_info(&sections, &response, listener)
-                }
-                (ReplyKind::Login(user, hello), Completion::Login(outcome)) => {
-                    self.write_login(user, outcome, hello, listener)
-                }
-                (ReplyKind::Text, Completion::Text(text)) => self.write_text(text),
-                (kind, completion) => unreachable!("{kind:?} never gets {completion:?}"),
-            }
+            self.write_completion(kind, completion, listener, requests);
             self.output.small().extend_from_slice(&after);
         }
+    }
+
+    fn write_completion(
+        &mut self,
+        kind: ReplyKind,
+        completion: Completion,
+        listener: &Rc<ListenerState>,
+        requests: &mut Vec<GatewayRequest>,
+    ) {
+        match (kind, completion) {
+            (ReplyKind::Write | ReplyKind::Read(..), Completion::Answer(Response::Reply(value))) => {
+                self.write_value(value, listener)
+            }
+            (ReplyKind::Publish(channel), Completion::Answer(Response::Reply(value))) => {
+                self.write_published(&channel, value, listener);
+            }
+            (ReplyKind::ReadInLog, Completion::Answer(response)) => match only_reply(response) {
+                Ok(value) => self.write_value(value, listener),
+                Err(response) => self.write_read_failure(&response, listener),
+            },
+            (ReplyKind::Read(..), Completion::Answer(response)) => self.write_read_failure(&response, listener),
+            (ReplyKind::Write | ReplyKind::Publish(_), Completion::Answer(response)) => {
+                self.write_failure(&response, listener)
+            }
+            (ReplyKind::Transaction(plan), Completion::Answer(response)) => {
+                self.write_transaction(plan, response, listener)
+            }
+            (ReplyKind::Watch, Completion::Answer(response)) => self.write_watch(&response, listener, requests),
+            (ReplyKind::Info(sections), Completion::KeyCounts(keys)) => {
+                let text = info::text(&sections, listener, &listener.commands(), &keys);
+                self.write_reply(|writer| writer.text(&text));
+            }
+            (ReplyKind::Login(user, hello), Completion::Login(outcome)) => {
+                self.write_login(user, outcome, hello, listener)
+            }
+            (ReplyKind::Text, Completion::Text(text)) => self.write_text(text),
+            (ReplyKind::Blocking { writes }, completion) => self.write_blocking(writes, completion, listener),
+            (ReplyKind::Muted(kind), completion) => {
+                self.without_output(|connection| connection.write_completion(*kind, completion, listener, requests));
+            }
+            (kind, completion) => unreachable!("{kind:?} never gets {completion:?}"),
+        }
+    }
+
+    /// Runs `write` for its other effects, and drops the reply.
+    pub(super) fn without_output(&mut self, write: impl FnOnce(&mut Connection)) {
+        let output = std::mem::take(&mut self.output);
+        write(self);
+        self.output = output;
     }
 
     /// Writes the reply to PUBLISH: the number of subscribers on this node, which the node does not
@@ -82,10 +108,15 @@ impl Connection {
             let receivers = listener.subscriptions.receivers(channel) as i64;
             return self.write_reply(|writer| writer.integer(receivers));
         }
-        self.write_value(value);
+        self.write_value(value, listener);
     }
 
-    pub(super) fn write_value(&mut self, value: Bytes) {
+    pub(super) fn write_value(&mut self, value: Bytes, listener: &ListenerState) {
+        match &value[..] {
+            b"*-1\r\n" => return self.write_reply(|writer| writer.nil_array()),
+            [b'-', ..] => add(&listener.counters.errors, 1),
+            _ => {}
+        }
         let is_ready = self.session.protocol == Protocol::Resp3 || is_resp2(&value);
         match (is_ready, value.len() >= REPLY_BYTES_COPIED) {
             (true, true) => self.output.large(value),
@@ -114,15 +145,6 @@ impl Connection {
         let Response::Unknown(text) = response else { return self.write_failure(response, listener) };
         add(&listener.counters.errors, 1);
         self.write_reply(|writer| writer.error(format!("TRYAGAIN the request failed and changed nothing: {text}")));
-    }
-
-    fn write_info(&mut self, sections: &Sections, response: &Response, listener: &ListenerState) {
-        // INFO is most needed when something is wrong, so it is answered even without the number of
-        // keys.
-        let value = if let Response::Reply(value) = response { value.as_ref() } else { b"" };
-        let keys = value.strip_prefix(b":").and_then(|line| integer(line.trim_ascii_end()));
-        let text = info::text(sections, listener, &listener.commands(), keys.and_then(|keys| keys.try_into().ok()));
-        self.write_reply(|writer| writer.text(&text));
     }
 
     pub(super) fn write_login(
@@ -216,6 +238,8 @@ pub(super) fn failure(response: &Response, listener: &ListenerState) -> String {
         | Response::Changes(_)
         | Response::LogTime(_)
         | Response::ChangesGone { .. }
+        | Response::Blocked(_)
+        | Response::Turn(_)
         | Response::Certificate { .. } => {
             tracing::error!("the node sent a response that does not fit the request");
             "ERR the node sent a response that does not fit the request".to_owned()

@@ -53,7 +53,7 @@ impl Connection {
 
     fn confirm(&mut self, word: &str, name: Option<&Bytes>) {
         let count = self.session.subscribed.count() as i64;
-        self.reply_now(|out, protocol| {
+        self.push_now(|out, protocol| {
             let mut writer = Writer::new(out, protocol);
             writer.push(3);
             writer.bulk(word);
@@ -137,8 +137,8 @@ impl Connection {
         if unread > UNREAD_BYTES_MAX || unread > 0 && listener.replies().is_scarce_after(0) {
             return self.disconnect(LogTopic::SlowReader, "it reads its messages too slowly", listener);
         }
-        let is_shared = text.len() >= REPLY_BYTES_COPIED && self.pending.is_empty();
-        self.reply_now(|out, protocol| {
+        let is_shared = text.len() >= REPLY_BYTES_COPIED && self.is_next_in_order();
+        self.push_now(|out, protocol| {
             let mut writer = Writer::new(out, protocol);
             writer.push(3 + usize::from(pattern.is_some()));
             writer.bulk(if pattern.is_some() { "pmessage" } else { "message" });

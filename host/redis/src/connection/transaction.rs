@@ -6,12 +6,12 @@
 //! transaction is applied, even if another node has become the leader.
 //!
 //! Difference from Redis: if the engine rejects a command, the whole transaction is rolled back
-//! (EXECABORT).
+//! (EXECABORT), unless [`Options::keeps_going`](crate::Options::keeps_going) is set.
 
 use super::Connection;
 use super::replies::{ReplyKind, failure};
 use crate::commands::Commands;
-use crate::commands::answer::{CommandContext, answer};
+use crate::commands::answer::{CommandContext, answer, selected};
 use crate::commands::builtin::LocalCommand;
 use crate::listener_state::{ListenerState, add};
 use crate::pipeline::Concurrency;
@@ -38,6 +38,16 @@ enum Step {
 }
 
 const ABORTED: &[u8] = b"EXECABORT Transaction discarded because of previous errors.";
+
+/// Returns which other commands may be in progress during the EXEC of these commands.
+pub(super) fn exec_concurrency(queue: &Queue) -> Concurrency {
+    match (queue.is_aborted, queue.selects) {
+        (true, _) => Concurrency::Any,
+        // The database of later commands depends on the result.
+        (false, true) => Concurrency::Alone,
+        (false, false) => Concurrency::Write,
+    }
+}
 
 impl Connection {
     pub(super) fn multi(&mut self, listener: &ListenerState) {
@@ -90,16 +100,29 @@ impl Connection {
             self.clear_watch(listener, requests);
             return self.reply_error(ABORTED, listener);
         }
+        let concurrency = exec_concurrency(&queue);
+        // The session changes its database only if the transaction succeeds.
+        let mut database = self.session.database;
         let mut engine = Vec::new();
         let mut steps = Vec::with_capacity(queue.commands.len());
         for command in queue.commands {
             steps.push(match command {
-                QueuedCommand::Builtin(builtin, arguments) => Step::Builtin(builtin, arguments),
-                QueuedCommand::Engine(arguments) => {
-                    let is_message = arguments[0].eq_ignore_ascii_case(b"PUBLISH") && arguments.len() == 3;
-                    let step = if is_message { Step::Publish(arguments[1].clone()) } else { Step::Engine };
+                QueuedCommand::Builtin(builtin, arguments) => {
+                    if builtin == LocalCommand::Select {
+                        database = selected(&arguments[1], commands).unwrap_or(database);
+                    }
+                    Step::Builtin(builtin, arguments)
+                }
+                QueuedCommand::Engine(arguments)
+                    if arguments[0].eq_ignore_ascii_case(b"PUBLISH") && arguments.len() == 3 =>
+                {
+                    let channel = arguments[1].clone();
                     engine.push(arguments);
-                    step
+                    Step::Publish(channel)
+                }
+                QueuedCommand::Engine(arguments) => {
+                    engine.push(self.context(database, commands, listener).attach(arguments));
+                    Step::Engine
                 }
             });
         }
@@ -122,7 +145,7 @@ impl Connection {
             Watch::None | Watch::Broken => None,
         };
         let body = RequestBody::Transaction(TransactionRequest { commands: engine, watcher, id: None });
-        self.send_request(body, ReplyKind::Transaction(plan), Concurrency::Write, listener, requests);
+        self.send_request(body, ReplyKind::Transaction(plan), concurrency, listener, requests);
     }
 
     pub(super) fn write_transaction(&mut self, plan: TransactionPlan, response: Response, listener: &ListenerState) {
@@ -165,6 +188,8 @@ impl Connection {
             | Response::Changes(_)
             | Response::LogTime(_)
             | Response::ChangesGone { .. }
+            | Response::Blocked(_)
+            | Response::Turn(_)
             | Response::Certificate { .. }) => self.write_failure(&response, listener),
         }
     }
@@ -188,7 +213,7 @@ impl Connection {
         for step in steps {
             let mut next = || replies.next().expect("the number of replies was checked above");
             match step {
-                Step::Engine => self.write_value(next()),
+                Step::Engine => self.write_value(next(), listener),
                 Step::Publish(channel) => self.write_published(&channel, next(), listener),
                 Step::Builtin(..) => {
                     self.write_step(step, &commands, listener, &mut reply);
@@ -223,7 +248,11 @@ impl Connection {
             // Another WATCH does not end this state; EXEC, DISCARD, UNWATCH and RESET do.
             Watch::Broken => return self.reply_now(|out, protocol| Writer::new(out, protocol).ok()),
         };
-        let body = RequestBody::Update(UpdateRequest::Watch { watcher, keys: arguments[1..].to_vec() });
+        let keys = arguments[1..].to_vec();
+        let body = RequestBody::Update(match self.session.database {
+            0 => UpdateRequest::Watch { watcher, keys },
+            database => UpdateRequest::WatchIn { database, watcher, keys },
+        });
         self.send_request(body, ReplyKind::Watch, Concurrency::Alone, listener, requests);
     }
 

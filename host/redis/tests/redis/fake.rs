@@ -356,6 +356,7 @@ pub(crate) fn manifest() -> Arc<Manifest> {
         name: name.into(),
         summary: format!("{name}{usage} -- as in Redis."),
         writes,
+        waits: false,
         arguments_min: least,
         arguments_max: most,
         keys: KeyPositions { first, last, step },
@@ -387,6 +388,9 @@ pub(crate) fn manifest() -> Arc<Manifest> {
         converts: Vec::new(),
         publishes: None,
         caches: false,
+        databases: 1,
+        reports_keys: false,
+        has_context: false,
         commands,
     })
 }
