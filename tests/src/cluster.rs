@@ -111,9 +111,13 @@ impl Cluster {
 
     /// Like [`Cluster::start`], with `engine` as the first engine.
     pub fn start_with(program: &str, count: usize, engine: &str) -> Cluster {
-        let mut cluster = Cluster::create(program, count);
-        cluster.engine = Some(engine.to_owned());
-        cluster.started()
+        Cluster::create(program, count).with_engine(engine).started()
+    }
+
+    /// Selects the first engine.
+    pub fn with_engine(mut self, engine: &str) -> Cluster {
+        self.engine = Some(engine.to_owned());
+        self
     }
 
     /// Like [`Cluster::start`], and every node also serves Redis clients.

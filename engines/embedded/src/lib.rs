@@ -4,6 +4,10 @@
 //! Users of this crate treat an engine as bytes. The sandbox reads its manifest, as with any other
 //! component.
 
+mod redis_only;
+
+pub use redis_only::redis_only_commands;
+
 /// The default engine: the Redis commands for keys, counters and expiry.
 pub const KV: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/kv.wasm"));
 

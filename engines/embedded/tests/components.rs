@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use wasmparser::{Encoding, Parser, Payload};
 
-const ALL: [(&str, &[u8]); 6] = [
+const ALL: [(&str, &[u8]); 7] = [
+    ("redis", outboard_embedded::REDIS),
     ("kv", outboard_embedded::KV),
     ("kv-basic", outboard_embedded::KV_BASIC),
     ("redb", outboard_embedded::REDB),
@@ -41,10 +42,10 @@ fn surface(component: &[u8]) -> (BTreeSet<String>, BTreeSet<String>) {
 
 #[test]
 fn engines_import_only_what_the_contract_offers() {
-    let offered = ["types", "tables", "changes", "log"].map(|name| format!("outboard:engine/{name}@0.2.0"));
+    let offered = ["types", "tables", "changes", "waiting", "log"].map(|name| format!("outboard:engine/{name}@0.3.0"));
     for (name, component) in ALL {
         let (imports, _) = surface(component);
-        assert!(imports.contains("outboard:engine/tables@0.2.0"), "{name} imports {imports:?}");
+        assert!(imports.contains("outboard:engine/tables@0.3.0"), "{name} imports {imports:?}");
         let foreign: Vec<_> = imports.iter().filter(|import| !offered.contains(import)).collect();
         assert!(foreign.is_empty(), "{name} imports {foreign:?}");
     }
@@ -54,7 +55,7 @@ fn engines_import_only_what_the_contract_offers() {
 fn engines_export_all_that_the_contract_asks() {
     for (name, component) in ALL {
         let (_, exports) = surface(component);
-        let asked = ["outboard:engine/commands@0.2.0", "outboard:engine/conversion@0.2.0"];
+        let asked = ["outboard:engine/commands@0.3.0", "outboard:engine/conversion@0.3.0"];
         assert_eq!(exports, asked.map(str::to_owned).into(), "{name}");
     }
 }

@@ -1,4 +1,4 @@
-//! The commands of the default engine: the data commands of Redis 7.2. Their tables have the layout
+//! The commands of the engine `redis`: the data commands of Redis 7.2. Their tables have the layout
 //! `redis/1` (`keyspace/layout.rs`).
 //!
 //! Replies, errors and events are those of Redis. `host/redis/README.md` lists the differences, and

@@ -1,4 +1,4 @@
-//! The default engine: the data commands of Redis 7.2, which `engines/redis-commands` defines.
+//! The engine `redis`: the data commands of Redis 7.2, which `engines/redis-commands` defines.
 
 outboard_sdk::engine! {
     name: "redis",

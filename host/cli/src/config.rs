@@ -27,7 +27,7 @@ pub(crate) struct Key {
 }
 
 /// All settings.
-pub(crate) const KEYS: [Key; 17] = [
+pub(crate) const KEYS: [Key; 18] = [
     Key { name: "data-dir", environment: "OUTBOARD_DATA_DIR", default: "" },
     Key { name: "engine", environment: "OUTBOARD_ENGINE", default: "kv" },
     Key { name: "listen", environment: "OUTBOARD_LISTEN", default: "" },
@@ -45,6 +45,7 @@ pub(crate) const KEYS: [Key; 17] = [
     Key { name: "redis-users", environment: "OUTBOARD_REDIS_USERS_FILE", default: "" },
     Key { name: "redis-cert", environment: "OUTBOARD_REDIS_CERT_FILE", default: "" },
     Key { name: "redis-key", environment: "OUTBOARD_REDIS_KEY_FILE", default: "" },
+    Key { name: "redis-keep-going", environment: "OUTBOARD_REDIS_KEEP_GOING", default: "false" },
 ];
 
 const NAME: &str = "outboard.toml";

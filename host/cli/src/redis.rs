@@ -10,7 +10,7 @@ use crate::code::Code;
 use crate::error::{CliError, unreadable};
 use clap::Args;
 use outboard_node::{Gateway, Node};
-use outboard_redis::{Backend, Options, UsersError};
+use outboard_redis::{Backend, Options, UpgradeHint, UsersError};
 use outboard_sandbox::Manifest;
 use outboard_wire::gateway::{GatewayRequest, NodeSummary};
 use outboard_wire::limits::MemoryBudget;
@@ -31,6 +31,9 @@ pub(crate) struct RedisArgs {
     /// TLS private key of the Redis listener (PEM)
     #[arg(long, env = "OUTBOARD_REDIS_KEY_FILE", value_name = "FILE")]
     pub(crate) redis_key: Option<PathBuf>,
+    /// Keep the other writes of a MULTI or a script in which a command fails, as Redis does
+    #[arg(long, env = "OUTBOARD_REDIS_KEEP_GOING")]
+    pub(crate) redis_keep_going: bool,
 }
 
 /// A listener that is bound to its address but does not serve clients yet.
@@ -59,7 +62,7 @@ impl Listener {
     /// memory budget.
     pub(crate) fn on_loopback(address: SocketAddr) -> Result<Listener, CliError> {
         assert!(address.ip().is_loopback(), "a listener without TLS and users must be on loopback");
-        Listener::bind(address, Options::within(MemoryBudget::new(MemoryBudget::MIN)))
+        Listener::bind(address, usual_options(MemoryBudget::new(MemoryBudget::MIN)))
     }
 
     fn bind(address: SocketAddr, options: Options) -> Result<Listener, CliError> {
@@ -115,7 +118,13 @@ fn options(args: &RedisArgs, memory: MemoryBudget) -> Result<Options, CliError> 
             CliError::new(code, format!("{}: {error}", path.display())).help("outboard redis user NAME")
         })?,
     };
-    Ok(Options { tls, users, ..Options::within(memory) })
+    Ok(Options { tls, users, keeps_going: args.redis_keep_going, ..usual_options(memory) })
+}
+
+fn usual_options(memory: MemoryBudget) -> Options {
+    let text = " (the engine `redis` has this; see: outboard engine upgrade redis --dry-run)";
+    let upgrade_hint = Some(UpgradeHint { commands: outboard_embedded::redis_only_commands(), text });
+    Options { upgrade_hint, ..Options::within(memory) }
 }
 
 /// Implements the backend of the Redis listener with a node.

@@ -63,6 +63,7 @@ fn entries_are_stored_as_fixed_bytes() {
     check("engine-once", Command::SessionCommand { id, owner: ana(), arguments: blobs(&["INCR", "visits"]) });
     check("transaction", Command::Transaction { commands, watcher: Some(5), id: Some(id), owner: node() });
     check("watch", Command::Watch { watcher: None, owner: node(), keys: blobs(&["a", "b"]) });
+    check("watch-in", Command::WatchIn { database: 9, watcher: Some(5), owner: node(), keys: blobs(&["a"]) });
     check("unwatch", Command::Unwatch { watcher: 5, owner: node() });
     check("session-open", Command::SessionOpen { owner: ana() });
     check("session-close", Command::SessionClose { session: 7, owner: ana() });

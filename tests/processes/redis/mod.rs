@@ -6,12 +6,15 @@
 //! - `any_node.rs`: every node serves clients in the same way, also without a leader.
 //! - `transactions.rs`: MULTI and WATCH across nodes.
 //! - `subscriptions.rs`: publish and subscribe.
+//! - `engine.rs`, `blocking.rs`: the engine `redis`, and its commands that wait.
 //! - `listeners.rs`: passwords, TLS, and listeners that would be open to everyone.
 //! - `foreign_protocols.rs`: clients that violate the protocol.
 //! - `many_connections.rs`: thousands of connections.
 //! - `libraries.rs`: three client libraries while the leader fails.
 
 mod any_node;
+mod blocking;
+mod engine;
 mod foreign_protocols;
 mod libraries;
 mod listeners;

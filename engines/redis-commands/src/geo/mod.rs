@@ -81,8 +81,7 @@ fn geopos(store: &View, key: Key, members: Vec<Value>) -> Result<Output> {
     let mut out = Output::new(store);
     points_of(*store, &key, &members)?.into_iter().fold(out.array(members.len()), |out, point| match point {
         Some(point) => put_point(out, point),
-        // Redis has a nil array here, which the contract allows only as a whole reply.
-        None => out.nil(),
+        None => out.nil_array(),
     });
     Ok(out)
 }

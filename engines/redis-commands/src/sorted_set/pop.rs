@@ -44,9 +44,9 @@ fn pop<'k>(store: &mut Store<'_>, keys: &'k [Key], end: End, count: u64) -> Resu
 }
 
 /// Lets the client wait for a sorted set, and returns the reply for the timeout.
-fn wait(store: &Store<'_>, keys: &[Key], timeout_ms: u64) -> Output {
-    store.wait(Wait::on(keys, timeout_ms).class("zset"));
-    Output::new(store).nil_array().done()
+fn wait(store: &Store<'_>, keys: &[Key], timeout_ms: u64) -> Result<Output> {
+    crate::list::wait(outboard_sdk::ReadAccess::view(store), Wait::on(keys, timeout_ms).class("zset"))?;
+    Ok(Output::new(store).nil_array().done())
 }
 
 fn pop_one_key(store: &mut Store<'_>, key: Key, args: Args, end: End) -> Result<Output> {
@@ -86,7 +86,7 @@ impl FromArgs for KeysAndTimeout {
 
 fn pop_or_wait(store: &mut Store<'_>, KeysAndTimeout(keys, timeout): KeysAndTimeout, end: End) -> Result<Output> {
     let timeout_ms = timeout_ms(&timeout, store.now_ms())?;
-    let Some((key, members)) = pop(store, &keys, end, 1)? else { return Ok(wait(store, &keys, timeout_ms)) };
+    let Some((key, members)) = pop(store, &keys, end, 1)? else { return wait(store, &keys, timeout_ms) };
     let (member, score) = &members[0];
     Ok(Output::new(store).array(3).bulk(key).bulk(member).double(*score).done())
 }
@@ -153,5 +153,5 @@ fn zmpop(store: &mut Store, arguments: Rest<3>) -> Result<Output> {
 fn bzmpop(store: &mut Store, timeout: Value, arguments: Rest<3>) -> Result<Output> {
     let pop = MultiPop::parse(arguments.0)?;
     let timeout_ms = timeout_ms(&timeout, store.now_ms())?;
-    Ok(pop.run(store)?.unwrap_or_else(|| wait(store, &pop.keys, timeout_ms)))
+    pop.run(store)?.map_or_else(|| wait(store, &pop.keys, timeout_ms), Ok)
 }

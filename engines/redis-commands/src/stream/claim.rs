@@ -79,7 +79,7 @@ fn summary(mut out: Output, group: &Group, parts: Parts<'_>) -> Output {
         out.value(group.pending.at(&parts, rank).map(|(key, _)| Id::from_key(&key)));
     }
     if len == 0 {
-        return out.nil().done();
+        return out.nil_array().done();
     }
     let busy = group.all_consumers(parts).filter(|consumer| !consumer.pending.is_empty());
     out.value(busy.map(|consumer| (consumer.name, consumer.pending.len().to_string())).collect::<Vec<_>>()).done()

@@ -238,7 +238,7 @@ impl Delivery<'_> {
         out.array(count);
         for (id, old) in group.pending_in(self.parts, Some(consumer), start..=Id::MAX).take(count) {
             let Some(fields) = self.stream.fields(self.parts, id) else {
-                out.array(2).value(id).nil();
+                out.array(2).value(id).nil_array();
                 continue;
             };
             reply_entry(out, id, &fields);

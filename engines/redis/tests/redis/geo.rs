@@ -14,12 +14,6 @@ const COMMANDS: &[&str] = &[
     "ZRANGE a|out 0 -1",
 ];
 
-/// In RESP2, the engine has a nil string for a missing member, and Redis a nil array.
-fn same_places(ours: &Value, theirs: &Value) -> bool {
-    let same = |(a, b): (&Value, &Value)| a == b || (a.bytes() == b"-1" && b.bytes() == b"-1");
-    ours.elements().len() == theirs.elements().len() && ours.elements().iter().zip(theirs.elements()).all(same)
-}
-
 fn sequence(dice: &mut Dice) -> Vec<Step> {
     // Places differ in their distances, because Redis leaves the order of equal ones open.
     let (longitude, latitude) = dice.pick(&[("13", "52"), ("179", "-70"), ("-179", "84"), ("-0", "0")]);
@@ -43,8 +37,7 @@ fn sequence(dice: &mut Dice) -> Vec<Step> {
         let mut step = dice.step(pattern, &names);
         // Redis quotes the command's name in some errors, and the engine has it in lower case.
         step.words[0].make_ascii_lowercase();
-        let compare = if step.words[0] == b"geopos" { Compare::Custom(same_places) } else { Compare::Exact };
-        dice.spoil(step, 8).compare(compare)
+        dice.spoil(step, 8)
     }));
     steps
 }

@@ -67,23 +67,11 @@ fn pending_rows(value: &Value) -> Vec<Vec<&Value>> {
     value.elements().iter().map(row).collect()
 }
 
-/// Replaces nil arrays inside a reply of RESP2 with nil strings: an engine can't reply the former.
-fn with_plain_nils(value: &Value, depth: u32) -> Value {
-    match value {
-        Value::Line('*', text) if depth > 0 => Value::Line('$', text.clone()),
-        Value::Line(..) | Value::Bulk(_) => value.clone(),
-        Value::Many(sign, all) => Value::Many(*sign, all.iter().map(|one| with_plain_nils(one, depth + 1)).collect()),
-    }
-}
-
 fn comparable(step: Step) -> Step {
     match &step.words[0][..] {
         b"XINFO" => step.compare(Compare::Custom(|ours, theirs| steady(ours) == steady(theirs))),
         b"XPENDING" if step.words.len() > 3 => {
             step.compare(Compare::Custom(|ours, theirs| pending_rows(ours) == pending_rows(theirs)))
-        }
-        b"XPENDING" | b"XREADGROUP" => {
-            step.compare(Compare::Custom(|ours, theirs| *ours == with_plain_nils(theirs, 0)))
         }
         _ => step,
     }

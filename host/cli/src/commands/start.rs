@@ -93,13 +93,15 @@ impl StartArgs {
     /// Takes settings from the configuration file if no flag or environment variable sets them.
     pub(crate) fn resolve(self) -> Result<StartArgs, CliError> {
         let file = Config::find(self.config.as_deref())?;
+        let is_on = |key| file.parsed(key, |text| text.parse::<bool>().map_err(|_| "true or false".to_owned()));
         let redis = RedisArgs {
+            redis_keep_going: is_on("redis-keep-going")?.unwrap_or(false) || self.redis.redis_keep_going,
             redis: self.redis.redis.map_or_else(|| file.address("redis"), |address| Ok(Some(address)))?,
             redis_users: self.redis.redis_users.or_else(|| file.path_of("redis-users")),
             redis_cert: self.redis.redis_cert.or_else(|| file.path_of("redis-cert")),
             redis_key: self.redis.redis_key.or_else(|| file.path_of("redis-key")),
         };
-        let http_public = file.parsed("http-public", |text| text.parse().map_err(|_| "true or false".to_owned()))?;
+        let http_public = is_on("http-public")?;
         let http = HttpArgs {
             http: self.http.http.map_or_else(|| file.parsed("http", str::parse), |address| Ok(Some(address)))?,
             http_public: self.http.http_public || http_public.unwrap_or(false),

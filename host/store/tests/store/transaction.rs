@@ -277,3 +277,19 @@ fn growth_is_what_a_command_adds_beyond_what_it_replaces_and_deletes() {
     transaction.delete(TABLE, b"new").expect("deletes");
     assert_eq!(growth(&transaction), 0);
 }
+
+#[test]
+fn a_rollback_to_a_savepoint_keeps_the_earlier_writes_of_the_command() {
+    let store = outboard_store::MemoryStore::new();
+    let table = Table::engine(1, 0);
+    let mut txn = Transaction::new(store.view());
+    txn.put(table, b"a", "1").expect("a short key");
+    let bytes = txn.command_bytes();
+    txn.set_savepoint();
+    txn.put(table, b"a", "22").expect("a short key");
+    txn.remove(table, b"a").expect("a short key");
+    txn.put(table, b"b", "3").expect("a short key");
+    txn.rollback_to_savepoint();
+    assert_eq!(txn.command_writes().collect::<Vec<_>>(), [(table, &b"a"[..], Some(&b"1"[..]))]);
+    assert_eq!(txn.command_bytes(), bytes);
+}

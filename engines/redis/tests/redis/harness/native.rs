@@ -46,9 +46,7 @@ pub(super) fn run(engine: &mut TestEngine, words: &[Vec<u8>]) -> Outcome {
 }
 
 fn decode(reply: &[u8], protocol: Protocol) -> Value {
-    // A node accepts an error or a nil array wherever an array may have one.
-    let is_valid = outboard_resp::is_one_value(&[b"*1\r\n", reply].concat());
-    assert!(is_valid || reply == b"*-1\r\n", "the reply is not one value: {}", reply.escape_ascii());
+    assert!(outboard_resp::is_one_reply(reply), "the reply is not one value: {}", reply.escape_ascii());
     if protocol == Protocol::Resp3 {
         return Value::parse(reply);
     }

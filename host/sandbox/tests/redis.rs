@@ -1,0 +1,114 @@
+//! The engine `redis` in the sandbox, which uses all of contract 0.3.
+
+mod common;
+
+use bytes::Bytes;
+use outboard_sandbox::{Applier, Call, Done, Failure, Report, TableMap, TransactionOutcome, queue_key};
+use outboard_store::Transaction;
+use outboard_wire::context::Context;
+use std::collections::BTreeSet;
+
+struct Bench {
+    applier: Applier,
+    txn: Transaction,
+    context: Context,
+}
+
+impl Bench {
+    fn run(&mut self, commands: &[&[&str]]) -> TransactionOutcome {
+        let words = |words: &&[&str]| words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
+        let commands: Vec<Vec<Bytes>> = commands.iter().map(|command| self.context.attach(words(command))).collect();
+        let commands: Vec<Vec<&[u8]>> = commands.iter().map(|words| words.iter().map(|it| &it[..]).collect()).collect();
+        let calls: Vec<Call<'_>> = commands.iter().map(|command| Call { at: common::at(1), command }).collect();
+        let outcome = self.applier.transaction(&mut self.txn, &calls).expect("no fault");
+        self.txn.commit_command();
+        outcome
+    }
+
+    fn done(&mut self, command: &[&str]) -> Done {
+        let outcome = self.run(&[command]);
+        let TransactionOutcome::Done(mut done) = outcome else { panic!("{command:?}: {outcome:?}") };
+        done.remove(0)
+    }
+
+    fn moved_ranges(&self) -> usize {
+        TableMap::load(1, |table, key| self.txn.get(table, key)).expect("reads").ranges().len() - 1
+    }
+}
+
+/// One test, because compiling the engine takes seconds.
+#[test]
+fn the_engine_uses_the_whole_contract() {
+    let sandbox = common::sandbox();
+    let [redis, kv] = [outboard_embedded::REDIS, outboard_embedded::KV].map(|bytes| common::admitted(&sandbox, bytes));
+    let names = redis.manifest().commands.iter().filter_map(|spec| spec.name.split('|').next());
+    let added: BTreeSet<&str> = names.filter(|name| kv.command(name.as_bytes()).is_none()).collect();
+    assert_eq!(Vec::from_iter(added), outboard_embedded::redis_only_commands());
+
+    let context = Context { database: 3, is_resp2: true, may_wait: true, ..Context::default() };
+    let bench = &mut Bench { applier: Applier::new(&sandbox, redis, 1), txn: common::transaction(), context };
+    a_command_waits_and_another_wakes(bench);
+    clearing_moves_only_large_tables_and_can_be_discarded(bench);
+    scripts_that_go_too_far_keep_nothing(bench);
+}
+
+fn a_command_waits_and_another_wakes(bench: &mut Bench) {
+    let key = queue_key(3, b"q");
+    let blocked = bench.done(&["BLPOP", "q", "1.5"]).blocked.expect("the list is empty");
+    assert_eq!(
+        (&blocked.reply[..], blocked.timeout_ms, &blocked.queues.keys[..]),
+        (&b"*-1\r\n"[..], 1_500, &[key][..])
+    );
+    let pushed = bench.done(&["EVAL", "redis.call('rpush', 'q', 'a', 'b') redis.call('publish', 'news', 'x')", "0"]);
+    for report in [
+        Report::Event { database: 3, event: b"rpush", key: b"q" },
+        Report::Wake { key, count: 2 },
+        Report::Message { channel: b"news", text: b"x" },
+    ] {
+        assert!(pushed.effects.reports().any(|found| found == report), "{report:?}");
+    }
+}
+
+fn clearing_moves_only_large_tables_and_can_be_discarded(bench: &mut Bench) {
+    bench.done(&["FLUSHDB"]);
+    assert_eq!((bench.moved_ranges(), &bench.done(&["DBSIZE"]).reply[..]), (0, &b":0\r\n"[..]));
+    let keys: Vec<String> = (0..10_000).map(|key| key.to_string()).collect();
+    let sets: Vec<[&str; 5]> = keys.iter().map(|key| ["SET", key, "x", "EX", "100"]).collect();
+    for part in sets.chunks(5_000) {
+        let outcome = bench.run(&part.iter().map(|set| &set[..]).collect::<Vec<_>>());
+        assert!(matches!(outcome, TransactionOutcome::Done(_)), "{outcome:?}");
+    }
+    let discarded = bench.run(&[&["SWAPDB", "3", "4"], &["SET", "s", "x"], &["INCR", "s"]]);
+    assert!(matches!(discarded, TransactionOutcome::Rejected(2, _)), "{discarded:?}");
+    assert_eq!(bench.done(&["DBSIZE"]).reply, b":10000\r\n");
+    bench.done(&["FLUSHDB"]);
+    bench.done(&["SET", "new", "x"]);
+    assert!(bench.moved_ranges() > 0);
+    assert_eq!(bench.done(&["SCAN", "0"]).reply, b"*2\r\n$1\r\n0\r\n*1\r\n$3\r\nnew\r\n");
+}
+
+fn scripts_that_go_too_far_keep_nothing(bench: &mut Bench) {
+    let endless = bench.run(&[&["EVAL", "redis.call('del', 'new') while true do end", "0"]]);
+    assert_eq!(endless, TransactionOutcome::Failed(0, Failure::OutOfFuel));
+    // The depth at which the native stack overflows differs between machines, so the engine's own
+    // limits must come first.
+    let long_sum = format!("return 1{}", "+a".repeat(5_000));
+    let brackets = format!("return {}1{}", "(".repeat(5_000), ")".repeat(5_000));
+    let deep = "local t = {} for i = 1, 5000 do t = {t} end ";
+    for script in [
+        &format!("{deep} return cjson.encode(t)"),
+        &format!("{deep} return #cmsgpack.pack(t)"),
+        &format!("{deep} return t"),
+        &long_sum,
+        &brackets,
+        "return cjson.decode(string.rep('[', 5000))",
+        "return cmsgpack.unpack(string.rep('\\145', 5000))",
+        "local function f() return pcall(f) end return f()",
+        "local function f() return string.gsub('a', 'a', f) end return f()",
+        "local function f() table.sort({1, 2}, f) end return f()",
+    ] {
+        let outcome = bench.run(&[&["EVAL", script, "0"]]);
+        assert!(!matches!(outcome, TransactionOutcome::Failed(..)), "{script:.70}: {outcome:?}");
+    }
+    assert_eq!(bench.done(&["EXISTS", "new"]).reply, b":1\r\n");
+}

@@ -1,0 +1,130 @@
+//! The engine `redis` on real nodes: scripts, databases, large commands, and upgrades from and to
+//! `kv`. `engines/redis/tests` compares its replies with those of Redis.
+
+use crate::OUTBOARD;
+use outboard_tests::{Cluster, Redis, Reply, command as encode, free_addresses, wait_for};
+use std::collections::BTreeMap;
+
+pub(super) fn cluster(nodes: usize) -> Cluster {
+    Cluster::create(OUTBOARD, nodes).with_redis().with_engine("redis").started()
+}
+
+pub(super) fn run(client: &mut Redis, line: &str) -> Reply {
+    client.call(line.split(' '))
+}
+
+/// The fields of a section of INFO.
+pub(super) fn fields(client: &mut Redis, section: &str) -> BTreeMap<String, String> {
+    let Reply::Bulk(text) = client.call(["INFO", section]) else { panic!("INFO returns a text") };
+    let text = String::from_utf8(text).expect("a text");
+    text.lines().filter_map(|line| line.split_once(':')).map(|(name, value)| (name.into(), value.into())).collect()
+}
+
+/// Runs commands in one transaction, and returns the reply to EXEC.
+fn transaction(client: &mut Redis, lines: &[String]) -> Reply {
+    assert_eq!(run(client, "MULTI"), Reply::ok());
+    for part in lines.chunks(500) {
+        client.send(&part.iter().flat_map(|line| encode(line.split(' '))).collect::<Vec<u8>>()).expect("it is sent");
+        part.iter().for_each(|line| assert!(!client.reply().expect("a reply").is_error(), "{line}"));
+    }
+    run(client, "EXEC")
+}
+
+fn sets(keys: std::ops::Range<usize>) -> Vec<String> {
+    keys.map(|key| format!("SET key:{key} value")).collect()
+}
+
+#[test]
+fn scripts_and_databases_survive_a_flush_of_many_keys_a_restart_and_a_backup() {
+    let mut cluster = cluster(1);
+    let mut client = cluster.redis_client(1);
+    let Reply::Bulk(sha) = client.call(["SCRIPT", "LOAD", "return redis.call('incr', KEYS[1])"]) else { panic!() };
+    let count = format!("EVALSHA {} 1 n", String::from_utf8(sha).expect("digits"));
+    let endless = client.call(["EVAL", "redis.call('set', 'n', 100) while true do end", "0"]);
+    assert!(endless.is_error_of("ENGINE"), "{endless:?}");
+    assert_eq!(run(&mut client, &count), Reply::Integer(1));
+
+    run(&mut client, "SELECT 5");
+    for keys in [0..10_000, 10_000..20_000] {
+        assert_eq!(transaction(&mut client, &sets(keys)), Reply::Array(vec![Reply::ok(); 10_000]));
+    }
+    assert_eq!(run(&mut client, "FLUSHDB"), Reply::ok());
+    assert_eq!(run(&mut client, "GET key:7"), Reply::Nil);
+    run(&mut client, "HSET user name Ana");
+    assert_eq!(run(&mut client, "SWAPDB 5 6"), Reply::ok());
+
+    cluster.kill(1);
+    cluster.start_all();
+    let mut client = cluster.redis_client(1);
+    assert_eq!(run(&mut client, &count), Reply::Integer(2));
+    run(&mut client, "SELECT 6");
+    assert_eq!(run(&mut client, "KEYS *"), Reply::Array(vec![Reply::bulk("user")]));
+
+    let [file, dir] = ["all.obk", "restored"].map(|name| cluster.folder().join(name).display().to_string());
+    cluster.run(["backup", "save", &file]).ok();
+    let (program, address) = (cluster.program(), free_addresses(1)[0].to_string());
+    program.run(["backup", "restore", &file, "--data-dir", &dir, "--listen", &address]).ok();
+    let _node = program.spawn(["start", "--data-dir", &dir]);
+    let context = format!("{dir}/admin.toml");
+    let name = wait_for("the restored node", || {
+        let found = program.run(["-c", &context, "--database", "6", "call", "HGET", "user", "name"]);
+        (found.code == Some(0)).then(|| found.text().to_owned())
+    });
+    assert!(name.contains("Ana"), "{name}");
+}
+
+#[test]
+fn a_cluster_changes_from_kv_and_can_go_back_until_it_holds_a_list() {
+    let cluster = Cluster::start_with_redis(OUTBOARD, 1);
+    let mut client = cluster.redis_client(1);
+    let upgrade = |engine| cluster.run(["engine", "upgrade", engine, "--trial", "0s", "--timeout", "120s"]);
+    run(&mut client, "SET a 1 EX 1000");
+    let refused = run(&mut client, "LPUSH q job");
+    assert!(matches!(&refused, Reply::Error(text) if text.contains("engine upgrade redis")), "{refused:?}");
+    upgrade("redis").ok();
+    run(&mut client, "INCR a");
+    cluster.run(["engine", "rollback"]).ok();
+    assert_eq!(run(&mut client, "GET a"), Reply::bulk("2"));
+    assert!(matches!(run(&mut client, "TTL a"), Reply::Integer(1..)));
+
+    // A conversion reads tables that a flush has moved.
+    upgrade("redis").ok();
+    transaction(&mut client, &sets(0..10_000));
+    run(&mut client, "FLUSHALL");
+    run(&mut client, "MSET b 1 c 2");
+    upgrade("kv").ok();
+    run(&mut client, "DEL c");
+    assert_eq!(run(&mut client, "KEYS *"), Reply::Array(vec![Reply::bulk("b")]));
+    cluster.run(["engine", "rollback"]).ok();
+    assert_eq!(run(&mut client, "KEYS *"), Reply::Array(vec![Reply::bulk("b")]));
+
+    wait_for("the new commands", || (run(&mut client, "LPUSH q job") == Reply::Integer(1)).then_some(()));
+    assert_ne!(upgrade("kv").code, Some(0));
+    assert_eq!(run(&mut client, "RPOP q"), Reply::bulk("job"));
+}
+
+#[test]
+fn a_transaction_fails_if_a_watched_key_has_expired() {
+    let cluster = Cluster::start_with_redis(OUTBOARD, 1);
+    let [mut client, mut other] = [1, 1].map(|node| cluster.redis_client(node));
+    // On a busy machine, the key may be gone before it is watched.
+    wait_for("a watched key", || {
+        ["UNWATCH", "SET k 5 PX 400", "WATCH k"].iter().for_each(|line| drop(run(&mut client, line)));
+        (run(&mut client, "EXISTS k") == Reply::Integer(1)).then_some(())
+    });
+    wait_for("the expiry", || (run(&mut other, "GET k") == Reply::Nil).then_some(()));
+    assert_eq!(transaction(&mut client, &["DECR k".into()]), Reply::Nil);
+    assert_eq!(run(&mut client, "GET k"), Reply::Nil);
+}
+
+#[test]
+fn a_failed_command_of_a_transaction_keeps_the_others_only_if_the_operator_selects_that() {
+    let lines = ["SET a x", "INCR a", "SET b y"].map(String::from);
+    let strict = Cluster::start_with_redis(OUTBOARD, 1);
+    assert!(transaction(&mut strict.redis_client(1), &lines).is_error_of("EXECABORT"));
+    let cluster = Cluster::create(OUTBOARD, 1).with_redis().with_arguments(["--redis-keep-going"]).started();
+    let mut client = cluster.redis_client(1);
+    let error = Reply::Error("ERR value is not an integer or out of range".into());
+    assert_eq!(transaction(&mut client, &lines), Reply::Array(vec![Reply::ok(), error, Reply::ok()]));
+    assert_eq!(run(&mut client, "MGET a b"), Reply::Array(vec![Reply::bulk("x"), Reply::bulk("y")]));
+}
