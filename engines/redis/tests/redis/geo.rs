@@ -1,6 +1,6 @@
 //! Places.
 
-use crate::harness::{self, Compare, Dice, Step, Value};
+use crate::harness::{self, Dice, Step};
 
 const COMMANDS: &[&str] = &[
     "GEOADD <key> [NX|XX] [CH|XX] <point>,<member>...",

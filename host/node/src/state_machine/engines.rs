@@ -79,6 +79,7 @@ impl StateMachine {
             | Command::SessionCommand { .. }
             | Command::Transaction { .. }
             | Command::Watch { .. }
+            | Command::WatchIn { .. }
             | Command::Unwatch { .. }
             | Command::SessionOpen { .. }
             | Command::SessionClose { .. }
