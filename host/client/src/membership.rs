@@ -141,7 +141,7 @@ impl Client {
         let path = path.into();
         async move {
             while let Some(inner) = inner.upgrade() {
-                let client = Client { inner };
+                let client = Client { inner, database: 0 };
                 let renewed = if client.renewal_due() { client.renew_into(&path).await } else { Ok(()) };
                 drop(client);
                 let pause = if renewed.is_ok() { CHECK_INTERVAL } else { RETRY_INTERVAL };
