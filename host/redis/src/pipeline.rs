@@ -212,6 +212,17 @@ mod tests {
     }
 
     #[test]
+    fn a_blocking_command_runs_alone_and_is_not_measured() {
+        let mut pipeline = Pipeline::new();
+        let window = format!("{:?}", pipeline.window);
+        pipeline.start(Concurrency::Blocking, 1);
+        assert!(!pipeline.admits(Concurrency::Any));
+        assert_eq!(format!("{:?}", pipeline.window), window);
+        pipeline.finish(Concurrency::Blocking, 1);
+        assert_eq!(format!("{:?}", pipeline.window), window);
+    }
+
+    #[test]
     fn a_full_pipeline_starts_nothing_more() {
         let mut pipeline = Pipeline::new();
         pipeline.reply_bytes = 5;

@@ -1,5 +1,5 @@
-//! The session state of a connection: protocol version, database, names, login, and the transaction that is
-//! being queued.
+//! The session state of a connection: protocol version, database, names, login, and the
+//! transaction that is being queued.
 
 use crate::commands::builtin::{LocalCommand, Spec};
 use crate::limits::TRANSACTION_DESCRIPTIONS_MAX;

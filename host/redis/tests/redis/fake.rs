@@ -12,7 +12,7 @@ use outboard_wire::gateway::{GatewayRequest, NodeSummary};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
 /// The order in which requests are executed and answered.
@@ -25,6 +25,8 @@ pub(crate) enum Order {
     Shuffled(u64),
     /// Held back until [`Fake::release`].
     Held,
+    /// The test answers each request itself: see [`Fake::next`].
+    ByHand,
 }
 
 /// The fake node.
@@ -54,6 +56,9 @@ pub(crate) struct State {
     pub(crate) held: AtomicUsize,
     /// The maximum of `waiting`.
     pub(crate) waiting_most: AtomicUsize,
+    /// The requests that the test has to answer.
+    by_hand: Mutex<VecDeque<GatewayRequest>>,
+    has_by_hand: Condvar,
     keeps_requests: AtomicBool,
     next_watcher: AtomicU64,
 }
@@ -94,6 +99,19 @@ impl Fake {
     /// Sets whether the node has its engine.
     pub(crate) fn set_engine(&self, there: bool) {
         *self.state.manifest.lock().expect("no panics") = there.then(manifest);
+    }
+
+    /// Changes the engine.
+    pub(crate) fn set_manifest(&self, manifest: Manifest) {
+        *self.state.manifest.lock().expect("no panics") = Some(Arc::new(manifest));
+    }
+
+    /// Waits for the next request that the test has to answer.
+    pub(crate) fn next(&self) -> GatewayRequest {
+        let queue = self.state.by_hand.lock().expect("no panics");
+        let waited = self.state.has_by_hand.wait_timeout_while(queue, Duration::from_secs(30), |it| it.is_empty());
+        let request = waited.expect("no panics").0.pop_front();
+        request.expect("a request arrives")
     }
 
     /// Waits until this many requests are held.
@@ -175,6 +193,14 @@ impl Worker {
                         }
                     }
                     self.state.held.store(held.len(), Ordering::SeqCst);
+                }
+            }
+            Order::ByHand => {
+                for job in jobs {
+                    if let Job::Do(requests) = job {
+                        self.state.by_hand.lock().expect("no panics").extend(requests);
+                        self.state.has_by_hand.notify_all();
+                    }
                 }
             }
             Order::Shuffled(seed) => self.shuffle(jobs, seed | 1),

@@ -195,7 +195,7 @@ fn read_value(stream: &mut impl BufRead, out: &mut Vec<u8>) -> io::Result<()> {
             out.resize(from + usize::try_from(count).expect("not negative") + 2, 0);
             stream.read_exact(&mut out[from..])?;
         }
-        b'*' | b'~' => (0..count).try_for_each(|_| read_value(stream, out))?,
+        b'*' | b'~' | b'>' => (0..count).try_for_each(|_| read_value(stream, out))?,
         b'%' => (0..2 * count).try_for_each(|_| read_value(stream, out))?,
         _ => {}
     }

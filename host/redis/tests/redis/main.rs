@@ -3,8 +3,11 @@
 
 #![allow(clippy::wildcard_enum_match_arm, clippy::print_stderr)]
 
+mod blocking;
 mod bounds;
+mod by_hand;
 mod commands;
+mod contexts;
 mod damage;
 mod fake;
 mod foreign_protocols;

@@ -193,9 +193,16 @@ fn a_transaction_is_bounded() {
     assert_eq!(refused, Some((7, "-ERR a transaction is longer than 8388608 bytes\r\n".to_owned())));
     assert_eq!(client.ask("EXEC"), "-EXECABORT Transaction discarded because of previous errors.\r\n");
     client.ask("MULTI");
-    client.send("GET k\r\n".repeat(1_025));
+    for _ in 0..64 {
+        client.send("GET k\r\n".repeat(1_024));
+        (0..1_024).for_each(|_| assert_eq!(client.text(), "+QUEUED\r\n"));
+    }
+    assert_eq!(client.ask("GET k"), "-ERR a transaction has at most 65536 commands\r\n");
+    client.ask("DISCARD");
+    client.ask("MULTI");
+    client.send("CLIENT INFO\r\n".repeat(1_025));
     (0..1_024).for_each(|_| assert_eq!(client.text(), "+QUEUED\r\n"));
-    assert_eq!(client.text(), "-ERR a transaction has at most 1024 commands\r\n");
+    assert_eq!(client.text(), "-ERR a transaction has at most 1024 commands that describe the client\r\n");
     client.ask("DISCARD");
     client.ask("MULTI");
     client.send("COMMAND DOCS\r\n".repeat(9));

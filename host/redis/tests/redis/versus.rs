@@ -12,6 +12,10 @@ use std::net::Shutdown;
 const ALIKE: &[&str] = &[
     "PING | PING hello | ping \"a b\" | PING a b",
     "ECHO x | ECHO | ECHO a b | ECHO \"\\x00\\r\\n\"",
+    "CLIENT UNBLOCK 0 | CLIENT UNBLOCK x | CLIENT UNBLOCK 0 why | CLIENT UNBLOCK 0 error | CLIENT UNBLOCK 0 error x | \
+     CLIENT UNBLOCK | CLIENT REPLY ON | CLIENT REPLY maybe | FUNCTION FLUSH | FUNCTION FLUSH async | FUNCTION FLUSH x",
+    "CONFIG GET hash-max-ziplist-value | CONFIG SET hash-max-listpack-value 7 | CONFIG GET hash-max-ziplist-value | \
+     CONFIG SET list-compress-depth x | CONFIG SET lazyfree-lazy-expire x | CONFIG SET maxmemory 0",
     "SELECT 0 | SELECT 1 | SELECT -1 | SELECT abc | SELECT 99999999999 | SELECT 99999999999999999999 | SELECT",
     "QUIT | PING",
     "QUIT now | PING",
