@@ -122,7 +122,7 @@ fn options(args: &RedisArgs, memory: MemoryBudget) -> Result<Options, CliError> 
 }
 
 fn usual_options(memory: MemoryBudget) -> Options {
-    let text = " (the engine `redis` has this; see: outboard engine upgrade redis --dry-run)";
+    let text = "(the engine `redis` has this; see: outboard engine upgrade redis --dry-run)";
     let upgrade_hint = Some(UpgradeHint { commands: outboard_embedded::redis_only_commands(), text });
     Options { upgrade_hint, ..Options::within(memory) }
 }

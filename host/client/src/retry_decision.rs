@@ -120,6 +120,8 @@ fn decide_on_response(response: Response, perhaps_done: impl FnOnce(String) -> N
         | Response::EnrolRefused(_)
         | Response::AccessLists(_)
         | Response::Changes(_)
+        | Response::Blocked(_)
+        | Response::Turn(_)
         | Response::LogTime(_)
         | Response::ChangesGone { .. }
         | Response::Certificate { .. }) => NextStep::Done(done),
