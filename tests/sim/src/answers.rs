@@ -155,6 +155,8 @@ impl Simulation<'_> {
             | Response::AccessLists(_)
             | Response::Forbidden(_)
             | Response::Changes(_)
+            | Response::Blocked(_)
+            | Response::Turn(_)
             | Response::LogTime(_)
             | Response::ChangesGone { .. }
             | Response::Certificate { .. } => {
