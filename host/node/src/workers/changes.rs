@@ -505,7 +505,9 @@ mod tests {
             Ok(Response::Changes(changes)) => {
                 let shown = changes.changes.iter().map(|change| match &change.effect {
                     Effect::Keys(keys) => format!("{}@{} ", String::from_utf8_lossy(&keys[0]), change.index),
-                    other @ (Effect::AnyKey | Effect::Message { .. }) => format!("{other:?}@{} ", change.index),
+                    other @ (Effect::AnyKey | Effect::Message { .. } | Effect::Events { .. } | Effect::Database(_)) => {
+                        format!("{other:?}@{} ", change.index)
+                    }
                 });
                 shown.collect::<String>() + &format!("next {}", changes.next)
             }
