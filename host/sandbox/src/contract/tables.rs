@@ -113,7 +113,7 @@ fn stored(guest: &mut Guest<'_>, number: u32) -> Called<Stored> {
 
 /// Where the records of the table with this number are, if an engine can use it.
 pub(super) fn valid_table(guest: &mut Guest<'_>, number: u32) -> Called<Stored> {
-    if index::is_index(Table::engine(0, number)) { stop(guest, Failure::Trapped) } else { stored(guest, number) }
+    if index::is_index(Table::engine(1, number)) { stop(guest, Failure::Trapped) } else { stored(guest, number) }
 }
 
 /// Whether a key exists. This costs nothing if the guest has just looked it up.
