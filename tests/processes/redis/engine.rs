@@ -48,6 +48,12 @@ fn transaction(client: &mut Redis, lines: &[String]) -> Reply {
     run(client, "EXEC")
 }
 
+/// Repeats a write that can be repeated while it times out, as a long one may on a busy machine.
+fn decided(mut write: impl FnMut() -> Reply) -> Reply {
+    let is_open = |reply: &Reply| ["UNKNOWN", "TRYAGAIN", "CLUSTERDOWN"].iter().any(|code| reply.is_error_of(code));
+    wait_for("an outcome", || Some(write()).filter(|reply| !is_open(reply)))
+}
+
 fn sets(keys: std::ops::Range<usize>) -> Vec<String> {
     keys.map(|key| format!("SET key:{key} value")).collect()
 }
@@ -58,15 +64,16 @@ fn scripts_and_databases_survive_a_flush_of_many_keys_a_restart_and_a_backup() {
     let mut client = cluster.redis_client(1);
     let Reply::Bulk(sha) = client.call(["SCRIPT", "LOAD", "return redis.call('incr', KEYS[1])"]) else { panic!() };
     let count = format!("EVALSHA {} 1 n", String::from_utf8(sha).expect("digits"));
-    let endless = client.call(["EVAL", "redis.call('set', 'n', 100) while true do end", "0"]);
-    assert!(endless.is_error_of("ENGINE"), "{endless:?}");
     assert_eq!(run(&mut client, &count), Reply::Integer(1));
+    let endless = decided(|| client.call(["EVAL", "redis.call('set', 'n', 100) while true do end", "0"]));
+    assert_eq!(endless, Reply::Error("ERR ENGINE ran out of fuel".into()));
 
     run(&mut client, "SELECT 5");
     for keys in [0..10_000, 10_000..20_000] {
-        assert_eq!(transaction(&mut client, &sets(keys)), Reply::Array(vec![Reply::ok(); 10_000]));
+        let lines = sets(keys);
+        assert_eq!(decided(|| transaction(&mut client, &lines)), Reply::Array(vec![Reply::ok(); 10_000]));
     }
-    assert_eq!(run(&mut client, "FLUSHDB"), Reply::ok());
+    assert_eq!(decided(|| run(&mut client, "FLUSHDB")), Reply::ok());
     assert_eq!(run(&mut client, "GET key:7"), Reply::Nil);
     run(&mut client, "HSET user name Ana");
     assert_eq!(run(&mut client, "SWAPDB 5 6"), Reply::ok());
@@ -108,8 +115,8 @@ fn a_cluster_changes_from_kv_and_can_go_back_until_it_holds_a_list() {
 
     // A conversion reads tables that a flush has moved.
     upgrade("redis").ok();
-    transaction(&mut client, &sets(0..10_000));
-    run(&mut client, "FLUSHALL");
+    decided(|| transaction(&mut client, &sets(0..10_000)));
+    assert_eq!(decided(|| run(&mut client, "FLUSHALL")), Reply::ok());
     run(&mut client, "MSET b 1 c 2");
     upgrade("kv").ok();
     run(&mut client, "DEL c");

@@ -72,6 +72,7 @@ fn subscribers_learn_which_keys_change_and_expire() {
         ("rename_from", "a"),
         ("rename_to", "b"),
         ("set", "short"),
+        ("expire", "short"),
         ("del", "b"),
         ("expired", "short"),
     ] {
