@@ -101,9 +101,9 @@ impl<'a, 's> Keyspace<'a, 's> {
         if places.is_empty() {
             return Ok(());
         }
-        self.store.notify_all();
         for place in places {
             let (_, key) = split_order_key(&place);
+            self.store.changed(key);
             self.store.remove(RECORDS, key);
             self.store.remove(ORDER, &place);
         }

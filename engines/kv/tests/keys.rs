@@ -237,16 +237,18 @@ fn a_flush_removes_all_records_but_the_key_count() {
 }
 
 #[test]
-fn a_flush_reports_the_database_and_does_nothing_if_it_is_empty() {
+fn a_flush_reports_the_keys_that_it_removes_and_writes_nothing_where_there_are_none() {
     let mut engine = TestEngine::new(&ENGINE);
     engine.run("MSET a 1 b 2");
     engine.run("SET c 3 PX 5");
     engine.advance_ms(10);
     assert_eq!(engine.run("FLUSHALL"), "OK");
-    assert_eq!(engine.tables().effects().changed_databases, [0]);
+    let mut changed = engine.tables().changed().to_vec();
+    changed.sort_unstable();
+    assert_eq!(changed, [b"a", b"b", b"c"]);
     let records = engine.tables().records().count();
     assert_eq!(engine.run("FLUSHALL"), "OK");
-    assert_eq!((engine.tables().effects().changed_databases.len(), engine.tables().records().count()), (0, records));
+    assert_eq!((engine.tables().changed().len(), engine.tables().records().count()), (0, records));
 }
 
 #[test]

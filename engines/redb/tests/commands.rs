@@ -45,7 +45,7 @@ fn replies_and_events_are_the_same_as_those_of_kv() {
         assert_eq!(redb.call(&command), kv.call(&command), "{command:?}");
         let [ours, theirs] = [&redb, &kv].map(|engine| engine.tables().effects());
         assert_eq!(ours.events, theirs.events, "{command:?}");
-        assert_eq!(ours.changed_databases, theirs.changed_databases, "{command:?}");
+        assert_eq!(redb.tables().changed(), kv.tables().changed(), "{command:?}");
         redb.advance_ms(1);
         kv.advance_ms(1);
     }

@@ -214,7 +214,14 @@ impl Host {
     pub(crate) fn table_map(&mut self) -> Result<&TableMap, CallError> {
         match &mut self.map.map {
             Some(map) => Ok(map),
-            unknown => Ok(unknown.insert(TableMap::load(self.generation, |table, key| self.tables.get(table, key))?)),
+            unknown => {
+                let get = |table, key: &[u8]| match &self.tables {
+                    // The access that follows fails.
+                    Tables::Closed => Ok(None),
+                    tables @ (Tables::View(_) | Tables::Transaction(_)) => tables.get(table, key),
+                };
+                Ok(unknown.insert(TableMap::load(self.generation, get)?))
+            }
         }
     }
 

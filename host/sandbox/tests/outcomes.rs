@@ -407,7 +407,11 @@ fn texts_of_failures_never_change() {
 struct Failing;
 
 impl View for Failing {
-    fn get(&self, _: Table, _: &[u8]) -> Result<Option<Bytes>, StoreError> {
+    fn get(&self, table: Table, _: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        // The places of the tables can be read.
+        if table.number() == u32::MAX {
+            return Ok(None);
+        }
         Err(StoreError::Corrupt { what: "a test".into() })
     }
     fn scan(&self, _: Table, _: &[u8], _: Option<&[u8]>, _: usize, _: bool) -> Result<Vec<(Bytes, Bytes)>, StoreError> {

@@ -3,7 +3,9 @@
 mod common;
 
 use bytes::Bytes;
-use outboard_sandbox::{Applier, Call, Done, Failure, Report, TableMap, TransactionOutcome, queue_key};
+use outboard_sandbox::{
+    Applier, Call, Done, Failure, Limits, Report, Sandbox, TableMap, TransactionOutcome, queue_key,
+};
 use outboard_store::Transaction;
 use outboard_wire::context::Context;
 use std::collections::BTreeSet;
@@ -39,7 +41,7 @@ impl Bench {
 /// One test, because compiling the engine takes seconds.
 #[test]
 fn the_engine_uses_the_whole_contract() {
-    let sandbox = common::sandbox();
+    let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
     let [redis, kv] = [outboard_embedded::REDIS, outboard_embedded::KV].map(|bytes| common::admitted(&sandbox, bytes));
     let names = redis.manifest().commands.iter().filter_map(|spec| spec.name.split('|').next());
     let added: BTreeSet<&str> = names.filter(|name| kv.command(name.as_bytes()).is_none()).collect();
@@ -74,10 +76,8 @@ fn clearing_moves_only_large_tables_and_can_be_discarded(bench: &mut Bench) {
     assert_eq!((bench.moved_ranges(), &bench.done(&["DBSIZE"]).reply[..]), (0, &b":0\r\n"[..]));
     let keys: Vec<String> = (0..10_000).map(|key| key.to_string()).collect();
     let sets: Vec<[&str; 5]> = keys.iter().map(|key| ["SET", key, "x", "EX", "100"]).collect();
-    for part in sets.chunks(5_000) {
-        let outcome = bench.run(&part.iter().map(|set| &set[..]).collect::<Vec<_>>());
-        assert!(matches!(outcome, TransactionOutcome::Done(_)), "{outcome:?}");
-    }
+    let outcome = bench.run(&sets.iter().map(|set| &set[..]).collect::<Vec<_>>());
+    assert!(matches!(outcome, TransactionOutcome::Done(_)), "{outcome:?}");
     let discarded = bench.run(&[&["SWAPDB", "3", "4"], &["SET", "s", "x"], &["INCR", "s"]]);
     assert!(matches!(discarded, TransactionOutcome::Rejected(2, _)), "{discarded:?}");
     assert_eq!(bench.done(&["DBSIZE"]).reply, b":10000\r\n");

@@ -2,6 +2,7 @@
 //! `kv`. `engines/redis/tests` compares its replies with those of Redis.
 
 use crate::OUTBOARD;
+use outboard_sandbox::{Limits, Sandbox};
 use outboard_tests::{Cluster, Redis, Reply, command as encode, free_addresses, wait_for};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -17,8 +18,10 @@ pub(super) fn cluster(nodes: usize) -> Cluster {
 /// Puts the compiled engine into the cache of each node. A debug build takes ten seconds for it.
 fn add_compiled_engine(cluster: &Cluster) {
     static COMPILED: LazyLock<Vec<(OsString, Vec<u8>)>> = LazyLock::new(|| {
-        let first = Cluster::start_with(OUTBOARD, 1, "redis");
-        let files = fs::read_dir(first.dir(1).join("compiled")).expect("the node has compiled its engine").flatten();
+        let folder = tempfile::tempdir().expect("a temporary directory");
+        let sandbox = Sandbox::new(Limits::default(), Some(folder.path().into())).expect("a sandbox");
+        sandbox.admit(outboard_embedded::REDIS).expect("it is an engine");
+        let files = fs::read_dir(folder.path()).expect("the sandbox has saved the engine").flatten();
         files.map(|file| (file.file_name(), fs::read(file.path()).expect("readable"))).collect()
     });
     for folder in cluster.all().into_iter().map(|node| cluster.dir(node).join("compiled")) {

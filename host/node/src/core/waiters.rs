@@ -134,26 +134,32 @@ impl Waiters {
         woken.into_iter().for_each(|id| self.serve(id, now_us));
     }
 
+    /// The last index at which a key may have been woken.
+    fn woken_at(&self, key: u64) -> u64 {
+        self.all_woken_at.max(self.woken_at.get((key % WAKE_SLOTS) as usize).copied().unwrap_or(0))
+    }
+
     fn wait(&mut self, id: WaiterId, after: u64, queues: Queues, request: RequestContext, now_us: u64) {
         if self.by_id.get(&id).is_some_and(|known| known.turn.is_some() && known.after == after) {
             // The client has not heard of its turn yet.
             return request.reply.send(Response::Turn(true));
         }
         let mut affected = self.take_out(id, Response::Turn(false));
-        if self.keys + queues.keys.len().max(1) > WAITED_KEYS_MAX {
+        if queues.class.is_none() && queues.keys.iter().any(|key| self.woken_at(*key) > after) {
+            request.reply.send(Response::Turn(true));
+        } else if self.keys + queues.keys.len().max(1) > WAITED_KEYS_MAX {
             request.reply.send(Response::Overloaded);
         } else {
             for queue_id in queue_ids(&queues) {
-                let slot = self.woken_at.get((queue_id.0 % WAKE_SLOTS) as usize);
-                let known_at = self.all_woken_at.max(slot.copied().unwrap_or(0));
+                let known_at = self.woken_at(queue_id.0);
                 let (database, waiting) = (queues.database, BTreeSet::new());
                 let new = Queue { database, waiting, available: u32::MAX, known_at, turns: 0, run: 0 };
                 let queue = self.queues.entry(queue_id).or_insert(new);
-                if after >= queue.known_at {
+                if queues.class.is_none() {
+                    // Reads wait for different things, so every later wake counts.
+                    queue.learn(0, 0);
+                } else if after >= queue.known_at {
                     queue.learn(after, 0);
-                } else if queues.class.is_none() {
-                    // Reads take nothing, so what a later one has not found says nothing.
-                    queue.available = u32::MAX;
                 }
                 queue.waiting.insert(id);
                 affected.push(queue_id);

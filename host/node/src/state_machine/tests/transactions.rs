@@ -1,7 +1,7 @@
 //! Transactions and watched keys.
 
 use super::*;
-use outboard_wire::limits::{TRANSACTION_COMMANDS_MAX, WATCHER_AGE_MS_MAX};
+use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, WATCHER_AGE_MS_MAX};
 
 impl TestMachine {
     pub(super) fn watch(&mut self, keys: &[&str], watcher: Option<u64>) -> u64 {
@@ -77,7 +77,7 @@ fn what_a_transaction_writes_and_answers_together_is_bounded() {
     assert_eq!(machine.exec("GET k0", None), replies(&["_\r\n"]));
     let failed = machine.exec("HUGE a 5000000;HUGE b 5000000", None);
     assert!(matches!(&failed, Response::Failed(text) if text.contains("command 2 of")), "{failed:?}");
-    let too_many = vec!["GET a"; TRANSACTION_COMMANDS_MAX + 1].join(";");
+    let too_many = vec!["GET a"; LONG_TRANSACTION_COMMANDS_MAX + 1].join(";");
     assert!(matches!(machine.exec(&too_many, None), Response::Invalid(_)));
 }
 
