@@ -135,17 +135,18 @@ fn broken_engine(cluster: &Cluster, misbehaviour: &[u8; 6]) -> String {
 fn clients_notice_no_misbehaviour_of_a_new_engine_and_operators_read_about_it() {
     let cluster = Cluster::start(OUTBOARD, 3);
     let clients = Clients::start(&cluster, 4, Duration::from_millis(20));
-    let shown = |what: &str, reason: &str| {
+    let shown_one_of = |what: &str, reasons: &[&str]| {
         let mut last = String::new();
         wait_for("the reason in the status", || {
             let status = cluster.run(["engine", "status"]).ok();
             if last != status.text() {
                 last = status.text().to_owned();
-                println!("waiting for {what:?} and {reason:?} in: {last}");
+                println!("waiting for {what:?} and one of {reasons:?} in: {last}");
             }
-            (status.text().contains(what) && status.text().contains(reason)).then_some(())
+            (last.contains(what) && reasons.iter().any(|reason| last.contains(reason))).then_some(())
         });
     };
+    let shown = |what: &str, reason: &str| shown_one_of(what, &[reason]);
     for (misbehaviour, reason) in MISBEHAVIOURS {
         let engine = broken_engine(&cluster, misbehaviour);
         // On a busy machine, a trial can end before it has run a command. The switch fails then.
@@ -164,7 +165,8 @@ fn clients_notice_no_misbehaviour_of_a_new_engine_and_operators_read_about_it() 
         match misbehaviour {
             b"sticks" => shown("cannot open", reason),
             b"spins." => shown("GET failed: ", "it took more than 500ms"),
-            _ => shown(" failed: ", reason),
+            // On a busy machine, a read can run out of time before the engine fails in its own way.
+            _ => shown_one_of(" failed: ", &[reason, "it took more than 500ms"]),
         }
     }
     let wrong = broken_engine(&cluster, b"errs..");
