@@ -7,7 +7,7 @@ use outboard_tests::{Cluster, CommandResult, Running, free_addresses, wait_for};
 fn position_after(watch: &Running, key: &str) -> u64 {
     wait_for("the change", || {
         let text = watch.stdout_text();
-        let line = text.lines().find(|line| line.ends_with(key))?;
+        let line = text.lines().find(|line| line.split_whitespace().nth(3) == Some(key))?;
         Some(line.split(' ').next()?.parse::<u64>().ok()? + 1)
     })
 }
