@@ -27,7 +27,7 @@ fn main() -> Result<()> {
     let package = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").context("cargo sets CARGO_MANIFEST_DIR")?);
     let workspace = package.join("../..").canonicalize().context("failed to find the workspace")?;
     let out_dir = PathBuf::from(std::env::var_os("OUT_DIR").context("cargo sets OUT_DIR")?);
-    rerun_when_sources_change(&workspace);
+    rerun_when_sources_change();
 
     let build = Build {
         manifest: workspace.join("Cargo.toml"),
@@ -49,7 +49,9 @@ fn guest_target_dir(out_dir: &Path) -> Result<PathBuf> {
     Ok(target.join("engines"))
 }
 
-fn rerun_when_sources_change(workspace: &Path) {
+/// The paths are relative, so that a copy of a checkout with its target directory watches its own
+/// files.
+fn rerun_when_sources_change() {
     let sources = [
         "Cargo.lock",
         "rust-toolchain.toml",
@@ -60,11 +62,11 @@ fn rerun_when_sources_change(workspace: &Path) {
         "sdk/macros/src",
     ];
     for source in sources {
-        println!("cargo::rerun-if-changed={}", workspace.join(source).display());
+        println!("cargo::rerun-if-changed=../../{source}");
     }
     for engine in ENGINES.iter().map(|(_, folder)| folder).chain(&SHARED) {
         for source in ["Cargo.toml", "src"] {
-            println!("cargo::rerun-if-changed={}", workspace.join("engines").join(engine).join(source).display());
+            println!("cargo::rerun-if-changed=../{engine}/{source}");
         }
     }
     println!("cargo::rerun-if-changed=build.rs");
