@@ -35,6 +35,7 @@ mod sort;
 mod sorted_set;
 mod stream;
 mod string;
+mod transfer;
 mod tree;
 
 use outboard_sdk::{Command, concat_commands};
@@ -58,4 +59,5 @@ pub const COMMANDS: &[Command] = concat_commands![
     geo::COMMANDS,
     sort::COMMANDS,
     housekeeping::COMMANDS,
+    transfer::COMMANDS,
 ];

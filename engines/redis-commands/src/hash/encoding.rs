@@ -16,7 +16,7 @@ use crate::keyspace::{Collection, Kind, Parts, PartsMut};
 /// would be as likely as the gap before it is wide.
 const SAMPLE_WINDOW: u64 = 16;
 
-pub(super) enum Hash {
+pub(crate) enum Hash {
     Small(Packed),
     Large { len: u64 },
 }
@@ -51,11 +51,11 @@ impl Collection for Hash {
 }
 
 impl Hash {
-    pub(super) fn is_large(&self) -> bool {
+    pub(crate) fn is_large(&self) -> bool {
         matches!(self, Hash::Large { .. })
     }
 
-    pub(super) fn len(&self) -> u64 {
+    pub(crate) fn len(&self) -> u64 {
         match self {
             Hash::Small(packed) => packed.len(),
             Hash::Large { len } => *len,
@@ -70,7 +70,7 @@ impl Hash {
     }
 
     /// Visits all fields and their values.
-    pub(super) fn for_each(&self, parts: Parts<'_>, visit: &mut dyn FnMut(&[u8], &[u8])) {
+    pub(crate) fn for_each(&self, parts: Parts<'_>, visit: &mut dyn FnMut(&[u8], &[u8])) {
         match self {
             Hash::Small(packed) => packed.iter().for_each(|(field, value)| visit(field, value)),
             Hash::Large { .. } => dictionary::iter_from(parts, 0).for_each(|(field, value)| visit(&field, &value)),

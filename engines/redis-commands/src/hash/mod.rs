@@ -9,7 +9,7 @@ use crate::elements::{Cursor, Rest, Sample, Scan, dictionary, read};
 use crate::keyspace::{Database, Open};
 use crate::long_double::LongDouble;
 use crate::output::Output;
-use encoding::Hash;
+pub(crate) use encoding::Hash;
 
 pub(crate) const COMMANDS: &[Command] = commands![
     hset,

@@ -58,6 +58,11 @@ impl List {
         elements
     }
 
+    /// Passes the elements from a rank on to a function, until it returns false.
+    pub(crate) fn visit_from(&self, parts: Parts<'_>, rank: u64, visitor: &mut dyn FnMut(&[u8]) -> bool) {
+        self.0.visit(parts, rank.min(self.len())..self.len(), End::Front, &mut |_, element| visitor(element));
+    }
+
     /// Pushes one element after the other.
     fn push(&mut self, parts: &mut PartsMut<'_, '_>, end: End, elements: &[Vec<u8>]) {
         let mut pairs: Vec<(&[u8], &[u8])> = elements.iter().map(|element| (&b""[..], &element[..])).collect();

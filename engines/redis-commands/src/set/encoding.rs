@@ -119,10 +119,15 @@ impl Set {
     }
 
     pub(crate) fn members<'a>(&'a self, parts: Parts<'a>) -> Box<dyn Iterator<Item = Vec<u8>> + 'a> {
+        self.members_from(parts, 0)
+    }
+
+    pub(crate) fn members_from<'a>(&'a self, parts: Parts<'a>, rank: u64) -> Box<dyn Iterator<Item = Vec<u8>> + 'a> {
+        let rank = rank.min(self.len());
         match self {
-            Set::Integers(integers) => Box::new(integers.iter().map(text)),
-            Set::Small(packed) => Box::new(packed.iter().map(|(member, _)| member.to_vec())),
-            Set::Large(tree) => Box::new(tree.range(parts, 0..tree.len(), false).map(|(key, _)| member(key))),
+            Set::Integers(integers) => Box::new(integers[rank as usize..].iter().map(text)),
+            Set::Small(packed) => Box::new(packed.iter().skip(rank as usize).map(|(member, _)| member.to_vec())),
+            Set::Large(tree) => Box::new(tree.range(parts, rank..tree.len(), false).map(|(key, _)| member(key))),
         }
     }
 

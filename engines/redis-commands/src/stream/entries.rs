@@ -99,14 +99,14 @@ impl Stream {
     }
 }
 
-/// Encodes the remaining arguments of XADD.
-fn encode_fields(args: &mut Args) -> Result<Vec<u8>> {
-    if args.is_empty() || args.len() % 2 == 1 {
+/// Encodes the next `count` arguments as the fields and values of an entry.
+pub(super) fn encode_fields(args: &mut Args, count: usize) -> Result<Vec<u8>> {
+    if count == 0 || count % 2 == 1 {
         return Err(Error::wrong_count("xadd"));
     }
     let mut fields = Vec::with_capacity(128);
-    put_number(&mut fields, args.len() as u64);
-    while !args.is_empty() {
+    put_number(&mut fields, count as u64);
+    for _ in 0..count {
         put_bytes(&mut fields, &args.take()?);
         if fields.len() > FIELDS_BYTES_MAX {
             return Err("ERR Elements are too large to be stored: an entry of a stream has at most 1 MiB".into());
@@ -129,7 +129,8 @@ fn xadd(store: &mut Store, key: Key, rest: Rest<3>) -> Result<Option<Id>> {
         }
     }
     trim.check()?;
-    let fields = encode_fields(&mut args)?;
+    let count = args.len();
+    let fields = encode_fields(&mut args, count)?;
     let wanted = wanted.filter(|wanted| *wanted != NewId::Given(Id::MIN));
     let wanted = wanted.ok_or(Error::constant("ERR The ID specified in XADD must be greater than 0-0"))?;
 

@@ -108,6 +108,12 @@ impl Stream {
         Some(Group::load(parts, Reader(&self.group_names(parts).get(&parts, name)?).number()))
     }
 
+    /// Returns the name and the group with this rank among the names.
+    pub(super) fn group_at(&self, parts: Parts<'_>, rank: u64) -> Option<(Vec<u8>, Group)> {
+        let (name, part) = self.group_names(parts).at(&parts, rank)?;
+        Some((name, Group::load(parts, Reader(&part).number())))
+    }
+
     /// Passes each group and its name to a function, in the order of their names.
     pub(super) fn visit_groups(&self, parts: Parts<'_>, visitor: &mut dyn FnMut(&[u8], Group)) {
         for (name, part) in self.group_names(parts).range(parts, 0..u64::MAX, false) {
@@ -261,7 +267,7 @@ impl Consumer {
 }
 
 impl Pending {
-    fn decode(bytes: &[u8]) -> Pending {
+    pub(super) fn decode(bytes: &[u8]) -> Pending {
         let mut reader = Reader(bytes);
         Pending { consumer: reader.number(), delivered_ms: reader.number(), deliveries: reader.number() }
     }

@@ -12,6 +12,7 @@ mod id;
 mod info;
 mod manage;
 mod read;
+mod transfer;
 
 use std::ops::{Range, RangeInclusive};
 
@@ -22,6 +23,7 @@ use crate::keyspace::{Collection, Kind, Parts};
 use crate::output::Output;
 use crate::tree::{Deque, End};
 use id::Id;
+pub(crate) use transfer::{export, import_consumers, import_entries, import_pending};
 
 pub(crate) const COMMANDS: &[Command] =
     concat_commands![entries::COMMANDS, read::COMMANDS, claim::COMMANDS, manage::COMMANDS, info::COMMANDS];

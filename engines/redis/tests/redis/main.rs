@@ -19,4 +19,5 @@ mod sort;
 mod sorted_set;
 mod stream;
 mod string;
+mod transfer;
 mod upgrade;

@@ -1,0 +1,197 @@
+//! The pieces of a stream in an export (`transfer/mod.rs`).
+//!
+//! Section 0 has the entries. Each group then has two sections: its consumers and its pending
+//! entries. A position is a rank in its section. An import creates whatever a piece refers to, so
+//! it does not fail if the key has expired since the piece before.
+
+use outboard_sdk::{Args, Error, Map, Result};
+
+use super::Stream;
+use super::entries::encode_fields;
+use super::group::{Changes, Consumer, Group, Names, Pending};
+use super::id::Id;
+use crate::codec::Reader;
+use crate::keyspace::{Collection, Database, Parts, PartsMut};
+use crate::transfer::{Piece, Place, number, optional_number};
+use crate::tree::End;
+
+/// Writes the piece that begins at a place, and returns the place of the next one.
+pub(crate) fn export(piece: &mut Piece, body: &mut Reader<'_>, parts: Parts<'_>, place: Place) -> Option<Place> {
+    let stream = Stream::decode(body);
+    piece.length = stream.len();
+    let (len, skipped) = match place.section.checked_sub(1) {
+        None => (export_entries(piece, &stream, parts, place.position), 0),
+        Some(section) => {
+            let Some((name, group)) = stream.group_at(parts, section / 2) else {
+                // The group was removed after the piece before.
+                export_entries(piece, &stream, parts, u64::MAX);
+                return None;
+            };
+            piece.word(&name).text(&group.last_id).optional(group.entries_read);
+            match section % 2 {
+                0 => (export_consumers(piece, &group, parts, place.position), u64::from(group.pending.is_empty())),
+                _ => (export_pending(piece, &group, parts, place.position), 0),
+            }
+        }
+    };
+    let section = place.section + 1 + skipped;
+    piece.next_rank(place, len).or((section <= 2 * stream.group_count).then_some(Place { section, position: 0 }))
+}
+
+/// Writes entries from a rank on, and returns the number of all. So do the next two functions.
+fn export_entries(piece: &mut Piece, stream: &Stream, parts: Parts<'_>, rank: u64) -> u64 {
+    piece.text(&stream.last_id).text(&stream.max_deleted_id).text(&stream.added);
+    stream.entries.visit(parts, rank.min(stream.len())..stream.len(), End::Front, &mut |key, fields| {
+        if !piece.admits() {
+            return false;
+        }
+        let mut fields = Reader(fields);
+        piece.text(&Id::from_key(key)).text(&fields.number());
+        while !fields.is_empty() {
+            piece.word(fields.bytes());
+        }
+        true
+    });
+    stream.len()
+}
+
+fn export_consumers(piece: &mut Piece, group: &Group, parts: Parts<'_>, rank: u64) -> u64 {
+    piece.kind = "stream_group";
+    let len = group.consumers.len();
+    for (name, part) in group.consumers.range(parts, rank.min(len)..len, false) {
+        if !piece.admits() {
+            break;
+        }
+        let consumer = Consumer::load(parts, Reader(&part).number());
+        piece.word(&name).text(&consumer.seen_ms).optional(consumer.active_ms);
+    }
+    len
+}
+
+fn export_pending(piece: &mut Piece, group: &Group, parts: Parts<'_>, rank: u64) -> u64 {
+    piece.kind = "stream_pending";
+    let (len, mut names) = (group.pending.len(), Names::default());
+    for (key, value) in group.pending.range(parts, rank.min(len)..len, false) {
+        if !piece.admits() {
+            break;
+        }
+        let pending = Pending::decode(&value);
+        piece.text(&Id::from_key(&key)).word(names.of(parts, pending));
+        piece.text(&pending.delivered_ms).text(&pending.deliveries);
+    }
+    len
+}
+
+fn id(words: &mut Args) -> Result<Id> {
+    Id::parse(&words.take()?)
+}
+
+/// Appends the entries of a piece.
+pub(crate) fn import_entries(database: &mut Database<'_, '_>, key: &[u8], mut words: Args) -> Result<()> {
+    const DISORDER: Error = Error::constant("ERR the ids of a stream must ascend, up to its last id");
+    let (last_id, max_deleted_id, added) = (id(&mut words)?, id(&mut words)?, number(&mut words)?);
+    let mut open = database.collection::<Stream>(key)?;
+    let (stream, mut parts) = open.edit(database);
+    let mut previous = stream.len().checked_sub(1).and_then(|last| stream.id_at(parts.read(), last)).unwrap_or(Id::MIN);
+    let mut entries = Vec::new();
+    while !words.is_empty() {
+        let id = id(&mut words)?;
+        if id <= std::mem::replace(&mut previous, id) || id > last_id {
+            return Err(DISORDER);
+        }
+        let count = usize::try_from(number(&mut words)?).unwrap_or(usize::MAX);
+        entries.push((id.key(), encode_fields(&mut words, count)?));
+    }
+    if max_deleted_id > last_id {
+        return Err(DISORDER);
+    }
+    if let Some((first, _)) = entries.first() {
+        if stream.len() == 0 {
+            stream.first_id = Id::from_key(first);
+        }
+        let pairs: Vec<(&[u8], &[u8])> = entries.iter().map(|(key, fields)| (&key[..], &fields[..])).collect();
+        stream.entries.push(&mut parts, End::Back, &pairs);
+    }
+    stream.last_id = stream.last_id.max(last_id);
+    stream.max_deleted_id = stream.max_deleted_id.max(max_deleted_id);
+    stream.added = stream.added.max(added).max(stream.len());
+    database.save_silently(&mut open);
+    database.store.wake(key, u64::MAX);
+    Ok(())
+}
+
+/// The header of a group's pieces.
+struct GroupHeader {
+    name: Vec<u8>,
+    last_id: Id,
+    entries_read: Option<u64>,
+}
+
+impl GroupHeader {
+    fn parse(words: &mut Args) -> Result<GroupHeader> {
+        Ok(GroupHeader { name: words.take()?, last_id: id(words)?, entries_read: optional_number(words)? })
+    }
+
+    /// Returns the group, which is created if necessary.
+    fn group(&self, stream: &mut Stream, parts: &mut PartsMut<'_, '_>) -> Group {
+        stream.group(parts.read(), &self.name).unwrap_or_else(|| {
+            stream.add_group(parts, &self.name, self.last_id, self.entries_read);
+            stream.group(parts.read(), &self.name).expect("the group was added")
+        })
+    }
+}
+
+fn consumer_name(words: &mut Args) -> Result<Vec<u8>> {
+    let name = words.take()?;
+    Consumer::check_name(&name).map(|()| name)
+}
+
+/// Adds a group and its consumers.
+pub(crate) fn import_consumers(database: &mut Database<'_, '_>, key: &[u8], mut words: Args) -> Result<()> {
+    let (header, mut consumers) = (GroupHeader::parse(&mut words)?, Vec::new());
+    while !words.is_empty() {
+        consumers.push((consumer_name(&mut words)?, number(&mut words)?, optional_number(&mut words)?));
+    }
+    let mut open = database.collection::<Stream>(key)?;
+    let (stream, mut parts) = open.edit(database);
+    header.group(stream, &mut parts);
+    for (name, seen_ms, active_ms) in consumers {
+        let mut group = header.group(stream, &mut parts);
+        let (consumer, _) = group.meet(&mut parts, &name, seen_ms);
+        group.save(&mut parts, Some(Consumer { active_ms, ..consumer }), Changes::default());
+    }
+    database.save_silently(&mut open);
+    Ok(())
+}
+
+/// Adds pending entries to a group. The stream need not have these entries any more.
+pub(crate) fn import_pending(database: &mut Database<'_, '_>, key: &[u8], mut words: Args) -> Result<()> {
+    let (header, mut rows) = (GroupHeader::parse(&mut words)?, Vec::new());
+    while !words.is_empty() {
+        rows.push((id(&mut words)?, consumer_name(&mut words)?, number(&mut words)?, number(&mut words)?));
+    }
+    let mut open = database.collection::<Stream>(key)?;
+    let (stream, mut parts) = open.edit(database);
+    let mut group = header.group(stream, &mut parts);
+    let (mut changes, mut consumers) = (Changes::default(), Map::new());
+    for (id, name, delivered_ms, deliveries) in rows {
+        let consumer = match consumers.get(&name) {
+            Some(part) => *part,
+            None => {
+                let (consumer, is_new) = group.meet(&mut parts, &name, delivered_ms);
+                let part = consumer.part;
+                if is_new {
+                    group.save(&mut parts, Some(consumer), Changes::default());
+                    group = header.group(stream, &mut parts);
+                }
+                consumers.insert(name, part);
+                part
+            }
+        };
+        let old = changes.get(&group, parts.read(), id);
+        changes.set(id, old, Some(Pending { consumer, delivered_ms, deliveries }));
+    }
+    group.save(&mut parts, None, changes);
+    database.save_silently(&mut open);
+    Ok(())
+}

@@ -1,0 +1,203 @@
+//! Lists keys with their whole values, page by page, in the order of databases and keys.
+
+use outboard_sdk::{Command, Error, Result, Value, View, command, commands};
+
+use super::{Piece, Place};
+use crate::codec::Reader;
+use crate::elements::{dictionary, position};
+use crate::hash::Hash;
+use crate::keyspace::{Collection, DATABASES, DatabaseTables, Kind, Parts, Record};
+use crate::list::List;
+use crate::numbers::format_double;
+use crate::output::Output;
+use crate::set::Set;
+use crate::sorted_set::SortedSet;
+use crate::{long_string, stream};
+
+pub(super) const COMMANDS: &[Command] = commands![export];
+
+/// A page ends after this many keys and elements.
+const PAGE_ITEMS: usize = 4_096;
+/// A page ends when it has reached this size, in bytes.
+const PAGE_BYTES: usize = 1 << 20;
+/// Maximum length of a string that is exported as one word, in bytes: that of an argument.
+const WORD_BYTES_MAX: u64 = 1 << 20;
+
+/// Where a page begins. It is encoded as four numbers of 8 bytes and the key; empty at the start.
+#[derive(Default)]
+struct Cursor {
+    database: u32,
+    /// The number of the key's next piece.
+    piece: u64,
+    place: Place,
+    key: Vec<u8>,
+}
+
+impl Cursor {
+    fn decode(bytes: &[u8]) -> Option<Cursor> {
+        if bytes.is_empty() {
+            return Some(Cursor::default());
+        }
+        let (numbers, key) = bytes.split_at_checked(32)?;
+        let mut reader = Reader(numbers);
+        let [database, piece, section, position] = std::array::from_fn(|_| u64::from_be_bytes(reader.array()));
+        let (database, piece) = (u32::try_from(database).ok()?, u32::try_from(piece).ok()?.into());
+        Some(Cursor { database, piece, place: Place { section, position }, key: key.to_vec() })
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        let numbers = [self.database.into(), self.piece, self.place.section, self.place.position];
+        [numbers.map(u64::to_be_bytes).as_flattened(), &self.key].concat()
+    }
+}
+
+/// The pieces of a reply.
+struct Page {
+    out: Output,
+    pieces: usize,
+    /// How many more keys and elements it may have.
+    items_left: usize,
+    bytes: usize,
+}
+
+impl Page {
+    /// Adds the pieces of a key from the cursor on. Returns the cursor if they do not all fit.
+    fn add(&mut self, view: View<'_>, record: &Record, mut at: Cursor) -> Option<Cursor> {
+        loop {
+            if self.items_left == 0 || self.bytes >= PAGE_BYTES {
+                return Some(at);
+            }
+            self.items_left -= 1;
+            self.bytes += at.key.len() + record.body().len();
+            if !record.is_live(view.now_ms()) {
+                return None;
+            }
+            let mut piece = Piece { kind: record.kind.name(), ..Piece::default() };
+            let next = fill(&mut piece, view, record, at.place);
+            self.out.array(8).value(u64::from(at.database)).bulk(&at.key).bulk(piece.kind).value(record.expires_ms);
+            self.out.value(piece.length).value(at.piece).value(u64::from(next.is_some()));
+            self.out.array(piece.words).raw(&piece.encoded);
+            self.pieces += 1;
+            self.items_left = self.items_left.saturating_sub(piece.elements);
+            self.bytes += piece.encoded.len();
+            (at.piece, at.place) = (at.piece + 1, next?);
+        }
+    }
+}
+
+/// HOUSEKEEPING-EXPORT ALL|DATABASE|KEY prefix cursor -- the next cursor or nil, and pieces of the
+/// values whose keys have a prefix, or of one key. The first cursor is empty. `outboard export`
+/// runs it.
+///
+/// A piece is an array: database, key, kind, expiry or nil, length of the value, number of the
+/// piece, 1 if more follow, and the words.
+#[command(read, name = "HOUSEKEEPING-EXPORT")]
+fn export(store: &View, scope: Value, prefix: Value, cursor: Value) -> Result<Output> {
+    let mut start = Cursor::decode(&cursor).ok_or(Error::constant("ERR invalid cursor"))?;
+    let mut context = store.context();
+    let mut page = Page { out: Output::new(store), pieces: 0, items_left: PAGE_ITEMS, bytes: 0 };
+    let next = match &scope.to_ascii_uppercase()[..] {
+        b"KEY" => {
+            // One piece is enough to show a value.
+            page.items_left = 1;
+            let record = store.get(DatabaseTables::of(context.database).keys, &prefix).map(Record::decode);
+            (start.database, start.key) = (context.database, prefix.0);
+            record.and_then(|record| page.add(*store, &record, start))
+        }
+        b"DATABASE" => add_database(&mut page, *store, &prefix, &start),
+        b"ALL" => (start.database..DATABASES).find_map(|database| {
+            context.database = database;
+            add_database(&mut page, store.with_context(context), &prefix, &start)
+        }),
+        _ => return Err(Error::SYNTAX),
+    };
+    Ok(Output::new(store).array(2).value(next.map(|next| next.encode())).array(page.pieces).value(page.out).done())
+}
+
+/// Adds the keys of the selected database. Returns where to continue if they do not all fit.
+fn add_database(page: &mut Page, view: View<'_>, prefix: &[u8], start: &Cursor) -> Option<Cursor> {
+    let database = view.context().database;
+    let first = if database == start.database { prefix.max(&start.key) } else { prefix };
+    let records = view.pages(DatabaseTables::of(database).keys, first, None);
+    records.take_while(|(key, _)| key.starts_with(prefix)).find_map(|(key, bytes)| {
+        let continues = database == start.database && key == start.key;
+        let (piece, place) = if continues { (start.piece, start.place) } else { Default::default() };
+        page.add(view, &Record::decode(bytes), Cursor { database, piece, place, key })
+    })
+}
+
+/// Writes the piece of a value that begins at a place, and returns the place of the next one.
+fn fill(piece: &mut Piece, view: View<'_>, record: &Record, place: Place) -> Option<Place> {
+    let (parts, body) = (Parts::new(view, record.owner), &mut Reader(record.body()));
+    match record.kind {
+        Kind::String | Kind::LongString => return fill_string(piece, view, record, place),
+        Kind::Hash => return fill_hash(piece, &Hash::decode(body), parts, place),
+        Kind::Stream => return stream::export(piece, body, parts, place),
+        Kind::List => {
+            let list = List::decode(body);
+            piece.length = list.len();
+            list.visit_from(parts, place.position, &mut |element| {
+                piece.admits().then(|| _ = piece.word(element)).is_some()
+            });
+        }
+        Kind::Set => {
+            let set = Set::decode(body);
+            piece.length = set.len();
+            for member in set.members_from(parts, place.position) {
+                if !piece.admits() {
+                    break;
+                }
+                piece.word(&member);
+            }
+        }
+        Kind::SortedSet => {
+            let set = SortedSet::decode(body);
+            piece.length = set.len();
+            for (member, score) in set.range(parts, place.position.min(set.len())..set.len(), false) {
+                if !piece.admits() {
+                    break;
+                }
+                piece.word(format_double(score).as_bytes()).word(&member);
+            }
+        }
+    }
+    piece.next_rank(place, piece.length)
+}
+
+/// The position in a string is an offset.
+fn fill_string(piece: &mut Piece, view: View<'_>, record: &Record, place: Place) -> Option<Place> {
+    let length = long_string::len(record);
+    piece.length = length;
+    if length <= WORD_BYTES_MAX {
+        piece.word(&long_string::read(view, record, 0..length));
+        return None;
+    }
+    piece.kind = "bitmap";
+    piece.text(&length);
+    for (offset, bytes) in long_string::pieces(view, record, place.position..length) {
+        if !piece.admits() {
+            return Some(Place { position: offset, ..place });
+        }
+        piece.text(&offset).word(&bytes);
+    }
+    None
+}
+
+/// The position in a large hash is that of a field. Fields that share it belong to one piece.
+fn fill_hash(piece: &mut Piece, hash: &Hash, parts: Parts<'_>, place: Place) -> Option<Place> {
+    piece.length = hash.len();
+    if !hash.is_large() {
+        piece.elements = hash.len() as usize;
+        hash.for_each(parts, &mut |field, value| _ = piece.word(field).word(value));
+        return None;
+    }
+    let mut last = None;
+    for (field, value) in dictionary::iter_from(parts, place.position) {
+        let position = position(&field);
+        if last.replace(position) != Some(position) && !piece.admits() {
+            return Some(Place { position, ..place });
+        }
+        piece.word(&field).word(&value);
+    }
+    None
+}

@@ -1,0 +1,82 @@
+//! The commands behind `outboard export` and `outboard import`.
+//!
+//! A value travels in *pieces* of bounded size. A piece has a kind and a list of words: first those
+//! of its header, then those of each element. A number is decimal, and empty if it is absent.
+//!
+//! | Kind             | Header                                   | Element                            |
+//! |------------------|------------------------------------------|------------------------------------|
+//! | `string`         | the value                                |                                    |
+//! | `bitmap`         | length                                   | offset, bytes                      |
+//! | `list`, `set`    |                                          | element                            |
+//! | `hash`           |                                          | field, value                       |
+//! | `zset`           |                                          | score, member                      |
+//! | `stream`         | last id, highest deleted id, count added | id, number of further words, those |
+//! | `stream_group`   | group, last delivered id, count read     | consumer, time seen, time active   |
+//! | `stream_pending` | the same                                 | id, consumer, time, deliveries     |
+//!
+//! A `bitmap` is a string that is too long for one argument. It has zeros between its elements.
+
+mod export;
+mod import;
+
+use outboard_sdk::{Command, concat_commands, reply};
+
+pub(crate) use import::{number, optional_number};
+
+pub(crate) const COMMANDS: &[Command] = concat_commands![export::COMMANDS, import::COMMANDS];
+
+/// A piece ends after this many elements. Every small hash and set fits into one.
+const PIECE_ELEMENTS: usize = 512;
+/// A piece ends when it has reached this size, in bytes.
+const PIECE_BYTES: usize = 128 << 10;
+
+/// Where a piece begins in its value. Each type gives the numbers a meaning.
+#[derive(Copy, Clone, Default)]
+pub(crate) struct Place {
+    pub(crate) section: u64,
+    pub(crate) position: u64,
+}
+
+/// A piece that is being written.
+#[derive(Default)]
+pub(crate) struct Piece {
+    pub(crate) kind: &'static str,
+    /// The number of elements of the whole value, or the bytes of a string.
+    pub(crate) length: u64,
+    pub(crate) elements: usize,
+    words: usize,
+    /// The words, as elements of a reply.
+    encoded: Vec<u8>,
+}
+
+impl Piece {
+    /// Counts one more element, unless the piece is full.
+    pub(crate) fn admits(&mut self) -> bool {
+        let has_room = self.elements == 0 || (self.elements < PIECE_ELEMENTS && self.encoded.len() < PIECE_BYTES);
+        self.elements += usize::from(has_room);
+        has_room
+    }
+
+    pub(crate) fn word(&mut self, word: &[u8]) -> &mut Piece {
+        reply::write_bytes(&mut self.encoded, word);
+        self.words += 1;
+        self
+    }
+
+    pub(crate) fn text(&mut self, value: &dyn std::fmt::Display) -> &mut Piece {
+        self.word(value.to_string().as_bytes())
+    }
+
+    pub(crate) fn optional(&mut self, number: Option<u64>) -> &mut Piece {
+        match number {
+            Some(number) => self.text(&number),
+            None => self.word(b""),
+        }
+    }
+
+    /// The place after this piece, if positions are ranks and the section has `len` elements.
+    pub(crate) fn next_rank(&self, place: Place, len: u64) -> Option<Place> {
+        let position = place.position.saturating_add(self.elements as u64);
+        (position < len).then_some(Place { position, ..place })
+    }
+}
