@@ -44,10 +44,20 @@ impl Client {
     /// of the engine, and cannot be restored. The timeout of the client limits the time until the
     /// node begins to send.
     pub async fn backup(&self, only: Option<KeyPrefix>) -> Result<BackupStream, ClientError> {
+        let may_be_stale = self.options().consistency == Consistency::Stale;
+        self.download(BulkHeader::Backup { may_be_stale, only }).await
+    }
+
+    /// Like [`Client::backup`], but requests the keys with a prefix and their values as the engine
+    /// lists them: see [`BulkHeader::Export`]. Without a `database`, it has the keys of all.
+    pub async fn export(&self, prefix: Vec<u8>, database: Option<u8>) -> Result<BackupStream, ClientError> {
+        let may_be_stale = self.options().consistency == Consistency::Stale;
+        self.download(BulkHeader::Export { may_be_stale, prefix, database }).await
+    }
+
+    async fn download(&self, header: BulkHeader) -> Result<BackupStream, ClientError> {
         let time_limit = self.options().timeout;
         let deadline = Instant::now() + time_limit;
-        let may_be_stale = self.options().consistency == Consistency::Stale;
-        let header = BulkHeader::Backup { may_be_stale, only };
         loop {
             let why = match timeout_at(deadline, self.inner.request_backup(&header, deadline)).await {
                 Ok(Ok((BulkReply::Backup, stream))) => return Ok(BackupStream { stream }),

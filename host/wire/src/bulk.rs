@@ -46,7 +46,22 @@ pub enum BulkHeader {
         /// If set, the backup has only these records, and no engine component.
         only: Option<KeyPrefix>,
     },
+    /// A client requests all replies of the engine's [`EXPORT_COMMAND`], as of one index. The
+    /// response is [`BulkReply::Backup`], followed by a backup without a component. The keys of its
+    /// records count up. Their values are the replies in parts, and an empty one ends each reply.
+    Export {
+        /// As for a backup.
+        may_be_stale: bool,
+        /// The beginning of the keys.
+        prefix: Vec<u8>,
+        /// If set, only the keys of this database are exported.
+        database: Option<u8>,
+    },
 }
+
+/// The optional command with which an engine lists its keys and values. `sdk/README.md` describes
+/// it.
+pub const EXPORT_COMMAND: &str = "HOUSEKEEPING-EXPORT";
 
 /// The records of one of the engine's tables whose keys begin with a prefix.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]

@@ -6,9 +6,11 @@
 //! freeing disk space. The rate is limited like that of snapshots, and further while clients write.
 
 use super::answer;
+use super::export::Pages;
 use super::snapshot::Frames;
 use crate::backup::{self, BackupInfo};
 use crate::control::{AccessState, ActiveEngine};
+use crate::permission;
 use crate::state_machine::Published;
 use crate::task_context::TaskContext;
 use crate::workers::threads::lower_priority;
@@ -18,6 +20,7 @@ use outboard_sandbox::{Applier, TableMap};
 use outboard_store::{Change, RecordIter, StoreError, Table, Transaction};
 use outboard_wire::access::Role;
 use outboard_wire::bulk::{BulkReply, KeyPrefix};
+use outboard_wire::command::Layout;
 use outboard_wire::limits::{BACKUPS_MAX, CONVERT_RECORDS_MAX, UNREAD_BACKUP_TIMEOUT};
 use std::io::{self, Read};
 use std::time::Duration;
@@ -34,13 +37,27 @@ const SLICE_PAUSE: Duration = Duration::from_millis(3);
 /// Number of slices after a write that are followed by a pause.
 const PAUSES_AFTER_WRITE: u32 = 8;
 
+/// What a client has asked for.
+pub(super) enum Wanted {
+    /// A backup that can be restored.
+    All,
+    /// Records of one table.
+    Records(KeyPrefix),
+    /// The keys and values as the engine lists them.
+    Export { prefix: Vec<u8>, database: Option<u8> },
+}
+
 /// Sends a backup. Unless it may be stale, it has every write that was acknowledged before.
 pub(super) async fn on_backup(
     context: &TaskContext,
     stream: &mut BulkStream,
     may_be_stale: bool,
-    only: Option<KeyPrefix>,
+    wanted: Wanted,
 ) -> Result<(), NetError> {
+    let denial = permission::backup_denial_reason(&context.control.borrow(), stream.from());
+    if let Some(why) = denial {
+        return answer(stream, BulkReply::Forbidden(why)).await;
+    }
     let Ok(turn) = context.backups.try_acquire() else {
         let text = format!("the node is already sending {BACKUPS_MAX} backups or exports; try again later");
         return answer(stream, BulkReply::Refused(text)).await;
@@ -49,7 +66,7 @@ pub(super) async fn on_backup(
         let text = format!("the node cannot confirm that it has the latest data: {reason}");
         return answer(stream, BulkReply::Refused(text)).await;
     }
-    let frames = match read(context, context.published.get(), only) {
+    let frames = match read(context, context.published.get(), wanted) {
         Ok(frames) => frames,
         Err(reason) => return answer(stream, BulkReply::Refused(reason)).await,
     };
@@ -69,16 +86,18 @@ pub(super) async fn on_backup(
 }
 
 /// Begins to read a backup.
-fn read(context: &TaskContext, published: Published, only: Option<KeyPrefix>) -> Result<Frames, String> {
+fn read(context: &TaskContext, published: Published, wanted: Wanted) -> Result<Frames, String> {
     let state = &published.state;
     let Some(ActiveEngine { engine, layouts, .. }) = state.active.clone() else {
         return Err("the cluster has no engine yet, and no data".to_owned());
     };
-    let component: Box<dyn Read + Send> = match &only {
-        Some(_) => Box::new(io::empty()),
-        None => Box::new(context.component_store.file(&engine.digest).ok_or("the node does not have the engine")?),
+    let is_complete = matches!(wanted, Wanted::All);
+    let component: Box<dyn Read + Send> = if is_complete {
+        Box::new(context.component_store.file(&engine.digest).ok_or("the node does not have the engine")?)
+    } else {
+        Box::new(io::empty())
     };
-    let clients = if only.is_none() { clients(&context.control.borrow().access_state) } else { Vec::new() };
+    let clients = if is_complete { clients(&context.control.borrow().access_state) } else { Vec::new() };
     let mut info = BackupInfo {
         cluster: context.cluster.to_string(),
         index: state.position.index.0,
@@ -88,16 +107,29 @@ fn read(context: &TaskContext, published: Published, only: Option<KeyPrefix>) ->
         engine,
         layouts,
         clients,
-        is_complete: only.is_none(),
+        is_complete,
     };
-    let records = match (only, &info.engine.publishes) {
-        (Some(only), Some(layout)) => {
+    let sandbox = context.component_store.sandbox();
+    let records = match (wanted, &info.engine.publishes) {
+        (Wanted::Export { prefix, database }, _) => {
+            let pages = Pages::new(sandbox, &published, &prefix, database);
+            pages.ok_or_else(|| format!("the engine {} cannot list its values", info.engine.name))?.into_chunks()
+        }
+        (Wanted::Records(only), Some(layout)) => {
             info.layouts = [layout.clone()].into();
             let component = published.component.clone().ok_or("the node does not have the engine")?;
-            let applier = Applier::new(context.component_store.sandbox(), component, state.generation);
+            let applier = Applier::new(sandbox, component, state.generation);
             Box::new(Listing::new(applier, Transaction::new(published.view), only))
         }
-        (only, _) => records(&published, only).map_err(|error| error.to_string())?,
+        // Release 654df0a exports the first table of `kv/1`.
+        (Wanted::Records(KeyPrefix { table: 0, prefix }), None)
+            if let Some(pages) = Pages::new(sandbox, &published, &prefix, None) =>
+        {
+            info.layouts = [Layout::new("kv", 1)].into();
+            pages.into_strings()
+        }
+        (Wanted::Records(only), None) => records(&published, Some(only)).map_err(|error| error.to_string())?,
+        (Wanted::All, _) => records(&published, None).map_err(|error| error.to_string())?,
     };
     let records = context.loop_sender.reporting_damage(records);
     let write = move |take: &mut (dyn FnMut(Bytes) -> bool + Send)| backup::write(&info, component, records, take);

@@ -4,11 +4,13 @@
 
 mod backup;
 pub(crate) mod component;
+mod export;
 pub(crate) mod snapshot;
 
 use crate::enrolment;
 use crate::permission;
 use crate::task_context::TaskContext;
+use backup::Wanted;
 use bytes::Bytes;
 use outboard_identity::Principal;
 use outboard_net::{BulkStream, NetError};
@@ -28,11 +30,10 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
             }
         }
         (Ok(BulkHeader::Backup { may_be_stale, only }), _) => {
-            let refusal = permission::backup_denial_reason(&context.control.borrow(), &from);
-            match refusal {
-                None => backup::on_backup(&context, &mut stream, may_be_stale, only).await,
-                Some(why) => answer(&mut stream, BulkReply::Forbidden(why)).await,
-            }
+            backup::on_backup(&context, &mut stream, may_be_stale, only.map_or(Wanted::All, Wanted::Records)).await
+        }
+        (Ok(BulkHeader::Export { may_be_stale, prefix, database }), _) => {
+            backup::on_backup(&context, &mut stream, may_be_stale, Wanted::Export { prefix, database }).await
         }
         (Ok(BulkHeader::Certify(certify)), Principal::Node(node)) => {
             let reply = enrolment::on_certify(&context, *node, certify).await;

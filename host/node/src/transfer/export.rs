@@ -1,0 +1,111 @@
+//! Runs the optional command `HOUSEKEEPING-EXPORT` of an engine on one view, page after page, so
+//! that all pages show the same moment. `BulkHeader::Export` describes the records that carry them.
+
+use crate::state_machine::Published;
+use bytes::Bytes;
+use outboard_resp::Reply;
+use outboard_sandbox::{Moment, NodeFault, Outcome, Querier, Sandbox};
+use outboard_store::{RecordIter, StoreError, Table, View};
+use outboard_wire::bulk::EXPORT_COMMAND;
+use outboard_wire::context::Context;
+use std::io;
+use std::sync::Arc;
+
+/// Maximum size of the part of a page in one record, in bytes.
+const CHUNK_BYTES: usize = 256 << 10;
+
+/// The replies of an engine to its command for exports.
+pub(super) struct Pages {
+    querier: Querier,
+    view: Arc<dyn View>,
+    at: Moment,
+    /// The command without its last argument, the cursor.
+    command: Vec<Bytes>,
+    /// `None` after the last page.
+    cursor: Option<Bytes>,
+}
+
+/// A reply, and the pieces of values in it.
+struct Page {
+    reply: Bytes,
+    pieces: Vec<Reply>,
+}
+
+impl Pages {
+    /// Returns `None` if the active engine does not have the command.
+    pub(super) fn new(sandbox: &Sandbox, published: &Published, prefix: &[u8], database: Option<u8>) -> Option<Pages> {
+        let component = published.component.clone()?;
+        component.engine_command(EXPORT_COMMAND.as_bytes()).filter(|command| !command.writes)?;
+        let (state, scope) = (&published.state, if database.is_some() { "DATABASE" } else { "ALL" });
+        let context = Context { database: database.unwrap_or(0), ..Context::default() };
+        Some(Pages {
+            querier: Querier::new(sandbox, component, state.generation),
+            view: published.view.clone(),
+            at: Moment { index: state.position.index.0, time_ms: state.time_ms, seed: 0 },
+            command: context.attach(vec![EXPORT_COMMAND.into(), scope.into(), Bytes::copy_from_slice(prefix)]),
+            cursor: Some(Bytes::new()),
+        })
+    }
+
+    /// The pages in numbered records.
+    pub(super) fn into_chunks(self) -> RecordIter {
+        let chunks = self.records(|Page { reply, .. }| {
+            let chunks = reply.chunks(CHUNK_BYTES).map(|chunk| reply.slice_ref(chunk)).chain([Bytes::new()]);
+            Ok(chunks.map(|chunk| (Bytes::new(), chunk)).collect())
+        });
+        Box::new(chunks.zip(0u64..).map(|(record, number)| {
+            record.map(|(table, _, chunk)| (table, Bytes::copy_from_slice(&number.to_be_bytes()), chunk))
+        }))
+    }
+
+    /// The keys as records of the layout `kv/1`, for programs that know no other export. They end
+    /// with an error at the first key that this layout cannot hold.
+    pub(super) fn into_strings(self) -> RecordIter {
+        const REASON: &str = "a key is not a string of database 0, and the client's version exports only those";
+        self.records(|page| {
+            page.pieces.into_iter().map(string_record).collect::<Option<_>>().ok_or_else(|| failed(REASON))
+        })
+    }
+
+    fn records(mut self, convert: fn(Page) -> Result<Vec<(Bytes, Bytes)>, StoreError>) -> RecordIter {
+        let pages = std::iter::from_fn(move || self.cursor.take().map(|cursor| self.read(&cursor).and_then(convert)));
+        Box::new(pages.flat_map(|page| match page {
+            Ok(records) => records.into_iter().map(|(key, value)| Ok((Table::engine(1, 0), key, value))).collect(),
+            Err(error) => vec![Err(error)],
+        }))
+    }
+
+    fn read(&mut self, cursor: &[u8]) -> Result<Page, StoreError> {
+        let command: Vec<&[u8]> = self.command.iter().map(AsRef::as_ref).chain([cursor]).collect();
+        let reply = match self.querier.query(self.view.clone(), self.at, &command) {
+            Ok(Outcome::Reply(reply)) => Bytes::from(reply),
+            Ok(Outcome::Blocked(_)) => return Err(failed("the command waits")),
+            Ok(Outcome::Rejected(reason)) | Err(NodeFault::Memory(reason)) => return Err(failed(&reason)),
+            Ok(Outcome::Failed(failure)) => return Err(failed(&self.querier.describe(failure))),
+            Err(NodeFault::Store(error)) => return Err(error),
+        };
+        let parts = Reply::parse(&reply).ok().and_then(Reply::into_array).unwrap_or_default();
+        let Ok([next, Reply::Array(pieces)]) = <[Reply; 2]>::try_from(parts) else {
+            return Err(failed("the reply is not a cursor and a list"));
+        };
+        if next.as_bytes() == Some(cursor) {
+            return Err(failed("the cursor does not advance"));
+        }
+        self.cursor = next.into_bytes();
+        Ok(Page { reply, pieces })
+    }
+}
+
+fn string_record(piece: Reply) -> Option<(Bytes, Bytes)> {
+    let [database, key, kind, expires_ms, _, _, _, words] = <[Reply; 8]>::try_from(piece.into_array()?).ok()?;
+    let value = words.into_array()?.pop()?.into_bytes()?;
+    let record = match expires_ms.as_integer() {
+        Some(expires_ms) => [&[1][..], &expires_ms.to_le_bytes(), &value].concat(),
+        None => [&[0][..], &value].concat(),
+    };
+    (database.as_integer()? == 0 && kind.as_bytes()? == b"string").then_some((key.into_bytes()?, record.into()))
+}
+
+fn failed(reason: &str) -> StoreError {
+    StoreError::Io { operation: "exporting the keys of the engine", source: io::Error::other(reason) }
+}
