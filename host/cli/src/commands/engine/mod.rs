@@ -3,6 +3,7 @@
 
 pub(crate) mod changes;
 pub(crate) mod component;
+mod detour;
 mod inspect;
 mod list;
 mod push;

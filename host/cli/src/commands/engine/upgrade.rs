@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::code::Code;
 use crate::commands::engine::component::{self, Component, EMBEDDED};
-use crate::commands::engine::{changes, push};
+use crate::commands::engine::{changes, detour, push};
 use crate::commands::status;
 use crate::error::CliError;
 use crate::global::Global;
@@ -13,7 +13,7 @@ use crate::hint::hint;
 use crate::output::Output;
 use crate::{json, units};
 use indicatif::{ProgressBar, ProgressStyle};
-use outboard_client::Client;
+use outboard_client::{Client, ClientError};
 use outboard_wire::bulk::Readiness;
 use outboard_wire::client::{AdminRequest, EngineInfo, RequestBody, Upgraded, engine_title};
 use outboard_wire::command::{Conversion, Digest, EngineRecord, Layout};
@@ -29,6 +29,7 @@ const SETTLE_EVERY: Duration = Duration::from_millis(50);
 /// A trial ends after this time if no client sends commands.
 const IDLE_TRIAL: Duration = Duration::from_secs(1);
 const TRIAL_POLL_INTERVAL: Duration = Duration::from_millis(250);
+const ONLY_STRINGS: &str = "this change works only if all keys are strings in database 0";
 
 pub(crate) async fn run(
     client: &Client,
@@ -51,6 +52,10 @@ pub(crate) async fn run(
     if let Some(change) = client.engine_changes().await?.last() {
         out.flush()?;
         hint!("{}", changes::way_back(change));
+        if switch.via.is_some() {
+            let old = &switch.upgraded.from;
+            hint!("from {}, `outboard engine upgrade {}` returns to {}", detour::VIA, old.digest.short(), old.title());
+        }
     }
     Ok(())
 }
@@ -76,18 +81,31 @@ async fn plan(client: &Client, target: &str, out: &mut Output) -> Result<(), Cli
     let mut layouts =
         sides.filter(|side| side.engine.digest == old.digest).flat_map(|side| &side.layouts).chain([&old.layout]);
     let unreadable = layouts.find(|layout| !new.can_use(layout));
-    let (effect, converts) =
-        effect(old, &new, unreadable).map_err(|reason| refused(reason).help("outboard engine list"))?;
+    let via =
+        detour::is_needed(old, &new).then(|| super::inspect::inspect(detour::VIA)).transpose()?.map(|via| via.record);
+    let (effect, converts) = match &via {
+        Some(via) => effect(via, &new, Some(&via.layout).filter(|layout| !new.can_use(layout))).map(|(effect, _)| {
+            (format!("the tables would be converted for {}; from there, {effect}", via.title()), true)
+        }),
+        None => effect(old, &new, unreadable).map(|(effect, converts)| (effect.to_owned(), converts)),
+    }
+    .map_err(|reason| refused(reason).help("outboard engine list"))?;
     let current = changes.iter().find(|change| change.ended.is_none() && change.switched.is_none());
-    if let Some(other) = current.filter(|change| change.to.engine.digest != new.digest) {
+    if let Some(other) = current.filter(|change| change.to.engine.digest != via.as_ref().unwrap_or(&new).digest) {
         let reason = format!("a change to {} is in progress", other.to.engine.title());
         return Err(refused(reason).help("outboard engine status"));
     }
     let reports = engines.iter().find(|info| info.engine.digest == new.digest).map_or(&[][..], |info| &info.nodes);
     check_voters(&client.status().await?, reports, converts && !current.is_some_and(EngineChange::is_copied))
         .map_err(refused)?;
-    let text = format!("{} ({}) -> {} ({})   {effect}", old.title(), old.layout, new.title(), new.layout);
-    out.plan(text, json!({ "$type": "upgraded", "from": json::engine(old), "to": json::engine(&new), "plan": effect }))
+    if detour::keeps_only_strings(old, &new) {
+        hint!("{ONLY_STRINGS}; a dry run does not check that");
+    }
+    let engines = [Some(old), via.as_ref(), Some(&new)].into_iter().flatten();
+    let path: Vec<String> = engines.map(|engine| format!("{} ({})", engine.title(), engine.layout)).collect();
+    let (from, via, to) = (json::engine(old), via.as_ref().map(json::engine), json::engine(&new));
+    let document = json!({ "$type": "upgraded", "from": from, "via": via, "to": to, "plan": effect });
+    out.plan(format!("{}   {effect}", path.join(" -> ")), document)
 }
 
 /// Checks that every voter is ready for an engine or can become so, and that a majority responds.
@@ -110,13 +128,15 @@ fn check_voters(status: &ClusterStatus, reports: &[(u64, Readiness)], converts: 
     if 2 * responding > voters().count() { Ok(()) } else { Err("no majority of the voters is reachable".to_owned()) }
 }
 
+/// Whether one of two engines can convert the tables of the first for the second.
+pub(super) fn converts(source: &EngineRecord, target: &EngineRecord) -> bool {
+    let conversion = Conversion { source: source.published_layout().clone(), target: target.layout.clone() };
+    source.publishes_as(&target.layout) || [source, target].iter().any(|engine| engine.converts.contains(&conversion))
+}
+
 /// What an upgrade would do with the tables, and whether it converts them. `unreadable` is a layout
 /// in the tables that the new engine cannot use.
 fn effect(old: &EngineRecord, new: &EngineRecord, unreadable: Option<&Layout>) -> Result<(&'static str, bool), String> {
-    let converts = |source: &EngineRecord, target: &EngineRecord| {
-        let conversion = Conversion { source: source.published_layout().clone(), target: target.layout.clone() };
-        source.publishes_as(&target.layout) || [old, new].iter().any(|engine| engine.converts.contains(&conversion))
-    };
     match (unreadable, old.can_use(&new.layout)) {
         _ if old.digest == new.digest => Err(format!("{} is already running", new.title())),
         (None, true) => Ok(("both engines use the same tables", false)),
@@ -130,6 +150,8 @@ fn effect(old: &EngineRecord, new: &EngineRecord, unreadable: Option<&Layout>) -
 /// A completed upgrade, and the status of the cluster after it.
 pub(crate) struct Switch {
     upgraded: Upgraded,
+    /// The engine that ran in between, if the upgrade took two changes.
+    via: Option<EngineRecord>,
     status: Option<ClusterStatus>,
 }
 
@@ -192,10 +214,24 @@ fn total(status: &ClusterStatus) -> TrialReport {
 /// Pushes the engine if necessary, tries it, switches to it and waits for the nodes. Also used by
 /// the shell.
 pub(crate) async fn switch(client: &Client, global: &Global, target: &str, trial: Trial) -> Result<Switch, CliError> {
-    let digest = match find(target, &client.engines().await?)? {
-        Target::File(component) => push::push(client, global, component).await?.engine.digest,
-        Target::Staged(engine) => engine.digest,
+    let engines = client.engines().await?;
+    let new = match find(target, &engines)? {
+        Target::File(component) => push::push(client, global, component).await?.engine,
+        Target::Staged(engine) => engine,
     };
+    match engines.iter().find(|info| info.active).map(|info| &info.engine) {
+        Some(old) if detour::is_needed(old, &new) => detour::switch(client, global, (old, &new), trial).await,
+        Some(_) | None => switch_to(client, global, &new, trial).await,
+    }
+}
+
+/// Makes one change, to an engine that the cluster has.
+pub(super) async fn switch_to(
+    client: &Client,
+    global: &Global,
+    new: &EngineRecord,
+    trial: Trial,
+) -> Result<Switch, CliError> {
     let bar = if global.quiet { ProgressBar::hidden() } else { ProgressBar::new_spinner() };
     let style = ProgressStyle::with_template("converted {msg}   {per_sec}   {elapsed}");
     bar.set_style(style.expect("the template is valid"));
@@ -208,16 +244,17 @@ pub(crate) async fn switch(client: &Client, global: &Global, target: &str, trial
         bar.set_message(changes::amount(&progress));
         bar.set_position(progress.records);
     };
-    let digest = digest.to_string();
+    let digest = new.digest.to_string();
     let mut change = None;
     if !trial.time.is_zero() {
-        change = Some(client.try_engine(&digest, on_progress).await?);
+        let tried = client.try_engine(&digest, on_progress).await;
         bar.finish_and_clear();
+        change = Some(explained(client, new, tried).await?);
         trial.run(client).await?;
     }
     let upgraded = client.upgrade(&digest, change, on_progress).await;
     bar.finish_and_clear();
-    let upgraded = upgraded?;
+    let upgraded = explained(client, new, upgraded).await?;
     let status = settle(client, &upgraded).await;
     // The new engine may have failed already.
     let changes = client.engine_changes().await.unwrap_or_default();
@@ -227,7 +264,20 @@ pub(crate) async fn switch(client: &Client, global: &Global, target: &str, trial
         let message = format!("the cluster has returned to {}: {}", from.engine.title(), ended.reason);
         return Err(CliError::new(Code::EngineFailed, message).help("outboard engine history"));
     }
-    Ok(Switch { upgraded, status })
+    Ok(Switch { upgraded, via: None, status })
+}
+
+/// Adds the rule to a refusal if the cluster has cancelled a conversion that keeps only strings.
+async fn explained<T>(client: &Client, new: &EngineRecord, result: Result<T, ClientError>) -> Result<T, CliError> {
+    let Err(refusal @ ClientError::Refused(_)) = result else { return Ok(result?) };
+    let changes = client.engine_changes().await.unwrap_or_default();
+    let cancelled = changes.last().filter(|change| change.ended.is_some() && !change.is_copied());
+    Err(match cancelled.map(|change| (&change.from.engine, &change.to.engine)) {
+        Some((old, to)) if to.digest == new.digest && detour::keeps_only_strings(old, new) => {
+            CliError::from(refusal).help(format!("{ONLY_STRINGS}; {} keeps running with all data", old.title()))
+        }
+        Some(_) | None => refusal.into(),
+    })
 }
 
 /// An engine that `FILE|DIGEST|NAME` refers to.
@@ -303,10 +353,19 @@ fn is_settled(status: &ClusterStatus, upgraded: &Upgraded) -> bool {
 }
 
 impl Switch {
+    /// Combines this switch with the one before it.
+    pub(super) fn after(self, first: Switch) -> Switch {
+        let Upgraded { from, to: via, pause_us, .. } = first.upgraded;
+        let upgraded = Upgraded { from, pause_us: pause_us.max(self.upgraded.pause_us), ..self.upgraded };
+        Switch { upgraded, via: Some(via), status: self.status }
+    }
+
     pub(crate) fn text(&self) -> String {
         let Upgraded { from, to, index, pause_us } = &self.upgraded;
         let pause = units::short(Duration::from_micros(*pause_us));
-        format!("{} -> {} at index {index}   pause {pause}   {}", from.title(), to.title(), self.state())
+        let path: Vec<String> =
+            [Some(from), self.via.as_ref(), Some(to)].into_iter().flatten().map(EngineRecord::title).collect();
+        format!("{} at index {index}   pause {pause}   {}", path.join(" -> "), self.state())
     }
 
     fn state(&self) -> String {
@@ -336,6 +395,7 @@ impl Switch {
         json!({
             "$type": "upgraded",
             "from": json::engine(from),
+            "via": self.via.as_ref().map(json::engine),
             "to": json::engine(to),
             "index": json::id(*index),
             "pause_us": pause_us,
@@ -410,7 +470,8 @@ mod tests {
     fn the_line_of_a_switch() {
         let from = engine("kv-basic", "0.1.0", 1);
         let to = engine("kv", "0.1.0", 2);
-        let switch = Switch { upgraded: Upgraded { from, to, index: 1_386_671, pause_us: 41 }, status: None };
+        let switch =
+            Switch { upgraded: Upgraded { from, to, index: 1_386_671, pause_us: 41 }, via: None, status: None };
         assert_eq!(switch.text(), "kv-basic 0.1.0 -> kv 0.1.0 at index 1386671   pause 41 µs   state not compared yet");
     }
 }
