@@ -6,7 +6,7 @@ use crate::code::Code;
 use crate::error::CliError;
 use bytes::Bytes;
 use indicatif::ProgressBar;
-use outboard_client::{Client, ClientError, KeyPrefix};
+use outboard_client::{BackupStream, ClientError};
 use tokio::sync::mpsc;
 
 /// Maximum number of received parts that wait to be read. Each has at most 1 MiB.
@@ -30,7 +30,8 @@ impl Read for Download {
     }
 }
 
-fn not_begun(error: ClientError) -> CliError {
+/// The error of a download that has not begun.
+pub(crate) fn not_begun(error: ClientError) -> CliError {
     let is_away = matches!(error, ClientError::Unavailable(_) | ClientError::Timeout(_));
     let error = CliError::from(error);
     if is_away {
@@ -40,14 +41,13 @@ fn not_begun(error: ClientError) -> CliError {
     }
 }
 
-/// Requests a backup, or some records of it, and runs `read` on its bytes in another thread.
+/// Waits for the response to a request, and runs `read` on its bytes in another thread.
 pub(crate) async fn download<T: Send + 'static>(
-    client: &Client,
-    only: Option<KeyPrefix>,
+    request: impl Future<Output = Result<BackupStream, ClientError>>,
     bar: &ProgressBar,
     read: impl FnOnce(Download) -> T + Send + 'static,
 ) -> Result<T, CliError> {
-    let mut stream = client.backup(only).await.map_err(not_begun)?;
+    let mut stream = request.await.map_err(not_begun)?;
     let (parts, received) = mpsc::channel(PARTS_WAITING_MAX);
     let reading = tokio::task::spawn_blocking(move || read(Download { received, part: Bytes::new() }));
     let passing = async {

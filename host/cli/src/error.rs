@@ -4,6 +4,7 @@ use crate::code::Code;
 use crate::global::Format;
 use crate::terminal::printable_text;
 use outboard_client::{ClientError, ContextError};
+use outboard_embedded::redis_only_commands;
 use serde_json::json;
 
 /// The reason why a command failed.
@@ -83,7 +84,9 @@ impl From<ClientError> for CliError {
                 let message = format!("the outcome is unknown, the command may have been applied: {message}");
                 CliError::new(Code::Unknown, message).help("read the key before you retry; see outboard explain OB9001")
             }
-            ClientError::Rejected(_) => CliError::new(Code::Rejected, message),
+            ClientError::Rejected(_) => {
+                CliError { help: upgrade_help(&message), ..CliError::new(Code::Rejected, message) }
+            }
             ClientError::Failed(_) => {
                 CliError::new(Code::EngineFailed, format!("the engine failed and changed nothing: {message}"))
             }
@@ -104,6 +107,16 @@ impl From<ClientError> for CliError {
                 .help("compare the versions of the program and the node: outboard --version"),
         }
     }
+}
+
+/// Names the engine `redis` if it has what a rejected command needs. Redis defines these texts.
+pub(crate) fn upgrade_help(rejection: &str) -> Option<String> {
+    let has = match rejection.strip_prefix("ERR unknown command '").and_then(|rest| rest.split_once('\'')) {
+        Some((name, _)) if redis_only_commands().contains(&name.to_ascii_uppercase().as_str()) => "this command",
+        None if rejection == "ERR DB index is out of range" => "the databases 0 to 15",
+        Some(_) | None => return None,
+    };
+    Some(format!("the engine `redis` has {has}; see: outboard engine upgrade redis --dry-run"))
 }
 
 impl From<ContextError> for CliError {

@@ -54,8 +54,9 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
         Code::ImportIncomplete => (
             "some lines were not imported",
             "The lines or keys listed on stderr were skipped: they are malformed or too long, or the engine rejected \
-             them. From a Redis server, only strings are imported. Everything else was imported. Fix what was \
-             skipped and import again. This is safe: the keys that were already imported get the same values again.",
+             them. Collections and further databases need the engine redis. A collection with a skipped line has \
+             only the elements before it. Everything else was imported. Fix what was skipped and import again. This \
+             is safe: the keys that were already imported get the same values again.",
         ),
         Code::Usage => {
             ("the command line is invalid", "`outboard COMMAND --help` shows the arguments and options of a command.")

@@ -21,9 +21,10 @@ pub(crate) struct Global {
     #[arg(long, global = true, env = "OUTBOARD_CONSISTENCY")]
     #[arg(value_enum, default_value_t = ReadConsistency::Linearizable)]
     pub(crate) consistency: ReadConsistency,
-    /// Database of the engine, for commands that read or write keys
-    #[arg(long, global = true, env = "OUTBOARD_DATABASE", value_name = "NUMBER", default_value_t = 0)]
-    pub(crate) database: u8,
+    /// Database of the engine, for commands that read or write keys [default: 0; all for export
+    /// and watch]
+    #[arg(long, global = true, env = "OUTBOARD_DATABASE", value_name = "NUMBER")]
+    pub(crate) database: Option<u8>,
     /// Maximum time to wait, including retries (500ms, 3s, 1m)
     #[arg(long, global = true, env = "OUTBOARD_TIMEOUT", value_parser = units::parse_duration, default_value = "10s")]
     pub(crate) timeout: Duration,

@@ -54,6 +54,7 @@ mod new_file;
 mod new_node;
 mod node_error;
 mod output;
+mod piece;
 mod redis;
 mod reply;
 mod session;
@@ -61,6 +62,7 @@ mod supervisor;
 mod table;
 mod terminal;
 mod units;
+mod value;
 
 use args::{Cli, Command};
 use clap::Parser;

@@ -35,7 +35,7 @@ pub(crate) async fn client(global: &Global) -> Result<Client, CliError> {
     let context = context(global)?;
     let client = Client::new(&context, options(global))?;
     maybe_renew(global, context, &client).await;
-    Ok(client.select(global.database))
+    Ok(client.select(global.database.unwrap_or(0)))
 }
 
 /// Creates a client and connects it to a node.
@@ -49,7 +49,7 @@ pub(crate) async fn connect(global: &Global) -> Result<Client, CliError> {
         if is_away { cli_error.help(unreached(timeout)) } else { cli_error }
     })?;
     maybe_renew(global, context, &client).await;
-    Ok(client.select(global.database))
+    Ok(client.select(global.database.unwrap_or(0)))
 }
 
 /// Renews the certificate of the context after two thirds of its lifetime. After an error, the next

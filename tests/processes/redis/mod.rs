@@ -7,6 +7,7 @@
 //! - `transactions.rs`: MULTI and WATCH across nodes.
 //! - `subscriptions.rs`: publish and subscribe.
 //! - `engine.rs`, `blocking.rs`: the engine `redis`, and its commands that wait.
+//! - `transfer.rs`: exports, imports and other commands of the program with all types.
 //! - `listeners.rs`: passwords, TLS, and listeners that would be open to everyone.
 //! - `foreign_protocols.rs`: clients that violate the protocol.
 //! - `many_connections.rs`: thousands of connections.
@@ -23,3 +24,4 @@ mod subscriptions;
 mod tools;
 mod transactions;
 mod transcripts;
+mod transfer;

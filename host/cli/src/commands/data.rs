@@ -4,11 +4,13 @@ use std::ffi::OsString;
 
 use crate::code::Code;
 use crate::encoding::show;
-use crate::error::CliError;
+use crate::error::{CliError, upgrade_help};
 use crate::global::Format;
 use crate::global::Global;
+use crate::hint::{self, hint};
 use crate::input::Encoding;
 use crate::output::Output;
+use crate::value::{self, Collection, Found};
 use crate::{json, reply, session};
 use bytes::Bytes;
 use clap::Args;
@@ -67,8 +69,10 @@ pub(crate) struct CallArgs {
 pub(crate) async fn get(global: &Global, args: GetArgs, out: &mut Output) -> Result<(), CliError> {
     let key = args.encoding.key(&args.key)?;
     let client = session::client(global).await?;
-    let value =
-        client.command([b"GET", key.as_slice()]).idempotent(true).await.map_err(|error| engine_error("get", error))?;
+    let value = match value::read(&client, &key).await.map_err(|error| engine_error("get", error))? {
+        Found::Plain(value) => value,
+        Found::Collection(collection) => return show_collection(&collection.shortened(), out),
+    };
     if value.is_nil() {
         return Err(CliError::new(Code::KeyNotFound, format!("the key {} does not exist", show(&key))));
     }
@@ -79,6 +83,31 @@ pub(crate) async fn get(global: &Global, args: GetArgs, out: &mut Output) -> Res
             out.document(&json!({ "$type": "value", "key": json::bytes(&key), "value": reply::value(&value) }))
         }
     }
+}
+
+fn show_collection(collection: &Collection, out: &mut Output) -> Result<(), CliError> {
+    let Collection { first, .. } = collection;
+    match out.format() {
+        Format::Text => out.line(reply::text(&collection.to_reply()))?,
+        Format::Raw => out.bytes(&reply::raw(&collection.to_reply()))?,
+        Format::Json | Format::Jsonl => {
+            let mut document = collection.document();
+            document["$type"] = "value".into();
+            document["key"] = json::bytes(&first.key);
+            document["value"] = first.elements_to_json();
+            document["more"] = collection.is_cut().into();
+            return out.document(&document);
+        }
+    }
+    out.flush()?;
+    if collection.is_cut() {
+        // The output is incomplete, so this is not a mere hint.
+        let all = format!("outboard scan --values -o jsonl {}", show(&first.key));
+        hint::say(&format!("{}; only the beginning is shown. For all of it: {all}", collection.title()));
+    } else {
+        hint!("{}", collection.title());
+    }
+    Ok(())
 }
 
 pub(crate) async fn put(global: &Global, args: PutArgs, out: &mut Output) -> Result<(), CliError> {
@@ -96,7 +125,7 @@ pub(crate) async fn put(global: &Global, args: PutArgs, out: &mut Output) -> Res
     let answer = client.command_bytes(command).await;
     client.close().await;
     let answer = answer.map_err(|error| match (&error, is_conditional) {
-        (ClientError::Rejected(_), true) => {
+        (ClientError::Rejected(text), true) if !text.starts_with("WRONGTYPE") && upgrade_help(text).is_none() => {
             CliError::from(error).help("conditional writes need an engine that supports them, such as kv")
         }
         _ => engine_error("put", error),

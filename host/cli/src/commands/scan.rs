@@ -13,6 +13,8 @@ use crate::global::Format;
 use crate::global::Global;
 use crate::input::Encoding;
 use crate::output::Output;
+use crate::piece::Piece;
+use crate::value::{self, Collection, Found};
 use crate::{json, session};
 use bytes::Bytes;
 use clap::Args;
@@ -44,7 +46,8 @@ pub(crate) struct ScanArgs {
     /// and needs no memory
     #[arg(long)]
     unsorted: bool,
-    /// Also print the values, separated from the keys by a tab
+    /// Also print the values, separated from the keys by a tab; of a collection, only JSON has all
+    /// elements
     #[arg(long)]
     values: bool,
     #[command(flatten)]
@@ -81,7 +84,30 @@ async fn print(client: &Client, page: Vec<Bytes>, with_values: bool, out: &mut O
     if !with_values {
         return page.iter().try_for_each(|key| write(out, key, None));
     }
-    values(client, page).await?.iter().try_for_each(|(key, value)| write(out, key, Some(value)))
+    for (key, found) in values(client, page).await? {
+        match found {
+            // A key without a value has been deleted in the meantime.
+            Found::Plain(reply) => reply.as_bytes().map_or(Ok(()), |value| write(out, &key, Some(value)))?,
+            Found::Collection(collection) if out.format().is_json() => write_whole(client, collection, out).await?,
+            Found::Collection(collection) => write(out, &key, Some(collection.summary().as_bytes()))?,
+        }
+    }
+    Ok(())
+}
+
+/// Prints a collection as the lines of an export. Like the line of a string, they have neither the
+/// database nor the expiry.
+async fn write_whole(client: &Client, collection: Collection, out: &mut Output) -> Result<(), CliError> {
+    let Collection { first, mut next, .. } = collection;
+    let key = first.key.clone();
+    let mut write = |piece: Piece| out.item(&Piece { database: None, expires_ms: None, ..piece }.to_json());
+    write(first)?;
+    while let Some(cursor) = next {
+        let page = value::read_on(client, &key, &cursor).await?;
+        page.pieces.into_iter().try_for_each(|(piece, _)| write(piece))?;
+        next = page.next;
+    }
+    Ok(())
 }
 
 /// The first keys in the order of their bytes.
@@ -171,9 +197,8 @@ impl Keys {
     }
 }
 
-/// Reads the values of keys and returns them in the same order. Omits keys that have been deleted
-/// in the meantime.
-async fn values(client: &Client, keys: Vec<Bytes>) -> Result<Vec<(Bytes, Bytes)>, CliError> {
+/// Reads the values of keys and returns them in the same order.
+async fn values(client: &Client, keys: Vec<Bytes>) -> Result<Vec<(Bytes, Found)>, CliError> {
     let mut waiting: VecDeque<(usize, Bytes)> = keys.into_iter().enumerate().collect();
     let mut asked = JoinSet::new();
     let mut found = Vec::with_capacity(waiting.len());
@@ -182,15 +207,10 @@ async fn values(client: &Client, keys: Vec<Bytes>) -> Result<Vec<(Bytes, Bytes)>
             && let Some((place, key)) = waiting.pop_front()
         {
             let client = client.clone();
-            asked.spawn(async move {
-                let command = vec![Bytes::from_static(b"GET"), key.clone()];
-                let reply = client.command_bytes(command).idempotent(true).send().await;
-                reply.map(|reply| (place, key, reply.into_bytes()))
-            });
+            asked.spawn(async move { value::read(&client, &key).await.map(|found| (place, key, found)) });
         }
         let Some(answered) = asked.join_next().await else { break };
-        let (place, key, value) = answered.expect("asking doesn't panic")?;
-        found.extend(value.map(|value| (place, key, value)));
+        found.push(answered.expect("asking doesn't panic")?);
     }
     found.sort_by_key(|(place, _, _)| *place);
     Ok(found.into_iter().map(|(_, key, value)| (key, value)).collect())

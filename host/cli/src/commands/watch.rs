@@ -9,6 +9,7 @@ use crate::global::Format;
 use crate::global::Global;
 use crate::input::Encoding;
 use crate::output::Output;
+use crate::value::{self, Found};
 use crate::{json, session};
 use bytes::Bytes;
 use clap::Args;
@@ -30,8 +31,7 @@ pub(crate) struct WatchArgs {
     /// Refuse --from unless this is the id of the cluster, as `status` and `-o json` print it
     #[arg(long, value_name = "ID", requires = "from")]
     cluster: Option<String>,
-    /// Also print the value of each key; it is read with GET after the change, so it may be a later
-    /// one
+    /// Also print the value of each key; it is read after the change, so it may be a later one
     #[arg(long)]
     values: bool,
     #[command(flatten)]
@@ -56,22 +56,27 @@ pub(crate) async fn run(global: &Global, args: WatchArgs, out: &mut Output) -> R
     let mut changes = client.events(ChangeFilter { keys, messages: false }, args.from);
     loop {
         let change = changes.next().await?;
+        if global.database.zip(database_of(&change)).is_some_and(|(wanted, database)| wanted != database) {
+            out.flush()?;
+            continue;
+        }
         let mut lines = line(&change);
         let mut document = document(&change);
         document["cluster"] = cluster.as_str().into();
         if let (true, Some((database, keys))) = (args.values, changed_keys(&change)) {
             let mut values = Vec::new();
             for (key, line) in keys.iter().zip(&mut lines) {
-                let value = match client.select(database).get(key).await {
-                    // The key holds something that GET does not read.
-                    Err(ClientError::Rejected(_)) => None,
-                    value => value?,
+                let (text, value) = match value::read(&client.select(database), key).await {
+                    Ok(Found::Plain(ref reply)) if let Some(value) = reply.as_bytes() => {
+                        (show(value), json::bytes(value))
+                    }
+                    Ok(Found::Collection(collection)) => (collection.summary(), collection.document()),
+                    // The key is gone, or holds something that the engine does not list.
+                    Ok(Found::Plain(_)) | Err(ClientError::Rejected(_)) => ("(nil)".to_owned(), Value::Null),
+                    Err(error) => return Err(error.into()),
                 };
-                match &value {
-                    Some(value) => *line = format!("{line}  {}", show(value)),
-                    None => line.push_str("  (nil)"),
-                }
-                values.push(value.map_or(Value::Null, |value| json::bytes(&value)));
+                *line = format!("{line}  {text}");
+                values.push(value);
             }
             document["values"] = values.into();
         }
@@ -82,6 +87,15 @@ pub(crate) async fn run(global: &Global, args: WatchArgs, out: &mut Output) -> R
         if !changes.has_next() {
             out.flush()?;
         }
+    }
+}
+
+/// The database of a change, unless it may concern any.
+fn database_of(change: &Change) -> Option<u8> {
+    match &change.effect {
+        Effect::Events { database, .. } | Effect::Database(database) => Some(*database),
+        Effect::Keys(_) => Some(0),
+        Effect::AnyKey | Effect::Message { .. } => None,
     }
 }
 
@@ -119,20 +133,17 @@ fn line(change: &Change) -> Vec<String> {
 /// `events` has the event of each of the `keys`. It is null if the engine reports none.
 fn document(change: &Change) -> Value {
     let keys = changed_keys(change).map(|(_, keys)| Value::from_iter(keys.into_iter().map(|key| json::bytes(key))));
-    let (database, events) = match &change.effect {
-        Effect::Events { database, events } => {
-            (Some(*database), Value::from_iter(events.iter().map(|event| String::from_utf8_lossy(&event.event))))
-        }
-        Effect::Database(database) => (Some(*database), Value::Null),
-        Effect::Keys(_) => (Some(0), Value::Null),
-        Effect::AnyKey | Effect::Message { .. } => (None, Value::Null),
+    let events = if let Effect::Events { events, .. } = &change.effect {
+        Value::from_iter(events.iter().map(|event| String::from_utf8_lossy(&event.event)))
+    } else {
+        Value::Null
     };
     json!({
         "$type": "change",
         "index": json::id(change.index),
         "time_ms": json::id(change.time_ms),
         "command": String::from_utf8_lossy(&change.command),
-        "database": database,
+        "database": database_of(change),
         "keys": keys,
         "events": events,
     })

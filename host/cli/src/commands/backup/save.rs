@@ -30,7 +30,7 @@ pub(super) async fn run(global: &Global, args: &SaveArgs, out: &mut Output) -> R
     }
     let client = session::connect(global).await?;
     let bar = bar(global, "save", Path::new(""));
-    let saving = download(&client, None, &bar, |source| {
+    let saving = download(client.backup(None), &bar, |source| {
         let mut copy = Copy { source, target };
         let summary = BackupReader::open(&mut copy).and_then(BackupReader::verify);
         summary.map(|summary| (summary, copy.target))

@@ -113,7 +113,8 @@ pub(crate) async fn run(global: &Global, args: BenchArgs, out: &mut Output) -> R
     let context = session::context(global)?;
     let mut clients = Vec::new();
     for _ in 0..args.connections.min(args.clients) {
-        clients.push(Client::connect_with(&context, session::options(global)).await?);
+        let client = Client::connect_with(&context, session::options(global)).await?;
+        clients.push(client.select(global.database.unwrap_or(0)));
     }
     let status = clients[0].status().await?;
     let setting = Setting {

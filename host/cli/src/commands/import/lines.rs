@@ -4,24 +4,20 @@
 use std::io::{self, BufRead, Read};
 
 use super::LineFormat;
-use crate::encoding;
+use crate::piece::Piece;
 use bytes::Bytes;
 use outboard_wire::limits::{COMMAND_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX};
-use serde_json::Value;
 
 /// Maximum length of a line, in bytes. This is more than the limit of a command, because JSON can
 /// need several bytes to encode one.
 const LINE_BYTES_MAX: u64 = 2 * COMMAND_BYTES_MAX as u64;
 
-/// A key and its value.
+/// A value or a part of it, and where it comes from.
 #[derive(Clone, Eq, PartialEq, Debug)]
 pub(super) struct Record {
     /// Line number, starting at 1.
     pub(super) line: u64,
-    pub(super) key: Bytes,
-    pub(super) value: Bytes,
-    /// The last millisecond in which the key exists, since 1970; `None` if it does not expire.
-    pub(super) expires_ms: Option<u64>,
+    pub(super) piece: Piece,
 }
 
 /// An invalid line.
@@ -63,21 +59,18 @@ impl<R: BufRead> Lines<R> {
         Ok(read > 0)
     }
 
-    fn parse(&self) -> Result<(Bytes, Bytes, Option<u64>), String> {
+    fn parse(&self) -> Result<Piece, String> {
         if self.buffer.len() as u64 > LINE_BYTES_MAX {
             return Err(format!("the line is longer than {LINE_BYTES_MAX} bytes"));
         }
-        let (key, value, expires_ms) = match self.format {
-            LineFormat::Tsv => self.parse_separated().map(|(key, value)| (key, value, None))?,
-            LineFormat::Jsonl => parse_json(&self.buffer)?,
+        let piece = match self.format {
+            LineFormat::Tsv => self.parse_separated().map(|(key, value)| Piece::string(key, value, None))?,
+            LineFormat::Jsonl => {
+                let line = serde_json::from_slice(&self.buffer).map_err(|error| format!("invalid JSON: {error}"))?;
+                Piece::from_json(&line)?
+            }
         };
-        if key.len() > KEY_BYTES_MAX {
-            return Err(format!("a key is longer than {KEY_BYTES_MAX} bytes"));
-        }
-        if value.len() > VALUE_BYTES_MAX {
-            return Err(format!("a value is longer than {VALUE_BYTES_MAX} bytes"));
-        }
-        Ok((key, value, expires_ms))
+        check_lengths(&piece).map(|()| piece)
     }
 
     fn parse_separated(&self) -> Result<(Bytes, Bytes), String> {
@@ -103,34 +96,20 @@ impl<R: BufRead> Iterator for Lines<R> {
             }
         }
         let line = self.line;
-        let parsed = self.parse().map(|(key, value, expires_ms)| Record { line, key, value, expires_ms });
+        let parsed = self.parse().map(|piece| Record { line, piece });
         Some(Ok(parsed.map_err(|what| LineError { line, what })))
     }
 }
 
-fn parse_json(line: &[u8]) -> Result<(Bytes, Bytes, Option<u64>), String> {
-    let document: Value = serde_json::from_slice(line).map_err(|error| format!("invalid JSON: {error}"))?;
-    let field = |name: &str| {
-        let value = document.get(name).ok_or_else(|| format!("the field {name:?} is missing"))?;
-        json_bytes(value).map_err(|what| format!("the field {name:?} is invalid: {what}"))
-    };
-    let expires_ms = match document.get("expires_ms") {
-        None | Some(Value::Null) => None,
-        Some(time) => Some(time.as_u64().ok_or("the field \"expires_ms\" is not a time in milliseconds since 1970")?),
-    };
-    Ok((field("key")?, field("value")?, expires_ms))
-}
-
-/// Decodes a string, or the encodings that this program writes: `{"utf8": …}` and `{"base64": …}`.
-fn json_bytes(value: &Value) -> Result<Bytes, String> {
-    let text = value.as_str().or_else(|| value.get("utf8").and_then(Value::as_str));
-    if let Some(text) = text {
-        return Ok(Bytes::copy_from_slice(text.as_bytes()));
+/// Fails if a key or a word is too long for a command.
+pub(super) fn check_lengths(piece: &Piece) -> Result<(), String> {
+    if piece.key.len() > KEY_BYTES_MAX {
+        return Err(format!("a key is longer than {KEY_BYTES_MAX} bytes"));
     }
-    match value.get("base64").and_then(Value::as_str) {
-        Some(base64) => encoding::from_base64(base64.as_bytes()).map(Bytes::from),
-        None => Err("expected a string, {\"utf8\": …} or {\"base64\": …}".to_owned()),
+    if piece.words().any(|word| word.len() > VALUE_BYTES_MAX) {
+        return Err(format!("a value is longer than {VALUE_BYTES_MAX} bytes"));
     }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -141,7 +120,7 @@ mod tests {
         let text_of = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
         Lines::new(text, format, separator)
             .map(|line| match line.expect("memory can be read") {
-                Ok(record) => Ok((text_of(&record.key), text_of(&record.value))),
+                Ok(Record { piece, .. }) => Ok((text_of(&piece.key), text_of(&piece.header[0]))),
                 Err(error) => Err((error.line, error.what)),
             })
             .collect()
@@ -179,12 +158,12 @@ nonsense
 {"key":"","value":"\n","expires_ms":1797971009407}
 {"key":"d","value":"1","expires_ms":"soon"}"#;
         let lines: Vec<_> = Lines::new(&text[..], LineFormat::Jsonl, b'\t').map(|line| line.expect("memory")).collect();
-        assert_eq!(lines[1].as_ref().expect("a record").value.as_ref(), b"\xff\0");
+        assert_eq!(lines[1].as_ref().expect("a record").piece.header[0].as_ref(), b"\xff\0");
         let wrong: Vec<u64> = lines.iter().filter_map(|line| line.as_ref().err()).map(|error| error.line).collect();
         assert_eq!(wrong, [3, 4, 5, 7]);
-        let last = lines[5].as_ref().expect("a record");
+        let last = &lines[5].as_ref().expect("a record").piece;
         assert_eq!(
-            (last.key.as_ref(), last.value.as_ref(), last.expires_ms),
+            (last.key.as_ref(), last.header[0].as_ref(), last.expires_ms),
             (&b""[..], &b"\n"[..], Some(1_797_971_009_407))
         );
     }

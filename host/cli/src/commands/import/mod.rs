@@ -1,27 +1,34 @@
 //! `import`: writes the keys and values of a file or a Redis server, with many concurrent requests.
 //! An import continues through elections.
 //!
-//! Each line becomes one `SET` with a request id in a session. If a response is lost, the request
-//! is repeated, but applied only once. Two lines with the same key are never in flight at the same
-//! time, so the last line wins. A separate thread reads the file. So the lines that a slow writer
+//! A string becomes one `SET`, and a piece of a collection one transaction, each with a request id
+//! in a session. If a response is lost, the request is repeated, but applied only once. Two lines
+//! with the same key are never in flight at the same time, so the pieces of a value keep their
+//! order, and the last value wins. A separate thread reads the file. So the lines that a slow writer
 //! has sent through a pipe are written without waiting for the next one.
 
+mod collections;
 mod lines;
 mod reader;
 mod redis;
+mod server;
+mod write;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
-use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
 use crate::code::Code;
-use crate::error::{CliError, unreadable};
+use crate::encoding::show;
+use crate::error::{CliError, unreadable, upgrade_help};
 use crate::global::Global;
+use crate::hint;
 use crate::output::Output;
+use crate::piece::{Piece, STRING};
 use crate::terminal::printable_text;
+use crate::value::Types;
 use crate::{session, units};
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
@@ -29,14 +36,16 @@ use indicatif::{ProgressBar, ProgressStyle};
 use lines::{LineError, Lines, Record};
 use outboard_client::{Client, ClientError};
 use reader::{Line, Reader};
-use redis::{RedisKeys, RedisUrl, SkippedTypes};
+use redis::{RedisKeys, RedisUrl, SharedSkipped, Skipped};
 use serde_json::json;
 use tokio::task::JoinSet;
+use write::{OpenKeys, Place};
 
 /// Minimum timeout of a write. An election or a restart of a node must not end the import.
 const TIMEOUT_MIN: Duration = Duration::from_secs(60);
 /// Maximum number of invalid lines that are reported on stderr. Further ones are only counted.
 const NAMED_MAX: u64 = 20;
+const UPGRADE: &str = "outboard engine upgrade redis";
 const FILE_BUFFER_BYTES: usize = 256 << 10;
 
 /// Flags of `import`.
@@ -50,7 +59,8 @@ pub(crate) struct ImportArgs {
     /// File to import, or - for stdin
     #[arg(required_unless_present = "from")]
     file: Option<PathBuf>,
-    /// Import the strings of a Redis server, with their expiries
+    /// Import the keys of a Redis server, with their expiries; all databases, unless the address
+    /// ends with /NUMBER or --database is given
     #[arg(long, value_name = "redis://HOST:PORT", conflicts_with_all = ["file", "format", "separator"])]
     from: Option<String>,
     /// Format of the lines [default: jsonl for .jsonl, .ndjson and .json, otherwise tsv]
@@ -73,43 +83,62 @@ pub(crate) enum LineFormat {
     /// A key, the separator, and the value until the end of the line
     Tsv,
     /// {"key": …, "value": …}, where each is a string, {"utf8": …} or {"base64": …}; optionally
-    /// with "expires_ms": milliseconds since 1970
+    /// with "expires_ms": milliseconds since 1970; or any other line of an export
     Jsonl,
 }
 
 pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> Result<(), CliError> {
-    let skipped = SkippedTypes::default();
-    let (bar, source) = match (&args.from, &args.file) {
+    let (skipped, timeout) = (SharedSkipped::default(), global.timeout.max(TIMEOUT_MIN));
+    let connect = async || if args.dry_run { Ok(None) } else { session::client(global).await.map(Some) };
+    let bar = bar(global, args.file.as_deref().unwrap_or(Path::new("")));
+    let mut types = None;
+    let (client, source) = match (&args.from, &args.file) {
         (Some(url), _) => {
             // Not parsed by clap, whose errors repeat the argument: it may contain a password.
             let url: &RedisUrl = &url.parse().map_err(|what: String| CliError::new(Code::Usage, what))?;
-            let bar = bar(global, Path::new(""));
             let keys = RedisKeys::connect(url, skipped.clone(), bar.clone());
-            let keys = Box::new(keys.map_err(|error| unreachable_redis(url, &error))?);
-            (bar, Source { lines: keys, name: url.to_string(), unit: "key" })
+            let mut keys = Box::new(keys.map_err(|error| unreachable_redis(url, &error))?);
+            let client = connect().await?;
+            if let Some(client) = &client {
+                types = Some(Types::of(client, timeout).await?);
+            }
+            let chosen = keys.choose(url, global.database, types.unwrap_or(Types::All));
+            chosen.map_err(|error| unreachable_redis(url, &error))?;
+            (client, Source { lines: keys, name: url.to_string(), unit: "key" })
         }
         (None, Some(file)) => {
-            let bar = bar(global, file);
             let format = args.format.unwrap_or_else(|| format_of(file));
             let reader = BufReader::with_capacity(FILE_BUFFER_BYTES, bar.wrap_read(open(file)?));
             let lines = Box::new(Lines::new(reader, format, args.separator));
-            (bar, Source { lines, name: file.display().to_string(), unit: "line" })
+            (connect().await?, Source { lines, name: file.display().to_string(), unit: "line" })
         }
         (None, None) => return Err(CliError::new(Code::Usage, "there is nothing to import")),
     };
     let began = Instant::now();
-    let mut import = Import { bar: &bar, source: source.name, unit: source.unit, written: 0, bytes: 0, refused: 0 };
-    let ended = if args.dry_run {
-        import.check(source.lines)
-    } else {
-        let client = session::client(global).await?;
-        let timeout = global.timeout.max(TIMEOUT_MIN);
-        let written = import.write(Reader::start(source.lines), args.pipeline, &client, timeout).await;
-        client.close().await;
-        written
+    let mut import = Import {
+        bar: &bar,
+        source: source.name,
+        unit: source.unit,
+        database: global.database.unwrap_or(0),
+        types,
+        open: OpenKeys::default(),
+        written: 0,
+        bytes: 0,
+        refused: 0,
     };
+    let ended = match client {
+        None => import.check(source.lines),
+        Some(client) => {
+            let written = import.write(Reader::start(source.lines), args.pipeline, &client, timeout).await;
+            client.close().await;
+            written
+        }
+    };
+    if ended.is_ok() {
+        import.open.take_unfinished().iter().for_each(|(line, what)| import.name(*line, what));
+    }
     bar.finish_and_clear();
-    let skipped = std::mem::take(&mut *skipped.lock().unwrap_or_else(PoisonError::into_inner));
+    let skipped = std::mem::take(&mut *skipped.lock());
     import.report(began.elapsed(), args.dry_run, &skipped, out)?;
     out.flush()?;
     ended?;
@@ -130,12 +159,20 @@ struct Import<'a> {
     bar: &'a ProgressBar,
     source: String,
     unit: &'static str,
+    /// The database of the lines that name none.
+    database: u8,
+    /// What the engine can hold. It is asked only when that matters.
+    types: Option<Types>,
+    open: OpenKeys,
+    /// The number of keys that are complete.
     written: u64,
     bytes: u64,
     refused: u64,
 }
 
-type Done = (u64, Bytes, Result<(), ClientError>);
+/// The keys that are being written, each with its line and whether that is its last.
+type InFlight = HashMap<Place, (u64, bool)>;
+type Done = (Place, Result<(), ClientError>);
 
 impl Import<'_> {
     fn unreadable(&self, error: &io::Error) -> CliError {
@@ -145,7 +182,7 @@ impl Import<'_> {
     fn check(&mut self, lines: impl Iterator<Item = Line>) -> Result<(), CliError> {
         for line in lines {
             match line.map_err(|error| self.unreadable(&error))? {
-                Ok(record) => self.count(&record),
+                Ok(Record { line, piece }) => _ = self.admit(&self.place(&piece), line, &piece),
                 Err(error) => self.name(error.line, &error.what),
             }
         }
@@ -160,7 +197,7 @@ impl Import<'_> {
         timeout: Duration,
     ) -> Result<(), CliError> {
         let mut under_way: JoinSet<Done> = JoinSet::new();
-        let mut keys: HashSet<Bytes> = HashSet::new();
+        let mut keys = InFlight::new();
         loop {
             let line = tokio::select! {
                 biased;
@@ -172,29 +209,28 @@ impl Import<'_> {
                 line = lines.next() => line,
             };
             let Some(line) = line else { break };
-            let record = match line.map_err(|error| self.unreadable(&error))? {
+            let Record { line, piece } = match line.map_err(|error| self.unreadable(&error))? {
                 Ok(record) => record,
                 Err(LineError { line, what }) => {
                     self.name(line, &what);
                     continue;
                 }
             };
-            while under_way.len() >= pipeline as usize || keys.contains(&record.key) {
+            let place = self.place(&piece);
+            if piece.kind != STRING && self.types(client, timeout).await? == Types::Strings {
+                let (key, kind) = (show(&piece.key), piece.kind.name);
+                self.name(line, &format!("{key} is a {kind}, and the engine has only strings; see: {UPGRADE}"));
+                continue;
+            }
+            while under_way.len() >= pipeline as usize || keys.contains_key(&place) {
                 let done = under_way.join_next().await.expect("a key in the list is under way");
                 self.on_done(done.expect("writing doesn't panic"), &mut keys)?;
             }
-            self.count(&record);
-            keys.insert(record.key.clone());
-            let client = client.clone();
-            under_way.spawn(async move {
-                let Record { line, key, value, expires_ms } = record;
-                let mut command = vec![Bytes::from_static(b"SET"), key.clone(), value];
-                if let Some(expires_ms) = expires_ms {
-                    command.extend([Bytes::from_static(b"PXAT"), Bytes::from(expires_ms.to_string())]);
-                }
-                let result = client.command_bytes(command).timeout(timeout).send_raw().await;
-                (line, key, result.map(drop))
-            });
+            if self.admit(&place, line, &piece) {
+                keys.insert(place.clone(), (line, !piece.more));
+                let client = client.select(place.0);
+                under_way.spawn(async move { (place, write::write(&client, piece, timeout).await) });
+            }
         }
         while let Some(done) = under_way.join_next().await {
             self.on_done(done.expect("writing doesn't panic"), &mut keys)?;
@@ -202,15 +238,28 @@ impl Import<'_> {
         Ok(())
     }
 
+    fn place(&self, piece: &Piece) -> Place {
+        (piece.database.unwrap_or(self.database), piece.key.clone())
+    }
+
+    async fn types(&mut self, client: &Client, timeout: Duration) -> Result<Types, ClientError> {
+        match self.types {
+            Some(types) => Ok(types),
+            None => Ok(*self.types.insert(Types::of(client, timeout).await?)),
+        }
+    }
+
     /// Handles a finished write. A line that the engine rejects is skipped. Any other error ends
     /// the import.
-    fn on_done(&mut self, (line, key, result): Done, keys: &mut HashSet<Bytes>) -> Result<(), CliError> {
-        keys.remove(&key);
+    fn on_done(&mut self, (place, result): Done, keys: &mut InFlight) -> Result<(), CliError> {
+        let (line, is_last) = keys.remove(&place).expect("a key that was under way is in the list");
         match result {
             Ok(()) => Ok(()),
             Err(error @ (ClientError::Rejected(_) | ClientError::Failed(_) | ClientError::Invalid(_))) => {
-                self.written -= 1;
-                self.name(line, &error.to_string());
+                self.written -= u64::from(is_last);
+                self.open.give_up(&place);
+                let help = upgrade_help(&error.to_string()).map(|help| format!(" ({help})"));
+                self.name(line, &format!("{error}{}", help.unwrap_or_default()));
                 Ok(())
             }
             Err(
@@ -234,9 +283,16 @@ impl Import<'_> {
         }
     }
 
-    fn count(&mut self, record: &Record) {
-        self.written += 1;
-        self.bytes += (record.key.len() + record.value.len()) as u64;
+    /// Counts a piece and returns true, unless the piece before it is missing.
+    fn admit(&mut self, place: &Place, line: u64, piece: &Piece) -> bool {
+        if let Err(what) = self.open.admit(place, line, piece) {
+            self.name(line, &what);
+            return false;
+        }
+        self.written += u64::from(!piece.more);
+        let key_bytes = if piece.part == 0 { piece.key.len() } else { 0 };
+        self.bytes += (key_bytes + piece.words().map(Bytes::len).sum::<usize>()) as u64;
+        true
     }
 
     fn name(&mut self, line: u64, what: &str) {
@@ -250,13 +306,7 @@ impl Import<'_> {
         }
     }
 
-    fn report(
-        &self,
-        elapsed: Duration,
-        dry_run: bool,
-        skipped: &BTreeMap<String, u64>,
-        out: &mut Output,
-    ) -> Result<(), CliError> {
+    fn report(&self, elapsed: Duration, dry_run: bool, skipped: &Skipped, out: &mut Output) -> Result<(), CliError> {
         let rate = self.written as f64 / elapsed.as_secs_f64().max(1e-6);
         if out.format().is_json() {
             return out.document(&json!({
@@ -267,7 +317,8 @@ impl Import<'_> {
                 "elapsed_ms": elapsed.as_millis() as u64,
                 "records_per_second": rate.round(),
                 "dry_run": dry_run,
-                "skipped_types": skipped,
+                "skipped_types": skipped.by_type,
+                "skipped_databases": skipped.by_database,
             }));
         }
         let verb = if dry_run { "checked" } else { "imported" };
@@ -279,23 +330,30 @@ impl Import<'_> {
             units::size(self.bytes),
             units::short(elapsed)
         ))?;
-        if skipped.is_empty() {
+        for (database, keys) in &skipped.by_database {
+            let keys = units::thousands(*keys);
+            hint::say(&format!("skipped, because the engine has no such database: {keys} in database {database}"));
+        }
+        if skipped.by_type.is_empty() {
             return Ok(());
         }
-        let types: Vec<String> =
-            skipped.iter().map(|(kind, count)| format!("{} of type {kind}", units::thousands(*count))).collect();
-        out.line(format!("skipped, because the engine has only strings: {}", types.join(", ")))
+        let types = skipped.by_type.iter().map(|(kind, count)| format!("{} of type {kind}", units::thousands(*count)));
+        let reason = if self.types == Some(Types::Strings) { "has only strings" } else { "has no such type" };
+        out.line(format!("skipped, because the engine {reason}: {}", types.collect::<Vec<_>>().join(", ")))
     }
 
-    fn exit_status(&self, skipped: &BTreeMap<String, u64>) -> Result<(), CliError> {
-        match self.refused + skipped.values().sum::<u64>() {
-            0 => Ok(()),
-            refused => Err(CliError::new(
-                Code::ImportIncomplete,
-                format!("{} {}s were not imported", units::thousands(refused), self.unit),
-            )
-            .help("outboard explain OB1012")),
+    fn exit_status(&self, skipped: &Skipped) -> Result<(), CliError> {
+        let has_only_strings = self.types == Some(Types::Strings);
+        // For such an engine, an address without a number means database 0.
+        let in_databases = if has_only_strings { 0 } else { skipped.by_database.values().sum() };
+        let refused = self.refused + skipped.by_type.values().sum::<u64>() + in_databases;
+        if refused == 0 {
+            return Ok(());
         }
+        let message = format!("{} {}s were not imported", units::thousands(refused), self.unit);
+        let upgrade =
+            if has_only_strings { format!("; for all types and databases: {UPGRADE}") } else { String::new() };
+        Err(CliError::new(Code::ImportIncomplete, message).help(format!("outboard explain OB1012{upgrade}")))
     }
 }
 

@@ -63,7 +63,7 @@ mod tests {
             // The pipe stays open, but contains no further line.
             writeln!(writer, "{key}\tvalue").expect("a reader is there");
             let record = reader.next().await.expect("a line").expect("readable").expect("a record");
-            assert_eq!(record.key, key);
+            assert_eq!(record.piece.key, key);
         }
         drop(writer);
         assert!(reader.next().await.is_none());

@@ -1,33 +1,32 @@
-//! Reads the keys of a Redis server: SCAN lists them, and pipelined commands fetch the values and
-//! expiries of the strings. Keys of other types are counted by type.
+//! Reads the keys of a Redis server: SCAN lists them, and pipelined commands fetch their values and
+//! expiries. Keys that cannot be imported are counted by type or by database.
 //!
 //! SCAN returns every key that exists during the whole import, some of them more than once. Keys
-//! that change meanwhile have their old or their new value, so stop all writers first.
+//! that change meanwhile have their old value, their new one or parts of both, so stop all writers
+//! first.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::fmt;
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{SystemTime, UNIX_EPOCH};
+use std::{fmt, io};
 
-use super::lines::{LineError, Record};
+use super::collections::Collection;
+use super::lines::{LineError, Record, check_lengths};
 use super::reader::Line;
+use super::server::{Server, Value, unexpected};
 use crate::encoding::show;
+use crate::piece::{Kind, Piece, STRING};
+use crate::value::Types;
 use bytes::Bytes;
 use indicatif::ProgressBar;
-use outboard_wire::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use outboard_wire::limits::VALUE_BYTES_MAX;
 
 /// Number of keys that the server examines for one page.
 const PAGE_KEYS: &str = "1000";
 /// Maximum total length of the values that are fetched at once, in bytes.
 const VALUES_BYTES_MAX: usize = 8 << 20;
-/// Maximum length of a line that is not data, in bytes.
-const LINE_BYTES_MAX: u64 = 64 << 10;
-/// Maximum number of elements of an array. SCAN can return a little more than it was asked for.
-const ELEMENTS_MAX: i64 = 1 << 20;
-/// Maximum time without any data from the server.
-const TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum number of collections that are read at the same time.
+const COLLECTIONS_AT_ONCE: usize = 32;
 const PORT: u16 = 6379;
 
 /// The address of a Redis server: `redis://[USER@]HOST[:PORT][/DATABASE]`.
@@ -35,7 +34,7 @@ const PORT: u16 = 6379;
 pub(super) struct RedisUrl {
     address: String,
     user: Option<String>,
-    database: u32,
+    database: Option<u32>,
 }
 
 impl std::str::FromStr for RedisUrl {
@@ -48,7 +47,7 @@ impl std::str::FromStr for RedisUrl {
         }
         let rest = text.strip_prefix("redis://").ok_or(EXPECTED)?;
         let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
-        let database = if database.is_empty() { Ok(0) } else { database.parse() };
+        let database = if database.is_empty() { Ok(None) } else { database.parse().map(Some) };
         let (user, host) = match authority.rsplit_once('@') {
             Some((user, _)) if user.contains(':') => {
                 return Err("a password must not be an argument, which others can see; set REDISCLI_AUTH".to_owned());
@@ -67,29 +66,53 @@ impl std::str::FromStr for RedisUrl {
 
 impl fmt::Display for RedisUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "redis://{}/{}", self.address, self.database)
+        write!(f, "redis://{}", self.address)?;
+        self.database.map_or(Ok(()), |database| write!(f, "/{database}"))
     }
 }
 
-/// Number of keys that were skipped, by type.
-pub(super) type SkippedTypes = Arc<Mutex<BTreeMap<String, u64>>>;
+/// The numbers of keys that were left out.
+#[derive(Default)]
+pub(super) struct Skipped {
+    pub(super) by_type: BTreeMap<String, u64>,
+    pub(super) by_database: BTreeMap<u32, u64>,
+}
 
-/// The strings of a Redis server.
+/// What the thread that reads has left out.
+#[derive(Clone, Default)]
+pub(super) struct SharedSkipped(Arc<Mutex<Skipped>>);
+
+impl SharedSkipped {
+    pub(super) fn lock(&self) -> MutexGuard<'_, Skipped> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The keys of a Redis server.
 pub(super) struct RedisKeys {
     server: Server,
-    /// Cursor of the next page; `None` after the last page.
-    cursor: Option<Vec<u8>>,
+    types: Types,
+    /// The database that is being read, unless it is the first.
+    database: Option<u8>,
+    /// The databases after it.
+    databases: VecDeque<u8>,
+    /// Cursor of its next page; `None` after the last page.
+    cursor: Option<Bytes>,
     found: VecDeque<Result<Record, LineError>>,
-    /// Strings of the current page that were not fetched yet, with their lengths and expiries.
-    strings: VecDeque<(Vec<u8>, usize, Option<u64>)>,
+    /// Strings of the current page that were not fetched yet, with their lengths.
+    strings: VecDeque<(Piece, usize)>,
+    /// Collections of the current page that were not asked for yet, with the numbers of their keys.
+    waiting: VecDeque<(u64, Collection)>,
+    /// Collections with a request that the server has yet to answer, the oldest first.
+    asked: VecDeque<(u64, Collection)>,
     count: u64,
-    skipped: SkippedTypes,
+    skipped: SharedSkipped,
     bar: ProgressBar,
 }
 
 impl RedisKeys {
     /// Connects and logs in. The password is that of the environment variable `REDISCLI_AUTH`.
-    pub(super) fn connect(url: &RedisUrl, skipped: SkippedTypes, bar: ProgressBar) -> io::Result<RedisKeys> {
+    pub(super) fn connect(url: &RedisUrl, skipped: SharedSkipped, bar: ProgressBar) -> io::Result<RedisKeys> {
         let mut server = Server::connect(&url.address)?;
         if let Ok(password) = std::env::var("REDISCLI_AUTH") {
             let login = ["AUTH"].into_iter().chain(url.user.as_deref()).chain([password.as_str()]);
@@ -97,90 +120,162 @@ impl RedisKeys {
         }
         // Without this, a missing password would be noticed only after the import has begun.
         server.call(["PING"])?;
-        if url.database != 0 {
-            server.call(["SELECT", &url.database.to_string()])?;
+        if let Some(database @ 1..) = url.database {
+            server.call(["SELECT", &database.to_string()])?;
         }
-        let cursor = Some(b"0".to_vec());
-        Ok(RedisKeys { server, cursor, found: VecDeque::new(), strings: VecDeque::new(), count: 0, skipped, bar })
+        Ok(RedisKeys {
+            server,
+            types: Types::Strings,
+            database: None,
+            databases: VecDeque::new(),
+            cursor: Some("0".into()),
+            found: VecDeque::new(),
+            strings: VecDeque::new(),
+            waiting: VecDeque::new(),
+            asked: VecDeque::new(),
+            count: 0,
+            skipped,
+            bar,
+        })
+    }
+
+    /// Chooses what to read. Unless the address or `target` names a database, that includes all
+    /// databases which the engine can hold.
+    pub(super) fn choose(&mut self, url: &RedisUrl, target: Option<u8>, types: Types) -> io::Result<()> {
+        self.types = types;
+        if url.database.is_some() || target.is_some() {
+            return Ok(());
+        }
+        let info = match self.server.call(["INFO", "keyspace"]) {
+            Ok(info) => info.into_bytes().ok_or_else(|| unexpected("INFO"))?,
+            Err(error) if types == Types::All => {
+                return Err(io::Error::other(format!(
+                    "INFO does not list the databases; name one, as in {url}/0: {error}"
+                )));
+            }
+            Err(_) => return Ok(()),
+        };
+        // A line is `db3:keys=2,expires=0,avg_ttl=0`.
+        let parse = |line: &str| {
+            let (database, rest) = line.strip_prefix("db")?.split_once(":keys=")?;
+            Some((database.parse::<u32>().ok()?, rest.split(',').next()?.parse::<u64>().ok()?))
+        };
+        for (database, keys) in String::from_utf8_lossy(&info).lines().filter_map(parse) {
+            match (u8::try_from(database), types) {
+                (Ok(0), _) => {}
+                (Ok(database), Types::All) => self.databases.push_back(database),
+                (Ok(_), Types::Strings) | (Err(_), _) => _ = self.skipped.lock().by_database.insert(database, keys),
+            }
+        }
+        Ok(())
     }
 
     /// Lists the next page of keys, and sorts them by type.
     fn page(&mut self, cursor: &[u8]) -> io::Result<()> {
         let page = self.server.call([b"SCAN".as_slice(), cursor, b"COUNT", PAGE_KEYS.as_bytes()])?;
-        let Value::Array(parts) = page else { return Err(unexpected("SCAN")) };
-        let Ok([Value::Bytes(next), Value::Array(keys)]) = <[Value; 2]>::try_from(parts) else {
-            return Err(unexpected("SCAN"));
-        };
-        self.cursor = (next != b"0").then_some(next);
-        let mut strings = Vec::new();
-        let keys =
-            keys.into_iter().map(|key| if let Value::Bytes(key) = key { Ok(key) } else { Err(unexpected("SCAN")) });
-        let keys = keys.collect::<io::Result<Vec<_>>>()?;
-        for (key, kind) in self.server.call_each(keys, &["TYPE"])? {
-            match kind {
-                Value::Bytes(kind) if kind == b"string" => strings.push(key),
-                // The key was deleted meanwhile.
-                Value::Bytes(kind) if kind == b"none" => {}
-                Value::Bytes(kind) => {
-                    let kind = String::from_utf8_lossy(&kind).into_owned();
-                    *self.skipped.lock().unwrap_or_else(PoisonError::into_inner).entry(kind).or_default() += 1;
-                }
-                Value::Integer(_) | Value::Nil | Value::Error(_) | Value::Array(_) => return Err(unexpected("TYPE")),
+        let page = page.into_tuple().and_then(|[next, keys]| next.into_bytes().zip(keys.into_words()));
+        let (next, mut keys) = page.ok_or_else(|| unexpected("SCAN"))?;
+        self.cursor = (next != "0").then_some(next);
+        // The pieces of a key must not be mixed with those of its duplicate.
+        keys.sort_unstable();
+        keys.dedup();
+        let kinds = self.server.call_each(keys.clone(), "TYPE")?;
+        let expiries = self.server.call_each(keys, "PTTL")?;
+        let (now_ms, mut strings) = (now_ms(), Vec::new());
+        for ((key, name), (_, left_ms)) in kinds.into_iter().zip(expiries) {
+            if let Value::Error(why) = left_ms {
+                return Err(io::Error::other(why));
+            }
+            let name = name.into_bytes().ok_or_else(|| unexpected("TYPE"))?;
+            // The key was deleted meanwhile.
+            if name == "none" || left_ms == Value::Integer(-2) {
+                continue;
+            }
+            let Some(kind) = Kind::named(&name).filter(|kind| *kind == STRING || self.types == Types::All) else {
+                *self.skipped.lock().by_type.entry(String::from_utf8_lossy(&name).into_owned()).or_default() += 1;
+                continue;
+            };
+            let expires_ms = left_ms.to_number().map(|left_ms| now_ms.saturating_add(left_ms));
+            let piece = Piece { database: self.database, ..Piece::new(key, kind, expires_ms) };
+            if kind == STRING {
+                strings.push(piece);
+            } else {
+                self.add(Collection::new(piece));
             }
         }
-        let lengths = self.server.call_each(strings.clone(), &["STRLEN"])?;
-        let expiries = self.server.call_each(strings, &["PTTL"])?;
-        let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
-        for ((key, length), (_, left_ms)) in lengths.into_iter().zip(expiries) {
-            match (length, left_ms) {
-                (Value::Integer(length), Value::Integer(left_ms)) => {
-                    let expires_ms = u64::try_from(left_ms).ok().map(|left_ms| now_ms.saturating_add(left_ms));
-                    self.strings.push_back((key, usize::try_from(length).unwrap_or(0), expires_ms));
+        let lengths = self.server.call_each(strings.iter().map(|piece| piece.key.clone()).collect(), "STRLEN")?;
+        for (piece, (_, length)) in strings.into_iter().zip(lengths) {
+            let Some(length) = of_same_type(length)? else { continue };
+            match length.to_number().ok_or_else(|| unexpected("STRLEN"))? {
+                length if length <= VALUE_BYTES_MAX as u64 => self.strings.push_back((piece, length as usize)),
+                length if self.types == Types::All => self.add(Collection::long_string(piece, length)),
+                length => {
+                    self.count += 1;
+                    self.refuse(self.count, &piece.key, &format!("its value of {length} bytes is too long"));
                 }
-                // The key has another type now.
-                (Value::Error(why), _) if why.starts_with("WRONGTYPE") => {}
-                (Value::Error(why), _) | (_, Value::Error(why)) => return Err(io::Error::other(why)),
-                _ => return Err(unexpected("STRLEN")),
             }
         }
         Ok(())
     }
 
-    /// Fetches the next values of the current page.
+    fn add(&mut self, collection: Collection) {
+        self.count += 1;
+        self.waiting.push_back((self.count, collection));
+    }
+
+    /// Fetches the next strings of the current page.
     fn fetch(&mut self) -> io::Result<()> {
-        let mut keys = Vec::new();
-        let mut expiries = Vec::new();
-        let mut bytes = 0;
-        while let Some((key, length, expires_ms)) = self.strings.pop_front() {
-            self.count += 1;
-            if key.len() > KEY_BYTES_MAX || length > VALUE_BYTES_MAX {
-                let what = format!("{}: the key or its value of {length} bytes is too long", show(&key));
-                self.found.push_back(Err(LineError { line: self.count, what }));
-                continue;
-            }
+        let (mut pieces, mut bytes) = (Vec::new(), 0);
+        while bytes < VALUES_BYTES_MAX
+            && let Some((piece, length)) = self.strings.pop_front()
+        {
             bytes += length;
-            keys.push(key);
-            expiries.push((self.count, expires_ms));
-            if bytes >= VALUES_BYTES_MAX {
-                break;
-            }
+            pieces.push(piece);
         }
-        for ((key, value), (line, expires_ms)) in self.server.call_each(keys, &["GET"])?.into_iter().zip(expiries) {
-            match value {
-                Value::Bytes(value) => {
-                    self.bar.inc((key.len() + value.len()) as u64);
-                    let key = Bytes::from(key);
-                    let value = Bytes::from(value);
-                    self.found.push_back(Ok(Record { line, key, value, expires_ms }));
-                }
-                // The key was deleted meanwhile, or has another type now.
-                Value::Nil => {}
-                Value::Error(why) if why.starts_with("WRONGTYPE") => {}
-                Value::Error(why) => return Err(io::Error::other(why)),
-                Value::Integer(_) | Value::Array(_) => return Err(unexpected("GET")),
-            }
+        let values = self.server.call_each(pieces.iter().map(|piece| piece.key.clone()).collect(), "GET")?;
+        for (piece, (_, value)) in pieces.into_iter().zip(values) {
+            // The key may have been deleted meanwhile.
+            let Some(value) = of_same_type(value)?.filter(|value| *value != Value::Nil) else { continue };
+            let header = vec![value.into_bytes().ok_or_else(|| unexpected("GET"))?];
+            self.count += 1;
+            self.offer(self.count, Piece { header, ..piece });
         }
         Ok(())
+    }
+
+    /// Asks for the next piece of several collections, and reads one reply.
+    fn read_collections(&mut self) -> io::Result<()> {
+        while self.asked.len() < COLLECTIONS_AT_ONCE
+            && let Some((number, collection)) = self.waiting.pop_front()
+        {
+            if let Some(request) = collection.request() {
+                self.server.send(request)?;
+                self.asked.push_back((number, collection));
+            }
+        }
+        let Some((number, mut collection)) = self.asked.pop_front() else { return Ok(()) };
+        let reply = self.server.receive()?;
+        if let Value::Error(why) = reply {
+            self.refuse(number, collection.key(), &why);
+        } else if collection.on_reply(reply, now_ms())?.is_none_or(|piece| self.offer(number, piece)) {
+            self.waiting.push_front((number, collection));
+        }
+        Ok(())
+    }
+
+    /// Passes a piece on. Returns false if it is refused.
+    fn offer(&mut self, number: u64, piece: Piece) -> bool {
+        if let Err(what) = check_lengths(&piece) {
+            self.refuse(number, &piece.key, &what);
+            return false;
+        }
+        self.bar.inc((piece.key.len() + piece.words().map(Bytes::len).sum::<usize>()) as u64);
+        self.found.push_back(Ok(Record { line: number, piece }));
+        true
+    }
+
+    fn refuse(&mut self, number: u64, key: &[u8], what: &str) {
+        self.found.push_back(Err(LineError { line: number, what: format!("{}: {what}", show(key)) }));
     }
 }
 
@@ -192,126 +287,33 @@ impl Iterator for RedisKeys {
             if let Some(found) = self.found.pop_front() {
                 return Some(Ok(found));
             }
-            let step = if self.strings.is_empty() {
-                let cursor = self.cursor.take()?;
+            let step = if !self.strings.is_empty() {
+                self.fetch()
+            } else if !self.waiting.is_empty() || !self.asked.is_empty() {
+                self.read_collections()
+            } else if let Some(cursor) = self.cursor.take() {
                 self.page(&cursor)
             } else {
-                self.fetch()
+                let database = self.databases.pop_front()?;
+                (self.database, self.cursor) = (Some(database), Some("0".into()));
+                self.server.call(["SELECT", &database.to_string()]).map(drop)
             };
             if let Err(error) = step {
-                self.strings.clear();
-                self.cursor = None;
+                (self.strings, self.waiting, self.asked, self.databases, self.cursor) = Default::default();
                 return Some(Err(error));
             }
         }
     }
 }
 
-/// A reply of the server, in RESP2.
-#[derive(Clone, Eq, PartialEq, Debug)]
-enum Value {
-    Bytes(Vec<u8>),
-    Integer(i64),
-    Nil,
-    Error(String),
-    Array(Vec<Value>),
+/// Returns a reply, unless it says that the key has another type now.
+fn of_same_type(reply: Value) -> io::Result<Option<Value>> {
+    let Value::Error(why) = reply else { return Ok(Some(reply)) };
+    if why.starts_with("WRONGTYPE") { Ok(None) } else { Err(io::Error::other(why)) }
 }
 
-/// A connection to a Redis server.
-struct Server(BufReader<TcpStream>);
-
-impl Server {
-    fn connect(address: &str) -> io::Result<Server> {
-        let mut last = io::Error::other("the name has no address");
-        for socket in address.to_socket_addrs()? {
-            match TcpStream::connect_timeout(&socket, TIMEOUT) {
-                Ok(stream) => {
-                    stream.set_read_timeout(Some(TIMEOUT))?;
-                    stream.set_write_timeout(Some(TIMEOUT))?;
-                    stream.set_nodelay(true)?;
-                    return Ok(Server(BufReader::with_capacity(64 << 10, stream)));
-                }
-                Err(error) => last = error,
-            }
-        }
-        Err(last)
-    }
-
-    /// Runs a command. An error reply is an error.
-    fn call<A: AsRef<[u8]>>(&mut self, arguments: impl IntoIterator<Item = A>) -> io::Result<Value> {
-        let mut request = Vec::new();
-        encode(&mut request, arguments);
-        self.0.get_mut().write_all(&request)?;
-        let reply = self.reply(0)?;
-        if let Value::Error(text) = reply { Err(io::Error::other(text)) } else { Ok(reply) }
-    }
-
-    /// Runs a command for each key. The replies to a batch of requests are read before the next
-    /// batch is sent, so that neither side waits for the other to read.
-    fn call_each(&mut self, keys: Vec<Vec<u8>>, command: &[&str]) -> io::Result<Vec<(Vec<u8>, Value)>> {
-        const BATCH_KEYS: usize = 500;
-        let mut replies = Vec::with_capacity(keys.len());
-        let mut keys = keys.into_iter().peekable();
-        while keys.peek().is_some() {
-            let batch: Vec<_> = keys.by_ref().take(BATCH_KEYS).collect();
-            let mut requests = Vec::new();
-            for key in &batch {
-                encode(&mut requests, command.iter().map(|word| word.as_bytes()).chain([key.as_slice()]));
-            }
-            self.0.get_mut().write_all(&requests)?;
-            for key in batch {
-                replies.push((key, self.reply(0)?));
-            }
-        }
-        Ok(replies)
-    }
-
-    fn reply(&mut self, depth: u32) -> io::Result<Value> {
-        let malformed = || io::Error::new(io::ErrorKind::InvalidData, "the server does not speak the Redis protocol");
-        let mut line = Vec::new();
-        self.0.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line)?;
-        if line.is_empty() {
-            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the server has closed the connection"));
-        }
-        let line = line.strip_suffix(b"\r\n").ok_or_else(malformed)?;
-        let (kind, text) = line.split_first().ok_or_else(malformed)?;
-        let number = || std::str::from_utf8(text).ok().and_then(|text| text.parse::<i64>().ok()).ok_or_else(malformed);
-        match kind {
-            b'+' => Ok(Value::Bytes(text.to_vec())),
-            b'-' => Ok(Value::Error(String::from_utf8_lossy(text).into_owned())),
-            b':' => Ok(Value::Integer(number()?)),
-            b'$' | b'*' if number()? == -1 => Ok(Value::Nil),
-            b'$' => {
-                let length = u64::try_from(number()?).map_err(|_| malformed())?;
-                // Memory grows with what arrives, and not with what is announced.
-                let mut bytes = Vec::new();
-                self.0.by_ref().take(length.saturating_add(2)).read_to_end(&mut bytes)?;
-                let is_whole = bytes.len() as u64 == length.saturating_add(2) && bytes.ends_with(b"\r\n");
-                bytes.truncate(bytes.len().saturating_sub(2));
-                if is_whole { Ok(Value::Bytes(bytes)) } else { Err(malformed()) }
-            }
-            b'*' if depth < 2 && (0..=ELEMENTS_MAX).contains(&number()?) => {
-                (0..number()?).map(|_| self.reply(depth + 1)).collect::<io::Result<_>>().map(Value::Array)
-            }
-            _ => Err(malformed()),
-        }
-    }
-}
-
-/// Adds a command to the request.
-fn encode<A: AsRef<[u8]>>(request: &mut Vec<u8>, arguments: impl IntoIterator<Item = A>) {
-    let arguments: Vec<A> = arguments.into_iter().collect();
-    request.extend_from_slice(format!("*{}\r\n", arguments.len()).as_bytes());
-    for argument in &arguments {
-        let argument = argument.as_ref();
-        request.extend_from_slice(format!("${}\r\n", argument.len()).as_bytes());
-        request.extend_from_slice(argument);
-        request.extend_from_slice(b"\r\n");
-    }
-}
-
-fn unexpected(command: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("the server's reply to {command} has an unexpected type"))
+fn now_ms() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }
 
 #[cfg(test)]
@@ -324,9 +326,9 @@ mod tests {
         let url = |address: &str, user: Option<&str>, database| {
             Ok(RedisUrl { address: address.to_owned(), user: user.map(str::to_owned), database })
         };
-        assert_eq!(parse("redis://db"), url("db:6379", None, 0));
-        assert_eq!(parse("redis://ana@10.0.0.7:7000/3"), url("10.0.0.7:7000", Some("ana"), 3));
-        assert_eq!(parse("redis://[::1]"), url("[::1]:6379", None, 0));
+        assert_eq!(parse("redis://db"), url("db:6379", None, None));
+        assert_eq!(parse("redis://ana@10.0.0.7:7000/3"), url("10.0.0.7:7000", Some("ana"), Some(3)));
+        assert_eq!(parse("redis://[::1]"), url("[::1]:6379", None, None));
         assert!(parse("redis://ana:secret@db").expect_err("a password").contains("REDISCLI_AUTH"));
         for wrong in ["db:6379", "redis://", "rediss://db", "redis://db/x"] {
             assert!(parse(wrong).is_err(), "{wrong}");

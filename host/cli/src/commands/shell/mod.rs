@@ -19,6 +19,7 @@ use crate::encoding::show;
 use crate::error::CliError;
 use crate::global::Global;
 use crate::output::Output;
+use crate::value::{self, Found};
 use crate::{json, reply, session, units};
 use clap::Args;
 use lines::Lines;
@@ -205,7 +206,12 @@ impl Shell<'_> {
             }
             Step::Scan(prefix) => self.scan(prefix).await,
             Step::Get(key) => {
-                let reply = self.client.command([b"GET", key.as_slice()]).idempotent(true).await?;
+                let reply = match value::read(&self.client, key).await? {
+                    Found::Plain(reply) => reply,
+                    Found::Collection(collection) => {
+                        return Ok(StepOutput::plain(&collection.summary(), collection.document()));
+                    }
+                };
                 if is_script && reply.is_nil() {
                     return Err(CliError::new(Code::KeyNotFound, format!("the key {} does not exist", show(key))));
                 }

@@ -1,0 +1,95 @@
+//! Turns the pieces of values into writes, and checks that those of a key arrive in order.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use crate::encoding::show;
+use crate::piece::{Piece, STRING};
+use bytes::Bytes;
+use outboard_client::{Client, ClientError};
+
+/// The command that adds a piece for which Redis has none.
+const IMPORT_COMMAND: &str = "HOUSEKEEPING-IMPORT";
+/// Maximum number of elements in one write, so that it has enough fuel and delays no other client.
+const WRITE_ELEMENTS_MAX: usize = 512;
+/// A write ends when its elements have reached this size, in bytes.
+const WRITE_BYTES: usize = 128 << 10;
+
+/// A database and a key.
+pub(super) type Place = (u8, Bytes);
+
+/// Writes a piece. The first one of a key replaces it.
+pub(super) async fn write(client: &Client, piece: Piece, timeout: Duration) -> Result<(), ClientError> {
+    let Piece { key, kind, expires_ms, part, header, elements, .. } = piece;
+    let expiry = expires_ms.map(|expires_ms| Bytes::from(expires_ms.to_string()));
+    if kind == STRING {
+        let expiry = expiry.into_iter().flat_map(|expiry| ["PXAT".into(), expiry]);
+        let command = ["SET".into(), key].into_iter().chain(header).chain(expiry).collect();
+        return client.command_bytes(command).timeout(timeout).send_raw().await.map(drop);
+    }
+    let mut start = match kind.add {
+        Some(name) => vec![name.into(), key.clone()],
+        None => vec![IMPORT_COMMAND.into(), key.clone(), kind.name.into()],
+    };
+    start.extend(header);
+    let (mut elements, mut replaces) = (elements.into_iter(), part == 0);
+    loop {
+        let mut transaction = client.transaction().timeout(timeout);
+        if std::mem::take(&mut replaces) {
+            transaction = transaction.command_bytes(vec!["DEL".into(), key.clone()]);
+        } else if elements.len() == 0 && kind.add.is_some() {
+            return Ok(());
+        }
+        let (mut command, mut bytes) = (start.clone(), 0);
+        for element in elements.by_ref().take(WRITE_ELEMENTS_MAX) {
+            // Empty words count too, because the number of arguments is limited.
+            bytes += element.iter().map(|word| word.len() + 4).sum::<usize>();
+            command.extend(element);
+            if bytes >= WRITE_BYTES {
+                break;
+            }
+        }
+        if command.len() > start.len() || kind.add.is_none() {
+            transaction = transaction.command_bytes(command);
+        }
+        // Each write has the expiry, so that no rest of a value stays if it expires meanwhile.
+        if let Some(expiry) = &expiry {
+            transaction = transaction.command_bytes(vec!["PEXPIREAT".into(), key.clone(), expiry.clone()]);
+        }
+        transaction.await?;
+        if elements.len() == 0 {
+            return Ok(());
+        }
+    }
+}
+
+/// The keys whose last piece is still to come, each with the line and the number of its latest one.
+#[derive(Default)]
+pub(super) struct OpenKeys(HashMap<Place, (u64, u64)>);
+
+impl OpenKeys {
+    /// Accepts the first piece of a key, or the one after its latest.
+    pub(super) fn admit(&mut self, place: &Place, line: u64, piece: &Piece) -> Result<(), String> {
+        let latest = self.0.remove(place).map(|(_, part)| part);
+        if piece.part > 0 && latest != Some(piece.part - 1) {
+            return Err(format!("{} is incomplete: its part {} was not imported", show(&piece.key), piece.part - 1));
+        }
+        if piece.more {
+            self.0.insert(place.clone(), (line, piece.part));
+        }
+        Ok(())
+    }
+
+    /// Refuses the further pieces of a key, because one could not be written.
+    pub(super) fn give_up(&mut self, place: &Place) {
+        self.0.remove(place);
+    }
+
+    /// Returns the last line of each key that is still open, and what is wrong with it.
+    pub(super) fn take_unfinished(&mut self) -> Vec<(u64, String)> {
+        let what = |key: &[u8]| format!("{} is incomplete: its next part is missing", show(key));
+        let mut unfinished: Vec<_> = self.0.drain().map(|((_, key), (line, _))| (line, what(&key))).collect();
+        unfinished.sort_unstable();
+        unfinished
+    }
+}

@@ -1,0 +1,366 @@
+//! Values of every type, in pieces of bounded size: as an engine lists them, and as JSON lines.
+//!
+//! A piece is a list of words: a header, and then its elements. [`KINDS`] names the words, and is
+//! all that this program knows about types. `sdk/README.md` describes the engine's side.
+
+use crate::code::Code;
+use crate::error::CliError;
+use crate::{encoding, json};
+use bytes::Bytes;
+use outboard_client::Reply;
+use serde_json::{Value, json};
+
+/// How a field is written in JSON.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+enum Codec {
+    Bytes,
+    Number,
+    /// A number, or null for the empty word.
+    Optional,
+    /// A text, because not every program reads all digits of a number, and JSON has no infinity.
+    Score,
+    /// The id of an entry of a stream.
+    Id,
+    /// An array. Its words are the number of its items, and then each of them.
+    Words,
+}
+
+type Fields = &'static [(&'static str, Codec)];
+
+/// A kind of piece.
+#[derive(Eq, PartialEq, Debug)]
+pub(crate) struct Kind {
+    pub(crate) name: &'static str,
+    /// The command of Redis that takes the elements as its arguments, if there is one.
+    pub(crate) add: Option<&'static str>,
+    header: Fields,
+    /// An element with a single field is no object in JSON.
+    element: Fields,
+}
+
+const GROUP: Fields = &[("group", Codec::Bytes), ("last_id", Codec::Id), ("entries_read", Codec::Optional)];
+
+// Only a string of database 0 has the field `value`. So a program that knows no other keys refuses
+// the other lines, and does not take them for such strings.
+pub(crate) const STRING: &Kind =
+    &Kind { name: "string", add: None, header: &[("content", Codec::Bytes)], element: &[] };
+pub(crate) const LIST: &Kind = &Kind { name: "list", add: Some("RPUSH"), header: &[], element: &[("", Codec::Bytes)] };
+pub(crate) const SET: &Kind = &Kind { name: "set", add: Some("SADD"), ..*LIST };
+pub(crate) const HASH: &Kind = &Kind {
+    name: "hash",
+    add: Some("HSET"),
+    header: &[],
+    element: &[("field", Codec::Bytes), ("value", Codec::Bytes)],
+};
+pub(crate) const SORTED_SET: &Kind = &Kind {
+    name: "zset",
+    add: Some("ZADD"),
+    header: &[],
+    element: &[("score", Codec::Score), ("member", Codec::Bytes)],
+};
+/// A string that is too long for one argument.
+pub(crate) const BITMAP: &Kind = &Kind {
+    name: "bitmap",
+    add: None,
+    header: &[("length", Codec::Number)],
+    element: &[("offset", Codec::Number), ("bytes", Codec::Bytes)],
+};
+pub(crate) const STREAM: &Kind = &Kind {
+    name: "stream",
+    add: None,
+    header: &[("last_id", Codec::Id), ("max_deleted_id", Codec::Id), ("entries_added", Codec::Number)],
+    element: &[("id", Codec::Id), ("fields", Codec::Words)],
+};
+pub(crate) const STREAM_GROUP: &Kind = &Kind {
+    name: "stream_group",
+    add: None,
+    header: GROUP,
+    element: &[("consumer", Codec::Bytes), ("seen_ms", Codec::Number), ("active_ms", Codec::Optional)],
+};
+pub(crate) const STREAM_PENDING: &Kind = &Kind {
+    name: "stream_pending",
+    add: None,
+    header: GROUP,
+    element: &[
+        ("id", Codec::Id),
+        ("consumer", Codec::Bytes),
+        ("delivered_ms", Codec::Number),
+        ("deliveries", Codec::Number),
+    ],
+};
+
+const KINDS: [&Kind; 9] = [STRING, LIST, SET, HASH, SORTED_SET, BITMAP, STREAM, STREAM_GROUP, STREAM_PENDING];
+
+impl Kind {
+    pub(crate) fn named(name: &[u8]) -> Option<&'static Kind> {
+        KINDS.into_iter().find(|kind| kind.name.as_bytes() == name)
+    }
+}
+
+/// A whole value, or a part of it.
+#[derive(Clone, Eq, PartialEq, Debug)]
+pub(crate) struct Piece {
+    /// `None` stands for database 0 in an export, and for that of `--database` in an import.
+    pub(crate) database: Option<u8>,
+    pub(crate) key: Bytes,
+    pub(crate) kind: &'static Kind,
+    /// The last millisecond in which the key exists, since 1970; `None` if it does not expire.
+    pub(crate) expires_ms: Option<u64>,
+    /// The number of the key's pieces before this one.
+    pub(crate) part: u64,
+    /// Whether the key has further pieces.
+    pub(crate) more: bool,
+    pub(crate) header: Vec<Bytes>,
+    pub(crate) elements: Vec<Vec<Bytes>>,
+}
+
+/// A reply of the engine's command for exports.
+pub(crate) struct Page {
+    /// The cursor of the next page; `None` after the last one.
+    pub(crate) next: Option<Bytes>,
+    /// Each piece with the length of its whole value: its elements, or the bytes of a string.
+    pub(crate) pieces: Vec<(Piece, u64)>,
+}
+
+impl Page {
+    pub(crate) fn parse(reply: Reply) -> Result<Page, CliError> {
+        let parse = || {
+            let [next, pieces] = <[Reply; 2]>::try_from(reply.into_array()?).ok()?;
+            let pieces = pieces.into_array()?.into_iter().map(Piece::from_reply).collect::<Option<_>>()?;
+            Some(Page { next: next.into_bytes(), pieces })
+        };
+        parse().ok_or_else(|| {
+            CliError::new(Code::Protocol, "the engine lists a value in a form that this program does not know")
+                .help("outboard backup save FILE")
+        })
+    }
+}
+
+impl Piece {
+    /// An empty first piece.
+    pub(crate) fn new(key: Bytes, kind: &'static Kind, expires_ms: Option<u64>) -> Piece {
+        Piece { database: None, key, kind, expires_ms, part: 0, more: false, header: Vec::new(), elements: Vec::new() }
+    }
+
+    pub(crate) fn string(key: Bytes, value: Bytes, expires_ms: Option<u64>) -> Piece {
+        Piece { header: vec![value], ..Piece::new(key, STRING, expires_ms) }
+    }
+
+    fn from_reply(reply: Reply) -> Option<(Piece, u64)> {
+        let [database, key, kind, expires_ms, length, part, more, words] = reply.into_array()?.try_into().ok()?;
+        let number = |reply: Reply| u64::try_from(reply.as_integer()?).ok();
+        let mut piece = Piece::new(key.into_bytes()?, Kind::named(kind.as_bytes()?)?, number(expires_ms));
+        piece.database = Some(u8::try_from(number(database)?).ok()?).filter(|database| *database != 0);
+        (piece.part, piece.more) = (number(part)?, number(more)? == 1);
+        let mut words = words.into_array()?.into_iter();
+        piece.header = take(piece.kind.header, &mut words)?;
+        while words.len() > 0 {
+            piece.elements.push(take(piece.kind.element, &mut words).filter(|element| !element.is_empty())?);
+        }
+        Some((piece, number(length)?))
+    }
+
+    pub(crate) fn words(&self) -> impl Iterator<Item = &Bytes> {
+        self.header.iter().chain(self.elements.iter().flatten())
+    }
+
+    /// The line of an export.
+    pub(crate) fn to_json(&self) -> Value {
+        let mut line = match (&self.header[..], self.database) {
+            ([value], None) if self.kind == STRING => json!({ "$type": "record", "value": json::bytes(value) }),
+            _ => {
+                let mut line = encode(self.kind.header, &self.header);
+                line["$type"] = self.kind.name.into();
+                line
+            }
+        };
+        line["key"] = json::bytes(&self.key);
+        if self.kind != STRING {
+            line["elements"] = self.elements_to_json();
+        }
+        let part = Some(self.part).filter(|part| *part > 0);
+        for (name, number) in
+            [("database", self.database.map(u64::from)), ("expires_ms", self.expires_ms), ("part", part)]
+        {
+            if let Some(number) = number {
+                line[name] = number.into();
+            }
+        }
+        if self.more {
+            line["more"] = true.into();
+        }
+        line
+    }
+
+    pub(crate) fn elements_to_json(&self) -> Value {
+        let element = |words: &Vec<Bytes>| match (self.kind.element, &words[..]) {
+            ([_], [word]) => json::bytes(word),
+            (fields, words) => encode(fields, words),
+        };
+        self.elements.iter().map(element).collect()
+    }
+
+    /// Reads a line of an export. A line with the field `value` is a string, whatever its `$type` is.
+    pub(crate) fn from_json(line: &Value) -> Result<Piece, String> {
+        let expires_ms = match &line["expires_ms"] {
+            Value::Null => None,
+            time => Some(time.as_u64().ok_or("the field \"expires_ms\" is not a time in milliseconds since 1970")?),
+        };
+        let key = decode(&[("key", Codec::Bytes)], line)?.swap_remove(0);
+        let kind = line["$type"].as_str().and_then(|name| Kind::named(name.as_bytes()));
+        let Some(kind) = kind.filter(|_| line.get("value").is_none()) else {
+            let value = decode(&[("value", Codec::Bytes)], line)?.swap_remove(0);
+            // Files of other programs may have a field with this name that means something else.
+            let database = if line["database"].is_number() { database(line)? } else { None };
+            return Ok(Piece { database, ..Piece::string(key, value, expires_ms) });
+        };
+        let (database, header) = (database(line)?, decode(kind.header, line)?);
+        let mut piece = Piece { database, header, ..Piece::new(key, kind, expires_ms) };
+        if kind == STRING {
+            return Ok(piece);
+        }
+        piece.part = line.get("part").map_or(Some(0), Value::as_u64).ok_or("the field \"part\" is not a number")?;
+        piece.more =
+            line.get("more").map_or(Some(false), Value::as_bool).ok_or("the field \"more\" is not true or false")?;
+        let elements = line["elements"].as_array().ok_or("the field \"elements\" is missing, or is not an array")?;
+        for (element, number) in elements.iter().zip(1u64..) {
+            let words = match kind.element {
+                [_] => bytes(element).map(|word| vec![word]),
+                fields => decode(fields, element),
+            };
+            piece.elements.push(words.map_err(|what| format!("element {number}: {what}"))?);
+        }
+        Ok(piece)
+    }
+}
+
+fn database(line: &Value) -> Result<Option<u8>, String> {
+    let parse = |value: &Value| u8::try_from(value.as_u64()?).ok();
+    let database =
+        line.get("database").map(|value| parse(value).ok_or("the field \"database\" is not a number below 256"));
+    Ok(database.transpose()?)
+}
+
+fn number(word: &[u8]) -> Option<u64> {
+    std::str::from_utf8(word).ok()?.parse().ok()
+}
+
+/// Takes the words of these fields from a reply.
+fn take(fields: Fields, words: &mut impl Iterator<Item = Reply>) -> Option<Vec<Bytes>> {
+    let mut taken = Vec::with_capacity(fields.len());
+    for (_, codec) in fields {
+        let word = words.next()?.into_bytes()?;
+        let further = if *codec == Codec::Words { number(&word)? } else { 0 };
+        taken.push(word);
+        for _ in 0..further {
+            taken.push(words.next()?.into_bytes()?);
+        }
+    }
+    Some(taken)
+}
+
+/// Builds an object from the words of its fields. [`Codec::Words`] can only be the last.
+fn encode(fields: Fields, words: &[Bytes]) -> Value {
+    let field = |(at, ((name, codec), word)): (usize, (&(&str, Codec), &Bytes))| {
+        let value = match codec {
+            Codec::Bytes => json::bytes(word),
+            Codec::Number | Codec::Optional => number(word).into(),
+            Codec::Score | Codec::Id => String::from_utf8_lossy(word).into(),
+            Codec::Words => words[at + 1..].iter().map(|word| json::bytes(word)).collect(),
+        };
+        ((*name).to_owned(), value)
+    };
+    Value::Object(fields.iter().zip(words).enumerate().map(field).collect())
+}
+
+/// Returns the words of an object's fields.
+fn decode(fields: Fields, object: &Value) -> Result<Vec<Bytes>, String> {
+    let mut words = Vec::with_capacity(fields.len());
+    for (name, codec) in fields {
+        let value = object.get(name).or((*codec == Codec::Optional).then_some(&Value::Null));
+        let value = value.ok_or_else(|| format!("the field {name:?} is missing"))?;
+        decode_field(*codec, value, &mut words).map_err(|what| format!("the field {name:?} is invalid: {what}"))?;
+    }
+    Ok(words)
+}
+
+fn decode_field(codec: Codec, value: &Value, words: &mut Vec<Bytes>) -> Result<(), String> {
+    let text = match codec {
+        Codec::Bytes => return bytes(value).map(|word| words.push(word)),
+        Codec::Optional if value.is_null() => String::new(),
+        Codec::Number | Codec::Optional => value.as_u64().ok_or("expected a whole number, at least 0")?.to_string(),
+        Codec::Score => {
+            let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            text.parse::<f64>().ok().filter(|score| !score.is_nan()).ok_or("expected a score, such as \"1.5\"")?;
+            text
+        }
+        Codec::Id => {
+            let text = value.as_str().filter(|text| stream_id(text.as_bytes()).is_some());
+            text.ok_or("expected an id, such as \"1700000000000-0\"")?.to_owned()
+        }
+        Codec::Words => {
+            let items = value.as_array().filter(|items| !items.is_empty() && items.len() % 2 == 0);
+            let items = items.ok_or("expected an array of names and values")?;
+            words.push(items.len().to_string().into());
+            return items.iter().try_for_each(|item| bytes(item).map(|word| words.push(word)));
+        }
+    };
+    words.push(text.into());
+    Ok(())
+}
+
+/// Splits the id of a stream's entry into milliseconds and sequence number.
+pub(crate) fn stream_id(id: &[u8]) -> Option<(u64, u64)> {
+    let dash = id.iter().position(|byte| *byte == b'-')?;
+    number(&id[..dash]).zip(number(&id[dash + 1..]))
+}
+
+/// Decodes a string, or the encodings that this program writes: `{"utf8": …}` and `{"base64": …}`.
+fn bytes(value: &Value) -> Result<Bytes, String> {
+    let text = value.as_str().or_else(|| value.get("utf8").and_then(Value::as_str));
+    if let Some(text) = text {
+        return Ok(Bytes::copy_from_slice(text.as_bytes()));
+    }
+    match value.get("base64").and_then(Value::as_str) {
+        Some(base64) => encoding::from_base64(base64.as_bytes()).map(Bytes::from),
+        None => Err("expected a string, {\"utf8\": …} or {\"base64\": …}".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_string_of_database_0_has_the_field_value() {
+        let string = Piece::string("k".into(), "v".into(), Some(7));
+        let line = r#"{"$type":"record","expires_ms":7,"key":{"utf8":"k"},"value":{"utf8":"v"}}"#;
+        assert_eq!(string.to_json().to_string(), line);
+        let other = Piece { database: Some(3), ..string };
+        assert!(other.to_json().get("value").is_none());
+        assert_eq!(Piece::from_json(&other.to_json()), Ok(other));
+    }
+
+    #[test]
+    fn a_line_with_a_value_is_a_string_whatever_else_it_has() {
+        let line = json!({ "$type": "list", "key": "k", "value": "v", "database": "users", "part": "two" });
+        assert_eq!(Piece::from_json(&line), Ok(Piece::string("k".into(), "v".into(), None)));
+    }
+
+    #[test]
+    fn an_invalid_line_names_its_field() {
+        let stream = json!({ "$type": "stream", "key": "k", "last_id": "1", "elements": [] });
+        for (line, what) in [
+            (json!({ "$type": "list", "key": "k" }), "\"elements\""),
+            (json!({ "$type": "list", "key": "k", "elements": ["a", 2] }), "element 2"),
+            (json!({ "$type": "set", "key": "k", "elements": [], "database": 256 }), "\"database\""),
+            (json!({ "$type": "hash", "key": "k", "elements": [{ "field": "f" }] }), "\"value\" is missing"),
+            (json!({ "$type": "zset", "key": "k", "elements": [{ "score": "nan", "member": "m" }] }), "\"score\""),
+            (stream, "\"last_id\""),
+            (json!([]), "\"key\""),
+        ] {
+            let error = Piece::from_json(&line).expect_err("invalid");
+            assert!(error.contains(what), "{line}: {error}");
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Reads the value of a key of any type, and shows the beginning of a collection.
+
+use std::time::Duration;
+
+use crate::encoding::show;
+use crate::error::CliError;
+use crate::piece::{BITMAP, HASH, Page, Piece, SORTED_SET, STREAM, STRING};
+use crate::units;
+use bytes::Bytes;
+use outboard_client::{Client, ClientError, Reply};
+use outboard_wire::bulk::EXPORT_COMMAND;
+use serde_json::{Value, json};
+
+/// Maximum number of elements that `get` shows.
+const SHOWN_ELEMENTS_MAX: usize = 100;
+/// Maximum number of words of a collection in a summary.
+const SUMMARY_WORDS_MAX: usize = 10;
+
+/// What an engine can export and import.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(crate) enum Types {
+    /// Strings of database 0.
+    Strings,
+    /// All types and databases.
+    All,
+}
+
+impl Types {
+    /// Asks the active engine.
+    pub(crate) async fn of(client: &Client, timeout: Duration) -> Result<Types, ClientError> {
+        match client.select(0).command([EXPORT_COMMAND, "KEY", "", ""]).idempotent(true).timeout(timeout).await {
+            Ok(_) => Ok(Types::All),
+            Err(ClientError::Rejected(_)) => Ok(Types::Strings),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// What a key holds.
+pub(crate) enum Found {
+    /// The reply to GET, which is nil if the key does not exist.
+    Plain(Reply),
+    Collection(Collection),
+}
+
+/// The beginning of a value that GET does not read.
+pub(crate) struct Collection {
+    pub(crate) first: Piece,
+    /// The number of elements, or the bytes of a bitmap.
+    length: u64,
+    /// The cursor of the next piece.
+    pub(crate) next: Option<Bytes>,
+}
+
+/// Reads a key. The engine lists a value for which it refuses GET, if it can.
+pub(crate) async fn read(client: &Client, key: &[u8]) -> Result<Found, ClientError> {
+    let refusal = match client.command([b"GET", key]).idempotent(true).await {
+        Err(refusal @ (ClientError::Rejected(_) | ClientError::Failed(_))) => refusal,
+        reply => return reply.map(Found::Plain),
+    };
+    let Page { next, pieces } = match page(client, key, b"").await {
+        Err(ClientError::Rejected(_)) => return Err(refusal),
+        reply => Page::parse(reply?).map_err(|error| ClientError::Protocol(error.message))?,
+    };
+    // The key may have changed meanwhile.
+    Ok(match pieces.into_iter().next() {
+        None => Found::Plain(Reply::Nil),
+        Some((mut first, _)) if first.kind == STRING => Found::Plain(Reply::Bytes(first.header.swap_remove(0))),
+        Some((first, length)) => Found::Collection(Collection { first, length, next }),
+    })
+}
+
+async fn page(client: &Client, key: &[u8], cursor: &[u8]) -> Result<Reply, ClientError> {
+    client.command([EXPORT_COMMAND.as_bytes(), b"KEY", key, cursor]).idempotent(true).await
+}
+
+/// Reads further pieces of a key.
+pub(crate) async fn read_on(client: &Client, key: &[u8], cursor: &[u8]) -> Result<Page, CliError> {
+    Page::parse(page(client, key, cursor).await?)
+}
+
+impl Collection {
+    /// The type and the size: `list, 3 elements`.
+    pub(crate) fn title(&self) -> String {
+        let unit = if self.first.kind == BITMAP { "byte" } else { "element" };
+        let plural = if self.length == 1 { "" } else { "s" };
+        format!("{}, {} {unit}{plural}", self.first.kind.name, units::thousands(self.length))
+    }
+
+    /// Drops all but the elements that are shown.
+    pub(crate) fn shortened(mut self) -> Collection {
+        self.first.elements.truncate(SHOWN_ELEMENTS_MAX);
+        self
+    }
+
+    /// Whether the value has more elements than its first piece.
+    pub(crate) fn is_cut(&self) -> bool {
+        if self.first.kind == BITMAP { self.first.more } else { (self.first.elements.len() as u64) < self.length }
+    }
+
+    /// The elements as a reply that can be printed.
+    pub(crate) fn to_reply(&self) -> Reply {
+        let (kind, elements) = (self.first.kind, self.first.elements.iter());
+        let word = |word: &Bytes| Reply::Bytes(word.clone());
+        let pair = |words: &[Bytes]| (word(&words[0]), word(&words[1]));
+        if kind == HASH {
+            Reply::Map(elements.map(|words| pair(words)).collect())
+        } else if kind == SORTED_SET {
+            Reply::Map(elements.map(|words| (word(&words[1]), word(&words[0]))).collect())
+        } else if kind == STREAM {
+            let fields = |words: &[Bytes]| Reply::Map(words.chunks_exact(2).map(pair).collect());
+            Reply::Map(elements.map(|words| (word(&words[0]), fields(&words[2..]))).collect())
+        } else if kind == BITMAP {
+            let size = |bytes: &Bytes| Reply::Text(format!("({} bytes)", bytes.len()).into());
+            Reply::Map(elements.map(|words| (word(&words[0]), size(&words[1]))).collect())
+        } else {
+            Reply::Array(elements.flatten().map(word).collect())
+        }
+    }
+
+    /// The title and the first words, on one short line.
+    pub(crate) fn summary(&self) -> String {
+        let kind = self.first.kind;
+        let mut line = format!("({})", self.title());
+        if kind == BITMAP {
+            return line;
+        }
+        let shown = |words: &'_ Vec<Bytes>| if kind == STREAM { 1 } else { words.len() };
+        let mut words = self.first.elements.iter().flat_map(|words| &words[..shown(words)]);
+        line.extend(words.by_ref().take(SUMMARY_WORDS_MAX).map(|word| format!(" {}", show(word))));
+        if words.next().is_some() || self.is_cut() {
+            line.push_str(" …");
+        }
+        line
+    }
+
+    /// The type and the size.
+    pub(crate) fn document(&self) -> Value {
+        json!({ "type": self.first.kind.name, "length": self.length })
+    }
+}
