@@ -14,8 +14,12 @@
 //! | `babble` | gives malformed replies |
 //! | `errs..` | answers a GET with another value |
 
+#[path = "../../chaos/src/queue.rs"]
+mod queue;
+
 use outboard_sdk::{
-    Converted, Key, Record, Reply, Result, SimpleString, Store, Value, View, command, indexed, stable_hash,
+    Command, Converted, Key, Record, Reply, Result, SimpleString, Store, Value, View, command, commands,
+    concat_commands, indexed, stable_hash,
 };
 use std::hint::black_box;
 
@@ -25,8 +29,10 @@ outboard_sdk::engine! {
     layout: "chaos/2",
     converts: ["kv/1" => (from_kv, to_kv)],
     open: open,
-    commands: [set, get, del, dbsize, psetex],
+    commands: COMMANDS,
 }
+
+const COMMANDS: &[Command] = concat_commands![commands![set, get, del, dbsize, psetex], queue::COMMANDS];
 
 /// Key -> the record of `kv/1`: a byte for its type, then the content. The host counts the records.
 const RECORDS: u32 = indexed(0);
@@ -67,7 +73,7 @@ fn to_kv(record: Record, converted: &mut Converted) -> Result<()> {
 #[command(write)]
 fn set(store: &mut Store, key: Key, value: Value) -> Result<Answer<SimpleString>> {
     check(&key);
-    store.put(RECORDS, &key, &[&[PLAIN], &value[..]].concat());
+    put(store, &key, &value)?;
     answer(SimpleString("OK"))
 }
 
@@ -101,6 +107,11 @@ fn psetex(store: &mut Store, key: Key, ms: u64, value: Value) -> Result<()> {
 #[command(read)]
 fn dbsize(store: &View) -> Result<Answer<u64>> {
     answer(store.count(RECORDS))
+}
+
+fn put(store: &mut Store, key: &[u8], value: &[u8]) -> Result<()> {
+    store.put(RECORDS, key, &[&[PLAIN], value].concat());
+    Ok(())
 }
 
 fn check(key: &[u8]) {

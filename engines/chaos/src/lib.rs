@@ -3,14 +3,18 @@
 //! Its commands SET and GET are ordinary. They use the layout `kv/1` like `kv`, so that tests
 //! can check the state after each fault and can upgrade from and to the other engines. A command
 //! whose name ends in Q misbehaves in a read. TAG and UNTAG use an indexed table, which no other
-//! engine here has.
+//! engine here has. `queue` has commands that let their client wait.
 //!
 //! Don't use this engine as an example. Much of what it does on purpose, a careless engine does by
 //! accident.
 
 mod misbehaviour;
+mod queue;
 
-use outboard_sdk::{Error, Key, Result, Store, Table, Value, View, command, indexed, log, stable_hash};
+use outboard_sdk::{
+    Command, Error, Key, Result, Store, Table, Value, View, command, commands, concat_commands, indexed, log,
+    stable_hash,
+};
 
 use misbehaviour::RawReply;
 
@@ -18,15 +22,20 @@ outboard_sdk::engine! {
     name: "chaos",
     version: "0.1.0",
     layout: "kv/1",
-    commands: [
-        set, get,
-        trap, trapq, spin, spinq, recurse, recurseq, eat, eatq,
-        garbage, garbageq, huge, hugeq,
-        bigkey, bigvalue, writemany, writeq,
-        reject, rejectq, logspam, logspamq, drift, driftq,
-        tag, untag, tags, tagsfrom,
-    ],
+    commands: COMMANDS,
 }
+
+const COMMANDS: &[Command] = concat_commands![OWN_COMMANDS, queue::COMMANDS];
+
+#[rustfmt::skip]
+const OWN_COMMANDS: &[Command] = commands![
+    set, get,
+    trap, trapq, spin, spinq, recurse, recurseq, eat, eatq,
+    garbage, garbageq, huge, hugeq,
+    bigkey, bigvalue, writemany, writeq,
+    reject, rejectq, logspam, logspamq, drift, driftq,
+    tag, untag, tags, tagsfrom,
+];
 
 /// The layout `kv/1`, which `kv-basic` explains.
 const RECORDS: u32 = 0;

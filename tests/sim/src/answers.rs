@@ -66,6 +66,8 @@ impl Simulation<'_> {
                 self.schedule_next_request(client, !matches!(response, Response::Reply(_)));
             }
             Purpose::Trap { client } => self.schedule_next_request(client, false),
+            Purpose::Queue { client, round } => self.on_queue_response(client, round, response)?,
+            Purpose::QueueContents { decided } => self.on_queue_contents(decided, &response)?,
             Purpose::Stage(digest) => self.on_stage_response(digest, &response),
             Purpose::Upgrade { digest } => self.on_upgrade_response(digest, &response),
             Purpose::OperatorTask => self.on_task_response(response)?,

@@ -17,8 +17,8 @@
 //! A leader also makes no membership change before an entry of its own term is committed, as the
 //! Raft paper requires.
 //!
-//! `linear` checks the linearizability of the clients' history at the end, and `expiry` checks the
-//! lifetime of keys.
+//! `linear` checks the linearizability of the clients' history at the end, `expiry` checks the
+//! lifetime of keys, and `queues` checks queues with waiting clients.
 
 use outboard_node::stepped::{RunningEngine, SteppedNode};
 use outboard_raft::{Entry, HardState, Index, Membership, Message, NodeId, Payload, Position, RoleKind, Term};

@@ -121,6 +121,15 @@ pub(crate) enum Purpose {
     Trap {
         client: usize,
     },
+    /// A request of a producer or a waiting client.
+    Queue {
+        client: usize,
+        round: u64,
+    },
+    /// Reads the queues after all faults have ended.
+    QueueContents {
+        decided: u64,
+    },
     /// Registers an engine with the cluster.
     Stage(Digest),
     /// Switches the cluster to another engine.
@@ -147,7 +156,9 @@ impl Purpose {
             | Purpose::TimedSet { client, .. }
             | Purpose::TimedRead { client, .. }
             | Purpose::Trap { client } => Owner::Client(format!("client-{client}")),
+            Purpose::Queue { client, .. } => Owner::Client(format!("queue-client-{client}")),
             Purpose::Probe { .. }
+            | Purpose::QueueContents { .. }
             | Purpose::Stage(_)
             | Purpose::Upgrade { .. }
             | Purpose::OperatorTask
@@ -160,14 +171,15 @@ impl Client {
     pub(crate) fn new(number: u64) -> Client {
         Client { number, node: None, seen: BTreeMap::new(), session: None, attempt: None }
     }
+}
 
-    /// Returns the ID of the next request, if the client has a session.
-    fn next_id(&mut self) -> Option<RequestId> {
-        let Session { number: session, next } = self.session.as_mut()?;
-        let sequence = *next;
-        *next += 1;
+impl Session {
+    /// Returns the ID of the next request.
+    pub(crate) fn next_id(&mut self) -> RequestId {
+        let sequence = self.next;
+        self.next += 1;
         // A client sends one request at a time, so all earlier ones are answered or abandoned.
-        Some(RequestId { session: *session, sequence, acked_below: sequence })
+        RequestId { session: self.number, sequence, acked_below: sequence }
     }
 }
 
@@ -263,7 +275,7 @@ impl Simulation<'_> {
 
     pub(crate) fn begin_with(&mut self, client: usize, node: usize, key: u64, kind: Kind, watcher: Option<u64>) {
         let operation = self.record_operation(self.clients[client].number, key, kind, node);
-        let id = if kind.writes() { self.clients[client].next_id() } else { None };
+        let id = self.clients[client].session.as_mut().filter(|_| kind.writes()).map(Session::next_id);
         let body = self.body(key, kind, watcher, id);
         // Only numbered requests may be retried.
         let left = if id.is_some() { self.streams.clients.below(u64::from(ATTEMPTS_MAX)) as u32 } else { 0 };

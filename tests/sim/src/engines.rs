@@ -16,9 +16,9 @@ pub struct Engines {
     pub kv: Arc<Component>,
     /// An engine with fewer commands.
     pub kv_basic: Arc<Component>,
-    /// An engine that fails on command.
+    /// An engine that fails on command. It has queues.
     pub chaos: Arc<Component>,
-    /// An engine for which the tables have to be converted.
+    /// An engine for which the tables have to be converted. It has queues too.
     pub chaos_2: Arc<Component>,
 }
 

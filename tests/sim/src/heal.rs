@@ -67,19 +67,16 @@ impl Simulation<'_> {
         }
     }
 
-    /// Sends requests to the nodes that have not served any yet. Ends the simulation when all have,
-    /// and all agree.
+    /// Sends requests to the nodes that have not served any yet. The cluster has recovered when all
+    /// have, and all agree.
     pub(crate) fn on_probe(&mut self) -> Checked {
         let Some(heal) = &self.heal else { return Ok(()) };
         let since = heal.since_us;
-        let membership = self.checks.membership().members();
-        let nodes = &self.nodes;
-        let is_member = |node: &usize| !nodes[*node].is_removed && membership.contains(&nodes[*node].id);
-        let members: Vec<usize> = (0..nodes.len()).filter(is_member).collect();
+        let members = self.members();
         if members.iter().all(|node| heal.read[*node]) && self.agree(&members)? {
             self.figures.on_healed(self.now - since);
             self.compare_logs(&members)?;
-            self.done = true;
+            self.end_with_queues();
             return Ok(());
         }
         if self.now - since > HEAL_MAX_US {
@@ -98,6 +95,13 @@ impl Simulation<'_> {
         }
         self.plan_in(CHECK_INTERVAL_US, Step::Probe);
         Ok(())
+    }
+
+    /// Returns the members that are not lost for good.
+    pub(crate) fn members(&self) -> Vec<usize> {
+        let membership = self.checks.membership().members();
+        let is_member = |node: &usize| !self.nodes[*node].is_removed && membership.contains(&self.nodes[*node].id);
+        (0..self.nodes.len()).filter(is_member).collect()
     }
 
     fn set_asking(&mut self, node: usize, asking: bool) {

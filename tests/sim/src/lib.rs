@@ -10,6 +10,7 @@
 //! simulation ─┬─ node                         steps, disks and restarts of one node
 //!             ├─ network                      frames and connections
 //!             ├─ clients, operator, members   requests
+//!             ├─ queues                       producers and waiting clients
 //!             ├─ faults, clocks               injected faults
 //!             └─ heal                         after the faults: every node must serve requests
 //!   │
@@ -46,6 +47,7 @@ mod network;
 mod node;
 mod operator;
 pub mod plan;
+mod queues;
 pub mod random;
 pub mod report;
 pub mod shrink;

@@ -329,7 +329,12 @@ fn tolerates_data_loss(mutation: Option<Mutation>) -> bool {
             | Mutation::StaleReads
             | Mutation::EntriesAltered
             | Mutation::WritesInvented
-            | Mutation::TableWritesLost,
+            | Mutation::TableWritesLost
+            | Mutation::WakesDropped
+            | Mutation::ElementsOvertake
+            | Mutation::IdsRenewed
+            | Mutation::LeftWaitersTake
+            | Mutation::WaitersPoll,
         )
         | None => false,
     }

@@ -1,5 +1,5 @@
-//! Mutations: guarantees of disks, nodes and clients that a simulation breaks on purpose. The
-//! checks must find each of them.
+//! Mutations: guarantees of disks, nodes, engines and clients that a simulation breaks on purpose.
+//! The checks must find each of them.
 
 /// A guarantee that the simulation breaks, to test the checks.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
@@ -23,11 +23,21 @@ pub enum Mutation {
     WritesInvented,
     /// The tables of one node occasionally lose a write.
     TableWritesLost,
+    /// A push wakes no waiting client.
+    WakesDropped,
+    /// A push puts its element before the others.
+    ElementsOvertake,
+    /// A client of a queue repeats an undecided attempt with a new request id.
+    IdsRenewed,
+    /// A client that has left makes one more attempt.
+    LeftWaitersTake,
+    /// A waiting client makes attempts without a turn.
+    WaitersPoll,
 }
 
 impl Mutation {
     /// All mutations.
-    pub const ALL: [Mutation; 9] = [
+    pub const ALL: [Mutation; 14] = [
         Mutation::SyncsDropped,
         Mutation::AckBeforeSync,
         Mutation::DiskGoesBack,
@@ -37,6 +47,11 @@ impl Mutation {
         Mutation::EntriesAltered,
         Mutation::WritesInvented,
         Mutation::TableWritesLost,
+        Mutation::WakesDropped,
+        Mutation::ElementsOvertake,
+        Mutation::IdsRenewed,
+        Mutation::LeftWaitersTake,
+        Mutation::WaitersPoll,
     ];
 
     /// Returns the name on the command line.
@@ -51,6 +66,11 @@ impl Mutation {
             Mutation::EntriesAltered => "entries-altered",
             Mutation::WritesInvented => "writes-invented",
             Mutation::TableWritesLost => "table-writes-lost",
+            Mutation::WakesDropped => "wakes-dropped",
+            Mutation::ElementsOvertake => "elements-overtake",
+            Mutation::IdsRenewed => "ids-renewed",
+            Mutation::LeftWaitersTake => "left-waiters-take",
+            Mutation::WaitersPoll => "waiters-poll",
         }
     }
 }

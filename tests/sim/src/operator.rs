@@ -6,7 +6,7 @@
 use crate::checks::Checked;
 use crate::clients::Purpose;
 use crate::node::SimNode;
-use crate::plan::{Fault, MILLI, SECOND};
+use crate::plan::{Fault, MILLI, QUEUE_ENGINE, SECOND};
 use crate::simulation::{Simulation, Step};
 use bytes::Bytes;
 use outboard_node::stepped::record;
@@ -26,8 +26,11 @@ impl Simulation<'_> {
     pub(crate) fn push_engine(&mut self) {
         let Some(node) = self.any_live(Fault::Upgrade) else { return };
         let running = self.running_on(node);
-        let others: Vec<Digest> = self.engines.all().iter().map(|engine| Digest(engine.digest().0)).collect();
-        let others: Vec<Digest> = others.into_iter().filter(|digest| Some(*digest) != running).collect();
+        // Most upgrades keep the commands of the queues.
+        let keeps_queues = self.plan.queues && self.fault_random(Fault::Upgrade).percent(80);
+        let engines = self.engines.all().into_iter().skip(if keeps_queues { QUEUE_ENGINE } else { 0 });
+        let others: Vec<Digest> =
+            engines.map(|engine| Digest(engine.digest().0)).filter(|digest| Some(*digest) != running).collect();
         let digest = *self.fault_random(Fault::Upgrade).pick(&others);
         self.stage(node, digest);
     }

@@ -233,6 +233,8 @@ pub struct Plan {
     pub narrow: bool,
     /// The initial engine, as an index into [`crate::engines::Engines::all`].
     pub engine: usize,
+    /// Producers and waiting clients use queues.
+    pub queues: bool,
     /// Rate of each fault.
     pub rates: Vec<(Fault, Rate)>,
     /// A guarantee that is broken on purpose.
@@ -254,7 +256,7 @@ impl Plan {
         let latency_low = random.scale(50, 20 * MILLI);
         let sync_low = random.scale(30, 10 * MILLI);
         let tables_low = random.scale(10, 5 * MILLI);
-        Plan {
+        let mut plan = Plan {
             seed,
             nodes,
             joins_max: Random::of(seed, "newcomers").between(1, JOINS_MAX),
@@ -273,9 +275,14 @@ impl Plan {
             log_keep_bytes: if random.percent(65) { random.scale(1, 16 << 10) } else { 1 << 30 },
             narrow: random.percent(40),
             engine: *random.pick(&[0, 0, 0, 0, 0, 0, 0, 1, 2, 2]),
+            queues: false,
             rates: rates(&mut random),
             mutation: None,
+        };
+        if plan.engine == QUEUE_ENGINE || Random::of(seed, "queues").percent(QUEUES_PERCENT) {
+            (plan.queues, plan.engine) = (true, QUEUE_ENGINE);
         }
+        plan
     }
 
     /// Returns the maximum number of nodes over the whole run.
@@ -332,6 +339,10 @@ impl Plan {
 
 /// Percentage of simulations that run twice as long. Most defects show early, so it is low.
 const LONG_PERCENT: u32 = 10;
+/// The first engine that has queues, as an index into [`crate::engines::Engines::all`].
+pub(crate) const QUEUE_ENGINE: usize = 2;
+/// Percentage of the simulations with another initial engine that use queues instead.
+const QUEUES_PERCENT: u32 = 15;
 /// Maximum number of nodes that may join during one run.
 const JOINS_MAX: u64 = 5;
 /// Percentage of simulations with faults that include those faults which are rare or slow.

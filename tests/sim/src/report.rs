@@ -52,6 +52,14 @@ pub struct Figures {
     pub refused: u64,
     /// Reads of keys with a time to live.
     pub lifetimes: u64,
+    /// Elements that consumers took from queues.
+    pub taken: u64,
+    /// Commands that were blocked.
+    pub waits: u64,
+    /// Turns that waiting clients got.
+    pub turns: u64,
+    /// Clients that timed out or died between their attempts.
+    pub left: u64,
     /// Engine upgrades that were acknowledged.
     pub upgrades: u64,
     /// Leadership transfers that were acknowledged.
@@ -119,6 +127,10 @@ impl Figures {
             retries,
             refused,
             lifetimes,
+            taken,
+            waits,
+            turns,
+            left,
             upgrades,
             transfers,
             joined,
@@ -148,6 +160,10 @@ impl Figures {
         self.retries += retries;
         self.refused += refused;
         self.lifetimes += lifetimes;
+        self.taken += taken;
+        self.waits += waits;
+        self.turns += turns;
+        self.left += left;
         self.upgrades += upgrades;
         self.transfers += transfers;
         self.joined += joined;
@@ -179,6 +195,8 @@ impl fmt::Display for Figures {
         writeln!(f, "{} without effect, {} retried", self.refused, self.retries)?;
         write!(f, "{} reads of keys with a time to live, ", self.lifetimes)?;
         writeln!(f, "{} frames sent, {} frames blocked", self.frames, self.frames_blocked)?;
+        write!(f, "{} elements taken from queues, {} blocked commands, ", self.taken, self.waits)?;
+        writeln!(f, "{} turns, {} waiting clients left", self.turns, self.left)?;
         write!(f, "{} elected leaders, {} leadership transfers, ", self.terms, self.transfers)?;
         writeln!(f, "{} engine upgrades, {} snapshots", self.upgrades, self.snapshots)?;
         write!(f, "{} wrong states replaced, {} damaged tables set aside, ", self.restored, self.set_aside)?;

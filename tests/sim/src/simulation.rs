@@ -18,6 +18,7 @@ use crate::members::OperatorState;
 use crate::network::Links;
 use crate::node::SimNode;
 use crate::plan::{Fault, Plan, Rate};
+use crate::queues::{QueueStep, Queues};
 use crate::random::Random;
 use crate::report::{Failure, Figures, Report};
 use crate::trace::Trace;
@@ -111,6 +112,7 @@ pub(crate) enum Step {
     RequestTimeout {
         ticket: Ticket,
     },
+    Queue(QueueStep),
     /// The operator registers an engine again.
     Stage {
         digest: Digest,
@@ -190,6 +192,7 @@ pub(crate) struct Simulation<'a> {
     pub(crate) operator: OperatorState,
     /// Keys with a time to live that clients have set.
     pub(crate) timed: Vec<TimedKey>,
+    pub(crate) queues: Queues,
     pub(crate) real_time: RealTime,
     pub(crate) operations: Vec<Operation>,
     /// Number of timestamps that the history has used.
@@ -248,6 +251,7 @@ impl<'a> Simulation<'a> {
             tickets: BTreeMap::new(),
             operator: OperatorState::default(),
             timed: Vec::new(),
+            queues: Queues::new(plan),
             real_time: RealTime::default(),
             operations: Vec::new(),
             timestamps: 0,
@@ -276,6 +280,7 @@ impl<'a> Simulation<'a> {
             let after = self.streams.clients.below(2_000_000);
             self.plan_in(after, Step::ClientRequest { client });
         }
+        self.start_queue_clients();
         for (fault, rate) in &self.plan.rates {
             if let Rate::EveryUs(mean) = rate {
                 self.plan_fault(*fault, *mean);
@@ -333,6 +338,7 @@ impl<'a> Simulation<'a> {
                 self.on_response_arrive(ticket, response.map(|response| *response))
             }
             Step::RequestTimeout { ticket } => self.on_request_timeout(ticket),
+            Step::Queue(step) => self.on_queue_step(step),
             Step::Stage { digest } => self.on_stage(digest),
             Step::Upgrade { digest } => self.on_upgrade(digest),
             Step::OperatorTask => self.on_task(),
@@ -365,6 +371,7 @@ impl<'a> Simulation<'a> {
             | Step::ClientRequest { .. }
             | Step::ResponseArrive { .. }
             | Step::RequestTimeout { .. }
+            | Step::Queue(_)
             | Step::Stage { .. }
             | Step::Upgrade { .. }
             | Step::OperatorTask

@@ -74,6 +74,7 @@ impl Simulation<'_> {
         if self.figures.of(Fault::SilentCorruption) == 0 {
             self.checks.on_state_hashes(live.raft().id(), &output.state_hashes)?;
         }
+        self.note_writes(&output.committed);
         if output.appended.iter().any(|entry| matches!(entry.payload, Payload::Membership(_))) {
             self.record_wrong_clocks();
         }

@@ -39,6 +39,7 @@ fn a_fixed_set_of_seeds_violates_no_invariant() {
         figures.joined > 20 && figures.changes > 20 && figures.removal_notices > 10,
         "too few membership changes: {figures}"
     );
+    assert!(figures.taken > 500 && figures.turns > 200 && figures.left > 50, "too few waiting clients: {figures}");
     assert!(figures.of(Fault::Wipe) > 5, "too few lost disks: {figures}");
     assert!(figures.set_aside > 5 && figures.restored > 2, "too few repaired tables: {figures}");
 }
@@ -187,6 +188,9 @@ fn the_checks_find_every_mutation() {
             Mutation::StaleReads | Mutation::WritesInvented => &["linearizability"],
             Mutation::EntriesAltered => &["log matching", "hash chains", "state machine safety"],
             Mutation::TableWritesLost => &["hash chains", "linearizability", "tables"],
+            Mutation::WakesDropped => &["wake-ups"],
+            Mutation::ElementsOvertake | Mutation::IdsRenewed | Mutation::LeftWaitersTake => &["queues"],
+            Mutation::WaitersPoll => &["waiting"],
         };
         let outcome = campaign(0..150, 1, |seed| Plan { mutation: Some(mutation), ..Plan::of(seed) });
         let Some((plan, failure)) = outcome.failures.first() else { panic!("no check found {}", mutation.name()) };
