@@ -13,6 +13,12 @@
 //! | `log` | recovery of a log that was modified | [`log`] |
 //! | `snapshot` | the frames, manifest and chunks of a received snapshot | [`snapshot`] |
 //! | `component` | the admission check of an engine | [`component`] |
+//! | `json` | `cjson.decode` in scripts | [`engine`] |
+//! | `msgpack` | `cmsgpack.unpack` in scripts | [`engine`] |
+//! | `structs` | `struct.unpack` in scripts, with any format | [`engine`] |
+//! | `pattern` | Lua's patterns and formats | [`engine`] |
+//! | `lua` | the source of scripts, which then run | [`engine`] |
+//! | `hyperloglog` | strings that are used as HyperLogLogs | [`engine`] |
 //!
 //! `cargo test -p outboard-fuzz` runs every target briefly on `corpus/` and on random modifications
 //! of it. For longer runs with libFuzzer, install a C++ compiler and a nightly Rust compiler
@@ -29,6 +35,7 @@
 //! outboard-fuzz` generates the sample inputs there.
 
 pub mod component;
+pub mod engine;
 pub mod log;
 pub mod messages;
 pub mod samples;
@@ -46,7 +53,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 10] = [
+pub const TARGETS: [Target; 16] = [
     Target { name: "peer", read: messages::peer, tries: 20_000 },
     Target { name: "client", read: messages::client, tries: 20_000 },
     Target { name: "protocol_1", read: messages::protocol_1, tries: 20_000 },
@@ -57,6 +64,12 @@ pub const TARGETS: [Target; 10] = [
     Target { name: "log", read: log::recover, tries: 1_500 },
     Target { name: "snapshot", read: snapshot::receive, tries: 3_000 },
     Target { name: "component", read: component::admit, tries: 60 },
+    Target { name: "json", read: engine::json, tries: 1_500 },
+    Target { name: "msgpack", read: engine::msgpack, tries: 1_500 },
+    Target { name: "structs", read: engine::structs, tries: 1_500 },
+    Target { name: "pattern", read: engine::pattern, tries: 1_500 },
+    Target { name: "lua", read: engine::lua, tries: 2_000 },
+    Target { name: "hyperloglog", read: engine::hyperloglog, tries: 500 },
 ];
 
 /// Runs one target, for the binaries of libFuzzer.

@@ -6,8 +6,9 @@ use outboard_client::Reply;
 use outboard_identity::join::fuzz;
 use outboard_raft::NodeId;
 use outboard_wire::bulk::{BulkHeader, BulkReply};
-use outboard_wire::client::{Request, ResponseFrame};
+use outboard_wire::client::{Request, RequestBody, ResponseFrame};
 use outboard_wire::command::TimestampedCommand;
+use outboard_wire::context::Context;
 use outboard_wire::peer::PeerMessage;
 
 /// The rule that every decoder must follow.
@@ -28,6 +29,10 @@ pub fn client(bytes: &[u8]) -> bool {
     let request = Request::decode(bytes);
     if let Ok(request) = &request {
         assert_eq!(Request::decode(&request.encode()).as_ref(), Ok(request), "{ROUND_TRIP}");
+        if let RequestBody::Command(command) = &request.body {
+            let (context, words) = Context::split(&command.arguments);
+            assert_eq!(Context::split(&context.attach(words.to_vec())), (context, words), "{ROUND_TRIP}");
+        }
     }
     let response = ResponseFrame::decode(bytes);
     if let Ok(response) = &response {

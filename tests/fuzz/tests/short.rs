@@ -65,6 +65,36 @@ fn pushed_components() {
 }
 
 #[test]
+fn json_in_scripts() {
+    check("json");
+}
+
+#[test]
+fn msgpack_in_scripts() {
+    check("msgpack");
+}
+
+#[test]
+fn structs_in_scripts() {
+    check("structs");
+}
+
+#[test]
+fn patterns_in_scripts() {
+    check("pattern");
+}
+
+#[test]
+fn sources_of_scripts() {
+    check("lua");
+}
+
+#[test]
+fn strings_as_hyperloglogs() {
+    check("hyperloglog");
+}
+
+#[test]
 fn every_target_has_a_binary_and_a_corpus_with_all_samples() {
     let manifest = include_str!("../libfuzzer/Cargo.toml");
     for target in &TARGETS {

@@ -1,6 +1,8 @@
 //! Valid sample inputs for each target, as a starting point for the fuzzer. Keys and tokens are new
 //! in each run; everything else stays the same.
 
+mod engine;
+
 use crate::snapshot;
 use bytes::Bytes;
 use outboard_client::Consistency;
@@ -9,15 +11,18 @@ use outboard_identity::{Authority, ClusterId, IdentityKey, Token};
 use outboard_raft::{Entry, Envelope, Index, Membership, Message, NodeId, Payload, Position, SnapshotMeta, Term};
 use outboard_wire::access::{AccessCommand, Enrolment, MemberChange, NodeRole, TokenPurpose};
 use outboard_wire::bulk::{BulkHeader, BulkReply};
+use outboard_wire::changes::{Change, ChangeFilter, Changes, Effect, KeyEvent, KeyFilter};
 use outboard_wire::client::{
-    AdminRequest, CommandRequest, Request, RequestBody, RequestId, Response, ResponseFrame, TransactionRequest,
-    UpdateRequest,
+    AdminRequest, CommandRequest, LocalRequest, Request, RequestBody, RequestId, Response, ResponseFrame,
+    TransactionRequest, UpdateRequest,
 };
 use outboard_wire::command::{
     Command, Conversion, Digest, EngineReadiness, EngineRecord, Layout, Owner, TimestampedCommand, Upgrade,
 };
+use outboard_wire::context::Context;
 use outboard_wire::peer::{ClockReading, ForwardOutcome, PeerMessage, Program, StateReport};
 use outboard_wire::status::{DiskSpace, StateHash};
+use outboard_wire::waiting::{Blocked, Queues, Waiter};
 use outboard_wire::{Blob, FORMAT_LEVEL};
 use std::sync::Arc;
 
@@ -43,6 +48,12 @@ pub fn samples(target: &str) -> Vec<Sample> {
         "log" => log(),
         "snapshot" => snapshots(),
         "component" => component(),
+        "json" => engine::json(),
+        "msgpack" => engine::msgpack(),
+        "structs" => engine::structs(),
+        "pattern" => engine::pattern(),
+        "lua" => engine::lua(),
+        "hyperloglog" => engine::hyperloglog(),
         other => panic!("there is no target {other}"),
     }
 }
@@ -105,7 +116,25 @@ fn client() -> Vec<Sample> {
     let command = CommandRequest { arguments: set.clone(), consistency: Consistency::Linearizable, id: Some(ID) };
     let commands = vec![set, words(&["GET", "user/42"])];
     let change = MemberChange::Replace { old: 3, new: 4 };
+    let pop = Context { database: 9, may_wait: true, ..Context::default() }.attach(words(&["BLPOP", "jobs", "0"]));
+    let queues = Queues { database: 9, keys: vec![7, 1 << 60], class: Some(3) };
+    let blocked = Blocked { reply: "_\r\n".into(), index: 300, timeout_ms: 500, retry: words(&["POP", "a"]), queues };
+    let waiter = Waiter::new(&pop, blocked.clone(), 4);
+    let attempt = CommandRequest { arguments: pop, ..command.clone() };
+    let watch_in = UpdateRequest::WatchIn { database: 9, watcher: Some(4), keys: words(&["a"]) };
+    let filter = ChangeFilter { keys: KeyFilter::Prefix("user/".into()), messages: true };
+    let events = Effect::Events { database: 9, events: vec![KeyEvent { event: "lpush".into(), key: "jobs".into() }] };
+    let changed = |effect| Change { index: 300, time_ms: 1 << 40, command: "EVAL".into(), effect };
+    let changes = Changes { changes: [events, Effect::Database(9)].map(changed).to_vec(), next: 301 };
     vec![
+        ("context", request(RequestBody::Command(attempt))),
+        ("wait-turn", request(waiter.turn())),
+        ("wait-leave", request(waiter.leave())),
+        ("watch-in", request(RequestBody::Update(watch_in))),
+        ("events", request(RequestBody::Local(LocalRequest::Events { from: Some(300), filter }))),
+        ("changes", answer(Response::Changes(Box::new(changes)))),
+        ("blocked", answer(Response::Blocked(Box::new(blocked)))),
+        ("turn", answer(Response::Turn(true))),
         ("command", request(RequestBody::Command(command))),
         ("transaction", request(RequestBody::Transaction(TransactionRequest { commands, watcher: Some(4), id: None }))),
         ("watch", request(RequestBody::Update(UpdateRequest::Watch { watcher: None, keys: words(&["a", "b"]) }))),
@@ -133,6 +162,7 @@ fn protocol_1() -> Vec<Sample> {
         ("watch", b"\x01\x64\x08\x00\x02\x01a\x01b".to_vec()),
         ("status", b"\x01\x64\x01".to_vec()),
         ("response", reply.encode()),
+        ("turn", ResponseFrame { leader: None, response: Response::Turn(true) }.encode()),
     ]
 }
 
@@ -158,6 +188,8 @@ fn entry() -> Vec<Sample> {
     vec![
         ("engine", stamped(Command::Engine(blobs(&["SET", "user/42", "Ana"])))),
         ("once", stamped(once)),
+        ("context", stamped(Command::Engine(blobs(&["\0\x05\x09", "BLPOP", "jobs", "0"])))),
+        ("watch-in", stamped(Command::WatchIn { database: 9, watcher: Some(3), owner: ana(), keys: blobs(&["a"]) })),
         ("transaction", stamped(Command::Transaction { commands, watcher: Some(3), id: Some(ID), owner: ana() })),
         ("stage", stamped(Command::EngineStage(record))),
         ("vote", stamped(Command::EngineReadiness(readiness(Some("it traps".into()))))),
