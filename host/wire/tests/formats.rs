@@ -6,6 +6,7 @@ use outboard_wire::access::{AccessCommand, Enrolment, NodeRole, Role, TokenPurpo
 use outboard_wire::command::{
     Command, Conversion, Digest, EngineReadiness, EngineRecord, Layout, Owner, RequestId, TimestampedCommand, Upgrade,
 };
+use outboard_wire::context::Context;
 use outboard_wire::{Blob, FORMAT_LEVEL};
 
 /// One entry per line: a name, a space, and the bytes in hexadecimal.
@@ -64,6 +65,9 @@ fn entries_are_stored_as_fixed_bytes() {
     check("transaction", Command::Transaction { commands, watcher: Some(5), id: Some(id), owner: node() });
     check("watch", Command::Watch { watcher: None, owner: node(), keys: blobs(&["a", "b"]) });
     check("watch-in", Command::WatchIn { database: 9, watcher: Some(5), owner: node(), keys: blobs(&["a"]) });
+    let context = Context { database: 9, is_resp2: true, may_wait: true, ..Context::default() };
+    let pop = context.attach(vec!["BLPOP".into(), "jobs".into(), "0".into()]);
+    check("engine-context", Command::Engine(pop.iter().map(|word| Blob(word)).collect()));
     check("unwatch", Command::Unwatch { watcher: 5, owner: node() });
     check("session-open", Command::SessionOpen { owner: ana() });
     check("session-close", Command::SessionClose { session: 7, owner: ana() });

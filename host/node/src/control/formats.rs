@@ -15,6 +15,7 @@ use outboard_raft::NodeId;
 use outboard_wire::access::{NodeRole, Role, TokenPurpose};
 use outboard_wire::command::{Conversion, Digest, EngineReadiness, EngineRecord, Layout, Owner};
 use outboard_wire::engine_change::{ChangeEnd, ChangeSide, CopyProgress, EngineChange, LogMoment};
+use outboard_wire::waiting::{Blocked, Queues};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -136,6 +137,16 @@ fn sessions_and_watchers_are_stored_as_fixed_bytes() {
     check("session", &Lease { owner: Owner::Client("ana".into()), used_ms: 1_700_000_000_000, value });
     let value = Watcher { keys: [1 << 40, 7].into() };
     check("watcher", &Lease { owner: Owner::Node(3), used_ms: 5, value });
+}
+
+#[test]
+fn the_outcome_of_a_blocked_command_is_stored_as_fixed_bytes() {
+    let queues = Queues { database: 9, keys: vec![7, 1 << 40], class: Some(3) };
+    let retry = vec!["POP".into(), "a".into()];
+    let blocked = Blocked { reply: "_\r\n".into(), index: 300, timeout_ms: 500, retry, queues };
+    let replies = [(3, Some(KeptReply::Blocked(Box::new(blocked))))].into();
+    let value = Session { acked_below: 3, replies, bytes: 1_000 };
+    check("session-blocked", &Lease { owner: Owner::Node(3), used_ms: 5, value });
 }
 
 #[test]
