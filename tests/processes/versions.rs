@@ -61,6 +61,24 @@ fn nodes_are_upgraded_one_by_one_and_can_be_downgraded_until_all_support_the_new
     }
 }
 
+#[test]
+fn an_engine_of_contract_0_3_is_refused_until_the_cluster_has_format_level_4() {
+    if !cfg!(debug_assertions) {
+        return skip("a debug build, which can use another format level");
+    }
+    let released = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/releases/654df0a/kv-basic.wasm");
+    let mut cluster = Cluster::create(OUTBOARD, 1).with_engine(released);
+    cluster.set_environment(1, vec![("TEST_FORMAT_LEVEL".to_owned(), "3".to_owned())]);
+    cluster.start_all();
+    cluster.run(["put", "kept", "safely"]).ok();
+    let upgrade = ["engine", "upgrade", "kv", "--trial", "0s", "--timeout", "100s"];
+    cluster.run(upgrade).assert_stderr(["contract 0.3", "needs format level 4", "upgrade all members"]);
+
+    restart(&mut cluster, 1, OLD);
+    cluster.run(upgrade).ok();
+    assert_eq!(cluster.run(["get", "kept"]).ok().text(), "safely");
+}
+
 #[track_caller]
 fn assert_unknown_format(result: CommandResult, format: &str) {
     let result = result.assert_exit(7).assert_stderr(["OB7005", format, env!("CARGO_PKG_VERSION")]);
@@ -164,7 +182,7 @@ fn a_rolling_upgrade_from_a_released_program_fails_no_request() {
     serve_for_a_while(&cluster);
     replace(&mut cluster, 1, OUTBOARD);
     replace(&mut cluster, 2, OUTBOARD);
-    // Each version leads the other one, and the engine changes in the mixed cluster.
+    // Each version leads the other one, and the mixed cluster refuses an engine of contract 0.3.
     for leader in ["n1", "n3", "n2"] {
         cluster.run(["leader", "transfer", leader, "--timeout", "60s"]).ok();
         serve_for_a_while(&cluster);
@@ -172,12 +190,14 @@ fn a_rolling_upgrade_from_a_released_program_fails_no_request() {
     let engine = cluster.folder().join("kv.wasm");
     let engine = engine.to_str().expect("the path is valid UTF-8");
     Program::new(OUTBOARD, cluster.folder()).run(["engine", "extract", "kv", engine]).ok();
-    cluster.run(["engine", "upgrade", engine, "--trial", "0s", "--timeout", "110s"]).ok();
+    let upgrade = ["engine", "upgrade", engine, "--trial", "0s", "--timeout", "110s"];
+    assert_ne!(cluster.run(upgrade).code, Some(0));
     replace(&mut cluster, 2, &released);
     assert_eq!(cluster.status().0["format_level"].as_u64(), level);
     replace(&mut cluster, 2, OUTBOARD);
     replace(&mut cluster, 3, OUTBOARD);
     wait_for("the new format level", || (cluster.status().0["format_level"] == OLD).then_some(()));
+    cluster.run(upgrade).ok();
     serve_for_a_while(&cluster);
 
     is_stopped.store(true, Ordering::Relaxed);

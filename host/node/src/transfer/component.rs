@@ -12,7 +12,7 @@ use outboard_sandbox::{AdmissionError, Applier};
 use outboard_store::Transaction;
 use outboard_wire::bulk::{BulkHeader, BulkReply, Pushed, Readiness};
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
-use outboard_wire::command::{Digest, EngineRecord};
+use outboard_wire::command::{CONTEXT_LEVEL, Digest, EngineRecord};
 use outboard_wire::limits::{COMPONENT_BYTES_MAX, REQUEST_TIMEOUT_MS_MAX};
 use std::time::Duration;
 use tokio::sync::SemaphorePermit;
@@ -22,6 +22,9 @@ use tokio::time::{Instant, timeout_at};
 const STAGE_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a push waits for the reports of voters that are not connected.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a push waits for the format level. It rises within a second after the last member has
+/// been upgraded.
+const LEVEL_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a push checks whether the voters it is waiting for are still connected.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// If a node has not sent the whole component within this time, the next node is tried.
@@ -70,10 +73,35 @@ async fn push(
     let store = context.component_store.clone();
     let inserted = blocking(move || store.insert(&component)).await;
     drop(turn);
-    let engine = record(&*inserted.map_err(|error| error.to_string())?);
+    let component = inserted.map_err(|error| error.to_string())?;
+    if component.manifest().has_context {
+        await_context_level(context, deadline).await?;
+    }
+    let engine = record(&component);
     stage(context, &engine, deadline).await?;
     let nodes = wait_for_readiness(context, engine.digest, deadline).await?;
     Ok(Pushed { engine, nodes })
+}
+
+/// Waits briefly for the format level that an engine of contract 0.3 needs. Below it, a member may
+/// run a release that can't load the engine, or may go back to one. A new cluster can have such an
+/// engine before it has the level; then another one changes nothing.
+async fn await_context_level(context: &TaskContext, deadline: Instant) -> Result<(), String> {
+    let mut control = context.control.clone();
+    let raised = control.wait_for(|control| control.format_level >= CONTEXT_LEVEL);
+    if timeout_at(deadline.min(Instant::now() + LEVEL_TIMEOUT), raised).await.is_ok_and(|raised| raised.is_ok()) {
+        return Ok(());
+    }
+    let (control, store) = (context.control.borrow().clone(), context.component_store.clone());
+    let level = control.format_level;
+    let active = blocking(move || store.load(&control.active.as_ref()?.engine.digest)).await;
+    if active.is_some_and(|active| active.manifest().has_context) {
+        return Ok(());
+    }
+    Err(format!(
+        "the engine uses contract 0.3, which needs format level {CONTEXT_LEVEL}, but the cluster has level {level}; \
+         upgrade all members to this version of outboard, make sure that they are connected, then push the engine again"
+    ))
 }
 
 /// Waits until all voters have reported whether they can run an engine. Returns their reports.
