@@ -16,7 +16,7 @@ pub(super) fn cluster(nodes: usize) -> Cluster {
 }
 
 /// Puts the compiled engine into the cache of each node. A debug build takes ten seconds for it.
-fn add_compiled_engine(cluster: &Cluster) {
+pub(crate) fn add_compiled_engine(cluster: &Cluster) {
     static COMPILED: LazyLock<Vec<(OsString, Vec<u8>)>> = LazyLock::new(|| {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let sandbox = Sandbox::new(Limits::default(), Some(folder.path().into())).expect("a sandbox");

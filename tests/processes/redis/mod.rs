@@ -15,7 +15,7 @@
 
 mod any_node;
 mod blocking;
-mod engine;
+pub(crate) mod engine;
 mod foreign_protocols;
 mod libraries;
 mod listeners;
