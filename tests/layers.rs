@@ -9,17 +9,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The guest side of the engine contract, from the lowest layer up. None of it depends on the host.
-const GUESTS: [&[&str]; 4] = [
+const GUESTS: [&[&str]; 5] = [
     &["sdk/macros"],
     &["sdk"],
-    &[
-        "engines/kv-commands",
-        "engines/redis-commands",
-        "engines/kv-basic",
-        "engines/chaos",
-        "engines/chaos-2",
-        "engines/chaos-cache",
-    ],
+    &["engines/kv-commands", "engines/kv-basic", "engines/chaos", "engines/chaos-2", "engines/chaos-cache"],
+    &["engines/redis-commands"],
     &["engines/kv", "engines/redb", "engines/redis"],
 ];
 

@@ -35,7 +35,7 @@
 //!   tables consistent.
 //! - Commands on values: `set.rs`, `strings.rs`, `ranges.rs`, `numbers.rs`. Commands on keys:
 //!   `keys.rs`, `scan.rs`, `copy_rename.rs`, `flush.rs`. Commands on expiry: `expiry.rs`.
-//!   `lifetime.rs` parses options such as `EX 10`.
+//!   [`options`] parses options such as `EX 10`.
 //!
 //! The tests are in `engines/kv/tests`: scripts for each command, and comparisons of random
 //! commands with a model and with Redis.
@@ -45,8 +45,8 @@ mod expiry;
 mod flush;
 mod keys;
 mod keyspace;
-mod lifetime;
 mod numbers;
+pub mod options;
 mod ranges;
 mod record;
 mod scan;

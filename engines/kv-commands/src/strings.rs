@@ -1,9 +1,9 @@
 //! Commands on whole values. SET and similar commands are in `set.rs`.
 
-use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Key, OneOrMore, Result, Store, Value, View, command};
+use outboard_sdk::{Key, OneOrMore, Result, Store, Value, View, command};
 
 use crate::keyspace::{Keyspace, live};
-use crate::lifetime::{ExpiryOption, Unit};
+use crate::options::{GetexOption, Lifetime};
 use crate::record::Record;
 
 /// GET key -- the value, or nil.
@@ -67,18 +67,18 @@ pub(crate) fn getdel(store: &mut Store, key: Key) -> Result<Option<Record>> {
 /// GETEX key [EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms|PERSIST] -- returns the value, or
 /// nil, and sets or removes its time to live.
 #[command(write)]
-pub(crate) fn getex(store: &mut Store, key: Key, change: GetexOptions) -> Result<Option<Record>> {
+pub(crate) fn getex(store: &mut Store, key: Key, option: GetexOption) -> Result<Option<Record>> {
     let mut keyspace = Keyspace::open(store);
     let now_ms = keyspace.now_ms();
     let mut slot = keyspace.find(&key);
     let Some(record) = slot.record.clone() else { return Ok(None) };
-    match change {
-        GetexOptions::Leave => {}
-        GetexOptions::Persist if record.expires_ms().is_none() => {}
-        GetexOptions::Persist => keyspace.write(&mut slot, record.value(), None, "persist")?,
-        GetexOptions::Until(lifetime) => {
-            let expires_ms = lifetime.resolve("getex", now_ms)?;
-            if lifetime.is_absolute() && expires_ms <= now_ms {
+    match option.0 {
+        Lifetime::Keep => {}
+        Lifetime::Forever if record.expires_ms().is_none() => {}
+        Lifetime::Forever => keyspace.write(&mut slot, record.value(), None, "persist")?,
+        Lifetime::Until(unit, number) => {
+            let expires_ms = unit.positive_expires_ms(&number, now_ms, "getex")?;
+            if expires_ms <= now_ms {
                 keyspace.remove(&mut slot, "del");
             } else {
                 keyspace.write(&mut slot, record.value(), Some(expires_ms), "expire")?;
@@ -86,32 +86,6 @@ pub(crate) fn getex(store: &mut Store, key: Key, change: GetexOptions) -> Result
         }
     }
     Ok(Some(record))
-}
-
-/// What GETEX does with the expiry.
-pub(crate) enum GetexOptions {
-    Leave,
-    Persist,
-    Until(ExpiryOption),
-}
-
-impl FromArgs for GetexOptions {
-    const SPEC: ArgumentSpec = ArgumentSpec::OPTIONS;
-
-    fn from_args(args: &mut Args) -> Result<GetexOptions> {
-        let mut change = GetexOptions::Leave;
-        while let Some(word) = args.keyword() {
-            change = match (word.as_slice(), &change) {
-                (b"PERSIST", GetexOptions::Leave | GetexOptions::Persist) => GetexOptions::Persist,
-                (_, GetexOptions::Persist) | (b"PERSIST", GetexOptions::Until(_)) => return Err(Error::SYNTAX),
-                (word, before) => {
-                    let before = if let GetexOptions::Until(lifetime) = before { Some(lifetime) } else { None };
-                    GetexOptions::Until(ExpiryOption::parse(Unit::named(word).ok_or(Error::SYNTAX)?, before, args)?)
-                }
-            };
-        }
-        Ok(change)
-    }
 }
 
 /// APPEND key value -- adds to the end of the value and returns its new length.

@@ -1,62 +1,13 @@
-//! SET and GETEX, which share their options, and the other commands that replace a whole value.
+//! SET, GETEX, and the other commands that replace a whole value.
 
-use outboard_sdk::{
-    Args, Command, Error, Key, OneOrMore, ReadAccess, Reply, Result, Store, Value, command, commands, reply,
-};
+use kv_commands::options::{GetexOption, Lifetime, SetOptions, Unit};
+use outboard_sdk::{Command, Key, OneOrMore, ReadAccess, Reply, Result, Store, Value, command, commands, reply};
 
 use super::Text;
-use crate::expiry::{self, Unit};
+use crate::expiry;
 use crate::keyspace::{self, Database, Record, Slot};
-use crate::numbers::integer;
-use crate::rest::Rest;
 
 pub(super) const COMMANDS: &[Command] = commands![set, setex, psetex, setnx, mset, msetnx, getset, getex];
-
-#[derive(Default)]
-struct Options {
-    /// Whether the key must exist (XX) or be missing (NX).
-    must_exist: Option<bool>,
-    returns_old: bool,
-    lifetime: Option<Lifetime>,
-}
-
-enum Lifetime {
-    Keep,
-    Persist,
-    /// The number is parsed after all options, because a syntax error takes precedence.
-    Until(Unit, Vec<u8>),
-}
-
-impl Options {
-    /// Parses the options of SET or GETEX. As in Redis, an option may occur twice.
-    fn parse(mut args: Args, is_set: bool) -> Result<Options> {
-        let mut options = Options::default();
-        while let Some(word) = args.keyword() {
-            match (&word[..], &options.lifetime) {
-                (b"GET", _) if is_set => options.returns_old = true,
-                (b"NX", _) if is_set && options.must_exist != Some(true) => options.must_exist = Some(false),
-                (b"XX", _) if is_set && options.must_exist != Some(false) => options.must_exist = Some(true),
-                (b"KEEPTTL", None | Some(Lifetime::Keep)) if is_set => options.lifetime = Some(Lifetime::Keep),
-                (b"PERSIST", None | Some(Lifetime::Persist)) if !is_set => options.lifetime = Some(Lifetime::Persist),
-                (word, before) => {
-                    let unit = Unit::named(word).ok_or(Error::SYNTAX)?;
-                    if !before.as_ref().is_none_or(|before| matches!(before, Lifetime::Until(old, _) if *old == unit)) {
-                        return Err(Error::SYNTAX);
-                    }
-                    options.lifetime = Some(Lifetime::Until(unit, args.option()?));
-                }
-            }
-        }
-        Ok(options)
-    }
-}
-
-/// Returns the expiry for a number, which must be positive. The expiry may be in the past.
-fn resolve(unit: Unit, number: &[u8], now_ms: u64, command: &str) -> Result<u64> {
-    let number = integer(number)?;
-    let expires_ms = unit.point_ms(number, now_ms).filter(|_| number > 0);
-    expires_ms.map(i64::unsigned_abs).ok_or_else(|| expiry::invalid(command))
-}
 
 /// Replaces the value of a key and its expiry.
 fn replace(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, value: &[u8], expires_ms: Option<u64>) {
@@ -86,21 +37,18 @@ impl Reply for Answer {
 /// SET key value [NX|XX] [GET] [EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms|KEEPTTL] -- stores
 /// the value under the key.
 #[command(write)]
-fn set(store: &mut Store, key: Key, value: Value, options: Rest<0>) -> Result<Answer> {
-    let options = Options::parse(options.0, true)?;
-    let expires_ms = match &options.lifetime {
-        Some(Lifetime::Until(unit, number)) => Some(resolve(*unit, number, store.now_ms(), "set")?),
-        _ => None,
-    };
+fn set(store: &mut Store, key: Key, value: Value, options: SetOptions) -> Result<Answer> {
+    let expires_ms = options.expires_ms(store.now_ms())?;
     let mut database = Database::open(store);
     let mut slot = database.find(&key)?;
     let old = if options.returns_old { Text::of_slot(database.view(), &slot)? } else { None };
     if options.must_exist.is_some_and(|must_exist| must_exist != slot.record().is_some()) {
         return Ok(Answer::Old(old));
     }
-    match options.lifetime {
-        Some(Lifetime::Keep) => super::rewrite(&mut database, &mut slot, &value, "set"),
-        _ => replace(&mut database, &mut slot, &value, expires_ms),
+    if options.lifetime == Lifetime::Keep {
+        super::rewrite(&mut database, &mut slot, &value, "set");
+    } else {
+        replace(&mut database, &mut slot, &value, expires_ms);
     }
     Ok(if options.returns_old { Answer::Old(old) } else { Answer::Done })
 }
@@ -108,14 +56,14 @@ fn set(store: &mut Store, key: Key, value: Value, options: Rest<0>) -> Result<An
 /// SETEX key seconds value -- stores a value that expires.
 #[command(write)]
 fn setex(store: &mut Store, key: Key, seconds: Value, value: Value) -> Result<()> {
-    let expires_ms = resolve(Unit::Seconds, &seconds, store.now_ms(), "setex")?;
+    let expires_ms = Unit::Seconds.positive_expires_ms(&seconds, store.now_ms(), "setex")?;
     set_expiring(store, &key, &value, expires_ms)
 }
 
 /// PSETEX key ms value -- stores a value that expires.
 #[command(write)]
 fn psetex(store: &mut Store, key: Key, ms: Value, value: Value) -> Result<()> {
-    let expires_ms = resolve(Unit::Ms, &ms, store.now_ms(), "psetex")?;
+    let expires_ms = Unit::Ms.positive_expires_ms(&ms, store.now_ms(), "psetex")?;
     set_expiring(store, &key, &value, expires_ms)
 }
 
@@ -173,18 +121,17 @@ fn msetnx(store: &mut Store, pairs: OneOrMore<(Key, Value)>) -> Result<i64> {
 /// GETEX key [EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms|PERSIST] -- returns the value, or
 /// nil, and sets or removes its time to live.
 #[command(write)]
-fn getex(store: &mut Store, key: Key, options: Rest<0>) -> Result<Option<Text>> {
-    let options = Options::parse(options.0, false)?;
+fn getex(store: &mut Store, key: Key, option: GetexOption) -> Result<Option<Text>> {
     let now_ms = store.now_ms();
     let mut database = Database::open(store);
     let mut slot = database.find_existing(&key);
     let Some(text) = Text::of_slot(database.view(), &slot)? else { return Ok(None) };
-    match options.lifetime {
-        Some(Lifetime::Until(unit, number)) => {
-            expiry::set(&mut database, &mut slot, resolve(unit, &number, now_ms, "getex")?);
+    match option.0 {
+        Lifetime::Until(unit, number) => {
+            expiry::set(&mut database, &mut slot, unit.positive_expires_ms(&number, now_ms, "getex")?);
         }
-        Some(Lifetime::Persist) => _ = expiry::remove(&mut database, &mut slot),
-        Some(Lifetime::Keep) | None => {}
+        Lifetime::Forever => _ = expiry::remove(&mut database, &mut slot),
+        Lifetime::Keep => {}
     }
     Ok(Some(text))
 }
