@@ -23,7 +23,7 @@ pub(crate) const COMMANDS: &[Command] = concat_commands![
     commands![mget, getdel, cas, append, strlen, getrange, substr, setrange, lcs::lcs],
 ];
 
-/// Maximum length of a string that these commands write, in bytes.
+/// Maximum length of a string in one record, in bytes.
 const WRITE_BYTES_MAX: u64 = 1 << 20;
 /// Maximum number of bytes that they read of a long string. No reply can have more.
 const READ_BYTES_MAX: u64 = 16 << 20;
@@ -177,12 +177,18 @@ fn setrange(store: &mut Store, key: Key, offset: i64, value: Value) -> Result<u6
 /// Writes bytes into a string, and returns its new length.
 fn overwrite(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, at: u64, value: &[u8], event: &str) -> Result<u64> {
     let new_length = length(slot.record())?.max(at + value.len() as u64);
-    if new_length > WRITE_BYTES_MAX {
+    let is_long = slot.record().is_some_and(|record| record.kind == Kind::LongString);
+    if new_length > if is_long { long_string::BYTES_MAX } else { WRITE_BYTES_MAX } {
         return Err(Error::constant("ERR string exceeds maximum allowed size (proto-max-bulk-len)"));
+    }
+    if is_long {
+        long_string::write(database, slot, at, value);
+        database.notify(event, slot.key);
+        return Ok(new_length);
     }
     let mut new = Vec::with_capacity(new_length as usize);
     if let Some(record) = slot.record() {
-        new.extend_from_slice(&bytes(database.view(), record)?);
+        new.extend_from_slice(record.body());
     }
     new.resize(new_length as usize, 0);
     new[at as usize..][..value.len()].copy_from_slice(value);

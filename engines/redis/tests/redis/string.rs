@@ -134,7 +134,12 @@ fn a_large_bitmap_is_a_string() {
         STRLEN a               => (integer) 536870912
         GETRANGE a -1 -1       => "@"
         GET a                  => (error) ERR the string is too long for one reply; read it in parts, with GETRANGE
-        SETRANGE a 0 x         => (error) ERR string exceeds maximum allowed size (proto-max-bulk-len)
+        SETRANGE a 4094 four   => (integer) 536870912
+        GETRANGE a 4094 4097   => "four"
+        APPEND a x             => (error) ERR string exceeds maximum allowed size (proto-max-bulk-len)
+        SETBIT b 16777215 1    => (integer) 0
+        APPEND b end           => (integer) 2097155
+        GETRANGE b -3 -1       => "end"
         "#,
     );
 }
