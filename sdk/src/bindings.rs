@@ -1388,7 +1388,7 @@ pub mod exports {
                     /// (`ERR value is not an integer or out of range`); the host then discards the transaction.
                     ///
                     /// Two more replies are allowed: `*-1\r\n`, the nil array of protocol 2, and `-ERR …\r\n`, an
-                    /// error whose writes are kept.
+                    /// error whose writes are kept. In a transaction without `keeps-going`, it is a rejection.
                     #[allow(async_fn_in_trait)]
                     fn apply(at: Moment, context: Context, command: Packed) -> Result<Bytes, _rt::String>;
                     /// Runs a command that only reads, on a view of the tables that does not change.

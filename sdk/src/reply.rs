@@ -51,7 +51,8 @@ impl Reply for Encoded {
     }
 }
 
-/// An error as a reply. Unlike with an `Err`, the writes of the command are kept.
+/// An error as a reply. Unlike with an `Err`, the writes of the command are kept. In a transaction
+/// it fails like an `Err`, unless the context [keeps going](crate::Context::keeps_going).
 #[derive(Clone, Eq, PartialEq, Debug)]
 pub struct KeptError(pub crate::Error);
 

@@ -157,3 +157,36 @@ fn a_failed_command_of_a_transaction_keeps_the_others_only_if_the_operator_selec
     assert_eq!(transaction(&mut client, &lines), Reply::Array(vec![Reply::ok(), error, Reply::ok()]));
     assert_eq!(run(&mut client, "MGET a b"), Reply::Array(vec![Reply::bulk("x"), Reply::bulk("y")]));
 }
+
+#[test]
+fn a_failed_script_aborts_its_transaction_and_a_flush_only_those_that_watch_its_database() {
+    let cluster = cluster(1);
+    let [mut client, mut other] = [1, 1].map(|node| cluster.redis_client(node));
+    // The first EVAL of a script also stores it.
+    for script in ["error('first')", "error('stored')", "return{err='NO'}"] {
+        if script.contains("stored") {
+            client.call(["SCRIPT", "LOAD", script]);
+        }
+        let reply = transaction(&mut client, &["SET a 1".into(), format!("EVAL {script} 0")]);
+        assert!(reply.is_error_of("EXECABORT"), "{reply:?}");
+        assert_eq!(run(&mut client, "GET a"), Reply::Nil);
+    }
+
+    for (watched, flushed, succeeds) in [
+        (&[5][..], 0, true),
+        (&[5, 6], 0, true),
+        (&[0], 5, true),
+        (&[0], 0, false),
+        (&[5], 5, false),
+        (&[0, 5], 0, false),
+        (&[5, 0], 0, false),
+        (&[0, 5], 5, false),
+    ] {
+        [&format!("SELECT {flushed}"), "SET k 1"].iter().for_each(|line| drop(run(&mut other, line)));
+        for database in watched {
+            [&format!("SELECT {database}"), "WATCH k"].iter().for_each(|line| drop(run(&mut client, line)));
+        }
+        run(&mut other, "FLUSHDB");
+        assert_eq!(transaction(&mut client, &["GET k".into()]) != Reply::Nil, succeeds, "{watched:?} {flushed}");
+    }
+}

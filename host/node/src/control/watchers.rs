@@ -146,6 +146,17 @@ impl Watchers {
         }
     }
 
+    /// Whether this watcher watches this key.
+    pub(crate) fn has_key(&self, id: u64, key: KeyHash) -> bool {
+        self.by_key.contains(&(key, id))
+    }
+
+    /// Removes all watchers that do not watch this key.
+    pub(crate) fn remove_all_without(&mut self, key: KeyHash) {
+        let ids: BTreeSet<u64> = self.by_key.iter().map(|(_, id)| *id).filter(|id| !self.has_key(*id, key)).collect();
+        ids.into_iter().for_each(|id| self.remove(id));
+    }
+
     fn remove(&mut self, id: u64) {
         let watcher = self.intact.remove(id).expect("every watcher in `by_key` exists");
         self.on_removed(id, &watcher);

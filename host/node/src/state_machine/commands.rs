@@ -10,12 +10,12 @@ use crate::control::Lookup;
 use crate::error::Halt;
 use bytes::Bytes;
 use outboard_raft::SplitMix64;
-use outboard_sandbox::{Call, Moment, TransactionOutcome};
+use outboard_sandbox::{Call, Done, Moment, TransactionOutcome};
 use outboard_wire::Blob;
 use outboard_wire::changes::{Change, Effect};
 use outboard_wire::client::{Response, in_transaction};
 use outboard_wire::command::{CONTEXT_LEVEL, Owner, RequestId};
-use outboard_wire::context::{has_context, words};
+use outboard_wire::context::{Context, has_context, words};
 use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_COMMANDS_MAX};
 
 /// The kind of outcome for the hash chain, and the response.
@@ -106,7 +106,7 @@ impl StateMachine {
             TransactionOutcome::Done(Vec::new())
         } else {
             let Some(ended) = self.run(&calls, batch)? else { return Ok(no_engine()) };
-            ended
+            self.reject_on_error(ended, &calls, batch)
         };
         let place_of = |place: usize| places.get(place).copied().unwrap_or(place);
         Ok(match ended {
@@ -136,6 +136,31 @@ impl StateMachine {
                 (outcome::FAILED, Response::Failed(format!("{failure}{}", in_transaction(place_of(place)))))
             }
         })
+    }
+
+    /// Discards a transaction in which a command has replied with an error, unless its client
+    /// expects the transaction to keep going.
+    fn reject_on_error(
+        &mut self,
+        ended: TransactionOutcome,
+        calls: &[Call<'_>],
+        batch: &mut Batch,
+    ) -> TransactionOutcome {
+        let TransactionOutcome::Done(done) = &ended else { return ended };
+        let fails = |(done, call): (&Done, &Call<'_>)| {
+            done.reply.starts_with(b"-") && !Context::split(call.command).0.keeps_going
+        };
+        let Some(place) = done.iter().zip(calls).position(fails) else { return ended };
+        self.discard_writes(batch);
+        TransactionOutcome::Rejected(place, String::from_utf8_lossy(done[place].reply[1..].trim_ascii_end()).into())
+    }
+
+    /// Discards the writes of commands that have succeeded.
+    pub(super) fn discard_writes(&mut self, batch: &mut Batch) {
+        batch.txn.rollback_command();
+        if let Some(applier) = &mut self.applier {
+            applier.on_discarded();
+        }
     }
 
     /// Whether commands can have a context, and transactions can be long. Released programs know

@@ -24,10 +24,15 @@ pub(crate) enum Wake {
     All(Option<u8>),
 }
 
-/// What the watchers of keys in a database other than 0 watch in addition, so that a change of the
-/// whole database ends only them.
+/// What watchers watch in addition, so that a change of a whole database ends only those with keys
+/// in it. A watcher that has begun in database 0 has no such mark for it, as in released programs.
 fn database_key(database: u8) -> u64 {
     key_hash(&[&b"\0database"[..], &[database]].concat())
+}
+
+/// The mark of a watcher that has begun in another database than 0.
+fn elsewhere_key() -> u64 {
+    key_hash(b"\0elsewhere")
 }
 
 impl StateMachine {
@@ -54,7 +59,9 @@ impl StateMachine {
             }
         }
         let hashes = keys.iter().map(|key| queue_key(database, key.0));
-        let hashes = hashes.chain((database != 0).then(|| database_key(database)));
+        let is_elsewhere = watcher.map_or(database != 0, |watcher| self.watchers.has_key(watcher, elsewhere_key()));
+        let hashes = hashes.chain((database != 0 || is_elsewhere).then(|| database_key(database)));
+        let hashes = hashes.chain(is_elsewhere.then(elsewhere_key));
         let now_ms = self.applied_state.time_ms;
         Ok((outcome::CONTROL, self.watchers.watch_until(at.index, watcher, owner, hashes, now_ms, until_ms)))
     }
@@ -78,8 +85,13 @@ impl StateMachine {
                 Effect::Events { database, events } => {
                     events.iter().for_each(|event| watchers.on_write(queue_key(*database, event.key.0)));
                 }
-                Effect::AnyKey | Effect::Database(0) => watchers.on_write_anywhere(),
-                Effect::Database(database) => watchers.on_write(database_key(*database)),
+                Effect::AnyKey => watchers.on_write_anywhere(),
+                Effect::Database(database) => {
+                    watchers.on_write(database_key(*database));
+                    if *database == 0 {
+                        watchers.remove_all_without(elsewhere_key());
+                    }
+                }
                 Effect::Message { .. } => {}
             }
             batch.add_change(Change { index: at.index, time_ms: at.time_ms, command: Blob(name), effect });

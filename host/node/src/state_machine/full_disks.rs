@@ -38,10 +38,7 @@ impl StateMachine {
         {
             return Ok(None);
         }
-        batch.txn.rollback_command();
-        if let Some(applier) = &mut self.applier {
-            applier.on_discarded();
-        }
+        self.discard_writes(batch);
         let text = format!(
             "DISKFULL the disk of {} is almost full, so writes that add data are refused; delete data or free up disk \
              space (see: outboard status)",
