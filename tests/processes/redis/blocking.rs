@@ -40,6 +40,16 @@ fn the_first_waiter_is_served_first_through_any_node_and_one_that_has_left_takes
     assert_eq!(run(&mut client, "BRPOP q 0.05"), Reply::Nil);
     assert_eq!(run(&mut client, "EXISTS q"), Reply::Integer(0));
 
+    // On a busy machine, a turn may pass before its client takes it.
+    wait_for("a newcomer that leaves the element to a waiter", || {
+        let mut first = waiter(&cluster, 2, "BLPOP q 0");
+        client.send(b"RPUSH q d\r\nBLPOP q 0.01\r\nRPUSH q e\r\n").expect("the node is reachable");
+        let replies = [(); 3].map(|()| client.reply().expect("a reply"));
+        let served = first.reply().expect("a reply");
+        run(&mut client, "DEL q");
+        (replies[1] == Reply::Nil && served == popped("q", "d")).then_some(())
+    });
+
     let mut readers = [1, 2].map(|node| waiter(&cluster, node, "XREAD BLOCK 0 STREAMS s $"));
     run(&mut client, "XADD s 1-1 f v");
     let entry = Reply::Array(vec![Reply::bulk("1-1"), popped("f", "v")]);

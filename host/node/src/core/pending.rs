@@ -118,6 +118,7 @@ impl PendingRequests {
     pub(super) fn len(&self) -> usize {
         let pending =
             self.awaiting_leader.len() + self.postponed.len() + self.writes.len() + self.forwarded_waits.len();
+        let pending = pending + self.waiters.held;
         self.proposals.waiting.len() + self.reads.len() + self.positions.len() + self.forwarded.len() + pending
     }
 

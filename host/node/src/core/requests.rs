@@ -70,7 +70,7 @@ impl Core {
             (body @ RequestBody::Wait(_), Leader::Unavailable) => self.postpone(PendingRequest { body, context }),
             (body, Leader::Unavailable) => self.queue_until_leader(PendingRequest { body, context }),
             (body, Leader::Peer(leader)) => self.forward(leader, body, context, out),
-            (RequestBody::Command(command), Leader::Here) => self.process_command(command, context),
+            (RequestBody::Command(command), Leader::Here) => self.process_in_turn(command, context),
             (RequestBody::Transaction(transaction), Leader::Here) => self.process_transaction(transaction, context),
             (RequestBody::Update(update), Leader::Here) => self.process_update(update, context),
             (RequestBody::Admin(request), Leader::Here) => self.process_admin(request, context),

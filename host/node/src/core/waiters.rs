@@ -6,6 +6,9 @@
 //! only in a long run. Nothing here is replicated: after a change of the leader, the clients ask the
 //! new one, with their old places.
 //!
+//! A first attempt at a key whose clients have turns is held back until they are served, so that
+//! it does not take their elements. It is held for one [`TURN_TIME`] at most.
+//!
 //! Invariant: if a wake follows the last attempt of a client that asks for its turn, some client of
 //! that queue makes another attempt.
 
@@ -14,9 +17,11 @@ use super::{Action, Core};
 use crate::permission::{READ, Rule, WRITE};
 use crate::reply::Client;
 use crate::state_machine::Wake;
+use bytes::Bytes;
 use outboard_raft::NodeId;
-use outboard_sandbox::key_hash;
-use outboard_wire::client::{Owner, RequestBody, Response};
+use outboard_sandbox::{key_hash, queue_key};
+use outboard_wire::client::{CommandRequest, Owner, RequestBody, Response};
+use outboard_wire::context::Context;
 use outboard_wire::limits::{TURN_TIME, WAIT_KEYS_MAX, WAITED_KEYS_MAX};
 use outboard_wire::waiting::{Place, Queues, WaitRequest};
 use std::collections::{BTreeMap, BTreeSet};
@@ -61,6 +66,16 @@ pub(super) struct Waiters {
     woken_at: Vec<u64>,
     /// The last index at which any key may have been woken.
     all_woken_at: u64,
+    /// The first attempts that are held back, by key.
+    newcomers: BTreeMap<u64, Newcomers>,
+    /// Number of those attempts.
+    pub(super) held: usize,
+}
+
+/// First attempts that wait for the turns at one key to end.
+struct Newcomers {
+    until_us: u64,
+    requests: Vec<PendingRequest>,
 }
 
 struct Waiter {
@@ -268,15 +283,45 @@ impl Waiters {
         lost.collect::<Vec<_>>().into_iter().for_each(|id| self.serve(id, now_us));
     }
 
+    fn has_turns(&self, key: u64) -> bool {
+        self.queues.range((key, None)..=(key, Some(u64::MAX))).any(|(_, queue)| queue.turns > 0)
+    }
+
+    /// If this is a first attempt, returns one of its keys at which clients have turns. Any argument
+    /// counts as a key, because only the engine knows which are.
+    fn busy_key(&self, command: &[Bytes]) -> Option<u64> {
+        let (context, words) = Context::split(command);
+        if !context.may_wait || context.has_waited || self.by_id.is_empty() {
+            return None;
+        }
+        let arguments = words.iter().skip(1).take(WAIT_KEYS_MAX);
+        arguments.map(|word| queue_key(context.database, word)).find(|key| self.has_turns(*key))
+    }
+
+    fn hold(&mut self, key: u64, request: PendingRequest, now_us: u64) {
+        let new = Newcomers { until_us: now_us + TURN_TIME.as_micros() as u64, requests: Vec::new() };
+        self.newcomers.entry(key).or_insert(new).requests.push(request);
+        self.held += 1;
+    }
+
+    /// Returns the first attempts that need not be held back any longer.
+    fn take_newcomers(&mut self, now_us: u64) -> Vec<PendingRequest> {
+        let is_due = |key: &u64, newcomers: &Newcomers| newcomers.until_us <= now_us || !self.has_turns(*key);
+        let due: Vec<u64> = self.newcomers.iter().filter(|(key, it)| is_due(key, it)).map(|(key, _)| *key).collect();
+        let due = due.iter().filter_map(|key| self.newcomers.remove(key));
+        let requests: Vec<PendingRequest> = due.flat_map(|newcomers| newcomers.requests).collect();
+        self.held -= requests.len();
+        requests
+    }
+
     /// Removes all clients, and returns their requests.
     pub(super) fn drain(&mut self) -> impl Iterator<Item = PendingRequest> + use<> {
         (self.queues, self.due, self.keys) = Default::default();
-        std::mem::take(&mut self.by_id).into_iter().filter_map(|((place, _), Waiter { queues, after, request, .. })| {
-            Some(PendingRequest {
-                body: RequestBody::Wait(WaitRequest::Turn { place, after, queues }),
-                context: request?,
-            })
-        })
+        let request = |((place, _), Waiter { queues, after, request, .. })| {
+            let body = RequestBody::Wait(WaitRequest::Turn { place, after, queues });
+            Some(PendingRequest { body, context: request? })
+        };
+        std::mem::take(&mut self.by_id).into_iter().filter_map(request).chain(self.take_newcomers(u64::MAX))
     }
 }
 
@@ -303,9 +348,27 @@ impl Core {
         }
     }
 
-    /// A node that no longer leads sends its own clients to the new leader. Other nodes do the same
-    /// with theirs.
+    /// On the leader: processes a command, unless it has to let waiting clients go first.
+    pub(super) fn process_in_turn(&mut self, command: CommandRequest, context: RequestContext) {
+        let Some(key) = self.pending.waiters.busy_key(&command.arguments) else {
+            return self.process_command(command, context);
+        };
+        let request = PendingRequest { body: RequestBody::Command(command), context };
+        self.pending.waiters.hold(key, request, self.now.mono_us);
+    }
+
+    /// Continues with the first attempts that were held back. A node that no longer leads sends its
+    /// own clients to the new leader. Other nodes do the same with theirs.
     pub(super) fn release_waiters(&mut self, out: &mut Vec<Action>) {
+        let can_propose = self.is_leader() && self.knows_log_time();
+        let now_us = if self.is_leader() { self.now.mono_us } else { u64::MAX };
+        for PendingRequest { body, context } in self.pending.waiters.take_newcomers(now_us) {
+            if can_propose && let RequestBody::Command(command) = body {
+                self.process_command(command, context);
+            } else {
+                self.route(PendingRequest { body, context }, out);
+            }
+        }
         if self.is_leader() || self.pending.waiters.by_id.is_empty() {
             return;
         }

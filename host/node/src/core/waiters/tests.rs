@@ -16,11 +16,15 @@ fn id(index: u64) -> WaiterId {
 }
 
 impl Bench {
-    fn ask(&mut self, place: u64, after: u64, keys: &[u64], class: Option<u64>) {
+    fn request(&self) -> (RequestContext, Receiver<Response>) {
         let (reply, answer) = oneshot::channel();
         let (received_us, deadline_us) = (self.now_us, self.now_us + MINUTE_US);
         let (owner, reply) = (Owner::Node(1), ReplyHandle::Local(reply));
-        let request = RequestContext { encoded: None, owner, reply, received_us, deadline_us, maybe_applied: false };
+        (RequestContext { encoded: None, owner, reply, received_us, deadline_us, maybe_applied: false }, answer)
+    }
+
+    fn ask(&mut self, place: u64, after: u64, keys: &[u64], class: Option<u64>) {
+        let (request, answer) = self.request();
         self.waiters.wait(id(place), after, Queues { database: 0, keys: keys.to_vec(), class }, request, self.now_us);
         self.answers.insert(place, answer);
     }
@@ -145,4 +149,33 @@ fn a_long_run_gives_many_turns_at_once() {
         assert!(rounds < 50);
     }
     assert!(served.is_sorted());
+}
+
+#[test]
+fn a_first_attempt_is_held_back_while_others_have_turns_but_not_for_long() {
+    let mut bench = Bench::default();
+    let key = queue_key(0, b"q");
+    let first = Context { may_wait: true, ..Context::default() };
+    let busy_key = |bench: &Bench, context: Context| {
+        bench.waiters.busy_key(&context.attach(vec!["BLPOP".into(), "other".into(), "q".into(), "0".into()]))
+    };
+    let hold = |bench: &mut Bench| {
+        let request =
+            PendingRequest { body: RequestBody::Wait(WaitRequest::Leave(id(0).0)), context: bench.request().0 };
+        bench.waiters.hold(key, request, 0);
+    };
+    (1..=2).for_each(|place| bench.wait(place, place, &[key]));
+    assert_eq!(busy_key(&bench, first), None);
+    bench.wake(3, key, 2);
+    assert_eq!(busy_key(&bench, first), Some(key));
+    for other in [Context::default(), Context { has_waited: true, ..first }, Context { database: 1, ..first }] {
+        assert_eq!(busy_key(&bench, other), None);
+    }
+    hold(&mut bench);
+    assert_eq!(bench.waiters.take_newcomers(TURN_TIME.as_micros() as u64).len(), 1);
+    hold(&mut bench);
+    bench.leave(1);
+    assert_eq!(bench.waiters.take_newcomers(1).len(), 0, "the second client has its turn");
+    bench.leave(2);
+    assert_eq!((bench.waiters.take_newcomers(1).len(), bench.waiters.held), (1, 0));
 }
