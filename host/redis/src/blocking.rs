@@ -13,6 +13,7 @@ use crate::listener_state::ListenerState;
 use crate::request_ids::{HeldId, RequestIds};
 use bytes::Bytes;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, UpdateRequest};
+use outboard_wire::context::words;
 use outboard_wire::gateway::GatewayRequest;
 use outboard_wire::limits::REQUEST_TIMEOUT_MS_MAX;
 use outboard_wire::waiting::{Blocked, Waiter};
@@ -91,8 +92,16 @@ pub(crate) struct Blocking {
     new: RefCell<Vec<BlockingCommand>>,
     has_new: Notify,
     /// The clients that have asked for their turn, by the numbers of their connections.
-    blocked: RefCell<HashMap<u64, Rc<StopSignal>>>,
+    blocked: RefCell<HashMap<u64, BlockedClient>>,
     ids: RequestIds,
+}
+
+struct BlockedClient {
+    signal: Rc<StopSignal>,
+    /// The hashes of the keys at which it waits.
+    keys: Vec<u64>,
+    /// Whether it reads in a consumer group, so that its waiting ends if a key is removed.
+    needs_keys: bool,
 }
 
 impl Blocking {
@@ -111,13 +120,22 @@ impl Blocking {
         self.blocked.borrow().len()
     }
 
+    /// Returns at how many keys clients wait, and how many of these a client needs to exist.
+    pub(crate) fn key_counts(&self) -> (usize, usize) {
+        let mut keys: HashMap<u64, bool> = HashMap::new();
+        for client in self.blocked.borrow().values() {
+            client.keys.iter().for_each(|key| *keys.entry(*key).or_default() |= client.needs_keys);
+        }
+        (keys.len(), keys.values().filter(|is_needed| **is_needed).count())
+    }
+
     pub(crate) fn is_blocked(&self, connection: u64) -> bool {
         self.blocked.borrow().contains_key(&connection)
     }
 
     /// Ends the waiting of a client. Returns false if it does not wait.
     pub(crate) fn unblock(&self, connection: u64, stop: Stop) -> bool {
-        self.blocked.borrow_mut().remove(&connection).map(|signal| signal.send(stop)).is_some()
+        self.blocked.borrow_mut().remove(&connection).map(|client| client.signal.send(stop)).is_some()
     }
 }
 
@@ -166,16 +184,19 @@ impl Task {
         let began = Instant::now();
         // Only the engine can tell the client's timeout, so that of any request applies until then.
         let deadline = began + Duration::from_millis(self.listener.options.timeout_ms.into());
-        let mut waiter = match self.attempt(None, Some(deadline)).await {
+        let (keys, mut waiter) = match self.attempt(None, Some(deadline)).await {
             Outcome::Delivered => return,
             Outcome::Failed(response) => return self.answer(response),
             Outcome::GivenUp(response) => return self.give_up(response),
-            Outcome::Blocked(blocked) => Waiter::new(&self.command.arguments, blocked, number),
+            Outcome::Blocked(blocked) => {
+                (blocked.queues.keys.clone(), Waiter::new(&self.command.arguments, blocked, number))
+            }
         };
         let deadline = waiter.timeout_ms().and_then(|timeout_ms| began.checked_add(Duration::from_millis(timeout_ms)));
         if !self.has_left() {
-            let connection = self.command.ticket.connection;
-            self.listener.blocking.blocked.borrow_mut().insert(connection, self.command.signal.clone());
+            let needs_keys = words(&self.command.arguments)[0].eq_ignore_ascii_case(b"XREADGROUP");
+            let client = BlockedClient { signal: self.command.signal.clone(), keys, needs_keys };
+            self.listener.blocking.blocked.borrow_mut().insert(self.command.ticket.connection, client);
         }
         loop {
             tokio::select! {

@@ -20,7 +20,7 @@
 //! | `serve` `listener_state` `connection/` | accepting, shared state, one connection with MULTI and WATCH |
 //! | `input` `request` `inline` `http` | parsing commands from bytes |
 //! | `pipeline` `pending` `completions` | concurrency in a pipeline, order of replies, response queue |
-//! | `subscriptions` `connection/subscribe` | publish and subscribe, messages about keys |
+//! | `subscriptions` `event_mask` `connection/subscribe` | publish and subscribe, messages about keys |
 //! | `blocking` `request_ids` `connection/wait` | commands whose client waits for data |
 //! | `session` `commands/` | session state, commands that the listener implements |
 //! | `resp` `output` `transport` | encoding of replies, unsent replies, the socket and TLS |
@@ -44,6 +44,7 @@ mod blocking;
 mod commands;
 mod completions;
 mod connection;
+mod event_mask;
 mod http;
 mod inline;
 mod input;

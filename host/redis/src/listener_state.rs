@@ -24,6 +24,7 @@ use outboard_wire::client::{RequestBody, Response, UpdateRequest};
 use outboard_wire::gateway::{GatewayRequest, NodeSummary};
 use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -104,11 +105,17 @@ pub(crate) struct Counters {
     pub(crate) commands: Cell<u64>,
     pub(crate) commands_per_second: Cell<u64>,
     pub(crate) errors: Cell<u64>,
+    pub(crate) errors_by_code: RefCell<BTreeMap<String, u64>>,
     pub(crate) input_bytes: Cell<u64>,
     pub(crate) output_bytes: Cell<u64>,
     pub(crate) cut_off: Cell<u64>,
     counted: Cell<u64>,
 }
+
+/// Maximum number of codes by which errors are counted. Scripts can invent any number of them.
+const ERROR_CODES_MAX: usize = 128;
+/// Maximum length of such a code, in bytes.
+const ERROR_CODE_BYTES_MAX: usize = 32;
 
 /// Adds `count` to a counter.
 pub(crate) fn add(counter: &Cell<u64>, count: usize) {
@@ -122,6 +129,22 @@ impl Counters {
             self;
         for counter in [connections, rejected, commands, errors, input_bytes, output_bytes, cut_off, counted] {
             counter.set(0);
+        }
+        self.errors_by_code.take();
+    }
+
+    /// Counts an error reply. As in Redis, one that does not begin with a code counts as `ERR`.
+    pub(crate) fn count_error(&self, error: &[u8]) {
+        add(&self.errors, 1);
+        let start = &error[..error.len().min(ERROR_CODE_BYTES_MAX)];
+        let word = start.iter().position(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_');
+        let code = word.filter(|end| *end > 0 && start[*end] == b' ').map_or(&b"ERR"[..], |end| &start[..end]);
+        let code = String::from_utf8_lossy(code);
+        let mut counts = self.errors_by_code.borrow_mut();
+        if let Some(count) = counts.get_mut(&*code) {
+            *count += 1;
+        } else if counts.len() < ERROR_CODES_MAX {
+            counts.insert(code.into_owned(), 1);
         }
     }
 

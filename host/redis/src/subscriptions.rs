@@ -5,13 +5,14 @@
 //! node applies, and turns each into messages: those of PUBLISH, and Redis' keyspace notifications.
 
 use crate::commands::fits_exactly;
+use crate::event_mask::EventMask;
 use crate::listener_state::ListenerState;
 use bytes::Bytes;
 use outboard_wire::changes::{Change, ChangeFilter, Effect, KeyEvent, KeyFilter};
 use outboard_wire::client::{LocalRequest, RequestBody, Response};
 use outboard_wire::gateway::GatewayRequest;
 use outboard_wire::limits::CHANGES_WAIT_MAX;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::convert::Infallible;
 use std::rc::Rc;
@@ -21,7 +22,7 @@ use tokio::sync::{Notify, oneshot};
 
 /// Channels with this prefix get messages about keys: `__keyspace@N__:KEY` and
 /// `__keyevent@N__:EVENT`. Redis sends these only if it is configured to, so `PSUBSCRIBE *` does
-/// not include them here.
+/// not include them until a client sets a mask.
 const KEY_CHANNELS: &[u8] = b"__key";
 /// Pause after the node could not tell the changes.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -31,6 +32,21 @@ const PAUSE: Duration = Duration::from_millis(50);
 pub(crate) enum Topic {
     Channel,
     Pattern,
+}
+
+/// Which of the subscriptions that fit a channel get a message.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+enum Audience {
+    All,
+    /// Those whose names begin with [`KEY_CHANNELS`].
+    AboutKeys,
+}
+
+impl Audience {
+    /// Returns the audience of PUBLISH.
+    fn of(channel: &[u8]) -> Audience {
+        if channel.starts_with(KEY_CHANNELS) { Audience::AboutKeys } else { Audience::All }
+    }
 }
 
 /// The subscriptions of one connection.
@@ -82,6 +98,8 @@ impl Subscribed {
 pub(crate) struct Subscriptions {
     tables: RefCell<Tables>,
     has_begun: Notify,
+    /// What CONFIG SET has chosen for `notify-keyspace-events`.
+    pub(crate) mask: Cell<Option<EventMask>>,
 }
 
 #[derive(Default)]
@@ -137,7 +155,7 @@ impl Subscriptions {
 
     /// Returns how many connections get a message on this channel.
     pub(crate) fn receivers(&self, channel: &Bytes) -> usize {
-        self.recipients(channel, u64::MAX).len()
+        self.recipients(channel, u64::MAX, Audience::of(channel)).len()
     }
 
     /// Returns the channels with subscribers that fit the pattern, for PUBSUB CHANNELS.
@@ -153,6 +171,11 @@ impl Subscriptions {
         self.tables.borrow().channels.get(channel).map_or(0, BTreeMap::len)
     }
 
+    /// Returns the number of channels with subscribers.
+    pub(crate) fn channel_count(&self) -> usize {
+        self.tables.borrow().channels.len()
+    }
+
     /// Returns the number of patterns with subscribers, for PUBSUB NUMPAT.
     pub(crate) fn pattern_count(&self) -> usize {
         self.tables.borrow().patterns.len()
@@ -160,13 +183,13 @@ impl Subscriptions {
 
     /// Returns the subscriptions that this channel fits and that are older than the log entry
     /// `index`: slots, each with the pattern if there is one.
-    fn recipients(&self, channel: &Bytes, index: u64) -> Vec<(usize, Option<Bytes>)> {
+    fn recipients(&self, channel: &Bytes, index: u64, audience: Audience) -> Vec<(usize, Option<Bytes>)> {
         let tables = self.tables.borrow();
         let since = |(slot, from): (&usize, &u64)| (*from <= index).then_some(*slot);
         let by_name = tables.channels.get(channel).into_iter().flatten().filter_map(since).map(|slot| (slot, None));
-        let is_about_key = channel.starts_with(KEY_CHANNELS);
-        let fits =
-            |pattern: &Bytes| (!is_about_key || pattern.starts_with(KEY_CHANNELS)) && fits_exactly(pattern, channel);
+        let fits = |pattern: &Bytes| {
+            (audience == Audience::All || pattern.starts_with(KEY_CHANNELS)) && fits_exactly(pattern, channel)
+        };
         let by_pattern = tables
             .patterns
             .iter()
@@ -221,9 +244,12 @@ async fn changes_from(state: &ListenerState, next: u64) -> Option<Response> {
 
 /// Sends a change to all connections that have subscribed to it.
 fn deliver(state: &Rc<ListenerState>, change: &Change) {
-    let wants_keys = state.subscriptions.tables.borrow().about_keys > 0;
+    let wants_keys = {
+        let tables = state.subscriptions.tables.borrow();
+        tables.about_keys > 0 || state.subscriptions.mask.get().is_some() && !tables.patterns.is_empty()
+    };
     match &change.effect {
-        Effect::Message { channel, text } => send(state, change.index, channel, text),
+        Effect::Message { channel, text } => send(state, change.index, channel, text, Audience::of(channel)),
         Effect::Events { database, events } if wants_keys => {
             for KeyEvent { event, key } in events.iter().filter(|it| !it.event.is_empty()) {
                 send_event(state, change.index, *database, event, key);
@@ -241,12 +267,19 @@ fn deliver(state: &Rc<ListenerState>, change: &Change) {
 
 fn send_event(state: &Rc<ListenerState>, index: u64, database: u8, event: &Bytes, key: &Bytes) {
     let channel = |kind: &str, name: &[u8]| [format!("__key{kind}@{database}__:").as_bytes(), name].concat().into();
-    send(state, index, &channel("space", key), event);
-    send(state, index, &channel("event", event), key);
+    for (kind, word, name, text) in [(b'K', "space", key, event), (b'E', "event", event, key)] {
+        let audience = match state.subscriptions.mask.get().map(|mask| mask.selects(kind, event)) {
+            Some(true) => Audience::All,
+            Some(false) if state.commands().is_redis() => continue,
+            // The clients of other engines rely on getting the events that they subscribe to.
+            Some(false) | None => Audience::AboutKeys,
+        };
+        send(state, index, &channel(word, name), text, audience);
+    }
 }
 
-fn send(state: &Rc<ListenerState>, index: u64, channel: &Bytes, text: &Bytes) {
-    for (slot, pattern) in state.subscriptions.recipients(channel, index) {
+fn send(state: &Rc<ListenerState>, index: u64, channel: &Bytes, text: &Bytes, audience: Audience) {
+    for (slot, pattern) in state.subscriptions.recipients(channel, index, audience) {
         state.push_message(slot, pattern.as_ref(), channel, text);
     }
 }
@@ -281,7 +314,7 @@ mod tests {
         subscriptions.add(Topic::Pattern, "n*".into(), 2, 0);
         subscriptions.add(Topic::Pattern, "*".into(), 3, 0);
         let slots = |channel: &'static str| {
-            let found = subscriptions.recipients(&channel.into(), 5);
+            let found = subscriptions.recipients(&channel.into(), 5, Audience::of(channel.as_bytes()));
             found.into_iter().map(|(slot, pattern)| (slot, pattern.is_some())).collect::<Vec<_>>()
         };
         assert_eq!(slots("news"), [(1, false), (2, false), (3, true), (2, true)]);

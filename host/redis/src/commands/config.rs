@@ -1,9 +1,10 @@
 //! CONFIG: settings that Redis clients ask for, under the names that Redis uses. They are
 //! read-only, because a node is configured by its own files and flags. The settings that only tune
-//! Redis can be set and read back, and have no effect.
+//! Redis can be set and read back, and have no effect. Only `notify-keyspace-events` has one.
 
 use super::answer::{CommandContext, SYNTAX};
 use super::fits;
+use crate::event_mask::EventMask;
 use crate::limits::{KEEPALIVE, NAMES_MAX};
 use crate::request::integer;
 use bytes::Bytes;
@@ -14,7 +15,7 @@ use std::collections::BTreeMap;
 
 pub(crate) const HELP: &[(&str, &str)] = &[
     ("GET <pattern>", "Return parameters matching the glob-like <pattern> and their values."),
-    ("SET <directive> <value>", "Accept a tuning setting, which has no effect. Others are read-only."),
+    ("SET <directive> <value>", "Set notify-keyspace-events, or a tuning setting, which has no effect."),
     ("RESETSTAT", "Reset statistics reported by the INFO command."),
     ("REWRITE", "Not supported: settings are read-only."),
     ("HELP", "Prints this help."),
@@ -103,8 +104,10 @@ fn value(name: &str, context: &CommandContext<'_>) -> String {
         "maxmemory-policy" => of("noeviction"),
         "proto-max-bulk-len" => number(VALUE_BYTES_MAX),
         "tcp-keepalive" => KEEPALIVE.as_secs().to_string(),
-        // Messages about keys are sent to everybody who subscribes to them.
-        "notify-keyspace-events" => of("AKE"),
+        // Without a mask, messages about keys are sent to everybody who subscribes to them.
+        "notify-keyspace-events" => {
+            context.listener.subscriptions.mask.get().map_or_else(|| of("AKE"), |mask| mask.to_string())
+        }
         // There are no scheduled snapshots.
         _ => String::new(),
     }
@@ -141,24 +144,39 @@ pub(crate) fn set(pairs: &[Bytes], context: &CommandContext<'_>, writer: &mut Wr
     let changes: Result<Vec<_>, _> = pairs.chunks_exact(2).map(|pair| change(&pair[0], &pair[1], context)).collect();
     match changes {
         Ok(changes) => {
-            context.listener.tuning.0.borrow_mut().extend(changes.into_iter().flatten());
+            for change in changes.into_iter().flatten() {
+                match change {
+                    Change::Tuning(index, value) => drop(context.listener.tuning.0.borrow_mut().insert(index, value)),
+                    Change::Mask(mask) => context.listener.subscriptions.mask.set(Some(mask)),
+                }
+            }
             writer.ok();
         }
         Err(error) => writer.error(error),
     }
 }
 
-/// Checks one pair of CONFIG SET. Returns the index and the new value if it is a tuning setting.
-fn change(name: &[u8], new: &[u8], context: &CommandContext<'_>) -> Result<Option<(usize, String)>, Vec<u8>> {
+/// The effect of one pair of CONFIG SET.
+enum Change {
+    /// The index of a tuning setting, and its value.
+    Tuning(usize, String),
+    Mask(EventMask),
+}
+
+/// Checks one pair of CONFIG SET.
+fn change(name: &[u8], new: &[u8], context: &CommandContext<'_>) -> Result<Option<Change>, Vec<u8>> {
     let name = &name[..name.len().min(128)];
     let failed =
         |why: &str| [b"ERR CONFIG SET failed (possibly related to argument '", name, b"') - ", why.as_bytes()].concat();
     if let Some(index) = tuning_index(name) {
-        return tuning_value(new, TUNING[index].1).map(|new| Some((index, new))).map_err(failed);
+        return tuning_value(new, TUNING[index].1).map(|new| Some(Change::Tuning(index, new))).map_err(failed);
     }
     match NAMES.iter().copied().find(|known| known.as_bytes().eq_ignore_ascii_case(name)) {
-        // Messages about keys cannot be turned off, so programs may turn them on.
-        Some("notify-keyspace-events") => Ok(None),
+        Some("notify-keyspace-events") => match (EventMask::parse(new), context.commands.is_redis()) {
+            (Some(mask), true) if mask.is_in_vain() => Err(failed("the events 'new' and 'keymiss' are never sent")),
+            (None, true) => Err(failed("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")),
+            (mask, _) => Ok(mask.map(Change::Mask)),
+        },
         // Programs may ask for what is the case anyway.
         Some(known @ ("appendonly" | "maxmemory" | "maxmemory-policy" | "save"))
             if value(known, context).as_bytes() == new =>

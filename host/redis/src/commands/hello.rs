@@ -2,7 +2,6 @@
 
 use super::answer::SYNTAX;
 use super::client::check_name;
-use super::info::REDIS_VERSION;
 use crate::request::integer;
 use crate::session::Session;
 use crate::users::DEFAULT;
@@ -82,7 +81,7 @@ impl Hello {
     }
 
     /// Applies the options and writes the reply, or an error if the client is not logged in.
-    pub(crate) fn settle(self, session: &mut Session, id: u64, out: &mut Vec<u8>) {
+    pub(crate) fn settle(self, session: &mut Session, id: u64, version: &str, out: &mut Vec<u8>) {
         if !session.is_logged_in() {
             return Writer::new(out, session.protocol).error(NO_LOGIN_IN_HELLO);
         }
@@ -90,7 +89,7 @@ impl Hello {
         session.protocol = self.protocol.unwrap_or(session.protocol);
         let mut writer = Writer::new(out, session.protocol);
         writer.map(7);
-        for (name, value) in [("server", "redis"), ("version", REDIS_VERSION)] {
+        for (name, value) in [("server", "redis"), ("version", version)] {
             writer.bulk(name);
             writer.bulk(value);
         }

@@ -14,8 +14,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The Redis version whose protocol and replies this listener implements. Some clients choose their
-/// features based on it.
+/// The Redis version whose protocol and replies this listener implements with any engine.
 pub(crate) const REDIS_VERSION: &str = "7.0.15";
 
 /// The requested sections.
@@ -23,8 +22,19 @@ pub(crate) const REDIS_VERSION: &str = "7.0.15";
 pub(crate) struct Sections(Vec<&'static str>);
 
 /// All sections, in order. The default includes all of them.
-const SECTIONS: &[&str] =
-    &["server", "clients", "memory", "persistence", "stats", "replication", "cpu", "cluster", "keyspace", "outboard"];
+const SECTIONS: &[&str] = &[
+    "server",
+    "clients",
+    "memory",
+    "persistence",
+    "stats",
+    "replication",
+    "cpu",
+    "errorstats",
+    "cluster",
+    "keyspace",
+    "outboard",
+];
 
 impl Sections {
     /// Parses the arguments of INFO.
@@ -93,12 +103,15 @@ pub(crate) fn text(
             write!(text, "{name}:{value}\r\n").expect("writing to a string does not fail");
         };
         match *section {
-            "server" => server(listener, &mut line),
+            "server" => server(listener, commands, &mut line),
             "clients" => {
                 line("connected_clients", &listener.counters.connected.get());
                 line("maxclients", &listener.options.connections_max);
                 line("blocked_clients", &listener.blocking.blocked_count());
                 line("tracking_clients", &0);
+                let (all, needed) = listener.blocking.key_counts();
+                line("total_blocking_keys", &all);
+                line("total_blocking_keys_on_nokey", &needed);
             }
             "memory" => memory(listener, &mut line),
             "persistence" => {
@@ -120,6 +133,11 @@ pub(crate) fn text(
                 line("used_cpu_sys", &format_args!("{system:.6}"));
                 line("used_cpu_user", &format_args!("{user:.6}"));
             }
+            "errorstats" => {
+                for (code, count) in listener.counters.errors_by_code.borrow().iter() {
+                    line(&format!("errorstat_{code}"), &format_args!("count={count}"));
+                }
+            }
             "cluster" => line("cluster_enabled", &0),
             "keyspace" => {
                 for (database, keys) in keys {
@@ -134,10 +152,10 @@ pub(crate) fn text(
 
 type Line<'a> = dyn FnMut(&str, &dyn std::fmt::Display) + 'a;
 
-fn server(listener: &ListenerState, line: &mut Line<'_>) {
+fn server(listener: &ListenerState, commands: &Commands, line: &mut Line<'_>) {
     let summary = listener.backend.summary();
     let uptime_s = summary.uptime_ms / 1_000;
-    line("redis_version", &REDIS_VERSION);
+    line("redis_version", &commands.redis_version());
     line("redis_mode", &"standalone");
     line("outboard_version", &summary.version);
     line("os", &std::env::consts::OS);
@@ -174,7 +192,8 @@ fn stats(listener: &ListenerState, line: &mut Line<'_>) {
     line("evicted_keys", &0);
     line("keyspace_hits", &0);
     line("keyspace_misses", &0);
-    line("pubsub_channels", &0);
+    line("pubsub_channels", &listener.subscriptions.channel_count());
+    line("pubsub_patterns", &listener.subscriptions.pattern_count());
     line("cut_off_connections", &counters.cut_off.get());
 }
 

@@ -135,6 +135,16 @@ impl Commands {
         self.manifest.as_ref().map_or(1, |manifest| manifest.databases as usize)
     }
 
+    /// Returns whether the engine is `redis` or one that builds on its commands.
+    pub(crate) fn is_redis(&self) -> bool {
+        self.manifest.as_ref().is_some_and(|manifest| manifest.layout.name == "redis")
+    }
+
+    /// Returns the version of Redis to report. Some clients choose their commands based on it.
+    pub(crate) fn redis_version(&self) -> &'static str {
+        if self.is_redis() { "7.2.4" } else { info::REDIS_VERSION }
+    }
+
     /// Appends the advice to upgrade to an error, if there is an engine and the upgrade `helps`.
     pub(crate) fn with_hint(&self, error: Vec<u8>, helps: impl FnOnce(&UpgradeHint) -> bool) -> Vec<u8> {
         match self.hint.filter(|hint| self.manifest.is_some() && helps(hint)) {

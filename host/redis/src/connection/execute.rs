@@ -14,7 +14,7 @@ use crate::completions::{LoginOutcome, ReplyHandle, Ticket};
 use crate::http;
 use crate::input::Request;
 use crate::limits::REPLY_BYTES_COPIED;
-use crate::listener_state::{ListenerState, add};
+use crate::listener_state::ListenerState;
 use crate::log_throttle::LogTopic;
 use crate::pipeline::Concurrency;
 use crate::request::ProtocolError;
@@ -82,10 +82,7 @@ impl Connection {
         let text = error.text();
         let shown = String::from_utf8_lossy(&text).replace(char::is_control, "?");
         listener.log_event(LogTopic::Protocol, self.info.peer, format_args!("disconnected: protocol error: {shown}"));
-        add(&listener.counters.errors, 1);
-        self.reply_now(|out, protocol| {
-            Writer::new(out, protocol).error([b"ERR Protocol error: ", text.as_slice()].concat());
-        });
+        self.reply_harmless_error(&[b"ERR Protocol error: ", text.as_slice()].concat(), listener);
         self.close();
     }
 
@@ -306,7 +303,7 @@ impl Connection {
             Ok((hello, Some(login))) => self.log_in(login, Some(hello), listener),
             Ok((hello, None)) => {
                 let mut reply = Vec::new();
-                hello.settle(&mut self.session, self.info.id, &mut reply);
+                hello.settle(&mut self.session, self.info.id, listener.commands().redis_version(), &mut reply);
                 self.reply_now(|out, _| out.extend_from_slice(&reply));
             }
             Err(error) => self.reply_error(&error, listener),
@@ -454,8 +451,13 @@ impl Connection {
 
     /// Answers with an error, and aborts the transaction that is being queued.
     pub(super) fn reply_error(&mut self, error: &[u8], listener: &ListenerState) {
-        add(&listener.counters.errors, 1);
         self.session.mark_aborted();
+        self.reply_harmless_error(error, listener);
+    }
+
+    /// Answers with an error that, as in Redis, does not abort a transaction.
+    pub(super) fn reply_harmless_error(&mut self, error: &[u8], listener: &ListenerState) {
+        listener.counters.count_error(error);
         self.reply_now(|out, protocol| Writer::new(out, protocol).error(error));
     }
 

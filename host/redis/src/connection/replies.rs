@@ -7,7 +7,7 @@ use crate::commands::hello::{self, Hello};
 use crate::commands::info::{self, Sections};
 use crate::completions::{Completion, LoginOutcome};
 use crate::limits::REPLY_BYTES_COPIED;
-use crate::listener_state::{ListenerState, add};
+use crate::listener_state::ListenerState;
 use crate::log_throttle::LogTopic;
 use bytes::Bytes;
 use outboard_resp::{Protocol, Writer, convert, is_resp2};
@@ -114,7 +114,7 @@ impl Connection {
     pub(super) fn write_value(&mut self, value: Bytes, listener: &ListenerState) {
         match &value[..] {
             b"*-1\r\n" => return self.write_reply(|writer| writer.nil_array()),
-            [b'-', ..] => add(&listener.counters.errors, 1),
+            [b'-', error @ ..] => listener.counters.count_error(error),
             _ => {}
         }
         let is_ready = self.session.protocol == Protocol::Resp3 || is_resp2(&value);
@@ -136,15 +136,18 @@ impl Connection {
     }
 
     pub(super) fn write_failure(&mut self, response: &Response, listener: &ListenerState) {
-        add(&listener.counters.errors, 1);
-        self.write_reply(|writer| writer.error(failure(response, listener)));
+        self.write_error(&failure(response, listener), listener);
     }
 
     /// Like [`Self::write_failure`], for a command that changes no data.
     pub(super) fn write_read_failure(&mut self, response: &Response, listener: &ListenerState) {
         let Response::Unknown(text) = response else { return self.write_failure(response, listener) };
-        add(&listener.counters.errors, 1);
-        self.write_reply(|writer| writer.error(format!("TRYAGAIN the request failed and changed nothing: {text}")));
+        self.write_error(&format!("TRYAGAIN the request failed and changed nothing: {text}"), listener);
+    }
+
+    pub(super) fn write_error(&mut self, error: &str, listener: &ListenerState) {
+        listener.counters.count_error(error.as_bytes());
+        self.write_reply(|writer| writer.error(error));
     }
 
     pub(super) fn write_login(
@@ -159,22 +162,23 @@ impl Connection {
                 self.session.user = Some(String::from_utf8_lossy(&user).into_owned());
                 match hello {
                     None => self.write_reply(|writer| writer.ok()),
-                    Some(hello) => hello.settle(&mut self.session, self.info.id, self.output.small()),
+                    Some(hello) => hello.settle(
+                        &mut self.session,
+                        self.info.id,
+                        listener.commands().redis_version(),
+                        self.output.small(),
+                    ),
                 }
             }
             LoginOutcome::Wrong => {
-                add(&listener.counters.errors, 1);
                 listener.log_event(
                     LogTopic::Login,
                     self.info.peer,
                     format_args!("login failed: wrong name or password"),
                 );
-                self.write_reply(|writer| writer.error(hello::WRONG));
+                self.write_error(hello::WRONG, listener);
             }
-            LoginOutcome::Busy => {
-                add(&listener.counters.errors, 1);
-                self.write_reply(|writer| writer.error("TRYAGAIN too many clients are logging in"));
-            }
+            LoginOutcome::Busy => self.write_error("TRYAGAIN too many clients are logging in", listener),
         }
     }
 

@@ -13,7 +13,7 @@ use super::replies::{ReplyKind, failure};
 use crate::commands::Commands;
 use crate::commands::answer::{CommandContext, answer, selected};
 use crate::commands::builtin::LocalCommand;
-use crate::listener_state::{ListenerState, add};
+use crate::listener_state::ListenerState;
 use crate::pipeline::Concurrency;
 use crate::session::{Queue, QueuedCommand, Watch};
 use bytes::Bytes;
@@ -52,10 +52,7 @@ pub(super) fn exec_concurrency(queue: &Queue) -> Concurrency {
 impl Connection {
     pub(super) fn multi(&mut self, listener: &ListenerState) {
         if self.session.transaction.is_some() {
-            // As in Redis, this error does not abort the transaction.
-            add(&listener.counters.errors, 1);
-            return self
-                .reply_now(|out, protocol| Writer::new(out, protocol).error("ERR MULTI calls can not be nested"));
+            return self.reply_harmless_error(b"ERR MULTI calls can not be nested", listener);
         }
         self.session.transaction = Some(Queue::new());
         self.reply_now(|out, protocol| Writer::new(out, protocol).ok());
@@ -153,10 +150,9 @@ impl Connection {
             Response::Replies(replies) => self.write_transaction_replies(plan, replies, listener),
             Response::WatchFailed => self.write_reply(|writer| writer.nil_array()),
             response @ (Response::Rejected(_) | Response::Failed(_)) => {
-                add(&listener.counters.errors, 1);
                 let why = failure(&response, listener);
                 let why = why.strip_prefix("ERR ").unwrap_or(&why);
-                self.write_reply(|writer| writer.error(format!("EXECABORT Transaction discarded because of: {why}")));
+                self.write_error(&format!("EXECABORT Transaction discarded because of: {why}"), listener);
             }
             // These errors do not say that the transaction was aborted, because it may have been
             // applied or can be retried.
@@ -238,9 +234,7 @@ impl Connection {
         requests: &mut Vec<GatewayRequest>,
     ) {
         if self.session.transaction.is_some() {
-            add(&listener.counters.errors, 1);
-            let error = "ERR WATCH inside MULTI is not allowed";
-            return self.reply_now(|out, protocol| Writer::new(out, protocol).error(error));
+            return self.reply_harmless_error(b"ERR WATCH inside MULTI is not allowed", listener);
         }
         let watcher = match self.session.watch {
             Watch::By(watcher) => Some(watcher),

@@ -67,6 +67,7 @@ fn a_client_tries_again_at_its_turn_and_later_commands_wait() {
     let (mut client, asked) = waiting(&server, 0);
     client.send("SET k v\r\n");
     assert!(has_blocked(&server, 1));
+    assert!(server.client().ask("INFO clients").contains("blocking_keys:1\r\ntotal_blocking_keys_on_nokey:0\r\n"));
     assert!(server.client().ask("CLIENT LIST ID 1").contains(" flags=b "));
     (asked.reply)(Response::Turn(false));
     (turn(&server, 10).reply)(Response::Overloaded);

@@ -5,8 +5,10 @@ use crate::by_hand::{RESP2, reply, server, shown};
 use crate::fake::{Fake, Order, manifest};
 use crate::harness::{Client, Server};
 use outboard_redis::{Options, UpgradeHint};
+use outboard_sandbox::Manifest;
 use outboard_wire::changes::{Change, Changes, Effect, KeyEvent};
 use outboard_wire::client::{LocalRequest, RequestBody, Response, UpdateRequest};
+use outboard_wire::command::Layout;
 use outboard_wire::context::Context;
 use std::net::TcpStream;
 
@@ -177,6 +179,76 @@ fn events_come_from_the_engine_or_else_from_the_name_of_the_command() {
         let lines: Vec<&str> = message.lines().collect();
         assert_eq!([lines[6], lines[8]], expected);
     }
+}
+
+/// Starts a listener whose engine has this layout.
+fn server_with_layout(name: &str) -> Server {
+    let server = server(Options::default());
+    server.fake.set_manifest(Manifest { layout: Layout::new(name, 1), ..(*manifest()).clone() });
+    server
+}
+
+#[test]
+fn a_mask_adds_events_to_other_patterns_and_removes_events_only_with_the_engine_redis() {
+    let all = ["__keyspace@0__:k", "__keyevent@0__:set", "__keyspace@0__:k", "__keyevent@0__:expired"];
+    for (layout, mask, pattern, expected) in [
+        ("redis", None, "__key*", &all[..]),
+        ("redis", None, "*", &[]),
+        ("redis", Some("KEA"), "*", &all),
+        ("redis", Some("Ex"), "__key*", &all[3..]),
+        ("redis", Some("K$"), "*", &all[..1]),
+        ("kv", Some("Ex"), "__key*", &all),
+        ("kv", Some("Ex"), "*", &all[3..]),
+    ] {
+        let server = server_with_layout(layout);
+        let mut client = server.client();
+        if let Some(mask) = mask {
+            assert_eq!(client.ask(&format!("CONFIG SET notify-keyspace-events {mask}")), OK);
+        }
+        client.ask(&format!("PSUBSCRIBE {pattern}"));
+        client.ask("SUBSCRIBE end");
+        let events = ["set", "expired"].map(|event| KeyEvent { event: event.into(), key: "k".into() }).to_vec();
+        let effects =
+            [Effect::Events { database: 0, events }, Effect::Message { channel: "end".into(), text: "".into() }];
+        let changes = effects.map(|effect| Change { index: 1, time_ms: 0, command: "X".into(), effect }).to_vec();
+        server.answer(Response::Changes(Box::new(Changes { next: 2, changes })));
+        let messages = std::iter::repeat_with(|| client.text()).take_while(|text| text.contains("pmessage"));
+        let channels: Vec<String> = messages.filter_map(|text| text.lines().nth(6).map(str::to_owned)).collect();
+        assert_eq!(channels, expected, "{layout} {mask:?} {pattern}");
+    }
+}
+
+#[test]
+fn the_engine_redis_has_a_later_version_and_refuses_useless_masks() {
+    for (layout, version, start) in [("redis", "7.2.4", "-ERR CONFIG SET failed"), ("kv", "7.0.15", OK)] {
+        let server = server_with_layout(layout);
+        let mut client = server.client();
+        assert!(client.ask("INFO server").contains(&format!("redis_version:{version}\r\n")));
+        assert!(client.ask("HELLO").contains(version));
+        for mask in ["Q", "En"] {
+            assert!(client.ask(&format!("CONFIG SET notify-keyspace-events {mask}")).starts_with(start));
+        }
+        assert_eq!(client.ask("CONFIG SET notify-keyspace-events KEnx"), OK);
+        assert!(client.ask("CONFIG GET notify-keyspace-events").ends_with("\nxnKE\r\n"));
+    }
+}
+
+#[test]
+fn info_counts_errors_by_a_limited_number_of_codes() {
+    let server = server(Options::default());
+    let mut client = server.client();
+    let mut fail = |error: String| {
+        client.send("GET k\r\n");
+        server.answer(Response::Reply(format!("-{error}\r\n").into()));
+        client.text();
+    };
+    ["WRONGTYPE no", "WRONGTYPE again", "a:b c", "alone"].into_iter().for_each(|error| fail(error.into()));
+    (0..200).for_each(|number| fail(format!("E{number} no")));
+    let text = client.ask("INFO errorstats");
+    assert!(text.contains("errorstat_WRONGTYPE:count=2\r") && text.contains("errorstat_ERR:count=2\r"), "{text}");
+    assert_eq!(text.matches("errorstat_").count(), 128);
+    client.ask("CONFIG RESETSTAT");
+    assert!(!client.ask("INFO errorstats").contains("errorstat_"));
 }
 
 #[test]
