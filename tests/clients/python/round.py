@@ -4,11 +4,21 @@ import itertools
 import sys
 import threading
 import time
+from collections.abc import Callable
 
 import redis
 from redis.backoff import ExponentialBackoff, NoBackoff
-from redis.exceptions import BusyLoadingError, ClusterDownError, ConnectionError, ExecAbortError, RedisError
-from redis.exceptions import ResponseError, TimeoutError, TryAgainError, WatchError
+from redis.exceptions import (
+    BusyLoadingError,
+    ClusterDownError,
+    ConnectionError,
+    ExecAbortError,
+    RedisError,
+    ResponseError,
+    TimeoutError,
+    TryAgainError,
+    WatchError,
+)
 from redis.retry import Retry
 
 WORKERS = 6
@@ -17,10 +27,16 @@ TIMEOUT_S = 10
 # Longer than any failover: a worker without success for this time gives up.
 RETRY_TIMEOUT_S = 120
 
-TEMPORARY_ERRORS = [ConnectionError, TimeoutError, BusyLoadingError, ClusterDownError, TryAgainError]
+TEMPORARY_ERRORS: list[type[Exception]] = [
+    ConnectionError,
+    TimeoutError,
+    BusyLoadingError,
+    ClusterDownError,
+    TryAgainError,
+]
 
 
-def retrying(address, protocol):
+def retrying(address: str, protocol: int) -> redis.Redis:
     """Creates a client that retries commands, for idempotent commands."""
     host, port = address.rsplit(":", 1)
     return redis.Redis(
@@ -34,7 +50,7 @@ def retrying(address, protocol):
     )
 
 
-def non_retrying(address, protocol):
+def non_retrying(address: str, protocol: int) -> redis.Redis:
     """Creates a client that retries nothing."""
     host, port = address.rsplit(":", 1)
     return redis.Redis(
@@ -47,13 +63,15 @@ def non_retrying(address, protocol):
     )
 
 
-def expect(found, expected, label):
+def expect(found: object, expected: object, label: str) -> None:
     """Compares the actual value with the expected one."""
     if found != expected:
         raise AssertionError(f"{label}: expected {expected!r}, got {found!r}")
 
 
-def expect_error(kind, request, text=""):
+def expect_error(
+    kind: type[Exception] | tuple[type[Exception], ...], request: Callable[[], object], text: str = ""
+) -> None:
     """Checks that a request fails with an error of this kind that contains a text."""
     try:
         reply = request()
@@ -64,9 +82,12 @@ def expect_error(kind, request, text=""):
         raise AssertionError(f"expected an error with {text!r}, got {reply!r}")
 
 
-def basics(one, other, prefix):
+def basics(one: redis.Redis, other: redis.Redis, prefix: str) -> None:
     """Runs commands through `one` and checks the results through `other`."""
-    key = lambda name: f"{prefix}/{name}"
+
+    def key(name: str) -> str:
+        return f"{prefix}/{name}"
+
     expect(one.ping(), True, "PING")
     expect(one.echo("here"), b"here", "ECHO")
     binary = bytes(range(256)) * 2_800
@@ -100,9 +121,12 @@ def basics(one, other, prefix):
     expect(len(one.time()), 2, "TIME")
 
 
-def transactions(one, other, prefix):
+def transactions(one: redis.Redis, other: redis.Redis, prefix: str) -> None:
     """Tests pipelines and transactions."""
-    key = lambda name: f"{prefix}/{name}"
+
+    def key(name: str) -> str:
+        return f"{prefix}/{name}"
+
     pipeline = one.pipeline(transaction=False)
     for number in range(500):
         pipeline.set(key(f"p{number}"), number)
@@ -111,16 +135,20 @@ def transactions(one, other, prefix):
     expect(pipeline.execute(), [True] * 500 + [str(number).encode() for number in range(500)], "a pipeline")
     expect(other.delete(*(key(f"p{number}") for number in range(500))), 500, "DEL of many")
     transaction = one.pipeline()
-    transaction.set(key("t"), "text").incr(key("n")).get(key("t"))
+    transaction.set(key("t"), "text")
+    transaction.incr(key("n"))
+    transaction.get(key("t"))
     expect(transaction.execute(), [True, 1, b"text"], "a transaction")
     # An error rolls back the whole transaction, a difference from Redis that the README mentions.
     transaction = one.pipeline()
-    transaction.set(key("t"), "other").incr(key("t")).incr(key("n"))
+    transaction.set(key("t"), "other")
+    transaction.incr(key("t"))
+    transaction.incr(key("n"))
     expect_error((ExecAbortError, ResponseError), transaction.execute)
     expect(other.mget(key("t"), key("n")), [b"text", b"1"], "MGET after a failed transaction")
     with one.pipeline() as watching:
         watching.watch(key("n"))
-        now = int(watching.get(key("n")))
+        now = int(watching.get(key("n")) or 0)
         watching.multi()
         watching.set(key("n"), now + 1)
         expect(watching.execute(), [True], "a transaction with WATCH")
@@ -136,7 +164,7 @@ def transactions(one, other, prefix):
 class Worker(threading.Thread):
     """Writes and increments until it is stopped."""
 
-    def __init__(self, number, addresses, stop):
+    def __init__(self, number: int, addresses: list[str], stop: threading.Event) -> None:
         super().__init__(daemon=True)
         self.number = number
         self.addresses = addresses
@@ -144,13 +172,13 @@ class Worker(threading.Thread):
         self.written = 0
         self.counted = 0
         self.unknown = 0
-        self.error = None
+        self.error: Exception | None = None
         protocol = 2 + number % 2
         self.retrying = [retrying(address, protocol) for address in addresses]
         self.non_retrying = [non_retrying(address, protocol) for address in addresses]
         self.index = number % len(addresses)
 
-    def run(self):
+    def run(self) -> None:
         try:
             while not self.stop.is_set():
                 self.write()
@@ -158,7 +186,7 @@ class Worker(threading.Thread):
         except Exception as error:  # the main thread reports it
             self.error = error
 
-    def write(self):
+    def write(self) -> None:
         key = f"written/{self.number}/{self.written}"
         value = f"{self.number} wrote {self.written}"
         deadline = time.monotonic() + RETRY_TIMEOUT_S
@@ -170,7 +198,7 @@ class Worker(threading.Thread):
             except RedisError as error:
                 self.move_on(error, deadline)
 
-    def count(self):
+    def count(self) -> None:
         try:
             value = self.non_retrying[self.index].incr(f"counted/{self.number}")
         except RedisError as error:
@@ -182,7 +210,7 @@ class Worker(threading.Thread):
         if not self.counted <= value <= most:
             raise AssertionError(f"INCR returned {value}, expected {self.counted} to {most}")
 
-    def move_on(self, error, deadline):
+    def move_on(self, error: RedisError, deadline: float) -> None:
         """Switches to the next node, unless the error is permanent."""
         is_temporary = isinstance(error, tuple(TEMPORARY_ERRORS)) or str(error).startswith("UNKNOWN ")
         if not is_temporary or time.monotonic() > deadline:
@@ -191,7 +219,7 @@ class Worker(threading.Thread):
         time.sleep(0.02)
 
 
-def verify(workers, addresses):
+def verify(workers: list[Worker], addresses: list[str]) -> None:
     """Checks the data through every reachable node."""
     reachable = 0
     for address in addresses:
@@ -215,7 +243,7 @@ def verify(workers, addresses):
         raise AssertionError("at least two nodes must be reachable")
 
 
-def main(addresses):
+def main(addresses: list[str]) -> None:
     for index, address in enumerate(addresses):
         for protocol in (2, 3):
             one = retrying(address, protocol)
@@ -228,7 +256,7 @@ def main(addresses):
     ended = threading.Event()
     workers = [Worker(number, addresses, stop) for number in range(WORKERS)]
 
-    def report():
+    def report() -> None:
         while not ended.wait(0.1):
             print("acknowledged", sum(worker.written + worker.counted for worker in workers), flush=True)
 

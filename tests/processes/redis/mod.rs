@@ -11,14 +11,18 @@
 //! - `foreign_protocols.rs`: clients that violate the protocol.
 //! - `many_connections.rs`: thousands of connections.
 //! - `libraries.rs`: three client libraries while the leader fails.
+//! - `programs.rs`: job queues, a lock, a rate limiter and PHP's sessions.
+//! - `installation.rs` installs the libraries for those two.
 
 mod any_node;
 mod blocking;
 mod engine;
 mod foreign_protocols;
+mod installation;
 mod libraries;
 mod listeners;
 mod many_connections;
+mod programs;
 mod subscriptions;
 mod tools;
 mod transactions;

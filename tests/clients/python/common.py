@@ -1,0 +1,118 @@
+"""What the programs share: their arguments, checks, worker processes and the course of a run."""
+
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import redis
+
+# A program gives up if what it waits for does not happen within this time.
+TIMEOUT_S = 100
+# Runs a command, and kills its process group when stdin ends. So no worker outlives the program,
+# even if the program is killed.
+GUARD = 'exec 3<&0; (read _ <&3; kill -KILL 0) & exec "$@" </dev/null'
+
+
+def argument(position: int, default: int) -> int:
+    """Returns a number from the command line."""
+    return int(sys.argv[position]) if len(sys.argv) > position else default
+
+
+def url() -> str:
+    """Returns the server's URL. Workers get it from the environment."""
+    if "PROGRAM_URL" not in os.environ:
+        if len(sys.argv) < 2:
+            sys.exit(f"usage: {sys.argv[0]} PORT [DATABASE [JOBS [hold]]]")
+        return f"redis://127.0.0.1:{int(sys.argv[1])}/{argument(2, 0)}"
+    return os.environ["PROGRAM_URL"]
+
+
+def expect(found: object, expected: object, label: str) -> None:
+    """Compares the actual value with the expected one."""
+    if found != expected:
+        raise AssertionError(f"{label}: expected {expected!r}, got {found!r}")
+
+
+def wait_for(what: str, condition: Callable[[], object]) -> None:
+    """Polls until the condition holds."""
+    deadline = time.monotonic() + TIMEOUT_S
+    while not condition():
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"timed out waiting for {what}")
+        time.sleep(0.05)
+
+
+@contextmanager
+def worker(*arguments: str) -> Iterator[None]:
+    """Runs `python ARGUMENTS`. At the end it gets SIGTERM, and must exit with code 0."""
+    with subprocess.Popen(
+        ["sh", "-c", GUARD, "sh", sys.executable, *arguments],
+        cwd=Path(__file__).parent,
+        env={**os.environ, "PROGRAM_URL": url()},
+        stdin=subprocess.PIPE,
+        stdout=sys.stderr,
+        start_new_session=True,
+    ) as process:
+        yield
+        expect(process.poll(), None, "the worker's exit code before it is stopped")
+        process.send_signal(signal.SIGTERM)
+        expect(process.wait(TIMEOUT_S), 0, "the worker's exit code")
+
+
+def is_delayed(number: int) -> bool:
+    """Returns whether a job is scheduled for later."""
+    return number % 10 == 3
+
+
+def attempts_needed(number: int) -> int:
+    """Returns 2 for a job that fails once, and otherwise 1."""
+    return 2 if number % 20 == 7 else 1
+
+
+class PlannedFailure(Exception):
+    """Makes the queue retry a job."""
+
+
+def perform(client: redis.Redis, number: int) -> int:
+    """Does the work of a job: counts the attempt and the completion, and returns a square."""
+    if client.hincrby("attempts", str(number), 1) < attempts_needed(number):
+        raise PlannedFailure
+    client.hincrby("completed", str(number), 1)
+    return number * number
+
+
+def run_jobs(client: redis.Redis, enqueue: Callable[[int], None]) -> int:
+    """Enqueues the jobs, checks that each of them completes once, and returns their number."""
+    jobs = argument(3, 1_000)
+    held = jobs - jobs // 4 if sys.argv[4:] == ["hold"] else None
+    completed = 0
+
+    def advanced() -> bool:
+        nonlocal completed
+        before, completed = completed, client.hlen("completed")
+        if completed != before:
+            print("progress", completed, flush=True)
+        return completed != before
+
+    def complete(count: int) -> None:
+        while completed < count:
+            wait_for(f"more than {completed} completed jobs", advanced)
+
+    for number in range(jobs):
+        if number == held:
+            complete(jobs // 4)
+            sys.stdin.readline()
+        enqueue(number)
+        if number % 25 == 0:
+            advanced()
+    complete(jobs)
+    attempts, completions = client.hgetall("attempts"), client.hgetall("completed")
+    for number in range(jobs):
+        expect(int(completions[b"%d" % number]), 1, f"completions of job {number}")
+        expect(int(attempts[b"%d" % number]), attempts_needed(number), f"attempts of job {number}")
+    return jobs

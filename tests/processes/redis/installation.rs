@@ -1,0 +1,160 @@
+//! Prepares the programs in `tests/clients/`, with one function per language. Each returns `None`
+//! and reports a skipped test if a tool or a library is not available. Libraries are downloaded
+//! once from their registries into the target directory; those of Ruby and PHP come from Debian.
+
+use outboard_tests::{is_installed, skip};
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// An interpreter or a compiled client, and the directory with the scripts of its language.
+pub(super) struct Client {
+    pub(super) program: PathBuf,
+    pub(super) folder: PathBuf,
+}
+
+pub(super) fn python() -> Option<Client> {
+    install("python", &[("python3", "python3-venv")], "requirements.txt", install_python)
+}
+
+pub(super) fn node() -> Option<Client> {
+    install("node", &[("node", "nodejs"), ("npm", "npm")], "package-lock.json", install_node)
+}
+
+pub(super) fn rust() -> Option<Client> {
+    install("rust", &[], "Cargo.lock", fetch_crates).inspect(|client| build_crate(&client.folder))
+}
+
+pub(super) fn ruby() -> Option<Client> {
+    find_packages("ruby", &["-e", "require 'sidekiq'"], "ruby-sidekiq")
+}
+
+pub(super) fn php() -> Option<Client> {
+    find_packages("php", &["--ri", "redis"], "php-cli php-redis")
+}
+
+/// Checks that an interpreter finds its library, by running it with the arguments `probe`.
+fn find_packages(interpreter: &str, probe: &[&str], packages: &str) -> Option<Client> {
+    if run(Command::new(interpreter).args(probe)).is_err() {
+        skip(&format!("{interpreter} with its library (apt-get install {packages})"));
+        return None;
+    }
+    Some(Client { program: interpreter.into(), folder: sources(interpreter) })
+}
+
+fn sources(language: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/clients").join(language)
+}
+
+/// Copies the programs of a language to the target directory, and installs their libraries there.
+fn install(
+    language: &str,
+    needs: &[(&str, &str)],
+    lock_file: &str,
+    fetch: fn(&Path) -> Result<PathBuf, String>,
+) -> Option<Client> {
+    if let Some((name, package)) = needs.iter().find(|(name, _)| !is_installed(name)) {
+        skip(&format!("{name} (apt-get install {package})"));
+        return None;
+    }
+    let sources = sources(language);
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("clients").join(language);
+    std::fs::create_dir_all(&folder).expect("the target directory is writable");
+    // A lock, so that two parallel test runs install the library only once.
+    let lock = File::create(folder.with_extension("lock")).expect("the target directory is writable");
+    lock.lock().expect("the file can be locked");
+    copy(&sources, &folder);
+    let required = std::fs::read(sources.join(lock_file)).expect("the lock file exists");
+    let stamp = folder.join("installed");
+    let installed = std::fs::read(&stamp).is_ok_and(|installed| installed == required);
+    if !installed {
+        std::fs::remove_file(&stamp).unwrap_or_default();
+    }
+    match fetch(&folder) {
+        Ok(program) => {
+            std::fs::write(stamp, required).expect("the target directory is writable");
+            Some(Client { program, folder })
+        }
+        Err(error) => {
+            skip(&format!("the client library for {language}, which could not be installed: {error}"));
+            None
+        }
+    }
+}
+
+fn is_up_to_date(folder: &Path) -> bool {
+    folder.join("installed").exists()
+}
+
+fn install_python(folder: &Path) -> Result<PathBuf, String> {
+    let python = folder.join("venv/bin/python");
+    if !is_up_to_date(folder) {
+        run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(folder.join("venv")))
+            .map_err(|error| format!("python3 -m venv (apt-get install python3-venv): {error}"))?;
+        let mut pip = Command::new(&python);
+        pip.args(["-m", "pip", "install", "--quiet", "--require-hashes", "--only-binary", ":all:", "--requirement"]);
+        run(pip.arg(folder.join("requirements.txt")))?;
+    }
+    Ok(python)
+}
+
+fn install_node(folder: &Path) -> Result<PathBuf, String> {
+    if !is_up_to_date(folder) {
+        let arguments = ["ci", "--omit=dev", "--no-audit", "--no-fund", "--ignore-scripts"];
+        run(Command::new("npm").args(arguments).current_dir(folder))?;
+    }
+    Ok("node".into())
+}
+
+fn fetch_crates(folder: &Path) -> Result<PathBuf, String> {
+    if !is_up_to_date(folder) {
+        run(cargo().args(["fetch", "--locked"]).current_dir(folder))?;
+    }
+    Ok(folder.join("target/debug/outboard-redis-crate-round"))
+}
+
+/// A downloaded library must compile, so a build error fails the test instead of skipping it.
+fn build_crate(folder: &Path) {
+    let mut build = cargo();
+    build.args(["build", "--quiet", "--locked", "--offline", "--target-dir", "target"]).current_dir(folder);
+    run(&mut build).expect("the client compiles");
+}
+
+fn cargo() -> Command {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    // Profiles and flags for the program under test must not affect this build.
+    for name in ["RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS", "CARGO_BUILD_TARGET", "CARGO_TARGET_DIR"] {
+        cargo.env_remove(name);
+    }
+    cargo
+}
+
+/// Runs a command; returns the end of its output if it fails.
+fn run(command: &mut Command) -> Result<(), String> {
+    let name = command.get_program().to_string_lossy().into_owned();
+    let output = command.output().map_err(|error| format!("{name}: {error}"))?;
+    if output.status.success() {
+        return Ok(());
+    }
+    let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+    Err(stderr.lines().last().unwrap_or(&name).to_owned())
+}
+
+/// Copies only files that differ, to avoid unnecessary builds.
+fn copy(from: &Path, to: &Path) {
+    std::fs::create_dir_all(to).expect("the target directory is writable");
+    for entry in std::fs::read_dir(from).expect("the directory exists") {
+        let entry = entry.expect("the directory can be read");
+        let target = to.join(entry.file_name());
+        if entry.path().is_dir() {
+            if !["target", "node_modules", "venv", "__pycache__"].iter().any(|name| entry.file_name() == *name) {
+                copy(&entry.path(), &target);
+            }
+            continue;
+        }
+        let bytes = std::fs::read(entry.path()).expect("the file can be read");
+        if std::fs::read(&target).ok().as_ref() != Some(&bytes) {
+            std::fs::write(target, bytes).expect("the target directory is writable");
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Runs real job queues, a lock, a rate limiter and PHP's sessions on three nodes. The programs are
+//! in `tests/clients/`, and the README.md there describes them. Each checks its own results.
+
+use super::installation::{self, Client};
+use crate::OUTBOARD;
+use outboard_tests::{Cluster, Program, Running, wait_for};
+
+/// Number of jobs that a queue runs while the leader fails.
+const JOBS: u64 = 1_000;
+/// Number of jobs for RQ, which starts a process for each of them.
+const RQ_JOBS: u64 = 200;
+
+#[test]
+fn sidekiq_completes_every_job_once_when_the_leader_fails() {
+    let Some(ruby) = installation::ruby() else { return };
+    test_leader_failure(&ruby, "sidekiq_queue.rb", 0);
+}
+
+#[test]
+fn celery_completes_every_job_once_when_the_leader_fails() {
+    let Some(python) = installation::python() else { return };
+    test_leader_failure(&python, "celery_queue.py", 1);
+}
+
+#[test]
+fn bullmq_completes_every_job_once_when_the_leader_fails() {
+    let Some(node) = installation::node() else { return };
+    test_leader_failure(&node, "bullmq.mjs", 2);
+}
+
+#[test]
+fn rq_completes_every_job_once() {
+    let Some(python) = installation::python() else { return };
+    let cluster = start_cluster();
+    let mut queue = spawn(&cluster, follower_of(cluster.leader()), &python, "rq_queue.py", 3, &[&RQ_JOBS.to_string()]);
+    wait_for_progress(&mut queue, RQ_JOBS);
+    verify(&cluster, queue);
+}
+
+#[test]
+fn the_lock_of_redis_py_has_one_owner_at_a_time() {
+    let Some(python) = installation::python() else { return };
+    test_program(&python, "lock.py", 0);
+}
+
+#[test]
+fn a_rate_limiter_admits_exactly_its_limit() {
+    let Some(python) = installation::python() else { return };
+    test_program(&python, "rate_limiter.py", 15);
+}
+
+#[test]
+fn php_sessions_with_locking_lose_no_update() {
+    let Some(php) = installation::php() else { return };
+    test_program(&php, "sessions.php", 1);
+}
+
+/// Runs a program through a follower.
+fn test_program(client: &Client, script: &str, database: u8) {
+    let cluster = start_cluster();
+    let program = spawn(&cluster, follower_of(cluster.leader()), client, script, database, &[]);
+    verify(&cluster, program);
+}
+
+/// Runs a queue through a follower, and kills the leader after a quarter of the jobs.
+fn test_leader_failure(client: &Client, script: &str, database: u8) {
+    let mut cluster = start_cluster();
+    let leader = cluster.leader();
+    // With `hold`, the queue can't finish before the leader is killed.
+    let mut queue = spawn(&cluster, follower_of(leader), client, script, database, &[&JOBS.to_string(), "hold"]);
+    wait_for_progress(&mut queue, JOBS / 4);
+    // On a busy machine there may have been an election.
+    if cluster.leader() != leader {
+        cluster.make_leader(leader);
+    }
+    cluster.kill(leader);
+    queue.type_line("continue");
+    wait_for_progress(&mut queue, JOBS);
+    cluster.start_node(leader);
+    verify(&cluster, queue);
+}
+
+fn start_cluster() -> Cluster {
+    let cluster = Cluster::create(OUTBOARD, 3).with_redis().with_arguments(["--engine", "redis"]).started();
+    for n in cluster.all() {
+        cluster.redis_client(n);
+    }
+    cluster
+}
+
+fn follower_of(leader: usize) -> usize {
+    leader % 3 + 1
+}
+
+/// Starts a program that connects to node `n`.
+fn spawn(cluster: &Cluster, n: usize, client: &Client, script: &str, database: u8, options: &[&str]) -> Running {
+    let script = client.folder.join(script);
+    let (port, database) = (cluster.redis(n).port().to_string(), database.to_string());
+    let mut arguments = vec![script.to_str().expect("the path is valid UTF-8"), port.as_str(), database.as_str()];
+    arguments.extend_from_slice(options);
+    Program::new(&client.program, cluster.folder()).spawn(arguments)
+}
+
+/// Waits until a queue has completed `jobs`. The timeout applies to each step, not to the whole.
+fn wait_for_progress(queue: &mut Running, jobs: u64) {
+    let mut completed = 0;
+    while completed < jobs {
+        completed = wait_for(&format!("more than {completed} completed jobs"), || {
+            let is_running = queue.is_running();
+            let printed = queue.stdout_text();
+            let last = printed.lines().rev().find_map(|line| line.strip_prefix("progress ")?.parse::<u64>().ok());
+            let more = last.filter(|last| *last > completed);
+            assert!(more.is_some() || is_running, "the queue exited after {completed} jobs: {}", queue.stderr_text());
+            more
+        });
+    }
+}
+
+/// Checks that the program succeeds, and that all nodes have the same state afterwards.
+fn verify(cluster: &Cluster, program: Running) {
+    let result = program.finish().ok();
+    assert!(result.text().lines().any(|line| line.starts_with("verified ")), "{result}");
+    cluster.settled();
+}
