@@ -12,7 +12,8 @@ TIMEOUT_S = 100
 # even if the program is killed.
 GUARD = 'exec 3<&0; (read _ <&3; kill -KILL 0) & exec "$@" </dev/null'
 
-Redis.silence_deprecations = true if Redis.respond_to?(:silence_deprecations=)
+# Sidekiq 6 uses calls that its Redis library has deprecated. Sidekiq 7 has another library.
+Redis.silence_deprecations = true if defined?(Redis)
 
 Sidekiq.configure_server do |config|
   config.logger.level = Logger::ERROR
