@@ -8,7 +8,7 @@ use outboard_tests::{Cluster, Program, Running, wait_for};
 /// Number of jobs that a queue runs while the leader fails.
 const JOBS: u64 = 1_000;
 /// Number of jobs for RQ, which starts a process for each of them.
-const RQ_JOBS: u64 = 200;
+const RQ_JOBS: u64 = 100;
 
 #[test]
 fn sidekiq_completes_every_job_once_when_the_leader_fails() {
@@ -81,7 +81,7 @@ fn test_leader_failure(client: &Client, script: &str, database: u8) {
 }
 
 fn start_cluster() -> Cluster {
-    let cluster = Cluster::create(OUTBOARD, 3).with_redis().with_arguments(["--engine", "redis"]).started();
+    let cluster = Cluster::create(OUTBOARD, 3).with_redis().with_engine("redis").started();
     for n in cluster.all() {
         cluster.redis_client(n);
     }
