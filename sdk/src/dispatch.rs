@@ -23,7 +23,12 @@ pub(crate) fn named<'a>(commands: &'a [Command], name: &[u8]) -> Option<&'a Comm
     let code = name_code(name);
     let is_it =
         |command: &&Command| command.code & !WAITS == code && command.name.as_bytes().eq_ignore_ascii_case(name);
-    commands.iter().find(is_it).filter(|_| !name.contains(&b'|'))
+    // Every round of a loop is metered, so this passes eight commands at a time.
+    let may_have_it =
+        |eight: &[Command; 8]| eight.iter().fold(false, |is, command| is | (command.code & !WAITS == code));
+    let eights = commands.as_chunks().0;
+    let passed = eights.iter().position(may_have_it).unwrap_or(eights.len());
+    commands[8 * passed..].iter().find(is_it).filter(|_| !name.contains(&b'|'))
 }
 
 fn subcommand<'a>(commands: &'a [Command], words: &[Vec<u8>]) -> Result<&'a Command> {

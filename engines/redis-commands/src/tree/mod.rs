@@ -23,7 +23,7 @@ use crate::codec::{Reader, put_bytes, put_number};
 use crate::keyspace::{Parts, PartsMut};
 use balance::Growth;
 pub(crate) use deque::{Deque, End};
-use page::{Cell, Entry, entries};
+use page::{Cell, Entry, count_before, end_of, entries};
 
 /// A counted tree. The methods that change it write its pages; the caller saves the tree itself.
 #[derive(Clone, Default, Debug)]
@@ -273,7 +273,7 @@ impl Tree {
             }
             Target::Rank(wanted) => {
                 let before = (wanted - std::mem::replace(&mut rank, wanted)) as usize;
-                (entries(&page).nth(before).map(|entry| entry.at.start), false)
+                (Some((0..before).fold(0, |start, _| end_of(&page, start))), false)
             }
         };
         steps.push(Step { number, at: at.unwrap_or(page.len()), page });
@@ -283,33 +283,34 @@ impl Tree {
 
 /// Where each entry of a page begins.
 fn starts(page: &[u8]) -> Vec<usize> {
-    let mut starts = Vec::with_capacity(page.len() / 8);
-    entries(page).for_each(|entry| starts.push(entry.at.start));
+    let (mut starts, mut start) = (Vec::with_capacity(page.len() / 8), 0);
+    while start < page.len() {
+        starts.push(start);
+        start = end_of(page, start);
+    }
     starts
 }
 
 /// Chooses the child for a key, and adds the elements before it to `rank`.
 fn child_with_key<'p>(parts: &Parts<'_>, page: &'p [u8], key: &[u8], rank: &mut u64) -> Entry<'p> {
-    let mut places = Vec::with_capacity(page.len() / 16);
-    let mut before = *rank;
-    for entry in entries(page) {
-        places.push((entry.at.start, before));
-        before += entry.child().count;
-    }
-    let is_passed = |(start, _): &(usize, u64)| Entry::at(page, *start).key.compare(parts, key) != Ordering::Greater;
-    let (start, before) = places[places[1..].partition_point(is_passed)];
-    *rank = before;
-    Entry::at(page, start)
+    let starts = starts(page);
+    let is_passed = |start: &usize| Entry::at(page, *start).key.compare(parts, key) != Ordering::Greater;
+    let before = starts[1..].partition_point(is_passed);
+    *rank += starts[1..=before].iter().map(|end| count_before(page, *end)).sum::<u64>();
+    Entry::at(page, starts[before])
 }
 
 /// Chooses the child for a rank, and adds the elements before it to `rank`.
 fn child_with_rank<'p>(page: &'p [u8], wanted: u64, rank: &mut u64) -> Entry<'p> {
-    let mut entry = Entry::at(page, 0);
-    while entry.at.end < page.len() && *rank + entry.child().count <= wanted {
-        *rank += entry.child().count;
-        entry = Entry::at(page, entry.at.end);
+    let mut start = 0;
+    loop {
+        let end = end_of(page, start);
+        let after = *rank + count_before(page, end);
+        if end == page.len() || after > wanted {
+            return Entry::at(page, start);
+        }
+        (start, *rank) = (end, after);
     }
-    entry
 }
 
 fn load(parts: &Parts<'_>, entry: &Entry<'_>) -> Pair {

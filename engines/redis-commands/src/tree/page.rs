@@ -141,6 +141,28 @@ impl<'a> Entry<'a> {
     }
 }
 
+/// Where the entry that begins at `start` ends. This is faster than decoding it.
+#[inline(always)]
+pub(super) fn end_of(page: &[u8], start: usize) -> usize {
+    // Set in the first byte of a cell if its length has more bytes, or if it has a part.
+    const UNUSUAL: u8 = 0x81;
+    let key = page[start];
+    if key & UNUSUAL == 0 {
+        let value_start = start.wrapping_add(1 + usize::from(key / 2));
+        let value = page[value_start];
+        if value & UNUSUAL == 0 {
+            return value_start.wrapping_add(1 + usize::from(value / 2));
+        }
+    }
+    Entry::at(page, start).at.end
+}
+
+/// The number of elements below the entry of an inner page that ends at `end`.
+#[inline(always)]
+pub(super) fn count_before(page: &[u8], end: usize) -> u64 {
+    u64::from_le_bytes(*page[..end].last_chunk().expect("a child has 12 bytes")) >> 16
+}
+
 #[inline]
 pub(super) fn entries(page: &[u8]) -> impl Iterator<Item = Entry<'_>> {
     let mut start = 0;

@@ -3,10 +3,11 @@
 //! Every call loads it, so it is made for that: unlike in Lua's own format, each string appears
 //! once, and goes into the interpreter without a copy in between.
 //!
-//! The bytecode is a list of strings and then the main function. A function has its two line
-//! numbers, four bytes of counts and flags, and lists of its instructions, their lines, its
-//! constants, functions, local variables and upvalues. A list begins with its length. Instructions
-//! and their lines have 4 bytes, doubles 8, all little-endian; `codec.rs` encodes the rest.
+//! The bytecode is a list of strings, the names of all variables as one text, and then the main
+//! function. A function has its two line numbers, four bytes of counts and flags, and lists of its
+//! instructions, their lines, its constants, functions, local variables and upvalues. A list begins
+//! with its length, and a name is the length of the next part of the text. Instructions and their
+//! lines have 4 bytes, doubles 8, all little-endian; `codec.rs` encodes the rest.
 
 use outboard_sdk::Map;
 use rilua::vm::closure::{Closure, LuaClosure};
@@ -17,7 +18,7 @@ use crate::codec::{Reader, put_bytes, put_number};
 
 /// Changes with the format, with the version of rilua, and with what `source.rs` makes of a script.
 /// It is never 0.
-pub(in crate::scripts) const BYTECODE_VERSION: u8 = 1;
+pub(in crate::scripts) const BYTECODE_VERSION: u8 = 2;
 
 // The first number of a constant.
 const NIL: u64 = 0;
@@ -31,7 +32,9 @@ pub(super) fn encode(main: &Proto) -> Vec<u8> {
     encoder.function(main);
     let mut bytecode = Vec::new();
     put_number(&mut bytecode, encoder.numbers.len() as u64);
-    [bytecode, encoder.strings, encoder.functions].concat()
+    bytecode.extend_from_slice(&encoder.strings);
+    put_bytes(&mut bytecode, encoder.names.as_bytes());
+    [bytecode, encoder.functions].concat()
 }
 
 #[derive(Default)]
@@ -39,6 +42,7 @@ struct Encoder<'a> {
     /// The position of each string in the list.
     numbers: Map<&'a [u8], u64>,
     strings: Vec<u8>,
+    names: String,
     functions: Vec<u8>,
 }
 
@@ -70,12 +74,17 @@ impl<'a> Encoder<'a> {
         proto.protos.iter().for_each(|inner| self.function(inner));
         self.number(proto.local_vars.len() as u32);
         for local in &proto.local_vars {
-            put_bytes(&mut self.functions, local.name.as_bytes());
+            self.name(&local.name);
             self.number(local.start_pc);
             self.number(local.end_pc);
         }
         self.number(proto.upvalue_names.len() as u32);
-        proto.upvalue_names.iter().for_each(|name| put_bytes(&mut self.functions, name.as_bytes()));
+        proto.upvalue_names.iter().for_each(|name| self.name(name));
+    }
+
+    fn name(&mut self, name: &str) {
+        self.number(name.len() as u32);
+        self.names.push_str(name);
     }
 
     fn number(&mut self, number: u32) {
@@ -96,11 +105,12 @@ fn kind(constant: Val) -> u64 {
 pub(super) fn load(lua: &mut Lua, bytecode: &[u8], chunk_name: &str) -> Val {
     let reader = &mut Reader(bytecode);
     let strings = list(reader, |reader| lua.string(reader.bytes()));
-    let main = LuaClosure::new(function(reader, &strings, chunk_name), lua.global);
+    let names = &mut str::from_utf8(reader.bytes()).expect("names are ASCII");
+    let main = LuaClosure::new(function(reader, &strings, names, chunk_name), lua.global);
     Val::Function(lua.gc.alloc_closure(Closure::Lua(main)))
 }
 
-fn function(reader: &mut Reader, strings: &[Val], chunk_name: &str) -> ProtoRef {
+fn function(reader: &mut Reader, strings: &[Val], names: &mut &str, chunk_name: &str) -> ProtoRef {
     let (line_defined, last_line_defined) = (reader.number() as u32, reader.number() as u32);
     let [num_upvalues, num_params, is_vararg, max_stack_size] = reader.array();
     ProtoRef::new(Proto {
@@ -113,13 +123,13 @@ fn function(reader: &mut Reader, strings: &[Val], chunk_name: &str) -> ProtoRef 
             DOUBLE => Val::Num(f64::from_le_bytes(reader.array())),
             string => strings[(string - FIRST_STRING) as usize],
         }),
-        protos: list(reader, |reader| function(reader, strings, chunk_name)),
+        protos: list(reader, |reader| function(reader, strings, names, chunk_name)),
         local_vars: list(reader, |reader| LocalVar {
-            name: name(reader),
+            name: name(reader, names),
             start_pc: reader.number() as u32,
             end_pc: reader.number() as u32,
         }),
-        upvalue_names: list(reader, name),
+        upvalue_names: list(reader, |reader| name(reader, names)),
         source: chunk_name.to_owned(),
         line_defined,
         last_line_defined,
@@ -131,6 +141,7 @@ fn function(reader: &mut Reader, strings: &[Val], chunk_name: &str) -> ProtoRef 
     })
 }
 
+#[inline(always)]
 fn list<T>(reader: &mut Reader, mut element: impl FnMut(&mut Reader) -> T) -> Vec<T> {
     (0..reader.number() as usize).map(|_| element(reader)).collect()
 }
@@ -140,6 +151,9 @@ fn words(reader: &mut Reader) -> Vec<u32> {
     reader.take(4 * count).as_chunks().0.iter().map(|word| u32::from_le_bytes(*word)).collect()
 }
 
-fn name(reader: &mut Reader) -> String {
-    String::from_utf8(reader.bytes().to_vec()).expect("names are ASCII")
+#[inline(always)]
+fn name(reader: &mut Reader, names: &mut &str) -> String {
+    let (name, rest) = names.split_at(reader.number() as usize);
+    *names = rest;
+    name.to_owned()
 }
