@@ -5,9 +5,17 @@
 use super::engine_changes::CHANGES;
 use outboard_store::Transaction;
 
+/// The input is hashed in pieces of this size, in bytes. BLAKE3 works on the KiB of one piece in
+/// parallel, which is several times as fast.
+const PIECE_BYTES: usize = 16 << 10;
+
 /// The hash of one entry while it is being computed. It has 2 KB, so it is not moved.
 #[derive(Default)]
-pub(crate) struct Chain(blake3::Hasher);
+pub(crate) struct Chain {
+    hasher: blake3::Hasher,
+    /// What follows the hasher's input. It is less than a piece.
+    rest: Vec<u8>,
+}
 
 impl Chain {
     /// Starts the hash of an entry. `outcome` is the kind of its outcome, and `reply` is the
@@ -18,13 +26,15 @@ impl Chain {
         head[32..40].copy_from_slice(&index.to_le_bytes());
         head[40] = outcome;
         head[41..].copy_from_slice(&(reply.len() as u64).to_le_bytes());
-        self.0.reset().update(&head).update(reply);
+        self.hasher.reset();
+        self.rest.clear();
+        self.add(&head).add(reply);
     }
 
     /// Adds the messages and the wakes of the command. Engines before contract 0.3 have none.
     pub(crate) fn announced(&mut self, bytes: &[u8]) {
         if !bytes.is_empty() {
-            self.0.update(&(bytes.len() as u64).to_le_bytes()).update(bytes);
+            self.add(&(bytes.len() as u64).to_le_bytes()).add(bytes);
         }
     }
 
@@ -38,19 +48,41 @@ impl Chain {
             head[8..16].copy_from_slice(&(key.len() as u64).to_le_bytes());
             head[16] = u8::from(value.is_some());
             head[17..].copy_from_slice(&(value.map_or(0, <[u8]>::len) as u64).to_le_bytes());
-            self.0.update(&head).update(key).update(value.unwrap_or_default());
+            self.add(&head).add(key).add(value.unwrap_or_default());
         }
     }
 
     /// Returns the hash after the entry.
-    pub(crate) fn end(&self) -> [u8; 32] {
-        self.0.finalize().into()
+    pub(crate) fn end(&mut self) -> [u8; 32] {
+        if self.hasher.count() == 0 { blake3::hash(&self.rest) } else { self.hasher.update(&self.rest).finalize() }
+            .into()
+    }
+
+    fn add(&mut self, mut bytes: &[u8]) -> &mut Chain {
+        while let Some(part) = bytes.split_off(..PIECE_BYTES - self.rest.len()) {
+            self.rest.extend_from_slice(part);
+            self.hasher.update(&self.rest);
+            self.rest.clear();
+        }
+        self.rest.extend_from_slice(bytes);
+        self
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_pieces_do_not_change_the_hash() {
+        let mut chain = Chain::default();
+        for length in [0, 1, PIECE_BYTES - 50, PIECE_BYTES - 49, PIECE_BYTES, 5 * PIECE_BYTES + 7, 3] {
+            let reply: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
+            chain.begin(&[0; 32], 0, 0, &reply);
+            let whole = [&[0; 41][..], &(length as u64).to_le_bytes(), &reply].concat();
+            assert_eq!(chain.end(), *blake3::hash(&whole).as_bytes(), "{length}");
+        }
+    }
 
     #[test]
     fn the_chain_depends_on_every_part_of_an_entry() {
