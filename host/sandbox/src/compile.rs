@@ -20,6 +20,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 use wasmtime::Engine;
 use wasmtime::component::Component;
@@ -30,6 +31,8 @@ const ARGUMENT: &str = "compile-component";
 /// Exit code for a component that can't be compiled. Stderr has the reason.
 const INVALID: u8 = 10;
 const REASON_BYTES_MAX: usize = 4 << 10;
+/// From this size of a component on, the log explains the wait.
+const SLOW_BYTES_MIN: usize = 512 << 10;
 const CHECK_INTERVAL_MAX: Duration = Duration::from_millis(20);
 /// On a busy machine, the process may take this many times its processor time.
 const WAIT_FACTOR: u32 = 4;
@@ -85,8 +88,40 @@ pub(crate) fn compile_here(engine: &Engine, bytes: &[u8]) -> Result<Component, S
     compiled.map_err(|_| "the compiler failed".to_owned())?.map_err(|error| text(&error))
 }
 
-/// Compiles a component with another process, which stores the result in the cache.
+/// Compiles a component with another process, which stores the result in the cache. If several
+/// nodes of this process need it at the same time, as in the demo, one compiles it for all.
 pub(crate) fn compile_apart(cache: &Cache, digest: Digest, bytes: &[u8]) -> Result<(), NotCompiled> {
+    let shared = shared_result(digest);
+    let mut result = shared.lock().unwrap_or_else(PoisonError::into_inner);
+    let target = cache.path(digest);
+    let copy = |file: &PathBuf| fs::create_dir_all(cache.folder()).and_then(|()| fs::copy(file, &target));
+    if result.as_ref().is_some_and(|file| *file == target || copy(file).is_ok()) {
+        return Ok(());
+    }
+    run_compiler(cache, digest, bytes)?;
+    *result = Some(target);
+    Ok(())
+}
+
+/// The file with a compiled component, once there is one. It is locked while a compiler runs.
+type SharedResult = Mutex<Option<PathBuf>>;
+
+fn shared_result(digest: Digest) -> Arc<SharedResult> {
+    static AWAITED: Mutex<Vec<(Digest, Weak<SharedResult>)>> = Mutex::new(Vec::new());
+    let mut awaited = AWAITED.lock().unwrap_or_else(PoisonError::into_inner);
+    awaited.retain(|(_, result)| result.strong_count() > 0);
+    let found = awaited.iter().find_map(|(other, result)| result.upgrade().filter(|_| *other == digest));
+    found.unwrap_or_else(|| {
+        let result = Arc::default();
+        awaited.push((digest, Arc::downgrade(&result)));
+        result
+    })
+}
+
+fn run_compiler(cache: &Cache, digest: Digest, bytes: &[u8]) -> Result<(), NotCompiled> {
+    if bytes.len() >= SLOW_BYTES_MIN {
+        tracing::info!("compiling an engine of {} KiB, once; this takes several seconds", bytes.len() >> 10);
+    }
     // Two sandboxes of one process can use the same directory.
     static UNIQUE: AtomicU64 = AtomicU64::new(0);
     let unique = UNIQUE.fetch_add(1, Ordering::Relaxed);
