@@ -3,6 +3,10 @@
 //! ```text
 //! cargo test --release -p outboard --test processes -- --ignored --nocapture speed::soak
 //! ```
+//!
+//! `SPEED_PROGRAM` names another program to measure.
+
+mod collections;
 
 use crate::OUTBOARD;
 use outboard_sim::random::Random;
@@ -22,9 +26,11 @@ struct Load {
     keys: u64,
     /// If set, the keys are used in order from this one on, instead of at random.
     from_key: Option<u64>,
+    /// If set, makes the command for a key instead of SET or GET.
+    line: Option<fn(u64, &mut Random) -> String>,
 }
 
-const SETS: Load = Load { clients: 8, pipeline: 64, write_percent: 100, keys: 100_000, from_key: None };
+const SETS: Load = Load { clients: 8, pipeline: 64, write_percent: 100, keys: 100_000, from_key: None, line: None };
 
 impl Load {
     /// Returns the duration of each pipeline, sorted.
@@ -64,7 +70,9 @@ impl Load {
         let mut commands = Vec::new();
         for number in first..first + self.pipeline {
             let key = self.from_key.map_or_else(|| random.below(self.keys), |from| from + number);
-            let written = if writes {
+            let written = if let Some(line) = self.line {
+                commands.write_all(&outboard_tests::command(line(key, random).split(' ')))
+            } else if writes {
                 let value = random.number();
                 write!(commands, "*3\r\n$3\r\nSET\r\n$16\r\nkey:{key:012}\r\n$16\r\n{value:016x}\r\n")
             } else {
@@ -89,10 +97,14 @@ fn filled(nodes: usize, keys: u64) -> (Cluster, usize) {
 }
 
 fn filled_within(memory: &str, nodes: usize, keys: u64) -> (Cluster, usize) {
-    let cluster = Cluster::create(OUTBOARD, nodes).with_redis().with_arguments(["--memory", memory]).started();
+    let cluster = Cluster::create(&program(), nodes).with_redis().with_arguments(["--memory", memory]).started();
     let leader = cluster.leader();
     Load { from_key: Some(0), ..SETS }.run(&cluster, leader, keys);
     (cluster, leader)
+}
+
+fn program() -> String {
+    std::env::var("SPEED_PROGRAM").unwrap_or_else(|_| OUTBOARD.into())
 }
 
 fn median(mut values: Vec<f64>) -> f64 {

@@ -27,6 +27,8 @@ pub(super) enum Setting {
     /// Three nodes of this program of github.com/jinyyu/raft-kv. They do not sync, and each node
     /// answers GET from its own, possibly old data.
     RaftKv(PathBuf),
+    /// A primary and two replicas of the Valkey in this directory, which all sync every write.
+    Valkey(PathBuf),
 }
 
 /// A running server.
@@ -38,6 +40,7 @@ pub(super) struct Contestant {
 
 enum Runs {
     Servers { _servers: Vec<Server> },
+    Valkey { _servers: Vec<Server>, benchmark: PathBuf },
     Outboard(Cluster),
 }
 
@@ -54,6 +57,7 @@ impl Setting {
                 Ok(Contestant { title: title.to_owned(), port, runs: Runs::Outboard(cluster) })
             }
             Setting::RaftKv(program) => raft_kv(&program, folder),
+            Setting::Valkey(programs) => valkey(&programs, folder),
         }
     }
 }
@@ -69,6 +73,25 @@ fn redis(title: &str, settings: &[&str], folder: &Path) -> Result<Contestant> {
     let server = Server::start(command.args(settings), &folder.join("log"))?;
     await_set(port, title)?;
     Ok(Contestant { title: title.to_owned(), port, runs: Runs::Servers { _servers: vec![server] } })
+}
+
+fn valkey(programs: &Path, folder: &Path) -> Result<Contestant> {
+    let ports = free_ports(3)?;
+    let mut servers = Vec::new();
+    for port in &ports {
+        let folder = folder.join(port.to_string());
+        std::fs::create_dir_all(&folder)?;
+        let mut command = Command::new(programs.join("valkey-server"));
+        command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", "", "--dir"]).arg(&folder);
+        command.args(["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0"]);
+        if *port != ports[0] {
+            command.args(["--replicaof", "127.0.0.1", &ports[0].to_string()]);
+        }
+        servers.push(Server::start(&mut command, &folder.join("log"))?);
+    }
+    await_reply(ports[0], "valkey", &format!("{}WAITAOF 1 2 500\r\n", set("k")), "+OK\r\n*2\r\n:1\r\n:2\r\n")?;
+    let runs = Runs::Valkey { _servers: servers, benchmark: programs.join("valkey-benchmark") };
+    Ok(Contestant { title: "valkey, WAITAOF".into(), port: ports[0], runs })
 }
 
 fn raft_kv(program: &Path, folder: &Path) -> Result<Contestant> {
@@ -96,20 +119,26 @@ fn raft_kv(program: &Path, folder: &Path) -> Result<Contestant> {
 
 /// Waits until the server accepts a SET.
 fn await_set(port: u16, title: &str) -> Result<()> {
+    await_reply(port, title, &set("k"), "+OK\r\n")
+}
+
+fn await_reply(port: u16, title: &str, request: &str, reply: &str) -> Result<()> {
     let deadline = Instant::now() + START_TIMEOUT;
-    let try_set = || -> std::io::Result<bool> {
-        let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-        stream.set_read_timeout(Some(Duration::from_secs(1)))?;
-        stream.write_all(set("k").as_bytes())?;
-        let mut reply = [0; 5];
-        stream.read_exact(&mut reply)?;
-        Ok(reply == *b"+OK\r\n")
-    };
-    while !try_set().unwrap_or(false) {
-        ensure!(Instant::now() < deadline, "{title} accepted no SET within {START_TIMEOUT:?}");
+    while !replies(port, request, reply).unwrap_or(false) {
+        ensure!(Instant::now() < deadline, "{title} accepted no write within {START_TIMEOUT:?}");
         std::thread::sleep(Duration::from_millis(20));
     }
     Ok(())
+}
+
+/// Returns whether the reply to a request begins as expected.
+fn replies(port: u16, request: &str, expected: &str) -> std::io::Result<bool> {
+    let mut stream = TcpStream::connect(("127.0.0.1", port))?;
+    stream.set_read_timeout(Some(Duration::from_secs(1)))?;
+    stream.write_all(request.as_bytes())?;
+    let mut reply = vec![0; expected.len()];
+    stream.read_exact(&mut reply)?;
+    Ok(reply == expected.as_bytes())
 }
 
 fn set(key: &str) -> String {
@@ -121,9 +150,19 @@ impl Contestant {
         self.title.clone()
     }
 
-    /// Whether the server has the command of this load.
+    pub(super) fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// Whether the server takes part in this load.
     pub(super) fn supports(&self, load: Load) -> bool {
-        !self.title.starts_with("raft-kv") || ["set", "get"].contains(&load.test)
+        match &self.runs {
+            Runs::Servers { .. } => !self.title.starts_with("raft-kv") || ["set", "get"].contains(&load.test),
+            Runs::Valkey { .. } => load.write.is_some(),
+            Runs::Outboard(_) => {
+                load.needs_only_strings() || replies(self.port, "LLEN mylist\r\n", ":").unwrap_or(false)
+            }
+        }
     }
 
     /// Writes a value to every key of the benchmark.
@@ -147,11 +186,18 @@ impl Contestant {
         let port = self.port.to_string();
         let clients = CLIENTS.to_string();
         let keys = KEYS.to_string();
-        let requests = (requests * load.times).to_string();
         let pipeline = load.pipeline.to_string();
-        let mut command = Command::new("redis-benchmark");
-        command.args(["-p", &port, "-c", &clients, "-r", &keys, "-n", &requests, "-P", &pipeline]);
-        let printed = output(command.args(["-t", load.test, "--csv"]))?;
+        let (program, test, requests_per_write) = match (&self.runs, load.write) {
+            // valkey-benchmark counts the wait as a request.
+            (Runs::Valkey { benchmark, .. }, Some(write)) => {
+                (&**benchmark, format!("-- {write} ; WAITAOF 1 1 0"), 2u32)
+            }
+            _ => (Path::new("redis-benchmark"), format!("-t {}", load.test), 1),
+        };
+        let requests = (requests * load.times * u64::from(requests_per_write)).to_string();
+        let mut command = Command::new(program);
+        command.args(["-p", &port, "-c", &clients, "-r", &keys, "-n", &requests, "-P", &pipeline, "--csv"]);
+        let printed = output(command.args(test.split(' ')))?;
         let printed = String::from_utf8_lossy(&printed);
         // Columns: test, requests per second, and the latencies in milliseconds: average, minimum,
         // p50, p95, p99 and maximum.
@@ -162,13 +208,13 @@ impl Contestant {
             let column = columns.get(index).with_context(|| format!("a column is missing: {row}"))?;
             column.parse().with_context(|| format!("a column is not a number: {row}"))
         };
-        Ok(Measured { per_second: number(1)?, p50_ms: number(4)?, p99_ms: number(6)? })
+        Ok(Measured { per_second: number(1)? / f64::from(requests_per_write), p50_ms: number(4)?, p99_ms: number(6)? })
     }
 
     /// Checks that the leader has not changed and that the states of all nodes are equal.
     pub(super) fn check(&self) -> Result<()> {
         match &self.runs {
-            Runs::Servers { .. } => Ok(()),
+            Runs::Servers { .. } | Runs::Valkey { .. } => Ok(()),
             Runs::Outboard(cluster) => {
                 ensure!(cluster.leaders_redis_port()? == self.port, "{}: the leader has changed", self.title);
                 cluster.check()

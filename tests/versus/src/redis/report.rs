@@ -1,6 +1,6 @@
 //! Collects the rounds, computes medians, and compares them with the targets.
 
-use super::{CLIENTS, KEYS, LOADS, Measured};
+use super::{CLIENTS, KEYS, LOADS, Load, Measured};
 use crate::report::median;
 use serde_json::{Value, json};
 
@@ -41,8 +41,8 @@ impl Report {
 
     /// Summarizes the latest measurements of a load.
     pub(super) fn last(&self, load: usize) -> String {
-        let rates = self.results[load].iter().map(|rounds| rounds.last().map_or(0.0, |measured| measured.per_second));
-        let each = self.titles.iter().zip(rates).map(|(title, rate)| format!("{title} {rate:.0}/s"));
+        let all = self.titles.iter().zip(&self.results[load]);
+        let each = all.filter_map(|(title, rounds)| Some(format!("{title} {:.0}/s", rounds.last()?.per_second)));
         format!("{:<9}  {}", LOADS[load].title(), each.collect::<Vec<_>>().join("   "))
     }
 
@@ -94,7 +94,8 @@ impl Report {
             let is_outboard = *title == self.titles[OUTBOARD];
             let ratio = if is_outboard { "-".to_owned() } else { format!("{:.2}x", outboard / per_second) };
             let name = LOADS[load].title();
-            format!("{name:<9}  {title:<19}  {per_second:>8.0}/s  {p50_ms:>7.2}  {p99_ms:>7.2}   {ratio:>14}")
+            let [p50, p99] = [p50_ms, p99_ms].map(|ms| if ms.is_nan() { "-".to_owned() } else { format!("{ms:.2}") });
+            format!("{name:<9}  {title:<19}  {per_second:>8.0}/s  {p50:>7}  {p99:>7}   {ratio:>14}")
         };
         self.titles.iter().zip(&measured).filter(|(_, measured)| !measured.per_second.is_nan()).map(line).collect()
     }
@@ -118,20 +119,31 @@ impl Report {
             found.expect("the load exists")
         };
         let per_second = |load: usize, contestant: usize| self.medians(load)[contestant].per_second;
-        let relative = |test: &str, other: usize| {
-            let load = index_of(test, 1);
+        let relative = |load: usize, other: usize, limit: f64| {
             let text = format!("{} as a multiple of {}", LOADS[load].title(), self.titles[other]);
-            (text, per_second(load, OUTBOARD) / per_second(load, other), 1.0)
+            (text, per_second(load, OUTBOARD) / per_second(load, other), limit)
         };
         let pipelined = |test: &str, limit: f64| {
             let load = index_of(test, 16);
             (format!("{} per second", LOADS[load].title()), per_second(load, OUTBOARD), limit)
         };
-        let raft_kv = self.titles.iter().position(|title| title.starts_with("raft-kv"));
-        let mut claims = Vec::from_iter(raft_kv.map(|raft_kv| relative("set", raft_kv)));
-        claims.push(relative("get", REDIS_SYNCED));
+        let mut claims = Vec::new();
+        for (other, title) in self.titles.iter().enumerate() {
+            let (limit, is_target): (f64, fn(Load) -> bool) = match title.split([',', ' ']).next() {
+                Some("raft-kv") => (1.0, |load| load.test == "set" && load.pipeline == 1),
+                Some("valkey") => (1.0, |load| load.write.is_some()),
+                Some("earlier") => (0.9, |load| ["set", "get"].contains(&load.test)),
+                _ => continue,
+            };
+            let loads = (0..LOADS.len()).filter(|load| is_target(LOADS[*load]));
+            claims.extend(loads.map(|load| relative(load, other, limit)));
+        }
+        claims.push(relative(index_of("get", 1), REDIS_SYNCED, 1.0));
+        claims.push(relative(index_of("bullmq", 1), REDIS_SYNCED, 0.5));
         claims.push(pipelined("set", PIPELINED_SETS_MIN));
         claims.push(pipelined("get", PIPELINED_GETS_MIN));
+        // Those of tests that were not run.
+        claims.retain(|(_, value, _)| !value.is_nan());
         claims
     }
 }
