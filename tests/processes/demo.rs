@@ -21,7 +21,7 @@ fn a_failed_command_ends_a_demo_script_with_its_exit_code() {
     let home = tempfile::tempdir().expect("a temporary directory can be created");
     let program = Program::new(OUTBOARD, home.path());
     let result = program
-        .run(["demo", "--nodes", "1", "--exec", "put a 1; :kil n1; put a 2"])
+        .run(["demo", "--nodes", "1", "--engine", "kv", "--exec", "put a 1; :kil n1; put a 2"])
         .assert_exit(2)
         .assert_stderr([":kill"]);
     assert!(!result.stderr.contains("panicked"), "{result}");
@@ -50,8 +50,8 @@ fn a_kept_demo_continues_with_its_data() {
     let program = Program::new(OUTBOARD, home.path());
     let keep = home.path().join("kept");
     let keep = keep.to_str().expect("the path is valid UTF-8");
-    program.run(["demo", "--nodes", "1", "--keep", keep, "--exec", "put a 1"]).ok();
-    let again = program.run(["demo", "--nodes", "1", "--keep", keep, "--exec", "get a"]).ok();
+    program.run(["demo", "--nodes", "1", "--keep", keep, "--exec", "call RPUSH a 1"]).ok();
+    let again = program.run(["demo", "--nodes", "1", "--keep", keep, "--exec", "call LPOP a"]).ok();
     assert!(again.text().lines().any(|line| line.starts_with('1')), "{again}");
 }
 

@@ -69,14 +69,23 @@ impl Host {
     }
 }
 
-#[test]
-fn the_first_example_prints_what_the_page_shows() {
+fn check_demo(text: &str) {
     occupy_default_port();
     let home = tempfile::tempdir().expect("a temporary directory can be created");
-    for mut example in examples("README.md", "--exec") {
+    for mut example in examples("README.md", text) {
         example.line = example.line.replace("cargo run --release --", "outboard");
         Host::new(home.path()).check(&example);
     }
+}
+
+#[test]
+fn the_job_queue_in_the_readme_survives_a_killed_leader() {
+    check_demo("blmove");
+}
+
+#[test]
+fn the_upgrade_in_the_readme_prints_what_the_page_shows() {
+    check_demo(":upgrade");
 }
 
 #[test]
@@ -90,7 +99,7 @@ fn the_cluster_in_the_readme_starts_and_serves() {
     for example in examples("README.md", "host2$") {
         let host = usize::from(example.host == "host2");
         let line = example.line.replace("/var/lib/outboard", &data_dir);
-        let settings = format!("OUTBOARD_LISTEN={}", addresses[host]);
+        let settings = format!("unset OUTBOARD_ENGINE; OUTBOARD_LISTEN={}", addresses[host]);
         if line.starts_with("outboard start ") {
             nodes.push(hosts[host].start(&settings, &line));
             wait_for("the node to start", || nodes[0].stderr_text().contains("listens on").then_some(()));
@@ -110,6 +119,8 @@ fn the_cluster_in_the_readme_starts_and_serves() {
         }
     }
     assert_eq!(nodes.len(), 2, "the page starts two nodes");
+    let status = hosts[0].start("", "outboard status -o json").finish().document();
+    assert_eq!(status["status"]["engine"]["name"], "redis", "{status}");
 }
 
 /// Replaces hashes and ids, which are different each time.

@@ -22,12 +22,12 @@ pub fn occupy_default_port() {
 }
 
 impl Demo {
-    /// Starts a demo with three nodes and waits until it is ready.
+    /// Starts a demo with three nodes and the engine `kv`, and waits until it is ready.
     pub fn start(program: &str) -> Demo {
         occupy_default_port();
         let home =
             tempfile::Builder::new().prefix("outboard-test-").tempdir().expect("a temporary directory can be created");
-        let mut running = Program::new(program, home.path()).spawn(["demo"]);
+        let mut running = Program::new(program, home.path()).spawn(["demo", "--engine", "kv"]);
         let banner = wait_for("the demo", || {
             assert!(running.is_running(), "the demo exited: {}", running.stderr_text());
             Some(running.stderr_text()).filter(|text| text.contains("Ctrl-D exits"))

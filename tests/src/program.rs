@@ -44,6 +44,9 @@ impl Program {
         }
         command.env("HOME", &self.home).env("XDG_CONFIG_HOME", self.home.join("config")).env("TMPDIR", &self.home);
         command.env("OUTBOARD_TIMEOUT", COMMAND_TIMEOUT);
+        // Every node compiles the engine of this setting, and a debug build needs ten seconds for
+        // the default one.
+        command.env("OUTBOARD_ENGINE", "kv");
         command
     }
 

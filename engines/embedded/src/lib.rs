@@ -8,11 +8,11 @@ mod redis_only;
 
 pub use redis_only::redis_only_commands;
 
-/// The default engine: the Redis commands for keys, counters and expiry.
+/// The Redis commands for strings, counters and expiry.
 pub const KV: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/kv.wasm"));
 
-/// The data commands of Redis 7.2, with scripts and blocking commands. A cluster can be upgraded
-/// from [`KV`] to it.
+/// The default engine: the data commands of Redis 7.2, with scripts and blocking commands. A
+/// cluster can be upgraded from [`KV`] to it.
 pub const REDIS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/redis_engine.wasm"));
 
 /// The example engine. A running cluster can be upgraded from it to [`KV`], which uses the same

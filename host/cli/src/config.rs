@@ -3,7 +3,7 @@
 //!
 //! ```toml
 //! data-dir = "/var/lib/outboard"
-//! engine = "kv"
+//! engine = "redis"
 //! redis = "127.0.0.1:6379"
 //! ```
 //!
@@ -14,6 +14,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use crate::code::Code;
+use crate::commands::engine::component;
 use crate::did_you_mean;
 use crate::error::{CliError, unreadable};
 use toml::{Table, Value};
@@ -29,7 +30,7 @@ pub(crate) struct Key {
 /// All settings.
 pub(crate) const KEYS: [Key; 18] = [
     Key { name: "data-dir", environment: "OUTBOARD_DATA_DIR", default: "" },
-    Key { name: "engine", environment: "OUTBOARD_ENGINE", default: "kv" },
+    Key { name: "engine", environment: "OUTBOARD_ENGINE", default: component::DEFAULT },
     Key { name: "listen", environment: "OUTBOARD_LISTEN", default: "" },
     Key { name: "advertise", environment: "OUTBOARD_ADVERTISE", default: "" },
     Key { name: "name", environment: "OUTBOARD_NAME", default: "" },

@@ -72,8 +72,8 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
         Code::UnknownEngine => (
             "there is no such engine",
             "Specify an engine by its file, its name, or at least four digits of its digest. \
-             `outboard engine list` lists the engines of the cluster. The engines kv and kv-basic are part of this \
-             program.",
+             `outboard engine list` lists the engines of the cluster. The engines redis, kv, kv-basic and redb \
+             are part of this program.",
         ),
         Code::InvalidRequest => (
             "the request is invalid",

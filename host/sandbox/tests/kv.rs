@@ -1,4 +1,4 @@
-//! Checks that the default engine keeps within the limits of an entry.
+//! Checks that the engine `kv` keeps within the limits of an entry.
 
 mod common;
 

@@ -1,8 +1,8 @@
 //! Runs real job queues, a lock, a rate limiter and PHP's sessions on three nodes. The programs are
 //! in `tests/clients/`, and the README.md there describes them. Each checks its own results.
 
+use super::engine;
 use super::installation::{self, Client};
-use crate::OUTBOARD;
 use outboard_tests::{Cluster, Program, Running, wait_for};
 
 /// Number of jobs that a queue runs while the leader fails.
@@ -81,7 +81,7 @@ fn test_leader_failure(client: &Client, script: &str, database: u8) {
 }
 
 fn start_cluster() -> Cluster {
-    let cluster = Cluster::create(OUTBOARD, 3).with_redis().with_engine("redis").started();
+    let cluster = engine::cluster(3);
     for n in cluster.all() {
         cluster.redis_client(n);
     }

@@ -47,7 +47,7 @@ fn the_clients_run() {
 }
 
 #[test]
-fn the_built_engines_run_and_can_be_replaced_by_the_default_engine() {
+fn the_built_engines_run_and_can_be_replaced_by_kv() {
     for release in RELEASES {
         let engine = fixture(release, "kv-basic.wasm");
         let cluster = Cluster::start_with(OUTBOARD, 1, engine.to_str().expect("the path is valid UTF-8"));

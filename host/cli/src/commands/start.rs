@@ -45,7 +45,7 @@ pub(crate) struct StartArgs {
     /// --join
     #[arg(long, env = "OUTBOARD_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Engine of a new cluster: a file, redis, kv, kv-basic or redb [default: kv]
+    /// Engine of a new cluster: a file, redis, kv, kv-basic or redb [default: redis]
     #[arg(long, env = "OUTBOARD_ENGINE", value_name = "FILE|NAME")]
     engine: Option<String>,
     /// Address to listen on [default: the address that is stored in the data directory]; if it is a
@@ -195,7 +195,7 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
     let memory = args.memory.unwrap_or_else(memory::default_budget);
     let listener = Listener::prepare(&args.redis, memory)?;
     let http = HttpListener::prepare(&args.http, memory)?;
-    let engine = component::named(args.engine.as_deref().unwrap_or("kv"))?;
+    let engine = component::named(args.engine.as_deref().unwrap_or(component::DEFAULT))?;
     let runtime = runtime()?;
     match (formation::holds_node(&data_dir), &token) {
         (true, Some(token)) => new_node::check_same_cluster(&data_dir, token)?,

@@ -16,6 +16,7 @@ use crate::commands::start::DurabilityArg;
 use crate::commands::status::{self, Health};
 use crate::error::CliError;
 use crate::global::Global;
+use crate::hint::hint;
 use crate::output::Output;
 use crate::{session, units};
 use clap::Args;
@@ -41,7 +42,7 @@ pub(crate) struct DemoArgs {
     #[arg(long, value_name = "SCRIPT")]
     exec: Option<String>,
     /// Engine to start with: redis, kv, kv-basic, redb or a file
-    #[arg(long, value_name = "NAME|FILE", default_value = "kv")]
+    #[arg(long, value_name = "NAME|FILE", default_value = component::DEFAULT)]
     engine: String,
     /// Keep the data in this directory; a later demo with the same directory continues with it
     #[arg(long, value_name = "DIR")]
@@ -57,6 +58,9 @@ pub(crate) struct DemoArgs {
 pub(crate) async fn run(global: &Global, args: DemoArgs, out: &mut Output) -> Result<(), CliError> {
     let began = Instant::now();
     let engine = component::named(&args.engine)?;
+    if !global.quiet && args.engine == component::DEFAULT {
+        hint!("starting the nodes; compiling their engine takes about ten seconds");
+    }
     let prepare = || DemoWorkspace::prepare(args.keep.as_deref(), args.nodes.get());
     let mut nodes = start(prepare, args.keep.as_deref(), &engine, args.durability.into()).await?;
     let client = Client::new(&nodes.context, Options { timeout: global.timeout, ..session::options(global) })?;

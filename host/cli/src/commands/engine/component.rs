@@ -12,6 +12,9 @@ use outboard_wire::limits::COMPONENT_BYTES_MAX;
 /// The embedded engines that users can select by name.
 pub(crate) const EMBEDDED: [&str; 4] = ["redis", "kv", "kv-basic", "redb"];
 
+/// The engine with which a new cluster starts unless the user selects another.
+pub(crate) const DEFAULT: &str = "redis";
+
 /// A component and its origin.
 #[derive(Clone, Debug)]
 pub(crate) struct Component {

@@ -1,4 +1,4 @@
-//! What a step back does to the times in the control state and in the default engine.
+//! What a step back does to the times in the control state and in the engine `kv`.
 
 use super::*;
 use outboard_wire::access::{AccessCommand, NodeRole, TokenPurpose, TokenSpec};
