@@ -113,7 +113,7 @@ impl From<ClientError> for CliError {
 pub(crate) fn upgrade_help(rejection: &str) -> Option<String> {
     let has = match rejection.strip_prefix("ERR unknown command '").and_then(|rest| rest.split_once('\'')) {
         Some((name, _)) if redis_only_commands().contains(&name.to_ascii_uppercase().as_str()) => "this command",
-        None if rejection == "ERR DB index is out of range" => "the databases 0 to 15",
+        None if rejection == "ERR DB index is out of range" => "the databases 0 to 15, where `kv` has only 0",
         Some(_) | None => return None,
     };
     Some(format!("the engine `redis` has {has}; see: outboard engine upgrade redis --dry-run"))

@@ -200,7 +200,8 @@ impl Piece {
         self.elements.iter().map(element).collect()
     }
 
-    /// Reads a line of an export. A line with the field `value` is a string, whatever its `$type` is.
+    /// Reads a line of an export. A line with the field `value` is a string, whatever its `$type`
+    /// is.
     pub(crate) fn from_json(line: &Value) -> Result<Piece, String> {
         let expires_ms = match &line["expires_ms"] {
             Value::Null => None,

@@ -111,7 +111,7 @@ impl Collection {
             let fields = |words: &[Bytes]| Reply::Map(words.chunks_exact(2).map(pair).collect());
             Reply::Map(elements.map(|words| (word(&words[0]), fields(&words[2..]))).collect())
         } else if kind == BITMAP {
-            let size = |bytes: &Bytes| Reply::Text(format!("({} bytes)", bytes.len()).into());
+            let size = |bytes: &Bytes| Reply::Text(format!("({})", units::size(bytes.len() as u64)).into());
             Reply::Map(elements.map(|words| (word(&words[0]), size(&words[1]))).collect())
         } else {
             Reply::Array(elements.flatten().map(word).collect())

@@ -60,7 +60,8 @@ fn observe(client: &mut Redis) -> Vec<Reply> {
     let reads = "DBSIZE; GET plain; HGETALL user; PFCOUNT visitors; STRLEN bits; BITCOUNT bits; BITPOS bits 1 1; \
         GET bits:short; SMEMBERS numbers; ZRANGE scores 0 -1; ZCOUNT scores 0.1 0.1; LRANGE big:list 0 -1; \
         SORT big:set ALPHA; HLEN big:hash; HGET big:hash f1099; ZRANGE big:zset 0 -1; XLEN empty; XPENDING empty idle; \
-        SELECT 15; GET plain; XRANGE jobs - +; XPENDING jobs workers; XPENDING jobs late; XADD jobs 600-1 a b; SELECT 0";
+        SELECT 15; GET plain; XRANGE jobs - +; XPENDING jobs workers; XPENDING jobs late; XADD jobs 600-1 a b; \
+        SELECT 0";
     let mut replies: Vec<Reply> = reads.split("; ").map(|line| run(client, line)).collect();
     replies.push(client.call([b"LRANGE".as_slice(), b"l\xff", b"0", b"-1"]));
     replies

@@ -3,16 +3,16 @@
 //! A value travels in *pieces* of bounded size. A piece has a kind and a list of words: first those
 //! of its header, then those of each element. A number is decimal, and empty if it is absent.
 //!
-//! | Kind             | Header                                   | Element                            |
-//! |------------------|------------------------------------------|------------------------------------|
-//! | `string`         | the value                                |                                    |
-//! | `bitmap`         | length                                   | offset, bytes                      |
-//! | `list`, `set`    |                                          | element                            |
-//! | `hash`           |                                          | field, value                       |
-//! | `zset`           |                                          | score, member                      |
-//! | `stream`         | last id, highest deleted id, count added | id, number of further words, those |
-//! | `stream_group`   | group, last delivered id, count read     | consumer, time seen, time active   |
-//! | `stream_pending` | the same                                 | id, consumer, time, deliveries     |
+//! | Kind             | Header                               | Element                          |
+//! |------------------|--------------------------------------|----------------------------------|
+//! | `string`         | the value                            |                                  |
+//! | `bitmap`         | length                               | offset, bytes                    |
+//! | `list`, `set`    |                                      | element                          |
+//! | `hash`           |                                      | field, value                     |
+//! | `zset`           |                                      | score, member                    |
+//! | `stream`         | last id, max deleted id, count added | id, word count, those words      |
+//! | `stream_group`   | group, last delivered id, count read | consumer, time seen, time active |
+//! | `stream_pending` | the same                             | id, consumer, time, deliveries   |
 //!
 //! A `bitmap` is a string that is too long for one argument. It has zeros between its elements.
 

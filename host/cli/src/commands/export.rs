@@ -2,8 +2,8 @@
 //! and key, and all as of one index. `import` reads them back unchanged.
 //!
 //! An engine that has the command for exports lists its values itself, and the node runs that
-//! command on one view of the tables. From any other engine, the node sends the stored records. This
-//! works if it uses or publishes the layout `kv/1`, which `engines/kv-commands/src/record.rs`
+//! command on one view of the tables. From any other engine, the node sends the stored records.
+//! This works if it uses or publishes the layout `kv/1`, which `engines/kv-commands/src/record.rs`
 //! describes. The layout never changes: another one would have another name or number.
 
 use std::io::{self, BufWriter, Write};

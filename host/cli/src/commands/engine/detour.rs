@@ -15,8 +15,8 @@ use outboard_wire::command::{EngineRecord, Layout};
 /// The embedded engine in the middle.
 pub(super) const VIA: &str = "kv";
 
-/// Whether `old` is `redis`, or another engine with its layout, and the way to `new` leads to that of
-/// `kv`. The change then fails at the first key that is not a string of database 0.
+/// Whether `old` is `redis`, or another engine with its layout, and the way to `new` leads to that
+/// of `kv`. The change then fails at the first key that is not a string of database 0.
 pub(super) fn keeps_only_strings(old: &EngineRecord, new: &EngineRecord) -> bool {
     old.layout == Layout::new("redis", 1) && (new.layout == Layout::new(VIA, 1) || is_needed(old, new))
 }

@@ -4,8 +4,8 @@
 //! A string becomes one `SET`, and a piece of a collection one transaction, each with a request id
 //! in a session. If a response is lost, the request is repeated, but applied only once. Two lines
 //! with the same key are never in flight at the same time, so the pieces of a value keep their
-//! order, and the last value wins. A separate thread reads the file. So the lines that a slow writer
-//! has sent through a pipe are written without waiting for the next one.
+//! order, and the last value wins. A separate thread reads the file. So the lines that a slow
+//! writer has sent through a pipe are written without waiting for the next one.
 
 mod collections;
 mod lines;
