@@ -201,15 +201,15 @@ impl EventLoop<'_> {
         {
             input.net.push(event);
         }
-        // Take worker messages after network events. A permission change that was applied before a
-        // request arrived is then part of the same turn, and `update_access` applies it before the
-        // request is checked.
+        self.gateway.take(&mut input.gateway_requests);
+        // Take worker messages after requests. A wake or a permission change that was applied before
+        // a request arrived is then part of the same turn, and `update_access` applies the change
+        // before the request is checked.
         while input.messages.len() < MESSAGES_PER_TURN_MAX
             && let Ok(message) = self.messages.try_recv()
         {
             input.messages.push(message);
         }
-        self.gateway.take(&mut input.gateway_requests);
     }
 
     /// Passes a clock tick to the core, and publishes the time and a summary of this node.

@@ -17,7 +17,6 @@ use super::{Action, Core};
 use crate::permission::{READ, Rule, WRITE};
 use crate::reply::Client;
 use crate::state_machine::Wake;
-use bytes::Bytes;
 use outboard_raft::NodeId;
 use outboard_sandbox::{key_hash, queue_key};
 use outboard_wire::client::{CommandRequest, Owner, RequestBody, Response};
@@ -66,16 +65,21 @@ pub(super) struct Waiters {
     woken_at: Vec<u64>,
     /// The last index at which any key may have been woken.
     all_woken_at: u64,
+    /// The first attempts since the last flush. The wakes that precede them may be among the same
+    /// events, so they are looked at after those.
+    arrived: Vec<Newcomer>,
     /// The first attempts that are held back, by key.
     newcomers: BTreeMap<u64, Newcomers>,
-    /// Number of those attempts.
+    /// Number of the attempts in `arrived` and `newcomers`.
     pub(super) held: usize,
 }
+
+type Newcomer = (CommandRequest, RequestContext);
 
 /// First attempts that wait for the turns at one key to end.
 struct Newcomers {
     until_us: u64,
-    requests: Vec<PendingRequest>,
+    requests: Vec<Newcomer>,
 }
 
 struct Waiter {
@@ -287,31 +291,36 @@ impl Waiters {
         self.queues.range((key, None)..=(key, Some(u64::MAX))).any(|(_, queue)| queue.turns > 0)
     }
 
-    /// If this is a first attempt, returns one of its keys at which clients have turns. Any argument
-    /// counts as a key, because only the engine knows which are.
-    fn busy_key(&self, command: &[Bytes]) -> Option<u64> {
-        let (context, words) = Context::split(command);
+    /// Keeps a command if it is a first attempt and other clients wait. Returns any other one.
+    fn hold(&mut self, command: CommandRequest, request: RequestContext) -> Option<Newcomer> {
+        let context = Context::split(&command.arguments).0;
         if !context.may_wait || context.has_waited || self.by_id.is_empty() {
-            return None;
+            return Some((command, request));
         }
-        let arguments = words.iter().skip(1).take(WAIT_KEYS_MAX);
-        arguments.map(|word| queue_key(context.database, word)).find(|key| self.has_turns(*key))
-    }
-
-    fn hold(&mut self, key: u64, request: PendingRequest, now_us: u64) {
-        let new = Newcomers { until_us: now_us + TURN_TIME.as_micros() as u64, requests: Vec::new() };
-        self.newcomers.entry(key).or_insert(new).requests.push(request);
+        self.arrived.push((command, request));
         self.held += 1;
+        None
     }
 
     /// Returns the first attempts that need not be held back any longer.
-    fn take_newcomers(&mut self, now_us: u64) -> Vec<PendingRequest> {
+    fn take_newcomers(&mut self, now_us: u64) -> Vec<Newcomer> {
+        let mut ready = Vec::new();
+        for newcomer in std::mem::take(&mut self.arrived) {
+            // Any argument counts as a key, because only the engine knows which are.
+            let (context, words) = Context::split(&newcomer.0.arguments);
+            let mut keys = words.iter().skip(1).take(WAIT_KEYS_MAX).map(|word| queue_key(context.database, word));
+            let new = Newcomers { until_us: now_us.saturating_add(TURN_TIME.as_micros() as u64), requests: Vec::new() };
+            match keys.find(|key| self.has_turns(*key)) {
+                Some(key) => self.newcomers.entry(key).or_insert(new).requests.push(newcomer),
+                None => ready.push(newcomer),
+            }
+        }
         let is_due = |key: &u64, newcomers: &Newcomers| newcomers.until_us <= now_us || !self.has_turns(*key);
         let due: Vec<u64> = self.newcomers.iter().filter(|(key, it)| is_due(key, it)).map(|(key, _)| *key).collect();
         let due = due.iter().filter_map(|key| self.newcomers.remove(key));
-        let requests: Vec<PendingRequest> = due.flat_map(|newcomers| newcomers.requests).collect();
-        self.held -= requests.len();
-        requests
+        ready.splice(..0, due.flat_map(|newcomers| newcomers.requests));
+        self.held -= ready.len();
+        ready
     }
 
     /// Removes all clients, and returns their requests.
@@ -321,7 +330,9 @@ impl Waiters {
             let body = RequestBody::Wait(WaitRequest::Turn { place, after, queues });
             Some(PendingRequest { body, context: request? })
         };
-        std::mem::take(&mut self.by_id).into_iter().filter_map(request).chain(self.take_newcomers(u64::MAX))
+        let command = |(command, context)| PendingRequest { body: RequestBody::Command(command), context };
+        let newcomers = self.take_newcomers(u64::MAX).into_iter().map(command);
+        std::mem::take(&mut self.by_id).into_iter().filter_map(request).chain(newcomers)
     }
 }
 
@@ -350,11 +361,9 @@ impl Core {
 
     /// On the leader: processes a command, unless it has to let waiting clients go first.
     pub(super) fn process_in_turn(&mut self, command: CommandRequest, context: RequestContext) {
-        let Some(key) = self.pending.waiters.busy_key(&command.arguments) else {
-            return self.process_command(command, context);
-        };
-        let request = PendingRequest { body: RequestBody::Command(command), context };
-        self.pending.waiters.hold(key, request, self.now.mono_us);
+        if let Some((command, context)) = self.pending.waiters.hold(command, context) {
+            self.process_command(command, context);
+        }
     }
 
     /// Continues with the first attempts that were held back. A node that no longer leads sends its
@@ -362,11 +371,11 @@ impl Core {
     pub(super) fn release_waiters(&mut self, out: &mut Vec<Action>) {
         let can_propose = self.is_leader() && self.knows_log_time();
         let now_us = if self.is_leader() { self.now.mono_us } else { u64::MAX };
-        for PendingRequest { body, context } in self.pending.waiters.take_newcomers(now_us) {
-            if can_propose && let RequestBody::Command(command) = body {
+        for (command, context) in self.pending.waiters.take_newcomers(now_us) {
+            if can_propose {
                 self.process_command(command, context);
             } else {
-                self.route(PendingRequest { body, context }, out);
+                self.route(PendingRequest { body: RequestBody::Command(command), context }, out);
             }
         }
         if self.is_leader() || self.pending.waiters.by_id.is_empty() {

@@ -1,5 +1,6 @@
 use super::*;
 use crate::reply::ReplyHandle;
+use outboard_wire::client::Consistency;
 use tokio::sync::oneshot::{self, Receiver};
 
 const MINUTE_US: u64 = 60_000_000;
@@ -156,24 +157,24 @@ fn a_first_attempt_is_held_back_while_others_have_turns_but_not_for_long() {
     let mut bench = Bench::default();
     let key = queue_key(0, b"q");
     let first = Context { may_wait: true, ..Context::default() };
-    let busy_key = |bench: &Bench, context: Context| {
-        bench.waiters.busy_key(&context.attach(vec!["BLPOP".into(), "other".into(), "q".into(), "0".into()]))
+    let is_kept = |bench: &mut Bench, context: Context| {
+        let arguments = context.attach(vec!["BLPOP".into(), "other".into(), "q".into(), "0".into()]);
+        let command = CommandRequest { arguments, consistency: Consistency::Linearizable, id: None };
+        let request = bench.request().0;
+        bench.waiters.hold(command, request).is_none()
     };
-    let hold = |bench: &mut Bench| {
-        let request =
-            PendingRequest { body: RequestBody::Wait(WaitRequest::Leave(id(0).0)), context: bench.request().0 };
-        bench.waiters.hold(key, request, 0);
-    };
+    assert!(!is_kept(&mut bench, first), "nobody waits");
     (1..=2).for_each(|place| bench.wait(place, place, &[key]));
-    assert_eq!(busy_key(&bench, first), None);
+    assert!(!is_kept(&mut bench, Context::default()) && !is_kept(&mut bench, Context { has_waited: true, ..first }));
+    assert!(is_kept(&mut bench, first));
+    assert_eq!(bench.waiters.take_newcomers(0).len(), 1, "nobody has a turn");
+
+    assert!(is_kept(&mut bench, first) && is_kept(&mut bench, Context { database: 1, ..first }));
     bench.wake(3, key, 2);
-    assert_eq!(busy_key(&bench, first), Some(key));
-    for other in [Context::default(), Context { has_waited: true, ..first }, Context { database: 1, ..first }] {
-        assert_eq!(busy_key(&bench, other), None);
-    }
-    hold(&mut bench);
+    assert_eq!(bench.waiters.take_newcomers(0).len(), 1, "that of the other database");
     assert_eq!(bench.waiters.take_newcomers(TURN_TIME.as_micros() as u64).len(), 1);
-    hold(&mut bench);
+
+    assert!(is_kept(&mut bench, first));
     bench.leave(1);
     assert_eq!(bench.waiters.take_newcomers(1).len(), 0, "the second client has its turn");
     bench.leave(2);
