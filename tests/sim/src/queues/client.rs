@@ -1,6 +1,6 @@
-//! Producers and waiting clients. They follow the steps of [`outboard_wire::waiting`] like the Redis
-//! listener: an attempt that may have written is repeated with its request id until it is decided,
-//! and the command's timeout does not end it.
+//! Producers and waiting clients. They follow the steps of [`outboard_wire::waiting`] like the
+//! Redis listener: an attempt that may have written is repeated with its request id until it is
+//! decided, and the command's timeout does not end it.
 
 use super::ledger::Element;
 use super::{QUEUES, QueueStep, text_of};
@@ -18,6 +18,8 @@ use outboard_wire::waiting::{Blocked, Waiter};
 const RETRY_US_MAX: u64 = 300 * MILLI;
 /// The shortest and the longest timeout of a command, in milliseconds.
 const TIMEOUT_MS: (u64, u64) = (20, 3_000);
+/// The timeout of requests after the cluster has recovered, in milliseconds.
+const ENDING_TIMEOUT_MS: u32 = 800;
 
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub(super) enum Role {
@@ -31,6 +33,8 @@ pub(super) struct QueueClient {
     role: Role,
     /// Number of commands that have ended.
     pub(super) round: u64,
+    /// Number of requests for a turn that have ended without one while the log has rested.
+    pub(super) renewals: u32,
     /// The node that the client uses until a request fails there.
     node: Option<usize>,
     session: Option<Session>,
@@ -62,7 +66,7 @@ struct Attempt {
 
 impl QueueClient {
     pub(super) fn new(role: Role) -> QueueClient {
-        QueueClient { role, round: 0, node: None, session: None, ticket: 0, job: None }
+        QueueClient { role, round: 0, renewals: 0, node: None, session: None, ticket: 0, job: None }
     }
 
     /// Returns whether an attempt is not decided yet.
@@ -142,7 +146,10 @@ impl Simulation<'_> {
         let state = &mut self.queues.clients[client];
         state.node = Some(node);
         let purpose = Purpose::Queue { client, round: state.round };
-        let request = self.request(body);
+        let mut request = self.request(body);
+        if self.queues.ending.is_some() {
+            request.timeout_ms = ENDING_TIMEOUT_MS;
+        }
         self.send_request(node, request, purpose);
         self.queues.clients[client].ticket = self.timestamps;
     }
@@ -157,6 +164,7 @@ impl Simulation<'_> {
             Response::SessionOpened { session } => state.session = Some(Session { number: session, next: 1 }),
             Response::Turn(is_turn) if !is_attempting => {
                 self.figures.turns += u64::from(is_turn);
+                state.renewals += u32::from(!is_turn);
                 let attempts = is_turn || self.plan.mutation == Some(Mutation::WaitersPoll);
                 state.job().attempt = attempts.then(Attempt::default);
             }

@@ -18,8 +18,8 @@ use outboard_wire::command::{Command, TimestampedCommand};
 /// Time limit for each of these steps, in microseconds. It allows for several requests that time
 /// out, and for turns that go to dead clients.
 const STEP_US_MAX: u64 = 15 * SECOND;
-/// How long the log must rest, in microseconds. It covers most timeouts of requests for a turn.
-const REST_US: u64 = 1_100 * MILLI;
+/// How often each blocked client must be told to ask again while the log rests.
+const RENEWALS_MIN: u32 = 2;
 /// Pause between two inspections, in microseconds.
 const PAUSE_US: u64 = 20 * MILLI;
 
@@ -27,8 +27,6 @@ pub(super) struct Ending {
     stage: Stage,
     /// Time at which the current step began, in microseconds.
     since_us: u64,
-    /// Time at which a node last applied an entry that is not its own upkeep, in microseconds.
-    written_us: u64,
     /// The clients that were last seen blocked although their queue had an element.
     unserved: Vec<usize>,
 }
@@ -41,14 +39,14 @@ enum Stage {
 }
 
 impl Simulation<'_> {
-    /// The cluster has recovered. Ends the simulation, after the checks of the queues if it has any.
+    /// The cluster has recovered. Ends the simulation, after the checks of its queues.
     pub(crate) fn end_with_queues(&mut self) {
         self.done = !self.plan.queues;
         self.begin_stage(Stage::Serving);
     }
 
     fn begin_stage(&mut self, stage: Stage) {
-        self.queues.ending = Some(Ending { stage, since_us: self.now, written_us: self.now, unserved: Vec::new() });
+        self.queues.ending = Some(Ending { stage, since_us: self.now, unserved: Vec::new() });
         self.inspect_later();
     }
 
@@ -56,15 +54,14 @@ impl Simulation<'_> {
         self.plan_in(PAUSE_US, Step::Queue(QueueStep::Inspect));
     }
 
-    /// Notes the entries that a node applies.
+    /// Notes the entries that a node applies. All but the nodes' own upkeep end the log's rest.
     pub(crate) fn note_writes(&mut self, entries: &[Entry]) {
-        let Some(ending) = &mut self.queues.ending else { return };
         let is_upkeep = |entry: &Entry| {
             let Payload::Command(payload) = &entry.payload else { return true };
             TimestampedCommand::decode(payload).is_ok_and(|it| matches!(it.command, Command::CheckContent { .. }))
         };
-        if !entries.iter().all(is_upkeep) {
-            ending.written_us = self.now;
+        if self.queues.ending.is_some() && !entries.iter().all(is_upkeep) {
+            self.queues.clients.iter_mut().for_each(|client| client.renewals = 0);
         }
     }
 
@@ -78,7 +75,8 @@ impl Simulation<'_> {
             };
         }
         let is_busy = self.queues.clients.iter().any(QueueClient::is_attempting);
-        if ending.stage == Stage::Resting && !is_busy && self.now - ending.written_us >= REST_US {
+        let has_rested = |client: &QueueClient| client.blocked_at().is_empty() || client.renewals >= RENEWALS_MIN;
+        if ending.stage == Stage::Resting && !is_busy && self.queues.clients.iter().all(has_rested) {
             self.begin_stage(Stage::Pushing);
         } else if ending.stage == Stage::Resting || is_busy {
             self.inspect_later();
@@ -91,7 +89,7 @@ impl Simulation<'_> {
         Ok(())
     }
 
-    /// Handles the content of the queues. It was requested when `decided` attempts had been decided.
+    /// Handles the content of the queues. It was requested after `decided` decisions.
     pub(crate) fn on_queue_contents(&mut self, decided: u64, response: &Response) -> Checked {
         let is_current = decided == self.queues.decided && !self.queues.clients.iter().any(QueueClient::is_attempting);
         let (Response::Replies(replies), true) = (response, is_current) else {
