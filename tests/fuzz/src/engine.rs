@@ -118,7 +118,7 @@ fn with_steps(source: &[u8]) -> Option<Vec<u8>> {
     Some(script)
 }
 
-/// Uses any string as a HyperLogLog, and then the same string repeated to the length of a dense one.
+/// Uses any string as a HyperLogLog, also after it is repeated to the length of a dense one.
 pub fn hyperloglog(bytes: &[u8]) -> bool {
     let dense: Vec<u8> = bytes.iter().copied().cycle().take(DENSE_BYTES).collect();
     let is_dense = bytes.get(4) == Some(&0) && count_and_change(&dense);

@@ -208,6 +208,7 @@ fn bulk() -> Vec<Sample> {
         ("push", BulkHeader::Push { bytes: 80_000, timeout_ms: 1_000 }.encode()),
         ("fetch", BulkHeader::Fetch { digest: Digest([7; 32]) }.encode()),
         ("snapshot", BulkHeader::Snapshot { term: 2, meta: (&meta).into() }.encode()),
+        ("export", BulkHeader::Export { may_be_stale: true, prefix: b"user/".to_vec(), database: Some(9) }.encode()),
         ("component", BulkReply::Component { bytes: 80_000 }.encode()),
         ("wanted", BulkReply::Wanted { chunks: vec![0b1010_0101, 1] }.encode()),
         ("refused", BulkReply::Refused("not today".into()).encode()),
