@@ -18,8 +18,8 @@ pub enum Unit {
 }
 
 impl Unit {
-    /// Returns the last millisecond in which a key exists, since 1970, for a number of this unit. It
-    /// may be in the past. The error names `command`.
+    /// Returns the last millisecond in which a key exists, since 1970, for a number of this unit.
+    /// It may be in the past. The error names `command`.
     pub fn expires_ms(self, number: &[u8], now_ms: u64, command: &str) -> Result<u64> {
         self.resolve(number, i64::MIN, now_ms, command)
     }

@@ -202,9 +202,9 @@ impl EventLoop<'_> {
             input.net.push(event);
         }
         self.gateway.take(&mut input.gateway_requests);
-        // Take worker messages after requests. A wake or a permission change that was applied before
-        // a request arrived is then part of the same turn, and `update_access` applies the change
-        // before the request is checked.
+        // Take worker messages after requests. A wake or a permission change that was applied
+        // before a request arrived is then part of the same turn, and `update_access` applies the
+        // change before the request is checked.
         while input.messages.len() < MESSAGES_PER_TURN_MAX
             && let Ok(message) = self.messages.try_recv()
         {
