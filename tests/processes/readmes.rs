@@ -120,7 +120,7 @@ fn the_cluster_in_the_readme_starts_and_serves() {
     }
     assert_eq!(nodes.len(), 2, "the page starts two nodes");
     let status = hosts[0].start("", "outboard status -o json").finish().document();
-    assert_eq!(status["status"]["engine"]["name"], "redis", "{status}");
+    assert_eq!(status["engine"]["name"], "redis", "{status}");
 }
 
 /// Replaces hashes and ids, which are different each time.
@@ -141,7 +141,7 @@ fn the_backup_in_the_readme_is_saved_restored_and_exported() {
     let in_home = |name: &str| home.path().join(name).display().to_string();
     let address = free_addresses(1)[0];
     let start = format!("outboard start --data-dir {} --listen {address}", in_home("n1"));
-    let node = host.start("", &start);
+    let node = host.start("unset OUTBOARD_ENGINE;", &start);
     wait_for("the node to start", || node.stderr_text().contains("listens on").then_some(()));
     let page = "host/cli/README.md";
     for example in examples(page, "backup save").into_iter().chain(examples(page, "outboard export")) {

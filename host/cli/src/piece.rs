@@ -203,10 +203,9 @@ impl Piece {
     /// Reads a line of an export. A line with the field `value` is a string, whatever its `$type`
     /// is.
     pub(crate) fn from_json(line: &Value) -> Result<Piece, String> {
-        let expires_ms = match &line["expires_ms"] {
-            Value::Null => None,
-            time => Some(time.as_u64().ok_or("the field \"expires_ms\" is not a time in milliseconds since 1970")?),
-        };
+        let time =
+            |time: &Value| time.as_u64().ok_or("the field \"expires_ms\" is not a time in milliseconds since 1970");
+        let expires_ms = line.get("expires_ms").filter(|time| !time.is_null()).map(time).transpose()?;
         let key = decode(&[("key", Codec::Bytes)], line)?.swap_remove(0);
         let kind = line["$type"].as_str().and_then(|name| Kind::named(name.as_bytes()));
         let Some(kind) = kind.filter(|_| line.get("value").is_none()) else {

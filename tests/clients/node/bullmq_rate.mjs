@@ -1,6 +1,7 @@
 // Prints how many jobs BullMQ completes per second; tests/versus runs it. One worker runs empty
 // jobs while as many producers add them. The arguments are PORT JOBS CONCURRENCY.
 
+import { performance } from "node:perf_hooks";
 import { Queue, Worker } from "bullmq";
 
 const [port, jobs, concurrency] = process.argv.slice(2).map(Number);

@@ -11,6 +11,9 @@ use outboard_wire::context::Context;
 use std::io;
 use std::sync::Arc;
 
+/// Makes the keys and values of records from a page.
+type Convert = fn(Page) -> Result<Vec<(Bytes, Bytes)>, StoreError>;
+
 /// Maximum size of the part of a page in one record, in bytes.
 const CHUNK_BYTES: usize = 256 << 10;
 
@@ -67,7 +70,7 @@ impl Pages {
         })
     }
 
-    fn records(mut self, convert: fn(Page) -> Result<Vec<(Bytes, Bytes)>, StoreError>) -> RecordIter {
+    fn records(mut self, convert: Convert) -> RecordIter {
         let pages = std::iter::from_fn(move || self.cursor.take().map(|cursor| self.read(&cursor).and_then(convert)));
         Box::new(pages.flat_map(|page| match page {
             Ok(records) => records.into_iter().map(|(key, value)| Ok((Table::engine(1, 0), key, value))).collect(),

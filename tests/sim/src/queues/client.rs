@@ -154,6 +154,7 @@ impl Simulation<'_> {
         self.queues.clients[client].ticket = self.timestamps;
     }
 
+    #[expect(clippy::wildcard_enum_match_arm, reason = "any other response is a violation")]
     pub(crate) fn on_queue_response(&mut self, client: usize, round: u64, response: Response) -> Checked {
         let state = &mut self.queues.clients[client];
         if state.round != round {
@@ -177,9 +178,8 @@ impl Simulation<'_> {
             }
             Response::SessionExpired => {
                 state.session = None;
-                match state.job().attempt.replace(Attempt::default()) {
-                    Some(Attempt { maybe_done: true, .. }) => self.abandon_attempt(client),
-                    Some(_) | None => {}
+                if state.job().attempt.replace(Attempt::default()).is_some_and(|attempt| attempt.maybe_done) {
+                    self.abandon_attempt(client);
                 }
             }
             Response::NotDone(_) | Response::Overloaded | Response::Unknown(_) => {
