@@ -185,6 +185,7 @@ impl Cluster {
     pub fn start_node(&mut self, n: usize) {
         let mut command = self.node(n).program.as_ref().unwrap_or(&self.program).command();
         command.arg("start").arg("--data-dir").arg(&self.node(n).dir);
+        command.env("OUTBOARD_ENGINE", program::QUICK_ENGINE);
         if let Some(engine) = &self.engine {
             command.args(["--engine", engine]);
         }

@@ -21,6 +21,10 @@ const SETTINGS: [&str; 2] = ["OUTBOARD_", "REDISCLI_"];
 /// machine.
 const COMMAND_TIMEOUT: &str = "60s";
 
+/// The engine of nodes for which a test selects none. A node compiles the engine of its settings
+/// when it starts, and the default one takes ten seconds.
+pub(crate) const QUICK_ENGINE: &str = "kv";
+
 /// A program and the home directory that it runs with.
 #[derive(Clone, Debug)]
 pub struct Program {
@@ -44,9 +48,6 @@ impl Program {
         }
         command.env("HOME", &self.home).env("XDG_CONFIG_HOME", self.home.join("config")).env("TMPDIR", &self.home);
         command.env("OUTBOARD_TIMEOUT", COMMAND_TIMEOUT);
-        // Every node compiles the engine of this setting, and a debug build needs ten seconds for
-        // the default one.
-        command.env("OUTBOARD_ENGINE", "kv");
         command
     }
 
@@ -73,6 +74,9 @@ impl Program {
     pub fn spawn<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> Running {
         let arguments: Vec<OsString> = arguments.into_iter().map(|argument| argument.as_ref().to_owned()).collect();
         let mut command = self.command();
+        if arguments.iter().any(|argument| argument.to_string_lossy().contains("--data-dir")) {
+            command.env("OUTBOARD_ENGINE", QUICK_ENGINE);
+        }
         command.args(&arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap_or_else(|error| panic!("{} can't be run: {error}", self.path.display()));
         let stdout = drain(child.stdout.take().expect("stdout is piped"));

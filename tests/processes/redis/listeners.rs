@@ -143,8 +143,7 @@ fn the_config_file_can_set_the_listener_and_config_show_prints_the_origin_of_eac
         found.unwrap_or_else(|| panic!("{key} is missing in {shown}")).to_owned()
     };
     assert!(line("redis").contains(&in_file.to_string()) && line("redis").contains("node.toml"), "{shown}");
-    assert!(line("engine").contains("kv") && line("engine").contains("OUTBOARD_ENGINE"), "{shown}");
-    assert!(line("log-format").contains("text") && line("log-format").contains("default"), "{shown}");
+    assert!(line("engine").contains("redis") && line("engine").contains("default"), "{shown}");
     std::fs::write(&file, format!("redsi = \"{in_file}\"\n")).expect("the file can be written");
     cluster.try_start_with(1, ["--config", text(&file)]).assert_exit(2).assert_stderr(["redsi", "did you mean redis?"]);
     // A flag takes precedence over the file.
