@@ -2,7 +2,7 @@
 
 use crate::code::Code;
 use crate::global::Format;
-use crate::terminal::printable_text;
+use crate::terminal::{one_line, printable_json};
 use outboard_client::{ClientError, ContextError};
 use outboard_embedded::redis_only_commands;
 use serde_json::json;
@@ -46,7 +46,7 @@ impl CliError {
     pub(crate) fn print(&self, format: Format, quiet: bool) {
         let format = if crate::hint::is_json() { Format::Json } else { format };
         match format {
-            Format::Json | Format::Jsonl => eprintln!("{}", self.document()),
+            Format::Json | Format::Jsonl => eprintln!("{}", printable_json(&self.document().to_string())),
             Format::Text | Format::Raw => eprint!("{}", self.text(quiet)),
         }
     }
@@ -63,9 +63,9 @@ impl CliError {
 
     pub(crate) fn text(&self, quiet: bool) -> String {
         // The message can contain keys and text from the engine, so it is escaped.
-        let mut text = format!("error[{}]: {}\n", self.code.text(), printable_text(&self.message));
+        let mut text = format!("error[{}]: {}\n", self.code.text(), one_line(&self.message));
         if let Some(help) = self.help.as_ref().filter(|_| !quiet) {
-            text.push_str(&format!("  help: {}\n", printable_text(help)));
+            text.push_str(&format!("  help: {}\n", one_line(help)));
         }
         text
     }
@@ -172,8 +172,8 @@ mod tests {
     }
 
     #[test]
-    fn an_error_passes_no_escape_sequence_on() {
-        let error = CliError::new(Code::Rejected, "ERR \u{1b}[2J").help("outboard get \u{1b}[2J");
+    fn an_error_passes_no_escape_sequence_and_no_line_break_on() {
+        let error = CliError::new(Code::Rejected, "ERR \u{1b}[2J\n  help: x").help("outboard get \u{1b}[2J\n");
         assert_eq!(error.text(false).chars().filter(|character| character.is_control()).collect::<String>(), "\n\n");
     }
 

@@ -132,7 +132,8 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
             "no node has the changes from this index on",
             "Nodes keep the latest changes in memory, in a thirty-second part of their memory budget, and lose them \
              when they restart. An index from another history is refused too: one from before `outboard backup \
-             restore` or `outboard recover apply`, or beyond the end of the log. Read the keys again, then follow the changes from the index that the message names.",
+             restore` or `outboard recover apply`, or beyond the end of the log. Read the keys again, then follow the \
+             changes from the index that the message names.",
         ),
         Code::QuorumAvailable => (
             "recovery is not needed",
@@ -195,9 +196,10 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
         Code::NotAnEngine => (
             "this is not an engine",
             "An engine is a WebAssembly component that exports outboard:engine/commands and \
-             outboard:engine/migration, and imports only the interfaces for tables and logging. A core module that \
-             was built with the SDK is converted to a component automatically. Build it for \
-             wasm32-unknown-unknown, not for WASI.",
+             outboard:engine/conversion, and imports nothing but outboard:engine/tables, outboard:engine/changes, \
+             outboard:engine/waiting and outboard:engine/log. A core module that was built with the SDK is converted \
+             to a component automatically. Build it for wasm32-unknown-unknown, not for WASI. The first engine of a \
+             cluster must also open on empty tables. `outboard engine inspect FILE` runs all these checks.",
         ),
         Code::UpgradeRefused => (
             "the upgrade was rejected",
@@ -259,12 +261,64 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::args::Cli;
+    use clap::{Command, CommandFactory};
+    use outboard_sandbox::AdmissionError;
+    use std::collections::BTreeSet;
 
     #[test]
     fn every_code_is_explained_in_sentences() {
         for code in Code::ALL {
             let (title, body) = text(code);
             assert!(!title.is_empty() && body.ends_with('.') && !body.contains("  "), "{}", code.text());
+        }
+    }
+
+    /// The words of a text that follow this prefix, without it.
+    fn named<'a>(text: &'a str, prefix: &str) -> BTreeSet<&'a str> {
+        let is_end = |character: char| !character.is_ascii_lowercase() && character != '-';
+        text.split(prefix).skip(1).filter_map(|rest| rest.split(is_end).next()).collect()
+    }
+
+    #[test]
+    fn the_interfaces_are_those_of_the_sandbox_and_the_contract() {
+        const PACKAGE: &str = "outboard:engine/";
+        let (exports, imports) = text(Code::NotAnEngine).1.split_once(" imports ").expect("it names both");
+        let refusal = AdmissionError::ForbiddenImports { names: Vec::new() }.to_string();
+        assert_eq!(named(imports, PACKAGE), named(&refusal, PACKAGE));
+        let (_, world) = include_str!("../../../wit/engine.wit").split_once("\nworld engine {").expect("it has one");
+        let (world, _) = world.split_once('}').expect("the world ends");
+        assert_eq!(named(exports, PACKAGE), named(world, "\n  export "));
+        let mut others = Code::ALL.into_iter().filter(|code| *code != Code::NotAnEngine);
+        assert!(others.all(|code| !text(code).1.contains(PACKAGE)), "another text names an interface");
+    }
+
+    fn has_flag(command: &Command, flag: &str) -> bool {
+        command.get_arguments().any(|argument| argument.get_long() == Some(flag))
+    }
+
+    fn has_flag_below(command: &Command, flag: &str) -> bool {
+        has_flag(command, flag) || command.get_subcommands().any(|command| has_flag_below(command, flag))
+    }
+
+    #[test]
+    fn the_commands_and_flags_in_the_texts_exist() {
+        let mut program = Cli::command();
+        program.build();
+        for code in Code::ALL {
+            let (_, body) = text(code);
+            for flag in named(body, " --") {
+                assert!(has_flag_below(&program, flag), "{} names --{flag}", code.text());
+            }
+            for line in body.split('`').skip(1).step_by(2).filter_map(|quoted| quoted.strip_prefix("outboard ")) {
+                let mut command = &program;
+                for word in line.split(' ').take_while(|word| *word != "COMMAND") {
+                    if command.has_subcommands() {
+                        command = command.find_subcommand(word).unwrap_or_else(|| panic!("there is no `{line}`"));
+                    }
+                }
+                assert!(named(line, " --").iter().all(|flag| has_flag(command, flag)), "there is no `{line}`");
+            }
         }
     }
 }

@@ -24,16 +24,17 @@ pub(crate) fn is_json() -> bool {
     JSON.load(Ordering::Relaxed)
 }
 
-/// Prints a message to stderr, even with `--quiet`. Escapes control characters.
+/// Prints one line to stderr, even with `--quiet`. Escapes line breaks and other control
+/// characters.
 pub(crate) fn say(text: &str) {
     if is_json() {
         tracing::info!("{text}");
     } else {
-        eprintln!("{}", crate::terminal::printable_text(text));
+        eprintln!("{}", crate::terminal::one_line(text));
     }
 }
 
-/// Like `eprintln!`, but escapes control characters and prints nothing with `--quiet`.
+/// Like `eprintln!`, but prints exactly one line, as [`say`] does, and nothing with `--quiet`.
 macro_rules! hint {
     ($($text:tt)*) => {
         if !crate::hint::is_quiet() {

@@ -24,7 +24,7 @@
 //! - `error.rs`, `code.rs`, `explain.rs`: errors, their codes and their explanations.
 //!   `node_error.rs`: converts the errors of a node.
 //! - `output.rs`, `json.rs`, `reply.rs`: output in four formats. `terminal.rs`:
-//!   escapes control characters for terminals.
+//!   escapes control characters. `logging.rs`: the log, as text or JSON.
 //! - `input.rs`, `encoding.rs`, `units.rs`: parse keys, values, times and sizes.
 //!
 //! This crate contains no logic that the replicated state depends on. Unit tests are in each file;

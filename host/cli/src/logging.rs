@@ -1,5 +1,7 @@
 //! Logging to stderr. By default, a node logs from level INFO and a client only errors.
 
+mod text;
+
 use clap::ValueEnum;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
@@ -31,7 +33,9 @@ pub(crate) fn start(node: Option<LogFormat>, verbose: u8, quiet: bool) {
     let registry = tracing_subscriber::registry().with(filter);
     let layer = layer().with_writer(std::io::stderr);
     let started = match format {
-        LogFormat::Text => registry.with(layer.with_ansi(is_coloured()).with_target(false)).try_init(),
+        LogFormat::Text => {
+            registry.with(layer.with_ansi(is_coloured()).fmt_fields(text::Fields).event_format(text::Line)).try_init()
+        }
         LogFormat::Json => registry.with(layer.json().flatten_event(true)).try_init(),
     };
     // This fails only if logging was already started in this process. The first settings then

@@ -1,14 +1,15 @@
 //! Writes data to stdout in one of four formats. Colours, hints and messages never go to stdout.
 //!
-//! If the reader closes the pipe, the program ends without an error. On a terminal, control
-//! characters in text are escaped. Pipes, files and the format `raw` get unchanged bytes.
+//! If the reader closes the pipe, the program ends without an error. Control characters in the
+//! program's own lines are always escaped, and in keys, values and replies only on a terminal:
+//! pipes, files and the format `raw` get those unchanged.
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 
 use crate::code::Code;
 use crate::error::CliError;
 use crate::global::Format;
-use crate::terminal::printable;
+use crate::terminal::{one_line, printable, printable_json};
 use serde_json::Value;
 
 /// The destination of data.
@@ -40,21 +41,28 @@ impl Output {
         written.map_err(|error| failed(&error))
     }
 
-    /// Writes a line of text.
-    pub(crate) fn line(&mut self, text: impl AsRef<[u8]>) -> Result<(), CliError> {
-        self.bytes(text.as_ref())?;
+    /// Writes exactly one line of text. It may quote an engine or a client, because line breaks and
+    /// other control characters are escaped.
+    pub(crate) fn line(&mut self, text: impl AsRef<str>) -> Result<(), CliError> {
+        self.data(one_line(text.as_ref()).as_bytes())
+    }
+
+    /// Writes data, which may have several lines, as [`Output::bytes`] does, and ends the line.
+    pub(crate) fn data(&mut self, data: impl AsRef<[u8]>) -> Result<(), CliError> {
+        self.bytes(data.as_ref())?;
         self.bytes(b"\n")
     }
 
     /// Writes a JSON document: indented for `json`, on one line for `jsonl`.
     pub(crate) fn document(&mut self, document: &Value) -> Result<(), CliError> {
         check(document);
-        if self.format == Format::Jsonl { self.line(document.to_string()) } else { self.line(format!("{document:#}")) }
+        let text = if self.format == Format::Jsonl { document.to_string() } else { format!("{document:#}") };
+        self.data(printable_json(&text).as_bytes())
     }
 
     /// Writes the result of a dry run: the document of the real run, marked as a plan, or a line of
     /// text.
-    pub(crate) fn plan(&mut self, text: impl AsRef<[u8]>, mut document: Value) -> Result<(), CliError> {
+    pub(crate) fn plan(&mut self, text: impl AsRef<str>, mut document: Value) -> Result<(), CliError> {
         if !self.format.is_json() {
             return self.line(text);
         }
@@ -65,7 +73,7 @@ impl Output {
     /// Writes an item of a stream, always on one line.
     pub(crate) fn item(&mut self, document: &Value) -> Result<(), CliError> {
         check(document);
-        self.line(document.to_string())
+        self.data(printable_json(&document.to_string()).as_bytes())
     }
 
     pub(crate) fn flush(&mut self) -> Result<(), CliError> {
@@ -109,8 +117,16 @@ mod tests {
         for (is_escaped, written) in [(true, &b"\\x1b[2J\n"[..]), (false, b"\x1b[2J\n")] {
             let sink = Sink::default();
             let mut out = Output { is_escaped, ..Output::new(Format::Text, Box::new(sink.clone())) };
-            out.line(b"\x1b[2J").and_then(|()| out.flush()).expect("written");
+            out.data(b"\x1b[2J").and_then(|()| out.flush()).expect("written");
             assert_eq!(*sink.0.lock().expect("unpoisoned"), written);
         }
+    }
+
+    #[test]
+    fn a_line_stays_one_line_in_a_pipe() {
+        let sink = Sink::default();
+        let mut out = Output::new(Format::Text, Box::new(sink.clone()));
+        out.line("cancelled: ž\ncompleted\x1b[2J").and_then(|()| out.flush()).expect("written");
+        assert_eq!(*sink.0.lock().expect("unpoisoned"), "cancelled: ž\\ncompleted\\x1b[2J\n".as_bytes());
     }
 }

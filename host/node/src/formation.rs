@@ -171,6 +171,11 @@ pub fn holds_node(dir: &Path) -> bool {
     dir.join(NODE_FILE).exists()
 }
 
+/// Whether the directory contains tables. A node creates them when it first starts.
+pub fn has_tables(dir: &Path) -> bool {
+    dir.join("tables").exists()
+}
+
 /// The address that others know this node by, and the new one if it is started with these settings
 /// and they lead to another one.
 pub fn new_address(dir: &Path, listen: Option<SocketAddr>, advertise: Option<&str>) -> Option<(String, String)> {
@@ -438,7 +443,10 @@ impl DataFolder {
             }
             Err(source) => return Err(StartError::Folder { path, source }),
         };
-        let invalid = |error| not_a_node(format!("node.toml: {error}"));
+        let invalid = |error: toml::de::Error| {
+            let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+            not_a_node(format!("node.toml: line {}: {}", before.matches('\n').count() + 1, error.message()))
+        };
         // Another format may have other fields.
         let FormatOnly { format } = toml::from_str(&text).map_err(invalid)?;
         if !(FORMAT_BEFORE..=FORMAT_MIGRATED).contains(&format) {

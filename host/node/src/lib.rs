@@ -91,7 +91,7 @@ mod workers;
 
 pub use error::{Halt, HaltKind, StartError};
 pub use gateway::Gateway;
-pub use inspect::{Inspection, inspect};
+pub use inspect::{AdmittedEngine, Inspection, inspect};
 pub use node::Node;
 pub use outboard_wire::gateway::{GatewayRequest, NodeSummary};
 pub use recovery::offline::{RecoverError, RecoveryPlan, Survivor};

@@ -77,7 +77,7 @@ pub(crate) async fn get(global: &Global, args: GetArgs, out: &mut Output) -> Res
         return Err(CliError::new(Code::KeyNotFound, format!("the key {} does not exist", show(&key))));
     }
     match out.format() {
-        Format::Text => out.line(reply::text(&value)),
+        Format::Text => out.data(reply::text(&value)),
         Format::Raw => out.bytes(&reply::raw(&value)),
         Format::Json | Format::Jsonl => {
             out.document(&json!({ "$type": "value", "key": json::bytes(&key), "value": reply::value(&value) }))
@@ -88,7 +88,7 @@ pub(crate) async fn get(global: &Global, args: GetArgs, out: &mut Output) -> Res
 fn show_collection(collection: &Collection, out: &mut Output) -> Result<(), CliError> {
     let Collection { first, .. } = collection;
     match out.format() {
-        Format::Text => out.line(reply::text(&collection.to_reply()))?,
+        Format::Text => out.data(reply::text(&collection.to_reply()))?,
         Format::Raw => out.bytes(&reply::raw(&collection.to_reply()))?,
         Format::Json | Format::Jsonl => {
             let mut document = collection.document();
@@ -157,7 +157,7 @@ pub(crate) async fn call(global: &Global, args: CallArgs, out: &mut Output) -> R
     client.close().await;
     let answer = answer?;
     match out.format() {
-        Format::Text => out.line(reply::text(&answer)),
+        Format::Text => out.data(reply::text(&answer)),
         Format::Raw => out.bytes(&reply::raw(&answer)),
         Format::Json | Format::Jsonl => out.document(&json!({ "$type": "reply", "reply": reply::value(&answer) })),
     }

@@ -42,7 +42,8 @@ fn one(code: Code, out: &mut Output) -> Result<(), CliError> {
         return out
             .document(&json!({ "$type": "error_code", "code": text, "exit": exit, "title": title, "text": body }));
     }
-    out.line(format!("{}: {title} (exit code {})\n\n{body}", code.text(), code.exit()))
+    let heading = format!("{}: {title} (exit code {})", code.text(), code.exit());
+    [heading.as_str(), "", body].iter().try_for_each(|line| out.line(line))
 }
 
 fn find(text: &str) -> Result<Code, CliError> {

@@ -155,11 +155,11 @@ fn write(out: &mut Output, key: &[u8], value: Option<&[u8]>) -> Result<(), CliEr
         (Format::Json | Format::Jsonl, Some(value)) => {
             out.item(&json!({ "$type": "record", "key": json::bytes(key), "value": json::bytes(value) }))
         }
-        (Format::Text | Format::Raw, None) => out.line(key),
+        (Format::Text | Format::Raw, None) => out.data(key),
         (Format::Text | Format::Raw, Some(value)) => {
             out.bytes(key)?;
             out.bytes(b"\t")?;
-            out.line(value)
+            out.data(value)
         }
     }
 }

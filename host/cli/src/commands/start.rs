@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::code::Code;
 use crate::commands::engine::component;
+use crate::commands::engine::inspect::check_first_engine;
 use crate::config::Config;
 use crate::enrol;
 use crate::error::CliError;
@@ -199,8 +200,15 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
     let runtime = runtime()?;
     match (formation::holds_node(&data_dir), &token) {
         (true, Some(token)) => new_node::check_same_cluster(&data_dir, token)?,
+        // The node has never run. The other nodes may have given the cluster another engine.
+        (true, None) if !formation::has_tables(&data_dir) => {
+            check_first_engine(&engine).unwrap_or_else(|error| tracing::warn!("{}", error.message));
+        }
         (true, None) => {}
         (false, _) => {
+            if args.join.is_none() {
+                check_first_engine(&engine)?;
+            }
             let token = if token.is_none() && args.join.is_some() { args.token()? } else { token };
             let advertise = args.advertise.clone();
             let new = NewNode { dir: &data_dir, listen: args.listen, advertise, name: args.name };

@@ -116,7 +116,8 @@ async fn run_create(global: &Global, args: &CreateArgs, out: &mut Output) -> Res
     }
     out.line(token.reveal())?;
     out.flush()?;
-    hint!("{what}; on the new machine, run:\n  outboard join {seed} {}", token.reveal());
+    hint!("{what}; on the new machine, run:");
+    hint!("  outboard join {seed} {}", token.reveal());
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use crate::code::Code;
 use crate::error::CliError;
 use crate::http;
 use crate::output::Output;
-use crate::terminal::printable_text;
+use crate::terminal::one_line;
 use crate::units;
 use clap::Args;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyEvent, KeyModifiers};
@@ -112,7 +112,7 @@ fn draw(frame: &mut Frame<'_>, view: &Value, failure: Option<&str>) {
 
 fn headline(view: &Value, members: &[Value], failure: Option<&str>) -> Paragraph<'static> {
     let (level, title) = match failure {
-        Some(failure) => ("bad", printable_text(failure).into_owned()),
+        Some(failure) => ("bad", one_line(failure).into_owned()),
         None => (view["headline"]["level"].as_str().unwrap_or_default(), text(&view["headline"]["text"])),
     };
     let colour = match level {
@@ -132,7 +132,7 @@ fn headline(view: &Value, members: &[Value], failure: Option<&str>) -> Paragraph
         None => String::new(),
     };
     let change = view["engine_change"].as_str().map_or_else(String::new, |change| format!("  ·  {change}"));
-    let facts = format!("  {leader}  ·  term {}{engine}{}  ·  q exits", view["term"], printable_text(&change));
+    let facts = format!("  {leader}  ·  term {}{engine}{}  ·  q exits", view["term"], one_line(&change));
     Paragraph::new(vec![
         Line::from(vec![Span::styled("● ", Style::new().fg(colour)), Span::raw(title).bold()]),
         Line::from(facts.dim()),
@@ -208,7 +208,7 @@ fn number(value: &Value) -> u64 {
 
 /// A text from the cluster without control characters.
 fn text(value: &Value) -> String {
-    printable_text(value.as_str().unwrap_or_default()).into_owned()
+    one_line(value.as_str().unwrap_or_default()).into_owned()
 }
 
 #[cfg(test)]

@@ -106,7 +106,7 @@ impl Report {
                 Err(CliError::from(error.clone()).with_context("every request failed"))
             }
             Some(error) => {
-                eprintln!("{} requests failed; first error: {error}", thousands(self.errors()));
+                crate::hint::say(&format!("{} requests failed; first error: {error}", thousands(self.errors())));
                 Ok(())
             }
             None => Ok(()),

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use crate::code::Code;
 use crate::commands::engine::component::{self, Component};
+use crate::commands::engine::inspect::check_first_engine;
 use crate::commands::shell::Shell;
 use crate::commands::start::DurabilityArg;
 use crate::commands::status::{self, Health};
@@ -58,6 +59,9 @@ pub(crate) struct DemoArgs {
 pub(crate) async fn run(global: &Global, args: DemoArgs, out: &mut Output) -> Result<(), CliError> {
     let began = Instant::now();
     let engine = component::named(&args.engine)?;
+    if !args.keep.as_deref().is_some_and(workspace::holds_demo) {
+        check_first_engine(&engine)?;
+    }
     if !global.quiet && args.engine == component::DEFAULT {
         hint!("starting the nodes; compiling their engine takes about ten seconds");
     }
@@ -140,10 +144,10 @@ async fn wait_until_ready(client: &Client) -> Result<ClusterStatus, CliError> {
         }
         if Instant::now() >= deadline {
             return match status {
-                Ok(status) => Err(CliError::new(
-                    Code::Unavailable,
-                    format!("the cluster did not become ready:\n{}", status::text(&status, None).join("\n")),
-                )),
+                Ok(status) => {
+                    status::text(&status, None).iter().for_each(|line| hint!("{line}"));
+                    Err(CliError::new(Code::Unavailable, "the cluster did not become ready"))
+                }
                 Err(error) => Err(CliError::from(error).with_context("the cluster did not become ready")),
             };
         }

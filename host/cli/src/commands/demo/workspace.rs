@@ -50,7 +50,7 @@ impl DemoWorkspace {
     /// Creates the directories of a new cluster, or opens those that an earlier demo kept.
     pub(super) fn prepare(keep: Option<&Path>, nodes: u8) -> Result<DemoWorkspace, CliError> {
         let folder = match keep {
-            Some(path) if path.join(ADMIN_CONTEXT).exists() => return DemoWorkspace::reopen(path),
+            Some(path) if holds_demo(path) => return DemoWorkspace::reopen(path),
             Some(path) => Folder::Kept(path.to_owned()),
             None => Folder::Temporary(
                 tempfile::Builder::new()
@@ -83,6 +83,11 @@ impl DemoWorkspace {
         }
         Ok(DemoWorkspace { folder: Folder::Kept(path.to_owned()), node_dirs, context, is_new: false })
     }
+}
+
+/// Whether an earlier demo has kept its cluster in this directory.
+pub(super) fn holds_demo(folder: &Path) -> bool {
+    folder.join(ADMIN_CONTEXT).exists()
 }
 
 /// Empties the directory of a new cluster whose nodes did not start. This deletes no other files: a

@@ -1,47 +1,86 @@
-//! `engine inspect`: runs all checks of a node on an engine and shows its manifest. Inspecting a
-//! file does not need a cluster.
+//! `engine inspect`: runs all checks of a node on an engine, shows its manifest, and opens it on
+//! empty tables. Inspecting a file does not need a cluster.
 
 use crate::code::Code;
-use crate::commands::engine::component;
+use crate::commands::engine::component::{self, Component};
 use crate::commands::status;
 use crate::error::CliError;
 use crate::global::Global;
 use crate::hint::hint;
 use crate::output::Output;
 use crate::{json, session, units};
-use outboard_node::Inspection;
+use outboard_node::{AdmittedEngine, Inspection};
 use outboard_wire::command::{EngineRecord, Layout};
 use serde_json::{Value, json};
 
 pub(crate) async fn run(global: &Global, target: &str, out: &mut Output) -> Result<(), CliError> {
-    let (record, commands) = if target == "running" {
+    if target == "running" {
         let client = session::connect(global).await?;
         let status = client.status().await?;
         let none = || CliError::new(Code::Unhealthy, "the cluster has no engine yet").help("outboard status");
-        let record = status::engine(&status).cloned().ok_or_else(none)?;
+        let record = status::engine(&status).ok_or_else(none)?;
         let commands = client.engine_commands().await?.into_iter().map(|info| (info.name, info.summary, info.writes));
-        (record, commands.collect())
-    } else {
-        let inspection = inspect(target)?;
-        (inspection.record, inspection.commands)
+        return show(record, &commands.collect::<Vec<_>>(), out);
+    }
+    let engine = admit(target)?;
+    let Inspection { record, commands } = engine.inspection();
+    show(&record, &commands, out)?;
+    out.flush()?;
+    engine.open_on_empty_tables().map_err(|why| cannot_open(target, &why))?;
+    hint!("all checks passed: a node of this version accepts the engine");
+    Ok(())
+}
+
+/// Runs the checks of a node on an embedded engine or a file. Does not open the engine, which may
+/// need the records of a cluster for that.
+pub(crate) fn inspect(target: &str) -> Result<Inspection, CliError> {
+    Ok(admit(target)?.inspection())
+}
+
+/// Like [`inspect`], and tells the user if the engine does not open on empty tables.
+pub(crate) fn inspect_and_warn(target: &str) -> Result<Inspection, CliError> {
+    let engine = admit(target)?;
+    if let Err(why) = engine.open_on_empty_tables() {
+        hint!("warning: {why}; an upgrade works only if the engine opens on the records of the cluster");
+    }
+    Ok(engine.inspection())
+}
+
+/// Checks that a new cluster could run commands with this engine. Embedded engines are not checked,
+/// because that would compile them twice.
+pub(crate) fn check_first_engine(engine: &Component) -> Result<(), CliError> {
+    let Component { bytes, source } = engine;
+    if component::EMBEDDED.into_iter().any(|name| outboard_embedded::by_name(name) == Some(bytes)) {
+        return Ok(());
+    }
+    // This process becomes a node, so it should not hold the memory of a compiler.
+    let admitted = match tempfile::tempdir() {
+        Ok(scratch) => AdmittedEngine::admit_apart(bytes, scratch.path()),
+        Err(_) => AdmittedEngine::admit(bytes),
     };
+    let engine = admitted.map_err(|why| component::not_an_engine(source, &why))?;
+    engine.open_on_empty_tables().map_err(|why| cannot_open(source, &why))
+}
+
+fn admit(target: &str) -> Result<AdmittedEngine, CliError> {
+    AdmittedEngine::admit(&component::named(target)?.bytes).map_err(|why| component::not_an_engine(target, &why))
+}
+
+fn cannot_open(source: &str, why: &str) -> CliError {
+    CliError::new(Code::NotAnEngine, format!("a new cluster could not run a command with {source}: {why}")).help(
+        "fix the engine's `open`; if it needs the records of another engine, start with that one and run \
+         outboard engine upgrade FILE",
+    )
+}
+
+fn show(record: &EngineRecord, commands: &[CommandLine], out: &mut Output) -> Result<(), CliError> {
     if out.format().is_json() {
-        let mut document = json::engine(&record);
+        let mut document = json::engine(record);
         document["$type"] = json!("engine");
         document["commands"] = commands.iter().map(command).collect();
         return out.document(&document);
     }
-    text(&record, &commands).iter().try_for_each(|line| out.line(line))?;
-    if target != "running" {
-        hint!("all checks passed: a node of this version accepts the engine");
-    }
-    Ok(())
-}
-
-/// Runs the checks of a node on an embedded engine or a file.
-pub(crate) fn inspect(target: &str) -> Result<Inspection, CliError> {
-    let component = component::named(target)?;
-    outboard_node::inspect(&component.bytes).map_err(|why| component::not_an_engine(target, &why))
+    text(record, commands).iter().try_for_each(|line| out.line(line))
 }
 
 /// The name and the summary of a command, and whether it writes.

@@ -4,7 +4,7 @@
 pub(crate) mod changes;
 pub(crate) mod component;
 mod detour;
-mod inspect;
+pub(crate) mod inspect;
 mod list;
 mod push;
 pub(crate) mod upgrade;

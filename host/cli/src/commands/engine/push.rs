@@ -23,7 +23,7 @@ const TIMEOUT_MIN: Duration = Duration::from_secs(120);
 pub(crate) async fn run(global: &Global, target: &str, dry_run: bool, out: &mut Output) -> Result<(), CliError> {
     let component = component::named(target)?;
     if dry_run {
-        let inspection = super::inspect::inspect(target)?;
+        let inspection = super::inspect::inspect_and_warn(target)?;
         let text = format!("would push {}", engine_title(&inspection.record));
         return out.plan(text, json!({ "$type": "pushed", "engine": json::engine(&inspection.record), "nodes": [] }));
     }

@@ -27,7 +27,7 @@ use crate::global::Global;
 use crate::hint;
 use crate::output::Output;
 use crate::piece::{Piece, STRING};
-use crate::terminal::printable_text;
+use crate::terminal::one_line;
 use crate::value::Types;
 use crate::{session, units};
 use bytes::Bytes;
@@ -298,7 +298,7 @@ impl Import<'_> {
     fn name(&mut self, line: u64, what: &str) {
         self.refused += 1;
         match self.refused {
-            ..=NAMED_MAX => self.bar.suspend(|| eprintln!("{} {line}: {}", self.unit, printable_text(what))),
+            ..=NAMED_MAX => self.bar.suspend(|| eprintln!("{} {line}: {}", self.unit, one_line(what))),
             refused if refused == NAMED_MAX + 1 => {
                 self.bar.suspend(|| eprintln!("further skipped {}s are counted but not listed", self.unit))
             }

@@ -52,11 +52,8 @@ pub(crate) fn run(_global: &Global, command: RecoverCommand, out: &mut Output) -
         RecoverCommand::Plan(args) => {
             let plan = RecoveryPlan::of(&args.dirs).map_err(no_plan)?;
             show(&plan, false, out)?;
-            hint!(
-                "to continue without {}, run:\n  outboard recover apply {}",
-                missing_voters(&plan),
-                shell_arguments(&args.dirs)
-            );
+            hint!("to continue without {}, run:", missing_voters(&plan));
+            hint!("  outboard recover apply {}", shell_arguments(&args.dirs));
             Ok(())
         }
         RecoverCommand::Apply(args) => apply(&args, out),

@@ -19,6 +19,7 @@ use crate::encoding::show;
 use crate::error::CliError;
 use crate::global::Global;
 use crate::output::Output;
+use crate::terminal::one_line;
 use crate::value::{self, Found};
 use crate::{json, reply, session, units};
 use clap::Args;
@@ -137,7 +138,7 @@ impl Shell<'_> {
     async fn run_line(&mut self, line: &Line, is_script: bool, out: &mut Output) -> Result<bool, CliError> {
         let is_json = out.format().is_json();
         if is_script && !is_json {
-            out.line(format!("{}{}", self.prompt, line.text))?;
+            out.data(format!("{}{}", self.prompt, line.text))?;
             out.flush()?;
         }
         let step = Step::parse(&line.words)?;
@@ -158,7 +159,7 @@ impl Shell<'_> {
             let us = took.as_micros() as u64;
             out.item(&json!({ "$type": "step", "step": line.text, "elapsed_us": us, "answer": output.document }))?;
         } else {
-            out.line(timed(output.text, output.timed.then_some(took)))?;
+            out.data(timed(output.text, output.timed.then_some(took)))?;
         }
         out.flush()?;
         Ok(true)
@@ -171,7 +172,7 @@ impl Shell<'_> {
             Step::Status => {
                 let status = self.client.status().await?;
                 let time = super::time::of(&self.client, &status).await;
-                Ok(StepOutput::plain(&status::text(&status, time).join("\n"), status::document(&status, time)))
+                Ok(StepOutput::lines(&status::text(&status, time), status::document(&status, time)))
             }
             Step::Kill(node) => {
                 let client = self.client.clone();
@@ -245,6 +246,11 @@ impl Shell<'_> {
 impl StepOutput {
     fn plain(text: &str, document: Value) -> StepOutput {
         StepOutput { text: text.as_bytes().to_vec(), document, timed: false }
+    }
+
+    /// Lines that may quote an engine or a client.
+    fn lines(lines: &[String], document: Value) -> StepOutput {
+        StepOutput::plain(&lines.iter().map(|line| one_line(line)).collect::<Vec<_>>().join("\n"), document)
     }
 
     fn of(reply: &Reply) -> StepOutput {
