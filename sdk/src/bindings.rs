@@ -40,7 +40,7 @@ pub mod outboard {
                 /// that lie in the future.
                 pub time_ms: u64,
                 /// Seed for a random number generator, the same on every node. It is derived from the cluster,
-                /// the index and the position within a transaction; for a query, from the index alone.
+                /// the index and the position within a transaction. Each query gets a new one.
                 pub seed: u64,
             }
             impl ::core::fmt::Debug for Moment {
@@ -1449,6 +1449,54 @@ pub mod exports {
                 pub type Bytes = super::super::super::super::outboard::engine::types::Bytes;
                 pub type Layout = super::super::super::super::outboard::engine::types::Layout;
                 pub type Change = super::super::super::super::outboard::engine::types::Change;
+                /// What a conversion does with a table that it does not keep as it is.
+                #[repr(u8)]
+                #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+                pub enum Fate {
+                    /// The conversion ignores the table on purpose, because the opposite conversion derives it
+                    /// again, like an index or a counter. The cluster still checks that it comes back byte for byte.
+                    /// Without a conversion back, its records need not produce anything.
+                    Rebuilt,
+                    /// Every record must come back under its key, but its bytes may differ: a field is given up.
+                    Altered,
+                    /// The records need not come back at all, like a cache or data that is given up on purpose.
+                    Dropped,
+                }
+                impl ::core::fmt::Debug for Fate {
+                    fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+                        match self {
+                            Fate::Rebuilt => f.debug_tuple("Fate::Rebuilt").finish(),
+                            Fate::Altered => f.debug_tuple("Fate::Altered").finish(),
+                            Fate::Dropped => f.debug_tuple("Fate::Dropped").finish(),
+                        }
+                    }
+                }
+                impl Fate {
+                    #[doc(hidden)]
+                    pub unsafe fn _lift(val: u8) -> Fate {
+                        if !cfg!(debug_assertions) {
+                            return unsafe { ::core::mem::transmute(val) };
+                        }
+                        match val {
+                            0 => Fate::Rebuilt,
+                            1 => Fate::Altered,
+                            2 => Fate::Dropped,
+                            _ => panic!("invalid enum discriminant"),
+                        }
+                    }
+                }
+                /// A table of a conversion's source layout, and what happens to it.
+                #[repr(C)]
+                #[derive(Clone, Copy)]
+                pub struct Exception {
+                    pub table: u32,
+                    pub fate: Fate,
+                }
+                impl ::core::fmt::Debug for Exception {
+                    fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+                        f.debug_struct("Exception").field("table", &self.table).field("fate", &self.fate).finish()
+                    }
+                }
                 #[doc(hidden)]
                 #[allow(non_snake_case, unused_unsafe)]
                 pub unsafe fn _export_convert_cabi<T_: Guest>(
@@ -1732,6 +1780,67 @@ pub mod exports {
                         );
                     }
                 }
+                #[doc(hidden)]
+                #[allow(non_snake_case, unused_unsafe)]
+                pub unsafe fn _export_exceptions_cabi<T_: Guest>(
+                    arg0: *mut u8,
+                    arg1: usize,
+                    arg2: i32,
+                    arg3: *mut u8,
+                    arg4: usize,
+                    arg5: i32,
+                ) -> *mut u8 {
+                    unsafe {
+                        #[cfg(target_arch = "wasm32")]
+                        _rt::run_ctors_once();
+                        let result2 = {
+                            let len0 = arg1;
+                            let bytes0 = _rt::Vec::from_raw_parts(arg0.cast(), len0, len0);
+                            let len1 = arg4;
+                            let bytes1 = _rt::Vec::from_raw_parts(arg3.cast(), len1, len1);
+                            T_::exceptions(
+                                super::super::super::super::outboard::engine::types::Layout {
+                                    name: _rt::string_lift(bytes0),
+                                    number: arg2 as u32,
+                                },
+                                super::super::super::super::outboard::engine::types::Layout {
+                                    name: _rt::string_lift(bytes1),
+                                    number: arg5 as u32,
+                                },
+                            )
+                        };
+                        let ptr3 = (&raw mut _RET_AREA.0).cast::<u8>();
+                        let vec5 = result2;
+                        let len5 = vec5.len();
+                        let layout5 = _rt::alloc::Layout::from_size_align(vec5.len() * 8, 4).unwrap();
+                        let (result5, _cleanup5) = wit_bindgen::rt::Cleanup::new(layout5);
+                        if let Some(cleanup) = _cleanup5 {
+                            cleanup.forget();
+                        }
+                        for (i, e) in vec5.into_iter().enumerate() {
+                            let base = result5.add(i * 8);
+                            {
+                                let Exception { table: table4, fate: fate4 } = e;
+                                *base.add(0).cast::<i32>() = _rt::as_i32(table4);
+                                *base.add(4).cast::<u8>() = (fate4.clone() as i32) as u8;
+                            }
+                        }
+                        *ptr3.add(::core::mem::size_of::<*const u8>()).cast::<usize>() = len5;
+                        *ptr3.add(0).cast::<*mut u8>() = result5;
+                        ptr3
+                    }
+                }
+                #[doc(hidden)]
+                #[allow(non_snake_case)]
+                pub unsafe fn __post_return_exceptions<T_: Guest>(arg0: *mut u8) {
+                    unsafe {
+                        let l0 = *arg0.add(0).cast::<*mut u8>();
+                        let l1 = *arg0.add(::core::mem::size_of::<*const u8>()).cast::<usize>();
+                        let base2 = l0;
+                        let len2 = l1;
+                        _rt::cabi_dealloc(base2, len2 * 8, 4);
+                    }
+                }
                 pub trait Guest {
                     /// Applies changes of records in the layout `source` to tables in the layout `target`, which the
                     /// engine accesses through `tables`. The host does not call `open` before this function.
@@ -1747,6 +1856,12 @@ pub mod exports {
                     /// The host has called `open` before.
                     #[allow(async_fn_in_trait)]
                     fn records(after: Option<(u32, Bytes)>, limit: u32) -> _rt::Vec<Change>;
+                    /// Returns the tables of `source` that this conversion does not keep as they are: at most 4,096,
+                    /// each once. The records of all other tables must come back unchanged from the opposite
+                    /// conversion. The host calls this function once for each of the manifest's `converts`, and
+                    /// `tables` is not available. A component without this export cannot declare exceptions.
+                    #[allow(async_fn_in_trait)]
+                    fn exceptions(source: Layout, target: Layout) -> _rt::Vec<Exception>;
                 }
                 #[doc(hidden)]
                 #[macro_export]
@@ -1770,7 +1885,17 @@ pub mod exports {
                         #[unsafe (export_name =
                         "cabi_post_outboard:engine/conversion@0.3.0#records")] unsafe
                         extern "C" fn _post_return_records(arg0 : * mut u8,) { unsafe {
-                        $($path_to_types)*:: __post_return_records::<$ty > (arg0) } } };
+                        $($path_to_types)*:: __post_return_records::<$ty > (arg0) } }
+                        #[unsafe (export_name =
+                        "outboard:engine/conversion@0.3.0#exceptions")] unsafe extern "C"
+                        fn export_exceptions(arg0 : * mut u8, arg1 : usize, arg2 : i32,
+                        arg3 : * mut u8, arg4 : usize, arg5 : i32,) -> * mut u8 { unsafe
+                        { $($path_to_types)*:: _export_exceptions_cabi::<$ty > (arg0,
+                        arg1, arg2, arg3, arg4, arg5) } } #[unsafe (export_name =
+                        "cabi_post_outboard:engine/conversion@0.3.0#exceptions")] unsafe
+                        extern "C" fn _post_return_exceptions(arg0 : * mut u8,) { unsafe
+                        { $($path_to_types)*:: __post_return_exceptions::<$ty > (arg0) }
+                        } };
                     };
                 }
                 #[doc(hidden)]
@@ -1945,9 +2070,9 @@ macro_rules! __export_engine_impl {
         const _ : () = { #[cfg(target_arch = "wasm32")] #[unsafe (link_section =
         "component-type:wit-bindgen:0.60.0:outboard:engine@0.3.0:engine:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2006] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2113] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xd9\x0e\x01A\x02\x01\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xc4\x0f\x01A\x02\x01\
 A\x15\x01B\x1a\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\
 \x03\x05indexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databa\
 sey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07c\
@@ -1988,14 +2113,16 @@ outboard:engine/log@0.3.0\x05\x07\x02\x03\0\0\x06moment\x02\x03\0\0\x07context\x
 manifest\x03\0\x08\x01@\0\0\x09\x04\0\x08describe\x01\x0a\x01@\0\x01\0\x04\0\x04\
 open\x01\x0b\x01j\x01\x01\x01s\x01@\x03\x02at\x05\x07context\x07\x07command\x03\0\
 \x0c\x04\0\x05apply\x01\x0d\x04\0\x05query\x01\x0d\x04\0\x1eoutboard:engine/comm\
-ands@0.3.0\x05\x0b\x02\x03\0\0\x06layout\x01B\x0e\x02\x03\x02\x01\x01\x04\0\x05b\
+ands@0.3.0\x05\x0b\x02\x03\0\0\x06layout\x01B\x15\x02\x03\x02\x01\x01\x04\0\x05b\
 ytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06layout\x03\0\x02\x02\x03\x02\x01\x04\x04\
-\0\x06change\x03\0\x04\x01p\x05\x01j\0\x01s\x01@\x03\x06source\x03\x06target\x03\
-\x07changes\x06\0\x07\x04\0\x07convert\x01\x08\x01o\x02y\x01\x01k\x09\x01@\x02\x05\
-after\x0a\x05limity\0\x06\x04\0\x07records\x01\x0b\x04\0\x20outboard:engine/conv\
-ersion@0.3.0\x05\x0d\x04\0\x1coutboard:engine/engine@0.3.0\x04\0\x0b\x0c\x01\0\x06\
-engine\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254\
-.2\x10wit-bindgen-rust\x060.60.0";
+\0\x06change\x03\0\x04\x01m\x03\x07rebuilt\x07altered\x07dropped\x04\0\x04fate\x03\
+\0\x06\x01r\x02\x05tabley\x04fate\x07\x04\0\x09exception\x03\0\x08\x01p\x05\x01j\
+\0\x01s\x01@\x03\x06source\x03\x06target\x03\x07changes\x0a\0\x0b\x04\0\x07conve\
+rt\x01\x0c\x01o\x02y\x01\x01k\x0d\x01@\x02\x05after\x0e\x05limity\0\x0a\x04\0\x07\
+records\x01\x0f\x01p\x09\x01@\x02\x06source\x03\x06target\x03\0\x10\x04\0\x0aexc\
+eptions\x01\x11\x04\0\x20outboard:engine/conversion@0.3.0\x05\x0d\x04\0\x1coutbo\
+ard:engine/engine@0.3.0\x04\0\x0b\x0c\x01\0\x06engine\x03\0\0\0G\x09producers\x01\
+\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
         };
     };
 }

@@ -78,6 +78,10 @@ impl<T: ExportedEngine> conversion::Guest for T {
         let change = |Record { table, key, value }| types::Change { table, key, before: None, after: Some(value) };
         (storage.list)(after, limit as usize).into_iter().map(change).collect()
     }
+
+    fn exceptions(_source: types::Layout, _target: types::Layout) -> Vec<conversion::Exception> {
+        Vec::new()
+    }
 }
 
 /// Splits a buffer of the type `packed`. The host creates these buffers, so they are always valid.

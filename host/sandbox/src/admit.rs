@@ -6,8 +6,10 @@
 //! wrong and what to do. The same bytes get the same result on every node with the same limits,
 //! except for [`AdmissionError::Node`]. The tests are in `tests/admission.rs`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use outboard_wire::command::Conversion;
 use wasmparser::{Parser, Payload};
 use wasmtime::component::types::ComponentItem;
 use wasmtime::component::{self, ComponentExportIndex, ComponentNamedList, Instance, Lift, Linker, Lower};
@@ -15,11 +17,11 @@ use wasmtime::{Engine, OutOfMemory, Store};
 
 use crate::cache::Cache;
 use crate::compile::{NotCompiled, compile_apart, compile_here};
-use crate::component::{Code, Component, Digest, Manifest};
+use crate::component::{Code, Component, Digest, Exceptions, Fate, Manifest};
 use crate::contract::{
     CommandParams, CommandParamsV1, CommandParamsV2, CommandResults, Contract, ConvertParams, ConvertResults,
-    DescribeParams, DescribeResults, DescribeResultsV1, DescribeResultsV2, OpenParams, OpenResults, PACKAGE,
-    RecordsParams, RecordsResults, WitManifest,
+    DescribeParams, DescribeResults, DescribeResultsV1, DescribeResultsV2, ExceptionsParams, ExceptionsResults,
+    OpenParams, OpenResults, PACKAGE, RecordsParams, RecordsResults, WitManifest,
 };
 use crate::host::Host;
 use crate::instance;
@@ -241,11 +243,15 @@ fn check(
                 Some([exported("conversion", "convert")?, exported("conversion", "records")?])
             }
         },
+        exceptions: match contract {
+            Contract::V0_1 | Contract::V0_2 => None,
+            Contract::V0_3 => exported("conversion", "exceptions").ok(),
+        },
         contract,
         pre,
     };
-    let manifest = describe(&code, limits)?;
-    Ok(Component::new(digest, bytes_len, manifest, code))
+    let (manifest, exceptions) = describe(&code, limits)?;
+    Ok(Component::new(digest, bytes_len, manifest, exceptions, code))
 }
 
 /// Checks size and header before the bytes are hashed and compiled.
@@ -333,8 +339,9 @@ fn export(
     compiled.get_export_index(Some(&interface), function).ok_or_else(missing)
 }
 
-/// Checks the types of the exports, and calls `describe` twice on a temporary instance.
-fn describe(code: &Code, limits: &Limits) -> Result<Manifest, AdmissionError> {
+/// Checks the types of the exports, and calls `describe` twice and then `exceptions` on a temporary
+/// instance.
+fn describe(code: &Code, limits: &Limits) -> Result<(Manifest, Exceptions), AdmissionError> {
     let mut store = instance::store(code.pre.engine(), Arc::from("(unnamed)"), 1, limits);
     store.set_fuel(limits.open_fuel).expect("fuel is configured");
     let instance = match code.pre.instantiate(&mut store) {
@@ -364,12 +371,22 @@ fn describe(code: &Code, limits: &Limits) -> Result<Manifest, AdmissionError> {
         check_type::<ConvertParams<'_>, ConvertResults>(&mut store, instance, convert, "convert")?;
         check_type::<RecordsParams<'_>, RecordsResults>(&mut store, instance, records, "records")?;
     }
+    if let Some(exceptions) = code.exceptions {
+        check_type::<ExceptionsParams<'_>, ExceptionsResults>(&mut store, instance, exceptions, "exceptions")?;
+    }
     let first = call_describe(&mut store, instance, code, limits)?;
     let second = call_describe(&mut store, instance, code, limits)?;
     if first != second {
         return Err(AdmissionError::UnstableManifest);
     }
-    manifest::checked(first, code.contract).map_err(|detail| AdmissionError::Manifest { detail })
+    let manifest = manifest::checked(first, code.contract).map_err(|detail| AdmissionError::Manifest { detail })?;
+    let mut exceptions = Exceptions::new();
+    if let Some(export) = code.exceptions {
+        for conversion in &manifest.converts {
+            exceptions.push(call_exceptions(&mut store, instance, export, conversion, limits)?);
+        }
+    }
+    Ok((manifest, exceptions))
 }
 
 fn check_type<P: ComponentNamedList + Lower, R: ComponentNamedList + Lift>(
@@ -413,6 +430,24 @@ fn call_describe(
         }
     };
     described.map_err(|error| broken(store, "`describe` failed", &error))
+}
+
+fn call_exceptions(
+    store: &mut Store<Host>,
+    instance: Instance,
+    export: ComponentExportIndex,
+    conversion: &Conversion,
+    limits: &Limits,
+) -> Result<BTreeMap<u32, Fate>, AdmissionError> {
+    store.set_fuel(limits.apply_fuel).expect("fuel is configured");
+    store.data_mut().log.lines_left = limits.log_lines_max;
+    let function = instance
+        .get_typed_func::<ExceptionsParams<'_>, ExceptionsResults>(&mut *store, export)
+        .expect("its type was checked before");
+    let (declared,) = function
+        .call(&mut *store, ((&conversion.source).into(), (&conversion.target).into()))
+        .map_err(|error| broken(store, "`exceptions` failed", &error))?;
+    manifest::checked_exceptions(conversion, &declared).map_err(|detail| AdmissionError::Manifest { detail })
 }
 
 /// Includes the last log line of the engine, which usually has the message of a panic.

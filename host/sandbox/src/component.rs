@@ -1,6 +1,7 @@
 //! An admitted component: its digest, its manifest, and its compiled code.
 
 use hashbrown::HashMap;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
@@ -104,11 +105,27 @@ pub struct KeyPositions {
     pub step: u32,
 }
 
+/// What a conversion does with a table that it does not keep as it is.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub enum Fate {
+    /// The conversion ignores the table, because the opposite conversion derives it again.
+    Rebuilt,
+    /// Every record comes back under its key, but its bytes may differ.
+    Altered,
+    /// The records need not come back.
+    Dropped,
+}
+
+/// The exceptions of each conversion, by table, in the order of the manifest's `converts`. Empty
+/// if the component cannot declare any.
+pub(crate) type Exceptions = Vec<BTreeMap<u32, Fate>>;
+
 /// An admitted component, created by [`Sandbox::admit`](crate::Sandbox::admit).
 pub struct Component {
     pub(crate) digest: Digest,
     pub(crate) bytes_len: usize,
     pub(crate) manifest: Manifest,
+    exceptions: Exceptions,
     /// Name of the engine, which every instance uses for its log lines.
     pub(crate) name: Arc<str>,
     /// Index of each command in the manifest, by its name in uppercase.
@@ -126,6 +143,8 @@ pub(crate) struct Code {
     pub(crate) query: ComponentExportIndex,
     /// `convert` and `records`. Components of the first contract don't have them.
     pub(crate) conversion: Option<[ComponentExportIndex; 2]>,
+    /// The export is optional.
+    pub(crate) exceptions: Option<ComponentExportIndex>,
 }
 
 /// Maximum length of a command name, in bytes.
@@ -144,11 +163,17 @@ static PUBLISH: LazyLock<CommandSpec> = LazyLock::new(|| CommandSpec {
 });
 
 impl Component {
-    pub(crate) fn new(digest: Digest, bytes_len: usize, manifest: Manifest, code: Code) -> Component {
+    pub(crate) fn new(
+        digest: Digest,
+        bytes_len: usize,
+        manifest: Manifest,
+        exceptions: Exceptions,
+        code: Code,
+    ) -> Component {
         let name = Arc::from(manifest.name.as_str());
         let place = |(place, spec): (usize, &CommandSpec)| (spec.name.clone().into_bytes(), place);
         let places = manifest.commands.iter().enumerate().map(place).collect();
-        Component { digest, bytes_len, manifest, name, places, code }
+        Component { digest, bytes_len, manifest, exceptions, name, places, code }
     }
 
     /// The digest, which identifies the component.
@@ -164,6 +189,12 @@ impl Component {
     /// The engine's description of itself.
     pub fn manifest(&self) -> &Manifest {
         &self.manifest
+    }
+
+    /// The tables of its source layout that a conversion does not keep as they are. `None` if the
+    /// component cannot declare them, or does not have the conversion.
+    pub fn exceptions(&self, conversion: &Conversion) -> Option<&BTreeMap<u32, Fate>> {
+        self.exceptions.get(self.manifest.converts.iter().position(|known| known == conversion)?)
     }
 
     /// Finds a command that clients can call, ignoring case: one of the engine, or PUBLISH.

@@ -51,7 +51,7 @@ mod table_map;
 pub use admit::AdmissionError;
 pub use applier::{Applier, Call};
 pub use compile::run_as_compiler;
-pub use component::{CommandSpec, Component, Digest, KeyPositions, Manifest};
+pub use component::{CommandSpec, Component, Digest, Fate, KeyPositions, Manifest};
 pub use converter::Converter;
 pub use effects::{Effects, Report, queue_key};
 pub use host::key_hash;

@@ -1,9 +1,9 @@
 //! Checks the manifest of an engine and converts it to the host's types.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::component::{COMMAND_NAME_BYTES_MAX, CommandSpec, KeyPositions, Manifest};
-use crate::contract::{Contract, WitCommandSpec, WitKeyPositions, WitManifest};
+use crate::component::{COMMAND_NAME_BYTES_MAX, CommandSpec, Fate, KeyPositions, Manifest};
+use crate::contract::{Contract, WitCommandSpec, WitException, WitKeyPositions, WitManifest};
 use outboard_wire::command::{Conversion, Layout};
 
 const NAME_BYTES_MAX: usize = 64;
@@ -11,6 +11,7 @@ const VERSION_BYTES_MAX: usize = 64;
 const SUMMARY_BYTES_MAX: usize = 512;
 const LAYOUTS_MAX: usize = 64;
 const COMMANDS_MAX: usize = 1024;
+const EXCEPTIONS_MAX: usize = 4096;
 
 /// Returns the converted manifest, or a description of the first error.
 pub(crate) fn checked(manifest: WitManifest, contract: Contract) -> Result<Manifest, String> {
@@ -61,6 +62,23 @@ pub(crate) fn checked(manifest: WitManifest, contract: Contract) -> Result<Manif
         has_context,
         commands,
     })
+}
+
+/// Returns the exceptions of a conversion by table, or a description of the first error.
+pub(crate) fn checked_exceptions(
+    Conversion { source, target }: &Conversion,
+    declared: &[WitException],
+) -> Result<BTreeMap<u32, Fate>, String> {
+    check(declared.len() <= EXCEPTIONS_MAX, || {
+        format!("its conversion from {source} to {target} declares more than {EXCEPTIONS_MAX} exceptions")
+    })?;
+    let mut exceptions = BTreeMap::new();
+    for &WitException { table, fate } in declared {
+        check(exceptions.insert(table, fate.into()).is_none(), || {
+            format!("its conversion from {source} to {target} declares two exceptions for table {table}")
+        })?;
+    }
+    Ok(exceptions)
 }
 
 fn check_command(spec: &WitCommandSpec, has_subcommands: bool) -> Result<(), String> {

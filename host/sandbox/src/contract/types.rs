@@ -1,5 +1,6 @@
 //! The types of `wit/engine.wit` and of its earlier versions.
 
+use crate::component::Fate;
 use crate::index;
 use crate::limits::{INDEXED_KEY_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::outcome::Moment;
@@ -24,6 +25,8 @@ pub(crate) type ConvertParams<'a> = (WitLayoutRef<'a>, WitLayoutRef<'a>, &'a [Wi
 pub(crate) type ConvertResults = (Result<(), String>,);
 pub(crate) type RecordsParams<'a> = (Option<(u32, &'a [u8])>, u32);
 pub(crate) type RecordsResults = (Vec<WitChange>,);
+pub(crate) type ExceptionsParams<'a> = (WitLayoutRef<'a>, WitLayoutRef<'a>);
+pub(crate) type ExceptionsResults = (Vec<WitException>,);
 
 #[derive(Copy, Clone, ComponentType, Lower)]
 #[component(record)]
@@ -240,6 +243,36 @@ pub(crate) struct WitChangeRef<'a> {
 impl<'a> From<&'a Change> for WitChangeRef<'a> {
     fn from(Change { table, key, before, after }: &'a Change) -> WitChangeRef<'a> {
         WitChangeRef { table: table.number(), key, before: before.as_deref(), after: after.as_deref() }
+    }
+}
+
+#[derive(Copy, Clone, ComponentType, Lift)]
+#[component(record)]
+pub(crate) struct WitException {
+    pub(crate) table: u32,
+    pub(crate) fate: WitFate,
+}
+
+#[derive(Copy, Clone, ComponentType, Lift)]
+#[component(enum)]
+#[repr(u8)]
+#[expect(dead_code, reason = "wasmtime creates the values")]
+pub(crate) enum WitFate {
+    #[component(name = "rebuilt")]
+    Rebuilt,
+    #[component(name = "altered")]
+    Altered,
+    #[component(name = "dropped")]
+    Dropped,
+}
+
+impl From<WitFate> for Fate {
+    fn from(fate: WitFate) -> Fate {
+        match fate {
+            WitFate::Rebuilt => Fate::Rebuilt,
+            WitFate::Altered => Fate::Altered,
+            WitFate::Dropped => Fate::Dropped,
+        }
     }
 }
 
