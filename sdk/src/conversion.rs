@@ -4,11 +4,20 @@
 //! function twice: first to convert all existing records, and then to apply every change that a
 //! command makes to the converted tables as well. So the converted tables always match the original
 //! ones, and the cluster can switch between the two engines at any time.
+//!
+//! `plan` builds this function from the rules that `engine!` has for each table. `merge` lets
+//! several records become one.
+
+mod merge;
+pub mod plan;
+
+pub use merge::Pieces;
 
 use crate::engine::Layout;
 use crate::error::{Error, Result};
 use crate::store::Tables;
 use crate::table::TableValue;
+use merge::Piece;
 
 /// A record and its table.
 #[derive(Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
@@ -30,12 +39,22 @@ pub type ConvertRecord = fn(Record, &mut Converted) -> Result<()>;
 pub struct Converted {
     records: Vec<Record>,
     counts: Vec<(u32, Vec<u8>, i64)>,
+    pieces: Vec<Piece>,
+    /// The plan that has converted the record. A [`Conversion`] has only a function, so this is how
+    /// native tests learn what it declares.
+    #[cfg(not(target_family = "wasm"))]
+    plan: Option<&'static plan::Plan>,
 }
 
 impl Converted {
     #[cfg(not(target_family = "wasm"))]
     pub(crate) fn is_empty(&self) -> bool {
-        self.records.is_empty() && self.counts.is_empty()
+        self.records.is_empty() && self.counts.iter().all(|(.., by)| *by == 0) && self.pieces.is_empty()
+    }
+
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) fn plan(&self) -> Option<&'static plan::Plan> {
+        self.plan
     }
 
     /// Adds a record to the converted tables. One record can become several, or none.
@@ -88,6 +107,9 @@ impl Conversion {
                 (self.convert)(Record { table, key, value }, &mut new)?;
             }
         }
+        if !(old.pieces.is_empty() && new.pieces.is_empty()) {
+            merge::resolve(self, &mut old, &mut new, tables)?;
+        }
         // Most commands give one record a new value, which changes no keys and no counters.
         if old.counts == new.counts && old.records.iter().map(place).eq(new.records.iter().map(place)) {
             for (before, Record { table, key, value }) in old.records.iter().zip(&new.records) {
@@ -105,7 +127,7 @@ impl Conversion {
         for record @ Record { table, key, value } in &new.records {
             match find(&old.records, record) {
                 Some(before) if before.value == *value => {}
-                None if tables.get(*table, key).is_some() => return Err(self.same_key(*table)),
+                None if tables.get(*table, key).is_some() => return Err(self.same_key(*table, key)),
                 Some(_) | None => tables.put(*table, key, value),
             }
         }
@@ -126,15 +148,23 @@ impl Conversion {
     fn sort(&self, records: &mut [Record]) -> Result<()> {
         records.sort_unstable();
         let same = records.windows(2).find(|pair| place(&pair[0]) == place(&pair[1]));
-        same.map_or(Ok(()), |pair| Err(self.same_key(pair[0].table)))
+        same.map_or(Ok(()), |pair| Err(self.same_key(pair[0].table, &pair[0].key)))
     }
 
-    fn same_key(&self, table: u32) -> Error {
-        let Conversion { source, target, .. } = self;
-        Error::new(format!(
-            "ERR the conversion from {source} to {target} gives two records the same key in table {table}"
-        ))
+    fn same_key(&self, table: u32, key: &[u8]) -> Error {
+        self.error(&format!("gives two records the same key in table {table}: {}", quoted(key)))
     }
+
+    fn error(&self, what: &str) -> Error {
+        Error::new(format!("ERR the conversion from {} to {} {what}", self.source, self.target))
+    }
+}
+
+/// Quotes the beginning of a key or value for a message.
+pub(crate) fn quoted(bytes: &[u8]) -> String {
+    const BYTES_MAX: usize = 64;
+    let more = if bytes.len() > BYTES_MAX { "..." } else { "" };
+    format!("\"{}\"{more}", bytes[..bytes.len().min(BYTES_MAX)].escape_ascii())
 }
 
 fn place(record: &Record) -> (u32, &[u8]) {

@@ -9,6 +9,7 @@ use std::sync::Once;
 use crate::bindings::exports::outboard::engine::{commands, conversion};
 use crate::bindings::outboard::engine::{log, types};
 use crate::context::{Context, Protocol};
+use crate::conversion::plan::{Fate, Plan};
 use crate::conversion::{Change, Conversion, Record};
 use crate::engine::{Command, Engine, Layout};
 use crate::host::HostTables;
@@ -24,6 +25,8 @@ pub trait ExportedEngine {
     const DATABASES: u32 = 1;
     /// Whether the commands report every change of a key.
     const REPORTS_KEYS: bool = false;
+    /// The plans of the engine's conversions, in the same order.
+    const PLANS: &'static [Plan] = &[];
 }
 
 impl<T: ExportedEngine> commands::Guest for T {
@@ -57,7 +60,6 @@ impl<T: ExportedEngine> conversion::Guest for T {
         HOOK.call_once(|| std::panic::set_hook(Box::new(report_panic)));
         let change = |types::Change { table, key, before, after }| Change { table, key, before, after };
         let changes = changes.into_iter().map(change).collect();
-        let is = |known: Layout, given: &types::Layout| (known.name, known.number) == (&*given.name, given.number);
         if let Some(storage) = &T::ENGINE.storage
             && is(storage.layout, &source)
             && is(T::ENGINE.layout, &target)
@@ -79,9 +81,24 @@ impl<T: ExportedEngine> conversion::Guest for T {
         (storage.list)(after, limit as usize).into_iter().map(change).collect()
     }
 
-    fn exceptions(_source: types::Layout, _target: types::Layout) -> Vec<conversion::Exception> {
-        Vec::new()
+    fn exceptions(source: types::Layout, target: types::Layout) -> Vec<conversion::Exception> {
+        let mut plans = T::ENGINE.conversions.iter().zip(T::PLANS);
+        let found = plans.find(|(known, _)| is(known.source, &source) && is(known.target, &target));
+        found.into_iter().flat_map(|(_, plan)| plan.exceptions()).map(exception).collect()
     }
+}
+
+fn is(known: Layout, given: &types::Layout) -> bool {
+    (known.name, known.number) == (&*given.name, given.number)
+}
+
+fn exception((table, fate): (u32, Fate)) -> conversion::Exception {
+    let fate = match fate {
+        Fate::Rebuilt => conversion::Fate::Rebuilt,
+        Fate::Altered => conversion::Fate::Altered,
+        Fate::Dropped => conversion::Fate::Dropped,
+    };
+    conversion::Exception { table, fate }
 }
 
 /// Splits a buffer of the type `packed`. The host creates these buffers, so they are always valid.

@@ -124,7 +124,9 @@ mod waiting;
 
 pub use args::{Args, FromArgs, Key, OneOrMore, Value};
 pub use context::{Context, Protocol};
-pub use conversion::{Change, Conversion, ConvertRecord, Converted, Record};
+#[doc(hidden)]
+pub use conversion::plan;
+pub use conversion::{Change, Conversion, ConvertRecord, Converted, Pieces, Record};
 #[allow(deprecated, reason = "for programs of release cf07655")]
 pub use deprecated::{IsCommand, Many, Packed, Read, Run, Shape, Status};
 pub use dispatch::find as find_command;
@@ -158,7 +160,7 @@ pub use outboard_sdk_macros::command;
 /// - `converts: ["visits/1" => (from_v1, to_v1)]` lists layouts that the engine can convert: with
 ///   the first function to its own layout, with the second one back. Each function converts one
 ///   [`Record`]. The second one is optional; without it, the cluster can't return to the old
-///   engine.
+///   engine. A conversion can also be written per table: see below.
 /// - `databases: 16` lets clients select one of several databases: see [`Context`].
 /// - `reports_keys: true` declares that the commands call [`Store::notify`] for every key that they
 ///   change. Otherwise the node assumes that a write has changed the keys among its arguments.
@@ -167,6 +169,46 @@ pub use outboard_sdk_macros::command;
 /// - `storage: STORAGE` keeps the records in another storage library: see [`Storage`].
 ///
 /// `commands` can also be a list that several engines share, created with [`commands!`].
+///
+/// # Conversions per table
+///
+/// `converts: ["ledger/1" => { forward: { rules }, back: { rules } }]` has rules for the tables of
+/// the other layout, and optionally for those of the engine's own. A table without a rule is copied.
+/// `sdk/CONVERSIONS.md` has an example.
+///
+/// | rule | meaning |
+/// | --- | --- |
+/// | `TABLE => function` | the function converts each [`Record`] |
+/// | `[A, B] => merge(TABLE, function)` | records with the same key become one: see [`Pieces`] |
+/// | `A => merge(TABLE, function, key_of)` | the same for records for which `key_of` returns the same key |
+/// | `TABLE => rebuilt` | ignored, because the opposite direction derives it again |
+/// | `TABLE => dropped` | ignored and given up |
+/// | `TABLE => dropped(function)` | converted, but records may be lost |
+/// | `TABLE => altered(function)` | converted, and records may come back with other values |
+/// | `_ => function` | converts all tables without a rule, except those with `TABLE => copied` |
+///
+/// A table is a constant `u32` or [`Table`], and a list of them may be a constant array of `u32`.
+/// Each table has one rule:
+///
+/// ```compile_fail,E0080
+/// outboard_sdk::engine! {
+///     name: "a", version: "0.2.0", layout: "a/2", commands: [],
+///     converts: ["a/1" => { forward: { [1, 2] => rebuilt, 2 => dropped } }],
+/// }
+/// # fn main() {}
+/// ```
+///
+/// What is given up has to be named:
+///
+/// ```compile_fail
+/// outboard_sdk::engine! {
+///     name: "a", version: "0.2.0", layout: "a/2", commands: [],
+///     converts: ["a/1" => { forward: { _ => dropped } }],
+/// }
+/// # fn main() {}
+/// ```
+///
+/// # Earlier fields
 ///
 /// Deprecated: `schema: 1` is the layout with the engine's name and this number, `reads_schemas`
 /// lists more such layouts, and `migrate` has no effect.

@@ -10,7 +10,7 @@ pub use crate::deprecated::Packed;
 /// A table of the engine whose values all have the type `T`. The table's number and the type are
 /// part of the engine's layout.
 pub struct Table<T> {
-    number: u32,
+    pub(crate) number: u32,
     values: PhantomData<fn() -> T>,
 }
 
@@ -20,13 +20,20 @@ impl<T: TableValue> Table<T> {
         Table { number, values: PhantomData }
     }
 
+    /// The number of the table.
+    pub const fn number(&self) -> u32 {
+        self.number
+    }
+
     /// Returns the value of `key`. Returns an error if the stored bytes are not a valid `T`.
     pub fn get(&self, store: &impl ReadAccess, key: &[u8]) -> Result<Option<T>> {
-        let Some(bytes) = store.view().get(self.number, key) else { return Ok(None) };
-        match T::unpack(bytes) {
-            Some(value) => Ok(Some(value)),
-            None => Err(Error::new(format!("ERR a record of table {} does not have the expected type", self.number))),
-        }
+        store.view().get(self.number, key).map(|bytes| self.unpack(bytes)).transpose()
+    }
+
+    /// Decodes the value of a record of this table. Returns an error if it is not a valid `T`.
+    pub fn unpack(&self, bytes: Vec<u8>) -> Result<T> {
+        T::unpack(bytes)
+            .ok_or_else(|| Error::new(format!("ERR a record of table {} does not have the expected type", self.number)))
     }
 
     /// Sets `key` to `value`.

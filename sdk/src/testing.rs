@@ -32,6 +32,7 @@
 //!
 //! A command that exceeds one of the host's limits for writes panics here. In a node, it traps.
 
+mod checks;
 mod deprecated;
 mod effects;
 mod memory;
@@ -44,11 +45,12 @@ pub use memory::MemoryTables;
 pub use notation::{show, words};
 
 use crate::context::Context;
-use crate::conversion::{Change, Conversion, Converted, Record};
+use crate::conversion::{Change, Conversion};
 use crate::engine::{Command, Engine, Layout};
 use crate::host::HostTables;
 use crate::random::Random;
-use crate::store::{Moment, ReadTables};
+use crate::store::Moment;
+use checks::RoundTrip;
 use std::cell::RefCell;
 
 /// An engine with its own tables and clock.
@@ -59,12 +61,15 @@ pub struct TestEngine {
     context: Context,
     /// The previous engine, or the reason why a rollback is not possible.
     previous: Result<Previous, String>,
+    /// Whether each write runs twice, to find a result that depends on the engine's memory.
+    repeats_writes: bool,
 }
 
 struct Previous {
     engine: &'static Engine,
-    /// Its tables, which are updated with every write; `None` if both engines use the same tables.
-    tables: Option<MemoryTables>,
+    /// Its tables, which are updated with every write, and the conversions from and to them; `None`
+    /// if both engines use the same tables.
+    converted: Option<(MemoryTables, RoundTrip)>,
 }
 
 /// The time at which a test begins, in milliseconds since 1970. It is far from zero and from any
@@ -76,7 +81,14 @@ impl TestEngine {
     pub fn new(engine: &'static Engine) -> TestEngine {
         let moment = Moment { index: 0, time_ms: START_MS, seed: 0 };
         let context = Context { may_wait: true, ..Context::default() };
-        TestEngine { engine, tables: MemoryTables::default(), moment, context, previous: no_way_back() }
+        TestEngine {
+            engine,
+            tables: MemoryTables::default(),
+            moment,
+            context,
+            previous: no_way_back(),
+            repeats_writes: false,
+        }
     }
 
     /// What the client has chosen for the next commands, such as its database. A command that would
@@ -105,8 +117,15 @@ impl TestEngine {
         }
         self.moment.index += 1;
         self.moment.seed = Random::new(self.moment.index).next_u64();
-        self.tables.begin();
-        let result = lend(&mut self.tables, |tables| self.engine.apply_in(tables, self.moment, context, command));
+        let first = self.repeats_writes.then(|| {
+            let first = (self.write(context, command.clone()), self.tables.changes());
+            self.tables.discard();
+            first
+        });
+        let result = self.write(context, command);
+        if let (Some((first_result, first_changes)), Some(known)) = (first, known) {
+            checks::assert_repeatable(known.name, [&first_result, &result], [&first_changes, &self.tables.changes()]);
+        }
         match &result {
             Ok(_) => {
                 let changes = self.tables.changes();
@@ -115,6 +134,13 @@ impl TestEngine {
             }
             Err(_) => self.tables.discard(),
         }
+        result
+    }
+
+    /// Runs a command that writes, and neither keeps nor discards its writes.
+    fn write(&mut self, context: Context, command: Vec<Vec<u8>>) -> Result<Vec<u8>, String> {
+        self.tables.begin();
+        let result = lend(&mut self.tables, |tables| self.engine.apply_in(tables, self.moment, context, command));
         result.map_err(crate::Error::into_text)
     }
 
@@ -141,10 +167,14 @@ impl TestEngine {
     /// tables if it can use their layout, and otherwise converts them. Panics if it can do neither,
     /// or if one of the engines has a [`Storage`](crate::Storage).
     ///
-    /// If the new engine can also convert its tables back, the tables of the old engine are updated
-    /// with every write from then on. This checks both conversions: it panics if two records get
-    /// the same key, if a record differs after both conversions, or if converting the changes has
-    /// another result than converting all records.
+    /// It makes the checks of a cluster, and panics with the table and key of a record that fails
+    /// one. With a conversion back, converting there and back must result in the same tables.
+    /// Without one, every record must be converted to something. Tables that the conversion
+    /// declares as `dropped`, `altered` or `rebuilt` are the exceptions.
+    ///
+    /// Until a rollback, every write is checked too. It is converted back, and the result must be
+    /// that of converting all records. Unless the engine has `caches`, it also runs twice on the
+    /// same tables, and must have the same reply and writes both times.
     pub fn upgrade(&mut self, engine: &'static Engine) {
         let from = self.engine.layout;
         let to = engine.layout;
@@ -158,78 +188,57 @@ impl TestEngine {
             "upgrades of an engine with a storage run only in a cluster: see `outboard demo`"
         );
         let old = std::mem::replace(&mut self.engine, engine);
+        self.repeats_writes = !engine.caches;
         let conversion = find(engine, old, from, to);
         if engine.can_use(from) && (old.can_use(to) || conversion.is_none()) {
             self.previous = match old.can_use(to) {
-                true => Ok(Previous { engine: old, tables: None }),
+                true => Ok(Previous { engine: old, converted: None }),
                 false => Err(format!("{} cannot use tables of the layout {to}", old.name)),
             };
             return;
         }
-        let Some(conversion) = conversion else {
+        let Some(forward) = conversion else {
             panic!("{} can neither use nor convert tables of the layout {from}", engine.name);
         };
-        let converted = converted(conversion, &self.tables);
-        let tables = Some(std::mem::replace(&mut self.tables, converted));
+        let converted = checks::converted(forward, &self.tables);
+        let tables = std::mem::replace(&mut self.tables, converted);
         self.previous = match find(engine, old, to, from) {
-            Some(_) => Ok(Previous { engine: old, tables }),
-            None => Err(format!("no engine has a conversion from {to} to {from}")),
+            Some(back) => {
+                let trip = RoundTrip { forward, back };
+                trip.assert_old_comes_back(&tables, &self.tables);
+                Ok(Previous { engine: old, converted: Some((tables, trip)) })
+            }
+            None => {
+                checks::assert_all_are_converted(forward, &tables);
+                Err(format!("no engine has a conversion from {to} to {from}"))
+            }
         };
-        self.check_previous();
     }
 
     /// Returns to the engine before the last upgrade, with all writes since then. Panics if that
     /// is not possible, for example because the old layout can't hold one of these writes.
+    ///
+    /// Like a cluster, it checks that no record is lost. Each one must exist again after a
+    /// conversion back and forward, unless its table is `dropped` on the way back. Its value may
+    /// differ, but converting it back once more must have the same result as the first time.
     pub fn rollback(&mut self) {
         let previous = std::mem::replace(&mut self.previous, no_way_back());
-        let Previous { engine, tables } =
+        let Previous { engine, converted } =
             previous.unwrap_or_else(|reason| panic!("a rollback is not possible: {reason}"));
-        self.engine = engine;
-        if let Some(tables) = tables {
+        if let Some((tables, trip)) = converted {
+            trip.assert_new_comes_back(&self.tables);
             self.tables = tables;
         }
+        self.engine = engine;
+        self.repeats_writes = false;
     }
 
     /// Applies changes to the tables of the previous engine.
     fn mirror(&mut self, changes: Vec<Change>) {
-        let Ok(Previous { engine: previous, tables: Some(tables) }) = &mut self.previous else { return };
-        let back = find(self.engine, previous, self.engine.layout, previous.layout).expect("it was there before");
-        match back.apply(changes, tables) {
-            Ok(()) => {
-                tables.keep();
-                self.check_previous();
-            }
-            Err(error) => self.previous = Err(error.into_text()),
-        }
-    }
-
-    /// Checks that the tables of the previous engine are a conversion of the current ones. They may
-    /// have further records that the conversion to the current layout ignores, such as indexes.
-    fn check_previous(&self) {
-        let Ok(Previous { engine: previous, tables: Some(tables) }) = &self.previous else { return };
-        let source = self.engine.layout;
-        let target = previous.layout;
-        let conversion = find(self.engine, previous, source, target).expect("it was there before");
-        let converted = converted(conversion, &self.tables);
-        for (table, key, value) in converted.records() {
-            let found = tables.get(table, key);
-            assert!(
-                found.as_deref() == Some(value),
-                "after a conversion from {source} to {target}, the record {:?} of table {table} is {value:?} instead \
-                 of {found:?}",
-                String::from_utf8_lossy(key)
-            );
-        }
-        let forward = find(self.engine, previous, target, source).expect("the tables were converted with it");
-        for (table, key, value) in tables.records().filter(|(table, key, _)| converted.get(*table, key).is_none()) {
-            let record = Record { table, key: key.to_vec(), value: value.to_vec() };
-            let mut ignored = Converted::default();
-            (forward.convert)(record, &mut ignored).unwrap_or_else(|error| panic!("{}", error.into_text()));
-            assert!(
-                ignored.is_empty(),
-                "the record {:?} of table {table} is lost in a conversion from {target} to {source} and back",
-                String::from_utf8_lossy(key)
-            );
+        let Ok(Previous { converted: Some((tables, trip)), .. }) = &mut self.previous else { return };
+        match checks::apply(trip.back, changes, tables) {
+            Ok(()) => trip.assert_old_is_current(tables, &self.tables),
+            Err(reason) => self.previous = Err(reason),
         }
     }
 
@@ -264,23 +273,6 @@ fn no_way_back<T>() -> Result<T, String> {
 /// The conversion between two layouts, from either engine. The new one takes precedence.
 fn find(new: &'static Engine, old: &'static Engine, source: Layout, target: Layout) -> Option<&'static Conversion> {
     new.conversion(source, target).or_else(|| old.conversion(source, target))
-}
-
-/// Converts all records of some tables.
-fn converted(conversion: &Conversion, tables: &MemoryTables) -> MemoryTables {
-    let mut converted = MemoryTables::default();
-    let change = |(table, key, value): (u32, &[u8], &[u8])| Change {
-        table,
-        key: key.to_vec(),
-        before: None,
-        after: Some(value.to_vec()),
-    };
-    for record in tables.records() {
-        let result = conversion.apply(vec![change(record)], &mut converted);
-        result.unwrap_or_else(|error| panic!("{}", error.into_text()));
-        converted.keep();
-    }
-    converted
 }
 
 /// Runs a script on a new [`TestEngine`], which it returns for further checks. Panics at the first

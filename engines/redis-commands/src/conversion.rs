@@ -5,12 +5,40 @@
 use outboard_sdk::{Converted, Error, Record, Result, stable_hash};
 
 use crate::keyspace::{self, DATABASES, DatabaseTables, Kind, expiry_key};
+use crate::scripts;
 
 /// The tables of `kv/1`.
 const KV_RECORDS: u32 = 0;
 const KV_COUNT: u32 = 1;
 const KV_EXPIRIES: u32 = 2;
 const KV_ORDER: u32 = 3;
+
+/// The tables of expiries, which [`to_kv`] ignores and [`from_kv`] derives again.
+pub const EXPIRY_TABLES: [u32; DATABASES as usize] = {
+    let mut tables = [0; _];
+    let mut database = 0;
+    while database < DATABASES {
+        tables[database as usize] = DatabaseTables::of(database).expiries;
+        database += 1;
+    }
+    tables
+};
+
+/// The tables that [`to_kv`] gives up: the stored scripts, and the state and parts of each database.
+/// It fails for a key that has parts, so only garbage is lost with them.
+pub const TABLES_THAT_KV_LACKS: [u32; 2 * DATABASES as usize + scripts::TABLES.len()] = {
+    let mut tables = [0; _];
+    let (of_scripts, of_databases) = tables.split_at_mut(scripts::TABLES.len());
+    of_scripts.copy_from_slice(&scripts::TABLES);
+    let mut database = 0;
+    while database < DATABASES {
+        let DatabaseTables { parts, state, .. } = DatabaseTables::of(database);
+        of_databases[2 * database as usize] = parts;
+        of_databases[2 * database as usize + 1] = state;
+        database += 1;
+    }
+    tables
+};
 
 /// An error quotes this many bytes of a key.
 const QUOTED_BYTES_MAX: usize = 64;

@@ -40,7 +40,7 @@ mod tree;
 
 use outboard_sdk::{Command, concat_commands};
 
-pub use conversion::{from_kv, to_kv};
+pub use conversion::{EXPIRY_TABLES, TABLES_THAT_KV_LACKS, from_kv, to_kv};
 pub use keyspace::DATABASES;
 
 /// All commands. The most frequent ones come first, because a lookup searches from the start.

@@ -4,9 +4,11 @@ use proc_macro2::{Span, TokenStream};
 use quote::{ToTokens, quote};
 use syn::parse::{Parse, ParseStream};
 use syn::punctuated::Punctuated;
-use syn::{Error, Expr, Ident, LitStr, Path, Result, Token, bracketed, parenthesized, token};
+use syn::{Error, Expr, Ident, Path, Result, Token, bracketed, token};
 
+use crate::conversion::{self, Conversion};
 use crate::deprecated::Schemas;
+use crate::layout::Layout;
 
 /// The fields of the macro call, which can have any order.
 #[derive(Default)]
@@ -93,68 +95,6 @@ pub(crate) fn list<T: Parse>(input: ParseStream<'_>) -> Result<Vec<T>> {
     Ok(Punctuated::<T, Token![,]>::parse_terminated(&list)?.into_iter().collect())
 }
 
-/// A layout in the form `"kv/1"`.
-struct Layout {
-    name: String,
-    number: u32,
-}
-
-impl Parse for Layout {
-    fn parse(input: ParseStream<'_>) -> Result<Layout> {
-        let text: LitStr = input.parse()?;
-        let value = text.value();
-        let parts = value.rsplit_once('/').and_then(|(name, number)| Some((name, number.parse().ok()?)));
-        let Some((name, number)) = parts else {
-            return Err(Error::new(text.span(), "a layout is a name, a slash and a number, such as \"kv/1\""));
-        };
-        Ok(Layout { name: name.to_owned(), number })
-    }
-}
-
-/// Conversions from and to another layout: `"kv/1" => (from_v1, to_v1)`. The second function is
-/// optional.
-struct Conversion {
-    other: Layout,
-    functions: Vec<Path>,
-}
-
-impl Parse for Conversion {
-    fn parse(input: ParseStream<'_>) -> Result<Conversion> {
-        let other = input.parse()?;
-        input.parse::<Token![=>]>()?;
-        let functions;
-        parenthesized!(functions in input);
-        let span = functions.span();
-        let functions: Vec<Path> = Punctuated::<Path, Token![,]>::parse_terminated(&functions)?.into_iter().collect();
-        if !(1..=2).contains(&functions.len()) {
-            return Err(Error::new(
-                span,
-                "a conversion has one function, and optionally a second one for the opposite direction",
-            ));
-        }
-        Ok(Conversion { other, functions })
-    }
-}
-
-impl Conversion {
-    fn expand(&self, own: &Option<TokenStream>) -> TokenStream {
-        let Conversion { other, functions } = self;
-        let forward = &functions[0];
-        let back = functions.get(1).into_iter();
-        quote! {
-            ::outboard_sdk::Conversion { source: #other, target: #own, convert: #forward },
-            #(::outboard_sdk::Conversion { source: #own, target: #other, convert: #back },)*
-        }
-    }
-}
-
-impl ToTokens for Layout {
-    fn to_tokens(&self, tokens: &mut TokenStream) {
-        let Layout { name, number } = self;
-        tokens.extend(quote!(::outboard_sdk::Layout { name: #name, number: #number }));
-    }
-}
-
 impl Engine {
     fn refuse_missing(&self) -> Result<()> {
         let needed = [
@@ -176,8 +116,7 @@ impl Engine {
         let layout = self.layout.map(ToTokens::into_token_stream).or_else(|| self.schemas.layout(&name));
         let reads = self.reads.into_iter().flatten().map(ToTokens::into_token_stream).chain(self.schemas.reads(&name));
         let checks = self.schemas.checks();
-        let conversions = self.converts.unwrap_or_default();
-        let conversions = conversions.iter().map(|conversion| conversion.expand(&layout));
+        let (conversions, plans) = conversion::expand(&self.converts.unwrap_or_default(), &layout);
         let commands = self.commands;
         let caches = self.caches.map_or_else(|| quote!(false), |caches| quote!(#caches));
         let optional = |path: Option<Path>| match path {
@@ -195,7 +134,7 @@ impl Engine {
                 version: #version,
                 layout: #layout,
                 reads: &[#(#reads),*],
-                conversions: &[#(#conversions)*],
+                conversions: #conversions,
                 caches: #caches,
                 commands: #commands,
                 open: #open,
@@ -204,6 +143,7 @@ impl Engine {
             .checked();
 
             #checks
+            #plans
 
             const OUTBOARD_DATABASES: u32 = #databases;
             const OUTBOARD_REPORTS_KEYS: bool = #reports_keys;
@@ -218,6 +158,7 @@ impl Engine {
                     const ENGINE: &'static ::outboard_sdk::Engine = &super::ENGINE;
                     const DATABASES: u32 = super::OUTBOARD_DATABASES;
                     const REPORTS_KEYS: bool = super::OUTBOARD_REPORTS_KEYS;
+                    const PLANS: &'static [::outboard_sdk::plan::Plan] = &super::OUTBOARD_PLANS;
                 }
                 ::outboard_sdk::bindings::export_component!(Component with_types_in ::outboard_sdk::bindings);
             }

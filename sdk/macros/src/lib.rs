@@ -5,8 +5,10 @@
 //! types. The generated code contains no logic of its own: it calls functions of `outboard_sdk`.
 
 mod command;
+mod conversion;
 mod deprecated;
 mod engine;
+mod layout;
 
 use proc_macro::TokenStream;
 use quote::ToTokens;

@@ -28,6 +28,7 @@ impl Bench {
         assert!(reads, "{} does not read schema {schema}", engine.name);
         self.0.engine = engine;
         self.0.previous = no_way_back();
+        self.0.repeats_writes = false;
     }
 }
 

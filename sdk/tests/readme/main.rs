@@ -1,6 +1,10 @@
 //! Compiles and runs the code in the READMEs.
 
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
+mod ledger;
+#[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
+mod ledger_2;
+#[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod short;
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod visits;
@@ -36,15 +40,37 @@ fn visits_survive_an_upgrade_and_the_way_back() {
 }
 
 #[test]
+fn accounts_are_split_and_merged_again() {
+    let mut engine = TestEngine::new(&ledger::ENGINE);
+    engine.run("OPEN 1 Ana");
+    engine.run("BOOK 1 50");
+    engine.upgrade(&ledger_2::ENGINE);
+    assert_eq!(engine.run("BOOK 1 -20"), "(integer) 30");
+    assert_eq!(engine.run("BOOK 2 5"), "(integer) 5");
+    assert_eq!(engine.run("NAME 1 Anabel"), "OK");
+    engine.rollback();
+    assert_eq!(engine.run("ACCOUNT 1"), "\"Anabel: 30 after 2 entries\"");
+    assert_eq!(engine.run("ACCOUNT 2"), "\": 5 after 1 entries\"");
+    engine.upgrade(&ledger_2::ENGINE);
+    assert_eq!(engine.run("BOOK 2 5"), "(integer) 10");
+}
+
+#[test]
 fn the_short_engine_counts_visits() {
     run_script(&short::ENGINE, "VISIT index.html => (integer) 1");
 }
 
 #[test]
 fn the_readmes_show_only_tested_code() {
-    let pages = [include_str!("../../README.md"), include_str!("../../../README.md")];
-    let code =
-        [include_str!("main.rs"), include_str!("visits.rs"), include_str!("short.rs"), include_str!("visits_2.rs")];
+    let pages =
+        [include_str!("../../README.md"), include_str!("../../CONVERSIONS.md"), include_str!("../../../README.md")];
+    let code = [
+        include_str!("main.rs"),
+        include_str!("visits.rs"),
+        include_str!("short.rs"),
+        include_str!("visits_2.rs"),
+        include_str!("ledger_2.rs"),
+    ];
     let blocks = pages.iter().flat_map(|page| page.split("```rust").skip(1));
     for block in blocks {
         let (_, block) = block.split_once('\n').expect("a block begins on its own line");

@@ -20,6 +20,7 @@ use crate::keyspace::FIRST_SHARED_TABLE;
 const PROGRAMS: u32 = FIRST_SHARED_TABLE;
 const SOURCES: u32 = FIRST_SHARED_TABLE + 1;
 const RING: u32 = FIRST_SHARED_TABLE + 2;
+pub(crate) const TABLES: [u32; 3] = [PROGRAMS, SOURCES, RING];
 
 /// How many scripts from EVAL are kept. A further one replaces the oldest.
 const EVAL_SCRIPTS_MAX: u16 = 10_000;

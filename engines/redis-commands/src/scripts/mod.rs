@@ -18,6 +18,7 @@ use outboard_sdk::{command, commands};
 
 use crate::numbers::integer;
 use caller::Caller;
+pub(crate) use catalog::TABLES;
 use catalog::{Origin, Script};
 use lua::Ending;
 use shebang::Access;

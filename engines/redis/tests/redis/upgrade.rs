@@ -1,8 +1,10 @@
 //! Upgrades from `kv` and `kv-basic`, and the way back.
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use outboard_sdk::testing::{TestEngine, continue_script, run_script};
+use redis_commands::TABLES_THAT_KV_LACKS;
 use redis_engine::ENGINE;
 
 use crate::harness::{self, Dice};
@@ -97,6 +99,98 @@ fn the_way_back_ends_with_a_key_that_kv_cannot_hold() {
         engine.upgrade(&ENGINE);
         assert_eq!(engine.run(command), "(integer) 1");
         let panic = catch_unwind(AssertUnwindSafe(|| engine.rollback())).expect_err("there is no way back");
+        let message = panic.downcast_ref::<String>().expect("the panic has a message");
+        assert!(message.ends_with(reason), "{message}");
+    }
+}
+
+/// Commands that `kv` and `redis` both have.
+const STRINGS: &[&str] = &[
+    "SET <key> <0..9> [PX,<1..40>|KEEPTTL]",
+    "SET <key> <0..9> PX <1..4000>",
+    "MSET <key> <0..9> <key> <0..9>",
+    "DEL|INCR|PERSIST <key>",
+    "PEXPIRE <key> <0..20>",
+    "RENAME <key> <key>",
+    "HOUSEKEEPING",
+];
+
+/// Commands of `redis` that write what `kv` lacks, but no key that it cannot hold.
+const SCRIPTS: &[&str] = &["SCRIPT LOAD return(<0..9>)", "EVAL return(<10..19>) 0", "SWAPDB <1..15> <1..15>"];
+
+fn run_some(engine: &mut TestEngine, dice: &mut Dice, patterns: &[&[&str]]) {
+    for _ in 0..dice.below(100) {
+        let pattern = if dice.one_in(40) { "FLUSHALL" } else { dice.pick(&patterns.concat()) };
+        let step = dice.step(pattern, &[("key", "a|b|c|d|e|\"\"")]);
+        if let Err(error) = engine.call(&step.words) {
+            assert_eq!(error, "ERR no such key", "{step}");
+        }
+        engine.advance_ms(dice.below(4));
+    }
+}
+
+/// Creates large values in any database and deletes them again, which leaves garbage.
+fn leave_garbage(engine: &mut TestEngine, dice: &mut Dice) {
+    for _ in 0..dice.below(12) {
+        engine.context_mut().database = dice.below(16) as u32;
+        let create = dice.pick(&["RPUSH big", "SADD big", "HSET big"]);
+        let words: String = (0..300).map(|number| format!(" {number:0100}")).collect();
+        for line in [&format!("{create}{words}"), "SETBIT bits 80000000 1", "PEXPIRE big 5000", "DEL big bits"] {
+            assert!(engine.run(line).starts_with("(integer)"), "{line}");
+        }
+        if dice.one_in(4) {
+            assert_eq!(engine.run(&format!("SWAPDB {} {}", 1 + dice.below(15), 1 + dice.below(15))), "OK");
+        }
+    }
+    engine.context_mut().database = 0;
+}
+
+fn strings(engine: &mut TestEngine) -> [String; 6] {
+    ["a", "b", "c", "d", "e", "\"\""].map(|key| engine.run(&format!("GET {key}")) + &engine.run(&format!("PTTL {key}")))
+}
+
+fn assert_keeps_strings(engine: &mut TestEngine, change: impl FnOnce(&mut TestEngine)) {
+    let before = strings(engine);
+    change(engine);
+    assert_eq!(strings(engine), before);
+}
+
+#[test]
+fn kv_passes_the_checks_of_an_upgrade_to_redis_after_any_use() {
+    for seed in 0..40 {
+        let (mut engine, dice) = (TestEngine::new(&kv::ENGINE), &mut Dice::new(seed));
+        for _ in 0..2 {
+            run_some(&mut engine, dice, &[STRINGS]);
+            assert_keeps_strings(&mut engine, |engine| engine.upgrade(&ENGINE));
+            run_some(&mut engine, dice, &[STRINGS, SCRIPTS]);
+            assert_keeps_strings(&mut engine, TestEngine::rollback);
+        }
+    }
+}
+
+#[test]
+fn redis_passes_the_checks_of_an_upgrade_to_kv_after_any_use() {
+    let mut left_behind = BTreeSet::new();
+    for seed in 0..40 {
+        let (mut engine, dice) = (TestEngine::new(&ENGINE), &mut Dice::new(seed));
+        for _ in 0..2 {
+            run_some(&mut engine, dice, &[STRINGS, SCRIPTS]);
+            leave_garbage(&mut engine, dice);
+            left_behind.extend(engine.tables().records().map(|(table, ..)| table));
+            assert_keeps_strings(&mut engine, |engine| engine.upgrade(&kv::ENGINE));
+            run_some(&mut engine, dice, &[STRINGS]);
+            assert_keeps_strings(&mut engine, TestEngine::rollback);
+        }
+    }
+    let unused: Vec<_> = TABLES_THAT_KV_LACKS.iter().filter(|table| !left_behind.contains(table)).collect();
+    assert!(unused.is_empty(), "no upgrade has found records in the tables {unused:?}");
+}
+
+#[test]
+fn an_upgrade_to_kv_is_refused_for_a_key_that_it_cannot_hold() {
+    for (command, reason) in [("RPUSH b x", "has the type list"), ("MOVE a 15", "is in database 15")] {
+        let mut engine = run_script(&ENGINE, &format!("SET a 1 => OK\n{command} => (integer) 1"));
+        let panic = catch_unwind(AssertUnwindSafe(|| engine.upgrade(&kv::ENGINE))).expect_err("it is refused");
         let message = panic.downcast_ref::<String>().expect("the panic has a message");
         assert!(message.ends_with(reason), "{message}");
     }

@@ -1,0 +1,166 @@
+//! One direction of a conversion as rules for its tables. `engine!` generates the plans, and a
+//! [`Conversion`](super::Conversion) for each that calls [`Plan::convert`].
+
+use super::merge::{self, Piece};
+use super::{ConvertRecord, Converted, Record};
+use crate::error::Result;
+use crate::table::Table;
+
+pub use super::merge::Merge;
+
+/// The rules for the tables of a source layout.
+pub struct Plan {
+    /// Each table is in at most one rule.
+    pub rules: &'static [Rule],
+    /// Converts the records of all other tables.
+    pub others: ConvertRecord,
+    /// The opposite direction, if the engine has it.
+    pub opposite: Option<ConvertRecord>,
+    /// Whether a rule of either direction merges records.
+    pub merges: bool,
+}
+
+/// What happens to the records of some tables.
+pub struct Rule {
+    /// Numbers of the tables.
+    pub tables: &'static [u32],
+    /// How their records are converted.
+    pub action: Action,
+    /// What the cluster may expect of them; `None` if they must come back unchanged.
+    pub fate: Option<Fate>,
+}
+
+/// How records are converted.
+pub enum Action {
+    /// One at a time.
+    Convert(ConvertRecord),
+    /// Several become one.
+    Merge(Merge),
+}
+
+/// What a conversion does with a table that it does not keep as it is: see `wit/engine.wit`.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub enum Fate {
+    /// The opposite conversion derives the table again.
+    Rebuilt,
+    /// Every record comes back under its key, but its bytes may differ.
+    Altered,
+    /// The records need not come back.
+    Dropped,
+}
+
+impl Plan {
+    /// Converts a record by the rule for its table.
+    pub fn convert(&'static self, record: Record, converted: &mut Converted) -> Result<()> {
+        let result = match self.rules.iter().find(|rule| rule.tables.contains(&record.table)) {
+            Some(Rule { action: Action::Convert(convert), .. }) => convert(record, converted),
+            Some(Rule { action: Action::Merge(merge), tables, .. }) => {
+                Piece::new(record, merge, tables, self.opposite).map(|piece| converted.pieces.push(piece))
+            }
+            // An earlier conversion may have left such records. The engine's functions don't know them.
+            None if record.table == merge::NOTES && self.merges => Ok(()),
+            None if record.table == merge::NOTES => copy(record, converted),
+            None => (self.others)(record, converted),
+        };
+        #[cfg(not(target_family = "wasm"))]
+        {
+            converted.plan = Some(self);
+        }
+        result
+    }
+
+    /// The tables that need not come back unchanged, or that the conversion ignores.
+    pub(crate) fn exceptions(&self) -> impl Iterator<Item = (u32, Fate)> {
+        let declared = self.rules.iter().flat_map(|rule| rule.tables.iter().map(|table| Some((*table, rule.fate?))));
+        declared.flatten().chain(self.merges.then_some((merge::NOTES, Fate::Dropped)))
+    }
+
+    /// Whether a rule names each of its tables for the first time. Runs at compile time.
+    pub const fn has_new_tables(&self, rule: usize) -> bool {
+        let mut tables = self.rules[rule].tables;
+        while let [table, later @ ..] = tables {
+            let mut earlier = 0;
+            while earlier < rule && !contains(self.rules[earlier].tables, *table) {
+                earlier += 1;
+            }
+            if earlier < rule || contains(later, *table) {
+                return false;
+            }
+            tables = later;
+        }
+        true
+    }
+}
+
+const fn contains(mut tables: &[u32], table: u32) -> bool {
+    while let [first, rest @ ..] = tables {
+        if *first == table {
+            return true;
+        }
+        tables = rest;
+    }
+    false
+}
+
+/// Keeps a record as it is.
+pub fn copy(Record { table, key, value }: Record, converted: &mut Converted) -> Result<()> {
+    converted.put(table, key, value);
+    Ok(())
+}
+
+/// Converts a record to nothing.
+pub fn ignore(_: Record, _: &mut Converted) -> Result<()> {
+    Ok(())
+}
+
+/// The types with which a rule can name tables.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` does not name a table",
+    label = "expected a `u32`, a `Table` or an array of `u32`"
+)]
+pub trait NamesTables {}
+
+/// Finds the numbers of tables at compile time, where the methods of a trait can't be called.
+pub struct Named<'a, T: NamesTables>(pub &'a T);
+
+impl NamesTables for u32 {}
+impl<'a> Named<'a, u32> {
+    /// The number of the table.
+    pub const fn table_number(self) -> u32 {
+        *self.0
+    }
+
+    /// The same as a list.
+    pub const fn table_numbers(self) -> &'a [u32] {
+        std::slice::from_ref(self.0)
+    }
+}
+
+impl<T> NamesTables for Table<T> {}
+impl<'a, T> Named<'a, Table<T>> {
+    /// The number of the table.
+    pub const fn table_number(self) -> u32 {
+        self.0.number
+    }
+
+    /// The same as a list.
+    pub const fn table_numbers(self) -> &'a [u32] {
+        std::slice::from_ref(&self.0.number)
+    }
+}
+
+impl<const N: usize> NamesTables for [u32; N] {}
+impl<'a, const N: usize> Named<'a, [u32; N]> {
+    /// The numbers of the tables.
+    pub const fn table_numbers(self) -> &'a [u32] {
+        self.0
+    }
+}
+
+impl NamesTables for &[u32] {}
+impl<'a> Named<'a, &[u32]> {
+    /// The numbers of the tables.
+    pub const fn table_numbers(self) -> &'a [u32] {
+        self.0
+    }
+}

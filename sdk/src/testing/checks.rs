@@ -1,0 +1,184 @@
+//! The checks that a cluster makes when its engine changes, on tables in memory. Each panics with
+//! the first record that fails it.
+
+use std::collections::BTreeMap;
+
+use super::{MemoryTables, show};
+use crate::conversion::plan::{Fate, Plan};
+use crate::conversion::{Change, Conversion, Converted, Record, quoted};
+use crate::store::ReadTables;
+
+/// The conversions from an old layout to a new one and back.
+#[derive(Copy, Clone)]
+pub(super) struct RoundTrip {
+    pub(super) forward: &'static Conversion,
+    pub(super) back: &'static Conversion,
+}
+
+impl RoundTrip {
+    /// Checks that the old tables result from converting `new`, their own conversion, back.
+    pub(super) fn assert_old_comes_back(self, old: &MemoryTables, new: &MemoryTables) {
+        let Conversion { source, target, .. } = self.forward;
+        if let Some(difference) = self.difference(old, new) {
+            panic!("after a conversion from {source} to {target} and back, {difference}");
+        }
+    }
+
+    /// Checks that converting each change back has had the same result as converting all records.
+    pub(super) fn assert_old_is_current(self, old: &MemoryTables, new: &MemoryTables) {
+        let Conversion { source, target, .. } = self.back;
+        if let Some(difference) = self.difference(old, new) {
+            panic!("if all records are converted from {source} to {target} instead of each change, {difference}");
+        }
+    }
+
+    /// Checks that a rollback loses at most fields that only the new layout has.
+    pub(super) fn assert_new_comes_back(self, new: &MemoryTables) {
+        let Conversion { source, target, .. } = self.back;
+        let old = converted(self.back, new);
+        let again = converted(self.forward, &old);
+        let exceptions = Exceptions::of(self.back, new);
+        for (table, key, _) in exceptions.checked(new) {
+            assert!(
+                again.get(table, key).is_some(),
+                "a rollback is not possible: after a conversion from {source} to {target} and forward again, {} is \
+                 lost; {CONVERT_OR_DROP}",
+                name(table, key)
+            );
+        }
+        if let Some(difference) = self.difference(&old, &again) {
+            panic!(
+                "a rollback is not possible: the conversions between {source} and {target} do not match: if the \
+                 tables of {target} are converted forward and back, {difference}"
+            );
+        }
+    }
+
+    /// Describes the first difference between the old tables and the conversion of the new ones.
+    fn difference(self, old: &MemoryTables, new: &MemoryTables) -> Option<String> {
+        let returned = converted(self.back, new);
+        let exceptions = Exceptions::of(self.forward, old);
+        let is_exact = |table| exceptions.fate(table) != Some(Fate::Altered);
+        for (table, key, value) in exceptions.checked(old) {
+            match returned.get(table, key) {
+                None => return Some(format!("{} is lost; {CONVERT_OR_DROP}", name(table, key))),
+                Some(found) if found != value && is_exact(table) => {
+                    return Some(format!("{} is {} instead of {}", name(table, key), quoted(&found), quoted(value)));
+                }
+                Some(_) => {}
+            }
+        }
+        let mut records = exceptions.checked(&returned);
+        let (table, key, _) = records.find(|(table, key, _)| is_exact(*table) && old.get(*table, key).is_none())?;
+        Some(format!(
+            "{} is additional; if only {} has this table, the conversion back needs a rule for it",
+            name(table, key),
+            self.forward.target
+        ))
+    }
+}
+
+const CONVERT_OR_DROP: &str = "convert its table, or declare it as `dropped`";
+
+/// Checks a conversion without a way back: every record must be converted to something.
+pub(super) fn assert_all_are_converted(conversion: &Conversion, tables: &MemoryTables) {
+    let Conversion { source, target, .. } = conversion;
+    let exceptions = Exceptions::of(conversion, tables);
+    for record @ (table, key, _) in exceptions.checked(tables) {
+        assert!(
+            exceptions.fate(table) == Some(Fate::Rebuilt) || !convert_alone(conversion, record).0.is_empty(),
+            "in the conversion from {source} to {target}, {} is lost; {CONVERT_OR_DROP}",
+            name(table, key)
+        );
+    }
+}
+
+/// Checks that two runs of a command on the same tables have had the same reply and writes.
+pub(super) fn assert_repeatable(command: &str, results: [&Result<Vec<u8>, String>; 2], changes: [&[Change]; 2]) {
+    const CAUSE: &str = "its result depends on the engine's memory, such as a static or the order of a `HashMap`";
+    if results[0] != results[1] {
+        let [first, second] = results.map(|result| result.as_ref().map_or_else(String::clone, |reply| show(reply)));
+        panic!("{command} ran twice on the same tables, and replied first {first} and then {second}: {CAUSE}");
+    }
+    if results[0].is_ok() && changes[0] != changes[1] {
+        let is_in_both = |change: &Change| changes.iter().all(|changes| changes.contains(change));
+        let Change { table, key, .. } =
+            changes.into_iter().flatten().find(|change| !is_in_both(change)).expect("changes are sorted");
+        panic!("{command} ran twice on the same tables, and wrote {} differently: {CAUSE}", name(*table, key));
+    }
+}
+
+/// Converts all records of some tables, each in a call of its own.
+pub(super) fn converted(conversion: &Conversion, tables: &MemoryTables) -> MemoryTables {
+    let mut converted = MemoryTables::default();
+    for (table, key, value) in tables.records() {
+        let change = Change { table, key: key.to_vec(), before: None, after: Some(value.to_vec()) };
+        apply(conversion, vec![change], &mut converted).unwrap_or_else(|reason| panic!("{reason}"));
+    }
+    converted
+}
+
+/// Applies changes to converted tables. The error names a record that causes it, if one does so alone.
+pub(super) fn apply(conversion: &Conversion, changes: Vec<Change>, tables: &mut MemoryTables) -> Result<(), String> {
+    let Err(error) = conversion.apply(changes.clone(), tables) else {
+        tables.keep();
+        return Ok(());
+    };
+    let fails = |Change { table, key, after, .. }: &&Change| {
+        changes.len() == 1 || after.as_ref().is_some_and(|value| !convert_alone(conversion, (*table, key, value)).1)
+    };
+    let what = changes.iter().find(fails).map_or("a write".to_owned(), |change| name(change.table, &change.key));
+    let Conversion { source, target, .. } = conversion;
+    Err(format!("{what} cannot be converted from {source} to {target}: {}", error.into_text()))
+}
+
+type RecordRef<'a> = (u32, &'a [u8], &'a [u8]);
+
+/// Returns what a record is converted to, and whether that has succeeded.
+fn convert_alone(conversion: &Conversion, (table, key, value): RecordRef<'_>) -> (Converted, bool) {
+    let mut converted = Converted::default();
+    let result = (conversion.convert)(Record { table, key: key.to_vec(), value: value.to_vec() }, &mut converted);
+    (converted, result.is_ok())
+}
+
+fn name(table: u32, key: &[u8]) -> String {
+    match table.checked_sub(crate::indexed(0)) {
+        Some(number) => format!("the record {} of table indexed({number})", quoted(key)),
+        None => format!("the record {} of table {table}", quoted(key)),
+    }
+}
+
+/// What a conversion need not keep of its source tables.
+struct Exceptions {
+    fates: BTreeMap<u32, Fate>,
+    is_kv: bool,
+}
+
+/// What the host assumes about `kv/1` and `kv-basic/1`, because released engines cannot declare it.
+const KV_FATES: [(u32, Fate); 4] =
+    [(KV_COUNT, Fate::Rebuilt), (2, Fate::Dropped), (3, Fate::Rebuilt), (4, Fate::Dropped)];
+const KV_COUNT: u32 = 1;
+
+impl Exceptions {
+    /// The conversion reveals its plan when it converts a record. Empty tables need no exceptions.
+    fn of(conversion: &Conversion, source: &MemoryTables) -> Exceptions {
+        let plan = source.records().next().and_then(|record| convert_alone(conversion, record).0.plan());
+        let mut fates: BTreeMap<u32, Fate> = plan.into_iter().flat_map(Plan::exceptions).collect();
+        let is_kv = matches!((conversion.source.name, conversion.source.number), ("kv" | "kv-basic", 1));
+        if is_kv {
+            fates.extend(KV_FATES);
+        }
+        Exceptions { fates, is_kv }
+    }
+
+    fn fate(&self, table: u32) -> Option<Fate> {
+        self.fates.get(&table).copied()
+    }
+
+    /// The records that are not dropped. A count of 0 in `kv/1` is like no record.
+    fn checked<'a>(&'a self, tables: &'a MemoryTables) -> impl Iterator<Item = RecordRef<'a>> {
+        tables.records().filter(|(table, _, value)| {
+            self.fate(*table) != Some(Fate::Dropped) && !(self.is_kv && *table == KV_COUNT && *value == [0; 8])
+        })
+    }
+}
