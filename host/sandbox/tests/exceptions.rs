@@ -111,3 +111,17 @@ fn an_engine_that_fails_in_exceptions_is_refused() {
         assert!(matches!(error, AdmissionError::Broken { what: "`exceptions` failed", .. }), "{body}: {error}");
     }
 }
+
+#[test]
+fn the_sdk_exports_what_an_engine_declares() {
+    let component = admitted(&sandbox(), outboard_embedded::REDIS);
+    for name in ["kv", "kv-basic"] {
+        let (kv, redis) = (Layout::new(name, 1), Layout::new("redis", 1));
+        let forward = Conversion { source: kv.clone(), target: redis.clone() };
+        assert_eq!(component.exceptions(&forward), Some(&BTreeMap::new()));
+        let back = component.exceptions(&Conversion { source: redis, target: kv }).expect("it has the conversion");
+        let (keys, expiries, parts, scripts) = (1 << 31, 1, 2, 64);
+        let fates = [keys, expiries, parts, scripts].map(|table| back.get(&table).copied());
+        assert_eq!(fates, [None, Some(Fate::Rebuilt), Some(Fate::Dropped), Some(Fate::Dropped)]);
+    }
+}

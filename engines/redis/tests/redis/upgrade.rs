@@ -116,7 +116,7 @@ const STRINGS: &[&str] = &[
 ];
 
 /// Commands of `redis` that write what `kv` lacks, but no key that it cannot hold.
-const SCRIPTS: &[&str] = &["SCRIPT LOAD return(<0..9>)", "EVAL return(<10..19>) 0", "SWAPDB <1..15> <1..15>"];
+const SCRIPTS: &[&str] = &["SCRIPT LOAD return-<0..9>", "EVAL return-<10..19> 0", "SWAPDB <1..15> <1..15>"];
 
 fn run_some(engine: &mut TestEngine, dice: &mut Dice, patterns: &[&[&str]]) {
     for _ in 0..dice.below(100) {
