@@ -150,6 +150,11 @@ impl Applier {
         self.reported.replace(Vec::new())
     }
 
+    /// The same changes, which remain to be taken.
+    pub fn reported(&self) -> Option<&[Change]> {
+        self.reported.as_deref()
+    }
+
     /// Lists up to `limit` records that the engine publishes, in order of table and key, after the
     /// record `after`. Returns none only at the end. The inner error is the reason why the engine
     /// can't list them.

@@ -64,8 +64,7 @@ impl Converter {
         assert!(txn.command_bytes() == 0, "the writes of the last command are kept or discarded before a conversion");
         self.fuel_spent = 0;
         let Some(component) = self.component.clone() else {
-            let map = TableMap::load(self.generation, |table, key| txn.get(table, key))?;
-            changes.iter().try_for_each(|change| copy(txn, &map, change))?;
+            copy_changes(txn, self.generation, changes)?;
             return Ok(Ok(()));
         };
         if let Some(warm) = self.warm.take()
@@ -125,7 +124,12 @@ impl Drop for Converter {
     }
 }
 
-/// Makes the same change in the tables of another generation.
+/// Makes changes in the tables of a generation, as its engine would.
+pub fn copy_changes(txn: &mut Transaction, generation: u32, changes: &[Change]) -> Result<(), StoreError> {
+    let map = TableMap::load(generation, |table, key| txn.get(table, key))?;
+    changes.iter().try_for_each(|change| copy(txn, &map, change))
+}
+
 fn copy(txn: &mut Transaction, map: &TableMap, change: &Change) -> Result<(), StoreError> {
     let Stored { table, index } = map.stored(change.table.number());
     let exists = index.is_some() && txn.get(table, &change.key)?.is_some();

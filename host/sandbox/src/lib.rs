@@ -52,7 +52,7 @@ pub use admit::AdmissionError;
 pub use applier::{Applier, Call};
 pub use compile::run_as_compiler;
 pub use component::{CommandSpec, Component, Digest, Fate, KeyPositions, Manifest};
-pub use converter::Converter;
+pub use converter::{Converter, copy_changes};
 pub use effects::{Effects, Report, queue_key};
 pub use host::key_hash;
 pub use index::is_index;

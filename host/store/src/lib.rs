@@ -36,6 +36,7 @@ mod error;
 mod key;
 mod memory;
 mod merge;
+mod nested;
 mod overlay;
 mod page;
 mod scan_cache;
