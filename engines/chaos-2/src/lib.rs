@@ -13,6 +13,13 @@
 //! | `bloats` | allocates memory in every command until there is none left |
 //! | `babble` | gives malformed replies |
 //! | `errs..` | answers a GET with another value |
+//! | `smears` | answers a SET correctly, but stores another value |
+//! | `counts` | stores a count from a static with each SET |
+//! | `skips.` | converts no record |
+//! | `sieves` | converts only the keys that don't begin with `late` |
+//! | `drops.` | converts no record back |
+//! | `forget` | converts back only the keys that don't begin with `late` |
+//! | `swaps.` | swaps the first two bytes of a value when it converts it back |
 
 #[path = "../../chaos/src/queue.rs"]
 mod queue;
@@ -22,6 +29,7 @@ use outboard_sdk::{
     concat_commands, indexed, stable_hash,
 };
 use std::hint::black_box;
+use std::sync::atomic::{AtomicU8, Ordering};
 
 outboard_sdk::engine! {
     name: "chaos-2",
@@ -47,14 +55,20 @@ const EXPIRING: u8 = 1;
 
 fn from_kv(record: Record, converted: &mut Converted) -> Result<()> {
     // The other tables only help to find the records.
-    if record.table == KV_RECORDS {
+    if record.table == KV_RECORDS && !is_left_out(&record.key, b"skips.", b"sieves") {
         converted.put(RECORDS, record.key, record.value);
     }
     Ok(())
 }
 
 fn to_kv(record: Record, converted: &mut Converted) -> Result<()> {
-    let Record { key, value, .. } = record;
+    let Record { key, mut value, .. } = record;
+    if is_left_out(&key, b"drops.", b"forget") {
+        return Ok(());
+    }
+    if let (b"swaps.", [PLAIN, first, second, ..]) = (misbehaviour(), &mut value[..]) {
+        std::mem::swap(first, second);
+    }
     if value[1..].starts_with(b"modern") {
         return Err("ERR kv/1 cannot hold a modern value".into());
     }
@@ -67,6 +81,11 @@ fn to_kv(record: Record, converted: &mut Converted) -> Result<()> {
     converted.count(KV_COUNT, "", 1);
     converted.put(KV_RECORDS, key, value);
     Ok(())
+}
+
+/// Whether a conversion ignores a key: all with one misbehaviour, and late ones with the other.
+fn is_left_out(key: &[u8], all: &[u8], late: &[u8]) -> bool {
+    misbehaviour() == all || misbehaviour() == late && key.starts_with(b"late")
 }
 
 /// SET key value -- stores the value.
@@ -110,7 +129,13 @@ fn dbsize(store: &View) -> Result<Answer<u64>> {
 }
 
 fn put(store: &mut Store, key: &[u8], value: &[u8]) -> Result<()> {
-    store.put(RECORDS, key, &[&[PLAIN], value].concat());
+    static COUNT: AtomicU8 = AtomicU8::new(0);
+    let suffix: &[u8] = match misbehaviour() {
+        b"smears" => b"!",
+        b"counts" => &[COUNT.fetch_add(1, Ordering::Relaxed)],
+        _ => b"",
+    };
+    store.put(RECORDS, key, &[&[PLAIN], value, suffix].concat());
     Ok(())
 }
 
