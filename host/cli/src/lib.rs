@@ -36,6 +36,7 @@ mod args;
 mod code;
 mod commands;
 mod config;
+mod confirm;
 mod did_you_mean;
 mod download;
 mod encoding;

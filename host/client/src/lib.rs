@@ -66,6 +66,7 @@ mod changes;
 mod client;
 mod context;
 mod deprecated;
+mod engine_change;
 mod error;
 mod kv;
 mod link;

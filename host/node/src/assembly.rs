@@ -2,16 +2,19 @@
 //! carry out what it decides. A running node gives each worker a thread. The simulator runs the
 //! same parts step by step.
 
+use crate::conversion::scratch::Scratch;
 use crate::core::{Action, Core, CoreSettings, OwnerAction, Query};
 use crate::peers::{self, PeerTransport};
 use crate::recovery::RecoveredNode;
 use crate::workers::append::{AppendJob, AppendWorker};
 use crate::workers::apply::{ApplyJob, ApplyWorker};
+use crate::workers::census::CensusWorker;
 use crate::workers::changes::{ChangeHistory, ChangesWorker};
 use crate::workers::content::{self, ContentWorker};
 use crate::workers::persist::PersistJob;
 use crate::workers::query::{LongReads, LongWorker, QueryWorker};
 use crate::workers::{LoopSender, PublishedState};
+use outboard_wire::engine_change::EngineChange;
 use outboard_wire::limits::reads::LONG_READ_THREADS;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -26,6 +29,8 @@ pub(crate) struct Workers {
     pub(crate) queries: Receiver<Vec<Query>>,
     pub(crate) changes: ChangesWorker,
     pub(crate) content: ContentWorker,
+    pub(crate) census: CensusWorker,
+    pub(crate) census_jobs: Receiver<Arc<EngineChange>>,
     /// Workers for long reads. They take their jobs from the query worker.
     pub(crate) long_reads: Vec<LongWorker>,
     pub(crate) persist_jobs: Receiver<PersistJob>,
@@ -37,6 +42,7 @@ pub(crate) struct Jobs {
     pub(crate) apply: Sender<ApplyJob>,
     pub(crate) queries: Sender<Vec<Query>>,
     pub(crate) persist: Sender<PersistJob>,
+    census: Sender<Arc<EngineChange>>,
     pub(crate) changes: Arc<ChangeHistory>,
 }
 
@@ -54,6 +60,7 @@ impl Jobs {
             Action::Tables(job) => self.apply.send(job).unwrap_or_default(),
             Action::Query(queries) => self.queries.send(queries).unwrap_or_default(),
             Action::Changes(request) => self.changes.request(request),
+            Action::Census(change) => self.census.send(change).unwrap_or_default(),
             Action::PersistTables => self.persist.send(PersistJob::Now).unwrap_or_default(),
             Action::Owner(action) => return Some(action),
         }
@@ -69,11 +76,13 @@ pub(crate) fn assemble(
     settings: CoreSettings,
     short_read_fuel: u64,
     change_bytes: usize,
+    scratch: Scratch,
     transport: &Arc<dyn PeerTransport>,
     loop_sender: &LoopSender,
 ) -> (Core, Workers, Jobs, PublishedState) {
     let RecoveredNode { wal, machine, raft } = node;
-    let sandbox = machine.component_store().sandbox().clone();
+    let components = machine.component_store().clone();
+    let sandbox = components.sandbox().clone();
     let published = PublishedState::new(machine.publish());
     let durability = settings.durability;
     let metrics = settings.metrics.clone();
@@ -83,6 +92,7 @@ pub(crate) fn assemble(
     let (apply, apply_jobs) = channel();
     let (queries, query_jobs) = channel();
     let (persist, persist_jobs) = channel();
+    let (census, census_jobs) = channel();
     let changes = Arc::new(ChangeHistory::new(machine.applied_state().position.index.0, change_bytes));
     let long = Arc::new(LongReads::default());
     let long_worker =
@@ -113,7 +123,9 @@ pub(crate) fn assemble(
         queries: query_jobs,
         changes: ChangesWorker::new(changes.clone()),
         content,
+        census: CensusWorker { components, scratch, published: published.clone(), loop_sender: loop_sender.clone() },
+        census_jobs,
         persist_jobs,
     };
-    (core, workers, Jobs { append, apply, queries, persist, changes }, published)
+    (core, workers, Jobs { append, apply, queries, persist, census, changes }, published)
 }

@@ -78,11 +78,16 @@ impl ComponentStore {
         Ok(component)
     }
 
+    /// A component that is in memory.
+    pub(crate) fn loaded(&self, digest: &Digest) -> Option<Arc<Component>> {
+        self.lock().get(digest).cloned()
+    }
+
     /// Loads a component, and compiles it if necessary. Returns `None` if its file is missing or
     /// damaged.
     pub(crate) fn load(&self, digest: &Digest) -> Option<Arc<Component>> {
-        if let Some(component) = self.lock().get(digest) {
-            return Some(component.clone());
+        if let Some(component) = self.loaded(digest) {
+            return Some(component);
         }
         let component = self.sandbox.admit(&self.bytes(digest)?).ok()?;
         self.cache(*digest, &component);

@@ -56,6 +56,7 @@ pub mod backup;
 mod command_costs;
 mod component_store;
 mod control;
+mod conversion;
 mod core;
 mod damaged_tables;
 mod disk_space;
@@ -87,6 +88,7 @@ pub mod stepped;
 mod task_context;
 mod transfer;
 mod trial;
+mod usage;
 mod workers;
 
 pub use error::{Halt, HaltKind, StartError};

@@ -15,7 +15,9 @@
 //! | `effects` | watched keys, events, messages and wakes |
 //! | `garbage` | the tables that are in use, and the deletion of all others |
 //! | `engines` | the active engine: activation of the first one, missing components |
-//! | `engine_change` | conversions, switches, and returns to the old engine |
+//! | `engine_change` | switches, and returns to the old engine |
+//! | `mirror` | the tables of the standby engine |
+//! | `trial` | tries writes on the new engine |
 //! | `access` | members, tokens and clients |
 //! | `full_disks` | refuses commands that add data while the disk of a voter is full |
 //! | `level_zero` | the rules for entries of the first release |
@@ -33,7 +35,9 @@ mod engines;
 mod full_disks;
 mod garbage;
 mod level_zero;
+mod mirror;
 mod time_step;
+mod trial;
 
 use crate::command_costs::CommandCosts;
 use crate::component_store::ComponentStore;
@@ -43,6 +47,7 @@ use crate::control::{AppliedState, Chain, Control, InitialMembers, Sessions, Wat
 use crate::error::Halt;
 use crate::reply::{CommittedEntry, ReplyHandle};
 use crate::trial::{Trial, TrialTime};
+use crate::usage::Usage;
 use crate::workers::changes::EncodedChanges;
 use batch::{Batch, chained, outcome};
 use bytes::Bytes;
@@ -57,6 +62,7 @@ use outboard_wire::engine_change::LogMoment;
 use outboard_wire::status::StateHash;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use trial::TrialInstance;
 
 pub(crate) use effects::Wake;
 
@@ -76,6 +82,7 @@ pub(crate) struct Published {
     /// generation of its tables.
     pub(crate) candidate: Option<(u64, Arc<Component>, u32)>,
     pub(crate) trial: Arc<Trial>,
+    pub(crate) usage: Arc<Usage>,
     /// The generations of the tables that are in use.
     generations: Vec<u32>,
 }
@@ -128,6 +135,7 @@ pub(crate) struct StateMachine {
     level_zero: LevelZero,
     /// What commands cost on this node, for the core.
     command_costs: Arc<CommandCosts>,
+    usage: Arc<Usage>,
     /// The running instance of the engine; `None` while its component is missing, and before the
     /// first engine is activated.
     applier: Option<Applier>,
@@ -135,9 +143,8 @@ pub(crate) struct StateMachine {
     standby: Option<Standby>,
     /// How the new engine has failed to run the current entry, which the old one has run instead.
     engine_failure: Option<String>,
-    /// The trial of a new engine, whose instance is kept for the next command.
     trial: Arc<Trial>,
-    trial_applier: Option<(u64, Applier)>,
+    trial_instance: Option<TrialInstance>,
     trial_time: TrialTime,
     /// Where the search for tables that are no longer used continues, if there may be any.
     garbage: Option<(Table, Bytes)>,
@@ -176,11 +183,12 @@ impl StateMachine {
             watchers,
             level_zero: LevelZero::load(&*view)?,
             command_costs: Arc::default(),
+            usage: Arc::default(),
             applier: None,
             standby: None,
             engine_failure: None,
             trial: Arc::default(),
-            trial_applier: None,
+            trial_instance: None,
             trial_time: TrialTime::default(),
             garbage: FIRST_GARBAGE,
             installed_at: Index(0),
@@ -217,6 +225,10 @@ impl StateMachine {
         self.trial.clone()
     }
 
+    pub(crate) fn usage(&self) -> Arc<Usage> {
+        self.usage.clone()
+    }
+
     pub(crate) fn command_costs(&self) -> Arc<CommandCosts> {
         self.command_costs.clone()
     }
@@ -231,6 +243,7 @@ impl StateMachine {
             fallback: self.fallback(),
             candidate: self.candidate(),
             trial: self.trial.clone(),
+            usage: self.usage.clone(),
             generations: self.generations(),
         }
     }
@@ -385,6 +398,12 @@ impl StateMachine {
             }
             Command::EngineConvertStep { change } => {
                 self.changed(batch, |machine, batch| machine.convert_step(at, *change, batch))
+            }
+            Command::EngineChecked { change, census, losses } => {
+                self.changed(batch, |machine, batch| machine.on_checked(*change, census, losses, &mut batch.txn))
+            }
+            Command::EngineAllowLoss { change, is_rollback, tables } => {
+                self.changed(batch, |machine, batch| machine.allow_loss(*change, *is_rollback, tables, &mut batch.txn))
             }
             Command::EngineChangeEnd { change, keeps_new, reason } => self.changed(batch, |machine, batch| {
                 machine.end_change(at, *change, *keeps_new, reason.clone(), &mut batch.txn)

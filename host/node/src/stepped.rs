@@ -15,6 +15,7 @@
 use crate::assembly::{Jobs, Workers, assemble};
 use crate::component_store::ComponentStore;
 use crate::control::{InitialMembers, Member};
+use crate::conversion::scratch::Scratch;
 use crate::core::{Action, Core, CoreSettings, EngineCheck, Event, OwnerAction, StopReason};
 use crate::error::{Halt, HaltKind, StartError};
 use crate::peers::PeerTransport;
@@ -33,6 +34,7 @@ use outboard_wal::{Disk, Wal};
 use outboard_wire::Parts;
 use outboard_wire::client::{Owner, Request, Response};
 use outboard_wire::command::{Digest, EngineRecord};
+use outboard_wire::engine_change::EngineChange;
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::{Divergence, NodeStatus, StateHash};
@@ -174,6 +176,8 @@ pub struct SteppedNode {
     tables_busy: bool,
     /// Whether the apply worker has ended, because it has found damage.
     tables_ended: bool,
+    /// The change whose records the census worker is to check.
+    census: Option<Arc<EngineChange>>,
     queries: Vec<crate::core::Query>,
     /// Staged snapshots that the core has decided to install.
     staged: Vec<(Position, Vec<Bytes>)>,
@@ -232,8 +236,15 @@ impl SteppedNode {
             metrics: Arc::default(),
             now,
         };
-        let (core, workers, jobs, published) =
-            assemble(recovered, core_settings, settings.short_read_fuel, CHANGE_BYTES, &transport, &loop_sender);
+        let (core, workers, jobs, published) = assemble(
+            recovered,
+            core_settings,
+            settings.short_read_fuel,
+            CHANGE_BYTES,
+            Scratch::Memory,
+            &transport,
+            &loop_sender,
+        );
         Ok(SteppedNode {
             id: settings.node,
             core,
@@ -252,6 +263,7 @@ impl SteppedNode {
             tables_queue: VecDeque::new(),
             tables_busy: false,
             tables_ended: false,
+            census: None,
             queries: Vec::new(),
             staged: Vec::new(),
         })
@@ -395,6 +407,7 @@ impl SteppedNode {
             self.execute(action, &mut output)?;
         }
         self.tables_queue.extend(self.workers.apply_jobs.try_iter());
+        self.census = self.workers.census_jobs.try_iter().last().or(self.census.take());
         self.queries.extend(self.workers.queries.try_iter().flatten());
         // The owner calls [`SteppedNode::persist`] whenever it wants.
         self.workers.persist_jobs.try_iter().for_each(drop);
@@ -457,16 +470,20 @@ impl SteppedNode {
 
     /// Whether the apply worker has jobs.
     pub fn has_table_work(&self) -> bool {
-        !self.tables_ended && (self.tables_busy || !self.tables_queue.is_empty())
+        !self.tables_ended && (self.tables_busy || !self.tables_queue.is_empty() || self.census.is_some())
     }
 
-    /// Lets the apply worker take all jobs and apply one batch, and the content worker hash a slice.
+    /// Lets the apply worker take all jobs and apply one batch, the content worker hash a slice, and
+    /// the census worker check a conversion.
     pub fn tables_step(&mut self) -> Result<(), Halt> {
         let apply = &mut self.workers.apply;
         let taken = std::mem::take(&mut self.tables_queue).into_iter().try_for_each(|job| apply.on_job(job));
         let stepped = taken.and_then(|()| apply.step()).map(|is_busy| self.tables_busy = is_busy);
         self.tables_ended |= stepped.is_err();
         self.workers.content.step();
+        if let Some(change) = self.census.take() {
+            self.workers.census.check(&change, || true);
+        }
         self.unless_damaged(stepped)
     }
 

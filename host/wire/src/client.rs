@@ -8,7 +8,9 @@ use crate::changes::{ChangeFilter, Changes};
 use crate::codec::{self, Blob, CodecError};
 use crate::command::{Digest, EngineReadiness, EngineRecord};
 pub use crate::command::{Owner, RequestId};
+use crate::conversion_check::TableName;
 use crate::engine_change::{ConversionProgress, EngineChange};
+use crate::report::{NodeReport, ReportRequest};
 use crate::status::{ClusterStatus, LogTime, NodeStatus};
 use crate::waiting::{Blocked, WaitRequest};
 use bytes::Bytes;
@@ -137,7 +139,7 @@ pub enum AdminRequest {
     },
     /// Switches to a staged engine. If the tables have to be converted first, the request begins
     /// that, and the response is [`Response::EngineConverting`]. The sender repeats the request
-    /// until the conversion is complete and the cluster switches.
+    /// until the conversion is complete and checked, and the cluster switches.
     EngineUpgrade {
         /// At least four hexadecimal digits of the engine's digest.
         digest: String,
@@ -176,6 +178,15 @@ pub enum AdminRequest {
     /// Sets log time back to the voters' clocks if it is ahead of them. The response is
     /// [`Response::LogTime`] with the times before the step. A second step finds nothing to do.
     StepTimeBack,
+    /// Sets the tables whose records may be lost in the next step of a change. Safe to retry.
+    EngineAllowLoss {
+        /// The change, identified by the index of its first entry.
+        change: u64,
+        /// Whether the step is the return to the old engine, and not the switch.
+        is_rollback: bool,
+        /// The tables.
+        tables: Vec<TableName>,
+    },
 }
 
 /// A request that any node can process.
@@ -223,13 +234,17 @@ pub enum LocalRequest {
         /// The changes to include.
         filter: ChangeFilter,
     },
+    /// Returns the reports of all nodes that respond, collected by the node that is asked.
+    Reports(ReportRequest),
+    /// Returns the report of the node that is asked.
+    NodeReport(ReportRequest),
 }
 
 impl LocalRequest {
     /// Whether the request is about the status of nodes, which they always report.
     pub fn is_status(&self) -> bool {
-        use LocalRequest::{NodeStatus, NodeStatusWithReasons, Status, StatusWithReasons};
-        matches!(self, Status | NodeStatus | StatusWithReasons | NodeStatusWithReasons)
+        use LocalRequest::{NodeReport, NodeStatus, NodeStatusWithReasons, Reports, Status, StatusWithReasons};
+        matches!(self, Status | NodeStatus | StatusWithReasons | NodeStatusWithReasons | Reports(_) | NodeReport(_))
     }
 }
 
@@ -374,6 +389,8 @@ pub enum Response {
     Blocked(Box<Blocked>),
     /// Whether it is the turn of a waiting client.
     Turn(bool),
+    /// The reports of nodes.
+    Reports(Vec<NodeReport>),
 }
 
 /// The first variant of [`Response`], borrowing its bytes. Decoding any other variant fails.

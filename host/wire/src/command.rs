@@ -8,6 +8,7 @@
 
 use crate::access::AccessCommand;
 use crate::codec::{self, Blob, CodecError};
+use crate::conversion_check::{CONVERSION_CHECK_LEVEL, Census, Losses, TableName};
 use crate::{level_zero, numbered};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -30,7 +31,7 @@ pub struct Digest(pub [u8; 32]);
 ///   the command PUBLISH themselves, if the engine has no command of that name.
 /// - Level 4: nodes compare the content of their tables, and an admin can step the log's time back.
 ///   Commands have a [`crate::context`], transactions can be longer, and a watcher ends when one of
-///   its keys expires.
+///   its keys expires. Conversions are checked ([`crate::conversion_check`]).
 pub const FORMAT_LEVEL: u8 = 4;
 
 /// The format level from which nodes compare the content of their tables.
@@ -173,6 +174,25 @@ pub enum Command<'a> {
         /// The keys to watch.
         keys: Vec<Blob<'a>>,
     },
+    /// Records that a leader has checked the conversion of all records. The switch waits for it.
+    EngineChecked {
+        /// The change, identified by the index of its first entry.
+        change: u64,
+        /// The records that were checked.
+        census: Box<Census>,
+        /// Those that the switch would lose.
+        losses: Box<Losses>,
+    },
+    /// Sets the tables whose records may be lost in the next step of a change: the switch, or the
+    /// return to the old engine.
+    EngineAllowLoss {
+        /// The change, identified by the index of its first entry.
+        change: u64,
+        /// Whether the step is the return.
+        is_rollback: bool,
+        /// The tables.
+        tables: Vec<TableName>,
+    },
 }
 
 numbered!(Command<'a> {
@@ -197,6 +217,8 @@ numbered!(Command<'a> {
     18 => CheckContent { table, key },
     19 => StepTimeBack { to_ms },
     20 => WatchIn { database, watcher, owner, keys },
+    21 => EngineChecked { change, census, losses },
+    22 => EngineAllowLoss { change, is_rollback, tables },
 });
 
 /// Command numbers that are recognized in an entry without decoding it.
@@ -233,6 +255,8 @@ impl Command<'_> {
             | Command::EngineRemove(_)
             | Command::CheckContent { .. }
             | Command::WatchIn { .. }
+            | Command::EngineChecked { .. }
+            | Command::EngineAllowLoss { .. }
             | Command::StepTimeBack { .. } => None,
         }
     }
@@ -249,6 +273,7 @@ impl Command<'_> {
             Command::CheckContent { .. } => CONTENT_CHECK_LEVEL,
             Command::StepTimeBack { .. } => 4,
             Command::WatchIn { .. } => CONTEXT_LEVEL,
+            Command::EngineChecked { .. } | Command::EngineAllowLoss { .. } => CONVERSION_CHECK_LEVEL,
             Command::Engine(_)
             | Command::InitEngine(_)
             | Command::EngineStage(_)
@@ -463,6 +488,8 @@ impl TimestampedCommand<'_> {
             | Command::EngineConvertStep { .. }
             | Command::EngineChangeEnd { .. }
             | Command::StepTimeBack { .. }
+            | Command::EngineChecked { .. }
+            | Command::EngineAllowLoss { .. }
             | Command::EngineRemove(_) => 128,
         }
     }

@@ -42,6 +42,10 @@ pub const ENGINE_CHANGES_MAX: usize = 64;
 pub const CONVERT_RECORDS_MAX: u32 = 128;
 /// Size of the records, in bytes, after which one log entry converts no more of them.
 pub const CONVERT_BYTES_MAX: usize = 256 << 10;
+
+/// Maximum number of tables that the checks of a conversion name. Further ones are checked too, and
+/// are counted together as `others`.
+pub const CHECKED_TABLES_MAX: usize = 256;
 /// Maximum length of the reason why a node cannot run an engine, or why a change of the engine has
 /// ended, in bytes. Longer reasons are truncated.
 pub const ENGINE_REFUSAL_BYTES_MAX: usize = 4 << 10;

@@ -253,6 +253,7 @@ impl From<&Response> for ResponseKind {
             | Response::LogTime(_)
             | Response::Blocked(_)
             | Response::Turn(_)
+            | Response::Reports(_)
             | Response::ChangesGone { .. } => ResponseKind::Ok,
         }
     }

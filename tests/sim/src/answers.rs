@@ -159,6 +159,7 @@ impl Simulation<'_> {
             | Response::Changes(_)
             | Response::Blocked(_)
             | Response::Turn(_)
+            | Response::Reports(_)
             | Response::LogTime(_)
             | Response::ChangesGone { .. }
             | Response::Certificate { .. } => {

@@ -4,14 +4,17 @@
 
 use super::{damaged, decode_record, encode_record, key_of, put_record, read_all};
 use outboard_store::{StoreError, Table, Transaction, View};
+use outboard_wire::conversion_check::ConversionChecks;
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::limits::ENGINE_CHANGES_MAX;
 use outboard_wire::status::LogTime;
 use std::sync::Arc;
 
 pub(super) const CHANGES: Table = Table::control(8);
-/// Key of the last generation that was used. The other keys have 8 bytes.
+/// Key of the last generation that was used. The keys of changes have 8 bytes.
 const GENERATION: &[u8] = b"generation";
+/// Key of the checks of the latest conversion.
+const CHECKS: &[u8] = b"checks";
 
 /// The changes of the engine.
 #[derive(Clone, Debug)]
@@ -22,11 +25,12 @@ pub(crate) struct EngineChanges {
     /// The highest generation that was ever used. Generations are never reused, because a node may
     /// still have records of an old one.
     last_generation: u32,
+    checks: Option<Arc<ConversionChecks>>,
 }
 
 impl Default for EngineChanges {
     fn default() -> EngineChanges {
-        EngineChanges { current: None, ended: Arc::default(), last_generation: 1 }
+        EngineChanges { current: None, ended: Arc::default(), last_generation: 1, checks: None }
     }
 }
 
@@ -38,6 +42,10 @@ impl EngineChanges {
             if key == GENERATION {
                 let bytes = (*value).try_into().map_err(|_| damaged("last generation"))?;
                 changes.last_generation = u32::from_be_bytes(bytes);
+                continue;
+            }
+            if key == CHECKS {
+                changes.checks = Some(Arc::new(decode_record("checks of a conversion", &value)?));
                 continue;
             }
             let change: EngineChange = decode_record("list of engine changes", &value)?;
@@ -53,6 +61,40 @@ impl EngineChanges {
     /// The change in progress.
     pub(crate) fn current(&self) -> Option<&Arc<EngineChange>> {
         self.current.as_ref()
+    }
+
+    /// The change in progress, if the cluster can return to the old engine without losing a record.
+    pub(crate) fn reversible(&self) -> Option<&Arc<EngineChange>> {
+        let loses = |id| self.checks(id).is_some_and(|checks| checks.rollback.forbidden().next().is_some());
+        self.current().filter(|change| change.is_reversible() && !loses(change.id))
+    }
+
+    /// The records that a return to the old engine would lose, as a text.
+    pub(crate) fn rollback_refusal(&self) -> Option<String> {
+        self.checks(self.current()?.id)?.rollback.refusal()
+    }
+
+    /// The checks of the latest conversion, which may have ended.
+    pub(crate) fn last_checks(&self) -> Option<&ConversionChecks> {
+        self.checks.as_deref()
+    }
+
+    /// The checks of a change, if they have a result.
+    pub(crate) fn checks(&self, change: u64) -> Option<&ConversionChecks> {
+        self.last_checks().filter(|checks| checks.change == change)
+    }
+
+    /// Changes and saves the checks of a change.
+    pub(crate) fn update_checks(
+        &mut self,
+        change: u64,
+        txn: &mut Transaction,
+        update: impl FnOnce(&mut ConversionChecks),
+    ) -> Result<(), StoreError> {
+        let known = self.checks.take().filter(|checks| checks.change == change);
+        let mut checks = known.unwrap_or_else(|| Arc::new(ConversionChecks { change, ..ConversionChecks::default() }));
+        update(Arc::make_mut(&mut checks));
+        put_record(txn, CHANGES, CHECKS, encode_record(self.checks.insert(checks).as_ref()))
     }
 
     /// The latest change that has ended.

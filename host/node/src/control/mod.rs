@@ -16,6 +16,7 @@
 //! | 7 | name of the client | client: role, whether it is revoked |
 //! | 8 | first index (8 bytes, big-endian) | `EngineChange`: engines, progress, end |
 //! | 8 | `generation` | the last generation that was used (4 bytes, big-endian) |
+//! | 8 | `checks` | `ConversionChecks` of the latest conversion |
 //! | 103, 104 | number (8 bytes, big-endian) | session or watcher of format level 0 ([`level_zero`]) |
 //!
 //! Every value begins with a byte for the version of the record, except `next` and

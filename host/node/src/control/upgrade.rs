@@ -6,13 +6,15 @@
 use super::{ActiveEngine, Control};
 use outboard_wire::client::engine_title;
 use outboard_wire::command::{Conversion, Digest, EngineRecord, Upgrade};
+use outboard_wire::conversion_check::CONVERSION_CHECK_LEVEL;
+use outboard_wire::engine_change::EngineChange;
 
 /// What has to happen next to replace the active engine.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub(crate) enum UpgradeStep {
     /// The tables must be converted, and the conversion has not begun.
     Convert,
-    /// The conversion is in progress.
+    /// The conversion or its check is in progress.
     Wait,
     /// The cluster can switch to the new engine.
     Switch,
@@ -41,12 +43,21 @@ impl Control {
                     "a change to {other} is in progress; complete it, or cancel it with `outboard engine rollback`"
                 ));
             }
-            return Ok((to, if change.is_copied() { UpgradeStep::Switch } else { UpgradeStep::Wait }));
+            let is_ready = change.is_copied() && !self.awaits_check(change);
+            return Ok((to, if is_ready { UpgradeStep::Switch } else { UpgradeStep::Wait }));
         }
         if self.format_level < 2 {
             return takeover_by_number(active, to).map(|()| (to, UpgradeStep::Switch));
         }
         takeover(active, to).map(|step| (to, step))
+    }
+
+    /// Whether a leader has yet to check all records of a change whose copy is complete.
+    pub(crate) fn awaits_check(&self, change: &EngineChange) -> bool {
+        let is_converted = change.is_copied() && !change.shares_tables() && change.switched.is_none();
+        is_converted
+            && self.format_level >= CONVERSION_CHECK_LEVEL
+            && self.changes.checks(change.id).is_none_or(|checks| checks.census.is_none())
     }
 
     fn all_voters_ready(&self, digest: &Digest) -> Result<(), String> {

@@ -19,6 +19,7 @@ pub(crate) fn rule(request: &AdminRequest) -> Rule {
         AdminRequest::EngineUpgrade { .. } => Rule::new(DEPLOY, "upgrade the engine", RetryPolicy::Never),
         // A second attempt would change nothing, but it would be answered with an error.
         AdminRequest::EngineChangeEnd { .. } => Rule::new(DEPLOY, "end a change of the engine", RetryPolicy::IfNotDone),
+        AdminRequest::EngineAllowLoss { .. } => Rule::new(DEPLOY, "give up records", RetryPolicy::Idempotent),
         AdminRequest::EngineRemove { .. } => Rule::new(DEPLOY, "remove an engine", RetryPolicy::IfNotDone),
         AdminRequest::LogTime => Rule::new(ANY, "see the log's time", RetryPolicy::Idempotent),
         AdminRequest::StepTimeBack => Rule::new(ADMINISTER, "step the time back", RetryPolicy::IfNotDone),
@@ -55,6 +56,9 @@ impl Core {
                 self.upgrade_engine(digest, change, switches, context);
             }
             AdminRequest::EngineChangeEnd { keeps_new, reason } => self.end_engine_change(keeps_new, reason, context),
+            AdminRequest::EngineAllowLoss { change, is_rollback, tables } => {
+                self.allow_loss(change, is_rollback, tables, context);
+            }
             AdminRequest::EngineRemove { digest } => self.remove_engine(digest, context),
             AdminRequest::EngineFailed { change, reason } => self.on_engine_failure_reported(change, reason, context),
             AdminRequest::EngineReadiness(readiness) => self.propose_readiness(readiness, context),

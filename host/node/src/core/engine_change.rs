@@ -1,17 +1,19 @@
 //! Changes of the engine: requests of operators, and what the leader does on its own. It converts
-//! the tables step by step, cancels a conversion when a disk becomes full, and completes a change
-//! some time after the switch.
+//! the tables step by step, checks them, cancels a conversion when a disk becomes full, and
+//! completes a change some time after the switch.
 //!
 //! `state_machine/engine_change.rs` carries out the entries that are proposed here.
 
 use super::pending::{PendingRequest, RequestContext};
 use super::{Action, Core, Now};
 use crate::control::UpgradeStep;
+use crate::conversion::census::{Checked, Unchecked};
 use crate::reply::ReplyHandle;
 use outboard_wire::client::{AdminRequest, Request, RequestBody, Response};
 use outboard_wire::command::{Command, Digest, Upgrade};
+use outboard_wire::conversion_check::TableName;
 use outboard_wire::engine_change::EngineChange;
-use outboard_wire::limits::ENGINE_REFUSAL_BYTES_MAX;
+use outboard_wire::limits::{CHECKED_TABLES_MAX, ENGINE_REFUSAL_BYTES_MAX};
 use std::sync::Arc;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
@@ -37,6 +39,8 @@ pub(super) struct ChangeProgress {
     watched: Option<(u64, Now)>,
     /// When this node last reported a failed read.
     reported_us: Option<u64>,
+    /// The change whose records this node checks, and the result once there is one.
+    census: Option<(u64, Option<Box<Checked>>)>,
 }
 
 impl Core {
@@ -92,6 +96,23 @@ impl Core {
         self.propose_engine_command(command, AdminRequest::EngineChangeEnd { keeps_new, reason }, context);
     }
 
+    /// Sets the tables that an operator gives up.
+    pub(super) fn allow_loss(
+        &mut self,
+        change: u64,
+        is_rollback: bool,
+        tables: Vec<TableName>,
+        context: RequestContext,
+    ) {
+        if tables.len() > CHECKED_TABLES_MAX + 1 {
+            return context
+                .reply
+                .send(Response::Invalid(format!("at most {CHECKED_TABLES_MAX} tables can be given up")));
+        }
+        let command = Command::EngineAllowLoss { change, is_rollback, tables: tables.clone() };
+        self.propose_engine_command(command, AdminRequest::EngineAllowLoss { change, is_rollback, tables }, context);
+    }
+
     /// Forgets the engine whose digest begins with `prefix`.
     pub(super) fn remove_engine(&mut self, prefix: String, context: RequestContext) {
         let digest: Digest = match self.control.find(&prefix) {
@@ -108,8 +129,7 @@ impl Core {
     /// A node reports that the new engine has failed to answer a read. The cluster returns to the
     /// old engine.
     pub(super) fn on_engine_failure_reported(&mut self, change: u64, reason: String, context: RequestContext) {
-        let is_current = |current: &Arc<EngineChange>| current.id == change && current.is_reversible();
-        if !self.control.changes.current().is_some_and(is_current) {
+        if self.control.changes.reversible().is_none_or(|current| current.id != change) {
             return context.reply.send(Response::Done);
         }
         let command = Command::EngineChangeEnd { change, keeps_new: false, reason: reason.clone() };
@@ -154,36 +174,68 @@ impl Core {
     }
 
     /// On the leader: continues the current change of the engine.
-    pub(super) fn continue_engine_change(&mut self) {
+    pub(super) fn continue_engine_change(&mut self, out: &mut Vec<Action>) {
         let Some(change) = self.control.changes.current().cloned() else { return };
         self.trial.set_tries_writes(!self.is_leader() || self.control.voters.len() == 1);
         if !self.is_leader() || !self.clock.is_leading() {
-            let reported_us = self.change_progress.reported_us;
-            self.change_progress = ChangeProgress { reported_us, ..ChangeProgress::default() };
+            (self.change_progress.step, self.change_progress.watched) = (None, None);
             return;
         }
         if change.switched.is_some() {
             return self.watch_new_engine(&change);
         }
-        if change.is_copied() || self.has_step_in_flight() {
+        if change.is_copied() && !self.control.awaits_check(&change) || self.has_step_in_flight() {
             return;
         }
-        // While no client writes, there is nobody to leave time to.
-        let is_idle = self.pending.proposals.are_answered(self.raft.applied());
-        if !is_idle && self.now.mono_us < self.change_progress.next_step_us {
-            return;
-        }
-        let id = change.id;
-        let command = if self.control.full_disks.is_empty() {
-            Command::EngineConvertStep { change: id }
+        let command = if !self.control.full_disks.is_empty() {
+            Some(cancel(change.id, "a disk is almost full".to_owned()))
+        } else if change.is_copied() {
+            self.continue_census(change, out)
         } else {
-            let reason = "a disk is almost full".to_owned();
-            Command::EngineChangeEnd { change: id, keeps_new: false, reason }
+            // While no client writes, there is nobody to leave time to.
+            let is_idle = self.pending.proposals.are_answered(self.raft.applied());
+            let is_due = is_idle || self.now.mono_us >= self.change_progress.next_step_us;
+            is_due.then_some(Command::EngineConvertStep { change: change.id })
         };
+        if let Some(command) = command {
+            self.propose_step(command);
+        }
+    }
+
+    fn propose_step(&mut self, command: Command<'_>) {
         let (reply, answer) = oneshot::channel();
         // If the proposal is refused, `answer` is closed, and the next call tries again.
         self.propose_own(command, ReplyHandle::Local(reply));
         self.change_progress.step = Some((answer, self.now));
+    }
+
+    /// Lets the census worker check all records. Returns the entry for its result, if it has one.
+    fn continue_census(&mut self, change: Arc<EngineChange>, out: &mut Vec<Action>) -> Option<Command<'static>> {
+        let id = change.id;
+        let own = self.change_progress.census.as_ref().filter(|(checked, _)| *checked == id);
+        match own.map(|(_, result)| result.as_deref()) {
+            Some(None) => None,
+            Some(Some(Ok((census, losses)))) => Some(Command::EngineChecked {
+                change: id,
+                census: census.clone().into(),
+                losses: losses.clone().into(),
+            }),
+            Some(Some(Err(Unchecked::Failed(reason)))) => {
+                Some(cancel(id, format!("the converted records cannot be checked: {reason}")))
+            }
+            Some(Some(Err(Unchecked::Abandoned))) | None => {
+                self.change_progress.census = Some((id, None));
+                out.push(Action::Census(change));
+                None
+            }
+        }
+    }
+
+    /// The census worker has ended its check of a change.
+    pub(super) fn on_conversion_checked(&mut self, change: u64, result: Box<Checked>) {
+        if let Some((_, known)) = self.change_progress.census.as_mut().filter(|(checked, _)| *checked == change) {
+            *known = Some(result);
+        }
     }
 
     /// Whether the last step is not applied yet.
@@ -210,10 +262,12 @@ impl Core {
         };
         if now.mono_us - since.mono_us >= WATCH_US && !self.has_step_in_flight() {
             let reason = "it has run for ten minutes".to_owned();
-            let command = Command::EngineChangeEnd { change: change.id, keeps_new: true, reason };
-            let (reply, answer) = oneshot::channel();
-            self.propose_own(command, ReplyHandle::Local(reply));
-            self.change_progress.step = Some((answer, now));
+            self.propose_step(Command::EngineChangeEnd { change: change.id, keeps_new: true, reason });
         }
     }
+}
+
+fn cancel(change: u64, mut reason: String) -> Command<'static> {
+    reason.truncate(reason.floor_char_boundary(ENGINE_REFUSAL_BYTES_MAX));
+    Command::EngineChangeEnd { change, keeps_new: false, reason }
 }

@@ -3,6 +3,7 @@
 
 use crate::control::Control;
 use crate::control::content::HashedSlice;
+use crate::conversion::census::Checked;
 use crate::reply::ReplyHandle;
 use crate::state_machine::Wake;
 use crate::workers::append::AppendJob;
@@ -13,6 +14,7 @@ use outboard_raft::{Envelope, Index, LogAnswer, NodeId, PersistId, Position, Sna
 use outboard_sandbox::Component;
 use outboard_wire::client::Request;
 use outboard_wire::command::{Digest, EngineRecord, Owner};
+use outboard_wire::engine_change::EngineChange;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::{DiskSpace, Divergence, StateHash};
 use std::sync::Arc;
@@ -76,6 +78,8 @@ pub(crate) enum Event {
     ReadsFinished,
     /// The new engine of this change has failed to answer a read that the old one has answered.
     ReadFailed { change: u64, reason: String },
+    /// The census worker has ended its check of this change.
+    ConversionChecked { change: u64, result: Box<Checked> },
     /// The operator asked the node to stop.
     Stop,
 }
@@ -123,6 +127,8 @@ pub(crate) enum Action {
     Query(Vec<Query>),
     /// Send changes of the data to a client, when there are any.
     Changes(ChangesRequest),
+    /// Check all records of this change, and report `Event::ConversionChecked`.
+    Census(Arc<EngineChange>),
     /// Make the tables durable soon.
     PersistTables,
     /// An action that the owner of the core carries out itself.

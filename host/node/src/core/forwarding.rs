@@ -44,7 +44,9 @@ impl Core {
             || is_relayed
             || matches!(
                 request.body,
-                RequestBody::Local(LocalRequest::NodeStatus | LocalRequest::NodeStatusWithReasons)
+                RequestBody::Local(
+                    LocalRequest::NodeStatus | LocalRequest::NodeStatusWithReasons | LocalRequest::NodeReport(_)
+                )
             )
         {
             self.on_request(request, Some(encoded), owner, reply, out);

@@ -76,6 +76,7 @@ mod members;
 mod node_session;
 mod pending;
 mod positions;
+mod report;
 mod requests;
 mod state_check;
 pub(crate) mod status;
@@ -89,12 +90,14 @@ pub(crate) use event::{Action, ApplyReport, EngineCheck, Event, OwnerAction, Que
 pub(crate) use pending::RetryPolicy;
 
 use crate::command_costs::CommandCosts;
+use crate::component_store::ComponentStore;
 use crate::control::{Control, Member};
 use crate::peers::PeerTransport;
 use crate::reply::{CommittedEntry, ReplyHandle};
 use crate::settings::{Durability, STATE_HASH_TICKS};
 use crate::state_machine::StateMachine;
 use crate::trial::Trial;
+use crate::usage::Usage;
 use crate::workers::append::AppendJob;
 use crate::workers::apply::ApplyJob;
 use crate::workers::query::RunningReads;
@@ -172,6 +175,9 @@ pub(crate) struct Core {
     engines: Engines,
     change_progress: ChangeProgress,
     trial: Arc<Trial>,
+    usage: Arc<Usage>,
+    /// Only for the components that are in memory: loading one takes too long for the core.
+    component_store: ComponentStore,
     housekeeping: Housekeeping,
     log: LogRetention,
     disks: Disks,
@@ -221,6 +227,8 @@ impl Core {
             engines: Engines::new(settings.own_engine, machine.missing(), environment),
             change_progress: ChangeProgress::default(),
             trial: machine.trial(),
+            usage: machine.usage(),
+            component_store: machine.component_store().clone(),
             housekeeping: Housekeeping::default(),
             log: LogRetention::new(settings.log_keep_bytes, settings.log_unpersisted_bytes),
             disks: Disks::new(now.mono_us),
@@ -232,7 +240,15 @@ impl Core {
             connected_peers: BTreeSet::new(),
             transport,
             own_address: Arc::new(NodeAddress { node: id.0, address: own.address.clone() }),
-            status: Status { own, cluster, durability, started: now, rejected: 0, queries: Vec::new() },
+            status: Status {
+                own,
+                cluster,
+                durability,
+                started: now,
+                rejected: 0,
+                queries: Vec::new(),
+                report_queries: Vec::new(),
+            },
         };
         core.update_own_address();
         core.pending.waiters.forget_wakes(applied.position.index.0, now.mono_us);
@@ -289,6 +305,7 @@ impl Core {
             Event::ReadsFinished => {}
             Event::ReadFailed { change, reason } => self.on_read_failed(change, reason, out),
             Event::EnginePrepared { digest, check } => self.on_engine_prepared(digest, check, out),
+            Event::ConversionChecked { change, result } => self.on_conversion_checked(change, result),
             Event::Stop => self.on_stop(),
         }
     }
@@ -308,7 +325,7 @@ impl Core {
         }
         self.hand_over();
         self.propose_first_engine();
-        self.continue_engine_change();
+        self.continue_engine_change(out);
         self.retry_parked(out);
         self.release_writes(out);
         self.release_waiters(out);

@@ -5,6 +5,7 @@
 //! combines the answers.
 
 use super::pending::{RequestContext, RetryPolicy};
+use super::report::ReportQuery;
 use super::{Action, Core, Now};
 use crate::control::Member;
 use crate::permission::{ANY, DATA, READ, Rule};
@@ -35,6 +36,10 @@ pub(crate) fn rule(request: &LocalRequest) -> Rule {
         LocalRequest::EngineChanges | LocalRequest::StatusWithReasons | LocalRequest::NodeStatusWithReasons => {
             return Rule::new(DATA, "see changes of the engine", RetryPolicy::Idempotent);
         }
+        LocalRequest::Reports(request) | LocalRequest::NodeReport(request) if request.with_keys => {
+            return Rule::new(DATA, "see changes of the engine", RetryPolicy::Idempotent);
+        }
+        LocalRequest::Reports(_) | LocalRequest::NodeReport(_) => "see the cluster's status",
         LocalRequest::Changes { .. } | LocalRequest::Events { .. } => {
             return Rule::new(READ, "follow changes of the data", RetryPolicy::Idempotent);
         }
@@ -55,6 +60,7 @@ pub(super) struct Status {
     /// Number of connections and messages that this node has rejected.
     pub(super) rejected: u64,
     pub(super) queries: Vec<StatusQuery>,
+    pub(super) report_queries: Vec<ReportQuery>,
 }
 
 /// A `status` request that is waiting for answers.
@@ -85,6 +91,8 @@ impl Core {
             LocalRequest::StatusWithReasons => self.on_status(true, reply, out),
             LocalRequest::NodeStatus => reply.send(Response::NodeStatus(Box::new(self.node_status(false)))),
             LocalRequest::NodeStatusWithReasons => reply.send(Response::NodeStatus(Box::new(self.node_status(true)))),
+            LocalRequest::Reports(request) => self.gather_reports(request, reply, out),
+            LocalRequest::NodeReport(request) => reply.send(Response::Reports(vec![self.engine_report(request)])),
             LocalRequest::EngineList => reply.send(Response::Engines(self.control.infos())),
             LocalRequest::EngineChanges => reply.send(Response::EngineChanges(self.control.changes.list())),
             LocalRequest::EngineCommands => reply.send(self.engine_commands()),
@@ -109,8 +117,17 @@ impl Core {
     /// Starts to gather the status of all nodes. The reply is sent when they have answered, or
     /// after the timeout.
     fn on_status(&mut self, with_reasons: bool, reply: ReplyHandle, out: &mut Vec<Action>) {
-        let me = self.raft.id();
         let body = if with_reasons { LocalRequest::NodeStatusWithReasons } else { LocalRequest::NodeStatus };
+        let waiting = self.ask_peers(body, out);
+        let started_us = self.now.mono_us;
+        self.status.queries.push(StatusQuery { with_reasons, reply, started_us, waiting, reports: BTreeMap::new() });
+        self.finish_status_queries(false);
+    }
+
+    /// Sends a request to all members that are connected. Returns them, by the tickets of their
+    /// answers.
+    pub(super) fn ask_peers(&mut self, body: LocalRequest, out: &mut Vec<Action>) -> BTreeMap<u64, NodeId> {
+        let me = self.raft.id();
         let request = Request { timeout_ms: STATUS_TIMEOUT_MS as u32, body: RequestBody::Local(body) }.encode();
         let peers: Vec<NodeId> = self.control.directory.nodes().filter(|node| *node != me).collect();
         let mut waiting = BTreeMap::new();
@@ -127,17 +144,17 @@ impl Core {
                 },
             });
         }
-        let started_us = self.now.mono_us;
-        self.status.queries.push(StatusQuery { with_reasons, reply, started_us, waiting, reports: BTreeMap::new() });
-        self.finish_status_queries(false);
+        waiting
     }
 
     /// Processes an answer from another node. Returns false if it does not belong to a `status`
-    /// request.
+    /// request or a request for reports.
     pub(super) fn on_status_reply(&mut self, from: NodeId, ticket: u64, answer: &[u8]) -> bool {
         let now = self.now;
         let mut queries = self.status.queries.iter_mut();
-        let Some(query) = queries.find(|query| query.waiting.get(&ticket) == Some(&from)) else { return false };
+        let Some(query) = queries.find(|query| query.waiting.get(&ticket) == Some(&from)) else {
+            return self.on_report_reply(from, ticket, answer);
+        };
         query.waiting.remove(&ticket);
         if let Ok(ResponseFrame { response: Response::NodeStatus(status), .. }) = ResponseFrame::decode(answer) {
             let rtt_us = now.mono_us - query.started_us;
@@ -151,6 +168,7 @@ impl Core {
 
     pub(super) fn expire_status_queries(&mut self) {
         self.finish_status_queries(true);
+        self.finish_report_queries();
     }
 
     /// Answers the `status` requests for which all nodes have answered and, if `with_late` is set,

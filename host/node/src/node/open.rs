@@ -2,6 +2,7 @@
 //! engines. Damaged tables are set aside if another voter can replace them.
 
 use crate::component_store::{ComponentStore, InsertError};
+use crate::conversion::scratch::Scratch;
 use crate::damaged_tables::DamagedTables;
 use crate::disk_space::{DiskLayout, NodeDisk};
 use crate::error::StartError;
@@ -29,6 +30,7 @@ pub(super) struct NodeParts {
     pub(super) store: Arc<dyn Store>,
     pub(super) own_engine: EngineRecord,
     pub(super) incoming: PathBuf,
+    pub(super) scratch: Scratch,
     pub(super) disk: NodeDisk,
     pub(super) layout: DiskLayout,
     /// Set if the tables were discarded and no snapshot has replaced them yet.
@@ -81,6 +83,7 @@ impl NodeParts {
             write_buffer_bytes: layout.table_buffer.min(settings.memory.table_write_buffer()),
             file_bytes: layout.table_file,
         };
+        let scratch = Scratch::in_dir(dir, &options);
         let sandbox = sandbox(dir, settings)?;
         migration::migrate(folder, &log, &options, &sandbox)?;
         let store = open_tables(dir, options, recovery.tables_removed || has_all_entries(&log))?;
@@ -100,7 +103,7 @@ impl NodeParts {
             damaged_tables.delete();
         }
         let table_damage = table_damage.filter(|_| node.raft.is_suspended());
-        Ok(NodeParts { node, store, own_engine, incoming, disk, layout, restoring, table_damage })
+        Ok(NodeParts { node, store, own_engine, incoming, scratch, disk, layout, restoring, table_damage })
     }
 }
 

@@ -77,8 +77,15 @@ impl NodeParts {
             now: clock.now(),
         };
         let change_bytes = usize::try_from(settings.memory.changes()).unwrap_or(usize::MAX);
-        let (core, workers, jobs, published) =
-            assemble(self.node, core_settings, SHORT_READ_FUEL_MAX, change_bytes, &transport, &loop_sender);
+        let (core, workers, jobs, published) = assemble(
+            self.node,
+            core_settings,
+            SHORT_READ_FUEL_MAX,
+            change_bytes,
+            self.scratch,
+            &transport,
+            &loop_sender,
+        );
         let (mut threads, persist_jobs) = Threads::start(&folder.own.name, workers, &jobs, clock);
         start_maintenance(&mut threads, folder, settings, &jobs, self.disk, self.store.clone(), loop_sender.clone());
         let store = self.store;

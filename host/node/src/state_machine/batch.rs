@@ -176,6 +176,7 @@ pub(super) fn chained(response: &Response) -> Cow<'_, [u8]> {
         | Response::Forbidden(_)
         | Response::Changes(_)
         | Response::Turn(_)
+        | Response::Reports(_)
         | Response::ChangesGone { .. }
         | Response::Certificate { .. } => unreachable!("this response is never the outcome of an entry"),
     })

@@ -89,6 +89,8 @@ impl StateMachine {
             | Command::CheckContent { .. }
             | Command::EngineConvertStep { .. }
             | Command::EngineChangeEnd { .. }
+            | Command::EngineChecked { .. }
+            | Command::EngineAllowLoss { .. }
             | Command::StepTimeBack { .. }
             | Command::EngineRemove(_) => None,
         }

@@ -1,6 +1,6 @@
 //! The worker threads, one for each kind of blocking work: appending to the log, applying entries,
 //! running queries, telling clients about changes, making the tables durable, hashing their content,
-//! checking the files of the log and the tables, and measuring disk space.
+//! checking conversions and the files of the log and the tables, and measuring disk space.
 //! Each thread takes jobs from a queue, reports results to the core, and ends when the sender of
 //! the queue is dropped.
 //!
@@ -10,6 +10,7 @@
 
 pub(crate) mod append;
 pub(crate) mod apply;
+pub(crate) mod census;
 pub(crate) mod changes;
 pub(crate) mod content;
 pub(crate) mod persist;

@@ -27,7 +27,7 @@ use crate::peers;
 use crate::reply::{ClientId, ReplyHandle};
 use crate::settings::QUERY_BATCH;
 use crate::state_machine::Published;
-use crate::trial::Comparison;
+use crate::trial::{Comparison, FreshRuns};
 use bytes::Bytes;
 use outboard_raft::SplitMix64;
 use outboard_sandbox::{Component, Failure, Moment, NodeFault, Outcome, Querier, Sandbox};
@@ -245,36 +245,35 @@ fn unreadable() -> Response {
 /// tried on the old engine.
 const WATCHED_READ_TIME_PART: u32 = 4;
 
-/// During the trial of a new engine, one in this many reads also runs on that engine.
+/// During the trial of a new engine, the first reads also run on that engine, and then one in this
+/// many.
 const TRIED_ONE_IN: u32 = 8;
+const TRIED_FIRST: u32 = 64;
+
+/// The new engine of a change, which runs some reads before the switch.
+struct Candidate {
+    change: u64,
+    querier: Querier,
+    /// Number of reads that could have been tried.
+    reads: u32,
+    fresh_runs: FreshRuns,
+    /// The last command for which a read took too long. This thread tries no more of them.
+    too_slow: Option<Vec<u8>>,
+}
 
 /// Runs the reads of one thread on an instance of the published engine.
 struct Reader {
     sandbox: Sandbox,
     loop_sender: LoopSender,
     querier: Option<Querier>,
-    /// Runs some reads on the new engine of a change before the switch.
-    candidate: Option<(u64, Querier)>,
+    candidate: Option<Candidate>,
     /// Gives each read its own seed.
     random: SplitMix64,
-    /// Number of reads that could have been tried.
-    untried: u32,
-    /// The last change and command for which a read took too long on the new engine. This thread
-    /// then tries no more of them.
-    too_slow: Option<(u64, Vec<u8>)>,
 }
 
 impl Reader {
     fn new(sandbox: Sandbox, loop_sender: LoopSender) -> Reader {
-        Reader {
-            sandbox,
-            loop_sender,
-            querier: None,
-            candidate: None,
-            random: SplitMix64::new(0),
-            untried: 0,
-            too_slow: None,
-        }
+        Reader { sandbox, loop_sender, querier: None, candidate: None, random: SplitMix64::new(0) }
     }
 
     /// Calls `run` with the querier of the published engine. If the engine fails, and the cluster
@@ -298,6 +297,7 @@ impl Reader {
         };
         let querier = self.querier.insert(querier);
         let (at, arguments) = moment_and_arguments(published, query, self.random.number());
+        published.usage.record(component, &arguments, at.time_ms);
         let mut outcome = run(querier, at, &arguments)?;
         if let Some(Outcome::Failed(failure)) = &outcome
             && *failure != Failure::TimedOut
@@ -362,22 +362,23 @@ impl Reader {
         (at, arguments): (Moment, &[&[u8]]),
         run: impl Fn(&mut Querier, Moment, &[&[u8]]) -> Result<Option<Outcome>, NodeFault>,
     ) {
-        self.untried += 1;
         let Some(name) = component.find(words(arguments)).map(|_| context::name(arguments)) else { return };
-        let is_slow = |(slow, command): &(u64, Vec<u8>)| slow == change && command.eq_ignore_ascii_case(name);
-        if !self.untried.is_multiple_of(TRIED_ONE_IN) || self.too_slow.as_ref().is_some_and(is_slow) {
+        let new_querier = || Querier::new(&self.sandbox, component.clone(), *generation);
+        let candidate = self.candidate.take().filter(|candidate| candidate.change == *change).unwrap_or_else(|| {
+            let fresh_runs = FreshRuns::default();
+            Candidate { change: *change, querier: new_querier(), reads: 0, fresh_runs, too_slow: None }
+        });
+        let Candidate { querier, reads, fresh_runs, too_slow, .. } = self.candidate.insert(candidate);
+        *reads = reads.wrapping_add(1);
+        let is_slow = too_slow.as_ref().is_some_and(|slow| slow.eq_ignore_ascii_case(name));
+        if *reads > TRIED_FIRST && !reads.is_multiple_of(TRIED_ONE_IN) || is_slow {
             return;
         }
-        let querier = match self.candidate.take().filter(|(tried, _)| tried == change) {
-            Some((_, querier)) => querier,
-            None => Querier::new(&self.sandbox, component.clone(), *generation),
-        };
-        let (_, querier) = self.candidate.insert((*change, querier));
         let mut tried = run(querier, at, arguments);
         if matches!(tried, Ok(None)) {
             // A short read is a long one on the new engine. If it is too long for a command that
             // writes, this counts as a failure.
-            self.too_slow = Some((*change, name.to_vec()));
+            *too_slow = Some(name.to_vec());
             let fuel = self.sandbox.limits().apply_fuel;
             let again = querier.try_query(published.view.clone(), at, arguments, fuel);
             tried = again.map(|outcome| outcome.or(Some(Outcome::Failed(Failure::OutOfFuel))));
@@ -387,10 +388,13 @@ impl Reader {
         let comparison = match (outcome, tried) {
             (Outcome::Failed(_), _) | (_, Outcome::Failed(Failure::TimedOut)) => return,
             (_, Outcome::Failed(failure)) => Comparison::Failed(querier.describe(failure)),
-            (Outcome::Reply(one), Outcome::Reply(other)) if *one == other => Comparison::Same,
-            (Outcome::Blocked(one), Outcome::Blocked(other)) if *one == other => Comparison::Same,
-            (Outcome::Rejected(one), Outcome::Rejected(other)) if *one == other => Comparison::Same,
-            _ => Comparison::Different,
+            (_, tried) => match fresh_runs.is_due(name).then(|| run(&mut new_querier(), at, arguments)) {
+                Some(Ok(Some(fresh))) if fresh != tried && !matches!(fresh, Outcome::Failed(_)) => {
+                    Comparison::ReplyDependsOnMemory
+                }
+                Some(_) | None if *outcome == tried => Comparison::SAME,
+                Some(_) | None => Comparison::OTHER_REPLY,
+            },
         };
         published.trial.record(*change, name, comparison);
     }

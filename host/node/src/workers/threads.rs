@@ -33,6 +33,8 @@ impl Threads {
             queries,
             changes,
             content,
+            census,
+            census_jobs,
             long_reads,
             persist_jobs,
         } = workers;
@@ -44,6 +46,7 @@ impl Threads {
         threads.spawn("query", move || query.run(&queries, clock));
         threads.spawn("changes", move || changes.run());
         threads.spawn("content", move || content.run());
+        threads.spawn("census", move || census.run(&census_jobs));
         for worker in long_reads {
             threads.spawn("read", move || worker.run(clock));
         }

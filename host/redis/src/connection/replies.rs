@@ -244,6 +244,7 @@ pub(super) fn failure(response: &Response, listener: &ListenerState) -> String {
         | Response::ChangesGone { .. }
         | Response::Blocked(_)
         | Response::Turn(_)
+        | Response::Reports(_)
         | Response::Certificate { .. } => {
             tracing::error!("the node sent a response that does not fit the request");
             "ERR the node sent a response that does not fit the request".to_owned()

@@ -186,6 +186,7 @@ impl Connection {
             | Response::ChangesGone { .. }
             | Response::Blocked(_)
             | Response::Turn(_)
+            | Response::Reports(_)
             | Response::Certificate { .. }) => self.write_failure(&response, listener),
         }
     }

@@ -1,7 +1,8 @@
-//! `engine status`, `history`, `rollback`, `abort`, `finalize` and `remove`: changes of the engine
+//! `engine status`, `history`, `abort`, `finalize` and `remove`: changes of the engine
 //! after they have begun.
 
-use super::upgrade::find_staged;
+use super::checks;
+use super::target::find_staged;
 use crate::code::Code;
 use crate::error::CliError;
 use crate::global::Global;
@@ -9,6 +10,7 @@ use crate::hint::hint;
 use crate::output::Output;
 use crate::{json, session, units};
 use outboard_wire::client::Upgraded;
+use outboard_wire::conversion_check::ConversionChecks;
 use outboard_wire::engine_change::{ChangeEnd, ConversionProgress, EngineChange};
 use outboard_wire::status::ClusterStatus;
 use serde_json::{Value, json};
@@ -25,15 +27,22 @@ pub(crate) async fn status(global: &Global, out: &mut Output) -> Result<(), CliE
         Some(change) if !change.is_copied() => progress(&client.status().await?).filter(|now| now.change == change.id),
         Some(_) | None => None,
     };
+    let checks = match changes.last() {
+        Some(change) if !change.shares_tables() => checks::of(&client, change.id).await?,
+        Some(_) | None => None,
+    };
     if out.format().is_json() {
         let mut change = changes.last().map(document);
+        if let Some(change) = &mut change {
+            change["checks"] = checks.as_ref().map(checks::document).into();
+        }
         if let (Some(change), Some(progress)) = (&mut change, progress) {
             change["conversion"] = conversion(&progress);
         }
         return out.document(&json!({ "$type": "engine_change", "change": change }));
     }
     match changes.last() {
-        Some(change) => lines(change, progress).iter().try_for_each(|line| out.line(line)),
+        Some(change) => lines(change, progress, checks.as_ref()).iter().try_for_each(|line| out.line(line)),
         None => out.line("the cluster has never changed its engine"),
     }
 }
@@ -92,25 +101,33 @@ pub(crate) async fn end(global: &Global, keeps_new: bool, out: &mut Output) -> R
     let client = session::connect(global).await?;
     let switched = client.end_engine_change(keeps_new, BY_OPERATOR).await;
     let switched = switched.map_err(|error| CliError::from(error).help("outboard engine history"))?;
+    show_end(switched.as_ref(), keeps_new, out)
+}
+
+pub(super) fn show_end(switched: Option<&Upgraded>, keeps_new: bool, out: &mut Output) -> Result<(), CliError> {
     if out.format().is_json() {
-        let from = switched.as_ref().map(|switched| json::engine(&switched.from));
-        let to = switched.as_ref().map(|switched| json::engine(&switched.to));
+        let from = switched.map(|switched| json::engine(&switched.from));
+        let to = switched.map(|switched| json::engine(&switched.to));
         return out
             .document(&json!({ "$type": "engine_change_ended", "keeps_new": keeps_new, "from": from, "to": to }));
     }
-    out.line(ended(switched.as_ref(), keeps_new))
+    out.line(ended(switched, keeps_new))
 }
 
 /// How a change has ended.
 pub(crate) fn ended(switched: Option<&Upgraded>, keeps_new: bool) -> String {
     match switched {
         Some(Upgraded { from, to, index, pause_us }) => {
-            let pause = units::short(Duration::from_micros(*pause_us));
-            format!("{} -> {} at index {index}   pause {pause}", from.title(), to.title())
+            format!("{} -> {} at index {index}{}", from.title(), to.title(), pause(*pause_us))
         }
         None if keeps_new => "the cluster keeps the new engine".to_owned(),
         None => "the change was cancelled; the old engine keeps running".to_owned(),
     }
+}
+
+/// The pause of a switch, as the end of a line. It is unknown if the leader was lost.
+pub(super) fn pause(pause_us: u64) -> String {
+    if pause_us == 0 { String::new() } else { format!("   pause {}", units::short(Duration::from_micros(pause_us))) }
 }
 
 /// Removes an engine from the cluster.
@@ -135,15 +152,25 @@ pub(crate) fn way_back(change: &EngineChange) -> String {
     }
 }
 
-fn lines(change: &EngineChange, progress: Option<ConversionProgress>) -> Vec<String> {
+fn lines(
+    change: &EngineChange,
+    progress: Option<ConversionProgress>,
+    checks: Option<&ConversionChecks>,
+) -> Vec<String> {
     let mut lines = vec![sides(change)];
     if change.copy.is_some() {
         lines.push(format!("  converted   {}", amount(&progress.unwrap_or_else(|| change.progress(None)))));
     }
+    if let Some((census, checks)) = checks.and_then(|checks| Some((checks.census.as_ref()?, checks))) {
+        lines.push(format!("  checked     {}", checks::summary(census, &checks.switch)));
+    }
     if let Some(switched) = &change.switched {
         lines.push(format!("  switched    at index {}", switched.index));
     }
-    lines.push(format!("  {}", state(change)));
+    lines.push(match checks.and_then(|checks| checks.rollback.refusal()).filter(|_| change.is_reversible()) {
+        Some(losses) => format!("  a return to {} would lose data: {losses}", change.from.engine.title()),
+        None => format!("  {}", state(change)),
+    });
     lines
 }
 

@@ -3,8 +3,9 @@
 
 use super::changes::BY_OPERATOR;
 use super::component;
-use super::push;
-use super::upgrade::{self, Switch, Trial};
+use super::removed::CommandChanges;
+use super::upgrade::{self, Options, Switch};
+use super::{plan, push};
 use crate::code::Code;
 use crate::error::CliError;
 use crate::global::Global;
@@ -25,7 +26,7 @@ pub(super) fn keeps_only_strings(old: &EngineRecord, new: &EngineRecord) -> bool
 pub(super) fn is_needed(old: &EngineRecord, new: &EngineRecord) -> bool {
     // Only layouts and conversions matter here, so the engine need not be compiled.
     let via = EngineRecord { layout: Layout::new(VIA, 1), reads: Vec::new(), converts: Vec::new(), ..old.clone() };
-    let can_follow = |old: &EngineRecord, new: &EngineRecord| new.can_use(&old.layout) || upgrade::converts(old, new);
+    let can_follow = |old: &EngineRecord, new: &EngineRecord| new.can_use(&old.layout) || plan::converts(old, new);
     old.layout == Layout::new("redis", 1) && !can_follow(old, new) && can_follow(old, &via) && can_follow(&via, new)
 }
 
@@ -34,24 +35,29 @@ pub(super) async fn switch(
     client: &Client,
     global: &Global,
     (old, new): (&EngineRecord, &EngineRecord),
-    trial: Trial,
+    options: &Options,
 ) -> Result<Switch, CliError> {
+    if let Some(commands) = CommandChanges::of_staged(client, new).await? {
+        commands.check(new, &options.allow_removed)?;
+    }
     hint!("{} cannot follow {} directly, so the cluster changes to {VIA} first", new.title(), old.title());
     let via = push::push(client, global, component::named(VIA)?).await?.engine;
-    let first = upgrade::switch_to(client, global, &via, trial).await?;
+    // The tables that the operator gives up are those of the second change.
+    let first = Options { allow_loss: Vec::new(), ..options.clone() };
+    let first = upgrade::switch_to(client, global, (old, &via), &first).await?;
     first.check()?;
     hint!("{}", first.text());
-    let error = match upgrade::switch_to(client, global, new, trial).await {
+    let error = match upgrade::switch_to(client, global, (&via, new), options).await {
         Ok(second) => return Ok(second.after(first)),
         Err(error) => error,
     };
     let (old_title, again) = (old.title(), format!("outboard engine upgrade {}", old.digest.short()));
     // After any other error, the second change may still be in progress.
-    if !matches!(error.code, Code::UpgradeRefused | Code::EngineFailed) {
+    if !matches!(error.code, Code::UpgradeRefused | Code::EngineFailed | Code::NotConfirmed) {
         let error = error.with_context(&format!("the cluster has changed to {VIA}, but the next step has not ended"));
         return Err(error.help(format!("see outboard engine status; repeat the command, or return with: {again}")));
     }
-    Err(match go_back(client, global, old).await {
+    Err(match go_back(client, global, (&via, old)).await {
         Ok(()) => {
             error.with_context(&format!("the cluster runs {old_title} again, because the step from {VIA} failed"))
         }
@@ -63,11 +69,11 @@ pub(super) async fn switch(
 
 /// Returns to the engine before `kv`. A second change that has begun has ended the rollback of the
 /// first, so the tables are then converted again.
-async fn go_back(client: &Client, global: &Global, old: &EngineRecord) -> Result<(), CliError> {
+async fn go_back(client: &Client, global: &Global, (via, old): (&EngineRecord, &EngineRecord)) -> Result<(), CliError> {
     let changes = client.engine_changes().await?;
     if changes.last().is_some_and(|change| change.is_reversible() && change.from.engine.digest == old.digest) {
         client.end_engine_change(false, BY_OPERATOR).await?;
         return Ok(());
     }
-    upgrade::switch_to(client, global, old, Trial::NONE).await?.check()
+    upgrade::switch_to(client, global, (via, old), &Options::default()).await?.check()
 }

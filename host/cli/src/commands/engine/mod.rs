@@ -2,22 +2,27 @@
 //! of the cluster.
 
 pub(crate) mod changes;
+mod checks;
 pub(crate) mod component;
 mod detour;
 mod inspect;
 mod list;
+mod plan;
 mod push;
+mod removed;
+pub(crate) mod rollback;
+mod target;
 pub(crate) mod upgrade;
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use crate::error::{CliError, unwritable};
 use crate::global::Global;
 use crate::hint::hint;
 use crate::output::Output;
-use crate::{session, units};
+use crate::session;
 use clap::Subcommand;
+use outboard_wire::conversion_check::TableName;
 
 /// Subcommands of `engine`.
 #[derive(Subcommand, Debug)]
@@ -43,21 +48,23 @@ pub(crate) enum EngineCommand {
         /// File, name, or at least four digits of the digest
         #[arg(value_name = "FILE|DIGEST|NAME")]
         target: String,
-        /// Before the switch, run commands of clients on the new engine too, for this long; 0 for
-        /// none
-        #[arg(long, value_name = "TIME", default_value = "5s", value_parser = units::parse_duration)]
-        trial: Duration,
-        /// Don't switch if the new engine answers a command differently
-        #[arg(long)]
-        strict: bool,
-        /// Find and check the engine; change nothing
+        #[command(flatten)]
+        options: upgrade::Options,
+        /// Show the plan: layouts, commands, disk space and the way back; change nothing
         #[arg(long)]
         dry_run: bool,
     },
     /// Show the change of the engine that is in progress, or the last one
     Status,
     /// Return to the old engine, or cancel a change before the switch
-    Rollback,
+    Rollback {
+        /// Give up the records of these tables that would not come back, separated by commas
+        #[arg(long, value_name = "TABLE", value_delimiter = ',')]
+        allow_loss: Vec<TableName>,
+        /// Check that no record would be lost; change nothing
+        #[arg(long)]
+        dry_run: bool,
+    },
     /// Cancel a change before the switch; the converted tables are deleted
     Abort,
     /// Keep the new engine for good; the tables of the old one are deleted
@@ -85,12 +92,15 @@ pub(crate) async fn run(global: &Global, command: EngineCommand, out: &mut Outpu
     match command {
         EngineCommand::Inspect { target } => inspect::run(global, &target, out).await,
         EngineCommand::Push { target, dry_run } => push::run(global, &target, dry_run, out).await,
-        EngineCommand::Upgrade { target, trial, strict, dry_run } => {
+        EngineCommand::Upgrade { target, options, dry_run } => {
             let client = session::connect(global).await?;
-            upgrade::run(&client, global, &target, upgrade::Trial { time: trial, strict }, dry_run, out).await
+            match dry_run {
+                true => plan::run(&client, &target, &options, out).await,
+                false => upgrade::run(&client, global, &target, &options, out).await,
+            }
         }
         EngineCommand::Status => changes::status(global, out).await,
-        EngineCommand::Rollback => changes::end(global, false, out).await,
+        EngineCommand::Rollback { allow_loss, dry_run } => rollback::run(global, &allow_loss, dry_run, out).await,
         EngineCommand::Abort => changes::abort(global, out).await,
         EngineCommand::Finalize => changes::end(global, true, out).await,
         EngineCommand::History => changes::history(global, out).await,

@@ -13,7 +13,7 @@ use crate::table::{Align, columns};
 use clap::{Args, Subcommand};
 use outboard_node::{RecoverError, RecoveryPlan, StartError, Survivor};
 use serde_json::{Value, json};
-use std::io::{self, BufRead, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 /// Subcommands of `recover`.
@@ -85,10 +85,7 @@ fn apply(args: &ApplyArgs, out: &mut Output) -> Result<(), CliError> {
 }
 
 fn confirm(plan: &RecoveryPlan) -> Result<(), CliError> {
-    eprint!("Permanently remove {} from the cluster? [y/N] ", missing_voters(plan));
-    let mut answer = String::new();
-    let asked = io::stderr().flush().and_then(|()| io::stdin().lock().read_line(&mut answer));
-    let is_yes = asked.is_ok() && matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes");
+    let is_yes = crate::confirm::ask(&format!("Permanently remove {} from the cluster?", missing_voters(plan)));
     if is_yes { Ok(()) } else { Err(not_confirmed()) }
 }
 

@@ -183,7 +183,7 @@ impl Shell<'_> {
                 let started = self.nodes()?.start_again(&client, node).await?;
                 Ok(StepOutput::plain(&started.text(), started.document()))
             }
-            Step::Upgrade(target) => {
+            Step::Upgrade(target, options) => {
                 // An upgrade needs every voter, so start the nodes that were killed.
                 let client = self.client.clone();
                 if let Some(nodes) = self.nodes.as_deref_mut() {
@@ -191,13 +191,12 @@ impl Shell<'_> {
                         eprintln!("an upgrade needs every voter: {}", nodes.start_again(&client, &name).await?.text());
                     }
                 }
-                let switch =
-                    engine::upgrade::switch(&self.client, self.global, target, engine::upgrade::Trial::NONE).await?;
+                let switch = engine::upgrade::switch(&self.client, self.global, target, options).await?;
                 switch.check()?;
                 Ok(StepOutput::plain(&switch.text(), switch.document()))
             }
-            Step::Rollback => {
-                let ended = self.client.end_engine_change(false, engine::changes::BY_OPERATOR).await?;
+            Step::Rollback(allowed) => {
+                let ended = engine::rollback::rollback(&self.client, allowed).await?;
                 Ok(StepOutput::plain(&engine::changes::ended(ended.as_ref(), false), Value::Null))
             }
             Step::Transfer(to) => {

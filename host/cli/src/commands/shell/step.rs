@@ -1,8 +1,10 @@
 //! Parses the commands of the shell.
 
 use crate::code::Code;
+use crate::commands::engine::upgrade::Options;
 use crate::did_you_mean;
 use crate::error::CliError;
+use outboard_wire::conversion_check::TableName;
 
 /// The output of `help`.
 pub(super) const HELP: &str = "\
@@ -26,8 +28,8 @@ pub(super) enum Step {
     Status,
     Kill(String),
     Start(String),
-    Upgrade(String),
-    Rollback,
+    Upgrade(String, Options),
+    Rollback(Vec<TableName>),
     Transfer(Option<String>),
     Get(Vec<u8>),
     Scan(Vec<u8>),
@@ -46,13 +48,18 @@ impl Step {
             ("status" | ":status", []) => Ok(Step::Status),
             (":kill", [node]) => Ok(Step::Kill(text(node))),
             (":start", [node]) => Ok(Step::Start(text(node))),
-            (":upgrade", [target]) => Ok(Step::Upgrade(text(target))),
-            (":rollback", []) => Ok(Step::Rollback),
+            (":upgrade", [target, flags @ ..]) if let Some(options) = overrides(flags) => {
+                Ok(Step::Upgrade(text(target), options))
+            }
+            (":rollback", flags) => match overrides(flags).filter(|options| options.allow_removed.is_empty()) {
+                Some(options) => Ok(Step::Rollback(options.allow_loss)),
+                None => Err(usage(":rollback [--allow-loss TABLE]")),
+            },
             (":transfer", []) => Ok(Step::Transfer(None)),
             (":transfer", [node]) => Ok(Step::Transfer(Some(text(node)))),
             (":kill", _) => Err(usage(":kill NODE|leader")),
             (":start", _) => Err(usage(":start NODE")),
-            (":upgrade", _) => Err(usage(":upgrade FILE|DIGEST|NAME")),
+            (":upgrade", _) => Err(usage(":upgrade FILE|DIGEST|NAME [--allow-removed COMMAND] [--allow-loss TABLE]")),
             (":transfer", _) => Err(usage(":transfer [NODE]")),
             ("get", [key]) => Ok(Step::Get(key.clone())),
             ("get", _) => Err(usage("get KEY")),
@@ -83,6 +90,22 @@ fn renamed(name: &str, rest: &[Vec<u8>]) -> Vec<Vec<u8>> {
 
 fn text(word: &[u8]) -> String {
     String::from_utf8_lossy(word).into_owned()
+}
+
+/// Parses the flags that give up tables or commands.
+fn overrides(words: &[Vec<u8>]) -> Option<Options> {
+    let mut options = Options::default();
+    for pair in words.chunks(2) {
+        let [flag, list] = pair else { return None };
+        for item in text(list).split(',') {
+            match &flag[..] {
+                b"--allow-loss" => options.allow_loss.push(item.parse().ok()?),
+                b"--allow-removed" => options.allow_removed.push(item.to_owned()),
+                _ => return None,
+            }
+        }
+    }
+    Some(options)
 }
 
 fn usage(usage: &str) -> CliError {
@@ -116,7 +139,10 @@ mod tests {
     #[test]
     fn steps_with_a_colon_are_the_shells_own() {
         assert_eq!(parse(":kill leader").expect("a step"), Step::Kill("leader".into()));
-        assert_eq!(parse(":upgrade ./Kv.wasm").expect("a step"), Step::Upgrade("./Kv.wasm".into()));
+        assert_eq!(parse(":upgrade ./Kv.wasm").expect("a step"), Step::Upgrade("./Kv.wasm".into(), Options::default()));
+        let tables = vec![TableName(1), TableName(2)];
+        assert_eq!(parse(":rollback --allow-loss 1,2").expect("a step"), Step::Rollback(tables));
+        assert_eq!(parse(":upgrade kv --allow-loss").expect_err("no table").code, Code::Usage);
         assert_eq!(parse(":transfer").expect("a step"), Step::Transfer(None));
         let failure = parse(":kil n1").expect_err("no such step");
         assert_eq!((failure.code.exit(), failure.help.as_deref()), (2, Some("did you mean :kill?")));

@@ -1,0 +1,319 @@
+//! The checks before a switch: waits for the trial and for the leader's check of all records, and
+//! decides whether their results permit the switch.
+
+use super::upgrade::Options;
+use crate::code::Code;
+use crate::error::CliError;
+use crate::{confirm, hint, units};
+use indicatif::ProgressBar;
+use outboard_client::{Client, ClientError};
+use outboard_wire::command::EngineRecord;
+use outboard_wire::conversion_check::{CONVERSION_CHECK_LEVEL, Census, ConversionChecks, Losses, TableName};
+use outboard_wire::report::{NodeReport, ReportRequest, TrialCounts};
+use outboard_wire::status::TrialReport;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// A trial ends after this time if no client sends commands.
+const IDLE_TRIAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The results of the checks of one change.
+#[derive(Default)]
+pub(super) struct Findings {
+    /// Whether the tables were converted.
+    is_converted: bool,
+    /// `None` until all records are checked, and if the cluster is too old for that.
+    checks: Option<ConversionChecks>,
+    /// The time from the end of the conversion to the end of its check.
+    check_time: Duration,
+    /// `None` if there was no trial.
+    trial: Option<TrialFindings>,
+}
+
+/// The latest results of each node. They outlast the node.
+#[derive(Default)]
+struct TrialFindings {
+    reports: BTreeMap<u64, TrialReport>,
+    counts: BTreeMap<u64, TrialCounts>,
+}
+
+impl Findings {
+    /// Waits until the checks of a change whose copy is complete have ended, or one has failed.
+    pub(super) async fn wait(
+        client: &Client,
+        (new, change): (&EngineRecord, u64),
+        options: &Options,
+        bar: &ProgressBar,
+    ) -> Result<Findings, ClientError> {
+        let began = Instant::now();
+        let trial = (!options.trial.is_zero()).then(TrialFindings::default);
+        let mut findings = Findings { trial, ..Findings::default() };
+        let mut has_allowed = false;
+        loop {
+            // This fails if the change was cancelled, or if the cluster has no leader for too long.
+            client.prepare_engine(&new.digest.to_string(), Some(change)).await?;
+            let status = client.status_with_reasons().await?;
+            let nodes = || status.members.iter().filter_map(|member| member.status.as_ref());
+            // The node that is asked may not have applied the beginning of the change yet.
+            let Some(own) = client.engine_changes().await?.into_iter().find(|known| known.id == change) else {
+                sleep(POLL_INTERVAL).await;
+                continue;
+            };
+            findings.is_converted = !own.shares_tables();
+            let is_checked = findings.is_converted && nodes().any(|node| node.format_level >= CONVERSION_CHECK_LEVEL);
+            if is_checked && !has_allowed {
+                // This also withdraws what an interrupted command has allowed.
+                client.allow_loss(change, false, &options.allow_loss).await?;
+                has_allowed = true;
+            }
+            let reports = client.reports(ReportRequest { with_keys: true, engine: None }).await?;
+            if findings.checks.is_none() {
+                findings.check_time = began.elapsed();
+            }
+            let latest = latest(&reports, change).filter(|checks| checks.census.is_some());
+            if let Some(checks) = latest {
+                findings.checks.insert(checks.clone()).switch.allowed = options.allow_loss.iter().copied().collect();
+            }
+            let is_checking = is_checked && findings.checks.is_none();
+            let mut is_trying = false;
+            if let Some(trial) = &mut findings.trial {
+                let tried = nodes().filter_map(|node| Some((node.node, node.trial.clone()?)));
+                keep_latest(&mut trial.reports, tried, |report| report.commands);
+                let counted = reports.iter().filter_map(|report| Some((report.node, report.trial?)));
+                keep_latest(&mut trial.counts, counted, |counts| counts.commands);
+                let TrialReport { commands, failed, different, .. } = trial.total();
+                if failed > 0 {
+                    return Ok(findings);
+                }
+                // Without any client, there is nothing to try.
+                let time = if commands == 0 { options.trial.min(IDLE_TRIAL) } else { options.trial };
+                is_trying = began.elapsed() < time && !(options.strict && different > 0);
+            }
+            if findings.loss().is_some() || !is_checking && !is_trying {
+                return Ok(findings);
+            }
+            let read = units::thousands(reports.iter().map(|report| report.checked_records).max().unwrap_or(0));
+            bar.set_message(if is_checking { format!("checking: {read} records read") } else { "trial".to_owned() });
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// The error for records that the switch would lose.
+    fn loss(&self) -> Option<CliError> {
+        let losses = &self.checks.as_ref()?.switch;
+        let error = CliError::new(Code::UpgradeRefused, format!("the switch would lose data: {}", losses.refusal()?));
+        Some(error.help(format!("correct the conversion, or declare in it what it drops; {}", give_up(losses))))
+    }
+
+    /// Decides whether to switch. The message of an error is the reason for cancelling the change.
+    pub(super) async fn decide(&self, options: &Options) -> Result<(), CliError> {
+        let trial = self.trial.as_ref().map(TrialFindings::total).unwrap_or_default();
+        let failed = |help| {
+            let message = format!("the trial of the new engine failed: {}", trial.samples.join("; "));
+            CliError::new(Code::EngineFailed, message).help(help)
+        };
+        if let Some(loss) = self.loss() {
+            return Err(loss);
+        }
+        if trial.failed > 0 {
+            return Err(failed("correct the engine, or skip the trial with --trial 0s"));
+        }
+        if options.strict && trial.different > 0 {
+            return Err(failed("correct the engine, or leave out --strict if the differences are intended"));
+        }
+        let warnings = self.warnings();
+        if let (true, Some(first), Some(checks)) = (options.strict, warnings.first(), &self.checks) {
+            let help = format!("correct the conversion; {}", give_up(&checks.switch));
+            return Err(CliError::new(Code::UpgradeRefused, format!("the check failed: {first}")).help(help));
+        }
+        warnings.iter().for_each(|warning| hint::say(&format!("WARNING: {warning}")));
+        if warnings.is_empty() || options.yes {
+            return Ok(());
+        }
+        if !confirm::is_possible() {
+            hint::say("WARNING: switching anyway, because nobody can be asked; --strict refuses such an engine");
+            return Ok(());
+        }
+        // The connection must stay alive meanwhile.
+        match tokio::task::spawn_blocking(|| confirm::ask("Switch to the new engine anyway?")).await {
+            Ok(true) => Ok(()),
+            Ok(false) | Err(_) => Err(CliError::new(Code::NotConfirmed, "the switch was not confirmed")),
+        }
+    }
+
+    /// Differences that may be intended.
+    fn warnings(&self) -> Vec<String> {
+        let unexplained = self.checks.iter().flat_map(|checks| checks.switch.not_allowed());
+        let mut warnings: Vec<String> = unexplained.map(|(table, loss)| loss.describe(table)).collect();
+        if let Some(TrialReport { commands, different: different @ 1.., samples, .. }) =
+            self.trial.as_ref().map(TrialFindings::total)
+        {
+            let [commands, different] = [commands, different].map(units::thousands);
+            warnings
+                .push(format!("the engines disagree on {different} of {commands} commands: {}", samples.join("; ")));
+        }
+        warnings
+    }
+
+    /// The steps for the operator, each as a word and a text.
+    pub(super) fn lines(&self, conversion_time: Duration) -> Vec<(&'static str, String)> {
+        let mut lines = Vec::new();
+        let census = self.checks.as_ref().and_then(|checks| Some((checks.census.as_ref()?, &checks.switch)));
+        match census {
+            Some((census, losses)) => {
+                let [old, new] = [&census.old, &census.new].map(|tables| units::thousands(tables.values().sum()));
+                lines.push(("converted", format!("{old} records -> {new}   {}", units::short(conversion_time))));
+                if !census.is_round_trip {
+                    lines.push(("before", per_table(&census.old)));
+                    lines.push(("after", per_table(&census.new)));
+                }
+                lines.push(("checked", format!("{}   {}", summary(census, losses), units::short(self.check_time))));
+                lines.extend(given_up(losses).map(|text| ("given up", text)));
+            }
+            None if self.is_converted && self.trial.as_ref().is_none_or(|trial| trial.total().failed == 0) => {
+                lines.push(("checked", "nothing: that needs this version on all nodes".to_owned()));
+            }
+            None => {}
+        }
+        lines.push(("trial", self.trial.as_ref().map_or("skipped".to_owned(), TrialFindings::text)));
+        lines
+    }
+
+    /// Adds the results to the document of an upgrade.
+    pub(super) fn add_to(&self, document: &mut Value) {
+        document["checks"] = self.checks.as_ref().map(self::document).into();
+        document["trial"] = self.trial.as_ref().map(TrialFindings::document).into();
+        document["warnings"] = self.warnings().into();
+    }
+}
+
+impl TrialFindings {
+    fn total(&self) -> TrialReport {
+        let mut total = TrialReport::default();
+        for report in self.reports.values() {
+            total.commands += report.commands;
+            total.failed += report.failed;
+            total.different += report.different;
+            for sample in &report.samples {
+                // The details after the colon differ between nodes.
+                if !total.samples.iter().any(|known| known.split(':').next() == sample.split(':').next()) {
+                    total.samples.push(sample.clone());
+                }
+            }
+        }
+        total
+    }
+
+    /// The sum of one number over all nodes; `None` if they run an earlier release.
+    fn sum(&self, number: fn(&TrialCounts) -> u64) -> Option<u64> {
+        (!self.counts.is_empty()).then(|| self.counts.values().map(number).sum())
+    }
+
+    fn text(&self) -> String {
+        let TrialReport { commands, failed, different, .. } = self.total();
+        if commands == 0 {
+            return "ran no command, because no client sent one: the new engine is untested".to_owned();
+        }
+        let replies = units::thousands(self.sum(|counts| counts.different_replies).unwrap_or(different));
+        let differ = match self.sum(|counts| counts.compared_writes).zip(self.sum(|counts| counts.different_writes)) {
+            Some((1.., writes)) => format!("{replies} replies and {} writes differ", units::thousands(writes)),
+            Some(_) | None => format!("{replies} replies differ, no writes were compared"),
+        };
+        format!("{} commands: {failed} failed, {differ}", units::thousands(commands))
+    }
+
+    fn document(&self) -> Value {
+        let TrialReport { commands, failed, different, samples } = self.total();
+        json!({
+            "commands": commands,
+            "failed": failed,
+            "different": different,
+            "different_replies": self.sum(|counts| counts.different_replies),
+            "different_writes": self.sum(|counts| counts.different_writes),
+            "compared_writes": self.sum(|counts| counts.compared_writes),
+            "samples": samples,
+        })
+    }
+}
+
+/// Updates the results of the nodes, except of one that has lost its own in a restart.
+fn keep_latest<T>(known: &mut BTreeMap<u64, T>, new: impl Iterator<Item = (u64, T)>, commands: fn(&T) -> u64) {
+    for (node, result) in new {
+        if known.get(&node).is_none_or(|known| commands(known) <= commands(&result)) {
+            known.insert(node, result);
+        }
+    }
+}
+
+/// The checks of a change, as the node with the latest state has them.
+fn latest(reports: &[NodeReport], change: u64) -> Option<&ConversionChecks> {
+    reports.iter().max_by_key(|report| report.applied)?.checks.as_ref().filter(|checks| checks.change == change)
+}
+
+/// Asks the nodes for the checks of a change.
+pub(super) async fn of(client: &Client, change: u64) -> Result<Option<ConversionChecks>, CliError> {
+    Ok(latest(&client.reports(ReportRequest { with_keys: true, engine: None }).await?, change).cloned())
+}
+
+/// What the check of all records has shown.
+pub(super) fn summary(census: &Census, losses: &Losses) -> String {
+    let what = if census.is_round_trip { "comes back unchanged" } else { "is converted; there is no way back" };
+    let declared = census.given_up.iter().filter(|table| !losses.tables.contains_key(table));
+    match (names(losses.tables.keys()), names(declared)) {
+        (Some(tables), _) => format!("records of {tables} would be lost or changed"),
+        (None, Some(tables)) => format!("every record {what}; {tables}: declared as dispensable"),
+        (None, None) => format!("every record {what}"),
+    }
+}
+
+/// The losses that an operator has accepted.
+pub(super) fn given_up(losses: &Losses) -> impl Iterator<Item = String> {
+    losses.tables.iter().filter(|(table, _)| losses.allowed.contains(table)).map(|(table, loss)| loss.describe(*table))
+}
+
+/// How an operator can accept losses.
+pub(super) fn give_up(losses: &Losses) -> String {
+    let tables: Vec<String> = losses.tables.keys().map(TableName::to_string).collect();
+    format!("to give up these records, repeat the command with --allow-loss {}", tables.join(","))
+}
+
+fn names<'a>(tables: impl Iterator<Item = &'a TableName>) -> Option<String> {
+    let names: Vec<String> = tables.map(TableName::to_string).collect();
+    (!names.is_empty()).then(|| format!("table{} {}", if names.len() == 1 { "" } else { "s" }, names.join(", ")))
+}
+
+fn per_table(tables: &BTreeMap<TableName, u64>) -> String {
+    let parts: Vec<_> =
+        tables.iter().map(|(name, count)| format!("table {name}: {}", units::thousands(*count))).collect();
+    if parts.is_empty() { "no records".to_owned() } else { parts.join("   ") }
+}
+
+pub(super) fn document(checks: &ConversionChecks) -> Value {
+    let counts = |tables: &BTreeMap<TableName, u64>| -> Vec<Value> {
+        tables.iter().map(|(table, records)| json!({ "table": table.to_string(), "records": records })).collect()
+    };
+    let census = checks.census.as_ref();
+    json!({
+        "is_complete": census.is_some(),
+        "is_round_trip": census.map(|census| census.is_round_trip),
+        "old_tables": census.map(|census| counts(&census.old)),
+        "new_tables": census.map(|census| counts(&census.new)),
+        "lost_by_switch": losses_document(&checks.switch),
+        "lost_by_rollback": losses_document(&checks.rollback),
+    })
+}
+
+pub(super) fn losses_document(losses: &Losses) -> Value {
+    let document = |(table, loss): (&TableName, &outboard_wire::conversion_check::Loss)| {
+        json!({
+            "table": table.to_string(),
+            "records": loss.records,
+            "description": loss.describe(*table),
+            "is_allowed": losses.allowed.contains(table),
+        })
+    };
+    losses.tables.iter().map(document).collect()
+}

@@ -1,0 +1,185 @@
+//! Tries the writes of clients on the new engine of a change (see `crate::trial`). Nothing here
+//! affects the replicated state.
+
+use super::StateMachine;
+use super::batch::Batch;
+use crate::conversion::writes::differences;
+use crate::conversion::{Exceptions, changes_of_command, combined};
+use crate::trial::{Comparison, FreshRuns, Writes};
+use outboard_sandbox::{Applier, Call, TransactionOutcome};
+use outboard_store::{Change, Transaction};
+use outboard_wire::command::Conversion;
+use outboard_wire::context::{name, words};
+use outboard_wire::engine_change::EngineChange;
+use std::sync::Arc;
+
+/// The instance of the new engine, which is kept for the next command.
+pub(super) struct TrialInstance {
+    change: u64,
+    applier: Applier,
+    fresh_runs: FreshRuns,
+}
+
+/// What the new engine has done with the commands of an entry.
+pub(super) struct Tried {
+    change: Arc<EngineChange>,
+    /// The outcome, or how the engine has failed.
+    outcome: Result<TransactionOutcome, Comparison>,
+    expected: Expected,
+}
+
+/// What the old engine should write if it agrees with the new one.
+enum Expected {
+    /// These changes.
+    Changes(Vec<Change>),
+    /// Changes that the conversion turns into these.
+    Converted(Vec<Change>),
+    /// The conversion back has this error for what the new engine has written.
+    Error(String),
+    Unknown,
+}
+
+/// One run of the commands, whose writes are discarded.
+struct Attempt {
+    outcome: TransactionOutcome,
+    stored: Option<Vec<Change>>,
+    /// The changes of the records that the engine publishes.
+    published: Option<Vec<Change>>,
+}
+
+impl StateMachine {
+    /// Runs commands on the new engine of a change before the switch, if this node tries it and has
+    /// time.
+    pub(super) fn try_new_engine(&mut self, calls: &[Call<'_>], batch: &mut Batch) -> Option<Tried> {
+        let (id, component, generation) = self.candidate().filter(|_| self.trial.tries_writes())?;
+        let began_us = (self.stopwatch)();
+        let knows = |call: &Call<'_>| component.find_in_engine(words(call.command)).is_some();
+        if !self.trial_time.is_left(id, began_us) || !calls.iter().all(knows) {
+            return None;
+        }
+        let change = self.control.changes.current()?.clone();
+        let new_applier = || Applier::new(self.component_store.sandbox(), component.clone(), generation);
+        let mut instance = self.trial_instance.take().filter(|instance| instance.change == id).unwrap_or_else(|| {
+            let mut applier = new_applier();
+            // The instance must be a used one even for the first command.
+            attempt(&mut applier, generation, &mut batch.txn, calls);
+            TrialInstance { change: id, applier, fresh_runs: FreshRuns::default() }
+        });
+        // A fault of this machine says nothing about the engine.
+        let used = attempt(&mut instance.applier, generation, &mut batch.txn, calls);
+        let tried = used.map(|used| match used.outcome {
+            TransactionOutcome::Failed(_, failure) => Err(Comparison::Failed(instance.applier.describe(failure))),
+            TransactionOutcome::Done(_) | TransactionOutcome::Rejected(..) => {
+                // An engine with caches gets a fresh instance after every discarded command.
+                let is_due = !component.manifest().caches && instance.fresh_runs.is_due(first_name(calls));
+                let fresh = is_due.then(|| attempt(&mut new_applier(), generation, &mut batch.txn, calls)).flatten();
+                match fresh {
+                    Some(fresh) if !is_same_reply(&used.outcome, &fresh.outcome) || used.stored != fresh.stored => {
+                        Err(Comparison::DependsOnMemory)
+                    }
+                    Some(_) | None => Ok(used),
+                }
+            }
+        });
+        self.trial_instance = Some(instance);
+        let tried = tried.map(|tried| match tried {
+            Ok(Attempt { outcome, stored, published }) => {
+                let records = if change.to.engine.publishes.is_some() { published } else { stored };
+                let expected = records.and_then(|records| self.expected(&change, records, &mut batch.txn));
+                Tried { change, outcome: Ok(outcome), expected: expected.unwrap_or(Expected::Unknown) }
+            }
+            Err(failure) => Tried { change, outcome: Err(failure), expected: Expected::Unknown },
+        });
+        self.trial_time.spend((self.stopwatch)().saturating_sub(began_us));
+        tried
+    }
+
+    /// Translates what the new engine has written. The old layout is preferred, because it lacks
+    /// the fields that only the new engine writes.
+    fn expected(&mut self, change: &EngineChange, written: Vec<Change>, txn: &mut Transaction) -> Option<Expected> {
+        if change.from.engine.published_layout() == change.to.engine.published_layout() {
+            return Some(Expected::Changes(written));
+        }
+        // An engine that takes over the records of another layout rewrites them as it likes.
+        let (_, back) = self.standby.as_mut()?.directions(&self.component_store, change)?;
+        let Some(back) = back else {
+            return change.to.engine.publishes.is_none().then_some(Expected::Converted(written));
+        };
+        let came_back = txn.what_if(|txn| back.effect(txn, &written)).ok()?;
+        back.take_fuel();
+        Some(came_back.map_or_else(Expected::Error, Expected::Changes))
+    }
+
+    /// Compares what the new engine has done with what the active one has just done.
+    pub(super) fn conclude_trial(
+        &mut self,
+        Tried { change, outcome, expected }: Tried,
+        calls: &[Call<'_>],
+        active: &TransactionOutcome,
+        txn: &mut Transaction,
+    ) {
+        let began_us = (self.stopwatch)();
+        let comparison = match (active, outcome) {
+            (TransactionOutcome::Failed(..), _) => Comparison::SAME,
+            (_, Err(failure)) => failure,
+            (_, Ok(outcome)) => Comparison::Ran {
+                is_same_reply: is_same_reply(active, &outcome),
+                writes: self.compare_writes(&change, expected, txn),
+            },
+        };
+        self.trial.record(change.id, first_name(calls), comparison);
+        self.trial_time.spend((self.stopwatch)().saturating_sub(began_us));
+    }
+
+    fn compare_writes(&mut self, change: &EngineChange, expected: Expected, txn: &mut Transaction) -> Option<Writes> {
+        let EngineChange { from, to, .. } = change;
+        let written = match from.engine.publishes {
+            Some(_) => combined(self.applier.as_ref()?.reported()?.iter().cloned()),
+            None => changes_of_command(txn, from.generation, |_, _| true).ok()??,
+        };
+        let standby = self.standby.as_mut()?;
+        let (written, expected, exceptions) = match expected {
+            Expected::Unknown => return None,
+            Expected::Error(error) => return Some(Writes::Differ(format!("they cannot be converted back: {error}"))),
+            Expected::Changes(expected) => match &standby.mirror {
+                Some(forward) => (written, expected, forward.exceptions.clone()),
+                None => (written, expected, Exceptions::of_layout(from.engine.published_layout())),
+            },
+            Expected::Converted(expected) => {
+                let forward = standby.mirror.as_mut()?;
+                let converted = txn.what_if(|txn| forward.effect(txn, &written)).ok()?.ok()?;
+                let source = to.engine.layout.clone();
+                let back = Conversion { source, target: from.engine.published_layout().clone() };
+                (converted, expected, Exceptions::of(Some(&standby.component), &back))
+            }
+        };
+        let first = differences(&written, &expected, &exceptions).next();
+        Some(first.map_or(Writes::Same, |(table, key, _)| {
+            Writes::Differ(format!("the record {} of table {table}", outboard_wire::conversion_check::quote(&key)))
+        }))
+    }
+}
+
+/// Runs commands and discards their writes. Returns `None` after a fault of this machine.
+fn attempt(applier: &mut Applier, generation: u32, txn: &mut Transaction, calls: &[Call<'_>]) -> Option<Attempt> {
+    let outcome = applier.transaction(txn, calls).ok();
+    let stored = changes_of_command(txn, generation, |_, _| true).ok().flatten();
+    let published = applier.take_reported().map(|reported| combined(reported.into_iter()));
+    txn.rollback_command();
+    applier.on_discarded();
+    Some(Attempt { outcome: outcome?, stored, published })
+}
+
+fn first_name<'a>(calls: &[Call<'a>]) -> &'a [u8] {
+    calls.first().map_or(&b""[..], |call| name(call.command))
+}
+
+fn is_same_reply(one: &TransactionOutcome, other: &TransactionOutcome) -> bool {
+    match (one, other) {
+        (TransactionOutcome::Done(one), TransactionOutcome::Done(other)) => {
+            one.iter().map(|done| &done.reply).eq(other.iter().map(|done| &done.reply))
+        }
+        (TransactionOutcome::Rejected(_, one), TransactionOutcome::Rejected(_, other)) => one == other,
+        _ => false,
+    }
+}

@@ -1,0 +1,64 @@
+//! What each node has seen of its engines, beyond its status.
+
+use crate::command::Digest;
+use crate::conversion_check::ConversionChecks;
+use serde::{Deserialize, Serialize};
+
+/// What a report should contain.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub struct ReportRequest {
+    /// Whether to include what can contain keys: [`NodeReport::checks`].
+    pub with_keys: bool,
+    /// An engine whose commands to list.
+    pub engine: Option<Digest>,
+}
+
+/// The report of one node.
+#[derive(Clone, Eq, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub struct NodeReport {
+    /// The node id.
+    pub node: u64,
+    /// The index up to which the node has applied the log.
+    pub applied: u64,
+    /// Time since the node started, in milliseconds. It may not know of earlier calls.
+    pub uptime_ms: u64,
+    /// Size of the node's tables on disk, in bytes.
+    pub tables_bytes: u64,
+    /// The commands of the active engine, each with the time since this node last ran it, in
+    /// milliseconds.
+    pub calls: Vec<(String, Option<u64>)>,
+    /// The commands of the requested engine, if the node has it ready.
+    pub commands: Option<Vec<String>>,
+    /// The checks of the latest conversion.
+    pub checks: Option<ConversionChecks>,
+    /// Number of records that this node has read so far to check the current conversion.
+    pub checked_records: u64,
+    /// The trial of the current change on this node.
+    pub trial: Option<TrialCounts>,
+    /// The latest times that this node has replaced its tables because they had diverged.
+    pub repairs: Vec<Repair>,
+}
+
+/// How many commands of a trial had which result.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub struct TrialCounts {
+    /// The change, identified by the index of its first entry.
+    pub change: u64,
+    /// Commands that were tried.
+    pub commands: u64,
+    /// Commands that only the new engine failed to run, or whose writes depend on its memory.
+    pub failed: u64,
+    /// Commands with another reply.
+    pub different_replies: u64,
+    /// Commands that wrote something else.
+    pub different_writes: u64,
+    /// Commands whose writes were compared.
+    pub compared_writes: u64,
+}
+
+/// A node has replaced its tables because they had diverged.
+#[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Repair {
+    /// When, in milliseconds since 1970.
+    pub wall_ms: u64,
+}
