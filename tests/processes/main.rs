@@ -28,6 +28,7 @@ mod positions;
 mod readmes;
 mod redis;
 mod releases;
+mod repairs;
 mod sessions;
 mod signals;
 mod size;

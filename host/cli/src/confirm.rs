@@ -9,7 +9,7 @@ pub(crate) fn is_possible() -> bool {
 
 /// Asks a question, and returns whether the answer is yes.
 pub(crate) fn ask(question: &str) -> bool {
-    eprint!("{question} [y/N] ");
+    eprint!("{} [y/N] ", crate::terminal::one_line(question));
     let mut answer = String::new();
     let asked = io::stderr().flush().and_then(|()| io::stdin().lock().read_line(&mut answer));
     asked.is_ok() && matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes")

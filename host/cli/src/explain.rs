@@ -224,17 +224,20 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
         ),
         Code::Diverged => (
             "the replicas have diverged",
-            "The nodes applied the same log but have different data. The cause is a disk or a processor that silently \
-             changed data, or a bug in Outboard. If the nodes run different versions, which `outboard status` then \
-             says, they may also count fuel differently: run one version on all. If an engine recurses without a \
-             bound, its stack overflows at another depth with another version or processor architecture. A node that \
-             differs from a majority of the voters repairs itself within seconds: it stops serving requests, discards \
-             its tables and installs a snapshot. Run `outboard status` again to see whether it has. If no majority \
-             has the same data, or all of its nodes have it from snapshots of one node, no node discards anything, \
-             and you have to decide which nodes are right. First start all nodes, because a node that is down may \
-             complete a majority. Then compare the values on each node (`outboard get KEY --consistency stale \
-             --endpoint HOST:PORT`), remove the nodes that are wrong with `outboard member remove NODE`, and let each \
-             of them join again in a new directory with `outboard join`.",
+            "The nodes applied the same log but have different data. The cause is an engine whose results \
+             depend on its memory (a HashMap's order, a static), a disk or a processor that silently changed data, or \
+             a bug in Outboard. If nodes diverge again and again, `outboard status` names the command: fix the engine \
+             and run `outboard engine upgrade FILE`. Until then restart no node, because that resets its engine's \
+             memory, and the nodes that still agree may be the last majority. If the nodes run different versions, \
+             which `outboard status` then says, they may also count fuel differently: run one version on all. If an \
+             engine recurses without a bound, its stack overflows at another depth with another version or processor \
+             architecture. A node that differs from a majority of the voters repairs itself within seconds: it stops \
+             serving requests, discards its tables and installs a snapshot. Run `outboard status` again to see whether \
+             it has. If no majority has the same data, or all of its nodes have it from snapshots of one node, no \
+             node discards anything, and you have to decide which nodes are right. First start all nodes, because a \
+             node that is down may complete a majority. Then compare the values on each node (`outboard get KEY \
+             --consistency stale --endpoint HOST:PORT`), remove the nodes that are wrong with `outboard member remove \
+             NODE`, and let each of them join again in a new directory with `outboard join`.",
         ),
         Code::BackupUnusable => (
             "the backup cannot be used",
@@ -251,9 +254,10 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
         Code::Unhealthy => (
             "the cluster is unhealthy",
             "There is no leader, or a node does not respond, lacks its engine, is restoring data or has an almost \
-             full disk, or the log's time is ahead of the voters' clocks. `outboard status` shows which. The log's \
-             time gets ahead if the cluster starts with clocks that are ahead, and keys with a fixed expiry time \
-             then expire too early. Correct the clocks, then run `outboard time step-back` as an admin.",
+             full disk, or the log's time is ahead of the voters' clocks. `outboard status` shows which. It also \
+             counts as unhealthy if nodes diverged twice in 24 hours under the running engine; see `outboard explain \
+             OB8002`. The log's time gets ahead if the cluster starts with clocks that are ahead, and keys with a \
+             fixed expiry time then expire too early. Correct the clocks, then run `outboard time step-back` as an admin.",
         ),
     }
 }

@@ -62,9 +62,14 @@ impl Output {
 
     /// Writes the result of a dry run: the document of the real run, marked as a plan, or a line of
     /// text.
-    pub(crate) fn plan(&mut self, text: impl AsRef<str>, mut document: Value) -> Result<(), CliError> {
+    pub(crate) fn plan(&mut self, text: impl AsRef<str>, document: Value) -> Result<(), CliError> {
+        self.plan_lines(&[text], document)
+    }
+
+    /// Like [`Output::plan`], with several lines of text.
+    pub(crate) fn plan_lines(&mut self, lines: &[impl AsRef<str>], mut document: Value) -> Result<(), CliError> {
         if !self.format.is_json() {
-            return self.line(text);
+            return lines.iter().try_for_each(|line| self.line(line));
         }
         document["dry_run"] = true.into();
         self.document(&document)

@@ -13,7 +13,7 @@ use outboard_wire::metrics::{Metrics, NodeReport, ResponseKind};
 /// Writes all metrics.
 pub(crate) fn page(state: &NodeState, metrics: &Metrics, memory: MemoryBudget) -> String {
     let mut page = Exposition::default();
-    node(&mut page, &state.report);
+    node(&mut page, &state.report, metrics);
     log(&mut page, &state.report);
     requests(&mut page, &state.report, metrics);
     disk(&mut page, &state.report, metrics);
@@ -31,7 +31,7 @@ fn seconds(ms: u64) -> f64 {
     ms as f64 / 1e3
 }
 
-fn node(page: &mut Exposition, report: &NodeReport) {
+fn node(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {
     let status = &report.status;
     let id = status.node.to_string();
     page.gauge("outboard_info", "Always 1. The labels name the node and the version of its program.")
@@ -63,6 +63,8 @@ fn node(page: &mut Exposition, report: &NodeReport) {
         .value(flag(status.suspended));
     page.gauge("outboard_diverged", "Whether the node's state differs from that of another node.")
         .value(flag(differs(status)));
+    page.counter("outboard_repairs_total", "Times that the node has discarded its tables because they had diverged.")
+        .value(metrics.repairs() as f64);
     if let Some(ahead_ms) = report.clock_ahead_ms {
         page.gauge(
             "outboard_clock_skew_seconds",

@@ -94,6 +94,14 @@ impl ComponentStore {
         Some(component)
     }
 
+    /// Loads the component with this title, which ends with the beginning of its digest.
+    pub(crate) fn load_titled(&self, title: &str) -> Option<Arc<Component>> {
+        let files = std::fs::read_dir(self.folder.as_ref()?).ok()?.flatten();
+        let hashes = files.filter_map(|file| blake3::Hash::from_hex(file.path().file_stem()?.as_encoded_bytes()).ok());
+        let mut digests = hashes.map(|hash| Digest(hash.into()));
+        self.load(&digests.find(|digest| title.ends_with(&format!("({})", digest.short())))?)
+    }
+
     /// Frees the memory and the compiled form of an engine that the entry `index` has removed. Its
     /// file stays for now, because other nodes may still have to apply earlier entries with it.
     pub(crate) fn on_removed(&self, digest: &Digest, index: u64) {

@@ -16,6 +16,7 @@
 //! DIR/tables/      the tables                     (host/store/FORMAT.md)
 //! DIR/damaged/     damaged tables, until a snapshot has replaced them (`damaged_tables.rs`)
 //! DIR/voters       the voters, for a start with damaged tables (`last_voters.rs`)
+//! DIR/repairs.toml when the tables were discarded because they had diverged (`repairs.rs`)
 //! DIR/engines/     engine components, named by digest
 //! DIR/compiled/    compiled engine components: a cache, which may be deleted
 //! DIR/incoming/    incomplete snapshots: received chunks survive a restart

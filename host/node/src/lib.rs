@@ -31,6 +31,7 @@
 //!   requests.
 //! - [`recovery`]: opens the log and the tables at startup and repairs what it can.
 //!   [`damaged_tables`] sets tables aside for a snapshot, if [`last_voters`] knows another voter.
+//!   [`repairs`] remembers when the tables were discarded because they had diverged.
 //! - [`migration`]: converts the tables of the first release at startup.
 //! - [`stepped`]: the same node without threads, for the simulator.
 //! - [`backup`]: the format of backups, and the creation of a new cluster from one.
@@ -78,6 +79,7 @@ mod permission;
 mod private_folder;
 mod protocols;
 mod recovery;
+mod repairs;
 mod reply;
 mod run;
 mod settings;

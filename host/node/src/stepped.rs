@@ -230,6 +230,7 @@ impl SteppedNode {
             own_engine: crate::inspect::record(&settings.engine),
             restoring: None,
             table_damage: None,
+            repairs: Vec::new(),
             compare_pause: settings.compare_pause,
             log_keep_bytes: settings.log_keep_bytes,
             log_unpersisted_bytes: u64::MAX,

@@ -9,7 +9,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 
-use outboard_raft::{HardState, Index, Membership, Payload, Position, Term};
+use outboard_raft::{Entry, HardState, Index, Membership, Payload, Position, Term};
 
 use crate::catalog::Catalog;
 use crate::data_loss::{DataLoss, LossRecord};
@@ -178,6 +178,15 @@ impl IntactLog {
     /// Returns the position at this index, if it is in the log or directly before its first entry.
     pub fn position(&self, index: Index) -> Option<Position> {
         self.replayed.catalog.position(index)
+    }
+
+    /// Returns the entry at this index, if it is in the log.
+    pub fn entry(&self, index: Index) -> Result<Option<Entry>, WalError> {
+        let catalog = &self.replayed.catalog;
+        let found = catalog.position(index).zip(catalog.location(index));
+        let Some((position, location)) = found.filter(|_| index > self.base().index) else { return Ok(None) };
+        let mut reader = Reader::new(&self.replayed.segments, self.segments.disk.as_ref());
+        reader.entry(location, position, record::ENTRY_HEADER_BYTES).map(|(entry, _)| Some(entry))
     }
 
     /// Returns the last membership in the entries after index `after`.

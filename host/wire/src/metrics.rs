@@ -123,6 +123,7 @@ pub struct Metrics {
     /// Syncs of the log to the disk.
     pub log_syncs: Histogram,
     outcomes: [AtomicU64; ResponseKind::ALL.len()],
+    repairs: AtomicU64,
     events: Mutex<VecDeque<NodeEvent>>,
 }
 
@@ -142,6 +143,16 @@ impl Metrics {
     /// Number of responses of each kind.
     pub fn responses(&self) -> [(ResponseKind, u64); ResponseKind::ALL.len()] {
         ResponseKind::ALL.map(|kind| (kind, self.outcomes[kind as usize].load(Ordering::Relaxed)))
+    }
+
+    /// Counts that the node discards its tables because they have diverged.
+    pub fn count_repair(&self) {
+        self.repairs.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// How often the node has discarded its tables because they had diverged.
+    pub fn repairs(&self) -> u64 {
+        self.repairs.load(Ordering::Relaxed)
     }
 
     /// Remembers a rare event for the status page, and forgets the oldest one if there are many.

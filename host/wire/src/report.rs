@@ -2,7 +2,11 @@
 
 use crate::command::Digest;
 use crate::conversion_check::ConversionChecks;
+use crate::status::Divergence;
 use serde::{Deserialize, Serialize};
+
+/// Maximum number of repairs that a node remembers. It forgets the oldest.
+pub const REPAIRS_KEPT_MAX: usize = 32;
 
 /// What a report should contain.
 #[derive(Copy, Clone, Eq, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -59,6 +63,22 @@ pub struct TrialCounts {
 /// A node has replaced its tables because they had diverged.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Repair {
-    /// When, in milliseconds since 1970.
-    pub wall_ms: u64,
+    /// The node's wall clock when it discarded its tables, in milliseconds since 1970.
+    pub at_ms: u64,
+    /// The engine that ran the entry: name, version, and the beginning of the digest.
+    pub engine: String,
+    /// The last index at which the states are known to have been equal; 0 if there is none.
+    pub equal_at: u64,
+    /// The first index at which the states are known to have differed.
+    pub differs_at: u64,
+    /// The distinct names of the commands after `equal_at`, up to `differs_at`. Empty if they are
+    /// not known.
+    pub commands: Vec<String>,
+}
+
+impl Repair {
+    /// Whether this is the repair after that divergence.
+    pub fn is_of(&self, found: &Divergence) -> bool {
+        (self.equal_at, self.differs_at, &self.engine) == (found.equal_at, found.differs_at, &found.engine)
+    }
 }

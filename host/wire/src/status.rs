@@ -136,8 +136,8 @@ pub struct Divergence {
     pub equal_at: u64,
     /// The first index at which the states are known to differ.
     pub differs_at: u64,
-    /// The engine that this node ran when the divergence was found: name, version, and the
-    /// beginning of the digest. Empty if there was none.
+    /// The engine that this node ran at `differs_at`: name, version, and the beginning of the
+    /// digest. Empty if there was none.
     pub engine: String,
     /// What the node does about the divergence.
     pub stage: DivergenceStage,

@@ -78,7 +78,7 @@ async fn cluster(client: &Client) -> Value {
     json!({
         // Without the reasons why an engine has failed, which can contain keys.
         "status": match client.status().await {
-            Ok(status) => status::document(&status, super::time::of(client, &status).await),
+            Ok(status) => status::document(&status, &status::Details::of(client, &status).await),
             Err(error) => reason(error),
         },
         "engines": engines.unwrap_or_else(reason),

@@ -19,6 +19,7 @@ pub(crate) mod member;
 mod mixed_versions;
 pub(crate) mod recover;
 pub(crate) mod redis;
+pub(crate) mod repairs;
 pub(crate) mod scan;
 pub(crate) mod shell;
 pub(crate) mod start;

@@ -4,12 +4,14 @@
 use crate::code::Code;
 use crate::commands::engine::changes;
 use crate::commands::mixed_versions;
+use crate::commands::repairs::{self, Repairs, Repeated};
 use crate::commands::time;
 use crate::error::CliError;
 use crate::global::Global;
 use crate::output::Output;
 use crate::table::{Align, columns};
 use crate::{json, session, units};
+use outboard_client::Client;
 use outboard_wire::command::EngineRecord;
 use outboard_wire::status::{
     ClusterStatus, DiskSpace, Divergence, DivergenceStage, LogTime, MemberStatus, NodeStatus, StateComparison,
@@ -20,14 +22,44 @@ use std::time::Duration;
 pub(crate) async fn run(global: &Global, out: &mut Output) -> Result<(), CliError> {
     let client = session::connect(global).await?;
     let status = client.status_with_reasons().await?;
-    let time = time::of(&client, &status).await;
+    let details = Details::of(&client, &status).await;
     if out.format().is_json() {
-        out.document(&document(&status, time))?;
+        out.document(&document(&status, &details))?;
     } else {
-        text(&status, time).iter().try_for_each(|line| out.line(line))?;
+        text(&status, &details).iter().try_for_each(|line| out.line(line))?;
     }
     out.flush()?;
-    exit_status(&status, time)
+    exit_status(&status, &details)
+}
+
+/// What `status` shows besides the status of the nodes. It takes further requests.
+#[derive(Default)]
+pub(crate) struct Details {
+    time: Option<LogTime>,
+    repairs: Repairs,
+}
+
+impl Details {
+    pub(crate) async fn of(client: &Client, status: &ClusterStatus) -> Details {
+        let (time, repairs) = tokio::join!(time::of(client, status), Repairs::of(client));
+        Details { time, repairs }
+    }
+
+    fn repeated_repairs<'a>(&'a self, status: &'a ClusterStatus) -> Option<Repeated<'a>> {
+        self.repairs.repeated(status, engine(status)?)
+    }
+
+    /// The findings that make a cluster unhealthy although its nodes are well.
+    fn alarms(&self, status: &ClusterStatus) -> Vec<String> {
+        let repairs = self.repeated_repairs(status).map(|repeated| repeated.warning());
+        time::warning(self.time).into_iter().chain(repairs).collect()
+    }
+
+    /// The health of a cluster with these details.
+    fn health(&self, status: &ClusterStatus) -> Health {
+        let health = Health::of(status);
+        if health == Health::Healthy && !self.alarms(status).is_empty() { Health::Degraded } else { health }
+    }
 }
 
 /// The health of the cluster.
@@ -36,7 +68,7 @@ pub(crate) enum Health {
     Healthy,
     /// The cluster serves requests, but a node does not respond, lacks its engine, or is restoring
     /// data that its disk has lost; or a disk is so full that the cluster refuses writes that add
-    /// data; or the log's time is ahead of the voters' clocks.
+    /// data; or the log's time is ahead of the voters' clocks; or nodes diverge again and again.
     Degraded,
     /// There is no leader, so the cluster does not accept writes.
     NoLeader,
@@ -65,11 +97,6 @@ impl Health {
         }
     }
 
-    /// The health of a cluster with this log time.
-    fn at(self, time: Option<LogTime>) -> Health {
-        if self == Health::Healthy && time.is_some_and(|time| time.needs_step()) { Health::Degraded } else { self }
-    }
-
     fn name(self) -> &'static str {
         match self {
             Health::Healthy => "healthy",
@@ -81,35 +108,36 @@ impl Health {
 }
 
 /// Returns an error that determines the exit code, unless the cluster is healthy.
-fn exit_status(status: &ClusterStatus, time: Option<LogTime>) -> Result<(), CliError> {
+fn exit_status(status: &ClusterStatus, details: &Details) -> Result<(), CliError> {
     let missing: Vec<&str> =
         status.members.iter().filter(|member| member.status.is_none()).map(|member| member.name.as_str()).collect();
     let unhealthy = |what: Vec<String>| {
-        let all: Vec<String> = what.into_iter().chain(time::warning(time)).collect();
-        Err(CliError::new(Code::Unhealthy, all.join("; ")))
+        let all: Vec<String> = what.into_iter().chain(details.alarms(status)).collect();
+        let help = details.repeated_repairs(status).map(|_| "outboard explain OB8002".to_owned());
+        Err(CliError { help, ..CliError::new(Code::Unhealthy, all.join("; ")) })
     };
-    match Health::of(status).at(time) {
+    match details.health(status) {
         Health::Healthy => Ok(()),
         Health::Diverged => {
-            let found = problems(status);
+            let found = problems(status, &details.repairs);
             let what = if found.is_empty() { comparison(status) } else { found.join("; ") };
             let what = what + &mixed_versions::note(status).map(|note| format!("; {note}")).unwrap_or_default();
             Err(CliError::new(Code::Diverged, format!("the replicas have diverged: {what}"))
                 .help("outboard explain OB8002"))
         }
         Health::NoLeader => Err(CliError::new(Code::Unhealthy, "there is no leader")),
-        Health::Degraded if missing.is_empty() => unhealthy(problems(status)),
+        Health::Degraded if missing.is_empty() => unhealthy(problems(status, &details.repairs)),
         Health::Degraded => unhealthy(vec![format!("no response from {}", missing.join(", "))]),
     }
 }
 
 /// Returns the output of `status` as lines of text.
-pub(crate) fn text(status: &ClusterStatus, time: Option<LogTime>) -> Vec<String> {
+pub(crate) fn text(status: &ClusterStatus, details: &Details) -> Vec<String> {
     let voters = status.members.iter().filter(|member| member.voter).count();
     let mut lines = vec![format!(
         "cluster {}   {}   {voters} {}   term {}   commit {}   format {}",
         status.cluster,
-        Health::of(status).at(time).name(),
+        details.health(status).name(),
         if voters == 1 { "voter" } else { "voters" },
         term(status),
         commit(status),
@@ -130,8 +158,9 @@ pub(crate) fn text(status: &ClusterStatus, time: Option<LogTime>) -> Vec<String>
         let amount = progress.map(|progress| format!("; converted {}", changes::amount(&progress)));
         lines.push(format!("change  {change}{}", amount.unwrap_or_default()));
     }
-    lines.extend(problems(status));
-    lines.extend(time::warning(time));
+    lines.extend(problems(status, &details.repairs));
+    lines.extend(details.alarms(status));
+    lines.extend(details.repeated_repairs(status).map(|_| repairs::ADVICE.to_owned()));
     lines.extend(warnings(status));
     lines.extend(table(status));
     lines
@@ -145,7 +174,7 @@ fn engine_change(status: &ClusterStatus) -> Option<&str> {
 }
 
 /// Describes the problems that the nodes report.
-fn problems(status: &ClusterStatus) -> Vec<String> {
+fn problems(status: &ClusterStatus, repairs: &Repairs) -> Vec<String> {
     let mut lines = Vec::from_iter(refused_writes(status));
     for member in &status.members {
         let (name, Some(node)) = (&member.name, &member.status) else { continue };
@@ -153,7 +182,7 @@ fn problems(status: &ClusterStatus) -> Vec<String> {
             lines.push(format!("{name} cannot apply entries: it is still fetching engine {digest}"));
         }
         if let Some(found) = &node.diverged {
-            lines.push(divergence(name, found));
+            lines.push(divergence(name, found, repairs.cause(member.node, found)));
         } else if node.suspended {
             lines.push(format!("{name} lost data; its acknowledgements do not count until peers restore it"));
         }
@@ -192,8 +221,8 @@ fn low_disks(status: &ClusterStatus) -> Vec<String> {
     status.members.iter().filter_map(line).collect()
 }
 
-fn divergence(name: &str, found: &Divergence) -> String {
-    let first = found.first_entry();
+fn divergence(name: &str, found: &Divergence, cause: Option<String>) -> String {
+    let first = found.first_entry() + &cause.map(|cause| format!(", {cause}")).unwrap_or_default();
     let engine = &found.engine;
     let with = found.with;
     match found.stage {
@@ -294,7 +323,7 @@ fn format_level(status: &ClusterStatus) -> u8 {
 }
 
 /// Returns the output of `status` as a JSON document.
-pub(crate) fn document(status: &ClusterStatus, time: Option<LogTime>) -> Value {
+pub(crate) fn document(status: &ClusterStatus, details: &Details) -> Value {
     let (state, index) = match (Health::of(status), status.comparison()) {
         (_, StateComparison::Differs(index)) => ("differs", Some(index)),
         (Health::Diverged, StateComparison::Equal(_) | StateComparison::NoCommonIndex) => ("differs", None),
@@ -308,7 +337,7 @@ pub(crate) fn document(status: &ClusterStatus, time: Option<LogTime>) -> Value {
     json!({
         "$type": "cluster_status",
         "cluster": status.cluster,
-        "health": Health::of(status).at(time).name().to_lowercase().replace(' ', "_"),
+        "health": details.health(status).name().to_lowercase().replace(' ', "_"),
         "term": json::id(term(status)),
         "commit": json::id(commit(status)),
         "format_level": format_level(status),
@@ -318,13 +347,14 @@ pub(crate) fn document(status: &ClusterStatus, time: Option<LogTime>) -> Value {
         "conversion": changes::progress(status).as_ref().map(changes::conversion),
         "state": { "comparison": state, "index": index.map(json::id) },
         "refuses_writes_that_add_data": refused_writes(status).is_some(),
-        "log_time_ahead_ms": time.map(|time| time.ahead_ms()),
-        "warnings": time::warning(time).into_iter().chain(warnings(status)).collect::<Vec<_>>(),
-        "nodes": status.members.iter().map(node).collect::<Vec<_>>(),
+        "log_time_ahead_ms": details.time.map(|time| time.ahead_ms()),
+        "repeated_repairs": details.repeated_repairs(status).map(|repeated| repeated.document()),
+        "warnings": details.alarms(status).into_iter().chain(warnings(status)).collect::<Vec<_>>(),
+        "nodes": status.members.iter().map(|member| node(member, &details.repairs)).collect::<Vec<_>>(),
     })
 }
 
-fn node(member: &MemberStatus) -> Value {
+fn node(member: &MemberStatus, repairs: &Repairs) -> Value {
     let status = member.status.as_ref().map(|node| {
         json!({
             "role": node.role,
@@ -348,6 +378,7 @@ fn node(member: &MemberStatus) -> Value {
             "suspended": node.suspended,
             "damage": node.damage,
             "diverged": node.diverged.as_ref().map(diverged),
+            "repairs": repairs.document(member.node),
         })
     });
     json!({

@@ -2,20 +2,21 @@
 
 use super::*;
 
-// The log's time is unknown in these tests.
+// Most tests need no details.
 fn text(status: &ClusterStatus) -> Vec<String> {
-    super::text(status, None)
+    super::text(status, &Details::default())
 }
 
 fn document(status: &ClusterStatus) -> Value {
-    super::document(status, None)
+    super::document(status, &Details::default())
 }
 
 fn exit_status(status: &ClusterStatus) -> Result<(), CliError> {
-    super::exit_status(status, None)
+    super::exit_status(status, &Details::default())
 }
 use outboard_wire::command::{Digest, Layout};
 use outboard_wire::engine_change::ConversionProgress;
+use outboard_wire::report::{REPAIRS_KEPT_MAX, Repair};
 use outboard_wire::status::{Divergence, DivergenceStage, NodeStatus, StateHash};
 
 const GIB: u64 = 1 << 30;
@@ -211,4 +212,67 @@ fn a_conversion_shows_its_progress() {
     assert_eq!(text(&cluster)[2], expected);
     let shown = &document(&cluster)["conversion"];
     assert_eq!(*shown, json!({ "converted_records": 45_000, "records_estimate": 100_000, "percent": 45 }));
+}
+
+const ENGINE: &str = "my-kv 0.2.0 (41414141)";
+const HOUR_MS: u64 = 3_600_000;
+
+/// A cluster whose nodes had these repairs: the node, the age in hours, and the commands.
+fn repaired(repairs: &[(u64, u64, &str)]) -> (ClusterStatus, Details) {
+    let mut status = cluster();
+    status.members.iter_mut().filter_map(|member| member.status.as_mut()).for_each(|node| node.wall_ms = 99 * HOUR_MS);
+    let mut details = Details::default();
+    for (node, hours, commands) in repairs {
+        let commands = commands.split_whitespace().map(str::to_owned).collect();
+        let at_ms = (99 - hours) * HOUR_MS;
+        let repair = Repair { at_ms, engine: ENGINE.to_owned(), equal_at: 19, differs_at: 20, commands };
+        details.repairs.0.entry(*node).or_default().push(repair);
+    }
+    (status, details)
+}
+
+#[test]
+fn one_recent_repair_names_its_command_and_is_healthy() {
+    let (mut status, details) = repaired(&[(3, 25, "DEL"), (3, 0, "SET")]);
+    let stage = DivergenceStage::Restored;
+    let found = Divergence { with: 2, equal_at: 19, differs_at: 20, engine: ENGINE.to_owned(), stage };
+    status.members[2].status.as_mut().expect("answered").diverged = Some(found);
+    assert_eq!(
+        super::text(&status, &details)[2],
+        format!("n3 diverged from the majority at entry 20, command SET (engine {ENGINE}); a snapshot has repaired it")
+    );
+    assert!(super::exit_status(&status, &details).is_ok());
+    let document = super::document(&status, &details);
+    assert_eq!(document["repeated_repairs"], Value::Null);
+    assert_eq!(document["nodes"][2]["status"]["repairs"][1]["commands"], json!(["SET"]));
+}
+
+#[test]
+fn repairs_of_different_nodes_add_up_until_the_engine_changes() {
+    let (mut status, details) = repaired(&[(2, 23, "SPOP"), (3, 1, "GET SPOP"), (3, 0, "")]);
+    let warning = format!(
+        "nodes diverged and were repaired 3 times in 24 hours (n2: 1, n3: 2) under the engine {ENGINE}; the result of \
+         SPOP probably depends on the engine's memory (a HashMap's order, a static)"
+    );
+    assert_eq!(super::text(&status, &details)[2..4], [&warning, repairs::ADVICE]);
+    let error = super::exit_status(&status, &details).expect_err("unhealthy");
+    assert_eq!((error.code.exit(), &error.message), (10, &warning));
+    let document = super::document(&status, &details);
+    assert_eq!((&document["health"], &document["warnings"]), (&json!("degraded"), &json!([warning])));
+    assert_eq!(document["repeated_repairs"], json!({ "count": 3, "nodes": ["n2", "n3"], "commands": ["SPOP"] }));
+    let engines = status.members.iter_mut().filter_map(|member| member.status.as_mut()?.engine.as_mut());
+    engines.for_each(|engine| engine.digest = Digest([0x42; 32]));
+    assert!(super::exit_status(&status, &details).is_ok());
+}
+
+#[test]
+fn the_warning_says_what_is_not_known() {
+    let warning = |repairs: &[(u64, u64, &str)]| {
+        let (status, details) = repaired(repairs);
+        details.alarms(&status).concat()
+    };
+    assert!(warning(&[(1, 0, "DEL SET"), (1, 0, "SET")]).contains("the result of SET probably"));
+    assert!(warning(&[(1, 0, "DEL SET"), (1, 0, "INCR SET")]).contains("the result of SET or DEL or INCR probably"));
+    assert!(warning(&[(1, 0, ""), (1, 0, "")]).contains("the command is not known"));
+    assert!(warning(&[(1, 0, "SET"); REPAIRS_KEPT_MAX]).contains(&format!("at least {REPAIRS_KEPT_MAX} times")));
 }

@@ -115,7 +115,12 @@ impl StateHashes {
         (peer.reported, peer.copied_from) = (reported, copied_from);
         self.compare(node);
         let found = self.difference(node).filter(|found| Some(*found) != before)?;
-        (found.differs_at - found.equal_at > 1).then(|| self.between(found.equal_at, found.differs_at))
+        if found.differs_at - found.equal_at > 1 {
+            return Some(self.between(found.equal_at, found.differs_at));
+        }
+        // The search has ended here. The peer may be the one that has to know its result.
+        let ends = [found.equal_at, found.differs_at].into_iter().filter_map(|index| self.at(index));
+        Some(ends.chain(self.for_peers()).collect())
     }
 
     /// Repeats the comparison with the last message of every peer. This node may not have applied
@@ -311,6 +316,16 @@ mod tests {
         talk(&mut right, &mut diverged);
         let found = diverged.difference(RIGHT).expect("they differ");
         assert_eq!((found.equal_at, found.differs_at), (79_499, 79_500));
+    }
+
+    #[test]
+    fn a_node_learns_the_exact_entry_from_a_peer_that_finds_it_first() {
+        let mut right = hashes(1..=600, None);
+        let mut diverged = hashes(520..=600, Some(521));
+        let question = diverged.on_peer(RIGHT, right.for_peers(), None).expect("it searches");
+        let answer = right.on_peer(DIVERGED, question, None).expect("it tells its result");
+        diverged.on_peer(RIGHT, answer, None);
+        assert_eq!(diverged.difference(RIGHT), Some(Difference { with: RIGHT, equal_at: 520, differs_at: 521 }));
     }
 
     #[test]

@@ -118,6 +118,7 @@ use outboard_wire::client::{NodeAddress, Owner, Response};
 use outboard_wire::command::EngineRecord;
 use outboard_wire::metrics::Metrics;
 use outboard_wire::peer::{PeerMessage, StateReport};
+use outboard_wire::report::Repair;
 use outboard_wire::status::{Divergence, StateHash};
 use pending::PendingRequests;
 use state_check::StateCheck;
@@ -139,6 +140,8 @@ pub(crate) struct CoreSettings {
     pub(crate) restoring: Option<Divergence>,
     /// What is damaged, if the tables were set aside and the data is not restored yet.
     pub(crate) table_damage: Option<String>,
+    /// When the tables were discarded because they had diverged, oldest first.
+    pub(crate) repairs: Vec<Repair>,
     /// Pause between two comparisons of the whole content of the tables with that of the peers.
     pub(crate) compare_pause: Duration,
     /// How much log to keep although the durable tables contain it, in bytes. Followers that lag
@@ -233,7 +236,7 @@ impl Core {
             log: LogRetention::new(settings.log_keep_bytes, settings.log_unpersisted_bytes),
             disks: Disks::new(now.mono_us),
             format_levels: FormatLevels::new(machine.format_level_max()),
-            state_check: StateCheck::new(state_hash, settings.restoring, settings.table_damage),
+            state_check: StateCheck::new(state_hash, settings.restoring, settings.table_damage, settings.repairs),
             content_check: ContentCheck::new(machine.control().copied_from, settings.compare_pause, now.mono_us),
             lifecycle: Lifecycle::default(),
             measurements: Measurements::new(settings.metrics, now),

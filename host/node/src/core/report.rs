@@ -81,7 +81,7 @@ impl Core {
             checks: self.control.changes.last_checks().filter(|_| request.with_keys).cloned(),
             checked_records: change.map_or(0, |change| self.trial.checked_records(change)),
             trial: change.and_then(|change| self.trial.counts(change)),
-            repairs: Vec::new(),
+            repairs: self.state_check.repairs(),
         }
     }
 }

@@ -18,8 +18,9 @@ use super::{Action, Core, Now, OwnerAction};
 use crate::control::{Comparison, Difference, StateHashes};
 use outboard_raft::{NodeId, Ready};
 use outboard_wire::client::{Response, engine_title};
-use outboard_wire::command::CONTENT_CHECK_LEVEL;
+use outboard_wire::command::{CONTENT_CHECK_LEVEL, EngineRecord};
 use outboard_wire::peer::{PeerMessage, StateReport};
+use outboard_wire::report::Repair;
 use outboard_wire::status::{Divergence, DivergenceStage, StateHash};
 
 /// The answer to requests that reach an isolated node.
@@ -46,6 +47,8 @@ pub(super) struct StateCheck {
     isolated: Option<(Now, Cause)>,
     /// When the states began to differ without any of them having a majority.
     undecided_since: Option<Now>,
+    /// The repairs before this run of the node, oldest first. A repair ends a run.
+    repairs: Vec<Repair>,
 }
 
 /// Why a node is isolated.
@@ -60,8 +63,13 @@ enum Cause {
 }
 
 impl StateCheck {
-    pub(super) fn new(start: StateHash, restoring: Option<Divergence>, damage: Option<String>) -> StateCheck {
-        let mut check = StateCheck { divergence: restoring, damage, ..StateCheck::default() };
+    pub(super) fn new(
+        start: StateHash,
+        restoring: Option<Divergence>,
+        damage: Option<String>,
+        repairs: Vec<Repair>,
+    ) -> StateCheck {
+        let mut check = StateCheck { divergence: restoring, damage, repairs, ..StateCheck::default() };
         if start.index > 0 {
             check.hashes.on_applied(&[start]);
         }
@@ -97,6 +105,10 @@ impl StateCheck {
 
     pub(super) fn damage(&self) -> Option<String> {
         self.damage.clone()
+    }
+
+    pub(super) fn repairs(&self) -> Vec<Repair> {
+        self.repairs.clone()
     }
 
     pub(super) fn hashes_for_status(&self) -> Vec<StateHash> {
@@ -192,8 +204,21 @@ impl Core {
 
     fn describe(&self, found: Difference, stage: DivergenceStage) -> Divergence {
         let Difference { with, equal_at, differs_at } = found;
-        let engine = self.control.active.as_ref().map_or_else(String::new, |active| engine_title(&active.engine));
+        let engine = self.engine_at(differs_at).as_ref().map_or_else(String::new, engine_title);
         Divergence { with: with.0, equal_at, differs_at, engine, stage }
+    }
+
+    /// The engine that ran the entry at this index. The cluster may have changed it since.
+    fn engine_at(&self, index: u64) -> Option<EngineRecord> {
+        let earlier = self.control.changes.list().into_iter().find_map(|change| {
+            let is_before_the_return = change.ended.is_some_and(|end| !end.keeps_new && index < end.at.index);
+            if index < change.switched?.index {
+                Some(change.from.engine)
+            } else {
+                is_before_the_return.then_some(change.to.engine)
+            }
+        });
+        earlier.or_else(|| self.control.active.as_ref().map(|active| active.engine.clone()))
     }
 
     /// This node's state differs from that of a majority of the voters.

@@ -12,6 +12,7 @@ use crate::last_voters;
 use crate::migration;
 use crate::private_folder;
 use crate::recovery::{RecoveredNode, Recovery, raft_config};
+use crate::repairs;
 use crate::settings::NodeSettings;
 use crate::transfer::snapshot;
 use crate::workers::Clock;
@@ -20,6 +21,7 @@ use outboard_sandbox::{Limits, Sandbox};
 use outboard_store::{DiskStore, Store};
 use outboard_wal::{FileDisk, Inspection};
 use outboard_wire::command::EngineRecord;
+use outboard_wire::report::Repair;
 use outboard_wire::status::{Divergence, DivergenceStage};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -37,6 +39,8 @@ pub(super) struct NodeParts {
     pub(super) restoring: Option<Divergence>,
     /// What is damaged, if the tables were set aside and the data is not restored yet.
     pub(super) table_damage: Option<String>,
+    /// When the tables were discarded because they had diverged, oldest first.
+    pub(super) repairs: Vec<Repair>,
 }
 
 impl NodeParts {
@@ -90,6 +94,7 @@ impl NodeParts {
         let (component_store, own_engine) = open_engines(dir, sandbox, &settings.engine)?;
         let incoming = dir.join("incoming");
         snapshot::clean_up(&incoming).map_err(|source| StartError::Folder { path: incoming.clone(), source })?;
+        let repairs = repairs::update(folder, &log, &component_store, Clock::start().now().wall_ms);
         let node = recovery.open_node(log, store.clone(), component_store)?;
         check_last_component(&node, dir)?;
         delete_unused_engines(&node, &own_engine);
@@ -103,7 +108,7 @@ impl NodeParts {
             damaged_tables.delete();
         }
         let table_damage = table_damage.filter(|_| node.raft.is_suspended());
-        Ok(NodeParts { node, store, own_engine, incoming, scratch, disk, layout, restoring, table_damage })
+        Ok(NodeParts { node, store, own_engine, incoming, scratch, disk, layout, restoring, table_damage, repairs })
     }
 }
 
@@ -136,7 +141,6 @@ fn discard_diverged(folder: &DataFolder) -> Result<(), StartError> {
     if folder.diverged.as_ref().is_none_or(|found| found.stage != DivergenceStage::Isolated) {
         return Ok(());
     }
-    tracing::warn!("this node diverged from the majority: discarding the tables; a snapshot will replace them");
     let tables = folder.dir.join("tables");
     match std::fs::remove_dir_all(&tables) {
         Err(source) if source.kind() != std::io::ErrorKind::NotFound => {

@@ -70,6 +70,7 @@ impl NodeParts {
             own_engine: self.own_engine,
             restoring: self.restoring,
             table_damage: self.table_damage,
+            repairs: self.repairs,
             compare_pause: settings.log.compare_pause,
             log_keep_bytes: self.layout.log_keep,
             log_unpersisted_bytes: self.layout.log_unpersisted,
@@ -149,7 +150,10 @@ impl NodeParts {
         .run()
         .await;
         let (next, noted) = match &ending {
-            LoopExit::Diverged(found) => (Next::Restart, folder.note_divergence(Some(found))),
+            LoopExit::Diverged(found) => {
+                inputs.gateway.metrics().count_repair();
+                (Next::Restart, folder.note_divergence(Some(found)))
+            }
             LoopExit::Damaged(what) => (Next::Restart, DamagedTables::in_dir(&folder.dir).record(what)),
             LoopExit::Stopped | LoopExit::Removed(_) | LoopExit::Killed | LoopExit::Halted(_) => (Next::Ended, Ok(())),
         };

@@ -145,7 +145,7 @@ async fn wait_until_ready(client: &Client) -> Result<ClusterStatus, CliError> {
         if Instant::now() >= deadline {
             return match status {
                 Ok(status) => {
-                    status::text(&status, None).iter().for_each(|line| hint!("{line}"));
+                    status::text(&status, &status::Details::default()).iter().for_each(|line| hint!("{line}"));
                     Err(CliError::new(Code::Unavailable, "the cluster did not become ready"))
                 }
                 Err(error) => Err(CliError::from(error).with_context("the cluster did not become ready")),

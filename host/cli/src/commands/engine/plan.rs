@@ -90,7 +90,7 @@ pub(super) async fn run(client: &Client, target: &str, options: &Options, out: &
     let checked = commands.map_or(Ok(()), |commands| commands.check(&new, &options.allow_removed));
     // With JSON, an error is the only document.
     if checked.is_ok() || !out.format().is_json() {
-        out.plan(lines.join("\n"), document)?;
+        out.plan_lines(&lines, document)?;
         out.flush()?;
     }
     checked.map_err(|error| error.with_context("the upgrade would be refused"))

@@ -39,7 +39,7 @@ pub(super) async fn run(
     }];
     lines.extend(checks::given_up(&losses).map(|text| format!("would give up: {text}")));
     let [from, to] = [&change.to, &change.from].map(|side| change.switched.map(|_| json::engine(&side.engine)));
-    out.plan(lines.join("\n"), json!({ "$type": "engine_change_ended", "keeps_new": false, "from": from, "to": to }))
+    out.plan_lines(&lines, json!({ "$type": "engine_change_ended", "keeps_new": false, "from": from, "to": to }))
 }
 
 /// Returns to the old engine, or cancels a change before its switch. Also used by the shell.

@@ -171,8 +171,8 @@ impl Shell<'_> {
             Step::Quit => Ok(StepOutput::plain("", Value::Null)),
             Step::Status => {
                 let status = self.client.status().await?;
-                let time = super::time::of(&self.client, &status).await;
-                Ok(StepOutput::lines(&status::text(&status, time), status::document(&status, time)))
+                let details = status::Details::of(&self.client, &status).await;
+                Ok(StepOutput::lines(&status::text(&status, &details), status::document(&status, &details)))
             }
             Step::Kill(node) => {
                 let client = self.client.clone();

@@ -1,0 +1,86 @@
+//! An engine whose result depends on its memory: a restarted node diverges after each repair, and
+//! `status` names the command.
+
+use crate::OUTBOARD;
+use outboard_tests::{Cluster, CommandResult, Writer, wait_for};
+use serde_json::{Value, json};
+
+fn engine_file(cluster: &Cluster, name: &str, component: &[u8]) -> String {
+    let file = cluster.folder().join(name).display().to_string();
+    std::fs::write(&file, component).expect("the file can be written");
+    file
+}
+
+/// Starts three nodes whose SET stores a static counter, and restarts a follower, so that its
+/// counter differs. Returns that follower.
+fn cluster_with_a_restarted_node() -> (Cluster, usize) {
+    let cluster = Cluster::create(OUTBOARD, 3);
+    let file = engine_file(&cluster, "counts.wasm", &outboard_embedded::misbehaving(b"counts"));
+    let mut cluster = cluster.with_engine(&file).started();
+    cluster.run(["put", "secret-key", "secret-value"]).ok();
+    cluster.settled();
+    let follower = cluster.leader() % 3 + 1;
+    cluster.terminate(follower);
+    cluster.start_node(follower);
+    cluster.settled();
+    (cluster, follower)
+}
+
+/// Waits until all nodes respond with the same state, and the node `n` remembers at least `count`
+/// repairs. Returns the result of `status -o json`.
+fn repaired(cluster: &Cluster, n: usize, count: usize) -> CommandResult {
+    wait_for("the repair", || {
+        let result = cluster.run(["status", "-o", "json"]);
+        let status: Value = serde_json::from_slice(&result.stdout).ok()?;
+        let is_well =
+            |node: &Value| node["status"]["applied"] == status["commit"] && node["status"]["suspended"] == false;
+        let is_equal = status["state"] == json!({ "comparison": "equal", "index": status["commit"] });
+        let has_all = status["nodes"][n - 1]["status"]["repairs"].as_array()?.len() >= count;
+        (is_equal && has_all && status["nodes"].as_array()?.iter().all(is_well)).then_some(result)
+    })
+}
+
+#[test]
+fn repeated_repairs_make_the_cluster_unhealthy_until_it_runs_another_engine() {
+    let (mut cluster, n) = cluster_with_a_restarted_node();
+    let writer = Writer::start(&cluster);
+    wait_for("two repairs", || (cluster.log(n).matches("discarded the tables").count() >= 2).then_some(()));
+    let acknowledged = writer.finish();
+    let status = repaired(&cluster, n, 2).assert_exit(10).document();
+    let repairs = status["nodes"][n - 1]["status"]["repairs"].as_array().expect("a list");
+    let count = repairs.len();
+    assert_eq!(status["repeated_repairs"], json!({ "count": count, "nodes": [format!("n{n}")], "commands": ["SET"] }));
+    for repair in repairs {
+        assert_eq!(repair["equal_at"].as_u64().map(|index| index + 1), repair["differs_at"].as_u64(), "{repair}");
+    }
+    // The node remembers its repairs when its process ends.
+    cluster.terminate(n);
+    cluster.start_node(n);
+    repaired(&cluster, n, count);
+    let shown = cluster.run(["status"]).assert_exit(10);
+    for part in [&format!("{count} times in 24 hours (n{n}: {count})"), "result of SET", "HashMap", "engine upgrade"] {
+        assert!(shown.text().contains(part), "{shown}");
+    }
+    let fixed = engine_file(&cluster, "fixed.wasm", outboard_embedded::CHAOS_2);
+    cluster.run(["engine", "upgrade", &fixed, "--trial", "0s"]).ok();
+    cluster.run(["put", "secret-key", "v"]).ok();
+    assert_eq!(repaired(&cluster, n, count).ok().document()["repeated_repairs"], Value::Null);
+    assert_eq!(cluster.run(["call", "DBSIZE"]).ok().text(), (acknowledged.len() + 1).to_string());
+}
+
+#[test]
+fn one_repair_names_the_command_and_a_damaged_list_does_not_stop_the_node() {
+    let (mut cluster, n) = cluster_with_a_restarted_node();
+    cluster.run(["put", "secret-key", "secret-value"]).ok();
+    repaired(&cluster, n, 1).ok();
+    let shown = cluster.run(["status"]).ok();
+    assert!(shown.text().contains(", command SET (engine chaos-2 "), "{shown}");
+    let file = cluster.dir(n).join("repairs.toml");
+    let (log, list) = (cluster.log(n), std::fs::read_to_string(&file).expect("the node has written it"));
+    assert!(log.contains(r#"command="SET""#) && !log.contains("secret") && !list.contains("secret"), "{log}\n{list}");
+    cluster.terminate(n);
+    std::fs::write(&file, &list[..list.len() / 2]).expect("the file can be written");
+    cluster.start_node(n);
+    cluster.wait_for_log(n, "the list of earlier repairs cannot be read");
+    assert_eq!(cluster.settled().0["nodes"][n - 1]["status"]["repairs"], json!([]));
+}
