@@ -53,6 +53,8 @@ struct Peer {
     equal_at: u64,
     /// The first index with different hashes.
     differs_at: Option<u64>,
+    /// The difference about which this node has last sent hashes to the peer.
+    told: Option<Difference>,
 }
 
 /// Where the states of this node and a peer begin to differ.
@@ -110,25 +112,26 @@ impl StateHashes {
     ) -> Option<Vec<StateHash>> {
         reported.truncate(PEER_HASHES_MAX);
         reported.sort_unstable_by_key(|hash| hash.index);
-        let before = self.difference(node);
         let peer = self.peers.entry(node).or_default();
         (peer.reported, peer.copied_from) = (reported, copied_from);
         self.compare(node);
-        let found = self.difference(node).filter(|found| Some(*found) != before)?;
-        if found.differs_at - found.equal_at > 1 {
-            return Some(self.between(found.equal_at, found.differs_at));
-        }
-        // The search has ended here. The peer may be the one that has to know its result.
-        let ends = [found.equal_at, found.differs_at].into_iter().filter_map(|index| self.at(index));
-        Some(ends.chain(self.for_peers()).collect())
+        self.continue_search(node)
     }
 
     /// Repeats the comparison with the last message of every peer. This node may not have applied
-    /// those entries when the message arrived.
-    pub(crate) fn compare_all(&mut self) {
-        for node in self.peers.keys().copied().collect::<Vec<_>>() {
-            self.compare(node);
-        }
+    /// those entries when the message arrived. Returns hashes for peers, as `on_peer` does.
+    pub(crate) fn compare_all(&mut self) -> Vec<(NodeId, Vec<StateHash>)> {
+        let nodes: Vec<NodeId> = self.peers.keys().copied().collect();
+        nodes.iter().for_each(|node| self.compare(*node));
+        nodes.into_iter().filter_map(|node| Some((node, self.continue_search(node)?))).collect()
+    }
+
+    /// Hashes for a peer, if this node has learned more about their difference since it last sent
+    /// some. The node that finds the exact entry sends them too, because the other one may need it.
+    fn continue_search(&mut self, node: NodeId) -> Option<Vec<StateHash>> {
+        let found = self.difference(node);
+        let told = std::mem::replace(&mut self.peers.get_mut(&node)?.told, found);
+        found.filter(|_| found != told).map(|found| self.between(found.equal_at, found.differs_at))
     }
 
     fn compare(&mut self, node: NodeId) {
@@ -227,16 +230,17 @@ impl StateHashes {
         reported
     }
 
-    /// Hashes at indexes between `after` and `before`, evenly distributed, followed by those for
-    /// all peers.
+    /// Hashes at `after`, at `before`, and at evenly distributed indexes between them, followed by
+    /// those for all peers.
     fn between(&self, after: u64, before: u64) -> Vec<StateHash> {
         let recent = self.recent.front();
         let oldest = self.sampled.front().into_iter().chain(recent).map(|hash| hash.index).min().unwrap_or(0);
         let first = oldest.max(after + 1);
         let step = (before.saturating_sub(first) / SEARCH_HASHES).max(1).next_power_of_two();
         let evenly = (first.next_multiple_of(step)..before).step_by(step as usize).filter_map(|index| self.at(index));
-        // The first hash is always included: the peer's hash at that index may be equal.
-        let mut reported: Vec<StateHash> = self.at(first).into_iter().filter(|hash| hash.index < before).collect();
+        // The oldest hash may be the only one that is equal to the peer's.
+        let ends = [oldest.max(after), before];
+        let mut reported: Vec<StateHash> = ends.into_iter().filter_map(|index| self.at(index)).collect();
         reported.extend(evenly);
         reported.extend(self.for_peers());
         reported
@@ -326,6 +330,20 @@ mod tests {
         let answer = right.on_peer(DIVERGED, question, None).expect("it tells its result");
         diverged.on_peer(RIGHT, answer, None);
         assert_eq!(diverged.difference(RIGHT), Some(Difference { with: RIGHT, equal_at: 520, differs_at: 521 }));
+    }
+
+    #[test]
+    fn a_node_that_diverges_again_after_a_snapshot_finds_the_entry_although_it_lags() {
+        let mut right = hashes(1..=7_000, None);
+        talk(&mut right, &mut hashes(1..=100, Some(10)));
+        let mut diverged = hashes(6_217..=6_217, None);
+        assert_eq!(diverged.on_peer(RIGHT, right.for_peers(), None), None, "it has not applied these entries");
+        diverged.on_applied(hashes(6_218..=7_000, Some(6_218)).recent.make_contiguous());
+        let mut question = diverged.compare_all().pop().map(|(_, hashes)| hashes);
+        while let Some(answer) = question.and_then(|question| right.on_peer(DIVERGED, question, None)) {
+            question = diverged.on_peer(RIGHT, answer, None);
+        }
+        assert_eq!(diverged.difference(RIGHT), Some(Difference { with: RIGHT, equal_at: 6_217, differs_at: 6_218 }));
     }
 
     #[test]

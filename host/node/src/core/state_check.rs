@@ -149,7 +149,9 @@ impl Core {
         if self.state_check.is_isolated() {
             return;
         }
-        self.state_check.hashes.compare_all();
+        for (to, hashes) in self.state_check.hashes.compare_all() {
+            out.push(Action::SendPeer { to, message: self.state_report(hashes) });
+        }
         self.content_check.hashes.compare_all();
         // Earlier slices had other records, so they do not tell since when the content differs.
         let of_content = |found| Difference { equal_at: 0, ..found };
