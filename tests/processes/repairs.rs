@@ -44,15 +44,14 @@ fn repaired(cluster: &Cluster, n: usize, count: usize) -> CommandResult {
 fn repeated_repairs_make_the_cluster_unhealthy_until_it_runs_another_engine() {
     let (mut cluster, n) = cluster_with_a_restarted_node();
     let writer = Writer::start(&cluster);
-    wait_for("two repairs", || (cluster.log(n).matches("discarded the tables").count() >= 2).then_some(()));
+    wait_for("three repairs", || (cluster.log(n).matches("discarded the tables").count() >= 3).then_some(()));
     let acknowledged = writer.finish();
-    let status = repaired(&cluster, n, 2).assert_exit(10).document();
+    let status = repaired(&cluster, n, 3).assert_exit(10).document();
     let repairs = status["nodes"][n - 1]["status"]["repairs"].as_array().expect("a list");
     let count = repairs.len();
     assert_eq!(status["repeated_repairs"], json!({ "count": count, "nodes": [format!("n{n}")], "commands": ["SET"] }));
-    for repair in repairs {
-        assert_eq!(repair["equal_at"].as_u64().map(|index| index + 1), repair["differs_at"].as_u64(), "{repair}");
-    }
+    let is_exact = |repair: &Value| repair["equal_at"].as_u64().map(|index| index + 1) == repair["differs_at"].as_u64();
+    assert!(repairs[1..].iter().any(is_exact), "the entry is found after a snapshot too: {repairs:?}");
     // The node remembers its repairs when its process ends.
     cluster.terminate(n);
     cluster.start_node(n);

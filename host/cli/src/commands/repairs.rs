@@ -6,13 +6,17 @@ use outboard_client::Client;
 use outboard_wire::client::engine_title;
 use outboard_wire::command::EngineRecord;
 use outboard_wire::report::{REPAIRS_KEPT_MAX, Repair, ReportRequest};
-use outboard_wire::status::{ClusterStatus, Divergence};
+use outboard_wire::status::{ClusterStatus, Divergence, MemberStatus};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// How long a repair counts towards repeated ones, in milliseconds.
 const RECENT_MS: u64 = 24 * 3_600_000;
+/// How often the nodes are asked at most, and the pause in between.
+const ATTEMPTS_MAX: usize = 3;
+const ATTEMPT_PAUSE: Duration = Duration::from_millis(300);
 /// Maximum number of commands that the warning names.
 const COMMANDS_SHOWN_MAX: usize = 8;
 
@@ -33,12 +37,25 @@ pub(crate) struct Repeated<'a> {
 
 impl Repairs {
     /// Asks the nodes. Those that do not respond, or run an older release, have no repairs here.
-    pub(crate) async fn of(client: &Client) -> Repairs {
-        let reports = client.reports(ReportRequest::default()).await.unwrap_or_else(|error| {
-            tracing::warn!(%error, "the nodes did not report their repairs");
-            Vec::new()
-        });
-        Repairs(reports.into_iter().map(|report| (report.node, report.repairs)).collect())
+    pub(crate) async fn of(client: &Client, status: &ClusterStatus) -> Repairs {
+        let mut repairs = Repairs::default();
+        for _ in 0..ATTEMPTS_MAX {
+            let reports = client.reports(ReportRequest::default()).await.unwrap_or_else(|error| {
+                tracing::warn!(%error, "the nodes did not report their repairs");
+                Vec::new()
+            });
+            repairs.0.extend(reports.into_iter().map(|report| (report.node, report.repairs)));
+            // A node that had diverged may be restarting for its next repair just now.
+            let is_missed = |member: &MemberStatus| {
+                let has_diverged = member.status.as_ref().is_some_and(|node| node.diverged.is_some());
+                has_diverged && !repairs.0.contains_key(&member.node)
+            };
+            if repairs.0.is_empty() || !status.members.iter().any(is_missed) {
+                break;
+            }
+            tokio::time::sleep(ATTEMPT_PAUSE).await;
+        }
+        repairs
     }
 
     fn of_node(&self, node: u64) -> &[Repair] {
@@ -69,11 +86,12 @@ impl Repairs {
     }
 
     /// The recent repairs of all nodes under `engine`, if there are several. The age of a repair is
-    /// measured with the clock of its node.
+    /// measured with the clock of its node, or of another one if the status lacks that node.
     pub(crate) fn repeated<'a>(&'a self, status: &'a ClusterStatus, engine: &'a EngineRecord) -> Option<Repeated<'a>> {
         let title = engine_title(engine);
+        let clock = |member: &MemberStatus| member.status.as_ref().map(|node| node.wall_ms);
         let nodes = status.members.iter().filter_map(|member| {
-            let now_ms = member.status.as_ref()?.wall_ms;
+            let now_ms = clock(member).or_else(|| status.members.iter().find_map(clock))?;
             let counts = |repair: &&Repair| repair.engine == title && now_ms.abs_diff(repair.at_ms) < RECENT_MS;
             let repairs: Vec<&Repair> = self.of_node(member.node).iter().filter(counts).collect();
             (!repairs.is_empty()).then_some((member.name.as_str(), repairs))

@@ -41,7 +41,7 @@ pub(crate) struct Details {
 
 impl Details {
     pub(crate) async fn of(client: &Client, status: &ClusterStatus) -> Details {
-        let (time, repairs) = tokio::join!(time::of(client, status), Repairs::of(client));
+        let (time, repairs) = tokio::join!(time::of(client, status), Repairs::of(client, status));
         Details { time, repairs }
     }
 
@@ -121,7 +121,9 @@ fn exit_status(status: &ClusterStatus, details: &Details) -> Result<(), CliError
         Health::Diverged => {
             let found = problems(status, &details.repairs);
             let what = if found.is_empty() { comparison(status) } else { found.join("; ") };
-            let what = what + &mixed_versions::note(status).map(|note| format!("; {note}")).unwrap_or_default();
+            let repeated = details.repeated_repairs(status).map(|repeated| repeated.warning());
+            let what = [Some(what), repeated, mixed_versions::note(status)].into_iter().flatten();
+            let what = what.collect::<Vec<_>>().join("; ");
             Err(CliError::new(Code::Diverged, format!("the replicas have diverged: {what}"))
                 .help("outboard explain OB8002"))
         }

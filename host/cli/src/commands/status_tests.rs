@@ -276,3 +276,14 @@ fn the_warning_says_what_is_not_known() {
     assert!(warning(&[(1, 0, ""), (1, 0, "")]).contains("the command is not known"));
     assert!(warning(&[(1, 0, "SET"); REPAIRS_KEPT_MAX]).contains(&format!("at least {REPAIRS_KEPT_MAX} times")));
 }
+
+#[test]
+fn the_error_has_the_warning_also_while_the_node_differs_or_restarts() {
+    let (mut status, details) = repaired(&[(3, 1, "SET"), (3, 0, "SET")]);
+    let differs = node(3, "follower", 1_204_330, 2).status.map(|node| NodeStatus { wall_ms: 99 * HOUR_MS, ..node });
+    for (node, exit) in [(differs, 8), (None, 10)] {
+        status.members[2].status = node;
+        let error = super::exit_status(&status, &details).expect_err("not healthy");
+        assert!(error.code.exit() == exit && error.message.contains("2 times in 24 hours (n3: 2)"), "{error:?}");
+    }
+}
