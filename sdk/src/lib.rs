@@ -173,14 +173,14 @@ pub use outboard_sdk_macros::command;
 /// # Conversions per table
 ///
 /// `converts: ["ledger/1" => { forward: { rules }, back: { rules } }]` has rules for the tables of
-/// the other layout, and optionally for those of the engine's own. A table without a rule is copied.
-/// `sdk/CONVERSIONS.md` has an example.
+/// the other layout, and optionally for those of the engine's own. A table without a rule is
+/// copied. `sdk/CONVERSIONS.md` has an example.
 ///
 /// | rule | meaning |
 /// | --- | --- |
 /// | `TABLE => function` | the function converts each [`Record`] |
 /// | `[A, B] => merge(TABLE, function)` | records with the same key become one: see [`Pieces`] |
-/// | `A => merge(TABLE, function, key_of)` | the same for records for which `key_of` returns the same key |
+/// | `A => merge(TABLE, function, key_of)` | the same, with the key that `key_of` returns |
 /// | `TABLE => rebuilt` | ignored, because the opposite direction derives it again |
 /// | `TABLE => dropped` | ignored and given up |
 /// | `TABLE => dropped(function)` | converted, but records may be lost |

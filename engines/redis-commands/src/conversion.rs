@@ -24,7 +24,7 @@ pub const EXPIRY_TABLES: [u32; DATABASES as usize] = {
     tables
 };
 
-/// The tables that [`to_kv`] gives up: the stored scripts, and the state and parts of each database.
+/// The tables that [`to_kv`] gives up: the scripts, and the state and parts of each database.
 /// It fails for a key that has parts, so only garbage is lost with them.
 pub const TABLES_THAT_KV_LACKS: [u32; 2 * DATABASES as usize + scripts::TABLES.len()] = {
     let mut tables = [0; _];

@@ -18,8 +18,8 @@ fn words(words: impl IntoIterator<Item = u32>) -> String {
     escaped(&words.into_iter().flat_map(u32::to_le_bytes).collect::<Vec<_>>())
 }
 
-/// An engine that converts between `a/1` and `a/2`. `body` is that of its export `exceptions`, if it
-/// has one. The list of `declared` tables and fates is at address 16.
+/// An engine that converts between `a/1` and `a/2`. `body` is that of its export `exceptions`, if
+/// it has one. The list of `declared` tables and fates is at address 16.
 fn engine(body: Option<&str>, declared: &[[u32; 2]]) -> Vec<u8> {
     let (name, version, command) = ([64, 1], [65, 5], [70, 2]);
     let layout = |number| [name[0], name[1], number];

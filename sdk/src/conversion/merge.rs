@@ -7,9 +7,9 @@
 //!
 //! Splitting does not always return the pieces that were merged: one may be missing and have got a
 //! default, or have a field that the merged record lacks. The difference is then stored as a *note*
-//! in the table [`NOTES`]. Invariant: the split of a merged record, corrected by its note, is exactly
-//! its pieces. A record that has been split by the opposite conversion needs no note, so the
-//! invariant also holds for the tables of an old engine at the switch.
+//! in the table [`NOTES`]. Invariant: the split of a merged record, corrected by its note, is
+//! exactly its pieces. A record that has been split by the opposite conversion needs no note, so
+//! the invariant also holds for the tables of an old engine at the switch.
 //!
 //! An engine that takes over the tables changes merged records and leaves their notes. So a note
 //! counts only while the record has the value for which it was written, and while it agrees with
@@ -209,7 +209,7 @@ fn note_for(split: &Values, merged: &[u8], pieces: &Values) -> Vec<u8> {
     note
 }
 
-/// Applies a note to the split of a merged value. Returns `None` if it is not a note for this value.
+/// Applies a note to the split of a merged value. Returns `None` if it is for another value.
 fn corrected(split: &Values, merged: &[u8], note: &[u8]) -> Option<Values> {
     fn number(rest: &mut &[u8]) -> Option<u32> {
         Some(u32::from_le_bytes(rest.split_off(..4)?.try_into().ok()?))

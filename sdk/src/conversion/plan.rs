@@ -57,7 +57,7 @@ impl Plan {
             Some(Rule { action: Action::Merge(merge), tables, .. }) => {
                 Piece::new(record, merge, tables, self.opposite).map(|piece| converted.pieces.push(piece))
             }
-            // An earlier conversion may have left such records. The engine's functions don't know them.
+            // An earlier conversion may have left notes, which the engine's functions don't know.
             None if record.table == merge::NOTES && self.merges => Ok(()),
             None if record.table == merge::NOTES => copy(record, converted),
             None => (self.others)(record, converted),

@@ -38,9 +38,9 @@ impl RoundTrip {
         let old = converted(self.back, new);
         let again = converted(self.forward, &old);
         let exceptions = Exceptions::of(self.back, new);
-        for (table, key, _) in exceptions.checked(new) {
+        for (table, key, value) in exceptions.checked(new) {
             assert!(
-                again.get(table, key).is_some(),
+                again.get(table, key).is_some() || exceptions.is_empty_counter(table, value),
                 "a rollback is not possible: after a conversion from {source} to {target} and forward again, {} is \
                  lost; {CONVERT_OR_DROP}",
                 name(table, key)
@@ -61,6 +61,7 @@ impl RoundTrip {
         let is_exact = |table| exceptions.fate(table) != Some(Fate::Altered);
         for (table, key, value) in exceptions.checked(old) {
             match returned.get(table, key) {
+                None if exceptions.is_empty_counter(table, value) => {}
                 None => return Some(format!("{} is lost; {CONVERT_OR_DROP}", name(table, key))),
                 Some(found) if found != value && is_exact(table) => {
                     return Some(format!("{} is {} instead of {}", name(table, key), quoted(&found), quoted(value)));
@@ -118,7 +119,7 @@ pub(super) fn converted(conversion: &Conversion, tables: &MemoryTables) -> Memor
     converted
 }
 
-/// Applies changes to converted tables. The error names a record that causes it, if one does so alone.
+/// Applies changes to converted tables. The error names the record that causes it, if any.
 pub(super) fn apply(conversion: &Conversion, changes: Vec<Change>, tables: &mut MemoryTables) -> Result<(), String> {
     let Err(error) = conversion.apply(changes.clone(), tables) else {
         tables.keep();
@@ -151,34 +152,33 @@ fn name(table: u32, key: &[u8]) -> String {
 /// What a conversion need not keep of its source tables.
 struct Exceptions {
     fates: BTreeMap<u32, Fate>,
-    is_kv: bool,
 }
 
 /// What the host assumes about `kv/1` and `kv-basic/1`, because released engines cannot declare it.
-const KV_FATES: [(u32, Fate); 4] =
-    [(KV_COUNT, Fate::Rebuilt), (2, Fate::Dropped), (3, Fate::Rebuilt), (4, Fate::Dropped)];
-const KV_COUNT: u32 = 1;
+const KV_FATES: [(u32, Fate); 4] = [(1, Fate::Rebuilt), (2, Fate::Dropped), (3, Fate::Rebuilt), (4, Fate::Dropped)];
 
 impl Exceptions {
     /// The conversion reveals its plan when it converts a record. Empty tables need no exceptions.
     fn of(conversion: &Conversion, source: &MemoryTables) -> Exceptions {
         let plan = source.records().next().and_then(|record| convert_alone(conversion, record).0.plan());
         let mut fates: BTreeMap<u32, Fate> = plan.into_iter().flat_map(Plan::exceptions).collect();
-        let is_kv = matches!((conversion.source.name, conversion.source.number), ("kv" | "kv-basic", 1));
-        if is_kv {
+        if matches!((conversion.source.name, conversion.source.number), ("kv" | "kv-basic", 1)) {
             fates.extend(KV_FATES);
         }
-        Exceptions { fates, is_kv }
+        Exceptions { fates }
     }
 
     fn fate(&self, table: u32) -> Option<Fate> {
         self.fates.get(&table).copied()
     }
 
-    /// The records that are not dropped. A count of 0 in `kv/1` is like no record.
+    /// The records that are not dropped.
     fn checked<'a>(&'a self, tables: &'a MemoryTables) -> impl Iterator<Item = RecordRef<'a>> {
-        tables.records().filter(|(table, _, value)| {
-            self.fate(*table) != Some(Fate::Dropped) && !(self.is_kv && *table == KV_COUNT && *value == [0; 8])
-        })
+        tables.records().filter(|(table, ..)| self.fate(*table) != Some(Fate::Dropped))
+    }
+
+    /// Whether a record need not come back because a conversion stores no counter that is 0.
+    fn is_empty_counter(&self, table: u32, value: &[u8]) -> bool {
+        self.fate(table) == Some(Fate::Rebuilt) && value == [0; 8]
     }
 }

@@ -118,6 +118,18 @@ fn a_rebuilt_table_must_come_back_if_there_is_a_way_back() {
 }
 
 #[test]
+fn a_rebuilt_counter_that_is_0_need_not_come_back() {
+    engine!(new, "t/2", "t/1" => { forward: { 7 => rebuilt }, back: { 7 => rebuilt } });
+    let zero = r#"PUT 7 count "\x00\x00\x00\x00\x00\x00\x00\x00""#;
+    let mut engine = filled();
+    write(&mut engine, zero);
+    engine.upgrade(&new::ENGINE);
+    write(&mut engine, zero);
+    engine.rollback();
+    assert_eq!(engine.tables().len(7), 1);
+}
+
+#[test]
 fn only_an_altered_table_may_come_back_with_other_values() {
     engine!(silent, "t/2", "t/1" => { forward: { 0 => shorten }, back: {} });
     assert_panics("the record \"a\" of table 0 is \"x\" instead of \"xy\"", || upgraded(&silent::ENGINE));

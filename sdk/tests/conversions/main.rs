@@ -14,7 +14,8 @@ macro_rules! engine {
             #[allow(unused_imports, reason = "not every engine has functions")]
             use super::*;
             outboard_sdk::engine! {
-                name: "test", version: "0.1.0", layout: $layout, converts: [$($($converts)*)?], commands: crate::COMMANDS,
+                name: "test", version: "0.1.0", layout: $layout, converts: [$($($converts)*)?],
+                commands: crate::COMMANDS,
             }
         }
     };

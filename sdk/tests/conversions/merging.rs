@@ -11,8 +11,8 @@ use crate::engine;
 const USERS: u32 = 0;
 const BY_NAME: u32 = 1;
 const COUNT: u32 = 2;
-/// The layout `split/1`: user -> name, and user and position -> tag. Only here can a name be followed
-/// by `+` and a remark.
+/// The layout `split/1`: user -> name, and user and position -> tag. Only here can a name be
+/// followed by `+` and a remark.
 const NAMES: u32 = USERS;
 const TAGS: u32 = indexed(3);
 /// Where the SDK keeps its notes.

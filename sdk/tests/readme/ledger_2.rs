@@ -1,4 +1,4 @@
-use outboard_sdk::{Converted, Key, Pieces, Record, Result, Store, Table, command};
+use outboard_sdk::{Converted, Key, Pieces, Record, Result, Store, Table, View, command};
 
 outboard_sdk::engine! {
     name: "ledger",
@@ -8,7 +8,7 @@ outboard_sdk::engine! {
         forward: { ACCOUNTS => split_account },
         back: { [BALANCES, NAMES] => merge(ACCOUNTS, merge_account), LAST_BOOKED => dropped },
     }],
-    commands: [book, name],
+    commands: [open, book, account],
 }
 
 /// Only in `ledger/1`: account -> its balance (8 bytes), then its name.
@@ -44,9 +44,17 @@ fn book(store: &mut Store, account: Key, amount: i64) -> Result<i64> {
     Ok(balance)
 }
 
-/// NAME account name -- names an account.
+/// OPEN account name -- names an account.
 #[command(write)]
-fn name(store: &mut Store, account: Key, name: String) -> Result<()> {
+fn open(store: &mut Store, account: Key, name: String) -> Result<()> {
     NAMES.put(store, &account, &name);
     Ok(())
+}
+
+/// ACCOUNT account -- describes an account.
+#[command(read)]
+fn account(store: &View, key: Key) -> Result<String> {
+    let (name, balance) = (NAMES.get(store, &key)?.unwrap_or_default(), BALANCES.get(store, &key)?.unwrap_or(0));
+    let entries = store.prefixed(ENTRIES.number(), &[&key[..], b"/"].concat()).count();
+    Ok(format!("{name}: {balance} after {entries} entries"))
 }

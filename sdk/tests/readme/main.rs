@@ -47,7 +47,7 @@ fn accounts_are_split_and_merged_again() {
     engine.upgrade(&ledger_2::ENGINE);
     assert_eq!(engine.run("BOOK 1 -20"), "(integer) 30");
     assert_eq!(engine.run("BOOK 2 5"), "(integer) 5");
-    assert_eq!(engine.run("NAME 1 Anabel"), "OK");
+    assert_eq!(engine.run("OPEN 1 Anabel"), "OK");
     engine.rollback();
     assert_eq!(engine.run("ACCOUNT 1"), "\"Anabel: 30 after 2 entries\"");
     assert_eq!(engine.run("ACCOUNT 2"), "\": 5 after 1 entries\"");
