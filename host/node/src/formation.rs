@@ -16,6 +16,7 @@
 //! DIR/tables/      the tables                     (host/store/FORMAT.md)
 //! DIR/damaged/     damaged tables, until a snapshot has replaced them (`damaged_tables.rs`)
 //! DIR/voters       the voters, for a start with damaged tables (`last_voters.rs`)
+//! DIR/repairs.toml when the tables were discarded because they had diverged (`repairs.rs`)
 //! DIR/engines/     engine components, named by digest
 //! DIR/compiled/    compiled engine components: a cache, which may be deleted
 //! DIR/incoming/    incomplete snapshots: received chunks survive a restart
@@ -169,6 +170,11 @@ fn wrote(path: &Path) -> impl FnOnce(io::Error) -> FormError + use<> {
 /// Whether the directory contains a node.
 pub fn holds_node(dir: &Path) -> bool {
     dir.join(NODE_FILE).exists()
+}
+
+/// Whether the directory contains tables. A node creates them when it first starts.
+pub fn has_tables(dir: &Path) -> bool {
+    dir.join("tables").exists()
 }
 
 /// The address that others know this node by, and the new one if it is started with these settings
@@ -438,7 +444,10 @@ impl DataFolder {
             }
             Err(source) => return Err(StartError::Folder { path, source }),
         };
-        let invalid = |error| not_a_node(format!("node.toml: {error}"));
+        let invalid = |error: toml::de::Error| {
+            let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+            not_a_node(format!("node.toml: line {}: {}", before.matches('\n').count() + 1, error.message()))
+        };
         // Another format may have other fields.
         let FormatOnly { format } = toml::from_str(&text).map_err(invalid)?;
         if !(FORMAT_BEFORE..=FORMAT_MIGRATED).contains(&format) {

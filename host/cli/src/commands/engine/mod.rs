@@ -5,7 +5,7 @@ pub(crate) mod changes;
 mod checks;
 pub(crate) mod component;
 mod detour;
-mod inspect;
+pub(crate) mod inspect;
 mod list;
 mod plan;
 mod push;
