@@ -25,7 +25,7 @@ pub(super) fn note(status: &ClusterStatus) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use crate::commands::status::tests::cluster;
-    use crate::commands::status::{document, text};
+    use crate::commands::status::{Details, document, text};
 
     #[test]
     fn versions_are_named_only_if_they_and_the_states_differ() {
@@ -36,8 +36,8 @@ mod tests {
             node.state_hashes[0].hash = [hash; 32];
             let note = "different versions (0.1.0 on n1, n2; 0.2.0 on n3)";
             (
-                text(&status, None).concat().contains(note),
-                document(&status, None)["warnings"].to_string().contains("versions"),
+                text(&status, &Details::default()).concat().contains(note),
+                document(&status, &Details::default())["warnings"].to_string().contains("versions"),
             )
         };
         assert_eq!(said("0.2.0", 2), (true, true));
