@@ -127,7 +127,7 @@ mod tests {
     use outboard_raft::{HardState, Term};
     use outboard_sandbox::{Limits, Sandbox};
     use outboard_wal::{LockedLog, MemDisk};
-    use outboard_wire::codec::Blob;
+    use outboard_wire::Blob;
     use outboard_wire::command::Owner;
 
     #[test]
