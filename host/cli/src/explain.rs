@@ -257,7 +257,8 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
              full disk, or the log's time is ahead of the voters' clocks. `outboard status` shows which. It also \
              counts as unhealthy if nodes diverged twice in 24 hours under the running engine; see `outboard explain \
              OB8002`. The log's time gets ahead if the cluster starts with clocks that are ahead, and keys with a \
-             fixed expiry time then expire too early. Correct the clocks, then run `outboard time step-back` as an admin.",
+             fixed expiry time then expire too early. Correct the clocks, then run `outboard time step-back` as an \
+             admin.",
         ),
     }
 }
