@@ -49,6 +49,8 @@ async fn follower_reads_are_linearizable_and_fail_without_a_leader() {
     cluster.ask(1, &["SET", "n", "0"]).await;
     let leader = cluster.leader().await;
     let followers: Vec<u64> = (1..=3).filter(|number| *number != leader).collect();
+    // Until a follower knows the log's time, which the leader sends every second, it forwards reads.
+    tokio::time::sleep(Duration::from_secs(2)).await;
     for number in 1..=50 {
         assert_eq!(cluster.ask(leader, &["INCR", "n"]).await, reply(&format!(":{number}\r\n")));
         for follower in [followers[0], followers[1], leader] {
@@ -62,8 +64,12 @@ async fn follower_reads_are_linearizable_and_fail_without_a_leader() {
     }
     // A write with this consistency is an ordinary write.
     assert_eq!(cluster.ask_follower(followers[0], &["INCR", "n"], TEST_TIMEOUT).await, reply(":51\r\n"));
-    // The follower has then applied that write itself, and not only forwarded it.
     assert_eq!(cluster.ask_follower(followers[0], &["GET", "n"], TEST_TIMEOUT).await, reply("$2\r\n51\r\n"));
+    // On a busy machine, the follower may still have forwarded that read.
+    let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
+    while cluster.ask_stale(followers[0], &["GET", "n"]).await != reply("$2\r\n51\r\n") {
+        assert!(tokio::time::Instant::now() < deadline, "the follower applies the write");
+    }
     cluster.kill(leader);
     cluster.kill(followers[1]);
     let alone = cluster.ask_follower(followers[0], &["GET", "n"], Duration::from_secs(1)).await;
