@@ -3,6 +3,7 @@
 //! Commands are known by their names, so the times outlast a change of the engine. They are not
 //! stored: after a restart, a node knows only the writes that it has applied again.
 
+use outboard_raft::SplitMix64;
 use outboard_sandbox::Component;
 use outboard_wire::context::words;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -58,10 +59,10 @@ impl Usage {
     }
 
     fn slots(&self, name: &str) -> (u64, &[Slot]) {
-        // FNV-1a.
+        // FNV-1a alone would give similar names the same slots.
         let mix = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-        let hash = name.bytes().fold(0xcbf2_9ce4_8422_2325, mix).max(1);
-        (hash, &self.0[(hash >> 20) as usize % SLOTS..][..CHOICES])
+        let hash = SplitMix64::mix(name.bytes().fold(0xcbf2_9ce4_8422_2325, mix)).max(1);
+        (hash, &self.0[hash as usize % SLOTS..][..CHOICES])
     }
 }
 

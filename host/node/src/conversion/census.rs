@@ -6,7 +6,7 @@
 
 use super::records::{self, Records};
 use super::scratch::Scratch;
-use super::writes::{empty_tables, produces_nothing};
+use super::writes::{empty_tables, produces_nothing, round_trip_alone};
 use super::{Direction, Exceptions, Unconverted, size};
 use crate::component_store::ComponentStore;
 use crate::error::Halt;
@@ -188,10 +188,9 @@ impl Run<'_> {
     /// Whether a record that has come back changes again on a second trip. A field that is given up
     /// on purpose does not, but swapped fields do.
     fn changes_again(&mut self, record: &Change, back: &mut Direction) -> Result<bool, Halt> {
-        let mut txn = empty_tables();
-        let Ok(new) = self.forward.effect(&mut txn, std::slice::from_ref(record))? else { return Ok(false) };
-        let again = back.effect(&mut txn, &new)?.unwrap_or_default();
-        Ok(again.iter().any(|again| (again.table, &again.key) == (record.table, &record.key) && again != record))
+        let again =
+            round_trip_alone((record.table.number(), &record.key, record.after.as_deref()), &mut self.forward, back)?;
+        Ok(again.is_some() && again != record.after)
     }
 
     fn check_one_way(&mut self, mut old: Records, mut new: Records) -> Result<(), Unchecked> {

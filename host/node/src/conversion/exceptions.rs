@@ -41,11 +41,6 @@ impl Exceptions {
         matches!(self.tables.get(&table), Some(Fate::Dropped | Fate::Altered))
     }
 
-    /// Whether the records of a table need not come back.
-    pub(crate) fn is_dropped(&self, table: u32) -> bool {
-        self.tables.get(&table) == Some(&Fate::Dropped)
-    }
-
     /// Whether a conversion need not produce anything for the records of a table.
     pub(crate) fn is_ignored(&self, table: u32) -> bool {
         matches!(self.tables.get(&table), Some(Fate::Dropped | Fate::Rebuilt))

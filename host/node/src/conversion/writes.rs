@@ -8,7 +8,7 @@ use super::{Direction, Exceptions};
 use crate::error::Halt;
 use bytes::Bytes;
 use outboard_sandbox::copy_changes;
-use outboard_store::{Change, MemoryStore, Store, Transaction};
+use outboard_store::{Change, MemoryStore, Store, Table, Transaction};
 use outboard_wire::conversion_check::{Loss, LossKind, TableName};
 use std::collections::BTreeMap;
 
@@ -26,13 +26,22 @@ pub(crate) struct Mirrored<'a> {
 pub(crate) fn before_switch(
     txn: &mut Transaction,
     Mirrored { active: old, standby: new }: Mirrored<'_>,
-    exceptions: &Exceptions,
+    forward: &mut Direction,
     back: &mut Direction,
 ) -> Result<Found, Halt> {
     let came_back = instead_of(txn, old, back, new)?;
-    let (came_back, error) = (came_back.as_deref().unwrap_or_default(), came_back.as_ref().err());
-    let loss = |(table, key, kind): Difference| (table, Loss::of(kind, &key, error.map(String::as_str)));
-    Ok(differences(old, came_back, exceptions).map(loss).collect())
+    let (came_back, error) = (came_back.as_deref().unwrap_or_default(), came_back.as_ref().err().map(String::as_str));
+    let mut found = Vec::new();
+    for ((table, key), (value, mut returned)) in paired(old, came_back) {
+        let alone;
+        if error.is_none() && forward.exceptions.judge(table, value, returned) == Some(LossKind::Missing) {
+            alone = round_trip_alone((table, key, value), forward, back)?;
+            returned = alone.as_deref();
+        }
+        let kind = forward.exceptions.judge(table, value, returned);
+        found.extend(kind.map(|kind| (TableName(table), Loss::of(kind, key, error))));
+    }
+    Ok(found)
 }
 
 /// Without a conversion back, each record of the old engine must produce something.
@@ -60,13 +69,14 @@ pub(crate) fn after_switch(
     let (again, error) = (again.as_deref().unwrap_or_default(), again.as_ref().err().map(String::as_str));
     let (mut found, mut changed) = (Vec::new(), None);
     for ((table, key), (value, returned)) in paired(new, again) {
-        if value.is_none() || value == returned || back.exceptions.is_dropped(table) {
-            continue;
-        }
-        if returned.is_none() {
-            found.push((TableName(table), Loss::of(LossKind::Missing, key, error)));
-        } else {
-            changed.get_or_insert((TableName(table), key));
+        match back.exceptions.judge(table, value, returned) {
+            Some(LossKind::Missing) => {
+                if error.is_some() || round_trip_alone((table, key, value), back, forward)?.is_none() {
+                    found.push((TableName(table), Loss::of(LossKind::Missing, key, error)));
+                }
+            }
+            Some(_) if value.is_some() => _ = changed.get_or_insert((TableName(table), key)),
+            Some(_) | None => {}
         }
     }
     if let Some((table, key)) = changed {
@@ -76,6 +86,22 @@ pub(crate) fn after_switch(
         }
     }
     Ok(found)
+}
+
+/// Converts one record there and back on empty tables, and returns its value if it comes back. A
+/// new record can change nothing on the other side, if it is merged into one that had its value as a
+/// default.
+pub(super) fn round_trip_alone(
+    (table, key, value): (u32, &Bytes, Option<&[u8]>),
+    there: &mut Direction,
+    back: &mut Direction,
+) -> Result<Option<Bytes>, Halt> {
+    let table = Table::engine(back.generation, table);
+    let record = Change { table, key: key.clone(), before: None, after: value.map(Bytes::copy_from_slice) };
+    let mut txn = empty_tables();
+    let converted = there.effect(&mut txn, &[record])?.unwrap_or_default();
+    let returned = back.effect(&mut txn, &converted)?.unwrap_or_default();
+    Ok(returned.into_iter().find(|found| (found.table, &found.key) == (table, key)).and_then(|found| found.after))
 }
 
 /// What the conversion of `source` would have changed instead of `made`, or its error.

@@ -165,7 +165,7 @@ impl StateMachine {
                 let mirrored = Mirrored { active: changes, standby: &standby };
                 let found = match is_rollback {
                     true => writes::after_switch(&mut batch.txn, mirrored, reverse, mirror)?,
-                    false => writes::before_switch(&mut batch.txn, mirrored, &mirror.exceptions, reverse)?,
+                    false => writes::before_switch(&mut batch.txn, mirrored, mirror, reverse)?,
                 };
                 batch.fuel += reverse.take_fuel();
                 found

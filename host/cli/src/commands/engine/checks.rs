@@ -204,6 +204,8 @@ impl TrialFindings {
                 }
             }
         }
+        // The nodes have reported their counts a moment later.
+        total.commands = total.commands.max(self.sum(|counts| counts.commands).unwrap_or(0));
         total
     }
 
