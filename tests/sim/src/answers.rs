@@ -70,6 +70,7 @@ impl Simulation<'_> {
             Purpose::QueueContents { decided } => self.on_queue_contents(decided, &response)?,
             Purpose::Stage(digest) => self.on_stage_response(digest, &response),
             Purpose::Upgrade { digest } => self.on_upgrade_response(digest, &response),
+            Purpose::Rollback => self.on_rollback_response(&response),
             Purpose::OperatorTask => self.on_task_response(response)?,
             Purpose::Operator => {
                 self.figures.transfers += u64::from(matches!(response, Response::Transferred { .. }));

@@ -136,6 +136,8 @@ pub(crate) enum Purpose {
     Upgrade {
         digest: Digest,
     },
+    /// Returns to the old engine.
+    Rollback,
     /// Changes the membership or creates a token for a new node.
     OperatorTask,
     /// Any other request of the operator.
@@ -161,6 +163,7 @@ impl Purpose {
             | Purpose::QueueContents { .. }
             | Purpose::Stage(_)
             | Purpose::Upgrade { .. }
+            | Purpose::Rollback
             | Purpose::OperatorTask
             | Purpose::Operator => Owner::Client("admin".into()),
         }

@@ -20,6 +20,8 @@ pub struct Engines {
     pub chaos: Arc<Component>,
     /// An engine for which the tables have to be converted. It has queues too.
     pub chaos_2: Arc<Component>,
+    /// `chaos-2` with conversions that lose or change records.
+    pub faulty: Vec<Arc<Component>>,
 }
 
 impl Engines {
@@ -36,23 +38,27 @@ impl Engines {
             ..Limits::default()
         };
         let sandbox = Sandbox::new(limits, None).context("can't create the sandbox")?;
-        let admit = |bytes, name| sandbox.admit(bytes).with_context(|| format!("the sandbox rejects engine {name}"));
+        let admit =
+            |bytes: &[u8], name| sandbox.admit(bytes).with_context(|| format!("the sandbox rejects engine {name}"));
         Ok(Engines {
             kv: admit(outboard_embedded::KV, "kv")?,
             kv_basic: admit(outboard_embedded::KV_BASIC, "kv-basic")?,
             chaos: admit(outboard_embedded::CHAOS, "chaos")?,
             chaos_2: admit(outboard_embedded::CHAOS_2, "chaos-2")?,
+            faulty: Result::from_iter(
+                [b"skips.", b"drops.", b"swaps."].map(|fault| admit(&outboard_embedded::misbehaving(fault), "chaos-2")),
+            )?,
             sandbox,
         })
     }
 
-    /// Returns all engines.
+    /// Returns all engines whose conversions are correct.
     pub fn all(&self) -> [&Arc<Component>; 4] {
         [&self.kv, &self.kv_basic, &self.chaos, &self.chaos_2]
     }
 
     /// Returns the engine with this digest.
     pub fn find(&self, digest: &Digest) -> Option<&Arc<Component>> {
-        self.all().into_iter().find(|component| component.digest().0 == digest.0)
+        self.all().into_iter().chain(&self.faulty).find(|component| component.digest().0 == digest.0)
     }
 }

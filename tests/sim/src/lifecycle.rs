@@ -334,7 +334,8 @@ fn tolerates_data_loss(mutation: Option<Mutation>) -> bool {
             | Mutation::ElementsOvertake
             | Mutation::IdsRenewed
             | Mutation::LeftWaitersTake
-            | Mutation::WaitersPoll,
+            | Mutation::WaitersPoll
+            | Mutation::LossesAllowed,
         )
         | None => false,
     }

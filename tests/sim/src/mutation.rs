@@ -33,11 +33,13 @@ pub enum Mutation {
     LeftWaitersTake,
     /// A waiting client makes attempts without a turn.
     WaitersPoll,
+    /// The operator gives up all records that a conversion would lose.
+    LossesAllowed,
 }
 
 impl Mutation {
     /// All mutations.
-    pub const ALL: [Mutation; 14] = [
+    pub const ALL: [Mutation; 15] = [
         Mutation::SyncsDropped,
         Mutation::AckBeforeSync,
         Mutation::DiskGoesBack,
@@ -52,6 +54,7 @@ impl Mutation {
         Mutation::IdsRenewed,
         Mutation::LeftWaitersTake,
         Mutation::WaitersPoll,
+        Mutation::LossesAllowed,
     ];
 
     /// Returns the name on the command line.
@@ -71,6 +74,7 @@ impl Mutation {
             Mutation::IdsRenewed => "ids-renewed",
             Mutation::LeftWaitersTake => "left-waiters-take",
             Mutation::WaitersPoll => "waiters-poll",
+            Mutation::LossesAllowed => "losses-allowed",
         }
     }
 }

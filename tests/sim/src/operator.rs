@@ -1,10 +1,12 @@
 //! Simulates an operator who pushes engines, upgrades to them, transfers leadership and requests
 //! the status. It retries an upgrade until it succeeds or the faults end; otherwise few upgrades
-//! would succeed. This module also creates the commands that make an engine fail, which clients
+//! would succeed. In some simulations, it also offers engines with faulty conversions and rolls
+//! upgrades back; the histories of the clients then show any record that is lost. This module also creates the commands that make an engine fail, which clients
 //! send.
 
 use crate::checks::Checked;
 use crate::clients::Purpose;
+use crate::mutation::Mutation;
 use crate::node::SimNode;
 use crate::plan::{Fault, MILLI, QUEUE_ENGINE, SECOND};
 use crate::simulation::{Simulation, Step};
@@ -15,6 +17,7 @@ use outboard_wire::client::{
     UpdateRequest,
 };
 use outboard_wire::command::Digest;
+use outboard_wire::conversion_check::TableName;
 
 /// The operator's pause before the next attempt, at least and at most, in microseconds.
 const PAUSE_US: (u64, u64) = (200 * MILLI, 900 * MILLI);
@@ -29,6 +32,7 @@ impl Simulation<'_> {
         // Most upgrades keep the commands of the queues.
         let keeps_queues = self.plan.queues && self.fault_random(Fault::Upgrade).percent(80);
         let engines = self.engines.all().into_iter().skip(if keeps_queues { QUEUE_ENGINE } else { 0 });
+        let engines = engines.chain(self.engines.faulty.iter().filter(|_| self.plan.faulty_conversions));
         let others: Vec<Digest> =
             engines.map(|engine| Digest(engine.digest().0)).filter(|digest| Some(*digest) != running).collect();
         let digest = *self.fault_random(Fault::Upgrade).pick(&others);
@@ -89,10 +93,38 @@ impl Simulation<'_> {
     pub(crate) fn on_upgrade_response(&mut self, digest: Digest, response: &Response) {
         let upgraded = matches!(response, Response::Upgraded(_));
         self.figures.upgrades += u64::from(upgraded);
-        if !upgraded && self.heal.is_none() {
+        self.figures.losses_prevented += u64::from(names_a_loss(response));
+        if let (Response::EngineConverting(progress), Some(Mutation::LossesAllowed)) = (response, self.plan.mutation) {
+            let tables = [0, 1, 3, 1 << 31].map(TableName).to_vec();
+            let allow = AdminRequest::EngineAllowLoss { change: progress.change, is_rollback: false, tables };
+            self.send_admin(allow, Purpose::Operator);
+        }
+        let rolls_back = upgraded && self.plan.faulty_conversions;
+        if self.heal.is_none() && (rolls_back || !upgraded && !names_a_loss(response)) {
             let (low, high) = PAUSE_US;
             let after = self.fault_random(Fault::Upgrade).scale(low, high);
-            self.plan_in(after, Step::Upgrade { digest });
+            self.plan_in(after, if rolls_back { Step::Rollback } else { Step::Upgrade { digest } });
+        }
+    }
+
+    pub(crate) fn on_rollback(&mut self) -> Checked {
+        if self.heal.is_none() && self.fault_random(Fault::Upgrade).percent(60) {
+            self.send_admin(
+                AdminRequest::EngineChangeEnd { keeps_new: false, reason: String::new() },
+                Purpose::Rollback,
+            );
+        }
+        Ok(())
+    }
+
+    pub(crate) fn on_rollback_response(&mut self, response: &Response) {
+        self.figures.rollbacks += u64::from(matches!(response, Response::Upgraded(_)));
+        self.figures.losses_prevented += u64::from(names_a_loss(response));
+    }
+
+    fn send_admin(&mut self, request: AdminRequest, purpose: Purpose) {
+        if let Some(node) = self.any_live(Fault::Upgrade) {
+            self.send_request(node, Request { timeout_ms: TIMEOUT_MS, body: RequestBody::Admin(request) }, purpose);
         }
     }
 
@@ -162,4 +194,9 @@ impl Simulation<'_> {
         let commands = commands.iter().map(encode);
         RequestBody::Transaction(TransactionRequest { commands: commands.collect(), watcher: None, id: None })
     }
+}
+
+/// Whether a refusal names records that would be lost. An operator reads that, and gives up.
+fn names_a_loss(response: &Response) -> bool {
+    matches!(response, Response::UpgradeRefused(reason) if reason.contains(" of table "))
 }

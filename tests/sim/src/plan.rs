@@ -235,6 +235,8 @@ pub struct Plan {
     pub engine: usize,
     /// Producers and waiting clients use queues.
     pub queues: bool,
+    /// The operator also offers engines with faulty conversions, and rolls upgrades back.
+    pub faulty_conversions: bool,
     /// Rate of each fault.
     pub rates: Vec<(Fault, Rate)>,
     /// A guarantee that is broken on purpose.
@@ -276,6 +278,7 @@ impl Plan {
             narrow: random.percent(40),
             engine: *random.pick(&[0, 0, 0, 0, 0, 0, 0, 1, 2, 2]),
             queues: false,
+            faulty_conversions: Random::of(seed, "conversions").percent(FAULTY_CONVERSIONS_PERCENT),
             rates: rates(&mut random),
             mutation: None,
         };
@@ -343,6 +346,8 @@ const LONG_PERCENT: u32 = 10;
 pub(crate) const QUEUE_ENGINE: usize = 2;
 /// Percentage of the simulations with another initial engine that use queues instead.
 const QUEUES_PERCENT: u32 = 15;
+/// Percentage of the simulations with faulty conversions.
+const FAULTY_CONVERSIONS_PERCENT: u32 = 30;
 /// Maximum number of nodes that may join during one run.
 const JOINS_MAX: u64 = 5;
 /// Percentage of simulations with faults that include those faults which are rare or slow.

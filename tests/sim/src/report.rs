@@ -62,6 +62,10 @@ pub struct Figures {
     pub left: u64,
     /// Engine upgrades that were acknowledged.
     pub upgrades: u64,
+    /// Returns to the old engine that were acknowledged.
+    pub rollbacks: u64,
+    /// Upgrades and returns that were refused because they would lose records.
+    pub losses_prevented: u64,
     /// Leadership transfers that were acknowledged.
     pub transfers: u64,
     /// Nodes that joined.
@@ -132,6 +136,8 @@ impl Figures {
             turns,
             left,
             upgrades,
+            rollbacks,
+            losses_prevented,
             transfers,
             joined,
             changes,
@@ -165,6 +171,8 @@ impl Figures {
         self.turns += turns;
         self.left += left;
         self.upgrades += upgrades;
+        self.rollbacks += rollbacks;
+        self.losses_prevented += losses_prevented;
         self.transfers += transfers;
         self.joined += joined;
         self.changes += changes;
@@ -199,6 +207,7 @@ impl fmt::Display for Figures {
         writeln!(f, "{} turns, {} waiting clients left", self.turns, self.left)?;
         write!(f, "{} elected leaders, {} leadership transfers, ", self.terms, self.transfers)?;
         writeln!(f, "{} engine upgrades, {} snapshots", self.upgrades, self.snapshots)?;
+        writeln!(f, "{} rollbacks, {} losses of records prevented", self.rollbacks, self.losses_prevented)?;
         write!(f, "{} wrong states replaced, {} damaged tables set aside, ", self.restored, self.set_aside)?;
         writeln!(f, "{} damaged logs detected, {} with harmless damage", self.damage_reported, self.damage_harmless)?;
         write!(f, "{} nodes joined, {} nodes notified of their removal, ", self.joined, self.removal_notices)?;

@@ -121,6 +121,8 @@ pub(crate) enum Step {
     Upgrade {
         digest: Digest,
     },
+    /// The operator returns to the old engine, or cancels a change.
+    Rollback,
     /// The operator sends the next request about the membership.
     OperatorTask,
     /// The operator increments the counter.
@@ -341,6 +343,7 @@ impl<'a> Simulation<'a> {
             Step::Queue(step) => self.on_queue_step(step),
             Step::Stage { digest } => self.on_stage(digest),
             Step::Upgrade { digest } => self.on_upgrade(digest),
+            Step::Rollback => self.on_rollback(),
             Step::OperatorTask => self.on_task(),
             Step::Count => self.on_count(),
             Step::Fault(fault) => self.on_fault(fault),
@@ -374,6 +377,7 @@ impl<'a> Simulation<'a> {
             | Step::Queue(_)
             | Step::Stage { .. }
             | Step::Upgrade { .. }
+            | Step::Rollback
             | Step::OperatorTask
             | Step::Count
             | Step::Fault(_)

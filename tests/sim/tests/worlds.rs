@@ -40,6 +40,7 @@ fn a_fixed_set_of_seeds_violates_no_invariant() {
         "too few membership changes: {figures}"
     );
     assert!(figures.taken > 500 && figures.turns > 200 && figures.left > 50, "too few waiting clients: {figures}");
+    assert!(figures.losses_prevented > 2 && figures.rollbacks > 0, "too few faulty conversions: {figures}");
     assert!(figures.of(Fault::Wipe) > 5, "too few lost disks: {figures}");
     assert!(figures.set_aside > 5 && figures.restored > 2, "too few repaired tables: {figures}");
 }
@@ -191,6 +192,7 @@ fn the_checks_find_every_mutation() {
             Mutation::WakesDropped => &["wake-ups"],
             Mutation::ElementsOvertake | Mutation::IdsRenewed | Mutation::LeftWaitersTake => &["queues"],
             Mutation::WaitersPoll => &["waiting"],
+            Mutation::LossesAllowed => &["linearizability", "queues", "stale reads", "expiry"],
         };
         let outcome = campaign(0..150, 1, |seed| Plan { mutation: Some(mutation), ..Plan::of(seed) });
         let Some((plan, failure)) = outcome.failures.first() else { panic!("no check found {}", mutation.name()) };
