@@ -204,8 +204,10 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
         Code::UpgradeRefused => (
             "the upgrade was rejected",
             "Every voter must be ready to run the new engine, and the new engine must be able to read the current \
-             table layout. The current engine is still running. `outboard engine list` shows which nodes are \
-             ready.",
+             table layout. `outboard engine list` shows which nodes are ready. An upgrade or a rollback is also \
+             rejected if it would lose records, and an upgrade if it removes a command that clients use. The message \
+             names them: correct the engine, or give them up with --allow-loss or --allow-removed. The current \
+             engine is still running.",
         ),
         Code::NewerFormat => (
             "this version cannot use the format of the data",

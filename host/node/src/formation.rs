@@ -20,6 +20,7 @@
 //! DIR/engines/     engine components, named by digest
 //! DIR/compiled/    compiled engine components: a cache, which may be deleted
 //! DIR/incoming/    incomplete snapshots: received chunks survive a restart
+//! DIR/scratch/     temporary tables while a conversion is checked; a start deletes them
 //! DIR/ballast      reserves disk space, which the node frees when it starts on a full disk
 //!                  (`disk_space.rs`)
 //! ```
