@@ -125,7 +125,7 @@ const MISBEHAVIOURS: [(&[u8; 6], &str); 5] = [
 ];
 
 /// Writes an engine that misbehaves in this way to a file, and returns its path.
-fn broken_engine(cluster: &Cluster, misbehaviour: &[u8; 6]) -> String {
+pub(crate) fn broken_engine(cluster: &Cluster, misbehaviour: &[u8; 6]) -> String {
     let file = cluster.folder().join(format!("{}.wasm", misbehaviour.escape_ascii()));
     std::fs::write(&file, outboard_embedded::misbehaving(misbehaviour)).expect("the file can be written");
     file.display().to_string()
@@ -152,14 +152,14 @@ fn clients_notice_no_misbehaviour_of_a_new_engine_and_operators_read_about_it() 
         // On a busy machine, a trial can end before it has run a command. The switch fails then.
         let refused = wait_for("a trial with commands", || {
             let result = cluster.run(["engine", "upgrade", &engine]);
-            let is_tried = !result.stderr.contains(", 0 commands");
+            let is_tried = !result.stderr.contains("ran no command");
             if !is_tried {
                 cluster.run(["engine", "rollback"]);
             }
             is_tried.then_some(result)
         });
         refused.assert_exit(7).assert_stderr(["the trial of the new engine failed", reason]);
-        shown("the trial failed", reason);
+        shown("the trial of the new engine failed", reason);
         // Without a trial, the cluster returns to the old engine when the new one fails.
         cluster.run(["engine", "upgrade", &engine, "--trial", "0s"]);
         match misbehaviour {
@@ -169,10 +169,6 @@ fn clients_notice_no_misbehaviour_of_a_new_engine_and_operators_read_about_it() 
             _ => shown_one_of(" failed: ", &[reason, "it took more than 500ms"]),
         }
     }
-    let wrong = broken_engine(&cluster, b"errs..");
-    let refused = cluster.run(["engine", "upgrade", &wrong, "--strict"]);
-    refused.assert_exit(7).assert_stderr(["GET is answered differently"]);
-    shown("the trial failed", "GET is answered differently");
     // An engine that fails for one key passes the trial.
     cluster.run(["engine", "upgrade", &broken_engine(&cluster, b"none.."), "--trial", "1s"]).ok();
     cluster.run(["put", "trap", "v"]).ok();

@@ -145,7 +145,7 @@ fn clients_notice_neither_a_conversion_nor_a_new_engine_that_fails() {
     upgrade();
     cluster.run(["put", "d", "v"]).ok();
     assert!(cluster.run(["engine", "rollback"]).ok().text().starts_with("chaos-2 0.1.0 -> kv 0.1.0"));
-    assert_eq!(cluster.run(["call", "MGET", "b", "d"]).ok().text(), "1) new\n2) v");
+    assert_eq!(["b", "d"].map(|key| cluster.run(["get", key]).ok().text().to_owned()), ["new", "v"]);
     upgrade();
     cluster.run(["engine", "finalize"]).ok();
     cluster.run(["engine", "rollback"]).assert_exit(7).assert_stderr(["no change of the engine is in progress"]);

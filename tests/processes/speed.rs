@@ -7,6 +7,7 @@
 //! `SPEED_PROGRAM` names another program to measure.
 
 mod collections;
+mod conversions;
 
 use crate::OUTBOARD;
 use outboard_sim::random::Random;

@@ -134,6 +134,7 @@ mod tests {
         AdminRequest, CommandRequest, Consistency, LocalRequest, TransactionRequest, UpdateRequest,
     };
     use outboard_wire::command::{Digest, EngineReadiness};
+    use outboard_wire::report::ReportRequest;
     use std::sync::Arc;
 
     /// A cluster with one client for each role, named after it, and one revoked client.
@@ -192,6 +193,9 @@ mod tests {
             (RequestBody::Local(LocalRequest::EngineCommands), "RWODA"),
             (RequestBody::Local(LocalRequest::StatusWithReasons), "RWDA"),
             (RequestBody::Local(LocalRequest::NodeStatusWithReasons), "RWDA"),
+            (RequestBody::Local(LocalRequest::Reports(ReportRequest::default())), "RWODA"),
+            (RequestBody::Local(LocalRequest::Reports(ReportRequest { with_keys: true, engine: None })), "RWDA"),
+            (RequestBody::Admin(AdminRequest::EngineAllowLoss { change: 1, is_rollback: false, tables: vec![] }), "DA"),
             (RequestBody::Admin(AdminRequest::MemberList), "RWODA"),
             (RequestBody::Admin(AdminRequest::LogTime), "RWODA"),
             (RequestBody::Admin(AdminRequest::StepTimeBack), "A"),

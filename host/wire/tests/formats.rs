@@ -7,6 +7,7 @@ use outboard_wire::command::{
     Command, Conversion, Digest, EngineReadiness, EngineRecord, Layout, Owner, RequestId, TimestampedCommand, Upgrade,
 };
 use outboard_wire::context::Context;
+use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, TableName};
 use outboard_wire::{Blob, FORMAT_LEVEL};
 
 /// One entry per line: a name, a space, and the bytes in hexadecimal.
@@ -58,6 +59,13 @@ fn entries_are_stored_as_fixed_bytes() {
     check("engine-convert-step", Command::EngineConvertStep { change: 300 });
     let reason = "too slow".to_owned();
     check("engine-change-end", Command::EngineChangeEnd { change: 300, keeps_new: true, reason });
+    let counts = [(TableName(0), 300), (TableName(1 << 31), 1)];
+    let census = Census { old: counts.into(), new: [].into(), given_up: [TableName(4)].into(), is_round_trip: true };
+    let mut losses = Losses::default();
+    let kinds = [LossKind::Unexplained, LossKind::Added, LossKind::Changed, LossKind::Missing, LossKind::NotConverted];
+    (0..).zip(kinds).for_each(|(table, kind)| losses.add(TableName(table), Loss::of(kind, b"k", Some("no"))));
+    check("engine-checked", Command::EngineChecked { change: 300, census: census.into(), losses: losses.into() });
+    check("engine-allow-loss", Command::EngineAllowLoss { change: 300, is_rollback: true, tables: vec![TableName(3)] });
     check("engine-remove", Command::EngineRemove(digest));
     check("engine-vote", Command::EngineReadiness(readiness));
     check("upgrade", Command::Upgrade(Upgrade { from: digest, to: Digest([8; 32]) }));

@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use std::fs;
 use std::sync::LazyLock;
 
-pub(super) fn cluster(nodes: usize) -> Cluster {
+pub(crate) fn cluster(nodes: usize) -> Cluster {
     let cluster = Cluster::create(OUTBOARD, nodes).with_redis().with_engine("redis");
     add_compiled_engine(&cluster);
     cluster.started()

@@ -14,6 +14,7 @@ use outboard_identity::{KeyHash, Principal, TokenId, TokenPublicKey, TokenRecord
 use outboard_raft::NodeId;
 use outboard_wire::access::{NodeRole, Role, TokenPurpose};
 use outboard_wire::command::{Conversion, Digest, EngineReadiness, EngineRecord, Layout, Owner};
+use outboard_wire::conversion_check::{Census, ConversionChecks, Loss, LossKind, TableName};
 use outboard_wire::engine_change::{ChangeEnd, ChangeSide, CopyProgress, EngineChange, LogMoment};
 use outboard_wire::waiting::{Blocked, Queues};
 use serde::Serialize;
@@ -104,6 +105,15 @@ fn a_change_of_the_engine_is_stored_as_fixed_bytes() {
             ended: Some(ChangeEnd { at: moment, keeps_new: true, reason: "test".into() }),
         },
     );
+}
+
+#[test]
+fn the_checks_of_a_conversion_are_stored_as_fixed_bytes() {
+    let census = Some(Census { old: [(TableName(0), 300)].into(), ..Census::default() });
+    let mut checks = ConversionChecks { change: 200, census, ..ConversionChecks::default() };
+    checks.switch.allowed.insert(TableName(2));
+    checks.rollback.add(TableName(1), Loss::of(LossKind::Missing, b"key", None));
+    check("conversion-checks", &checks);
 }
 
 fn head<Engine>(full_disks: &FullDisks, active: Engine) -> Stored<Engine> {

@@ -20,6 +20,7 @@ use outboard_wire::command::{
     Command, Conversion, Digest, EngineReadiness, EngineRecord, Layout, Owner, TimestampedCommand, Upgrade,
 };
 use outboard_wire::context::Context;
+use outboard_wire::conversion_check::{Loss, LossKind, Losses, TableName};
 use outboard_wire::peer::{ClockReading, ForwardOutcome, PeerMessage, Program, StateReport};
 use outboard_wire::status::{DiskSpace, StateHash};
 use outboard_wire::waiting::{Blocked, Queues, Waiter};
@@ -183,12 +184,19 @@ fn entry() -> Vec<Sample> {
     };
     let blobs = |words: &[&'static str]| words.iter().map(|word| Blob(word.as_bytes())).collect::<Vec<_>>();
     let enrolment = Enrolment { token: 7, key: [1; 32], name: "oslo".into(), address: "10.0.0.4:4410".into() };
+    let mut losses = Losses::default();
+    losses.add(TableName(1), Loss::of(LossKind::Missing, b"key", Some("ERR no")));
     let once = Command::SessionCommand { id: ID, owner: ana(), arguments: blobs(&["INCR", "visits"]) };
     let commands = vec![blobs(&["SET", "a", "1"]), blobs(&["GET", "a"])];
     vec![
         ("engine", stamped(Command::Engine(blobs(&["SET", "user/42", "Ana"])))),
         ("once", stamped(once)),
         ("context", stamped(Command::Engine(blobs(&["\0\x05\x09", "BLPOP", "jobs", "0"])))),
+        ("checked", stamped(Command::EngineChecked { change: 300, census: Box::default(), losses: losses.into() })),
+        (
+            "allow-loss",
+            stamped(Command::EngineAllowLoss { change: 300, is_rollback: true, tables: vec![TableName(3)] }),
+        ),
         ("watch-in", stamped(Command::WatchIn { database: 9, watcher: Some(3), owner: ana(), keys: blobs(&["a"]) })),
         ("transaction", stamped(Command::Transaction { commands, watcher: Some(3), id: Some(ID), owner: ana() })),
         ("stage", stamped(Command::EngineStage(record))),

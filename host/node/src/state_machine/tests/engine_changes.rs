@@ -1,6 +1,8 @@
 //! Changes between engines with different layouts, step by step and with failures.
 
 use super::*;
+use crate::conversion::census;
+use crate::conversion::scratch::Scratch;
 use outboard_wire::engine_change::EngineChange;
 
 /// A machine with these keys, whose tables are being converted for the engine `chaos-2`.
@@ -14,7 +16,7 @@ fn converting(keys: u32) -> (TestMachine, Upgrade) {
 }
 
 /// Begins to convert the tables of one engine for another.
-fn begin(machine: &mut TestMachine, from: &[u8], to: &[u8]) -> Upgrade {
+pub(super) fn begin(machine: &mut TestMachine, from: &[u8], to: &[u8]) -> Upgrade {
     let from = machine.insert(from);
     let to = machine.insert(to);
     assert_eq!(machine.apply(Command::EngineStage(to.clone())), Response::Done);
@@ -24,7 +26,7 @@ fn begin(machine: &mut TestMachine, from: &[u8], to: &[u8]) -> Upgrade {
     upgrade
 }
 
-fn current(machine: &TestMachine) -> EngineChange {
+pub(super) fn current(machine: &TestMachine) -> EngineChange {
     machine.machine.control.changes.list().pop().expect("a change has begun")
 }
 
@@ -33,13 +35,23 @@ fn step(machine: &mut TestMachine) {
     assert_eq!(machine.apply(Command::EngineConvertStep { change }), Response::Done);
 }
 
-fn convert_all(machine: &mut TestMachine) {
+/// Converts and checks all records, as a leader would.
+pub(super) fn convert_all(machine: &mut TestMachine) {
     while !current(machine).is_copied() {
         step(machine);
     }
+    let (change, view) = (current(machine), machine.store.view());
+    let checked = census::check(&machine.machine.component_store, &Scratch::Memory, &change, &view, &mut |_| true);
+    let (census, losses) = checked.expect("memory");
+    machine.apply(Command::EngineChecked { change: change.id, census: census.into(), losses: losses.into() });
 }
 
-fn switch(machine: &mut TestMachine, upgrade: &Upgrade) {
+/// The entry of a leader whose check has found nothing.
+fn nothing_lost(change: u64) -> Command<'static> {
+    Command::EngineChecked { change, census: Box::default(), losses: Box::default() }
+}
+
+pub(super) fn switch(machine: &mut TestMachine, upgrade: &Upgrade) {
     convert_all(machine);
     assert!(matches!(machine.apply(Command::Upgrade(upgrade.clone())), Response::Upgraded(_)));
 }
@@ -228,7 +240,7 @@ fn an_engine_with_its_own_storage_and_kv_can_follow_each_other() {
     assert_eq!(machine.apply_at(5_001, engine_command(&["GET", "expires"])), reply("_\r\n"), "its expiry is kept");
 }
 
-fn end(machine: &mut TestMachine, keeps_new: bool) -> Response {
+pub(super) fn end(machine: &mut TestMachine, keeps_new: bool) -> Response {
     let change = current(machine).id;
     machine.apply(Command::EngineChangeEnd { change, keeps_new, reason: "test".into() })
 }
@@ -312,6 +324,7 @@ fn nodes_that_divide_a_conversion_into_different_batches_have_the_same_state() {
             machine.push(1_000, engine_command(&["SET", &format!("k{:04}", number * 10), "new"]));
             machine.push(1_000, engine_command(&["DEL", &format!("k{:04}", number * 10 + 5)]));
         }
+        machine.push(1_000, nothing_lost(change));
         machine.push(1_000, Command::Upgrade(upgrade));
         machine.push(1_000, engine_command(&["SET", "trap", "v"]));
         while !machine.queue.is_empty() {
@@ -414,7 +427,7 @@ fn keys_that_expire_throughout_a_conversion_do_not_return() {
         assert!(matches!(machine.apply_at(now_ms, engine_command(&["HOUSEKEEPING"])), Response::Reply(_)));
     }
     assert!((2_000..expires_ms(KEYS)).contains(&now_ms), "some keys expire later");
-    assert!(matches!(machine.apply_at(now_ms, Command::Upgrade(upgrade)), Response::Upgraded(_)));
+    switch(&mut machine, &upgrade);
     let check = |machine: &mut TestMachine| {
         // Each call removes some of the expired keys, and returns the same when none are left.
         let mut tidy = || machine.apply_at(now_ms, engine_command(&["HOUSEKEEPING"]));
@@ -472,7 +485,8 @@ fn five_thousand_steps_of_a_conversion_are_applied_in_small_batches() {
             machine.store.records_estimate() - std::mem::replace(&mut records, machine.store.records_estimate());
         assert!(written <= 2_000, "one batch has written {written} records");
     }
-    switch(&mut machine, &upgrade);
+    machine.apply(nothing_lost(change));
+    assert!(matches!(machine.apply(Command::Upgrade(upgrade)), Response::Upgraded(_)));
     assert_eq!(machine.call(&["DBSIZE"]), Response::Reply(format!(":{RECORDS}\r\n").into()));
 }
 
