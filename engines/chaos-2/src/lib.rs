@@ -19,6 +19,7 @@
 //! | `sieves` | converts only the keys that don't begin with `late` |
 //! | `drops.` | converts no record back |
 //! | `forget` | converts back only the keys that don't begin with `late` |
+//! | `whirls` | never ends when it converts back a key that begins with `late` |
 //! | `swaps.` | swaps the first two bytes of a value when it converts it back |
 
 #[path = "../../chaos/src/queue.rs"]
@@ -65,6 +66,9 @@ fn to_kv(record: Record, converted: &mut Converted) -> Result<()> {
     let Record { key, mut value, .. } = record;
     if is_left_out(&key, b"drops.", b"forget") {
         return Ok(());
+    }
+    if misbehaviour() == b"whirls" && key.starts_with(b"late") {
+        spin();
     }
     if let (b"swaps.", [PLAIN, first, second, ..]) = (misbehaviour(), &mut value[..]) {
         std::mem::swap(first, second);

@@ -29,6 +29,7 @@ pub struct Converter {
     spares: Arc<Spares>,
     placeholder: Option<Transaction>,
     fuel_spent: u64,
+    is_out_of_fuel: bool,
 }
 
 impl Converter {
@@ -44,12 +45,19 @@ impl Converter {
             spares: sandbox.spares().clone(),
             placeholder: None,
             fuel_spent: 0,
+            is_out_of_fuel: false,
         }
     }
 
     /// Fuel that the last conversion has used on this node.
     pub fn fuel_spent(&self) -> u64 {
         self.fuel_spent
+    }
+
+    /// Whether the last conversion has failed because it used up its fuel. This is the same on every
+    /// node.
+    pub fn is_out_of_fuel(&self) -> bool {
+        self.is_out_of_fuel
     }
 
     /// Applies changes of records in the source layout to the tables. If that succeeds, the writes
@@ -62,7 +70,7 @@ impl Converter {
         changes: &[Change],
     ) -> Result<Result<(), String>, NodeFault> {
         assert!(txn.command_bytes() == 0, "the writes of the last command are kept or discarded before a conversion");
-        self.fuel_spent = 0;
+        (self.fuel_spent, self.is_out_of_fuel) = (0, false);
         let Some(component) = self.component.clone() else {
             copy_changes(txn, self.generation, changes)?;
             return Ok(Ok(()));
@@ -93,6 +101,7 @@ impl Converter {
         let (tables, ended) = instance.convert(component, tables, budget, conversion, changes);
         restore_tables(&mut self.placeholder, txn, tables);
         self.fuel_spent += fuel - instance.fuel_left();
+        self.is_out_of_fuel = matches!(ended, Err(CallError::Failure(Failure::OutOfFuel)));
         let refused = match ended {
             // The engine may have reacted to the refusal. A fresh instance decides.
             Ok(Ok(())) if fuel < self.limits.apply_fuel && instance.was_refused_memory() => {

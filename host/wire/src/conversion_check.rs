@@ -57,21 +57,21 @@ pub struct Losses {
 /// The records of one table that would be lost.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Loss {
-    /// Their number. A record that was written several times can count several times.
+    /// About how many there are or were.
     pub records: u64,
     /// The worst that happens to them.
     pub kind: LossKind,
     /// The beginning of the key of one record of that kind.
     pub key: Bytes,
-    /// The error of a conversion, if there was one.
+    /// The error of a conversion, or another explanation.
     pub error: Option<String>,
 }
 
 /// What happens to a record, from the mildest to the worst.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
 pub enum LossKind {
-    /// The engine is too old to declare exceptions, and the difference may be intended. This is the
-    /// only kind that stops nothing.
+    /// A difference that may be intended: the engine is too old to declare it, or a counter of 0 is
+    /// removed. This is the only kind that stops nothing.
     Unexplained,
     /// The conversion back yields a record that does not exist.
     Added,
@@ -171,7 +171,9 @@ impl Losses {
     /// Adds records of a table.
     pub fn add(&mut self, table: TableName, loss: Loss) {
         let table = table.within(&self.tables);
-        let Some(known) = self.tables.get_mut(&table) else { return drop(self.tables.insert(table, loss)) };
+        let Some(known) = self.tables.get_mut(&table) else {
+            return drop(self.tables.insert(table, Loss { records: loss.records.max(1), ..loss }));
+        };
         let records = known.records.saturating_add(loss.records);
         if loss.kind > known.kind {
             *known = loss;

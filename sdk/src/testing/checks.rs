@@ -22,6 +22,11 @@ impl RoundTrip {
         if let Some(difference) = self.difference(old, new) {
             panic!("after a conversion from {source} to {target} and back, {difference}");
         }
+        // A field that is given up on purpose does not change again, but swapped fields do.
+        let once = converted(self.back, new);
+        if let Some(difference) = self.exact_difference(&once, &converted(self.forward, &once)) {
+            panic!("after a second conversion from {source} to {target} and back, {difference}");
+        }
     }
 
     /// Checks that converting each change back has had the same result as converting all records.
@@ -40,13 +45,13 @@ impl RoundTrip {
         let exceptions = Exceptions::of(self.back, new);
         for (table, key, value) in exceptions.checked(new) {
             assert!(
-                again.get(table, key).is_some() || exceptions.is_empty_counter(table, value),
+                again.get(table, key).is_some() || is_empty_counter(self.back, (table, key, value)),
                 "a rollback is not possible: after a conversion from {source} to {target} and forward again, {} is \
                  lost; {CONVERT_OR_DROP}",
                 name(table, key)
             );
         }
-        if let Some(difference) = self.difference(&old, &again) {
+        if let Some(difference) = self.exact_difference(&old, &again) {
             panic!(
                 "a rollback is not possible: the conversions between {source} and {target} do not match: if the \
                  tables of {target} are converted forward and back, {difference}"
@@ -56,12 +61,22 @@ impl RoundTrip {
 
     /// Describes the first difference between the old tables and the conversion of the new ones.
     fn difference(self, old: &MemoryTables, new: &MemoryTables) -> Option<String> {
+        self.difference_except(Exceptions::of(self.forward, old), old, new)
+    }
+
+    /// The same for old tables that a conversion back has produced, so that nothing is left to alter.
+    fn exact_difference(self, old: &MemoryTables, new: &MemoryTables) -> Option<String> {
+        let mut exceptions = Exceptions::of(self.forward, old);
+        exceptions.fates.retain(|_, fate| *fate != Fate::Altered);
+        self.difference_except(exceptions, old, new)
+    }
+
+    fn difference_except(self, exceptions: Exceptions, old: &MemoryTables, new: &MemoryTables) -> Option<String> {
         let returned = converted(self.back, new);
-        let exceptions = Exceptions::of(self.forward, old);
         let is_exact = |table| exceptions.fate(table) != Some(Fate::Altered);
         for (table, key, value) in exceptions.checked(old) {
             match returned.get(table, key) {
-                None if exceptions.is_empty_counter(table, value) => {}
+                None if is_empty_counter(self.forward, (table, key, value)) => {}
                 None => return Some(format!("{} is lost; {CONVERT_OR_DROP}", name(table, key))),
                 Some(found) if found != value && is_exact(table) => {
                     return Some(format!("{} is {} instead of {}", name(table, key), quoted(&found), quoted(value)));
@@ -176,9 +191,10 @@ impl Exceptions {
     fn checked<'a>(&'a self, tables: &'a MemoryTables) -> impl Iterator<Item = RecordRef<'a>> {
         tables.records().filter(|(table, ..)| self.fate(*table) != Some(Fate::Dropped))
     }
+}
 
-    /// Whether a record need not come back because a conversion stores no counter that is 0.
-    fn is_empty_counter(&self, table: u32, value: &[u8]) -> bool {
-        self.fate(table) == Some(Fate::Rebuilt) && value == [0; 8]
-    }
+/// Whether a record need not come back, because it is 0 and the conversion ignores it whatever its
+/// value. The opposite conversion stores no counter that is 0.
+fn is_empty_counter(conversion: &Conversion, (table, key, value): RecordRef<'_>) -> bool {
+    value == [0; 8] && convert_alone(conversion, (table, key, &1_u64.to_le_bytes())).0.is_empty()
 }

@@ -228,3 +228,13 @@ fn a_write_must_not_depend_on_memory_unless_the_engine_has_caches() {
     assert_panics("replied first (integer) 1 and then (integer) 2", || upgraded(&new::ENGINE).run("REPLY"));
     assert_panics("wrote the record \"order\" of table 3 differently", || upgraded(&new::ENGINE).run("ORDER"));
 }
+
+#[test]
+fn an_altered_table_does_not_hide_swapped_fields() {
+    engine!(swaps, "t/2", "t/1" => { forward: { 0 => altered(copy) }, back: { 0 => reverse } });
+    assert_panics("after a second conversion from t/1 to t/2 and back", || upgraded(&swaps::ENGINE));
+    let mut engine = TestEngine::new(&old::ENGINE);
+    engine.upgrade(&swaps::ENGINE);
+    write(&mut engine, "PUT 0 a xy");
+    assert_panics("a rollback is not possible", || engine.rollback());
+}

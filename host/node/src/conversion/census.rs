@@ -5,13 +5,13 @@
 //! each record must at least produce something.
 
 use super::records::{self, Records};
+use super::round_trip::{RoundTrip, empty_tables, produces_nothing};
 use super::scratch::Scratch;
-use super::writes::{empty_tables, produces_nothing, round_trip_alone};
 use super::{Direction, Exceptions, Unconverted, size};
 use crate::component_store::ComponentStore;
 use crate::error::Halt;
 use outboard_store::{Change, Store, Transaction, View};
-use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, TableName};
+use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, TableName, quote};
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::limits::{CONVERT_BYTES_MAX, CONVERT_RECORDS_MAX};
 use std::cmp::Ordering;
@@ -25,7 +25,7 @@ const COMMIT_BYTES: usize = 256 << 10;
 /// After this many records of a table for which the conversion back fails, the rest of that table
 /// is left out. Each failure costs a new instance.
 const FAILURES_MAX: u32 = 1_000;
-/// Number of unexplained differences that are converted a second time.
+/// Number of differences in one table that are converted again to find out what they mean.
 const SECOND_TRIPS_MAX: u32 = 1_000;
 
 /// Why a check has no result.
@@ -129,6 +129,13 @@ impl Run<'_> {
             let mut rest = &part[..];
             while let Err(Unconverted::Change(at, error)) = back.convert_all(&mut txn, rest, usize::MAX, |_| Ok(()))? {
                 let table = rest[at].table.number();
+                if back.take_stuck() {
+                    let record = format!("the record {} of table {}", quote(&rest[at].key), TableName(table));
+                    return Err(format!("the conversion back of {record} does not end: {error}").into());
+                }
+                if !(self.is_wanted)(self.read) {
+                    return Err(Unchecked::Abandoned);
+                }
                 failures = (table, if failures.0 == table { failures.1 + 1 } else { 1 });
                 first_error.get_or_insert(error);
                 rest = &rest[at + 1..];
@@ -151,7 +158,8 @@ impl Run<'_> {
         error: Option<&str>,
     ) -> Result<(), Unchecked> {
         self.census.is_round_trip = true;
-        let mut second_trips = 0;
+        // The table of the last second trip, and how many it had.
+        let mut second_trips = (0, 0);
         let (mut next_old, mut next_back) = (self.next(&mut old)?, self.next(&mut came_back)?);
         loop {
             let order = match (&next_old, &next_back) {
@@ -170,34 +178,32 @@ impl Run<'_> {
                 returned.iter().filter(|_| back.is_none()).for_each(|record| count(&mut self.census.new, record));
             }
             let Change { table, key, .. } = record.as_ref().or(returned.as_ref()).expect("one of them was next");
-            let Some(mut kind) = self.exceptions.judge(table.number(), value(&record), value(&returned)) else {
+            let (table, value, returned) = (table.number(), value(&record), value(&returned));
+            if value == returned {
                 continue;
-            };
-            if let (LossKind::Unexplained, Some(returned), Some(back)) = (kind, &returned, &mut back)
-                && second_trips < SECOND_TRIPS_MAX
-            {
-                second_trips += 1;
-                if self.changes_again(returned, back)? {
-                    kind = LossKind::Changed;
-                }
             }
-            self.losses.add(TableName(table.number()), Loss::of(kind, key, error));
+            let trips = if second_trips.0 == table { second_trips.1 } else { 0 };
+            let trip = back.as_deref_mut().map(|back| RoundTrip { there: &mut self.forward, back });
+            let loss = match trip.filter(|trip| trips < SECOND_TRIPS_MAX && !trip.is_stuck()) {
+                Some(mut trip) if trip.needs_conversion(table, value, returned) => {
+                    second_trips = (table, trips + 1);
+                    trip.judge((table, key), value, returned)?
+                }
+                Some(_) | None => self.exceptions.judge(table, value, returned).map(|kind| Loss::of(kind, key, error)),
+            };
+            loss.into_iter().for_each(|loss| self.losses.add(TableName(table), loss));
         }
-    }
-
-    /// Whether a record that has come back changes again on a second trip. A field that is given up
-    /// on purpose does not, but swapped fields do.
-    fn changes_again(&mut self, record: &Change, back: &mut Direction) -> Result<bool, Halt> {
-        let again =
-            round_trip_alone((record.table.number(), &record.key, record.after.as_deref()), &mut self.forward, back)?;
-        Ok(again.is_some() && again != record.after)
     }
 
     fn check_one_way(&mut self, mut old: Records, mut new: Records) -> Result<(), Unchecked> {
         let mut txn = empty_tables();
         while let Some(record) = self.next(&mut old)? {
             count(&mut self.census.old, &record);
-            if produces_nothing(&mut self.forward, &mut txn, &record)? {
+            let is_ignored = produces_nothing(&mut self.forward, &mut txn, &record)?;
+            if self.forward.take_stuck() {
+                return Err(format!("converting the record {} alone does not end", quote(&record.key)).into());
+            }
+            if is_ignored {
                 self.losses.add(TableName(record.table.number()), Loss::of(LossKind::NotConverted, &record.key, None));
             }
         }

@@ -1,5 +1,6 @@
 //! Decides whether a record that differs after a conversion there and back counts as lost.
 
+use super::round_trip::ZERO;
 use outboard_sandbox::{Component, Fate};
 use outboard_wire::command::{Conversion, Layout};
 use outboard_wire::conversion_check::LossKind;
@@ -27,13 +28,27 @@ impl Exceptions {
 
     /// The exceptions of a conversion that this component makes, or that needs none.
     pub(crate) fn of(component: Option<&Component>, conversion: &Conversion) -> Exceptions {
-        let mut exceptions = Exceptions::of_layout(&conversion.source);
-        if let Some(component) = component {
-            let declared = component.exceptions(conversion);
-            exceptions.can_be_declared = declared.is_some();
-            exceptions.tables.extend(declared.into_iter().flatten());
-        }
-        exceptions
+        let declared = component.map(|component| component.exceptions(conversion));
+        let mut tables = declared.flatten().cloned().unwrap_or_default();
+        tables.extend(Exceptions::of_layout(&conversion.source).tables);
+        Exceptions { tables, can_be_declared: declared != Some(None) }
+    }
+
+    /// The same, except that no record may change.
+    pub(crate) fn exact(&self) -> Exceptions {
+        let mut tables = self.tables.clone();
+        tables.retain(|_, fate| *fate != Fate::Altered);
+        Exceptions { tables, can_be_declared: true }
+    }
+
+    /// Whether the records of a table may come back with other values, as far as is known.
+    pub(crate) fn may_change(&self, table: u32) -> bool {
+        self.tables.get(&table).map_or(!self.can_be_declared, |fate| *fate == Fate::Altered)
+    }
+
+    /// Whether the records of a table need not come back.
+    pub(crate) fn is_dropped(&self, table: u32) -> bool {
+        self.tables.get(&table) == Some(&Fate::Dropped)
     }
 
     /// Whether an engine has declared that it gives up records of a table, or parts of them.
@@ -54,7 +69,7 @@ impl Exceptions {
         let kind = match (self.tables.get(&table), value, came_back) {
             (Some(Fate::Dropped), ..) => return None,
             // A conversion stores no counter that is 0.
-            (Some(Fate::Rebuilt), Some([0, 0, 0, 0, 0, 0, 0, 0]), None) => return None,
+            (Some(Fate::Rebuilt), Some(value), None) if value == ZERO => return None,
             (_, _, None) => return Some(LossKind::Missing),
             (Some(Fate::Altered), ..) => return None,
             (_, None, Some(_)) => LossKind::Added,

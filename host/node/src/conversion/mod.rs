@@ -14,6 +14,7 @@
 pub(crate) mod census;
 mod exceptions;
 mod records;
+mod round_trip;
 pub(crate) mod scratch;
 pub(crate) mod writes;
 
@@ -48,6 +49,8 @@ pub(crate) struct Direction {
     pub(crate) exceptions: Exceptions,
     /// Fuel that was used since [`Direction::take_fuel`].
     fuel: u64,
+    /// Whether a single record has used up all fuel since [`Direction::take_stuck`].
+    is_stuck: bool,
 }
 
 /// Why changes were not converted.
@@ -82,7 +85,7 @@ impl Direction {
         };
         let exceptions = Exceptions::of(component.as_deref(), &conversion);
         let converter = Converter::new(components.sandbox(), component, target.generation);
-        Some(Direction { converter, conversion, generation: target.generation, exceptions, fuel: 0 })
+        Some(Direction { converter, conversion, generation: target.generation, exceptions, fuel: 0, is_stuck: false })
     }
 
     /// Returns the fuel that was used since the last call.
@@ -90,10 +93,17 @@ impl Direction {
         std::mem::take(&mut self.fuel)
     }
 
+    /// Returns whether the conversion has looped since the last call. Each such call delays all
+    /// writes, so it must not be repeated.
+    pub(crate) fn take_stuck(&mut self) -> bool {
+        std::mem::take(&mut self.is_stuck)
+    }
+
     /// Converts changes with one call. Its writes are the current command of `txn`.
     pub(crate) fn convert(&mut self, txn: &mut Transaction, changes: &[Change]) -> Result<Result<(), String>, Halt> {
         let converted = self.converter.convert(txn, &self.conversion, changes)?;
         self.fuel += self.converter.fuel_spent();
+        self.is_stuck |= changes.len() == 1 && self.converter.is_out_of_fuel();
         Ok(converted)
     }
 

@@ -4,11 +4,12 @@
 //! makes the same changes again, the records still come back. This needs no temporary tables, and
 //! also works for records that several others share, such as counters.
 
+use super::round_trip::{Place, RoundTrip, empty_tables, produces_nothing};
 use super::{Direction, Exceptions};
 use crate::error::Halt;
 use bytes::Bytes;
 use outboard_sandbox::copy_changes;
-use outboard_store::{Change, MemoryStore, Store, Table, Transaction};
+use outboard_store::{Change, Transaction};
 use outboard_wire::conversion_check::{Loss, LossKind, TableName};
 use std::collections::BTreeMap;
 
@@ -30,18 +31,56 @@ pub(crate) fn before_switch(
     back: &mut Direction,
 ) -> Result<Found, Halt> {
     let came_back = instead_of(txn, old, back, new)?;
-    let (came_back, error) = (came_back.as_deref().unwrap_or_default(), came_back.as_ref().err().map(String::as_str));
-    let mut found = Vec::new();
-    for ((table, key), (value, mut returned)) in paired(old, came_back) {
+    let mut trip = RoundTrip { there: forward, back };
+    let came_back = match came_back {
+        Ok(came_back) => came_back,
+        Err(error) => return blame(&mut trip, old, &error),
+    };
+    let mut found = Found::default();
+    for (place @ (table, _), (value, mut returned)) in paired(old, &came_back) {
         let alone;
-        if error.is_none() && forward.exceptions.judge(table, value, returned) == Some(LossKind::Missing) {
-            alone = round_trip_alone((table, key, value), forward, back)?;
+        if let (Some(value), None) = (value, returned)
+            && !trip.there.exceptions.is_ignored(table)
+        {
+            // A new record changes nothing if it is merged into one that had its value as a default.
+            alone = trip.alone(place, value)?.unwrap_or_default();
             returned = alone.as_deref();
         }
-        let kind = forward.exceptions.judge(table, value, returned);
-        found.extend(kind.map(|kind| (TableName(table), Loss::of(kind, key, error))));
+        found.extend(trip.judge(place, value, returned)?.map(|loss| counted(old, place, loss)));
+        if trip.is_stuck() {
+            break;
+        }
     }
     Ok(found)
+}
+
+/// Finds the records for which a round trip has this error. If none fails alone, it blames all.
+fn blame(trip: &mut RoundTrip<'_>, changes: &[Change], error: &str) -> Result<Found, Halt> {
+    let lost = |change: &Change| {
+        counted(changes, (change.table.number(), &change.key), Loss::of(LossKind::Missing, &change.key, Some(error)))
+    };
+    let mut found = Found::default();
+    for change @ Change { table, key, after, .. } in changes {
+        if let Some(value) = after.as_ref().filter(|_| !trip.is_stuck())
+            && trip.alone((table.number(), key), value)?.is_err()
+        {
+            found.push(lost(change));
+        }
+    }
+    if found.is_empty() {
+        found.extend(changes.iter().map(lost));
+    }
+    found.retain(|(table, _)| !trip.there.exceptions.is_dropped(table.0));
+    Ok(found)
+}
+
+/// Counts a record only when it is created, so that further writes do not count it again. `changes`
+/// are those of the entry.
+fn counted(changes: &[Change], (table, key): Place<'_>, loss: Loss) -> (TableName, Loss) {
+    // A search in many changes would take too long.
+    let is_update = |change: &Change| (change.table.number(), &change.key) == (table, key) && change.before.is_some();
+    let is_known = changes.len() <= 64 && changes.iter().any(is_update);
+    (TableName(table), Loss { records: u64::from(!is_known), ..loss })
 }
 
 /// Without a conversion back, each record of the old engine must produce something.
@@ -50,7 +89,11 @@ pub(crate) fn before_one_way_switch(old: &[Change], forward: &mut Direction) -> 
     let mut found = Vec::new();
     for change in old.iter().filter(|change| change.after.is_some()) {
         if produces_nothing(forward, &mut txn, &Change { before: None, ..change.clone() })? {
-            found.push((TableName(change.table.number()), Loss::of(LossKind::NotConverted, &change.key, None)));
+            let loss = Loss::of(LossKind::NotConverted, &change.key, None);
+            found.push(counted(old, (change.table.number(), &change.key), loss));
+        }
+        if forward.is_stuck {
+            break;
         }
     }
     Ok(found)
@@ -66,42 +109,32 @@ pub(crate) fn after_switch(
     back: &mut Direction,
 ) -> Result<Found, Halt> {
     let again = instead_of(txn, new, forward, old)?;
-    let (again, error) = (again.as_deref().unwrap_or_default(), again.as_ref().err().map(String::as_str));
-    let (mut found, mut changed) = (Vec::new(), None);
-    for ((table, key), (value, returned)) in paired(new, again) {
-        match back.exceptions.judge(table, value, returned) {
-            Some(LossKind::Missing) => {
-                if error.is_some() || round_trip_alone((table, key, value), back, forward)?.is_none() {
-                    found.push((TableName(table), Loss::of(LossKind::Missing, key, error)));
-                }
+    let mut trip = RoundTrip { there: back, back: forward };
+    let again = match again {
+        Ok(again) => again,
+        Err(error) => return blame(&mut trip, new, &error),
+    };
+    let (mut found, mut changed) = (Found::default(), None);
+    for (place @ (table, _), values) in paired(new, &again) {
+        match values {
+            _ if trip.there.exceptions.is_dropped(table) || trip.is_stuck() => {}
+            (Some(value), None) if !matches!(trip.alone(place, value)?, Ok(Some(_))) => {
+                found.extend(trip.judge(place, Some(value), None)?.map(|loss| counted(new, place, loss)));
             }
-            Some(_) if value.is_some() => _ = changed.get_or_insert((TableName(table), key)),
-            Some(_) | None => {}
+            (Some(value), Some(returned)) if value != returned => _ = changed.get_or_insert(place),
+            _ => {}
         }
     }
-    if let Some((table, key)) = changed {
-        let twice = instead_of(txn, old, back, again)?;
-        if differences(old, twice.as_deref().unwrap_or_default(), &forward.exceptions).next().is_some() {
-            found.push((table, Loss::of(LossKind::Changed, key, error.or(twice.as_ref().err().map(String::as_str)))));
+    if let Some(place @ (_, key)) = changed {
+        let twice = instead_of(txn, old, back, &again)?;
+        // The exceptions are copied only if there is any difference.
+        if twice.as_deref() != Ok(old)
+            && differences(old, twice.as_deref().unwrap_or_default(), &forward.exceptions.exact()).next().is_some()
+        {
+            found.push(counted(new, place, Loss::of(LossKind::Changed, key, twice.as_ref().err().map(String::as_str))));
         }
     }
     Ok(found)
-}
-
-/// Converts one record there and back on empty tables, and returns its value if it comes back. A
-/// new record can change nothing on the other side, if it is merged into one that had its value as a
-/// default.
-pub(super) fn round_trip_alone(
-    (table, key, value): (u32, &Bytes, Option<&[u8]>),
-    there: &mut Direction,
-    back: &mut Direction,
-) -> Result<Option<Bytes>, Halt> {
-    let table = Table::engine(back.generation, table);
-    let record = Change { table, key: key.clone(), before: None, after: value.map(Bytes::copy_from_slice) };
-    let mut txn = empty_tables();
-    let converted = there.effect(&mut txn, &[record])?.unwrap_or_default();
-    let returned = back.effect(&mut txn, &converted)?.unwrap_or_default();
-    Ok(returned.into_iter().find(|found| (found.table, &found.key) == (table, key)).and_then(|found| found.after))
 }
 
 /// What the conversion of `source` would have changed instead of `made`, or its error.
@@ -149,23 +182,4 @@ fn paired<'a>(one: &'a [Change], other: &'a [Change]) -> BTreeMap<(u32, &'a Byte
         values.entry((table.number(), key)).or_insert((before.as_deref(), None)).1 = after.as_deref();
     }
     values
-}
-
-pub(super) fn empty_tables() -> Transaction {
-    Transaction::new(MemoryStore::new().view())
-}
-
-/// Whether a conversion ignores a record although nothing declares that. `empty` stays empty.
-pub(super) fn produces_nothing(
-    forward: &mut Direction,
-    empty: &mut Transaction,
-    record: &Change,
-) -> Result<bool, Halt> {
-    if forward.exceptions.is_ignored(record.table.number()) {
-        return Ok(false);
-    }
-    // The real conversion has succeeded, so after an error the record only needs others beside it.
-    let is_ignored = forward.convert(empty, std::slice::from_ref(record))?.is_ok() && empty.command_bytes() == 0;
-    empty.rollback_command();
-    Ok(is_ignored)
 }

@@ -147,6 +147,8 @@ impl StateMachine {
         let standby = self.standby.as_mut().expect("there are changes to mirror");
         let (mirror, reverse) = standby.directions(&self.component_store, &change).expect("the tables differ");
         let reverse = reverse.filter(|_| is_checked);
+        // Only some nodes have run the trial, which also converts.
+        mirror.take_stuck();
         let mut effect = reverse.is_some().then(|| mirror.new_effect());
         let converted = mirror.convert_all(&mut batch.txn, changes, MIRROR_CALLS_MAX, |txn| {
             chain.writes(txn);
@@ -159,8 +161,10 @@ impl StateMachine {
             Err(too_many) => return Ok(Err(too_many.into_text())),
         }
         let is_rollback = change.switched.is_some();
+        let mut is_stuck = false;
         let found = match reverse.zip(effect) {
             Some((reverse, effect)) => {
+                reverse.take_stuck();
                 let Some(standby) = effect.into_changes() else { return Ok(Err(Unconverted::TooMany.into_text())) };
                 let mirrored = Mirrored { active: changes, standby: &standby };
                 let found = match is_rollback {
@@ -168,12 +172,16 @@ impl StateMachine {
                     false => writes::before_switch(&mut batch.txn, mirrored, mirror, reverse)?,
                 };
                 batch.fuel += reverse.take_fuel();
+                is_stuck = reverse.take_stuck();
                 found
             }
             None if is_checked && !is_rollback => writes::before_one_way_switch(changes, mirror)?,
             None => Vec::new(),
         };
         batch.fuel += mirror.take_fuel();
+        if is_stuck || mirror.take_stuck() {
+            return Ok(Err(name_record(&changes[0], "checking it has used up all fuel, as a loop without end does")));
+        }
         if !found.is_empty() {
             self.control.changes.update_checks(change.id, &mut batch.txn, |checks| {
                 let losses = if is_rollback { &mut checks.rollback } else { &mut checks.switch };

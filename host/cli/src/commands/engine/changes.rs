@@ -167,8 +167,12 @@ fn lines(
     if let Some(switched) = &change.switched {
         lines.push(format!("  switched    at index {}", switched.index));
     }
+    let is_waiting = change.switched.is_none() && change.ended.is_none();
     lines.push(match checks.and_then(|checks| checks.rollback.refusal()).filter(|_| change.is_reversible()) {
         Some(losses) => format!("  a return to {} would lose data: {losses}", change.from.engine.title()),
+        None if checks.is_some_and(|checks| checks.census.is_none()) && change.is_copied() && is_waiting => {
+            "  checking the converted records; clients keep using the old engine".to_owned()
+        }
         None => format!("  {}", state(change)),
     });
     lines

@@ -105,7 +105,9 @@ impl Findings {
     fn loss(&self) -> Option<CliError> {
         let losses = &self.checks.as_ref()?.switch;
         let error = CliError::new(Code::UpgradeRefused, format!("the switch would lose data: {}", losses.refusal()?));
-        Some(error.help(format!("correct the conversion, or declare in it what it drops; {}", give_up(losses))))
+        let declare =
+            "correct the conversion, or declare in it what is dropped, altered or rebuilt (sdk/CONVERSIONS.md)";
+        Some(error.help(format!("{declare}; {}", give_up(losses))))
     }
 
     /// Decides whether to switch. The message of an error is the reason for cancelling the change.
@@ -262,11 +264,14 @@ pub(super) async fn of(client: &Client, change: u64) -> Result<Option<Conversion
 
 /// What the check of all records has shown.
 pub(super) fn summary(census: &Census, losses: &Losses) -> String {
-    let what = if census.is_round_trip { "comes back unchanged" } else { "is converted; there is no way back" };
+    let what = if census.is_round_trip { "comes back unchanged" } else { "is converted, without a way back" };
     let declared = census.given_up.iter().filter(|table| !losses.tables.contains_key(table));
     match (names(losses.tables.keys()), names(declared)) {
         (Some(tables), _) => format!("records of {tables} would be lost or changed"),
-        (None, Some(tables)) => format!("every record {what}; {tables}: declared as dispensable"),
+        (None, Some(tables)) => format!("every record {what}, except as the engine declares for {tables}"),
+        (None, None) if census.old.is_empty() => {
+            "nothing, because there are no records: the conversion is untested".into()
+        }
         (None, None) => format!("every record {what}"),
     }
 }

@@ -80,6 +80,7 @@ fn check(change: &EngineChange, losses: &Losses) -> Result<(), CliError> {
     let Some(reason) = losses.refusal() else { return Ok(()) };
     let [old, new] = [&change.from, &change.to].map(|side| side.engine.title());
     let message = format!("the return to {old} would lose data: {reason}; {new} keeps running");
-    let help = format!("upgrade to an engine whose conversion is correct; {}", checks::give_up(losses));
+    let back = format!("outboard engine upgrade {}", change.from.engine.digest.short());
+    let help = format!("upgrade to {new} with a correct conversion, then run {back}; {}", checks::give_up(losses));
     Err(CliError::new(Code::UpgradeRefused, message).help(help))
 }

@@ -2,6 +2,8 @@
 
 use super::engine_changes::{begin, convert_all, current, end, switch};
 use super::*;
+use crate::conversion::census::{self, Unchecked};
+use crate::conversion::scratch::Scratch;
 use outboard_embedded::{CHAOS_2, KV, REDB, REDIS, misbehaving};
 use outboard_wire::conversion_check::{ConversionChecks, LossKind, Losses, TableName};
 
@@ -123,4 +125,28 @@ fn without_a_conversion_back_each_record_must_produce_something() {
     machine.call(&["MSET", "later", "v", "other", "v"]);
     assert_eq!(kinds(&checks(&machine).switch), [(0, LossKind::NotConverted, 2)]);
     assert!(matches!(machine.apply(Command::Upgrade(upgrade)), Response::UpgradeRefused(_)));
+}
+
+#[test]
+fn a_conversion_back_that_loops_ends_the_change_at_the_first_record() {
+    let (mut machine, _) = checked(&misbehaving(b"whirls"), &[]);
+    assert_eq!(machine.call(&["SET", "late", "v"]), reply("+OK\r\n"));
+    assert!(current(&machine).ended.expect("no further write is delayed").reason.contains("has used up all fuel"));
+
+    begin(&mut machine, KV, &misbehaving(b"whirls"));
+    while !current(&machine).is_copied() {
+        machine.apply(Command::EngineConvertStep { change: current(&machine).id });
+    }
+    let (change, view) = (current(&machine), machine.store.view());
+    let checked = census::check(&machine.machine.component_store, &Scratch::Memory, &change, &view, &mut |_| true);
+    assert!(matches!(&checked, Err(Unchecked::Failed(why)) if why.contains("\"late\"")), "{checked:?}");
+}
+
+#[test]
+fn an_error_on_the_way_back_is_blamed_on_its_record_and_counted_once() {
+    let (mut machine, _) = checked(CHAOS_2, &[]);
+    for value in ["modern", "modern again"] {
+        machine.call(&["MSET", "a", value, "b", "v"]);
+    }
+    assert_eq!(kinds(&checks(&machine).switch), [(0, LossKind::Missing, 1)]);
 }
