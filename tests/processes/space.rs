@@ -117,7 +117,7 @@ fn an_idle_node_frees_the_space_of_expired_keys_and_of_the_tables_of_an_earlier_
 
     let file = cluster.folder().join("chaos-2.wasm").display().to_string();
     cluster.run(["engine", "extract", "chaos-2", &file]).ok();
-    cluster.run(["engine", "upgrade", &file, "--trial", "0s"]).ok();
+    cluster.run(["engine", "upgrade", &file, "--trial", "0s", "--allow-removed", "PEXPIRE"]).ok();
     restart(&mut cluster, false);
     assert!(bytes_in(&tables) >= full * 9 / 10, "the tables of both engines are on disk");
     cluster.run(["engine", "finalize"]).ok();

@@ -197,8 +197,8 @@ fn a_cluster_with_only_strings_changes_to_redb_through_kv_and_exports_the_same_l
     let cluster = cluster(1);
     let mut client = cluster.redis_client(1);
     let upgrade = |more: &[&str]| {
-        cluster
-            .run(["engine", "upgrade", "redb", "--trial", "0s", "--timeout", "120s", "-o", "json"].iter().chain(more))
+        let line = ["engine", "upgrade", "redb", "--trial", "0s", "--timeout", "120s", "--allow-removed", "RPUSH"];
+        cluster.run(line.iter().chain(&["-o", "json"]).chain(more))
     };
     let running = || cluster.status().nodes()[0].engine();
     ["SET a 1 PXAT 4102444800123", "SET b 2", "RPUSH q job"].iter().for_each(|line| call(&mut client, line));

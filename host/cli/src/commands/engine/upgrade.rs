@@ -95,19 +95,30 @@ pub(crate) async fn switch(
     target: &str,
     options: &Options,
 ) -> Result<Switch, CliError> {
-    let engines = client.engines().await?;
-    let new = match find(target, &engines)? {
+    let new = match find(target, &client.engines().await?)? {
         Target::File(component) => push::push(client, global, component).await?.engine,
         Target::Staged(engine) => engine,
     };
-    let Some(old) = engines.iter().find(|info| info.active).map(|info| &info.engine) else {
-        return Err(CliError::new(Code::UpgradeRefused, "the cluster has no engine yet").help("outboard status"));
-    };
+    let old = &running(client, global).await?;
     let switched = match detour::is_needed(old, &new) {
         true => detour::switch(client, global, (old, &new), options).await,
         false => switch_to(client, global, (old, &new), options).await,
     };
     switched.map_err(|error| error.outcome_shown_by("engine status"))
+}
+
+/// The engine of the cluster. A node that has just started knows it only when it has applied its log.
+async fn running(client: &Client, global: &Global) -> Result<EngineRecord, CliError> {
+    let deadline = Instant::now() + global.timeout;
+    loop {
+        if let Some(active) = client.engines().await?.into_iter().find(|info| info.active) {
+            return Ok(active.engine);
+        }
+        if Instant::now() >= deadline {
+            return Err(CliError::new(Code::UpgradeRefused, "the cluster has no engine yet").help("outboard status"));
+        }
+        sleep(SETTLE_EVERY).await;
+    }
 }
 
 /// Makes one change, to an engine that the cluster has.
