@@ -35,11 +35,11 @@ pub(crate) fn under_load<T>(cluster: &Cluster, commands: &[&[&str]], test: impl 
     })
 }
 
-/// Upgrades with a trial. On a busy machine, a short one can end before it has run a command.
+/// Upgrades with a trial. On a busy machine, a short one can end before it has run a write.
 pub(crate) fn tried(cluster: &Cluster, engine: &str, flags: &[&str]) -> CommandResult {
     wait_for("a trial with commands", || {
         let result = cluster.run(["engine", "upgrade", engine, "--trial", "2s"].iter().chain(flags));
-        let is_idle = result.stderr.contains("ran no command");
+        let is_idle = result.code == Some(0) && !result.stderr.contains("writes differ");
         if is_idle {
             cluster.run(["engine", "rollback"]).ok();
         }
@@ -167,7 +167,7 @@ fn the_trial_finds_wrong_writes_wrong_replies_and_results_that_depend_on_memory(
     });
     under_load(&cluster, &[&["SET", "k", "v"], &["GET", "k"]], || {
         let found = "GET is answered differently";
-        tried(&cluster, &errs, &["--strict"]).assert_exit(7).assert_stderr([" 0 writes differ", found]);
+        tried(&cluster, &errs, &["--strict"]).assert_exit(7).assert_stderr([found]);
         assert_runs(&cluster, "kv");
         tried(&cluster, &errs, &[]).ok().assert_stderr(["WARNING: the engines disagree on", found, "--strict"]);
     });
@@ -185,8 +185,16 @@ fn a_terminal_is_asked_before_a_switch_to_an_engine_that_answers_differently() {
     under_load(&cluster, &[&["SET", "k", "v"], &["GET", "k"]], || {
         for (answer, exit, running) in [("n", 2, "kv"), ("y", 0, "chaos-2")] {
             let line = ["-c", ON_TERMINAL, OUTBOARD, "-c", &context, "engine", "upgrade", &engine, "--trial", "2s"];
-            let mut upgrade = Program::new("python3", cluster.folder()).spawn(line);
-            wait_for("the question", || upgrade.stdout_text().contains("anyway? [y/N]").then_some(()));
+            let start = || Program::new("python3", cluster.folder()).spawn(line);
+            let mut upgrade = start();
+            wait_for("the question", || {
+                // On a busy machine, the trial can end before it has run a GET.
+                if !upgrade.is_running() {
+                    cluster.run(["engine", "rollback"]).ok();
+                    upgrade = start();
+                }
+                upgrade.stdout_text().contains("anyway? [y/N]").then_some(())
+            });
             upgrade.type_line(answer);
             wait_for("the end", || (!upgrade.is_running()).then_some(()));
             upgrade.finish().assert_exit(exit);

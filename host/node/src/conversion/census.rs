@@ -66,16 +66,16 @@ pub(crate) fn check(
     let exceptions = forward.exceptions.clone();
     let mut run = Run { forward, exceptions, census: Census::default(), losses: Losses::default(), read: 0, is_wanted };
     let old = || records::of(components, from, view.clone());
-    let new = records::of(components, to, view.clone())?;
+    let new = || records::of(components, to, view.clone());
     if from.engine.published_layout() == to.engine.published_layout() {
-        run.compare(old()?, new, None, None)?;
+        run.compare(old()?, new()?, None, None)?;
     } else if let Some(mut back) = Direction::load(components, change, to, from) {
         scratch.with_tables(|tables| {
-            let error = run.convert_back(new, &mut back, tables)?;
+            let error = run.convert_back(records::by_key(components, to, view.clone())?, &mut back, tables)?;
             run.compare(old()?, records::of(components, from, tables.view())?, Some(&mut back), error.as_deref())
         })??;
     } else {
-        run.check_one_way(old()?, new)?;
+        run.check_one_way(old()?, new()?)?;
     }
     let Run { mut census, losses, exceptions, .. } = run;
     census.given_up = census.old.keys().copied().filter(|table| exceptions.gives_up(table.0)).collect();
@@ -110,8 +110,7 @@ impl Run<'_> {
     ) -> Result<Option<String>, Unchecked> {
         let mut txn = Transaction::new(tables.view());
         let mut first_error = None;
-        // The table of the last failure, and how many it had.
-        let mut failures = (0, 0);
+        let mut failures = BTreeMap::<u32, u32>::new();
         let mut is_at_end = false;
         while !is_at_end {
             let (mut part, mut bytes) = (Vec::new(), 0);
@@ -121,7 +120,7 @@ impl Run<'_> {
                     break;
                 };
                 count(&mut self.census.new, &record);
-                if failures.1 < FAILURES_MAX || failures.0 != record.table.number() {
+                if failures.get(&record.table.number()).is_none_or(|failures| *failures < FAILURES_MAX) {
                     bytes += size(&record);
                     part.push(record);
                 }
@@ -136,7 +135,7 @@ impl Run<'_> {
                 if !(self.is_wanted)(self.read) {
                     return Err(Unchecked::Abandoned);
                 }
-                failures = (table, if failures.0 == table { failures.1 + 1 } else { 1 });
+                *failures.entry(table).or_default() += 1;
                 first_error.get_or_insert(error);
                 rest = &rest[at + 1..];
             }

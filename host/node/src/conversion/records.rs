@@ -1,4 +1,4 @@
-//! Reads all records of an engine from a view, in the order of their tables and keys.
+//! Reads all records of an engine from a view.
 
 use crate::component_store::ComponentStore;
 use outboard_sandbox::{Applier, TableMap};
@@ -7,15 +7,40 @@ use outboard_wire::client::engine_title;
 use outboard_wire::engine_change::ChangeSide;
 use outboard_wire::limits::CONVERT_RECORDS_MAX;
 use std::collections::BTreeSet;
+use std::iter::Peekable;
 use std::sync::Arc;
 
 /// Records, each as a change that creates it. An error is a text for the operator.
 pub(super) type Records = Box<dyn Iterator<Item = Result<Change, String>>>;
 
-/// The records that an engine publishes or, if it does not, those of its tables.
+/// Maximum number of tables that are read at the same time.
+const OPEN_TABLES_MAX: usize = 32;
+
+/// The records of [`of`] in any order, in which those with the same key usually follow each other.
+/// Merging the pieces of a record is several times faster if they arrive together.
+pub(super) fn by_key(components: &ComponentStore, side: &ChangeSide, view: Arc<dyn View>) -> Result<Records, String> {
+    if side.engine.publishes.is_some() {
+        return of(components, side, view);
+    }
+    let mut tables = stored(view, side.generation).map_err(|error| error.to_string())?;
+    let mut open: Vec<Peekable<Records>> = Vec::new();
+    Ok(Box::new(std::iter::from_fn(move || {
+        open.retain_mut(|table| table.peek().is_some());
+        if open.is_empty() {
+            open.extend(tables.by_ref().take(OPEN_TABLES_MAX).map(Iterator::peekable));
+        }
+        // An error has no key, and comes first.
+        let heads = open.iter_mut().enumerate().filter_map(|(at, table)| Some((table.peek()?, at)));
+        let (_, first) = heads.map(|(head, at)| (head.as_ref().ok().map(|record| &record.key), at)).min()?;
+        open[first].next()
+    })))
+}
+
+/// The records that an engine publishes or, if it does not, those of its tables, in the order of
+/// their tables and keys.
 pub(super) fn of(components: &ComponentStore, side: &ChangeSide, view: Arc<dyn View>) -> Result<Records, String> {
     if side.engine.publishes.is_none() {
-        return stored(view, side.generation).map_err(|error| error.to_string());
+        return Ok(Box::new(stored(view, side.generation).map_err(|error| error.to_string())?.flatten()));
     }
     let title = engine_title(&side.engine);
     let component = components.load(&side.engine.digest).ok_or_else(|| format!("this node lacks {title}"))?;
@@ -38,7 +63,8 @@ pub(super) fn of(components: &ComponentStore, side: &ChangeSide, view: Arc<dyn V
     Ok(Box::new(std::iter::from_fn(next).fuse()))
 }
 
-fn stored(view: Arc<dyn View>, generation: u32) -> Result<Records, StoreError> {
+/// The records of each table that has any.
+fn stored(view: Arc<dyn View>, generation: u32) -> Result<impl Iterator<Item = Records>, StoreError> {
     let map = TableMap::of(&*view, generation)?;
     // A table that was cleared or swapped is not stored in the order of its number.
     let mut numbers = BTreeSet::new();
@@ -51,13 +77,13 @@ fn stored(view: Arc<dyn View>, generation: u32) -> Result<Records, StoreError> {
             range.start = Table(table.0 + 1);
         }
     }
-    Ok(Box::new(numbers.into_iter().flat_map(move |number| {
+    Ok(numbers.into_iter().map(move |number| -> Records {
         let table = Table::engine(generation, number);
-        view.clone().range(map.table_of(number), b"", None, false).map(move |record| match record {
+        Box::new(view.clone().range(map.table_of(number), b"", None, false).map(move |record| match record {
             Ok((key, value)) => Ok(Change { table, key, before: None, after: Some(value) }),
             Err(error) => Err(error.to_string()),
-        })
-    })))
+        }))
+    }))
 }
 
 /// Lists published records.

@@ -66,7 +66,11 @@ impl Findings {
             let is_checked = findings.is_converted && nodes().any(|node| node.format_level >= CONVERSION_CHECK_LEVEL);
             if is_checked && !has_allowed {
                 // This also withdraws what an interrupted command has allowed.
-                client.allow_loss(change, false, &options.allow_loss).await?;
+                match client.allow_loss(change, false, &options.allow_loss).await {
+                    // The change has just ended. The next round finds out why.
+                    Err(ClientError::Refused(_)) => continue,
+                    allowed => allowed?,
+                }
                 has_allowed = true;
             }
             let reports = client.reports(ReportRequest { with_keys: true, engine: None }).await?;

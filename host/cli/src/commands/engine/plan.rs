@@ -96,6 +96,9 @@ pub(super) async fn run(client: &Client, target: &str, options: &Options, out: &
     checked.map_err(|error| error.with_context("the upgrade would be refused"))
 }
 
+/// About as many bytes of the tables may be only in memory and in the log.
+const UNWRITTEN_BYTES: u64 = 16 << 20;
+
 /// The disk space for an upgrade, in bytes.
 struct Disk {
     /// Estimated size of the converted tables: that of the present ones.
@@ -108,10 +111,10 @@ impl Disk {
     fn of(status: &ClusterStatus, reports: &[NodeReport], converts: bool) -> Option<Disk> {
         let nodes = || status.members.iter().filter_map(|member| member.status.as_ref());
         let free_bytes = nodes().filter_map(|node| node.disk).map(|disk| disk.free.saturating_sub(disk.reserve)).min();
-        // The latest records may be only in the log. Its size with the tables is an upper bound.
-        let flushed = reports.iter().map(|report| report.tables_bytes).max().filter(|bytes| *bytes >= 16 << 20);
-        let tables_bytes = flushed.or(nodes().map(|node| node.disk_bytes).max())?;
-        Some(Disk { copy_bytes: if converts { tables_bytes.max(1) } else { 0 }, free_bytes })
+        // Earlier releases report only the size of the tables together with the log.
+        let reported = reports.iter().map(|report| report.tables_bytes).max();
+        let tables_bytes = reported.or(nodes().map(|node| node.disk_bytes).max())?;
+        Some(Disk { copy_bytes: if converts { tables_bytes.max(UNWRITTEN_BYTES) } else { 0 }, free_bytes })
     }
 
     fn text(&self) -> String {
