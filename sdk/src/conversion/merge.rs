@@ -127,13 +127,13 @@ pub(super) fn resolve(
             sides[side].insert((table, key), value);
         }
     }
-    for (whole, [before, after]) in changed.into_values() {
+    for (whole, [before, mut after]) in changed.into_values() {
         let (table, key) = (whole.merge.table, &whole.key);
         let note_key = [&table.to_be_bytes(), &key[..]].concat();
         let note = tables.get(NOTES, &note_key);
         let mut pieces = Values::new();
         if let Some(stored) = tables.get(table, key) {
-            pieces = whole.split(&stored);
+            pieces = values(whole.split(&stored));
             let is_current =
                 |noted: &Values| before.keys().chain(after.keys()).all(|piece| noted.get(piece) == before.get(piece));
             if let Some(noted) = note.as_ref().and_then(|note| corrected(&pieces, &stored, note)).filter(is_current) {
@@ -142,18 +142,19 @@ pub(super) fn resolve(
             if pieces.is_empty() {
                 return Err(conversion.same_key(table, key));
             }
-            *whole.merge(conversion, &pieces, old)? = stored;
+            *whole.merge(conversion, &whole.pieces(pieces.clone()), old)? = stored;
         }
         if let Some(note) = note {
             old.put(NOTES, note_key.clone(), note);
         }
         pieces.retain(|piece, _| !before.contains_key(piece));
-        pieces.extend(after);
+        pieces.append(&mut after);
         if !pieces.is_empty() {
+            let pieces = whole.pieces(pieces);
             let merged = whole.merge(conversion, &pieces, new)?;
             let split = whole.split(merged);
-            if split != pieces {
-                let note = note_for(&split, merged, &pieces);
+            if split != pieces.records {
+                let note = note_for(&values(split), merged, &values(pieces.records));
                 new.put(NOTES, note_key, note);
             }
         }
@@ -161,36 +162,42 @@ pub(super) fn resolve(
     Ok(())
 }
 
+fn values(records: Vec<Record>) -> Values {
+    records.into_iter().map(|Record { table, key, value }| ((table, key), value)).collect()
+}
+
 impl Whole {
+    fn pieces(&self, values: Values) -> Pieces {
+        let records = values.into_iter().map(|((table, key), value)| Record { table, key, value }).collect();
+        Pieces { key: self.key.clone(), records }
+    }
+
     /// Calls the engine's function, and returns the value that it has put for the merged record.
-    fn merge<'a>(&self, conversion: &Conversion, pieces: &Values, out: &'a mut Converted) -> Result<&'a mut Vec<u8>> {
+    fn merge<'a>(&self, conversion: &Conversion, pieces: &Pieces, out: &'a mut Converted) -> Result<&'a mut Vec<u8>> {
         let table = self.merge.table;
-        let records = pieces.clone().into_iter().map(|((table, key), value)| Record { table, key, value }).collect();
         let start = out.records.len();
-        (self.merge.merge)(&Pieces { key: self.key.clone(), records }, out)?;
+        (self.merge.merge)(pieces, out)?;
         let merged = out.records[start..].iter_mut().find(|record| place(record) == (table, &self.key));
         merged.map(|record| &mut record.value).ok_or_else(|| {
             conversion.error(&format!("does not put the merged record {} into table {table}", quoted(&self.key)))
         })
     }
 
-    /// Returns the pieces into which the opposite conversion splits a value. There are none if it
-    /// fails, which it may do for a record that was merged from only some pieces.
-    fn split(&self, value: &[u8]) -> Values {
+    /// Returns the pieces into which the opposite conversion splits a value, in order. There are none
+    /// if it fails, which it may do for a record that was merged from only some pieces.
+    fn split(&self, value: &[u8]) -> Vec<Record> {
         let mut converted = Converted::default();
         let record = Record { table: self.merge.table, key: self.key.clone(), value: value.to_vec() };
         if self.split.is_none_or(|split| split(record, &mut converted).is_err()) {
-            return Values::new();
+            return Vec::new();
         }
-        let is_piece = |record: &Record| {
-            self.piece_tables.contains(&record.table) && self.merge.key_of(record).is_ok_and(|key| key == self.key)
+        let has_key = |record: &Record| match self.merge.key_of {
+            Some(key_of) => key_of(record).is_ok_and(|key| key == self.key),
+            None => record.key == self.key,
         };
-        converted
-            .records
-            .into_iter()
-            .filter(is_piece)
-            .map(|Record { table, key, value }| ((table, key), value))
-            .collect()
+        converted.records.retain(|record| self.piece_tables.contains(&record.table) && has_key(record));
+        converted.records.sort_unstable();
+        converted.records
     }
 }
 
