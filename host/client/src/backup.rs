@@ -97,14 +97,11 @@ impl Inner {
             self.lock().selector.on_lost(pick.node, Instant::now());
             Attempt::Again(why)
         };
-        if let Some(time) = pick.not_before {
-            sleep_until(time.min(deadline)).await;
-        }
-        let connection =
-            link.open(&self.dialler, others).await.map_err(|error| match self.permanent_rejection(&error) {
-                Some(why) => Attempt::End(ClientError::Auth(why)),
-                None => lost(error.into_text()),
-            })?;
+        let connection = self.connection_to((pick, &link, others), Some(deadline)).await;
+        let connection = connection.map_err(|error| match self.permanent_rejection(&error) {
+            Some(why) => Attempt::End(ClientError::Auth(why)),
+            None => Attempt::Again(error.into_text()),
+        })?;
         let (frame, stream) = request(&connection, header).await.map_err(|error| lost(error.to_string()))?;
         let frame = frame.ok_or_else(|| lost("the node closed the stream without a response".to_owned()))?;
         link.on_response();

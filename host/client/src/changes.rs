@@ -16,7 +16,7 @@ use outboard_net::ClientConnection;
 use outboard_wire::changes::{Change, ChangeFilter, Changes};
 use outboard_wire::client::{LocalRequest, Request, RequestBody, Response, ResponseFrame};
 use outboard_wire::limits::CHANGES_WAIT_MAX;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{sleep, timeout};
 
 /// Time without a response after which the client checks that a node still responds.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
@@ -105,16 +105,9 @@ impl ChangeStream {
         let mut gone = 0;
         loop {
             let (pick, link, others) = inner.pick();
-            if let Some(time) = pick.not_before {
-                sleep_until(time).await;
-            }
-            let connection = match link.open(&inner.dialler, others).await {
-                Ok(connection) => {
-                    inner.lock().selector.on_response(pick.node);
-                    connection
-                }
+            let connection = match inner.connection_to((pick, &link, others), None).await {
+                Ok(connection) => connection,
                 Err(error) => {
-                    inner.lock().selector.on_lost(pick.node, Instant::now());
                     if let Some(why) = inner.permanent_rejection(&error) {
                         return Err(ClientError::Auth(why));
                     }
@@ -123,7 +116,10 @@ impl ChangeStream {
                 }
             };
             match ask(&connection, &link, frame.clone()).await {
-                Some(Response::Changes(changes)) => return Ok(*changes),
+                Some(Response::Changes(changes)) => {
+                    inner.lock().selector.on_response(pick.node);
+                    return Ok(*changes);
+                }
                 Some(Response::ChangesGone { oldest }) => {
                     gone += 1;
                     // The leader has confirmed that the index is beyond the log, so no node has it.
@@ -142,7 +138,7 @@ impl ChangeStream {
                 Some(Response::Invalid(why)) => return Err(ClientError::Invalid(why)),
                 Some(other) => return Err(unexpected_response("a request for changes", &other)),
                 None => {
-                    inner.lock().selector.on_unresponsive(pick.node, Instant::now());
+                    inner.on_no_response(pick.node, &connection);
                     sleep(PAUSE).await;
                 }
             }

@@ -11,10 +11,10 @@ use crate::retry_decision::RetryPolicy;
 use crate::route::{Hinted, NodeSelector, Pick};
 use crate::sessions::Sessions;
 use bytes::Bytes;
-use outboard_net::Connector;
+use outboard_net::{ClientConnection, Connector};
 use outboard_wire::client::{Consistency, NodeAddress, RequestBody, UpdateRequest};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 /// Delay between the starts of the first connection attempts, so that a healthy first endpoint
 /// wins.
@@ -166,6 +166,37 @@ impl Inner {
         let mut endpoints = self.lock();
         let pick = endpoints.selector.pick(Instant::now());
         (pick, endpoints.links[pick.node].clone(), endpoints.links.len() > 1)
+    }
+
+    /// Returns the connection to a node that [`Inner::pick`] has chosen. If there is none, dials as
+    /// soon as the route allows it, but not later than at `deadline`.
+    pub(crate) async fn connection_to(
+        &self,
+        (pick, link, others): (Pick, &Link, bool),
+        deadline: Option<Instant>,
+    ) -> Result<ClientConnection, ConnectError> {
+        if let Some(connection) = link.connected() {
+            return Ok(connection);
+        }
+        if let Some(time) = pick.not_before {
+            sleep_until(deadline.map_or(time, |deadline| deadline.min(time))).await;
+        }
+        let began = Instant::now();
+        let opened = link.open(&self.dialler, others).await;
+        match opened {
+            Ok(_) => self.lock().selector.on_response(pick.node),
+            Err(_) => self.lock().selector.on_unreachable(pick.node, began, Instant::now()),
+        }
+        opened
+    }
+
+    /// Records that a long request got no response: the node is silent, or the connection has ended.
+    pub(crate) fn on_no_response(&self, node: usize, connection: &ClientConnection) {
+        let selector = &mut self.lock().selector;
+        selector.on_unresponsive(node, Instant::now());
+        if connection.is_closed() {
+            selector.on_lost(node, Instant::now());
+        }
     }
 
     /// Switches to the leader named in a hint, at once if the client is connected to it. Otherwise

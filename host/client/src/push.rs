@@ -78,14 +78,11 @@ impl Inner {
             self.lock().selector.on_lost(pick.node, Instant::now());
             Attempt::Again(why)
         };
-        if let Some(time) = pick.not_before {
-            sleep_until(time.min(deadline)).await;
-        }
-        let connection =
-            link.open(&self.dialler, others).await.map_err(|error| match self.permanent_rejection(&error) {
-                Some(why) => Attempt::End(ClientError::Auth(why)),
-                None => lost(error.into_text()),
-            })?;
+        let connection = self.connection_to((pick, &link, others), Some(deadline)).await;
+        let connection = connection.map_err(|error| match self.permanent_rejection(&error) {
+            Some(why) => Attempt::End(ClientError::Auth(why)),
+            None => Attempt::Again(error.into_text()),
+        })?;
         let left = deadline.saturating_duration_since(Instant::now());
         let timeout_ms =
             u32::try_from(left.saturating_sub(GRACE).max(left / 2).as_millis()).expect("a push's time is bounded");

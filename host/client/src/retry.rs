@@ -134,27 +134,15 @@ impl Inner {
     async fn attempt(self: &Arc<Self>, state: &mut CallState) -> Result<(Outcome, usize), ClientError> {
         let (pick, link, others) = self.pick();
         let connection = match link.connected() {
-            // An open connection is used even if all nodes are being avoided: the cluster may only
-            // have been busy for a moment.
             Some(connection) => connection,
-            None => {
-                if let Some(time) = pick.not_before {
-                    sleep_until(time.min(state.deadline)).await;
-                }
-                match timeout_at(state.deadline, Box::pin(link.open(&self.dialler, others))).await {
-                    Ok(Ok(connection)) => {
-                        self.lock().selector.on_response(pick.node);
-                        connection
-                    }
-                    Ok(Err(error)) => {
-                        return self.not_opened(state, pick.node, error).map(|outcome| (outcome, pick.node));
-                    }
-                    Err(_) => return Err(state.time_is_up(&format!("no response from {}", link.address()))),
-                }
-            }
+            None => match timeout_at(state.deadline, Box::pin(self.connection_to((pick, &link, others), None))).await {
+                Ok(Ok(connection)) => connection,
+                Ok(Err(error)) => return self.not_opened(state, error).map(|outcome| (outcome, pick.node)),
+                Err(_) => return Err(state.time_is_up(&format!("no response from {}", link.address()))),
+            },
         };
         if state.repeat == RetryPolicy::Never
-            && (pick.not_before.is_some() || link.last_response().elapsed() > IDLE)
+            && (pick.is_avoided || link.last_response().elapsed() > IDLE)
             && !Box::pin(ping(&connection, &link)).await
         {
             self.lock().selector.on_unresponsive(pick.node, Instant::now());
@@ -163,7 +151,7 @@ impl Inner {
         let outcome = self.attempt_once(state, &connection, &link, pick.node).await;
         if matches!(outcome, Outcome::NotSent(_) | Outcome::Lost(_)) {
             self.lock().selector.on_lost(pick.node, Instant::now());
-        } else if pick.not_before.is_some() && matches!(outcome, Outcome::Answered(_)) {
+        } else if pick.is_avoided && matches!(outcome, Outcome::Answered(_)) {
             self.lock().selector.on_response(pick.node);
         }
         Ok((outcome, pick.node))
@@ -171,8 +159,7 @@ impl Inner {
 
     /// Handles a failed connection attempt: returns an error if the credentials are rejected
     /// permanently, and otherwise an outcome that leads to a retry.
-    fn not_opened(&self, state: &CallState, node: usize, error: ConnectError) -> Result<Outcome, ClientError> {
-        self.lock().selector.on_lost(node, Instant::now());
+    fn not_opened(&self, state: &CallState, error: ConnectError) -> Result<Outcome, ClientError> {
         match self.permanent_rejection(&error) {
             // An earlier attempt may have applied the request.
             Some(why) if state.maybe_applied => Err(ClientError::Unknown(why)),

@@ -12,7 +12,7 @@ use crate::retry_decision::RetryPolicy;
 use bytes::Bytes;
 use outboard_wire::client::{Request, Response};
 use outboard_wire::waiting::{Blocked, Waiter};
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 /// Timeout of one request for a turn, in milliseconds. A node that has lost its leader answers then.
 const TURN_TIMEOUT_MS: u32 = 10_000;
@@ -51,10 +51,7 @@ impl Waiting {
         let frame = Bytes::from(Request { timeout_ms: TURN_TIMEOUT_MS, body: self.waiter.turn() }.encode());
         loop {
             let (pick, link, others) = inner.pick();
-            if let Some(time) = pick.not_before {
-                sleep_until(time).await;
-            }
-            match link.open(&inner.dialler, others).await {
+            match inner.connection_to((pick, &link, others), None).await {
                 Ok(connection) => match ask(&connection, &link, frame.clone()).await {
                     Some(Response::Turn(true)) => return Ok(()),
                     Some(Response::Turn(false)) => {
@@ -66,10 +63,9 @@ impl Waiting {
                     }
                     Some(Response::Forbidden(why)) => return Err(ClientError::Forbidden(why)),
                     Some(other) => return Err(unexpected_response("a request for a turn", &other)),
-                    None => inner.lock().selector.on_unresponsive(pick.node, Instant::now()),
+                    None => inner.on_no_response(pick.node, &connection),
                 },
                 Err(error) => {
-                    inner.lock().selector.on_lost(pick.node, Instant::now());
                     if let Some(why) = inner.permanent_rejection(&error) {
                         return Err(ClientError::Auth(why));
                     }
