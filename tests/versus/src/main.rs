@@ -8,7 +8,8 @@
 //!
 //! apt-get install redis-server                         (includes redis-benchmark)
 //! cargo run --release --manifest-path tests/versus/Cargo.toml -- redis \
-//!     [--requests 100000] [--rounds 3] [--outboard PATH] [--against PATH] [--raft-kv PATH] [--json]
+//!     [--requests 100000] [--rounds 3] [--tests set,get,…] [--outboard PATH] [--against PATH] \
+//!     [--valkey DIR] [--kvrocks PATH] [--raft-kv PATH] [--json]
 //! ```
 //!
 //! `redis/` describes the second benchmark. The rest of this page describes the first, against

@@ -18,7 +18,7 @@ pub(crate) struct Cluster {
     version: String,
     /// Ports for Redis clients; empty if the nodes serve none.
     redis_ports: Vec<u16>,
-    _servers: Vec<Server>,
+    servers: Vec<Server>,
 }
 
 /// Builds the program of this workspace in release mode.
@@ -55,6 +55,8 @@ impl Cluster {
             let name = format!("n{number}");
             let mut command = Command::new(program);
             command.args(["start", "--data-dir"]).arg(folder.join(&name));
+            // By default, all nodes would compete for one fixed port.
+            command.env("OUTBOARD_HTTP", format!("127.0.0.1:{}", free_ports(1)?[0]));
             if let Some(port) = redis_ports.get(number - 1) {
                 command.args(["--redis", &format!("127.0.0.1:{port}")]);
             }
@@ -64,13 +66,17 @@ impl Cluster {
         let version = String::from_utf8(output(Command::new(program).arg("--version"))?)?;
         let version = version.trim().replace("outboard ", "");
         let context = folder.join("admin.toml");
-        let cluster = Cluster { program: program.to_owned(), context, version, redis_ports, _servers: servers };
+        let cluster = Cluster { program: program.to_owned(), context, version, redis_ports, servers };
         cluster.wait_until_healthy()?;
         Ok(cluster)
     }
 
     pub(crate) fn version(&self) -> &str {
         &self.version
+    }
+
+    pub(crate) fn servers(&self) -> &[Server] {
+        &self.servers
     }
 
     /// Writes a value to every key.

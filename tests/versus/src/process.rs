@@ -20,6 +20,17 @@ impl Server {
         let child = command.spawn().with_context(|| format!("{} can't be started", program.to_string_lossy()))?;
         Ok(Server(child))
     }
+
+    /// Returns the processor time of the process and of its finished children so far, in
+    /// microseconds. Only Linux tells it; elsewhere it is not a number.
+    pub(crate) fn processor_us(&self) -> f64 {
+        /// Linux reports hundredths of a second on every machine.
+        const TICK_US: f64 = 10_000.0;
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.0.id())).unwrap_or_default();
+        let Some((_, fields)) = stat.rsplit_once(") ") else { return f64::NAN };
+        // These four are utime, stime, cutime and cstime.
+        fields.split(' ').skip(11).take(4).map(|ticks| ticks.parse().unwrap_or(f64::NAN) * TICK_US).sum()
+    }
 }
 
 impl Drop for Server {

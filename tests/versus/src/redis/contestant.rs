@@ -1,224 +1,158 @@
-//! A server under test that speaks the Redis protocol, filled with keys.
+//! Fills a running server with keys, and measures loads on it.
 
-use super::{CLIENTS, KEYS, Load, Measured};
-use crate::outboard::Cluster;
-use crate::process::{Server, free_ports, output};
-use anyhow::{Context, Result, bail, ensure};
+use super::bullmq::Bullmq;
+use super::load::{BULLMQ, Load};
+use super::peer::{Peer, Processes, Servers};
+use super::protocol::{replies, set};
+use super::{CLIENTS, KEYS, Measured, Rate};
+use crate::process::{Server, output};
+use anyhow::{Context, Result, ensure};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout after which a server counts as stuck.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of commands that are sent before their replies are read.
 const FILL_PIPELINE: u64 = 200;
-
-/// A server configuration.
-pub(super) enum Setting {
-    /// redis-server without persistence.
-    Redis,
-    /// redis-server that syncs before it replies.
-    RedisSynced,
-    /// Three nodes of this Outboard program, with a title for the report.
-    Outboard(&'static str, PathBuf),
-    /// Three nodes of this program of github.com/jinyyu/raft-kv. They do not sync, and each node
-    /// answers GET from its own, possibly old data.
-    RaftKv(PathBuf),
-    /// A primary and two replicas of the Valkey in this directory, which all sync every write.
-    Valkey(PathBuf),
-}
+/// Kvrocks gets this many times fewer writes, because it would otherwise take most of a round.
+const KVROCKS_WRITES_DIVISOR: u64 = 4;
+/// Valkey writes for one second for each of this many requests. With a fixed number, the last waits
+/// could take up to a second, because idle replicas report their syncs only that often.
+const VALKEY_REQUESTS_PER_SECOND: u64 = 15_000;
 
 /// A running server.
 pub(super) struct Contestant {
-    title: String,
-    port: u16,
-    runs: Runs,
-}
-
-enum Runs {
-    Servers { _servers: Vec<Server> },
-    Valkey { _servers: Vec<Server>, benchmark: PathBuf },
-    Outboard(Cluster),
-}
-
-impl Setting {
-    pub(super) fn start(self, folder: &Path) -> Result<Contestant> {
-        match self {
-            Setting::Redis => redis("redis-server", &["--appendonly", "no"], folder),
-            Setting::RedisSynced => {
-                redis("redis, fsync always", &["--appendonly", "yes", "--appendfsync", "always"], folder)
-            }
-            Setting::Outboard(title, program) => {
-                let cluster = Cluster::start_with_redis(&program, folder)?;
-                let port = cluster.leaders_redis_port()?;
-                Ok(Contestant { title: title.to_owned(), port, runs: Runs::Outboard(cluster) })
-            }
-            Setting::RaftKv(program) => raft_kv(&program, folder),
-            Setting::Valkey(programs) => valkey(&programs, folder),
-        }
-    }
-}
-
-fn redis(title: &str, settings: &[&str], folder: &Path) -> Result<Contestant> {
-    output(Command::new("redis-benchmark").arg("--version"))
-        .and(output(Command::new("redis-server").arg("--version")))
-        .context("redis-server or redis-benchmark is missing: apt-get install redis-server")?;
-    std::fs::create_dir_all(folder)?;
-    let port = free_ports(1)?[0];
-    let mut command = Command::new("redis-server");
-    command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", "", "--dir"]).arg(folder);
-    let server = Server::start(command.args(settings), &folder.join("log"))?;
-    await_set(port, title)?;
-    Ok(Contestant { title: title.to_owned(), port, runs: Runs::Servers { _servers: vec![server] } })
-}
-
-fn valkey(programs: &Path, folder: &Path) -> Result<Contestant> {
-    let ports = free_ports(3)?;
-    let mut servers = Vec::new();
-    for port in &ports {
-        let folder = folder.join(port.to_string());
-        std::fs::create_dir_all(&folder)?;
-        let mut command = Command::new(programs.join("valkey-server"));
-        command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", "", "--dir"]).arg(&folder);
-        command.args(["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0"]);
-        if *port != ports[0] {
-            command.args(["--replicaof", "127.0.0.1", &ports[0].to_string()]);
-        }
-        servers.push(Server::start(&mut command, &folder.join("log"))?);
-    }
-    await_reply(ports[0], "valkey", &format!("{}WAITAOF 1 2 500\r\n", set("k")), "+OK\r\n*2\r\n:1\r\n:2\r\n")?;
-    let runs = Runs::Valkey { _servers: servers, benchmark: programs.join("valkey-benchmark") };
-    Ok(Contestant { title: "valkey, WAITAOF".into(), port: ports[0], runs })
-}
-
-fn raft_kv(program: &Path, folder: &Path) -> Result<Contestant> {
-    let program = program.canonicalize().with_context(|| format!("{} can't be found", program.display()))?;
-    let ports = free_ports(6)?;
-    let cluster = ports[..3].iter().map(|port| format!("127.0.0.1:{port}")).collect::<Vec<_>>().join(",");
-    let mut servers = Vec::new();
-    for (index, port) in ports[3..].iter().enumerate() {
-        let folder = folder.join(index.to_string());
-        std::fs::create_dir_all(&folder)?;
-        let mut command = Command::new(&program);
-        command.current_dir(&folder).args(["--id", &(index + 1).to_string(), "--port", &port.to_string()]);
-        servers.push(Server::start(command.arg(format!("--cluster={cluster}")), &folder.join("log"))?);
-    }
-    // The leader answers fastest.
-    let times = ports[3..].iter().map(|port| {
-        await_set(*port, "raft-kv")?;
-        let began = Instant::now();
-        (0..300).try_for_each(|_| await_set(*port, "raft-kv"))?;
-        Ok((began.elapsed(), *port))
-    });
-    let (_, port) = times.collect::<Result<Vec<_>>>()?.into_iter().min().expect("there are three nodes");
-    Ok(Contestant { title: "raft-kv, no sync".into(), port, runs: Runs::Servers { _servers: servers } })
-}
-
-/// Waits until the server accepts a SET.
-fn await_set(port: u16, title: &str) -> Result<()> {
-    await_reply(port, title, &set("k"), "+OK\r\n")
-}
-
-fn await_reply(port: u16, title: &str, request: &str, reply: &str) -> Result<()> {
-    let deadline = Instant::now() + START_TIMEOUT;
-    while !replies(port, request, reply).unwrap_or(false) {
-        ensure!(Instant::now() < deadline, "{title} accepted no write within {START_TIMEOUT:?}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    Ok(())
-}
-
-/// Returns whether the reply to a request begins as expected.
-fn replies(port: u16, request: &str, expected: &str) -> std::io::Result<bool> {
-    let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-    stream.set_read_timeout(Some(Duration::from_secs(1)))?;
-    stream.write_all(request.as_bytes())?;
-    let mut reply = vec![0; expected.len()];
-    stream.read_exact(&mut reply)?;
-    Ok(reply == expected.as_bytes())
-}
-
-fn set(key: &str) -> String {
-    format!("*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n$3\r\nVXK\r\n", key.len())
+    peer: Peer,
+    servers: Servers,
+    /// Unlike redis-benchmark, this program can send a sequence of commands.
+    valkey_benchmark: Option<PathBuf>,
 }
 
 impl Contestant {
-    pub(super) fn title(&self) -> String {
-        self.title.clone()
+    pub(super) fn new(peer: Peer, servers: Servers, valkey_benchmark: Option<PathBuf>) -> Contestant {
+        Contestant { peer, servers, valkey_benchmark }
     }
 
-    pub(super) fn port(&self) -> u16 {
-        self.port
+    pub(super) fn peer(&self) -> Peer {
+        self.peer
     }
 
     /// Whether the server takes part in this load.
     pub(super) fn supports(&self, load: Load) -> bool {
-        match &self.runs {
-            Runs::Servers { .. } => !self.title.starts_with("raft-kv") || ["set", "get"].contains(&load.test),
-            Runs::Valkey { .. } => load.write.is_some(),
-            Runs::Outboard(_) => {
-                load.needs_only_strings() || replies(self.port, "LLEN mylist\r\n", ":").unwrap_or(false)
+        match self.peer {
+            Peer::Outboard | Peer::Earlier => {
+                load.needs_only_strings() || replies(self.servers.port, "LLEN mylist\r\n", ":").unwrap_or(false)
             }
+            // BullMQ does not wait for replicas.
+            Peer::Valkey | Peer::Kvrocks => load != BULLMQ,
+            Peer::RaftKv | Peer::Redis => load.is_set_or_get(),
+            Peer::RedisSynced => true,
         }
     }
 
     /// Writes a value to every key of the benchmark.
     pub(super) fn fill(&self) -> Result<()> {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.port))?;
+        let mut stream = TcpStream::connect(("127.0.0.1", self.servers.port))?;
         stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
         for first in (0..KEYS).step_by(FILL_PIPELINE as usize) {
-            let count = FILL_PIPELINE.min(KEYS - first);
             // The key format of redis-benchmark.
-            let sets = (first..first + count).map(|key| set(&format!("key:{key:012}")));
-            stream.write_all(sets.collect::<String>().as_bytes())?;
-            let mut replies = vec![0; 5 * count as usize];
+            let keys = (first..KEYS.min(first + FILL_PIPELINE)).map(|key| format!("key:{key:012}"));
+            let commands: Vec<String> = match self.peer {
+                // It would sync each SET of a pipeline.
+                Peer::Kvrocks => vec![format!("MSET{}\r\n", keys.map(|key| format!(" {key} VXK")).collect::<String>())],
+                _ => keys.map(|key| set(&key)).collect(),
+            };
+            stream.write_all(commands.concat().as_bytes())?;
+            let mut replies = vec![0; 5 * commands.len()];
             stream.read_exact(&mut replies)?;
-            ensure!(replies.chunks(5).all(|reply| reply == b"+OK\r\n"), "{} rejected a SET", self.title);
+            ensure!(replies.chunks(5).all(|reply| reply == b"+OK\r\n"), "{} rejected a SET", self.peer.title());
         }
         Ok(())
     }
 
-    /// Runs redis-benchmark once.
-    pub(super) fn measure(&self, load: Load, requests: u64) -> Result<Measured> {
-        let port = self.port.to_string();
-        let clients = CLIENTS.to_string();
-        let keys = KEYS.to_string();
-        let pipeline = load.pipeline.to_string();
-        let (program, test, requests_per_write) = match (&self.runs, load.write) {
-            // valkey-benchmark counts the wait as a request.
-            (Runs::Valkey { benchmark, .. }, Some(write)) => {
-                (&**benchmark, format!("-- {write} ; WAITAOF 1 1 0"), 2u32)
+    /// Runs the benchmark once.
+    pub(super) fn run(&self, load: Load, requests: u64) -> Result<Measured> {
+        self.measure(|| match load.write.zip(self.peer.wait()) {
+            Some((write, wait)) => self.run_with_waits(load, &format!("{} {write} ; {wait}", load.pipeline), requests),
+            None => {
+                let (Load { test, pipeline, .. }, requests) = (load, requests * load.times);
+                let rate =
+                    self.benchmark("redis-benchmark".as_ref(), &format!("-n {requests} -P {pipeline} -t {test}"))?;
+                Ok((rate, requests as f64))
             }
-            _ => (Path::new("redis-benchmark"), format!("-t {}", load.test), 1),
+        })
+    }
+
+    /// Repeats a pipeline of writes that ends with a wait. Returns the rate and the number of the
+    /// writes alone, and no latencies, because the benchmark measures only the first reply.
+    fn run_with_waits(&self, load: Load, sequence: &str, requests: u64) -> Result<(Rate, f64)> {
+        let program = self.valkey_benchmark.as_ref().context("a wait needs valkey-benchmark")?;
+        let pipeline = u64::from(load.pipeline);
+        let run = |length: String| -> Result<Rate> {
+            let commands = self.benchmark(program, &format!("{length} -- {sequence}"))?.per_second;
+            let per_second = commands * pipeline as f64 / (pipeline + 1) as f64;
+            Ok(Rate { per_second, p50_ms: f64::NAN, p99_ms: f64::NAN })
         };
-        let requests = (requests * load.times * u64::from(requests_per_write)).to_string();
-        let mut command = Command::new(program);
-        command.args(["-p", &port, "-c", &clients, "-r", &keys, "-n", &requests, "-P", &pipeline, "--csv"]);
-        let printed = output(command.args(test.split(' ')))?;
-        let printed = String::from_utf8_lossy(&printed);
-        // Columns: test, requests per second, and the latencies in milliseconds: average, minimum,
-        // p50, p95, p99 and maximum.
-        let row = printed.lines().find(|line| line.to_lowercase().starts_with(&format!("\"{}", load.test)));
-        let Some(row) = row else { bail!("redis-benchmark printed no result for {}: {printed}", self.title) };
-        let columns: Vec<&str> = row.split("\",\"").map(|column| column.trim_matches('"')).collect();
-        let number = |index: usize| -> Result<f64> {
-            let column = columns.get(index).with_context(|| format!("a column is missing: {row}"))?;
-            column.parse().with_context(|| format!("a column is not a number: {row}"))
+        if self.peer == Peer::Valkey {
+            let seconds = requests.div_ceil(VALKEY_REQUESTS_PER_SECOND);
+            let rate = run(format!("--duration {seconds}"))?;
+            return Ok((rate, rate.per_second * seconds as f64));
+        }
+        let pipelines = requests.div_ceil(KVROCKS_WRITES_DIVISOR * pipeline);
+        Ok((run(format!("-n {}", pipelines * (pipeline + 1)))?, (pipelines * pipeline) as f64))
+    }
+
+    /// Makes sure that RPOP never finds an empty list, even if it runs for a time.
+    pub(super) fn prepare(&self, load: Load, requests: u64) -> Result<()> {
+        if (self.peer, load.test) == (Peer::Valkey, "rpop") {
+            let pushes = requests.div_ceil(VALKEY_REQUESTS_PER_SECOND) * 200;
+            let push = format!("-n {pushes} LPUSH mylist{}", " VXK".repeat(1_000));
+            self.benchmark("redis-benchmark".as_ref(), &push)?;
+        }
+        Ok(())
+    }
+
+    fn benchmark(&self, program: &Path, load: &str) -> Result<Rate> {
+        let arguments = format!("-p {} -c {CLIENTS} -r {KEYS} --csv {load}", self.servers.port);
+        parse(&String::from_utf8_lossy(&output(Command::new(program).args(arguments.split(' ')))?))
+    }
+
+    /// Adds and completes jobs of BullMQ.
+    pub(super) fn run_jobs(&self, bullmq: &Bullmq, jobs: u64) -> Result<Measured> {
+        self.measure(|| Ok((bullmq.measure(self.servers.port, jobs)?, jobs as f64)))
+    }
+
+    /// Adds the processor time of the servers to what a client returns: a rate and a count.
+    fn measure(&self, client: impl FnOnce() -> Result<(Rate, f64)>) -> Result<Measured> {
+        let processes = match &self.servers.processes {
+            Processes::Outboard(cluster) => cluster.servers(),
+            Processes::Others(servers) => servers,
         };
-        Ok(Measured { per_second: number(1)? / f64::from(requests_per_write), p50_ms: number(4)?, p99_ms: number(6)? })
+        let processor_us = || processes.iter().map(Server::processor_us).sum::<f64>();
+        let before = processor_us();
+        let (rate, count) = client().with_context(|| format!("failed to measure {}", self.peer.title()))?;
+        Ok(Measured { rate, processor_us: (processor_us() - before) / count })
     }
 
     /// Checks that the leader has not changed and that the states of all nodes are equal.
     pub(super) fn check(&self) -> Result<()> {
-        match &self.runs {
-            Runs::Servers { .. } | Runs::Valkey { .. } => Ok(()),
-            Runs::Outboard(cluster) => {
-                ensure!(cluster.leaders_redis_port()? == self.port, "{}: the leader has changed", self.title);
-                cluster.check()
-            }
-        }
+        let Processes::Outboard(cluster) = &self.servers.processes else { return Ok(()) };
+        ensure!(cluster.leaders_redis_port()? == self.servers.port, "{}: the leader has changed", self.peer.title());
+        cluster.check()
     }
+}
+
+/// Reads the last line of the benchmark. Its columns are the test, the requests per second, and the
+/// latencies in milliseconds: average, minimum, p50, p95, p99 and maximum.
+fn parse(printed: &str) -> Result<Rate> {
+    let row = printed.lines().rfind(|line| line.starts_with('"')).unwrap_or_default();
+    let columns: Vec<&str> = row.split("\",\"").map(|column| column.trim_matches('"')).collect();
+    let number = |index: usize| {
+        let number = columns.get(index).and_then(|column| column.parse().ok());
+        number.with_context(|| format!("the benchmark printed no result: {printed}"))
+    };
+    Ok(Rate { per_second: number(1)?, p50_ms: number(4)?, p99_ms: number(6)? })
 }

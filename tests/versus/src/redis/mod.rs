@@ -1,25 +1,24 @@
-//! Benchmarks three Outboard nodes against Debian's redis-server and, optionally, an earlier
-//! version of Outboard. `redis-benchmark` runs on each of them in turn, round by round, so that
-//! changes in the speed of the machine affect all of them.
+//! Benchmarks three Outboard nodes against other servers of the Redis protocol. `redis-benchmark`
+//! runs on each of them in turn, round by round, so that changes in the speed of the machine affect
+//! all of them. While one is measured, the others are idle.
 //!
-//! The loads are those of redis-benchmark, with keys spread over 100,000. Every Outboard node syncs
-//! each batch, and the requests go to the leader. redis-server runs alone: once without writing to
-//! disk, as Debian's configuration does between two snapshots, and once with `appendfsync always`.
-//! While one server is measured, the others are idle. With `--raft-kv`, three nodes of
-//! github.com/jinyyu/raft-kv take part, which speak the Redis protocol and never sync.
-//!
-//! With `--valkey`, Valkey takes part in the writes without pipelines, with guarantees like
-//! Outboard's: a primary and two replicas sync every write, and after each write the client waits
-//! until the primary and one replica have it on disk. The last load is BullMQ.
+//! `peer.rs` describes and starts the servers, `load.rs` lists the loads, `contestant.rs` runs one
+//! on a server, `goals.rs` has the ratios to reach, and `report.rs` prints the medians.
 
 mod bullmq;
 mod contestant;
+mod goals;
+mod load;
+mod peer;
+mod protocol;
 mod report;
 
 use crate::outboard;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use bullmq::Bullmq;
-use contestant::{Contestant, Setting};
+use contestant::Contestant;
+use load::{LOADS, Load};
+use peer::Peer;
 use report::Report;
 use std::path::PathBuf;
 
@@ -30,93 +29,66 @@ const CLIENTS: u32 = 50;
 /// Number of requests that cost about as much as one job of BullMQ.
 const REQUESTS_PER_JOB: u64 = 10;
 
-/// Parameters of redis-benchmark.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
-struct Load {
-    /// Name of the test in redis-benchmark, or `bullmq`.
-    test: &'static str,
-    pipeline: u32,
-    /// Factor for the number of requests, so that all measurements take about the same time.
-    times: u64,
-    /// The command of the test, if Valkey takes part in it.
-    write: Option<&'static str>,
-}
-
-const fn load(test: &'static str, write: Option<&'static str>) -> Load {
-    Load { test, pipeline: 1, times: 1, write }
-}
-
-/// The measurements of a round. RPOP takes what LPUSH has added.
-const LOADS: [Load; 12] = [
-    load("set", Some("SET key:__rand_int__ VXK")),
-    load("get", None),
-    Load { pipeline: 16, times: 5, ..load("set", None) },
-    Load { pipeline: 16, times: 5, ..load("get", None) },
-    load("incr", None),
-    load("mset", None),
-    load("lpush", Some("LPUSH mylist VXK")),
-    load("rpop", Some("RPOP mylist")),
-    load("hset", Some("HSET myhash element:__rand_int__ VXK")),
-    load("sadd", Some("SADD myset element:__rand_int__")),
-    load("zadd", Some("ZADD myzset __rand_int__ element:__rand_int__")),
-    load("bullmq", None),
-];
-
-impl Load {
-    fn needs_only_strings(self) -> bool {
-        ["set", "get", "incr", "mset"].contains(&self.test)
-    }
-
-    fn title(self) -> String {
-        let Load { test, pipeline, .. } = self;
-        let name = test.to_uppercase();
-        if pipeline == 1 { name } else { format!("{name} -P {pipeline}") }
-    }
-}
-
-/// Result of a measurement.
+/// What the client reports.
 #[derive(Copy, Clone, Debug)]
-struct Measured {
+struct Rate {
     per_second: f64,
     p50_ms: f64,
     p99_ms: f64,
 }
 
+/// Result of a measurement.
+#[derive(Copy, Clone, Debug)]
+struct Measured {
+    rate: Rate,
+    /// Processor time of all processes of the server for one request or job, in microseconds.
+    processor_us: f64,
+}
+
 /// Runs all measurements and prints the results.
 pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
     let arguments = Arguments::parse(args)?;
-    let program = arguments.outboard.clone().map_or_else(outboard::build, Ok)?;
+    let programs = [
+        (Peer::Outboard, Some(arguments.outboard.clone().map_or_else(outboard::build, Ok)?)),
+        (Peer::Earlier, arguments.against.clone()),
+        (Peer::Valkey, arguments.valkey.as_ref().map(|folder| folder.join("valkey-server"))),
+        (Peer::Kvrocks, arguments.kvrocks.clone()),
+        (Peer::RaftKv, arguments.raft_kv.clone()),
+        (Peer::RedisSynced, Some("redis-server".into())),
+        (Peer::Redis, Some("redis-server".into())),
+    ];
+    let valkey_benchmark = arguments.valkey.as_ref().map(|folder| folder.join("valkey-benchmark"));
     let folder = crate::folder()?;
-    let mut settings = vec![Setting::Redis, Setting::RedisSynced, Setting::Outboard("outboard", program)];
-    settings.extend(arguments.against.clone().map(|earlier| Setting::Outboard("earlier", earlier)));
-    settings.extend(arguments.raft_kv.clone().map(Setting::RaftKv));
-    settings.extend(arguments.valkey.clone().map(Setting::Valkey));
     let is_chosen =
         |load: &Load| arguments.tests.as_ref().is_none_or(|tests| tests.iter().any(|test| test == load.test));
     let needs_bullmq = LOADS.iter().any(|load| load.test == "bullmq" && is_chosen(load));
     let bullmq = needs_bullmq.then(|| Bullmq::install(&folder.path().join("bullmq"))).transpose()?;
-    let start = |(index, setting): (usize, Setting)| setting.start(&folder.path().join(index.to_string()));
-    let contestants: Vec<Contestant> = settings.into_iter().enumerate().map(start).collect::<Result<_>>()?;
-    let mut report = Report::new(contestants.iter().map(Contestant::title).collect(), arguments.requests);
+    let start = |(peer, program): (Peer, Option<PathBuf>)| {
+        let started = peer.start(&program?, &folder.path().join(format!("{peer:?}")));
+        Some(started.map(|servers| Contestant::new(peer, servers, valkey_benchmark.clone())))
+    };
+    let contestants: Vec<Contestant> = programs.into_iter().filter_map(start).collect::<Result<_>>()?;
+    let mut report = Report::new(contestants.iter().map(Contestant::peer).collect(), arguments.requests);
     eprintln!("{}", report.title());
     for contestant in &contestants {
         contestant.fill()?;
     }
     for number in 1..=arguments.rounds {
-        for (load_index, load) in LOADS.into_iter().enumerate().filter(|(_, load)| is_chosen(load)) {
+        for load in LOADS.into_iter().filter(is_chosen) {
             // The order rotates, so that no server is always first.
             let mut turn: Vec<usize> = (0..contestants.len()).collect();
             turn.rotate_left(number as usize % contestants.len());
             turn.retain(|index| contestants[*index].supports(load));
             for index in turn {
                 let contestant = &contestants[index];
+                contestant.prepare(load, arguments.requests)?;
                 let measured = match bullmq.as_ref().filter(|_| load.test == "bullmq") {
-                    Some(bullmq) => bullmq.measure(contestant.port(), arguments.requests.div_ceil(REQUESTS_PER_JOB))?,
-                    None => contestant.measure(load, arguments.requests)?,
+                    Some(bullmq) => contestant.run_jobs(bullmq, arguments.requests.div_ceil(REQUESTS_PER_JOB))?,
+                    None => contestant.run(load, arguments.requests)?,
                 };
-                report.push(load_index, index, measured);
+                report.push(load, contestant.peer(), measured);
             }
-            eprintln!("round {number}  {}", report.last(load_index));
+            eprintln!("round {number}  {}", report.last(load));
         }
     }
     for contestant in &contestants {
@@ -132,7 +104,7 @@ pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
 
 /// Help for the command-line arguments.
 const USAGE: &str = "[--requests 100000] [--rounds 3] [--tests set,get,…] [--outboard PATH] [--against PATH] \
-                     [--raft-kv PATH] [--valkey DIR] [--json]";
+                     [--valkey DIR] [--kvrocks PATH] [--raft-kv PATH] [--json]";
 
 /// Command-line arguments.
 #[derive(Default, Debug)]
@@ -146,6 +118,8 @@ struct Arguments {
     raft_kv: Option<PathBuf>,
     /// Directory with valkey-server and valkey-benchmark, of version 9 or later.
     valkey: Option<PathBuf>,
+    /// Path of the program of Kvrocks, of version 2.14 or later.
+    kvrocks: Option<PathBuf>,
     /// The tests to run; `None` for all.
     tests: Option<Vec<String>>,
     json: bool,
@@ -163,6 +137,7 @@ impl Arguments {
                 "--against" => arguments.against = Some(value()?.into()),
                 "--raft-kv" => arguments.raft_kv = Some(value()?.into()),
                 "--valkey" => arguments.valkey = Some(value()?.into()),
+                "--kvrocks" => arguments.kvrocks = Some(value()?.into()),
                 "--tests" => arguments.tests = Some(value()?.split(',').map(str::to_owned).collect()),
                 "--json" => arguments.json = true,
                 _ => bail!("unknown argument {argument}; usage: redis {USAGE}"),
@@ -171,6 +146,12 @@ impl Arguments {
         if arguments.requests == 0 || arguments.rounds == 0 {
             bail!("--requests and --rounds must not be 0");
         }
+        ensure!(
+            arguments.kvrocks.is_none() || arguments.valkey.is_some(),
+            "--kvrocks needs --valkey, because only valkey-benchmark can send WAIT after each write"
+        );
+        let runs = |name: &str| arguments.tests.as_ref().is_none_or(|tests| tests.iter().any(|test| test == name));
+        ensure!(runs("lpush") || !runs("rpop"), "the test rpop needs lpush, which fills its list");
         if let Some(test) = arguments.tests.iter().flatten().find(|test| LOADS.iter().all(|load| load.test != *test)) {
             bail!("there is no test {test}");
         }
