@@ -5,8 +5,8 @@
 //! The simulator breaks guarantees of disks, nodes and clients, for example that a node syncs a
 //! write before it acknowledges it: see `outboard_sim::mutation::Mutation`, and run `cargo run
 //! --release -p outboard-sim -- --mutations`. `MUTATIONS.md` contains the results.
-//! `tests/mutations.rs` checks that the quoted lines exist; the full run takes a quarter of an hour
-//! and is started by hand.
+//! `tests/mutations.rs` compares that table with the source code and runs the scripts on a few
+//! mutations; the full run takes a quarter of an hour and is started by hand.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -421,8 +421,7 @@ impl Copy {
             if let Some(test) = line.strip_prefix("---- ").and_then(|line| line.strip_suffix(" stdout ----")) {
                 caught.tests.insert(test.to_owned());
             }
-            let script = line.split_once("tests/scripts/").and_then(|(_, rest)| rest.split_once(".txt"));
-            caught.scripts.extend(script.map(|(name, _)| name.to_owned()));
+            caught.scripts.extend(script_in(line));
         }
         caught.tests.remove("scripts::every_script_produces_the_expected_events");
         let models =
@@ -445,6 +444,39 @@ impl Copy {
         }
         Ok(text)
     }
+}
+
+/// Runs only the scripts on a mutation, and returns the names of those that fail. This takes seconds,
+/// because it calls rustc twice, in `folder`, and builds no libraries.
+pub fn failed_scripts(mutation: &Mutation, folder: &Path) -> Result<BTreeSet<String>, String> {
+    let core = root().join("host/raft");
+    let text = source(mutation.file).map_err(|error| error.to_string())?;
+    let mutated = without_check(mutation, &text)?;
+    let copied = copy(&core.join("src"), &folder.join("src"));
+    copied
+        .and_then(|()| fs::write(folder.join("src").join(mutation.file), mutated))
+        .map_err(|error| error.to_string())?;
+
+    let compile = |arguments: &str, source: PathBuf| {
+        let mut rustc = Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
+        rustc.args(["--edition=2024", "--cap-lints=allow"]).args(arguments.split(' ')).arg(source);
+        let output = rustc.current_dir(folder).env("CARGO_MANIFEST_DIR", &core).output();
+        let output = output.map_err(|error| format!("rustc did not run: {error}"))?;
+        if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
+    };
+    compile("--crate-type=rlib --crate-name=outboard_raft", folder.join("src/lib.rs"))?;
+    compile("--test --extern=outboard_raft=liboutboard_raft.rlib -o scripts", core.join("tests/cluster/main.rs"))?;
+
+    let mut scripts = Command::new(folder.join("scripts"));
+    // With that variable, the events of the mutation would replace the expected ones.
+    scripts.arg("every_script").env("RUST_BACKTRACE", "0").env_remove("UPDATE_SCRIPTS");
+    let output = scripts.output().map_err(|error| error.to_string())?;
+    Ok(String::from_utf8_lossy(&output.stdout).lines().filter_map(script_in).collect())
+}
+
+/// Returns the script that a line of a failed test names.
+fn script_in(line: &str) -> Option<String> {
+    Some(line.split_once("tests/scripts/")?.1.split_once(".txt")?.0.to_owned())
 }
 
 /// Returns the source code without the check, or an error if the quoted code does not occur exactly
