@@ -6,14 +6,18 @@
 # The program needs no home directory, runs as any user, and writes only to /data.
 
 FROM rust:1.95.0-slim-bookworm AS build
+# The tools for profile-guided optimization.
+RUN rustup component add llvm-tools \
+    && apt-get update \
+    && apt-get install --yes --no-install-recommends redis-tools
 WORKDIR /source
 COPY . .
 # The cache mounts keep downloads and compiled dependencies between builds. The engines that are part of the program are compiled to
 # WebAssembly, for which `rust-toolchain.toml` adds the target.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target \
-    cargo build --release --locked --bin outboard \
-    && install -D target/release/outboard /image/outboard
+    program=$(host/cli/packaging/build) \
+    && install -D "$program" /image/outboard
 
 FROM debian:bookworm-slim
 RUN install -d -o 10001 -g 10001 -m 0700 /data
