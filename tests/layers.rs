@@ -12,7 +12,13 @@ use std::process::Command;
 const GUESTS: [&[&str]; 5] = [
     &["sdk/macros"],
     &["sdk"],
-    &["engines/kv-commands", "engines/kv-basic", "engines/chaos", "engines/chaos-2", "engines/chaos-cache"],
+    &[
+        "engines/kv-commands",
+        "engines/kv-basic",
+        "tests/engines/chaos",
+        "tests/engines/chaos-2",
+        "tests/engines/chaos-cache",
+    ],
     &["engines/redis-commands", "engines/examples/ledger", "engines/examples/ledger-2", "engines/examples/job-queue"],
     &["engines/kv", "engines/redb", "engines/redis", "engines/examples/rate-limiter"],
 ];
@@ -22,7 +28,7 @@ const GUESTS: [&[&str]; 5] = [
 const TOOLS: [&str; 2] = ["sdk/component", "engines/embedded"];
 
 /// Crates that only test the others.
-const TESTS: [&str; 4] = ["tests", "tests/model", "tests/sim", "tests/fuzz"];
+const TESTS: [&str; 5] = ["tests", "tests/engines", "tests/model", "tests/sim", "tests/fuzz"];
 
 /// Dependencies that only one crate may have.
 const EXCLUSIVE: [(&str, &str); 3] = [("wasmtime", "host/sandbox"), ("lsm-tree", "host/store"), ("quinn", "host/net")];

@@ -11,15 +11,8 @@ use anyhow::{Context, Result, ensure};
 use outboard_component::Build;
 
 /// The packages of the engines, and their directories below `engines`.
-const ENGINES: [(&str, &str); 7] = [
-    ("redis-engine", "redis"),
-    ("kv", "kv"),
-    ("kv-basic", "kv-basic"),
-    ("redb-engine", "redb"),
-    ("chaos", "chaos"),
-    ("chaos-2", "chaos-2"),
-    ("chaos-cache", "chaos-cache"),
-];
+const ENGINES: [(&str, &str); 4] =
+    [("redis-engine", "redis"), ("kv", "kv"), ("kv-basic", "kv-basic"), ("redb-engine", "redb")];
 /// What several engines use.
 const SHARED: [&str; 2] = ["kv-commands", "redis-commands"];
 /// The crates that an author's engine can depend on.

@@ -49,8 +49,7 @@ fn an_upgrade_waits_for_a_node_that_still_applies_its_log_after_a_restart() {
 #[test]
 fn a_change_continues_after_a_crash_of_the_leader_in_each_phase() {
     let mut cluster = Cluster::start(OUTBOARD, 3);
-    let file = cluster.folder().join("chaos-2.wasm").display().to_string();
-    cluster.run(["engine", "extract", "chaos-2", &file]).ok();
+    let file = cluster.engine_file("chaos-2", outboard_test_engines::CHAOS_2);
     cluster.run(["bench", "put", "--distribution", "sequential", "--requests", "20000", "--keys", "20000"]).ok();
     let crash = |cluster: &mut Cluster| {
         let leader = cluster.leader();
@@ -126,9 +125,7 @@ const MISBEHAVIOURS: [(&[u8; 6], &str); 5] = [
 
 /// Writes an engine that misbehaves in this way to a file, and returns its path.
 pub(crate) fn broken_engine(cluster: &Cluster, misbehaviour: &[u8; 6]) -> String {
-    let file = cluster.folder().join(format!("{}.wasm", misbehaviour.escape_ascii()));
-    std::fs::write(&file, outboard_embedded::misbehaving(misbehaviour)).expect("the file can be written");
-    file.display().to_string()
+    cluster.engine_file(&misbehaviour.escape_ascii().to_string(), &outboard_test_engines::misbehaving(misbehaviour))
 }
 
 #[test]
@@ -255,13 +252,9 @@ fn changes_under_load() {
             continue;
         }
         let cluster = Cluster::start(OUTBOARD, 3);
-        for name in ["chaos", "chaos-2"] {
-            let file = cluster.folder().join(format!("{name}.wasm"));
-            cluster.run(["engine".as_ref(), "extract".as_ref(), name.as_ref(), file.as_os_str()]).ok();
-        }
+        let file = cluster.engine_file("chaos-2", outboard_test_engines::CHAOS_2);
         let digests = engines.map(|name| {
-            let file = cluster.folder().join(format!("{name}.wasm"));
-            let target = if file.exists() { file.to_str().expect("UTF-8") } else { name };
+            let target = if name == "chaos-2" { &file } else { name };
             let pushed = cluster.run(["engine", "push", target, "-o", "json"]).ok().document();
             pushed["engine"]["digest"].as_str().expect("a digest").to_owned()
         });

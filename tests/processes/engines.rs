@@ -70,10 +70,9 @@ fn a_core_module_built_with_the_sdk_is_converted_to_a_component() {
 #[test]
 fn no_misbehaviour_of_an_engine_stops_the_nodes_or_makes_them_differ() {
     let cluster = Cluster::start(OUTBOARD, 3);
-    let chaos = cluster.folder().join("chaos.wasm");
-    cluster.run(["engine".as_ref(), "extract".as_ref(), "chaos".as_ref(), chaos.as_os_str()]).ok();
+    let chaos = cluster.engine_file("chaos", outboard_test_engines::CHAOS);
     cluster.run(["put", "k", "untouched"]).ok();
-    cluster.run(["engine".as_ref(), "upgrade".as_ref(), chaos.as_os_str()]).ok();
+    cluster.run(["engine", "upgrade", &chaos]).ok();
     // A node may still have to apply the upgrade.
     wait_for("the commands of the new engine", || {
         let running = cluster.run(["engine", "inspect", "running"]);
@@ -120,9 +119,8 @@ fn no_misbehaviour_of_an_engine_stops_the_nodes_or_makes_them_differ() {
 #[test]
 fn clients_notice_neither_a_conversion_nor_a_new_engine_that_fails() {
     let cluster = Cluster::start(OUTBOARD, 3);
-    let next = cluster.folder().join("chaos-2.wasm");
-    cluster.run(["engine".as_ref(), "extract".as_ref(), "chaos-2".as_ref(), next.as_os_str()]).ok();
-    let upgrade = || cluster.run(["engine".as_ref(), "upgrade".as_ref(), next.as_os_str()]).ok();
+    let next = cluster.engine_file("chaos-2", outboard_test_engines::CHAOS_2);
+    let upgrade = || cluster.run(["engine", "upgrade", &next]).ok();
     for key in ["trap", "b", "c"] {
         cluster.run(["put", key, "old"]).ok();
     }

@@ -14,7 +14,7 @@ const FORGERY: &str = "ž\nFORGED x=1\r\x1b[2J\u{9b}\u{2028}\u{202e}.....";
 /// lets that engine panic. The cluster then returns to `kv`.
 fn after_a_panic(log_format: &str) -> Cluster {
     let cluster = Cluster::create(OUTBOARD, 1).with_arguments(["--log-format", log_format]).started();
-    let mut engine = outboard_embedded::CHAOS_2.to_vec();
+    let mut engine = outboard_test_engines::CHAOS_2.to_vec();
     let at = engine.windows(PANIC.len()).position(|part| part == PANIC.as_bytes()).expect("it has this message");
     engine[at..][..PANIC.len()].copy_from_slice(FORGERY.as_bytes());
     let file = cluster.folder().join("forger.wasm").display().to_string();

@@ -97,7 +97,7 @@ fn nodes_that_join_during_a_change_of_the_engine_fetch_both_engines() {
     grown.launch(1, None);
     wait_for("the first write", || (grown.run(&["put", "k", "v", "--timeout", "5s"]).code == Some(0)).then_some(()));
     let file = grown.folder.path().join("chaos-2.wasm").display().to_string();
-    grown.run(&["engine", "extract", "chaos-2", &file]).ok();
+    std::fs::write(&file, outboard_test_engines::CHAOS_2).expect("the file can be written");
     grown.run(&["engine", "upgrade", &file]).ok();
     let token = grown.run(&["token", "create", "--uses", "2"]).ok().text().to_owned();
     (2..=3).for_each(|n| grown.launch(n, Some(&token)));

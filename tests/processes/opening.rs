@@ -8,7 +8,7 @@ const REASON: &str = "`open` fails on empty tables: ENGINE ran out of fuel";
 
 fn engine_that_never_opens(cluster: &Cluster) -> String {
     let file = cluster.folder().join("sticks.wasm").display().to_string();
-    std::fs::write(&file, outboard_embedded::misbehaving(b"sticks")).expect("the file can be written");
+    std::fs::write(&file, outboard_test_engines::misbehaving(b"sticks")).expect("the file can be written");
     file
 }
 

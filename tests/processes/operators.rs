@@ -35,7 +35,7 @@ fn a_dry_run_prints_the_document_of_the_real_run_and_checks_the_role_and_the_clu
     assert!(status["commit"].is_u64(), "scripts can calculate with it");
     cluster.run(["leader", "transfer", "n3", "--dry-run"]).assert_exit(4).assert_stderr(["n3 is not a voter"]);
     let other = cluster.folder().join("other.wasm").display().to_string();
-    std::fs::write(&other, outboard_embedded::CHAOS_CACHE).expect("the file can be written");
+    std::fs::write(&other, outboard_test_engines::CHAOS_CACHE).expect("the file can be written");
     cluster.kill(2);
     for (engine, reason) in [
         ("kv-basic", "already running"),

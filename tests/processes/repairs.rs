@@ -5,17 +5,11 @@ use crate::OUTBOARD;
 use outboard_tests::{Cluster, CommandResult, Writer, wait_for};
 use serde_json::{Value, json};
 
-fn engine_file(cluster: &Cluster, name: &str, component: &[u8]) -> String {
-    let file = cluster.folder().join(name).display().to_string();
-    std::fs::write(&file, component).expect("the file can be written");
-    file
-}
-
 /// Starts three nodes whose SET stores a static counter, and restarts a follower, so that its
 /// counter differs. Returns that follower.
 fn cluster_with_a_restarted_node() -> (Cluster, usize) {
     let cluster = Cluster::create(OUTBOARD, 3);
-    let file = engine_file(&cluster, "counts.wasm", &outboard_embedded::misbehaving(b"counts"));
+    let file = cluster.engine_file("counts", &outboard_test_engines::misbehaving(b"counts"));
     let mut cluster = cluster.with_engine(&file).started();
     cluster.run(["put", "secret-key", "secret-value"]).ok();
     cluster.settled();
@@ -60,7 +54,7 @@ fn repeated_repairs_make_the_cluster_unhealthy_until_it_runs_another_engine() {
     for part in [&format!("{count} times in 24 hours (n{n}: {count})"), "result of SET", "HashMap", "engine upgrade"] {
         assert!(shown.text().contains(part), "{shown}");
     }
-    let fixed = engine_file(&cluster, "fixed.wasm", outboard_embedded::CHAOS_2);
+    let fixed = cluster.engine_file("fixed", outboard_test_engines::CHAOS_2);
     cluster.run(["engine", "upgrade", &fixed, "--trial", "0s"]).ok();
     cluster.run(["put", "secret-key", "v"]).ok();
     assert_eq!(repaired(&cluster, n, count).ok().document()["repeated_repairs"], Value::Null);

@@ -19,7 +19,7 @@ fn on_small_disk(megabytes: u32) -> Option<(Cluster, Tmpfs)> {
 }
 
 /// Returns the size of all files in a directory.
-fn bytes_in(folder: &Path) -> u64 {
+pub(crate) fn bytes_in(folder: &Path) -> u64 {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let size = |path: &Path| if path.is_dir() { bytes_in(path) } else { path.metadata().map_or(0, |file| file.len()) };
     entries.map(|entry| size(&entry.path())).sum()
@@ -115,8 +115,7 @@ fn an_idle_node_frees_the_space_of_expired_keys_and_of_the_tables_of_an_earlier_
     for_keys(&mut cluster.redis_client(1), "PEXPIRE", 200..400, &[b"100"]);
     wait_for("the space of the expired keys", || (bytes_in(&tables) <= full * 3 / 5).then_some(()));
 
-    let file = cluster.folder().join("chaos-2.wasm").display().to_string();
-    cluster.run(["engine", "extract", "chaos-2", &file]).ok();
+    let file = cluster.engine_file("chaos-2", outboard_test_engines::CHAOS_2);
     cluster.run(["engine", "upgrade", &file, "--trial", "0s", "--allow-removed", "PEXPIRE"]).ok();
     restart(&mut cluster, false);
     assert!(bytes_in(&tables) >= full * 9 / 10, "the tables of both engines are on disk");

@@ -1,4 +1,4 @@
-//! Measurements of processor time, memory and pauses. They print figures and assert none.
+//! Measurements of processor time, memory and pauses. They print figures and assert no times.
 //!
 //! ```text
 //! cargo test --release -p outboard --test processes -- --ignored --nocapture speed::soak
@@ -10,6 +10,7 @@ mod collections;
 mod conversions;
 
 use crate::OUTBOARD;
+use crate::space::bytes_in;
 use outboard_sim::random::Random;
 use outboard_tests::{Cluster, ThreadTimes, free_addresses, resident_kib, wait_for};
 use std::io::Write;
@@ -132,14 +133,23 @@ fn threads() {
 }
 
 #[test]
-#[ignore = "a measurement: memory, pauses and elections during SOAK_OPERATIONS operations"]
+#[ignore = "a measurement: memory, disk, pauses and elections during SOAK_OPERATIONS operations"]
 fn soak() {
     let operations = setting("SOAK_OPERATIONS", 100_000_000);
     // With the smallest budget, the caches are soon full, and any further growth is a leak.
     let (cluster, leader) = filled_within("512MiB", 3, SETS.keys);
+    // The log grows until a node deletes its oldest file.
+    let keeps_all = |n: &usize| cluster.dir(*n).join("log/00000001.wal").exists();
+    for round in 0.. {
+        if !cluster.all().iter().any(keeps_all) {
+            break;
+        }
+        assert!(round < 40, "the log never stops growing");
+        SETS.run(&cluster, leader, 500_000);
+    }
     let term = cluster.status().term();
     let began = Instant::now();
-    let mut all = Vec::new();
+    let (mut all, mut memory, mut disk) = (Vec::new(), Vec::new(), Vec::new());
     let tail = |sorted: &[Duration]| {
         let [p50, p99, p9999, longest] =
             [5_000, 9_900, 9_999, 10_000].map(|at| sorted[(sorted.len() - 1) * at / 10_000]);
@@ -148,11 +158,29 @@ fn soak() {
     for tenth in 1..=10 {
         let durations = Load { write_percent: 10, ..SETS }.run(&cluster, leader, operations / 10);
         let resident: Vec<u64> = cluster.all().iter().map(|n| resident_kib(cluster.pid(*n), "VmRSS") >> 10).collect();
-        println!("{tenth}0 % after {:.0?}: {resident:?} MiB resident; {}", began.elapsed(), tail(&durations));
+        let stored: Vec<u64> = cluster.all().iter().map(|n| bytes_in(cluster.dir(*n)) >> 20).collect();
+        let sizes = format!("{resident:?} MiB resident, {stored:?} MiB on disk");
+        println!("{tenth}0 % after {:.0?}: {sizes}; {}", began.elapsed(), tail(&durations));
         all.extend(durations);
+        memory.push(resident);
+        disk.push(stored);
     }
     all.sort_unstable();
     println!("{operations} operations: {}; {} elections", tail(&all), cluster.settled().term() - term);
+    assert_stops_growing("memory", &memory, 24);
+    // One file of the log.
+    assert_stops_growing("disk", &disk, 64);
+}
+
+/// Compares the sizes of each node, in MiB, at the start and at the end. They rise and fall with
+/// flushes and merges, so growth means that all of the last three exceed all of the first three.
+fn assert_stops_growing(what: &str, tenths: &[Vec<u64>], slack_mib: u64) {
+    for node in 0..tenths[0].len() {
+        let sizes: Vec<u64> = tenths.iter().map(|nodes| nodes[node]).collect();
+        let early = sizes.iter().take(3).max().expect("there are sizes");
+        let late = sizes.iter().rev().take(3).min().expect("there are sizes");
+        assert!(*late <= early + slack_mib, "the {what} of n{} keeps growing: {sizes:?} MiB", node + 1);
+    }
 }
 
 /// A node with 10,000 keys is measured in turn with one that grows, because machines drift. The
@@ -238,8 +266,7 @@ fn restart() {
 #[ignore = "a measurement: the cost of applying a SET while another engine stands by"]
 fn mirror() {
     let [(mirrored, _), (plain, _)] = [(); 2].map(|()| filled(1, SETS.keys));
-    let file = plain.folder().join("chaos-2.wasm").display().to_string();
-    plain.run(["engine", "extract", "chaos-2", &file]).ok();
+    let file = plain.engine_file("chaos-2", outboard_test_engines::CHAOS_2);
     for (name, engine) in [("chaos-2", file.as_str()), ("kv", "kv")] {
         for cluster in [&plain, &mirrored] {
             cluster.run(["engine", "upgrade", engine, "--trial", "0s"]).ok();

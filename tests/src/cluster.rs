@@ -1,5 +1,7 @@
 //! A cluster of real node processes, created by `cluster init` in a temporary directory.
 
+mod engines;
+
 use crate::{CommandResult, Program, Proxy, Redis, Running, Status, TEST_TIMEOUT, free_addresses, program, wait_for};
 use outboard_client::{Consistency, Context, Options};
 use std::collections::BTreeMap;
@@ -183,6 +185,7 @@ impl Cluster {
 
     /// Starts a node with the cluster's engine and redirects its output to its log file.
     pub fn start_node(&mut self, n: usize) {
+        self.add_compiled_first_engine(n);
         let mut command = self.node(n).program.as_ref().unwrap_or(&self.program).command();
         command.arg("start").arg("--data-dir").arg(&self.node(n).dir);
         command.env("OUTBOARD_ENGINE", program::QUICK_ENGINE);
@@ -311,7 +314,9 @@ impl Cluster {
 
     fn with_context<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> Vec<OsString> {
         let context = [OsStr::new("-c"), self.context.as_os_str()].map(OsStr::to_owned);
-        context.into_iter().chain(arguments.into_iter().map(|argument| argument.as_ref().to_owned())).collect()
+        let arguments: Vec<OsString> = arguments.into_iter().map(|argument| argument.as_ref().to_owned()).collect();
+        self.add_compiled_target(&arguments);
+        context.into_iter().chain(arguments).collect()
     }
 
     /// Returns all keys and values that one node has in its own tables.

@@ -5,6 +5,7 @@
 //!
 //! - `program.rs` runs command lines and checks how they end. `cluster.rs` runs nodes as processes,
 //!   `status.rs` reads their status, and `demo.rs` controls the shell of `outboard demo`.
+//! - `cluster/engines.rs` gives nodes their engines already compiled.
 //! - `redis.rs` is a Redis client that can also send malformed input. `redis_tools.rs` runs
 //!   redis-cli and redis-benchmark.
 //! - `damage.rs` damages files. `tmpfs.rs` provides small and read-only disks, `wall_clock.rs`

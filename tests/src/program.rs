@@ -21,8 +21,8 @@ const SETTINGS: [&str; 2] = ["OUTBOARD_", "REDISCLI_"];
 /// machine.
 const COMMAND_TIMEOUT: &str = "60s";
 
-/// The engine of nodes for which a test selects none. A node compiles the engine of its settings
-/// when it starts, and the default one takes ten seconds.
+/// The engine of nodes for which a test selects none. The default one takes five times as long
+/// to load and to compile.
 pub(crate) const QUICK_ENGINE: &str = "kv";
 
 /// A program and the home directory that it runs with.

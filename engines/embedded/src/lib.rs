@@ -26,25 +26,6 @@ pub const KV_BASIC: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/kv_basic.w
 /// The commands of [`KV`] on the embedded database redb.
 pub const REDB: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/redb_engine.wasm"));
 
-/// The engine that misbehaves on command. For tests only: [`by_name`] does not return it.
-pub const CHAOS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/chaos.wasm"));
-
-/// The engine with a layout of its own, to which the tables of [`KV`] can be converted. For tests
-/// only.
-pub const CHAOS_2: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/chaos_2.wasm"));
-
-/// The engine that answers from a cache of the tables of [`CHAOS_2`]. For tests only.
-pub const CHAOS_CACHE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/chaos_cache.wasm"));
-
-/// Returns [`CHAOS_2`] with another misbehaviour, which must be one of those that its source lists.
-pub fn misbehaving(misbehaviour: &[u8; 6]) -> Vec<u8> {
-    const MARKER: &[u8] = b"misbehaviour: ";
-    let mut component = CHAOS_2.to_vec();
-    let marker = component.windows(MARKER.len()).position(|part| part == MARKER).expect("the source has this text");
-    component[marker + MARKER.len()..][..misbehaviour.len()].copy_from_slice(misbehaviour);
-    component
-}
-
 /// Returns an engine that users can select by name.
 pub fn by_name(name: &str) -> Option<&'static [u8]> {
     match name {

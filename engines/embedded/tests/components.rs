@@ -4,14 +4,11 @@ use std::collections::BTreeSet;
 
 use wasmparser::{Encoding, Parser, Payload};
 
-const ALL: [(&str, &[u8]); 7] = [
+const ALL: [(&str, &[u8]); 4] = [
     ("redis", outboard_embedded::REDIS),
     ("kv", outboard_embedded::KV),
     ("kv-basic", outboard_embedded::KV_BASIC),
     ("redb", outboard_embedded::REDB),
-    ("chaos", outboard_embedded::CHAOS),
-    ("chaos-2", outboard_embedded::CHAOS_2),
-    ("chaos-cache", outboard_embedded::CHAOS_CACHE),
 ];
 
 /// Returns the names of the imports and exports of the outermost component.

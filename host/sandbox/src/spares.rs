@@ -99,9 +99,9 @@ mod tests {
     #[test]
     fn only_an_engine_that_opens_without_its_tables_is_opened_in_advance() {
         let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
-        let loops = outboard_embedded::misbehaving(b"sticks");
+        let loops = outboard_test_engines::misbehaving(b"sticks");
         for (engine, is_open) in
-            [(outboard_embedded::CHAOS_2, true), (outboard_embedded::CHAOS_CACHE, false), (&loops, false)]
+            [(outboard_test_engines::CHAOS_2, true), (outboard_test_engines::CHAOS_CACHE, false), (&loops, false)]
         {
             let component = sandbox.admit(engine).expect("an engine");
             let spare = super::Spare::create(&component, sandbox.limits()).expect("an instance");

@@ -23,7 +23,7 @@ impl Node {
     fn new() -> Node {
         let limits = Limits { memory_bytes_max: 8 << 20, apply_fuel: 50_000_000, ..limits() };
         let sandbox = Sandbox::new(limits, None).expect("a sandbox");
-        let component = admitted(&sandbox, outboard_embedded::CHAOS);
+        let component = admitted(&sandbox, outboard_test_engines::CHAOS);
         let applier = Applier::new(&sandbox, component.clone(), 1);
         let querier = Querier::new(&sandbox, component.clone(), 1);
         let store = MemoryStore::new();

@@ -31,7 +31,7 @@ fn listed(limit: &str, mut run: impl FnMut(&[&[u8]]) -> Outcome) -> Vec<String> 
 #[test]
 fn an_index_has_every_key_once_in_an_order_that_does_not_depend_on_other_keys() {
     let sandbox = sandbox();
-    let component = admitted(&sandbox, outboard_embedded::CHAOS);
+    let component = admitted(&sandbox, outboard_test_engines::CHAOS);
     let mut applier = Applier::new(&sandbox, component.clone(), 1);
     let store = MemoryStore::new();
     let mut expected = BTreeSet::new();
@@ -73,7 +73,7 @@ fn an_index_has_every_key_once_in_an_order_that_does_not_depend_on_other_keys() 
 fn a_key_that_does_not_fit_into_the_index_is_refused() {
     let key = [b'k'; outboard_sandbox::INDEXED_KEY_BYTES_MAX + 1];
     let sandbox = sandbox();
-    let mut applier = Applier::new(&sandbox, admitted(&sandbox, outboard_embedded::CHAOS), 1);
+    let mut applier = Applier::new(&sandbox, admitted(&sandbox, outboard_test_engines::CHAOS), 1);
     let mut txn = common::transaction();
     let too_long = applier.apply(&mut txn, at(1), &[b"TAG", &key]).expect("no fault");
     assert!(matches!(too_long, Outcome::Failed(_)), "{too_long:?}");

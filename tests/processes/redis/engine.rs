@@ -2,32 +2,11 @@
 //! `kv`. `engines/redis/tests` compares its replies with those of Redis.
 
 use crate::OUTBOARD;
-use outboard_sandbox::{Limits, Sandbox};
 use outboard_tests::{Cluster, Redis, Reply, command as encode, free_addresses, wait_for};
 use std::collections::BTreeMap;
-use std::ffi::OsString;
-use std::fs;
-use std::sync::LazyLock;
 
 pub(crate) fn cluster(nodes: usize) -> Cluster {
-    let cluster = Cluster::create(OUTBOARD, nodes).with_redis().with_engine("redis");
-    add_compiled_engine(&cluster);
-    cluster.started()
-}
-
-/// Puts the compiled engine into the cache of each node. A debug build takes ten seconds for it.
-pub(crate) fn add_compiled_engine(cluster: &Cluster) {
-    static COMPILED: LazyLock<Vec<(OsString, Vec<u8>)>> = LazyLock::new(|| {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let sandbox = Sandbox::new(Limits::default(), Some(folder.path().into())).expect("a sandbox");
-        sandbox.admit(outboard_embedded::REDIS).expect("it is an engine");
-        let files = fs::read_dir(folder.path()).expect("the sandbox has saved the engine").flatten();
-        files.map(|file| (file.file_name(), fs::read(file.path()).expect("readable"))).collect()
-    });
-    for folder in cluster.all().into_iter().map(|node| cluster.dir(node).join("compiled")) {
-        fs::create_dir_all(&folder).expect("writable");
-        COMPILED.iter().for_each(|(name, bytes)| fs::write(folder.join(name), bytes).expect("writable"));
-    }
+    Cluster::create(OUTBOARD, nodes).with_redis().with_engine("redis").started()
 }
 
 pub(super) fn run(client: &mut Redis, line: &str) -> Reply {
@@ -109,7 +88,6 @@ fn a_cluster_changes_from_kv_and_can_go_back_until_it_holds_a_list() {
     run(&mut client, "SET a 1 EX 1000");
     let refused = run(&mut client, "LPUSH q job");
     assert!(matches!(&refused, Reply::Error(text) if text.contains("engine upgrade redis")), "{refused:?}");
-    add_compiled_engine(&cluster);
     upgrade("redis").ok();
     run(&mut client, "INCR a");
     cluster.run(["engine", "rollback"]).ok();

@@ -1,7 +1,7 @@
 //! How clients find a node: the replies of SENTINEL, ROLE and CLUSTER while members fail, move and
 //! leave, and the keys of commands.
 
-use super::engine::{self, fields, run};
+use super::engine::{fields, run};
 use super::installation;
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, LinkConditions, Program, Redis, Reply, free_addresses, wait_for};
@@ -212,7 +212,6 @@ fn in_cluster_mode_the_members_are_one_shard() {
 #[test]
 fn cluster_clients_learn_the_keys_of_every_command() {
     let cluster = Cluster::create(OUTBOARD, 1).with_redis().with_engine("redis").with_arguments(["--redis-cluster"]);
-    engine::add_compiled_engine(&cluster);
     let cluster = cluster.started();
     let mut client = cluster.redis_client(1);
     for (line, keys) in [

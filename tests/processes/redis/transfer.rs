@@ -223,7 +223,7 @@ fn the_cluster_returns_to_redis_if_the_step_after_kv_fails() {
     let cluster = cluster(1);
     cluster.run(["put", "a", "1"]).ok();
     let file = cluster.folder().join("refusing.wasm");
-    std::fs::write(&file, outboard_embedded::misbehaving(b"sticks")).expect("writable");
+    std::fs::write(&file, outboard_test_engines::misbehaving(b"sticks")).expect("writable");
     let upgrade = ["engine", "upgrade", &file.display().to_string(), "--trial", "0s", "--timeout", "120s"];
     cluster.run(upgrade).assert_exit(7).assert_stderr(["the cluster runs redis 0.1.0 again"]);
     assert_eq!(cluster.run(["scan", "--values"]).ok().text(), "a\t1");

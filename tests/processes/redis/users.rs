@@ -1,6 +1,6 @@
 //! Users that may only read, and the reloading of users and certificates at SIGHUP.
 
-use super::engine::{self, run};
+use super::engine::run;
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, Redis, RedisTools, Reply, wait_for};
 use std::fs;
@@ -35,7 +35,6 @@ fn reload(cluster: &Cluster, text: &str) {
 #[test]
 fn a_reader_can_change_nothing() {
     let cluster = Cluster::create(OUTBOARD, 1).with_engine("redis");
-    engine::add_compiled_engine(&cluster);
     let users = user_line(&cluster, "ana", "a", "writer") + &user_line(&cluster, "bob", "b", "reader");
     let cluster = start_with_users(cluster, &users);
     let [mut writer, mut subscriber] = [(); 2].map(|()| log_in(&cluster, "ana", "a").expect("the password is right"));

@@ -12,7 +12,7 @@ const SOURCE: &str = "engines/examples/ledger/src/lib.rs";
 
 /// Runs each command in an entry of its own. Returns its outcome and its fuel.
 fn run(engine: &str, commands: &[String]) -> Vec<(Outcome, u64)> {
-    let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
+    let sandbox = outboard_test_engines::sandbox();
     let component = sandbox.admit(&std::fs::read(engine).expect("the component")).expect("an engine");
     let (mut applier, store) = (Applier::new(&sandbox, component, 1), MemoryStore::new());
     let entry = |(index, command): (u64, &String)| {

@@ -43,10 +43,11 @@ impl Engines {
         Ok(Engines {
             kv: admit(outboard_embedded::KV, "kv")?,
             kv_basic: admit(outboard_embedded::KV_BASIC, "kv-basic")?,
-            chaos: admit(outboard_embedded::CHAOS, "chaos")?,
-            chaos_2: admit(outboard_embedded::CHAOS_2, "chaos-2")?,
+            chaos: admit(outboard_test_engines::CHAOS, "chaos")?,
+            chaos_2: admit(outboard_test_engines::CHAOS_2, "chaos-2")?,
             faulty: Result::from_iter(
-                [b"skips.", b"drops.", b"swaps."].map(|fault| admit(&outboard_embedded::misbehaving(fault), "chaos-2")),
+                [b"skips.", b"drops.", b"swaps."]
+                    .map(|fault| admit(&outboard_test_engines::misbehaving(fault), "chaos-2")),
             )?,
             sandbox,
         })

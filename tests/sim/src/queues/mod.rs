@@ -1,5 +1,5 @@
 //! Queues with waiting clients. In some schedules, producers and consumers use the commands of
-//! `engines/chaos/src/queue.rs` through any node, while all faults go on.
+//! `tests/engines/chaos/src/queue.rs` through any node, while all faults go on.
 //!
 //! | check | what must hold | file |
 //! | --- | --- | --- |

@@ -42,16 +42,6 @@ pub(crate) fn embedded(name: &str) -> Option<Component> {
     Some(Component { bytes: Bytes::from_static(bytes), source: "embedded".to_owned() })
 }
 
-/// Returns an embedded engine for `extract`. Only `extract` supports the engines for tests.
-pub(crate) fn embedded_or_chaos(name: &str) -> Result<&'static [u8], CliError> {
-    match name {
-        "chaos" => Ok(outboard_embedded::CHAOS),
-        "chaos-2" => Ok(outboard_embedded::CHAOS_2),
-        _ => outboard_embedded::by_name(name)
-            .ok_or_else(|| no_such_engine(name, EMBEDDED.into_iter().chain(["chaos", "chaos-2"]))),
-    }
-}
-
 /// Reads a component from a file, and converts a core module to a component.
 pub(crate) fn from_file(path: &Path) -> Result<Component, CliError> {
     let bytes = read(path).map_err(|error| unreadable(path, &error))?;
@@ -127,6 +117,6 @@ mod tests {
         for name in EMBEDDED {
             assert!(outboard_component::is_component(&embedded(name).expect("embedded").bytes), "{name}");
         }
-        assert!(embedded("chaos").is_none() && embedded_or_chaos("chaos").is_ok());
+        assert!(embedded("chaos").is_none());
     }
 }

@@ -96,7 +96,7 @@ pub(crate) enum EngineCommand {
     List,
     /// Write an embedded engine to a file
     Extract {
-        /// Name of the engine: redis, kv, kv-basic, redb or chaos
+        /// Name of the engine: redis, kv, kv-basic or redb
         name: String,
         /// Output file, or - for stdout
         file: PathBuf,
@@ -130,7 +130,8 @@ pub(crate) async fn run(global: &Global, command: EngineCommand, out: &mut Outpu
 }
 
 fn extract(name: &str, file: &std::path::Path, out: &mut Output) -> Result<(), CliError> {
-    let bytes = component::embedded_or_chaos(name)?;
+    let unknown = || component::no_such_engine(name, component::EMBEDDED.into_iter());
+    let bytes = outboard_embedded::by_name(name).ok_or_else(unknown)?;
     if file.as_os_str() == "-" {
         return out.bytes(bytes);
     }

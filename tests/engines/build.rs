@@ -1,0 +1,36 @@
+//! Builds the test engines as components. The inner cargo shares its target directory with that of
+//! `engines/embedded`, so the SDK is compiled once.
+
+use anyhow::{Context, Result, ensure};
+use outboard_component::Build;
+use std::path::PathBuf;
+
+/// The packages of the engines, which are also their directories.
+const ENGINES: [&str; 3] = ["chaos", "chaos-2", "chaos-cache"];
+/// What they depend on, from the top of the workspace.
+const SHARED: [&str; 7] =
+    ["Cargo.toml", "Cargo.lock", "rust-toolchain.toml", "sdk/Cargo.toml", "sdk/engine.wit", "sdk/macros", "sdk/src"];
+
+fn main() -> Result<()> {
+    // Relative paths, so that a copy of a checkout with its target directory watches its own files.
+    ENGINES.iter().for_each(|engine| println!("cargo::rerun-if-changed={engine}"));
+    SHARED.iter().for_each(|source| println!("cargo::rerun-if-changed=../../{source}"));
+
+    let package = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").context("cargo sets CARGO_MANIFEST_DIR")?);
+    let out_dir = PathBuf::from(std::env::var_os("OUT_DIR").context("cargo sets OUT_DIR")?);
+    let target = out_dir.ancestors().nth(4).context("OUT_DIR is four directories below the target directory")?;
+    println!("cargo::rustc-env=COMPILED_DIR={}", target.join("tmp/compiled").display());
+
+    let build = Build {
+        manifest: package.join("../../Cargo.toml"),
+        packages: ENGINES.map(str::to_owned).to_vec(),
+        target_dir: target.join("engines"),
+        locked: true,
+    };
+    let built = build.run()?;
+    ensure!(built.len() == ENGINES.len(), "cargo built {} modules for {} engines", built.len(), ENGINES.len());
+    for engine in built {
+        std::fs::write(out_dir.join(format!("{}.wasm", engine.name)), &engine.component)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,53 @@
+//! One cache of compiled engines for all tests, in the target directory. A debug build needs one
+//! second to compile `kv` and five for `redis`, which hundreds of nodes would otherwise repeat.
+//!
+//! The sandbox names and checks each file by its engine and by the compiler's settings, so a file of
+//! an earlier build is either right or ignored.
+
+use outboard_sandbox::{Digest, Limits, Sandbox};
+use std::fs::{self, DirBuilder};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock};
+
+const CACHE: &str = env!("COMPILED_DIR");
+
+/// Returns a sandbox with the default limits that uses the shared cache.
+pub fn sandbox() -> Sandbox {
+    Sandbox::new(Limits::default(), Some(CACHE.into())).expect("a sandbox can be created")
+}
+
+/// Puts the compiled form of an engine into the cache of a data directory, unless it is there. If
+/// that fails, for example on a full disk, the node compiles the engine itself.
+pub fn add_compiled(data_dir: &Path, engine: &[u8]) {
+    let folder = data_dir.join("compiled");
+    DirBuilder::new().mode(0o700).create(&folder).unwrap_or_default();
+    for file in compiled_files(engine) {
+        let target = folder.join(file.file_name().expect("a file has a name"));
+        // A running node must not see half a file.
+        let partial = target.with_extension("partial");
+        if !target.exists() && fs::copy(file, &partial).and_then(|_| fs::rename(&partial, target)).is_err() {
+            fs::remove_file(partial).unwrap_or_default();
+        }
+    }
+}
+
+/// Compiles an engine, once for all threads, and returns its files in the shared cache.
+fn compiled_files(engine: &[u8]) -> Vec<PathBuf> {
+    static ENGINES: Mutex<Vec<(Digest, Arc<OnceLock<()>>)>> = Mutex::new(Vec::new());
+    let digest = Digest::of(engine);
+    let once = {
+        let mut engines = ENGINES.lock().expect("no thread panics while it holds this lock");
+        let known = engines.iter().position(|(known, _)| *known == digest).unwrap_or_else(|| {
+            engines.push((digest, Arc::default()));
+            engines.len() - 1
+        });
+        engines[known].1.clone()
+    };
+    // It is for the node to report an engine that is refused.
+    once.get_or_init(|| drop(sandbox().admit(engine)));
+    let prefix = digest.to_string();
+    let is_of_engine = |name: &str| name.starts_with(&prefix) && name.ends_with(".compiled");
+    let files = fs::read_dir(CACHE).into_iter().flatten().flatten();
+    files.filter(|file| file.file_name().to_str().is_some_and(is_of_engine)).map(|file| file.path()).collect()
+}
