@@ -10,7 +10,6 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
-use tokio::sync::Semaphore;
 
 /// Extension of a file with the index of the entry that has removed a component.
 const REMOVED: &str = "removed";
@@ -22,11 +21,6 @@ pub(crate) struct ComponentStore {
     folder: Option<Arc<Path>>,
     sandbox: Sandbox,
     loaded: Arc<Mutex<BTreeMap<Digest, Arc<Component>>>>,
-    /// Held while a whole component is in memory, because it can be large: one that a client
-    /// pushes, one that comes from another node, and one that goes to another node.
-    pub(crate) pushing: Arc<Semaphore>,
-    pub(crate) fetching: Arc<Semaphore>,
-    pub(crate) sending: Arc<Semaphore>,
 }
 
 /// The reason why a component could not be added.
@@ -47,11 +41,7 @@ impl ComponentStore {
     /// Creates a store in memory. It contains only the components that are added with
     /// [`ComponentStore::insert_admitted`].
     pub(crate) fn in_memory(sandbox: Sandbox) -> ComponentStore {
-        let one = || Arc::new(Semaphore::new(1));
-        let pushing = one();
-        let fetching = one();
-        let sending = one();
-        ComponentStore { folder: None, sandbox, loaded: Arc::default(), pushing, fetching, sending }
+        ComponentStore { folder: None, sandbox, loaded: Arc::default() }
     }
 
     /// Adds a component that was admitted by this store's sandbox.

@@ -124,6 +124,21 @@ impl StartError {
     }
 }
 
+/// The halt that an error of the log causes.
+pub(crate) fn log_halt(error: WalError) -> Halt {
+    let kind = match &error {
+        WalError::Corrupt { .. } => HaltKind::Corruption,
+        WalError::Full { .. } => HaltKind::Full,
+        WalError::Version { .. } => HaltKind::NewerFormat,
+        WalError::Locked { .. }
+        | WalError::OtherCluster { .. }
+        | WalError::NotInLog { .. }
+        | WalError::Io { .. }
+        | WalError::Halted => HaltKind::Disk,
+    };
+    Halt { kind, reason: error.to_string() }
+}
+
 /// A running node stopped by itself, because continuing could lose or corrupt data, or because it
 /// was removed from the cluster. The other nodes continue without it.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -167,22 +182,6 @@ impl Halt {
              nothing was applied or changed. Upgrade this node"
         );
         Halt { kind: HaltKind::NewerFormat, reason }
-    }
-}
-
-impl From<WalError> for Halt {
-    fn from(error: WalError) -> Halt {
-        let kind = match &error {
-            WalError::Corrupt { .. } => HaltKind::Corruption,
-            WalError::Full { .. } => HaltKind::Full,
-            WalError::Version { .. } => HaltKind::NewerFormat,
-            WalError::Locked { .. }
-            | WalError::OtherCluster { .. }
-            | WalError::NotInLog { .. }
-            | WalError::Io { .. }
-            | WalError::Halted => HaltKind::Disk,
-        };
-        Halt { kind, reason: error.to_string() }
     }
 }
 

@@ -45,7 +45,6 @@ use crate::control::content::{RecordPosition, Slice};
 use crate::control::level_zero::LevelZero;
 use crate::control::{AppliedState, Chain, Control, InitialMembers, Sessions, Watchers};
 use crate::error::Halt;
-use crate::reply::{CommittedEntry, ReplyHandle};
 use crate::trial::{Trial, TrialTime};
 use crate::usage::Usage;
 use crate::workers::changes::EncodedChanges;
@@ -104,8 +103,8 @@ pub(crate) struct Applied {
     pub(crate) may_have_stepped_back: bool,
     /// The engine whose component is missing, if the next entry can't be applied for that reason.
     pub(crate) missing_engine: Option<EngineRecord>,
-    /// Replies to send, now that the batch is committed.
-    pub(crate) replies: Vec<(ReplyHandle, Response)>,
+    /// The response to each of the applied entries, in order.
+    pub(crate) responses: Vec<Response>,
     /// What the commands have changed, in order; `None` if a snapshot has replaced the tables.
     pub(crate) changes: Option<EncodedChanges>,
     /// The wakes of the entries, each with its index.
@@ -252,7 +251,7 @@ impl StateMachine {
     /// Applies entries until none are left, the batch is full, or an entry needs a missing
     /// component; then commits. `bytes_max` limits the total size of the entries, their writes and
     /// their replies. Only the last entry of a batch can exceed it.
-    pub(crate) fn apply(&mut self, entries: &mut VecDeque<CommittedEntry>, bytes_max: usize) -> Result<Applied, Halt> {
+    pub(crate) fn apply(&mut self, entries: &mut VecDeque<Entry>, bytes_max: usize) -> Result<Applied, Halt> {
         let mut batch = Batch::new(self.store.view(), entries.len());
         let mut chain = Chain::default();
         // The missing component may have arrived without a [`StateMachine::resume`]. The new state
@@ -261,31 +260,25 @@ impl StateMachine {
         while !batch.is_full(bytes_max.saturating_sub(self.sessions.unsaved_bytes()))
             && let Some(next) = entries.front()
         {
-            if let Some(missing) = self.missing_for(&next.entry) {
+            if let Some(missing) = self.missing_for(next) {
                 batch.missing_engine = Some(missing);
                 break;
             }
-            if let Some(level) = self.newer_level(&next.entry) {
-                if batch.replies.is_empty() {
-                    let what = format!("entry {} of the log", next.entry.index);
+            if let Some(level) = self.newer_level(next) {
+                if batch.responses.is_empty() {
+                    let what = format!("entry {} of the log", next.index);
                     return Err(Halt::newer_format(&what, level, self.format_level_max));
                 }
                 // The entries before it are committed first. The next call returns the error.
                 break;
             }
-            let Some(CommittedEntry { entry, reply }) = entries.pop_front() else { break };
-            self.apply_entry(entry, reply, &mut chain, &mut batch)?;
+            let Some(entry) = entries.pop_front() else { break };
+            self.apply_entry(entry, &mut chain, &mut batch)?;
         }
         self.commit(batch)
     }
 
-    fn apply_entry(
-        &mut self,
-        entry: Entry,
-        reply: ReplyHandle,
-        chain: &mut Chain,
-        batch: &mut Batch,
-    ) -> Result<(), Halt> {
+    fn apply_entry(&mut self, entry: Entry, chain: &mut Chain, batch: &mut Batch) -> Result<(), Halt> {
         let Position { index, .. } = entry.position();
         assert!(index == self.applied_state.position.index.next(), "entries are applied in order, each once");
         self.applied_state.position = entry.position();
@@ -307,7 +300,7 @@ impl StateMachine {
         // `control/level_zero.rs` explains why level 0 has no hash chain.
         self.applied_state.chain = if self.applied_state.format_level == 0 { [0; 32] } else { chain.end() };
         batch.state_hashes.push(StateHash { index: index.0, hash: self.applied_state.chain });
-        batch.replies.push((reply, response));
+        batch.responses.push(response);
         Ok(())
     }
 
@@ -424,7 +417,7 @@ impl StateMachine {
 
     fn commit(&mut self, mut batch: Batch) -> Result<Applied, Halt> {
         let index = self.applied_state.position.index;
-        if !batch.replies.is_empty() {
+        if !batch.responses.is_empty() {
             self.sessions.save(&mut batch.txn)?;
             self.watchers.save(&mut batch.txn)?;
             self.level_zero.save(&mut batch.txn)?;
@@ -447,7 +440,7 @@ impl StateMachine {
             behind_ms: self.applied_state.behind_ms,
             may_have_stepped_back: batch.has_stepped_back,
             missing_engine: batch.missing_engine,
-            replies: batch.replies,
+            responses: batch.responses,
             changes: Some(batch.changes),
             wakes: batch.wakes,
             slice,
@@ -503,7 +496,7 @@ impl StateMachine {
             behind_ms: self.applied_state.behind_ms,
             may_have_stepped_back: true,
             missing_engine: None,
-            replies: Vec::new(),
+            responses: Vec::new(),
             changes: None,
             wakes: vec![(meta.position.index.0, Wake::All(None))],
             slice: None,

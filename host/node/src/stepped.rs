@@ -17,7 +17,7 @@ use crate::component_store::ComponentStore;
 use crate::control::{InitialMembers, Member};
 use crate::conversion::scratch::Scratch;
 use crate::core::{Action, Core, CoreSettings, EngineCheck, Event, OwnerAction, StopReason};
-use crate::error::{Halt, HaltKind, StartError};
+use crate::error::{Halt, HaltKind, StartError, log_halt};
 use crate::peers::PeerTransport;
 use crate::recovery::{Recovery, raft_config};
 use crate::reply::ReplyHandle;
@@ -458,13 +458,13 @@ impl SteppedNode {
         self.log_busy = true;
         self.log_queue.extend(self.workers.append_jobs.try_iter());
         let jobs = std::mem::take(&mut self.log_queue);
-        Ok(jobs.into_iter().try_for_each(|job| self.workers.append.on_job(job))?)
+        jobs.into_iter().try_for_each(|job| self.workers.append.on_job(job)).map_err(log_halt)
     }
 
     /// Lets the append worker sync, send the messages that depend on it, and notify the core.
     pub fn log_end(&mut self) -> Result<(), Halt> {
         self.log_busy = false;
-        self.workers.append.flush()?;
+        self.workers.append.flush().map_err(log_halt)?;
         self.workers.append.report_size();
         Ok(())
     }
@@ -557,7 +557,7 @@ impl SteppedNode {
             if from > last {
                 return Ok(entries);
             }
-            entries.extend(self.workers.append.read_back(from, last)?);
+            entries.extend(self.workers.append.read_back(from, last).map_err(log_halt)?);
         }
     }
 

@@ -30,6 +30,7 @@ pub(crate) struct TaskContext {
     pub(crate) incarnation: u64,
     pub(crate) net: Arc<Net>,
     pub(crate) component_store: ComponentStore,
+    pub(crate) component_turns: Arc<ComponentTurns>,
     /// Sends messages to the event loop.
     pub(crate) loop_sender: LoopSender,
     pub(crate) real_time: RealTime,
@@ -44,6 +45,20 @@ pub(crate) struct TaskContext {
     pub(crate) receiving: Arc<tokio::sync::Mutex<()>>,
     /// A permit for each backup that may be sent at the same time.
     pub(crate) backups: Arc<Semaphore>,
+}
+
+/// Permits that are held while a whole component is in memory, because it can be large: one that a
+/// client pushes, one that comes from another node, and one that goes to another node.
+pub(crate) struct ComponentTurns {
+    pub(crate) pushing: Semaphore,
+    pub(crate) fetching: Semaphore,
+    pub(crate) sending: Semaphore,
+}
+
+impl Default for ComponentTurns {
+    fn default() -> ComponentTurns {
+        ComponentTurns { pushing: Semaphore::new(1), fetching: Semaphore::new(1), sending: Semaphore::new(1) }
+    }
 }
 
 /// The event loop has ended and no longer answers requests.

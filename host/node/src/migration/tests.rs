@@ -2,7 +2,6 @@
 //! workspace's `tests/processes/fixtures` starts whole nodes on them.
 
 use super::*;
-use crate::reply::{CommittedEntry, ReplyHandle};
 use crate::state_machine::StateMachine;
 use bytes::Bytes;
 use outboard_raft::{Entry, Payload};
@@ -90,13 +89,12 @@ impl Machine {
     /// Applies those of the entries that are new, and returns the response to the last one.
     fn apply(&mut self, entries: &[Entry]) -> Option<Response> {
         let new = entries.iter().filter(|entry| entry.index.0 > self.store.applied());
-        let mut queue: VecDeque<_> =
-            new.map(|entry| CommittedEntry { entry: entry.clone(), reply: ReplyHandle::Discard }).collect();
+        let mut queue: VecDeque<_> = new.cloned().collect();
         let mut last = None;
         while !queue.is_empty() {
             let mut applied = self.machine.apply(&mut queue, 1 << 20).expect("applied");
             assert!(applied.missing_engine.is_none());
-            last = applied.replies.pop().map(|(_, response)| response);
+            last = applied.responses.pop();
         }
         last
     }

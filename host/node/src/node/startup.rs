@@ -101,6 +101,7 @@ impl NodeParts {
             incarnation: folder.incarnation,
             net: net.clone(),
             component_store,
+            component_turns: Arc::default(),
             loop_sender,
             real_time,
             published,

@@ -3,7 +3,6 @@
 
 use super::Wake;
 use crate::control::content::RecordPosition;
-use crate::reply::ReplyHandle;
 use crate::workers::changes::EncodedChanges;
 use outboard_store::{Transaction, View};
 use outboard_wire::Blob;
@@ -45,7 +44,7 @@ const ENTRY_CHANGES_BYTES_MAX: usize = 4 << 20;
 pub(super) struct Batch {
     pub(super) txn: Transaction,
     pub(super) state_hashes: Vec<StateHash>,
-    pub(super) replies: Vec<(ReplyHandle, Response)>,
+    pub(super) responses: Vec<Response>,
     /// What the commands have changed, for clients that follow the changes.
     pub(super) changes: EncodedChanges,
     /// The latest entry with changes, and their size in bytes.
@@ -74,7 +73,7 @@ impl Batch {
         Batch {
             txn,
             state_hashes: Vec::with_capacity(entries),
-            replies: Vec::with_capacity(entries),
+            responses: Vec::with_capacity(entries),
             changes: EncodedChanges::default(),
             entry_changes: (0, 0),
             wakes: Vec::new(),

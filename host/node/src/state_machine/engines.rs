@@ -130,7 +130,7 @@ impl StateMachine {
             behind_ms: self.applied_state.behind_ms,
             may_have_stepped_back: false,
             missing_engine,
-            replies: Vec::new(),
+            responses: Vec::new(),
             changes: Some(Default::default()),
             slice: None,
         })

@@ -12,21 +12,21 @@ use super::*;
 use crate::control::Member;
 use crate::error::HaltKind;
 use crate::inspect::record;
-use crate::workers::apply::{ApplyJob, ApplyWorker};
-use crate::workers::changes::ChangeHistory;
-use crate::workers::{LoopSender, PublishedState};
 use outboard_raft::{NodeId, Term};
 use outboard_sandbox::{Limits, Sandbox};
 use outboard_store::MemoryStore;
 use outboard_wire::Blob;
 use outboard_wire::FORMAT_LEVEL;
 use outboard_wire::command::{Digest, EngineReadiness, Owner, RequestId, Upgrade};
-use tokio::sync::oneshot;
+use std::collections::BTreeMap;
+use std::sync::mpsc::{Receiver, Sender, channel};
 
 /// A state machine with tables in memory, and the entries that it will apply.
 struct TestMachine {
     machine: StateMachine,
-    queue: VecDeque<CommittedEntry>,
+    queue: VecDeque<Entry>,
+    /// Where the responses go, by the indexes of their entries.
+    waiting: BTreeMap<u64, Sender<Response>>,
     next: u64,
     folder: tempfile::TempDir,
     store: Arc<MemoryStore>,
@@ -37,7 +37,7 @@ impl TestMachine {
         let folder = tempfile::tempdir().expect("a directory");
         let store = Arc::new(MemoryStore::new());
         let machine = open(&folder, store.clone());
-        TestMachine { machine, queue: VecDeque::new(), next: 1, folder, store }
+        TestMachine { machine, queue: VecDeque::new(), waiting: BTreeMap::new(), next: 1, folder, store }
     }
 
     fn with_engine(component: &[u8]) -> TestMachine {
@@ -53,12 +53,13 @@ impl TestMachine {
     }
 
     /// Appends a command without applying it. The receiver gets the response later.
-    fn push(&mut self, time_ms: u64, command: Command<'_>) -> oneshot::Receiver<Response> {
+    fn push(&mut self, time_ms: u64, command: Command<'_>) -> Receiver<Response> {
         let payload = Payload::Command(TimestampedCommand { command, time_ms, behind_ms: 0 }.to_payload(FORMAT_LEVEL));
         let entry = Entry { index: Index(self.next), term: Term(1), payload };
+        let (reply, answer) = channel();
+        self.waiting.insert(self.next, reply);
         self.next += 1;
-        let (reply, answer) = oneshot::channel();
-        self.queue.push_back(CommittedEntry { entry, reply: ReplyHandle::Local(reply) });
+        self.queue.push_back(entry);
         answer
     }
 
@@ -66,7 +67,7 @@ impl TestMachine {
     fn push_bytes(&mut self, bytes: Vec<u8>) {
         let entry = Entry { index: Index(self.next), term: Term(1), payload: Payload::Command(bytes.into()) };
         self.next += 1;
-        self.queue.push_back(CommittedEntry { entry, reply: ReplyHandle::Discard });
+        self.queue.push_back(entry);
     }
 
     /// Applies one batch without a limit on bytes.
@@ -76,8 +77,10 @@ impl TestMachine {
 
     fn batch(&mut self, bytes_max: usize) -> Applied {
         let mut applied = self.machine.apply(&mut self.queue, bytes_max).expect("memory");
-        for (reply, response) in std::mem::take(&mut applied.replies) {
-            reply.send(response);
+        for (index, response) in (0..=applied.index.0).rev().zip(applied.responses.drain(..).rev()) {
+            if let Some(reply) = self.waiting.remove(&index) {
+                reply.send(response).unwrap_or_default();
+            }
         }
         applied
     }
@@ -87,7 +90,7 @@ impl TestMachine {
     }
 
     fn apply_at(&mut self, time_ms: u64, command: Command<'_>) -> Response {
-        let mut answer = self.push(time_ms, command);
+        let answer = self.push(time_ms, command);
         self.drain();
         answer.try_recv().expect("it was applied")
     }
@@ -200,9 +203,9 @@ fn entries_before_a_switch_run_on_the_old_engine_and_those_after_it_on_the_new_o
     let to = machine.insert(outboard_embedded::KV);
     assert_eq!(machine.apply(Command::EngineStage(to.clone())), Response::Done);
     machine.report_all_ready(&to);
-    let mut before = machine.push(1_000, engine_command(&["INCR", "n"]));
-    let mut switch = machine.push(1_000, Command::Upgrade(Upgrade { from: from.digest, to: to.digest }));
-    let mut after = machine.push(1_000, engine_command(&["INCR", "n"]));
+    let before = machine.push(1_000, engine_command(&["INCR", "n"]));
+    let switch = machine.push(1_000, Command::Upgrade(Upgrade { from: from.digest, to: to.digest }));
+    let after = machine.push(1_000, engine_command(&["INCR", "n"]));
     machine.drain();
     assert!(matches!(before.try_recv(), Ok(Response::Rejected(_))), "kv-basic has no INCR");
     assert!(matches!(switch.try_recv(), Ok(Response::Upgraded(_))));
@@ -235,7 +238,7 @@ fn the_engine_reports_of_a_removed_node_are_deleted() {
     let payload = Payload::Membership(Box::new(Membership::of_voters([1, 2].map(NodeId))));
     let entry = Entry { index: Index(machine.next), term: Term(1), payload };
     machine.next += 1;
-    machine.queue.push_back(CommittedEntry { entry, reply: ReplyHandle::Discard });
+    machine.queue.push_back(entry);
     machine.drain();
     assert_eq!(reports(&machine), [1, 2]);
     let late = EngineReadiness { node: 3, digest: kv.digest, environment: 1, refusal: None };
@@ -252,9 +255,9 @@ fn a_missing_component_stalls_and_nothing_is_skipped() {
     let to = elsewhere.insert(outboard_embedded::KV);
     assert_eq!(machine.apply(Command::EngineStage(to.clone())), Response::Done);
     machine.report_all_ready(&to);
-    let mut before = machine.push(1_000, engine_command(&["SET", "k", "v"]));
-    let mut switch = machine.push(1_000, Command::Upgrade(Upgrade { from: from.digest, to: to.digest }));
-    let mut after = machine.push(1_000, engine_command(&["APPEND", "k", "w"]));
+    let before = machine.push(1_000, engine_command(&["SET", "k", "v"]));
+    let switch = machine.push(1_000, Command::Upgrade(Upgrade { from: from.digest, to: to.digest }));
+    let after = machine.push(1_000, engine_command(&["APPEND", "k", "w"]));
     let stalled = machine.drain();
     assert_eq!(stalled.missing_engine.map(|engine| engine.digest), Some(to.digest));
     assert_eq!(before.try_recv(), Ok(reply("+OK\r\n")), "what came before is applied");
@@ -282,8 +285,8 @@ fn a_state_machine_without_its_engine_component_reports_that_and_resumes_when_it
 #[test]
 fn time_never_goes_back_whatever_a_leader_stamps() {
     let mut machine = TestMachine::with_engine(outboard_embedded::KV);
-    let mut set = machine.push(5_000, engine_command(&["SET", "k", "v", "PX", "100"]));
-    let mut later = machine.push(10, engine_command(&["SETNX", "k", "w"]));
+    let set = machine.push(5_000, engine_command(&["SET", "k", "v", "PX", "100"]));
+    let later = machine.push(10, engine_command(&["SETNX", "k", "w"]));
     machine.drain();
     assert_eq!(set.try_recv(), Ok(reply("+OK\r\n")));
     assert_eq!(later.try_recv(), Ok(reply(":0\r\n")), "the clock of the second leader is behind");
@@ -302,9 +305,9 @@ fn a_malformed_entry_causes_no_panic_and_does_not_block_later_entries() {
 fn an_entry_of_a_newer_format_is_never_skipped_and_what_is_before_it_is_kept() {
     for newer in [vec![FORMAT_LEVEL + 1, 0, 0], vec![FORMAT_LEVEL, 13, FORMAT_LEVEL + 1, 0, 0]] {
         let mut machine = TestMachine::with_engine(outboard_embedded::KV);
-        let mut before = machine.push(1_000, engine_command(&["SET", "k", "v"]));
+        let before = machine.push(1_000, engine_command(&["SET", "k", "v"]));
         machine.push_bytes(newer);
-        let mut after = machine.push(1_000, engine_command(&["SET", "k", "lost"]));
+        let after = machine.push(1_000, engine_command(&["SET", "k", "lost"]));
         machine.drain();
         assert_eq!(before.try_recv(), Ok(reply("+OK\r\n")));
         for _ in 0..2 {
@@ -331,27 +334,6 @@ fn only_switches_are_decoded_ahead() {
 }
 
 #[test]
-fn a_node_that_stops_does_not_first_apply_its_backlog() {
-    let mut machine = TestMachine::with_engine(outboard_embedded::KV);
-    let applied = machine.machine.applied_state().position;
-    machine.push(1_000, engine_command(&["SET", "k", "v"]));
-    for waiting in &mut machine.queue {
-        waiting.reply = ReplyHandle::Discard;
-    }
-    let (jobs, queue) = std::sync::mpsc::channel();
-    jobs.send(ApplyJob::Entries(machine.queue.drain(..).collect())).expect("the queue is open");
-    drop(jobs);
-    let published = PublishedState::new(machine.machine.publish());
-    let loop_sender = LoopSender(tokio::sync::mpsc::unbounded_channel().0);
-    let store = machine.store.clone();
-    let changes = Arc::new(ChangeHistory::new(0, 0));
-    let (slices, _) = crate::workers::content::new(loop_sender.clone());
-    ApplyWorker::new(machine.machine, published, loop_sender, std::sync::mpsc::channel().0, changes, slices)
-        .run(&queue, &std::sync::mpsc::channel().0);
-    assert_eq!(store.applied(), applied.index.0, "the entry stays in the log and is applied after the next start");
-}
-
-#[test]
 fn a_batch_ends_by_what_its_entries_write_and_answer() {
     let mut machine = TestMachine::with_engine(outboard_embedded::KV);
     let big = "1048570";
@@ -374,7 +356,7 @@ fn an_entry_that_takes_long_ends_its_batch() {
     let mut machine = TestMachine::with_engine(outboard_embedded::CHAOS);
     machine.push(1_000, engine_command(&["SET", "a", "1"]));
     machine.push(1_000, engine_command(&["SPIN", "k"]));
-    let mut after = machine.push(1_000, engine_command(&["SET", "a", "2"]));
+    let after = machine.push(1_000, engine_command(&["SET", "a", "2"]));
     machine.drain();
     assert!(after.try_recv().is_err() && machine.queue.len() == 1);
     machine.drain();
@@ -394,7 +376,7 @@ fn an_engine_switch_waits_for_its_component_even_if_the_running_one_has_just_arr
     machine.reopen();
     machine.insert(outboard_embedded::KV);
     machine.push(1_000, engine_command(&["SET", "a", "1"]));
-    let mut switched = machine.push(1_000, Command::Upgrade(Upgrade { from: kv.digest, to: chaos.digest }));
+    let switched = machine.push(1_000, Command::Upgrade(Upgrade { from: kv.digest, to: chaos.digest }));
     let applied = machine.drain();
     assert_eq!(applied.missing_engine, Some(chaos));
     assert!(applied.control.is_some(), "the control state is published because the running engine is available");

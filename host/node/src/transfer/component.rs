@@ -44,9 +44,9 @@ pub(super) async fn on_push(
         return answer(stream, BulkReply::Refused(text)).await;
     }
     let deadline = Instant::now() + Duration::from_millis(timeout_ms.min(REQUEST_TIMEOUT_MS_MAX).into());
-    let pushing = context.component_store.pushing.clone();
+    let turns = context.component_turns.clone();
     let received = async {
-        let turn = pushing.acquire().await.expect(NOT_CLOSED);
+        let turn = turns.pushing.acquire().await.expect(NOT_CLOSED);
         read_exactly(stream, bytes).await.map(|component| (component, turn))
     };
     let Ok(received) = timeout_at(deadline, received).await else {
@@ -159,7 +159,7 @@ async fn try_stage(context: &TaskContext, engine: &EngineRecord, timeout: Durati
 /// Sends a component to another node that lacks it.
 pub(super) async fn on_fetch(context: &TaskContext, stream: &mut BulkStream, digest: Digest) -> Result<(), NetError> {
     let store = context.component_store.clone();
-    let _turn = context.component_store.sending.acquire().await.expect(NOT_CLOSED);
+    let _turn = context.component_turns.sending.acquire().await.expect(NOT_CLOSED);
     match blocking(move || store.bytes(&digest)).await {
         Some(component) => {
             let bytes = component.len() as u64;
@@ -212,7 +212,7 @@ fn try_open(published: &Published, store: &ComponentStore, engine: &EngineRecord
 
 async fn fetch_and_try(context: &TaskContext, engine: &EngineRecord) -> EngineCheck {
     let mut why = "there are no other nodes".to_owned();
-    let _turn = context.component_store.fetching.acquire().await.expect(NOT_CLOSED);
+    let _turn = context.component_turns.fetching.acquire().await.expect(NOT_CLOSED);
     for peer in context.peers() {
         let fetched = tokio::time::timeout(FETCH_TIMEOUT, fetch(context, peer, engine)).await;
         match fetched {

@@ -7,7 +7,7 @@
 
 use super::{Clock, LoopMessage, LoopSender};
 use crate::core::Event;
-use crate::error::{Halt, HaltKind};
+use crate::error::{Halt, HaltKind, log_halt};
 use crate::peers::{self, PeerTransport};
 use crate::settings::Durability;
 use outboard_raft::{Envelope, Index, LogAnswer, LogPurpose, LogRequest, Persist, PersistId, Position, SnapshotMeta};
@@ -78,7 +78,7 @@ impl AppendWorker {
         while let Ok(first) = jobs.recv() {
             let done = std::iter::once(first).chain(jobs.try_iter()).try_for_each(|job| self.on_job(job));
             if let Err(error) = done.and_then(|()| self.flush()) {
-                return self.loop_sender.send(LoopMessage::Halt(Halt::from(error)));
+                return self.loop_sender.send(LoopMessage::Halt(log_halt(error)));
             }
             self.report_size();
         }

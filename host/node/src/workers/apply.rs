@@ -11,11 +11,11 @@ use super::persist::{PersistJob, ReplayTime};
 use super::{LoopSender, PublishedState};
 use crate::core::{ApplyReport, Event};
 use crate::error::Halt;
-use crate::reply::CommittedEntry;
+use crate::reply::{CommittedEntry, ReplyHandle};
 use crate::settings::APPLY_BATCH_BYTES;
 use crate::state_machine::{Applied, StateMachine};
 use crate::transfer::snapshot::Staged;
-use outboard_raft::{Index, SnapshotMeta};
+use outboard_raft::{Entry, Index, SnapshotMeta};
 use outboard_sandbox::processor_time;
 use outboard_wire::wakeups;
 use std::collections::VecDeque;
@@ -44,7 +44,9 @@ pub(crate) struct ApplyWorker {
     log: Sender<AppendJob>,
     changes: Arc<ChangeHistory>,
     slices: SliceSender,
-    queue: VecDeque<CommittedEntry>,
+    queue: VecDeque<Entry>,
+    /// The reply handle of each entry in `queue`.
+    replies: VecDeque<ReplyHandle>,
     stalled: bool,
 }
 
@@ -63,7 +65,17 @@ impl ApplyWorker {
         changes: Arc<ChangeHistory>,
         slices: SliceSender,
     ) -> ApplyWorker {
-        ApplyWorker { machine, published, loop_sender, log, changes, slices, queue: VecDeque::new(), stalled: false }
+        ApplyWorker {
+            machine,
+            published,
+            loop_sender,
+            log,
+            changes,
+            slices,
+            queue: VecDeque::new(),
+            replies: VecDeque::new(),
+            stalled: false,
+        }
     }
 
     /// Runs until the queue is closed. An error of the sandbox or of the disk halts the node.
@@ -114,7 +126,12 @@ impl ApplyWorker {
 
     pub(crate) fn on_job(&mut self, job: ApplyJob) -> Result<(), Halt> {
         match job {
-            ApplyJob::Entries(entries) => self.queue.extend(entries),
+            ApplyJob::Entries(entries) => {
+                for CommittedEntry { entry, reply } in entries {
+                    self.queue.push_back(entry);
+                    self.replies.push_back(reply);
+                }
+            }
             ApplyJob::Resume => self.resume(),
             ApplyJob::Install { meta, staged } => self.install(meta, staged)?,
             ApplyJob::ConfirmCopy(at) => self.machine.confirm_copy(at)?,
@@ -131,7 +148,7 @@ impl ApplyWorker {
 
     fn publish(&mut self, mut applied: Applied) {
         self.stalled = applied.missing_engine.is_some();
-        let replies = std::mem::take(&mut applied.replies);
+        let responses = std::mem::take(&mut applied.responses);
         if let Some(slice) = applied.slice.take() {
             self.slices.send(slice);
         }
@@ -140,7 +157,8 @@ impl ApplyWorker {
         // get the changes that the reply confirms.
         self.changes.add(applied.index.0, changes);
         let note = self.report(applied);
-        let answer = || replies.into_iter().for_each(|(reply, response)| reply.send(response));
+        let replies = self.replies.drain(..responses.len()).zip(responses);
+        let answer = || replies.for_each(|(reply, response)| reply.send(response));
         // The loop must receive a change of permissions before the client does, so that it already
         // applies to the client's next request. The same holds for wakes, when it passes its turn on.
         if note.control.is_some() || !note.wakes.is_empty() {
@@ -174,7 +192,7 @@ impl ApplyWorker {
         self.stalled = false;
         let applied = self.machine.install(&meta, staged.records())?;
         staged.remove();
-        for CommittedEntry { entry, reply } in self.queue.drain(..) {
+        for (entry, reply) in self.queue.drain(..).zip(self.replies.drain(..)) {
             assert!(
                 entry.index <= meta.position.index,
                 "the snapshot contains all entries that are committed on this node"
@@ -188,5 +206,41 @@ impl ApplyWorker {
         // An error means that the node is stopping.
         self.log.send(AppendJob::Reset { base, then }).unwrap_or_default();
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::component_store::ComponentStore;
+    use crate::control::Member;
+    use outboard_raft::{NodeId, Payload, Term};
+    use outboard_sandbox::{Limits, Sandbox};
+    use outboard_store::{MemoryStore, Store};
+    use outboard_wire::FORMAT_LEVEL;
+    use std::sync::mpsc::channel;
+
+    #[test]
+    fn a_node_that_stops_does_not_first_apply_its_backlog() {
+        let store = Arc::new(MemoryStore::new());
+        let components = ComponentStore::in_memory(Sandbox::new(Limits::default(), None).expect("a sandbox"));
+        let members = [(NodeId(1), Member { name: "n1".into(), address: "h1:1".into() })].into();
+        let machine = StateMachine::open(store.clone(), components, members, 7, FORMAT_LEVEL, || 0).expect("memory");
+        let published = PublishedState::new(machine.publish());
+        let loop_sender = LoopSender(tokio::sync::mpsc::unbounded_channel().0);
+        let changes = Arc::new(ChangeHistory::new(0, 0));
+        let (slices, _) = crate::workers::content::new(loop_sender.clone());
+        let mut worker = ApplyWorker::new(machine, published, loop_sender, channel().0, changes, slices);
+        let job = |index| {
+            let entry = Entry { index: Index(index), term: Term(1), payload: Payload::Noop };
+            ApplyJob::Entries(vec![CommittedEntry { entry, reply: ReplyHandle::Discard }])
+        };
+        worker.on_job(job(1)).and_then(|()| worker.step()).expect("memory");
+
+        let (jobs, queue) = channel();
+        jobs.send(job(2)).expect("the queue is open");
+        drop(jobs);
+        worker.run(&queue, &channel().0);
+        assert_eq!(store.applied(), 1, "the second entry stays in the log and is applied after the next start");
     }
 }

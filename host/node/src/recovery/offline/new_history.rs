@@ -12,7 +12,6 @@ use crate::formation::DataFolder;
 use crate::history;
 use crate::migration;
 use crate::recovery::{RecoveredNode, Recovery, raft_config};
-use crate::reply::{CommittedEntry, ReplyHandle};
 use crate::state_machine::StateMachine;
 use outboard_raft::{Entry, HardState, Membership, Payload};
 use outboard_sandbox::{Limits, Sandbox};
@@ -64,8 +63,7 @@ pub(super) fn begin(plan: &RecoveryPlan, membership: Membership) -> Result<(), S
 }
 
 fn apply(plan: &RecoveryPlan, machine: &mut StateMachine, entries: Vec<Entry>) -> Result<(), StartError> {
-    let mut entries: VecDeque<CommittedEntry> =
-        entries.into_iter().map(|entry| CommittedEntry { entry, reply: ReplyHandle::Discard }).collect();
+    let mut entries = VecDeque::from(entries);
     while !entries.is_empty() {
         if let Some(engine) = machine.apply(&mut entries, BATCH_BYTES).map_err(not_applied)?.missing_engine {
             copy_component(plan, &engine, machine.component_store())?;
