@@ -2,7 +2,6 @@
 //! carry out what it decides. A running node gives each worker a thread. The simulator runs the
 //! same parts step by step.
 
-use crate::conversion::scratch::Scratch;
 use crate::core::{Action, Core, CoreSettings, OwnerAction, Query};
 use crate::peers::{self, PeerTransport};
 use crate::recovery::RecoveredNode;
@@ -14,6 +13,7 @@ use crate::workers::content::{self, ContentWorker};
 use crate::workers::persist::PersistJob;
 use crate::workers::query::{LongReads, LongWorker, QueryWorker};
 use crate::workers::{LoopSender, PublishedState};
+use outboard_state::conversion::scratch::Scratch;
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::limits::reads::LONG_READ_THREADS;
 use std::sync::Arc;

@@ -42,12 +42,12 @@
 //! - `diverged` is set if this node's state differs from that of a majority. It is written before
 //!   the tables are discarded, and removed once they are replaced.
 
-use crate::control::{InitialMembers, Member, is_name};
 use crate::error::StartError;
 use crate::own_address;
 use crate::private_folder::{self, LOST_AND_FOUND};
 use outboard_identity::{Authority, ClusterId, Credentials, CredentialsError, Principal};
 use outboard_raft::NodeId;
+use outboard_state::control::{InitialMembers, Member, is_name};
 use outboard_wire::limits::MEMBERS_MAX;
 use outboard_wire::status::{Divergence, DivergenceStage};
 use serde::{Deserialize, Serialize};

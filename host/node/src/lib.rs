@@ -56,10 +56,6 @@
 
 mod assembly;
 pub mod backup;
-mod command_costs;
-mod component_store;
-mod control;
-mod conversion;
 mod core;
 mod damaged_tables;
 mod disk_space;
@@ -68,8 +64,6 @@ mod error;
 pub mod formation;
 mod gateway;
 mod history;
-mod inspect;
-mod keys;
 mod last_voters;
 mod migration;
 mod node;
@@ -82,25 +76,22 @@ mod permission;
 mod private_folder;
 mod protocols;
 mod recovery;
-pub mod rehearsal;
 mod repairs;
 mod reply;
 mod run;
 mod settings;
 mod signer;
-mod state_machine;
 #[doc(hidden)]
 pub mod stepped;
 mod task_context;
 mod transfer;
-mod trial;
-mod usage;
 mod workers;
 
-pub use error::{Halt, HaltKind, StartError};
+pub use error::StartError;
 pub use gateway::Gateway;
-pub use inspect::{AdmittedEngine, Inspection, inspect};
 pub use node::Node;
+pub use outboard_state::inspect::{AdmittedEngine, Inspection, inspect};
+pub use outboard_state::{Halt, HaltKind, rehearsal};
 pub use outboard_wire::gateway::{GatewayRequest, NodeSummary};
 pub use recovery::offline::{RecoverError, RecoveryPlan, Survivor};
 pub use settings::{Durability, LogOptions, NodeSettings};

@@ -17,12 +17,12 @@
 #[cfg(test)]
 mod tests;
 
-use crate::component_store::ComponentStore;
-use crate::control::{AppliedState, level_zero};
 use crate::error::StartError;
 use crate::formation::DataFolder;
 use outboard_raft::Index;
 use outboard_sandbox::Sandbox;
+use outboard_state::component_store::ComponentStore;
+use outboard_state::control::{AppliedState, level_zero};
 use outboard_store::{FjallTables, Options, StoreError, View};
 use outboard_wal::Inspection;
 use std::path::Path;

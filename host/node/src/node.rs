@@ -5,7 +5,7 @@ mod open;
 mod startup;
 
 use crate::core::Event;
-use crate::error::{Halt, HaltKind, StartError};
+use crate::error::StartError;
 use crate::formation::DataFolder;
 use crate::gateway::{Gateway, GatewayReceiver};
 use crate::own_address;
@@ -16,6 +16,7 @@ use open::NodeParts;
 use outboard_identity::ClusterId;
 use outboard_net::{Counters, Net};
 use outboard_raft::NodeId;
+use outboard_state::{Halt, HaltKind};
 use startup::{NetInputs, Next, bind};
 use std::net::SocketAddr;
 use std::sync::mpsc::{Sender, channel};

@@ -12,11 +12,11 @@
 //! advertises. So a listen address counts only if it differs from that of the last start, which is
 //! in the file `listen`.
 
-use crate::control::Member;
 use crate::error::StartError;
 use crate::formation::{self, resolve};
 use crate::settings::NodeSettings;
 use crate::task_context::{TaskContext, blocking};
+use outboard_state::control::Member;
 use outboard_wire::access::AccessCommand;
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
 use std::net::{SocketAddr, UdpSocket};

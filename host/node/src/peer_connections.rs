@@ -6,13 +6,13 @@
 //! time does not contain the current leader yet. Each host name is resolved on a thread of its own,
 //! so that a slow answer delays no other peer.
 
-use crate::control::{Control, InitialMembers};
 use crate::formation::resolve;
 use crate::peer_address::PeerAddress;
 use crate::task_context::TaskContext;
 use crate::workers::LoopMessage;
 use outboard_net::{RejectReason, RevocationList};
 use outboard_raft::NodeId;
+use outboard_state::control::{Control, InitialMembers};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

@@ -19,10 +19,10 @@
 //! Unit tests are below. `tests/processes/access/` has a table of forbidden actions and their
 //! errors, which it checks against real nodes.
 
-use crate::control::Control;
 use crate::core::{RetryPolicy, admin, commands, status, updates};
 use outboard_identity::Principal;
 use outboard_sandbox::Component;
+use outboard_state::control::Control;
 use outboard_wire::access::Role;
 use outboard_wire::client::RequestBody;
 

@@ -10,13 +10,13 @@
 mod damage;
 pub(crate) mod offline;
 
-use crate::component_store::ComponentStore;
-use crate::control::InitialMembers;
 use crate::error::StartError;
 use crate::formation::DataFolder;
 use crate::settings::{APPLIED_ENTRIES_BYTES_MAX, ELECTION_TIMEOUT_TICKS, HEARTBEAT_TICKS, START_TAIL_BYTES};
-use crate::state_machine::{StateMachine, Stopwatch};
 use outboard_raft::{Config, Entry, Index, NodeId, Payload, Position, Raft, Suspension};
+use outboard_state::component_store::ComponentStore;
+use outboard_state::control::InitialMembers;
+use outboard_state::state_machine::{StateMachine, Stopwatch};
 use outboard_store::Store;
 use outboard_wal::{DataLoss, Disk, Inspection, LockedLog, Recovered, Wal, WalError};
 use outboard_wire::limits::{MEMBERS_MAX, MemoryBudget};

@@ -5,10 +5,10 @@
 //! The file only informs the operator. A node starts whether or not it can read or write it. It has
 //! names of commands, and never their arguments.
 
-use crate::component_store::ComponentStore;
 use crate::formation::DataFolder;
 use outboard_raft::{Entry, Index, Payload};
 use outboard_sandbox::Component;
+use outboard_state::component_store::ComponentStore;
 use outboard_wal::{Inspection, IntactLog};
 use outboard_wire::command::{Command, TimestampedCommand};
 use outboard_wire::context::words;

@@ -37,11 +37,9 @@
 //! 3. The query thread runs the command on the tables and sends the response.
 
 use crate::assembly::Jobs;
-use crate::control::Control;
 use crate::core::{Action, Core, Event, OwnerAction, StopReason};
 use crate::damaged_tables::DamagedTables;
 use crate::enrolment;
-use crate::error::Halt;
 use crate::gateway::GatewayReceiver;
 use crate::pacing::Pacer;
 use crate::peer_connections;
@@ -60,6 +58,8 @@ use bytes::Bytes;
 use outboard_identity::Principal;
 use outboard_net::{Counters, NetEvent, Responder, RevocationList};
 use outboard_raft::{NodeId, SnapshotMeta};
+use outboard_state::Halt;
+use outboard_state::control::Control;
 use outboard_wire::client::{LocalRequest, Owner, Request, RequestBody, Response, UpdateRequest};
 use outboard_wire::gateway::GatewayRequest;
 use outboard_wire::peer::PeerMessage;

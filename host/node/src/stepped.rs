@@ -13,11 +13,8 @@
 //! [`Halt`], drop the node. The transfer of snapshots and components is left to the owner.
 
 use crate::assembly::{Jobs, Workers, assemble};
-use crate::component_store::ComponentStore;
-use crate::control::{InitialMembers, Member};
-use crate::conversion::scratch::Scratch;
 use crate::core::{Action, Core, CoreSettings, EngineCheck, Event, OwnerAction, StopReason};
-use crate::error::{Halt, HaltKind, StartError, log_halt};
+use crate::error::{StartError, log_halt};
 use crate::peers::PeerTransport;
 use crate::recovery::{Recovery, raft_config};
 use crate::reply::ReplyHandle;
@@ -29,6 +26,10 @@ use crate::workers::{LoopMessage, LoopSender, PublishedState, persist};
 use bytes::Bytes;
 use outboard_raft::{Config, Entry, Index, NodeId, Position, Raft, SnapshotMeta, SnapshotRequest, Term};
 use outboard_sandbox::{Component, Sandbox};
+use outboard_state::component_store::ComponentStore;
+use outboard_state::control::{InitialMembers, Member};
+use outboard_state::conversion::scratch::Scratch;
+use outboard_state::{Halt, HaltKind};
 use outboard_store::{Store, StoreError};
 use outboard_wal::{Disk, Wal};
 use outboard_wire::Parts;
@@ -45,9 +46,9 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 pub use crate::core::Now;
-pub use crate::inspect::record;
 pub use crate::transfer::snapshot::{read_staged, receive_snapshot};
 pub use outboard_net::Lane;
+pub use outboard_state::inspect::record;
 
 /// Memory for the latest changes of the data, in bytes. None are kept here.
 const CHANGE_BYTES: usize = 0;
@@ -227,7 +228,7 @@ impl SteppedNode {
             own,
             cluster: format!("{:032x}", settings.cluster),
             durability: settings.durability,
-            own_engine: crate::inspect::record(&settings.engine),
+            own_engine: outboard_state::inspect::record(&settings.engine),
             restoring: None,
             table_damage: None,
             repairs: Vec::new(),
@@ -569,8 +570,10 @@ impl SteppedNode {
     /// The last applied entry, and the active engine.
     pub fn running(&self) -> (Position, Option<RunningEngine>) {
         let head = self.published.get().state;
-        let running =
-            |active: crate::control::ActiveEngine| RunningEngine { digest: active.engine.digest, since: active.since };
+        let running = |active: outboard_state::control::ActiveEngine| RunningEngine {
+            digest: active.engine.digest,
+            since: active.since,
+        };
         (head.position, head.active.map(running))
     }
 

@@ -1,8 +1,6 @@
 //! The context of the async tasks that run beside the event loop, such as transfers and enrolment.
 //! Through it they send requests to the cluster, as clients do, and open streams to other nodes.
 
-use crate::component_store::ComponentStore;
-use crate::control::Control;
 use crate::core::Event;
 use crate::reply::ReplyHandle;
 use crate::signer::Signer;
@@ -10,6 +8,8 @@ use crate::workers::{LoopSender, PublishedState, RealTime};
 use outboard_identity::ClusterId;
 use outboard_net::{BulkStream, Net, NetError};
 use outboard_raft::NodeId;
+use outboard_state::component_store::ComponentStore;
+use outboard_state::control::Control;
 use outboard_wire::bulk::{BulkHeader, BulkReply};
 use outboard_wire::client::{Owner, Request, RequestBody, Response};
 use std::path::PathBuf;

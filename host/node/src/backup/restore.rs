@@ -10,13 +10,13 @@
 //! deletes what is there and begins again.
 
 use super::{BackupError, BackupReader, BackupSummary};
-use crate::component_store;
-use crate::control::{AppliedState, Control, FullDisks};
 use crate::error::StartError;
 use crate::formation::{self, AUTHORITY, FirstNodeSetup, FormError, IDENTITY, NodeSpec};
 use crate::settings::RELEASED_LEVEL_MIN;
 use outboard_identity::{ClusterId, Credentials};
 use outboard_raft::{HardState, Membership, NodeId, Position, Term};
+use outboard_state::component_store;
+use outboard_state::control::{AppliedState, Control, FullDisks};
 use outboard_store::{DiskStore, Store, StoreError, Transaction};
 use outboard_wal::{FileDisk, LockedLog, WalError};
 use outboard_wire::FORMAT_LEVEL;
@@ -190,7 +190,7 @@ fn control_records<R: Read>(
         time_ms: info.time_ms,
         behind_ms: info.behind_ms,
         membership: Membership::of_voters([NodeId(1)]),
-        active: Some(crate::control::ActiveEngine {
+        active: Some(outboard_state::control::ActiveEngine {
             engine: info.engine.clone(),
             since: position.index.0,
             layouts: info.layouts.clone(),

@@ -1,10 +1,12 @@
-//! Round trips, and every kind of damage.
+//! Restoring a backup, and what a failed attempt leaves behind.
 
 use super::*;
 use crate::formation::{NodeSpec, holds_node, is_vacant};
 use bytes::Bytes;
+use outboard_state::backup::write;
 use outboard_store::{Batch, DiskStore, MemoryStore, Store, Table, View};
-use outboard_wire::command::Digest;
+use outboard_wire::access::Role;
+use outboard_wire::command::{Digest, EngineRecord, Layout};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -55,92 +57,6 @@ fn parts(info: &BackupInfo, records: u32) -> Vec<Bytes> {
     };
     write(info, COMPONENT, store(records).view().records(), take).expect("memory");
     parts
-}
-
-fn verify(bytes: &[u8]) -> Result<BackupSummary, BackupError> {
-    BackupReader::open(bytes)?.verify()
-}
-
-#[test]
-fn a_backup_has_the_records_and_the_engine_that_were_written() {
-    for records in [0, 1, 5_000] {
-        let bytes = parts(&info("c-1"), records).concat();
-        let mut reader = BackupReader::open(&bytes[..]).expect("a backup");
-        assert_eq!((reader.info(), reader.engine()), (&info("c-1"), COMPONENT));
-        let read: Vec<_> = reader.by_ref().map(|record| record.expect("whole")).collect();
-        let written: Vec<_> = store(records).view().records().map(|record| record.expect("memory")).collect();
-        assert!(read == written);
-        let summary = reader.summary();
-        assert_eq!((summary.records, summary.bytes), (u64::from(records), bytes.len() as u64));
-    }
-}
-
-#[test]
-fn the_content_hash_depends_on_the_records_only() {
-    let hash = |info: &BackupInfo, records| verify(&parts(info, records).concat()).expect("whole").content_hash;
-    let other = BackupInfo { index: 90, clients: Vec::new(), ..info("c-2") };
-    assert_eq!(hash(&info("c-1"), 3_000), hash(&other, 3_000));
-    assert_ne!(hash(&info("c-1"), 3_000), hash(&info("c-1"), 3_001));
-}
-
-#[test]
-fn the_format_of_version_1_never_changes() {
-    // If this fails, old backups can no longer be read: give the new format a new version.
-    let hash = blake3::hash(&parts(&info("c-1"), 10).concat()).to_hex();
-    assert_eq!(hash.as_str(), "78f8977791b8858e9b2bf81009f5e71bdd49c4f32e3e7aad9edac36e93e7e866");
-}
-
-#[test]
-fn a_backup_that_is_cut_anywhere_is_refused() {
-    let parts = parts(&info("c-1"), 5_000);
-    let bytes = parts.concat();
-    assert!(parts.len() >= 7, "{} parts", parts.len());
-    let mut ends = vec![0];
-    parts.iter().for_each(|part| ends.push(ends[ends.len() - 1] + part.len()));
-    let around = ends.iter().flat_map(|end| [end.saturating_sub(1), *end, end + 1, end + 5]);
-    for cut in around.chain((0..bytes.len()).step_by(9_973)).filter(|cut| *cut < bytes.len()) {
-        match verify(&bytes[..cut]) {
-            Err(BackupError::Cut { bytes, .. }) => assert_eq!(bytes, cut as u64),
-            Err(BackupError::Foreign) => assert!(cut < MAGIC.len()),
-            other => panic!("cut after {cut} bytes: {other:?}"),
-        }
-    }
-}
-
-#[test]
-fn a_backup_with_any_byte_changed_is_refused() {
-    let bytes = parts(&info("c-1"), 3_000).concat();
-    let ends = (0..400).chain(bytes.len() - 100..bytes.len());
-    for at in ends.chain((0..bytes.len()).step_by(9_973)) {
-        let mut damaged = bytes.clone();
-        damaged[at] ^= 1;
-        assert!(verify(&damaged).is_err(), "byte {at}");
-    }
-}
-
-#[test]
-fn a_backup_without_one_of_its_pieces_or_with_others_in_its_place_is_refused() {
-    let parts = parts(&info("c-1"), 5_000);
-    for missing in 0..parts.len() {
-        let mut rest = parts.clone();
-        rest.remove(missing);
-        assert!(verify(&rest.concat()).is_err(), "without part {missing}");
-        let mut twice = parts.clone();
-        twice.insert(missing, parts[missing].clone());
-        assert!(verify(&twice.concat()).is_err(), "with part {missing} twice");
-        let mut swapped = parts.clone();
-        swapped.swap(missing, (missing + 1) % parts.len());
-        assert!(verify(&swapped.concat()).is_err(), "with part {missing} later");
-    }
-}
-
-#[test]
-fn other_files_and_later_versions_are_told_apart() {
-    let foreign: [&[u8]; 3] = [b"", b"a text\n", &[0x1f; 4_000]];
-    assert!(foreign.iter().all(|bytes| matches!(verify(bytes), Err(BackupError::Foreign))));
-    let mut newer = parts(&info("c-1"), 10).concat();
-    newer[MAGIC.len()] = VERSION + 1;
-    assert!(matches!(verify(&newer), Err(BackupError::Newer(version)) if version == VERSION + 1));
 }
 
 fn restore(dir: &Path, bytes: &[u8]) -> Result<BackupSummary, RestoreError> {

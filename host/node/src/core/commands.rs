@@ -6,11 +6,12 @@
 
 use super::pending::{PendingRequest, RequestContext, RetryPolicy};
 use super::write_queue::{Write, WriteCommands};
-use super::{Action, Core, Query, admission};
+use super::{Action, Core, Query};
 use crate::permission::{READ, Rule, WRITE};
 use crate::reply::ReplyHandle;
 use outboard_raft::{Barrier, Index, ReadId};
 use outboard_sandbox::Component;
+use outboard_state::admission;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, RequestId, Response, TransactionRequest};
 use outboard_wire::context::words;
 

@@ -10,11 +10,11 @@
 //! the leader makes shorter pauses.
 
 use super::{Action, Core};
-use crate::control::content::{HashedSlice, RecordPosition};
-use crate::control::{Comparison, StateHashes};
 use crate::reply::ReplyHandle;
 use crate::workers::apply::ApplyJob;
 use outboard_raft::{Index, NodeId};
+use outboard_state::control::content::{HashedSlice, RecordPosition};
+use outboard_state::control::{Comparison, StateHashes};
 use outboard_wire::Blob;
 use outboard_wire::command::{CONTENT_CHECK_LEVEL, Command};
 use outboard_wire::status::StateHash;

@@ -6,9 +6,9 @@
 
 use super::pending::{PendingRequest, RequestContext};
 use super::{Action, Core, Now};
-use crate::control::UpgradeStep;
-use crate::conversion::census::{Checked, Unchecked};
 use crate::reply::ReplyHandle;
+use outboard_state::control::UpgradeStep;
+use outboard_state::conversion::census::{Checked, Unchecked};
 use outboard_wire::client::{AdminRequest, Request, RequestBody, Response};
 use outboard_wire::command::{Command, Digest, Upgrade};
 use outboard_wire::conversion_check::TableName;

@@ -1,17 +1,17 @@
 //! The input and output of the core: events that it processes, and actions that its owner carries
 //! out.
 
-use crate::control::Control;
-use crate::control::content::HashedSlice;
-use crate::conversion::census::Checked;
 use crate::reply::ReplyHandle;
-use crate::state_machine::Wake;
 use crate::workers::append::AppendJob;
 use crate::workers::apply::ApplyJob;
 use crate::workers::changes::ChangesRequest;
 use bytes::Bytes;
 use outboard_raft::{Envelope, Index, LogAnswer, NodeId, PersistId, Position, SnapshotMeta, SnapshotRequest, Term};
 use outboard_sandbox::Component;
+use outboard_state::control::Control;
+use outboard_state::control::content::HashedSlice;
+use outboard_state::conversion::census::Checked;
+use outboard_state::state_machine::Wake;
 use outboard_wire::client::Request;
 use outboard_wire::command::{Digest, EngineRecord, Owner};
 use outboard_wire::engine_change::EngineChange;

@@ -4,9 +4,9 @@
 //! All times are those of the events, because the core reads no clock.
 
 use super::{Core, Now};
-use crate::control::Control;
 use crate::reply::ReplyHandle;
 use outboard_raft::{Index, NodeId, PersistId, Position};
+use outboard_state::control::Control;
 use outboard_wire::client::engine_title;
 use outboard_wire::metrics::{Metrics, NodeReport};
 use std::collections::VecDeque;

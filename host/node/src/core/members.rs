@@ -56,7 +56,7 @@ impl Core {
         let membership = self.raft.membership();
         let last = self.raft.last().index;
         let progress = self.raft.progress();
-        let member = |(node, listed): (NodeId, &crate::control::DirectoryEntry)| {
+        let member = |(node, listed): (NodeId, &outboard_state::control::DirectoryEntry)| {
             let peer = progress.iter().find(|peer| peer.id == node);
             let matched = if node == me { Some(last) } else { peer.map(|peer| peer.matched) };
             MemberInfo {

@@ -59,7 +59,6 @@
 //! Unit tests are beside the code, tests of whole nodes in `tests/cluster.rs` of this crate.
 
 pub(crate) mod admin;
-pub(crate) mod admission;
 mod clock;
 pub(crate) mod commands;
 mod content_check;
@@ -91,15 +90,9 @@ pub use event::Now;
 pub(crate) use event::{Action, ApplyReport, EngineCheck, Event, OwnerAction, Query, StopReason};
 pub(crate) use pending::RetryPolicy;
 
-use crate::command_costs::CommandCosts;
-use crate::component_store::ComponentStore;
-use crate::control::{Control, Member};
 use crate::peers::PeerTransport;
 use crate::reply::{CommittedEntry, ReplyHandle};
 use crate::settings::{Durability, STATE_HASH_TICKS};
-use crate::state_machine::StateMachine;
-use crate::trial::Trial;
-use crate::usage::Usage;
 use crate::workers::append::AppendJob;
 use crate::workers::apply::ApplyJob;
 use crate::workers::query::RunningReads;
@@ -117,6 +110,12 @@ use measurements::Measurements;
 use node_session::NodeSession;
 use outboard_raft::{Envelope, Index, NodeId, Position, Raft, Ready, RoleKind, Term};
 use outboard_sandbox::Component;
+use outboard_state::command_costs::CommandCosts;
+use outboard_state::component_store::ComponentStore;
+use outboard_state::control::{Control, Member};
+use outboard_state::state_machine::StateMachine;
+use outboard_state::trial::Trial;
+use outboard_state::usage::Usage;
 use outboard_wire::client::{NodeAddress, Owner, Response};
 use outboard_wire::command::EngineRecord;
 use outboard_wire::metrics::Metrics;

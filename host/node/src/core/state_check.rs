@@ -15,8 +15,8 @@
 
 use super::event::StopReason;
 use super::{Action, Core, Now, OwnerAction};
-use crate::control::{Comparison, Difference, StateHashes};
 use outboard_raft::{NodeId, Ready};
+use outboard_state::control::{Comparison, Difference, StateHashes};
 use outboard_wire::client::{Response, engine_title};
 use outboard_wire::command::{CONTENT_CHECK_LEVEL, EngineRecord};
 use outboard_wire::peer::{PeerMessage, StateReport};

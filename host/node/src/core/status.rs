@@ -7,13 +7,13 @@
 use super::pending::{RequestContext, RetryPolicy};
 use super::report::ReportQuery;
 use super::{Action, Core, Now};
-use crate::control::Member;
 use crate::permission::{ANY, DATA, READ, Rule};
 use crate::reply::ReplyHandle;
 use crate::settings::{Durability, STATUS_TIMEOUT_MS};
 use crate::workers::changes::{ChangesRequest, Selection};
 use outboard_raft::{NodeId, RoleKind};
 use outboard_sandbox::{CommandSpec, Component};
+use outboard_state::control::Member;
 use outboard_wire::client::{CommandInfo, LocalRequest, NodeAddress, Request, RequestBody, Response, ResponseFrame};
 use outboard_wire::engine_change::{ConversionProgress, EngineChange};
 use outboard_wire::gateway::NodeSummary;

@@ -1,12 +1,13 @@
 //! Requests that become one log entry each and change replicated state besides the engine's data:
 //! sessions, watchers, tokens, clients and staged engines.
 
+use super::Core;
 use super::pending::{PendingRequest, RequestContext, RetryPolicy};
 use super::write_queue::blobs;
-use super::{Core, admission};
 use crate::permission::{ADMINISTER, NODE, OPERATE, Rule, WRITE};
 use crate::reply::ReplyHandle;
 use outboard_raft::{Position, RaftError};
+use outboard_state::admission;
 use outboard_wire::access::AccessCommand;
 use outboard_wire::client::{Owner, RequestBody, Response, UpdateRequest};
 use outboard_wire::command::{Command, TimestampedCommand};

@@ -8,9 +8,9 @@
 //! Invariant: the writes of one client are proposed in the order in which they arrived.
 
 use super::pending::{PendingRequest, RequestContext};
-use crate::command_costs::CommandCosts;
 use crate::reply::ClientId;
 use outboard_raft::Index;
+use outboard_state::command_costs::CommandCosts;
 use outboard_wire::Blob;
 use outboard_wire::client::{CommandRequest, Owner, RequestBody, TransactionRequest, argument_bytes};
 use outboard_wire::command::Command;

@@ -1,12 +1,12 @@
 //! Distribution of the authority's key. Voters have a copy, nodes that are no longer voters delete
 //! theirs, and the last copy is never deleted automatically.
 
-use crate::control::Control;
 use crate::formation::AUTHORITY;
 use crate::signer::Signer;
 use crate::task_context::TaskContext;
 use outboard_identity::Authority;
 use outboard_raft::NodeId;
+use outboard_state::control::Control;
 use outboard_wire::bulk::{BulkHeader, BulkReply, SecretPem};
 use std::path::Path;
 use std::time::Duration;

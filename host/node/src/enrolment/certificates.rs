@@ -3,13 +3,13 @@
 
 use super::CHANGING_AUTHORITY;
 use super::authority::{NO_SIGNER, SIGN_TIMEOUT};
-use crate::control::Control;
 use crate::formation::IDENTITY;
 use crate::task_context::{Stopping, TaskContext};
 use bytes::Bytes;
 use outboard_identity::{Authority, CertificateRequest, Credentials, Principal, TokenId, Validity};
 use outboard_net::Responder;
 use outboard_raft::NodeId;
+use outboard_state::control::Control;
 use outboard_wire::bulk::{BulkHeader, BulkReply, CertificateSubject, SigningRequest};
 use outboard_wire::client::{Response, ResponseFrame};
 use std::path::Path;

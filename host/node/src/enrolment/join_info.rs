@@ -1,8 +1,8 @@
 //! The information about the cluster that a joiner gets in the response to its join: a version
 //! byte, then postcard. The incarnation follows at the end, where earlier versions ignore it.
 
-use crate::control::{Control, InitialMembers, Member};
 use outboard_raft::NodeId;
+use outboard_state::control::{Control, InitialMembers, Member};
 use outboard_wire::access::Enrolled;
 use serde::{Deserialize, Serialize};
 

@@ -2,11 +2,11 @@
 //! program the credentials of a client. After an interruption, a join continues with the same key.
 
 use super::join_info::JoinInfo;
-use crate::control::Member;
 use crate::formation::{self, FormError, IDENTITY};
 use outboard_identity::join::JoinRejection;
 use outboard_identity::{Credentials, IdentityKey, Token};
 use outboard_net::{JoinError, JoinParams};
+use outboard_state::control::Member;
 use outboard_wire::access::TokenPurpose;
 use std::net::SocketAddr;
 use std::path::Path;

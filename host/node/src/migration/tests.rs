@@ -2,10 +2,10 @@
 //! workspace's `tests/processes/fixtures` starts whole nodes on them.
 
 use super::*;
-use crate::state_machine::StateMachine;
 use bytes::Bytes;
 use outboard_raft::{Entry, Payload};
 use outboard_sandbox::Limits;
+use outboard_state::state_machine::StateMachine;
 use outboard_store::{DiskStore, MemoryStore, Store, Table};
 use outboard_wal::{FileDisk, LockedLog};
 use outboard_wire::FORMAT_LEVEL;

@@ -1,13 +1,10 @@
 //! Opens the parts of a node that are stored in its data directory: the log, the tables and the
 //! engines. Damaged tables are set aside if another voter can replace them.
 
-use crate::component_store::{ComponentStore, InsertError};
-use crate::conversion::scratch::Scratch;
 use crate::damaged_tables::DamagedTables;
 use crate::disk_space::{DiskLayout, NodeDisk};
 use crate::error::StartError;
 use crate::formation::{DataFolder, IDENTITY};
-use crate::inspect::record;
 use crate::last_voters;
 use crate::migration;
 use crate::private_folder;
@@ -18,6 +15,9 @@ use crate::transfer::snapshot;
 use crate::workers::Clock;
 use outboard_raft::Index;
 use outboard_sandbox::{Limits, Sandbox};
+use outboard_state::component_store::{ComponentStore, InsertError};
+use outboard_state::conversion::scratch::Scratch;
+use outboard_state::inspect::record;
 use outboard_store::{DiskStore, Store};
 use outboard_wal::{FileDisk, Inspection};
 use outboard_wire::command::EngineRecord;

@@ -11,8 +11,8 @@
 
 use super::Recovery;
 use crate::error::StartError;
-use crate::state_machine::StateMachine;
 use outboard_raft::{HardState, Position};
+use outboard_state::state_machine::StateMachine;
 use outboard_store::Store;
 use outboard_wal::{DamagedLog, DataLoss, IntactLog, IntactTail, Recovered, Wal};
 

@@ -20,11 +20,11 @@
 mod new_history;
 
 use super::Recovery;
-use crate::control::{AppliedState, Control};
 use crate::error::StartError;
 use crate::formation::DataFolder;
 use crate::migration;
 use outboard_raft::{Membership, NodeId, Position, Term};
+use outboard_state::control::{AppliedState, Control};
 use outboard_store::{DiskStore, Store};
 use outboard_wal::{FileDisk, Inspection, IntactLog, WalError};
 use std::collections::{BTreeMap, BTreeSet};

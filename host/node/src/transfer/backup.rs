@@ -8,15 +8,15 @@
 use super::answer;
 use super::export::Pages;
 use super::snapshot::Frames;
-use crate::backup::{self, BackupInfo};
-use crate::control::{AccessState, ActiveEngine};
 use crate::permission;
-use crate::state_machine::Published;
 use crate::task_context::TaskContext;
 use crate::workers::threads::lower_priority;
 use bytes::Bytes;
 use outboard_net::{BulkStream, NetError};
 use outboard_sandbox::{Applier, TableMap};
+use outboard_state::backup::{self, BackupInfo};
+use outboard_state::control::{AccessState, ActiveEngine};
+use outboard_state::state_machine::Published;
 use outboard_store::{Change, RecordIter, StoreError, Table, Transaction};
 use outboard_wire::access::Role;
 use outboard_wire::bulk::{BulkReply, KeyPrefix};

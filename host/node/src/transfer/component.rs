@@ -1,14 +1,14 @@
 //! Transfers of engine components: clients push them, and nodes fetch those that they lack.
 
 use super::answer;
-use crate::component_store::{ComponentStore, InsertError};
 use crate::core::{EngineCheck, Event};
-use crate::inspect::record;
-use crate::state_machine::Published;
 use crate::task_context::{Stopping, TaskContext, blocking};
 use outboard_net::{BulkStream, NetError};
 use outboard_raft::NodeId;
 use outboard_sandbox::{AdmissionError, Applier};
+use outboard_state::component_store::{ComponentStore, InsertError};
+use outboard_state::inspect::record;
+use outboard_state::state_machine::Published;
 use outboard_store::Transaction;
 use outboard_wire::bulk::{BulkHeader, BulkReply, Pushed, Readiness};
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};

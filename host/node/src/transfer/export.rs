@@ -1,10 +1,10 @@
 //! Runs the optional command `HOUSEKEEPING-EXPORT` of an engine on one view, page after page, so
 //! that all pages show the same moment. `BulkHeader::Export` describes the records that carry them.
 
-use crate::state_machine::Published;
 use bytes::Bytes;
 use outboard_resp::Reply;
 use outboard_sandbox::{Moment, NodeFault, Outcome, Querier, Sandbox};
+use outboard_state::state_machine::Published;
 use outboard_store::{RecordIter, StoreError, Table, View};
 use outboard_wire::bulk::EXPORT_COMMAND;
 use outboard_wire::context::Context;

@@ -20,18 +20,17 @@
 //! transfer has ended. `tests/cluster.rs` has more tests.
 
 mod chunks;
-mod frames;
 
 use super::answer;
 use crate::core::Event;
 use crate::settings::SNAPSHOT_BYTES_PER_SECOND;
-use crate::state_machine::Published;
 use crate::task_context::{TaskContext, blocking};
 use bytes::Bytes;
 use chunks::{CHUNKS_MAX, HASHES_MAX, IncomingSnapshot, LIST, Manifest};
-use frames::{END, FRAME_BYTES_MAX, StagedFrames};
 use outboard_net::{BulkStream, NetError};
 use outboard_raft::{NodeId, Position, SnapshotMeta, SnapshotRequest, Term};
+use outboard_state::snapshot::{END, FRAME_BYTES_MAX, StagedFrames};
+use outboard_state::state_machine::Published;
 use outboard_store::RecordIter;
 use outboard_wire::bulk::{BulkHeader, BulkReply};
 use std::path::{Path, PathBuf};
@@ -40,7 +39,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 pub(crate) use chunks::{clean_up, staged_path};
-pub(crate) use frames::{check, read_out};
+pub(crate) use outboard_state::snapshot::{check, read_out};
 
 /// Maximum number of frames that are buffered between disk and network.
 const FRAMES_WAITING: usize = 8;

@@ -7,10 +7,11 @@
 
 use super::{Clock, LoopMessage, LoopSender};
 use crate::core::Event;
-use crate::error::{Halt, HaltKind, log_halt};
+use crate::error::log_halt;
 use crate::peers::{self, PeerTransport};
 use crate::settings::Durability;
 use outboard_raft::{Envelope, Index, LogAnswer, LogPurpose, LogRequest, Persist, PersistId, Position, SnapshotMeta};
+use outboard_state::{Halt, HaltKind};
 use outboard_wal::{Wal, WalError};
 use outboard_wire::metrics::Metrics;
 use std::sync::Arc;

@@ -10,13 +10,13 @@ use super::content::SliceSender;
 use super::persist::{PersistJob, ReplayTime};
 use super::{LoopSender, PublishedState};
 use crate::core::{ApplyReport, Event};
-use crate::error::Halt;
 use crate::reply::{CommittedEntry, ReplyHandle};
 use crate::settings::APPLY_BATCH_BYTES;
-use crate::state_machine::{Applied, StateMachine};
 use crate::transfer::snapshot::Staged;
 use outboard_raft::{Entry, Index, SnapshotMeta};
 use outboard_sandbox::processor_time;
+use outboard_state::Halt;
+use outboard_state::state_machine::{Applied, StateMachine};
 use outboard_wire::wakeups;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -212,10 +212,10 @@ impl ApplyWorker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::component_store::ComponentStore;
-    use crate::control::Member;
     use outboard_raft::{NodeId, Payload, Term};
     use outboard_sandbox::{Limits, Sandbox};
+    use outboard_state::component_store::ComponentStore;
+    use outboard_state::control::Member;
     use outboard_store::{MemoryStore, Store};
     use outboard_wire::FORMAT_LEVEL;
     use std::sync::mpsc::channel;

@@ -1,11 +1,12 @@
 //! The worker that checks all records of a conversion for the leader (`conversion/census.rs`).
 
 use super::{LoopSender, PublishedState};
-use crate::component_store::ComponentStore;
-use crate::conversion::census::{self, Unchecked};
-use crate::conversion::scratch::Scratch;
 use crate::core::Event;
-use crate::state_machine::Published;
+use outboard_state::component_store::ComponentStore;
+use outboard_state::conversion::census;
+use outboard_state::conversion::census::Unchecked;
+use outboard_state::conversion::scratch::Scratch;
+use outboard_state::state_machine::Published;
 use outboard_wire::engine_change::EngineChange;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError};

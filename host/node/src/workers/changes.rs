@@ -11,10 +11,10 @@
 
 use crate::reply::ReplyHandle;
 use bytes::Bytes;
+use outboard_state::EncodedChanges;
 use outboard_wire::changes::{Change, ChangeFilter, Changes, Effect, KeyFilter};
 use outboard_wire::client::Response;
 use outboard_wire::limits::{CHANGES_REPLY_BYTES, CHANGES_WAIT_MAX, CHANGES_WAITING_MAX};
-use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -64,21 +64,6 @@ impl Batch {
             changes
         };
         Batch { newest, bytes: changes.bytes, changes: LazyLock::new(Box::new(decode)) }
-    }
-}
-
-/// Changes in their encoded form, one after the other.
-#[derive(Default)]
-pub(crate) struct EncodedChanges {
-    encoded: Vec<u8>,
-    /// The memory that they occupy when they are decoded, in bytes.
-    bytes: usize,
-}
-
-impl EncodedChanges {
-    pub(crate) fn push<B: AsRef<[u8]> + Serialize>(&mut self, change: &Change<B>) {
-        self.bytes += change.bytes();
-        self.encoded = postcard::to_extend(change, std::mem::take(&mut self.encoded)).expect("a change can be encoded");
     }
 }
 

@@ -5,8 +5,8 @@
 
 use super::LoopSender;
 use super::threads::lower_priority;
-use crate::control::content::{SLICE_BYTES, Slice};
 use crate::core::Event;
+use outboard_state::control::content::{SLICE_BYTES, Slice};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 

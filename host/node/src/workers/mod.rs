@@ -20,9 +20,9 @@ pub(crate) mod space;
 pub(crate) mod threads;
 
 use crate::core::{Event, Now};
-use crate::error::{Halt, HaltKind};
-use crate::state_machine::Published;
 use outboard_raft::SnapshotMeta;
+use outboard_state::state_machine::Published;
+use outboard_state::{Halt, HaltKind};
 use outboard_store::{RecordIter, StoreError};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -5,9 +5,9 @@
 
 use super::LoopSender;
 use crate::core::Event;
-use crate::error::Halt;
 use crate::settings::{PERSIST_ENTRIES_MIN, PERSIST_EVERY, PERSIST_FEW_EVERY, REPLAY_TIME_MAX};
 use outboard_raft::Index;
+use outboard_state::Halt;
 use outboard_store::{Store, StoreError};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};

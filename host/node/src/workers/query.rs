@@ -22,15 +22,15 @@ pub(crate) use long::{LongReads, LongWorker};
 
 use super::{Clock, LoopSender, PublishedState};
 use crate::core::{Event, Query};
-use crate::error::Halt;
 use crate::peers;
 use crate::reply::{ClientId, ReplyHandle};
 use crate::settings::QUERY_BATCH;
-use crate::state_machine::Published;
-use crate::trial::{Comparison, FreshRuns};
 use bytes::Bytes;
 use outboard_raft::SplitMix64;
 use outboard_sandbox::{Component, Failure, Moment, NodeFault, Outcome, Querier, Sandbox};
+use outboard_state::Halt;
+use outboard_state::state_machine::Published;
+use outboard_state::trial::{Comparison, FreshRuns};
 use outboard_wire::client::Response;
 use outboard_wire::context::{self, words};
 use outboard_wire::limits::reads::{FORWARDED_REPLY_BYTES_MAX, SHORT_READ_FUEL_MAX};

@@ -5,8 +5,8 @@
 use super::Clock;
 use super::persist::PersistJob;
 use crate::assembly::{Jobs, Workers};
-use crate::error::{Halt, HaltKind};
 use crate::run::LoopExit;
+use outboard_state::{Halt, HaltKind};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
 

@@ -6,15 +6,16 @@
 //! a snapshot, and every start knows how to continue.
 
 use super::{RecoveryPlan, open};
-use crate::component_store::ComponentStore;
-use crate::error::{Halt, HaltKind, StartError};
+use crate::error::StartError;
 use crate::formation::DataFolder;
 use crate::history;
 use crate::migration;
 use crate::recovery::{RecoveredNode, Recovery, raft_config};
-use crate::state_machine::StateMachine;
 use outboard_raft::{Entry, HardState, Membership, Payload};
 use outboard_sandbox::{Limits, Sandbox};
+use outboard_state::component_store::ComponentStore;
+use outboard_state::state_machine::StateMachine;
+use outboard_state::{Halt, HaltKind};
 use outboard_store::{DiskStore, Store};
 use outboard_wal::Inspection;
 use outboard_wire::FORMAT_LEVEL;

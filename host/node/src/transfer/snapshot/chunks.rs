@@ -14,9 +14,9 @@
 //! which succeeds completely or not at all. Files are therefore never synced, and a crash at any
 //! point leaves the node in its previous state.
 
-use super::frames::{END, FRAME_BYTES_MAX, StagedFrames, unusable};
 use bytes::Bytes;
 use outboard_raft::Position;
+use outboard_state::snapshot::{END, FRAME_BYTES_MAX, StagedFrames, unusable};
 use outboard_store::RecordIter;
 use std::collections::BTreeSet;
 use std::fs;
@@ -236,8 +236,8 @@ fn temp_path(incoming: &Path) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
-    use super::super::frames::read_out;
     use super::*;
+    use outboard_state::snapshot::read_out;
     use outboard_store::{Batch, MemoryStore, Store, Table};
 
     fn store(changed: u32) -> MemoryStore {

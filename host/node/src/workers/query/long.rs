@@ -7,12 +7,12 @@
 
 use super::{Reader, too_late};
 use crate::core::Query;
-use crate::error::Halt;
 use crate::reply::ClientId;
 use crate::workers::threads::lower_priority;
 use crate::workers::{Clock, LoopSender, PublishedState};
 use bytes::Bytes;
 use outboard_sandbox::Sandbox;
+use outboard_state::Halt;
 use outboard_wire::client::Response;
 use outboard_wire::limits::reads::{LONG_READ_BYTES_MIN, LONG_READS_BYTES_MAX};
 use outboard_wire::metrics::Metrics;

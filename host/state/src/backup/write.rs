@@ -1,0 +1,100 @@
+//! Writes a backup piece by piece.
+
+use super::{
+    BackupInfo, END, ENGINE, HASH_BYTES, INFO, MAGIC, PIECE_BYTES, PIECE_HEADER_BYTES, RECORD_HEADER_BYTES, RECORDS,
+    VERSION,
+};
+use bytes::Bytes;
+use outboard_store::RecordIter;
+use outboard_wire::limits::RECORD_BYTES_MAX;
+use std::io::Read;
+
+/// Passes the bytes of a backup to `take`, in parts of at most one piece. Ends early if `take`
+/// returns false. The error is the reason why the backup cannot be completed.
+pub fn write(
+    info: &BackupInfo,
+    mut engine: impl Read,
+    records: RecordIter,
+    mut take: impl FnMut(Bytes) -> bool,
+) -> Result<(), String> {
+    let mut begin = MAGIC.to_vec();
+    begin.push(VERSION);
+    let mut piece = Piece::new(INFO);
+    piece.0 = postcard::to_extend(info, piece.0).map_err(|error| error.to_string())?;
+    if !take(begin.into()) || !take(piece.end()) {
+        return Ok(());
+    }
+    loop {
+        let mut piece = Piece::new(ENGINE);
+        let read = engine.by_ref().take(PIECE_BYTES as u64).read_to_end(&mut piece.0);
+        if read.map_err(|error| format!("cannot read the engine component: {error}"))? == 0 {
+            break;
+        }
+        if !take(piece.end()) {
+            return Ok(());
+        }
+    }
+    let mut content = blake3::Hasher::new();
+    let mut count = 0u64;
+    let mut piece = Piece::new(RECORDS);
+    for record in records {
+        let (table, key, value) = record.map_err(|error| error.to_string())?;
+        if key.len() + value.len() > RECORD_BYTES_MAX {
+            return Err(format!("a record of table {table} has {} bytes", key.len() + value.len()));
+        }
+        let mut header = [0; RECORD_HEADER_BYTES];
+        header[..4].copy_from_slice(&table.number().to_le_bytes());
+        header[4..8].copy_from_slice(&length(&key));
+        header[8..].copy_from_slice(&length(&value));
+        piece.0.extend_from_slice(&header);
+        piece.0.extend_from_slice(&key);
+        piece.0.extend_from_slice(&value);
+        count += 1;
+        if piece.content().len() >= PIECE_BYTES {
+            content.update(piece.content());
+            if !take(std::mem::replace(&mut piece, Piece::new(RECORDS)).end()) {
+                return Ok(());
+            }
+        }
+    }
+    if !piece.content().is_empty() {
+        content.update(piece.content());
+        if !take(piece.end()) {
+            return Ok(());
+        }
+    }
+    let mut end = Piece::new(END);
+    end.0.extend_from_slice(&count.to_le_bytes());
+    end.0.extend_from_slice(content.finalize().as_bytes());
+    take(end.end());
+    Ok(())
+}
+
+/// A piece that is being written: its header and the content so far.
+struct Piece(Vec<u8>);
+
+impl Piece {
+    fn new(kind: u8) -> Piece {
+        let mut bytes = Vec::with_capacity(PIECE_BYTES + PIECE_BYTES / 16);
+        bytes.push(kind);
+        bytes.resize(PIECE_HEADER_BYTES, 0);
+        Piece(bytes)
+    }
+
+    fn content(&self) -> &[u8] {
+        &self.0[PIECE_HEADER_BYTES..]
+    }
+
+    /// Fills in the length and adds the hash.
+    fn end(mut self) -> Bytes {
+        let length = length(self.content());
+        self.0[1..PIECE_HEADER_BYTES].copy_from_slice(&length);
+        let hash: [u8; HASH_BYTES] = blake3::hash(&self.0).into();
+        self.0.extend_from_slice(&hash);
+        self.0.into()
+    }
+}
+
+fn length(bytes: &[u8]) -> [u8; 4] {
+    u32::try_from(bytes.len()).expect("records and pieces are shorter than 4 GiB").to_le_bytes()
+}

@@ -1,0 +1,147 @@
+//! The changes of the engine: the one in progress, and the latest ones that have ended.
+//! `outboard_wire::engine_change` describes a change, `state_machine/engine_change.rs` carries it
+//! out.
+
+use super::{damaged, decode_record, encode_record, key_of, put_record, read_all};
+use outboard_store::{StoreError, Table, Transaction, View};
+use outboard_wire::conversion_check::ConversionChecks;
+use outboard_wire::engine_change::EngineChange;
+use outboard_wire::limits::ENGINE_CHANGES_MAX;
+use outboard_wire::status::LogTime;
+use std::sync::Arc;
+
+pub(super) const CHANGES: Table = Table::control(8);
+/// Key of the last generation that was used. The keys of changes have 8 bytes.
+const GENERATION: &[u8] = b"generation";
+/// Key of the checks of the latest conversion.
+const CHECKS: &[u8] = b"checks";
+
+/// The changes of the engine.
+#[derive(Clone, Debug)]
+pub struct EngineChanges {
+    current: Option<Arc<EngineChange>>,
+    /// The latest changes that have ended, oldest first.
+    ended: Arc<Vec<Arc<EngineChange>>>,
+    /// The highest generation that was ever used. Generations are never reused, because a node may
+    /// still have records of an old one.
+    last_generation: u32,
+    checks: Option<Arc<ConversionChecks>>,
+}
+
+impl Default for EngineChanges {
+    fn default() -> EngineChanges {
+        EngineChanges { current: None, ended: Arc::default(), last_generation: 1, checks: None }
+    }
+}
+
+impl EngineChanges {
+    pub(super) fn load(view: &dyn View) -> Result<EngineChanges, StoreError> {
+        let mut changes = EngineChanges::default();
+        let mut ended = Vec::new();
+        for (key, value) in read_all(view, CHANGES)? {
+            if key == GENERATION {
+                let bytes = (*value).try_into().map_err(|_| damaged("last generation"))?;
+                changes.last_generation = u32::from_be_bytes(bytes);
+                continue;
+            }
+            if key == CHECKS {
+                changes.checks = Some(Arc::new(decode_record("checks of a conversion", &value)?));
+                continue;
+            }
+            let change: EngineChange = decode_record("list of engine changes", &value)?;
+            match change.ended {
+                Some(_) => ended.push(Arc::new(change)),
+                None => changes.current = Some(Arc::new(change)),
+            }
+        }
+        changes.ended = Arc::new(ended);
+        Ok(changes)
+    }
+
+    /// The change in progress.
+    pub fn current(&self) -> Option<&Arc<EngineChange>> {
+        self.current.as_ref()
+    }
+
+    /// The change in progress, if the cluster can return to the old engine without losing a record.
+    pub fn reversible(&self) -> Option<&Arc<EngineChange>> {
+        let loses = |id| self.checks(id).is_some_and(|checks| checks.rollback.forbidden().next().is_some());
+        self.current().filter(|change| change.is_reversible() && !loses(change.id))
+    }
+
+    /// The records that a return to the old engine would lose, as a text.
+    pub(crate) fn rollback_refusal(&self) -> Option<String> {
+        self.checks(self.current()?.id)?.rollback.refusal()
+    }
+
+    /// The checks of the latest conversion, which may have ended.
+    pub fn last_checks(&self) -> Option<&ConversionChecks> {
+        self.checks.as_deref()
+    }
+
+    /// The checks of a change, if they have a result.
+    pub(crate) fn checks(&self, change: u64) -> Option<&ConversionChecks> {
+        self.last_checks().filter(|checks| checks.change == change)
+    }
+
+    /// Changes and saves the checks of a change.
+    pub(crate) fn update_checks(
+        &mut self,
+        change: u64,
+        txn: &mut Transaction,
+        update: impl FnOnce(&mut ConversionChecks),
+    ) -> Result<(), StoreError> {
+        let known = self.checks.take().filter(|checks| checks.change == change);
+        let mut checks = known.unwrap_or_else(|| Arc::new(ConversionChecks { change, ..ConversionChecks::default() }));
+        update(Arc::make_mut(&mut checks));
+        put_record(txn, CHANGES, CHECKS, encode_record(self.checks.insert(checks).as_ref()))
+    }
+
+    /// The latest change that has ended.
+    pub fn last_ended(&self) -> Option<&EngineChange> {
+        self.ended.last().map(Arc::as_ref)
+    }
+
+    /// All known changes, the latest last.
+    pub fn list(&self) -> Vec<EngineChange> {
+        self.ended.iter().chain(&self.current).map(|change| EngineChange::clone(change)).collect()
+    }
+
+    /// Returns a new generation for converted tables.
+    pub(crate) fn new_generation(&mut self, txn: &mut Transaction) -> Result<u32, StoreError> {
+        self.last_generation += 1;
+        txn.put(CHANGES, GENERATION, self.last_generation.to_be_bytes().to_vec())?;
+        Ok(self.last_generation)
+    }
+
+    /// The log's time was stepped back from `before`. Corrects the times that are now in the
+    /// future.
+    pub(crate) fn step_back(&mut self, before: LogTime, txn: &mut Transaction) -> Result<(), StoreError> {
+        for change in Arc::make_mut(&mut self.ended).iter_mut().chain(&mut self.current).map(Arc::make_mut) {
+            let moments = change.switched.iter_mut().chain(change.ended.iter_mut().map(|ended| &mut ended.at));
+            for time_ms in moments.map(|moment| &mut moment.time_ms).chain([&mut change.began_ms]) {
+                if *time_ms > before.real_ms {
+                    *time_ms = time_ms.saturating_sub(before.ahead_ms());
+                }
+            }
+            put_record(txn, CHANGES, &key_of(change.id), encode_record(change))?;
+        }
+        Ok(())
+    }
+
+    /// Saves a change after it has begun, progressed or ended.
+    pub(crate) fn save(&mut self, change: EngineChange, txn: &mut Transaction) -> Result<(), StoreError> {
+        put_record(txn, CHANGES, &key_of(change.id), encode_record(&change))?;
+        if change.ended.is_none() {
+            self.current = Some(Arc::new(change));
+            return Ok(());
+        }
+        self.current = None;
+        let ended = Arc::make_mut(&mut self.ended);
+        ended.push(Arc::new(change));
+        if ended.len() > ENGINE_CHANGES_MAX {
+            txn.delete(CHANGES, &key_of(ended.remove(0).id))?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,82 @@
+//! The voters whose disks are full, as recorded in the log, and which commands are still allowed.
+//!
+//! This is part of [`AppliedState`](super::AppliedState), so all nodes decide in the same way.
+//! Commands that make the tables larger are refused, whichever engine runs them; commands that make
+//! them smaller are allowed. So that counters keep working, small growth is allowed within a limit
+//! for all commands together.
+
+use outboard_raft::NodeId;
+use outboard_wire::limits::{FULL_DISK_COMMAND_GROWTH_MAX, FULL_DISK_GROWTH_MAX};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// The voters whose disks are full.
+#[derive(Clone, Eq, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub struct FullDisks {
+    nodes: BTreeSet<u64>,
+    /// Bytes that commands have added since the first of these disks became full.
+    grown: u64,
+}
+
+impl FullDisks {
+    /// Replaces the set of full disks, as an entry of the log demands.
+    pub(crate) fn set(&mut self, nodes: &[u64]) {
+        if self.nodes.is_empty() {
+            self.grown = 0;
+        }
+        self.nodes = nodes.iter().copied().collect();
+    }
+
+    /// Whether no disk is full. All commands are allowed then.
+    pub fn is_empty(&self) -> bool {
+        self.nodes.is_empty()
+    }
+
+    /// The voters whose disks are full.
+    pub fn nodes(&self) -> &BTreeSet<u64> {
+        &self.nodes
+    }
+
+    /// Whether the disk of this voter is full.
+    pub fn contains(&self, node: NodeId) -> bool {
+        self.nodes.contains(&node.0)
+    }
+
+    /// Whether a command that makes the tables larger by `growth` bytes is allowed. If it is, the
+    /// bytes are counted.
+    pub(crate) fn admit(&mut self, growth: u64) -> bool {
+        if self.nodes.is_empty() || growth == 0 {
+            return true;
+        }
+        let grown = self.grown.saturating_add(growth);
+        let admitted = growth <= FULL_DISK_COMMAND_GROWTH_MAX && grown <= FULL_DISK_GROWTH_MAX;
+        if admitted {
+            self.grown = grown;
+        }
+        admitted
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn while_a_disk_is_full_counters_grow_up_to_a_bound_and_nothing_else_does() {
+        let mut disks = FullDisks::default();
+        assert!(disks.admit(u64::MAX), "no disk is full");
+        disks.set(&[2]);
+        assert!(disks.admit(0) && !disks.admit(FULL_DISK_COMMAND_GROWTH_MAX + 1));
+        let mut grown = 0;
+        while disks.admit(FULL_DISK_COMMAND_GROWTH_MAX) {
+            grown += FULL_DISK_COMMAND_GROWTH_MAX;
+        }
+        assert_eq!(grown, FULL_DISK_GROWTH_MAX);
+        // Another full disk does not increase the limit.
+        disks.set(&[2, 3]);
+        assert!(disks.admit(0) && !disks.admit(FULL_DISK_COMMAND_GROWTH_MAX));
+        disks.set(&[]);
+        disks.set(&[3]);
+        assert!(disks.admit(1));
+    }
+}

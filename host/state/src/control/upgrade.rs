@@ -1,0 +1,211 @@
+//! The conditions for an engine upgrade. They are checked twice. The leader checks them before it
+//! proposes the entry, after it has applied its whole log, so that it can report a reason
+//! immediately. Every node checks them again when it applies the entry; that result is decisive,
+//! and the same on all nodes.
+
+use super::{ActiveEngine, Control};
+use outboard_wire::client::engine_title;
+use outboard_wire::command::{Conversion, Digest, EngineRecord, Upgrade};
+use outboard_wire::conversion_check::CONVERSION_CHECK_LEVEL;
+use outboard_wire::engine_change::EngineChange;
+
+/// What has to happen next to replace the active engine.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub enum UpgradeStep {
+    /// The tables must be converted, and the conversion has not begun.
+    Convert,
+    /// The conversion or its check is in progress.
+    Wait,
+    /// The cluster can switch to the new engine.
+    Switch,
+}
+
+impl Control {
+    /// Returns the engine to upgrade to and the next step, or the reason why the upgrade is not
+    /// possible.
+    pub fn plan_upgrade(&self, upgrade: &Upgrade) -> Result<(&EngineRecord, UpgradeStep), String> {
+        let Some(active) = &self.active else { return Err("the cluster has no engine yet".into()) };
+        if active.engine.digest != upgrade.from {
+            let now = engine_title(&active.engine);
+            return Err(format!("the running engine is now {now}: another upgrade came first"));
+        }
+        let Some(to) = self.engine(&upgrade.to) else {
+            return Err(format!("no engine has a digest that begins with {}", upgrade.to.short()));
+        };
+        if to.digest == active.engine.digest {
+            return Err(format!("{} is already running", engine_title(to)));
+        }
+        self.all_voters_ready(&upgrade.to)?;
+        if let Some(change) = self.changes.current().filter(|change| change.switched.is_none()) {
+            if change.to.engine.digest != to.digest {
+                let other = engine_title(&change.to.engine);
+                return Err(format!(
+                    "a change to {other} is in progress; complete it, or cancel it with `outboard engine rollback`"
+                ));
+            }
+            let is_ready = change.is_copied() && !self.awaits_check(change);
+            return Ok((to, if is_ready { UpgradeStep::Switch } else { UpgradeStep::Wait }));
+        }
+        if self.format_level < 2 {
+            return takeover_by_number(active, to).map(|()| (to, UpgradeStep::Switch));
+        }
+        takeover(active, to).map(|step| (to, step))
+    }
+
+    /// Whether a leader has yet to check all records of a change whose copy is complete.
+    pub fn awaits_check(&self, change: &EngineChange) -> bool {
+        let is_converted = change.is_copied() && !change.shares_tables() && change.switched.is_none();
+        is_converted
+            && self.format_level >= CONVERSION_CHECK_LEVEL
+            && self.changes.checks(change.id).is_none_or(|checks| checks.census.is_none())
+    }
+
+    fn all_voters_ready(&self, digest: &Digest) -> Result<(), String> {
+        let mut environment = None;
+        for node in &self.voters {
+            let Some(readiness) = self.readiness_of(digest, *node) else {
+                return Err(format!("{node} does not have the engine ready yet"));
+            };
+            if let Some(reason) = &readiness.refusal {
+                return Err(format!("{node} cannot run the engine: {reason}"));
+            }
+            if *environment.get_or_insert(readiness.environment) != readiness.environment {
+                return Err(format!("{node} runs another version of the sandbox than the other voters"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The condition before format level 2, when layouts had only numbers. A log can still have such
+/// entries.
+fn takeover_by_number(active: &ActiveEngine, to: &EngineRecord) -> Result<(), String> {
+    let number = active.engine.layout.number;
+    let reads = [&to.layout].into_iter().chain(&to.reads).any(|layout| layout.number == number);
+    reads.then_some(()).ok_or_else(|| format!("{} does not read version {number} of the tables", engine_title(to)))
+}
+
+/// Whether the new engine can use the tables of the active one as they are, or needs converted
+/// ones. A conversion is preferred if the active engine could not use the tables any more after the
+/// new one has changed them.
+fn takeover(active: &ActiveEngine, to: &EngineRecord) -> Result<UpgradeStep, String> {
+    let unknown = active.layouts.iter().find(|layout| !to.can_use(layout));
+    if unknown.is_none() && active.engine.can_use(&to.layout) {
+        return Ok(UpgradeStep::Switch);
+    }
+    let conversion =
+        Conversion { source: active.engine.layout_for(&active.layouts, to).clone(), target: to.layout.clone() };
+    if active.engine.publishes_as(&to.layout)
+        || to.converts.contains(&conversion)
+        || active.engine.converts.contains(&conversion)
+    {
+        return Ok(UpgradeStep::Convert);
+    }
+    match unknown {
+        None => Ok(UpgradeStep::Switch),
+        Some(unknown) => {
+            let title = engine_title(to);
+            let writes = &to.layout;
+            Err(format!(
+                "{title} has the layout {writes}; it can neither read nor convert {unknown}, of which the tables have \
+                 records"
+            ))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::control::ActiveEngine;
+    use outboard_raft::NodeId;
+    use outboard_wire::command::{Conversion, EngineReadiness, Layout};
+
+    fn layout(number: u32) -> Layout {
+        Layout { name: "e".into(), number }
+    }
+
+    fn engine(byte: u8, number: u32, reads: &[u32]) -> EngineRecord {
+        EngineRecord {
+            digest: Digest([byte; 32]),
+            name: "e".into(),
+            version: "1.0.0".into(),
+            layout: layout(number),
+            reads: reads.iter().copied().map(layout).collect(),
+            converts: vec![],
+            publishes: None,
+            bytes: 1,
+        }
+    }
+
+    fn ready(node: u64, byte: u8) -> EngineReadiness {
+        EngineReadiness { node, digest: Digest([byte; 32]), environment: 1, refusal: None }
+    }
+
+    /// Engine 1 runs on three voters; engine 2 is staged.
+    fn control(next: EngineRecord, readiness: Vec<EngineReadiness>) -> Control {
+        let running = engine(1, 1, &[]);
+        Control {
+            active: Some(ActiveEngine { engine: running.clone(), since: 1, layouts: [layout(1)].into() }),
+            engines: [running, next].into_iter().map(|e| (e.digest, e)).collect(),
+            readiness: readiness.into_iter().map(|v| ((v.digest, NodeId(v.node)), v)).collect(),
+            voters: [1, 2, 3].map(NodeId).into(),
+            format_level: 2,
+            ..Control::default()
+        }
+    }
+
+    fn asked(control: &Control, from: u8, to: u8) -> Result<UpgradeStep, String> {
+        control.plan_upgrade(&Upgrade { from: Digest([from; 32]), to: Digest([to; 32]) }).map(|(_, step)| step)
+    }
+
+    #[test]
+    fn an_engine_that_all_voters_have_ready_and_that_reads_the_tables_may_take_over() {
+        let readiness = vec![ready(1, 2), ready(2, 2), ready(3, 2)];
+        assert_eq!(asked(&control(engine(2, 1, &[]), readiness.clone()), 1, 2), Ok(UpgradeStep::Switch));
+        assert_eq!(asked(&control(engine(2, 2, &[1]), readiness), 1, 2), Ok(UpgradeStep::Switch));
+    }
+
+    #[test]
+    fn an_upgrade_is_rejected_with_the_name_of_the_voter_that_is_not_ready() {
+        let reason = |readiness| asked(&control(engine(2, 1, &[]), readiness), 1, 2).expect_err("must be refused");
+        assert!(reason(vec![ready(1, 2), ready(3, 2)]).contains("n2 does not have the engine ready"));
+        let refused = EngineReadiness { refusal: Some("no memory".into()), ..ready(3, 2) };
+        assert!(reason(vec![ready(1, 2), ready(2, 2), refused]).contains("n3 cannot run the engine: no memory"));
+        let other = EngineReadiness { environment: 2, ..ready(3, 2) };
+        assert!(reason(vec![ready(1, 2), ready(2, 2), other]).contains("another version of the sandbox"));
+    }
+
+    #[test]
+    fn an_upgrade_with_an_unreadable_layout_an_outdated_source_or_the_same_engine_is_rejected() {
+        let readiness = vec![ready(1, 2), ready(2, 2), ready(3, 2)];
+        let foreign = control(engine(2, 7, &[6]), readiness.clone());
+        assert!(asked(&foreign, 1, 2).expect_err("layout").contains("can neither read nor convert e/1"));
+        let fine = control(engine(2, 1, &[]), readiness);
+        assert!(asked(&fine, 2, 2).expect_err("from").contains("another upgrade came first"));
+        assert!(asked(&fine, 1, 1).expect_err("same").contains("is already running"));
+        assert!(asked(&fine, 1, 9).expect_err("unknown").contains("no engine has a digest"));
+    }
+
+    #[test]
+    fn an_engine_must_know_every_layout_of_which_the_tables_have_records() {
+        let mut control = control(engine(2, 2, &[]), vec![ready(1, 2), ready(2, 2), ready(3, 2)]);
+        let active = control.active.as_mut().expect("an engine is running");
+        // The running engine reads 1 and writes 2.
+        active.engine = EngineRecord { digest: Digest([1; 32]), ..engine(1, 2, &[1]) };
+        active.layouts.insert(layout(2));
+        assert!(asked(&control, 1, 2).expect_err("layout").contains("can neither read nor convert e/1"));
+    }
+
+    #[test]
+    fn tables_are_converted_if_the_active_engine_could_not_use_them_after_the_switch() {
+        let readiness = vec![ready(1, 2), ready(2, 2), ready(3, 2)];
+        let converts = vec![Conversion { source: layout(1), target: layout(2) }];
+        for reads in [&[][..], &[1]] {
+            let next = EngineRecord { converts: converts.clone(), ..engine(2, 2, reads) };
+            assert_eq!(asked(&control(next, readiness.clone()), 1, 2), Ok(UpgradeStep::Convert));
+        }
+        let same_layout = EngineRecord { converts, ..engine(2, 1, &[]) };
+        assert_eq!(asked(&control(same_layout, readiness), 1, 2), Ok(UpgradeStep::Switch));
+    }
+}

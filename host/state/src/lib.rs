@@ -1,0 +1,49 @@
+//! What all nodes of a cluster agree on, and how an entry of the log changes it.
+//!
+//! ```text
+//! committed entries ─▶ state_machine ─┬─▶ engine, in the sandbox ─▶ its tables
+//!                            │        └─▶ control ────────────────▶ the host's tables
+//!                            └─▶ a response for each entry, changes, wakes, the hash chain
+//! ```
+//!
+//! This crate knows no roles of Raft, threads, sockets or reply handles. Start with
+//! [`state_machine`]. Each module uses only those below it in this table.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | [`rehearsal`] | runs commands as a node does, but without a cluster, for the tests of engines |
+//! | [`state_machine`] | applies committed entries in batches |
+//! | [`inspect`] | checks a component without a node |
+//! | [`conversion`] | checks that a conversion of the tables loses no record |
+//! | [`trial`] | results of trying a new engine beside the old one |
+//! | [`admission`] | checks commands against the limits and the engine's manifest |
+//! | [`control`] | replicated state besides the engine's data: engines, members, sessions, roles |
+//! | [`component_store`] | the engine components of a node |
+//! | [`backup`] | the format of backups |
+//! | [`snapshot`] | the format of snapshots |
+//! | [`command_costs`] | the fuel that commands have used on this node |
+//! | [`usage`] | when each command was last called on this node |
+//! | `changes` | what the commands of a batch have changed |
+//! | `keys` | which arguments of a command are keys |
+//! | `halt` | errors that halt a node |
+//!
+//! Invariant: the effect of an entry depends only on the entry, the tables and the control state.
+
+pub mod admission;
+pub mod backup;
+mod changes;
+pub mod command_costs;
+pub mod component_store;
+pub mod control;
+pub mod conversion;
+mod halt;
+pub mod inspect;
+mod keys;
+pub mod rehearsal;
+pub mod snapshot;
+pub mod state_machine;
+pub mod trial;
+pub mod usage;
+
+pub use changes::EncodedChanges;
+pub use halt::{Halt, HaltKind};

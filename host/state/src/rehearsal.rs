@@ -1,0 +1,144 @@
+//! Runs the commands of an engine with the checks and limits of a node, on tables in memory.
+//!
+//! Every command runs twice. Its run on a fresh instance counts, as on a node that has just
+//! started. Its run on an instance that has served the earlier commands must have the same result,
+//! because otherwise the nodes of a cluster would diverge.
+
+mod log;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use outboard_sandbox::{Applier, Call, Component, Moment, NodeFault, Outcome, Querier, Sandbox, TransactionOutcome};
+use outboard_store::{MemoryStore, Store, Transaction};
+use outboard_wire::client::{Response, TransactionRequest};
+
+use crate::admission;
+use crate::inspect::{AdmittedEngine, FIRST_GENERATION};
+use crate::state_machine::rejection_by_reply;
+pub use log::LogLine;
+use log::Recorder;
+
+/// An engine with tables that are empty at first.
+pub struct Rehearsal {
+    sandbox: Sandbox,
+    component: Arc<Component>,
+    store: MemoryStore,
+    used_applier: Applier,
+    used_querier: Querier,
+    recorder: Recorder,
+}
+
+/// The run of a read or of a log entry on a fresh instance.
+#[derive(Debug)]
+pub struct Run<T> {
+    /// How it has ended.
+    pub outcome: T,
+    /// The fuel of each command that was started.
+    pub fuel: Vec<u64>,
+    /// What the engine has logged.
+    pub log: Vec<LogLine>,
+    /// The kind of trap that has ended it, such as a stack overflow.
+    pub trap: Option<String>,
+    /// How the run on a used instance differs.
+    pub difference: Option<Difference<T>>,
+}
+
+/// What a used instance has done differently than a fresh one.
+#[derive(Debug)]
+pub enum Difference<T> {
+    /// It has this outcome.
+    Outcome(T),
+    /// It has written a record differently, or only one of them has written it.
+    Record {
+        /// The number of the table.
+        table: u32,
+        /// The key of the record.
+        key: Vec<u8>,
+    },
+}
+
+impl Rehearsal {
+    /// Creates empty tables for an engine.
+    pub fn new(engine: &AdmittedEngine) -> Rehearsal {
+        let (sandbox, component) = (engine.sandbox.clone(), engine.component.clone());
+        Rehearsal {
+            store: MemoryStore::new(),
+            used_applier: Applier::new(&sandbox, component.clone(), FIRST_GENERATION),
+            used_querier: Querier::new(&sandbox, component.clone(), FIRST_GENERATION),
+            recorder: Recorder::new(),
+            sandbox,
+            component,
+        }
+    }
+
+    /// The component of the engine.
+    pub fn component(&self) -> &Component {
+        &self.component
+    }
+
+    /// Checks a command as a leader does. The error is the client's.
+    pub fn admit(&self, command: &[Bytes]) -> Result<(), String> {
+        admission::admit(&self.component, command, None).map(drop).map_err(refusal)
+    }
+
+    /// The same for the commands of a transaction.
+    pub fn admit_all(&self, commands: Vec<Vec<Bytes>>) -> Result<(), String> {
+        admission::admit_all(&self.component, &TransactionRequest { commands, watcher: None, id: None })
+            .map_err(refusal)
+    }
+
+    /// Runs a command that reads.
+    pub fn read(&mut self, at: Moment, command: &[&[u8]]) -> Result<Run<Outcome>, NodeFault> {
+        let view = self.store.view();
+        let mut fresh = Querier::new(&self.sandbox, self.component.clone(), FIRST_GENERATION);
+        let (outcome, log, trap) = self.recorder.record(|| fresh.query(view.clone(), at, command));
+        let outcome = outcome?;
+        let mut difference = None;
+        // A failure may have taken all the time of a read.
+        if !matches!(outcome, Outcome::Failed(_)) {
+            let used = self.recorder.record(|| self.used_querier.query(view, at, command)).0?;
+            difference = (used != outcome).then_some(Difference::Outcome(used));
+        }
+        Ok(Run { outcome, fuel: vec![fresh.fuel_spent()], log, trap, difference })
+    }
+
+    /// Runs commands as the log entry with this index, and keeps their writes if all succeed.
+    pub fn entry(
+        &mut self,
+        index: u64,
+        calls: &[Call<'_>],
+        is_transaction: bool,
+    ) -> Result<Run<TransactionOutcome>, NodeFault> {
+        let run = |applier: &mut Applier| {
+            let mut txn = Transaction::new(self.store.view());
+            let mut outcome = applier.transaction(&mut txn, calls)?;
+            if is_transaction && let Some(rejection) = rejection_by_reply(&outcome, calls) {
+                txn.rollback_command();
+                applier.on_discarded();
+                outcome = rejection;
+            }
+            Ok::<_, NodeFault>((outcome, txn))
+        };
+        let mut fresh = Applier::new(&self.sandbox, self.component.clone(), FIRST_GENERATION);
+        let (ran, log, trap) = self.recorder.record(|| run(&mut fresh));
+        let (outcome, mut txn) = ran?;
+        let (used, used_txn) = self.recorder.record(|| run(&mut self.used_applier)).0?;
+        let difference = if used == outcome { other_write(&txn, &used_txn) } else { Some(Difference::Outcome(used)) };
+        txn.commit_command();
+        self.store.commit(txn.into_batch(index))?;
+        Ok(Run { outcome, fuel: fresh.fuel_by_command().to_vec(), log, trap, difference })
+    }
+}
+
+/// The first record that two runs have not written alike.
+fn other_write<T>(one: &Transaction, other: &Transaction) -> Option<Difference<T>> {
+    let (mut one, mut other) = (one.command_writes(), other.command_writes());
+    let mut pairs = std::iter::repeat_with(|| [one.next(), other.next()]).take_while(|pair| *pair != [None, None]);
+    let (table, key, _) = pairs.find(|[one, other]| one != other)?.into_iter().flatten().min()?;
+    Some(Difference::Record { table: table.number(), key: key.to_vec() })
+}
+
+fn refusal(response: Response) -> String {
+    if let Response::Rejected(text) | Response::Invalid(text) = response { text } else { format!("{response:?}") }
+}

@@ -1,0 +1,209 @@
+//! Engine commands: single ones, those that a session deduplicates, and transactions.
+//!
+//! Invariants: after an entry, the batch's transaction contains the writes of all its commands if
+//! all succeeded, and none otherwise. If the session already knows a request, neither the engine
+//! nor the tables are used.
+
+use super::StateMachine;
+use super::batch::{Batch, outcome};
+use crate::control::Lookup;
+use crate::halt::Halt;
+use bytes::Bytes;
+use outboard_raft::SplitMix64;
+use outboard_sandbox::{Call, Done, Moment, TransactionOutcome};
+use outboard_wire::Blob;
+use outboard_wire::changes::{Change, Effect};
+use outboard_wire::client::{Response, in_transaction};
+use outboard_wire::command::{CONTEXT_LEVEL, Owner, RequestId};
+use outboard_wire::context::{Context, has_context, words};
+use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_COMMANDS_MAX};
+
+/// The kind of outcome for the hash chain, and the response.
+pub(super) type Decided = (u8, Response);
+
+impl StateMachine {
+    pub(super) fn engine_command(
+        &mut self,
+        at: Moment,
+        arguments: &[Blob<'_>],
+        batch: &mut Batch,
+    ) -> Result<Decided, Halt> {
+        let arguments = slices(arguments);
+        if has_context(&arguments) && !self.has_contexts() {
+            return Ok(unknown_command());
+        }
+        if self.is_message(&arguments) {
+            self.command_costs.record(&arguments, 0);
+            batch.add_change(message(at, &arguments));
+            return Ok((outcome::REPLY, Response::Reply(NO_SUBSCRIBERS)));
+        }
+        let Some(ended) = self.run(&[Call { at, command: &arguments }], batch)? else { return Ok(no_engine()) };
+        Ok(match ended {
+            TransactionOutcome::Done(done) => {
+                if let Some(refused) = self.refuse_growth(batch)? {
+                    return Ok(refused);
+                }
+                let done = done.into_iter().next().expect("one command has one reply");
+                self.on_done(at, &arguments, &done, batch);
+                (outcome::REPLY, done.blocked.map_or_else(|| Response::Reply(done.reply.into()), Response::Blocked))
+            }
+            TransactionOutcome::Rejected(_, text) => (outcome::REJECTED, Response::Rejected(text)),
+            TransactionOutcome::Failed(_, failure) => (outcome::FAILED, Response::Failed(failure.to_string())),
+        })
+    }
+
+    /// Executes a request if its session does not know it yet, and stores the outcome in the
+    /// session.
+    pub(super) fn once(
+        &mut self,
+        id: RequestId,
+        owner: &Owner,
+        run: impl FnOnce(&mut StateMachine) -> Result<Decided, Halt>,
+    ) -> Result<Decided, Halt> {
+        match self.sessions.on_request(id, owner, self.applied_state.time_ms) {
+            Lookup::Answered(response) => Ok((outcome::ANSWERED, response)),
+            Lookup::First => {
+                let (kind, response) = run(self)?;
+                self.sessions.store_reply(id, owner, self.applied_state.time_ms, &response);
+                Ok((kind, response))
+            }
+        }
+    }
+
+    /// Executes all commands with the same timestamp, or none.
+    pub(super) fn transaction(
+        &mut self,
+        at: Moment,
+        commands: &[Vec<Blob<'_>>],
+        watcher: Option<u64>,
+        owner: &Owner,
+        batch: &mut Batch,
+    ) -> Result<Decided, Halt> {
+        let commands_max = if self.has_contexts() { LONG_TRANSACTION_COMMANDS_MAX } else { TRANSACTION_COMMANDS_MAX };
+        if commands.len() > commands_max || commands.is_empty() && watcher.is_none() {
+            let text = format!("a transaction has 1 to {commands_max} commands, or a watcher to check");
+            return Ok((outcome::REJECTED, Response::Invalid(text)));
+        }
+        if watcher.is_some_and(|watcher| !self.watchers.consume(watcher, owner, self.applied_state.time_ms)) {
+            return Ok((outcome::WATCH_BROKEN, Response::WatchFailed));
+        }
+        let commands: Vec<Vec<&[u8]>> = commands.iter().map(|command| slices(command)).collect();
+        if !self.has_contexts() && commands.iter().any(|command| has_context(command)) {
+            return Ok(unknown_command());
+        }
+        let call = |(place, command)| {
+            // Each command has its own random seed. The first has the same as a single command.
+            let seed = if place == 0 { at.seed } else { SplitMix64::mix(at.seed ^ place as u64) };
+            Call { at: Moment { seed, ..at }, command }
+        };
+        // The engine does not know messages. If it fails, another engine may run the commands, so
+        // this is decided only once.
+        let are_messages: Vec<bool> = commands.iter().map(|command| self.is_message(command)).collect();
+        let calls = commands.iter().map(Vec::as_slice).enumerate();
+        let (places, calls): (Vec<usize>, Vec<Call<'_>>) =
+            calls.filter(|(place, _)| !are_messages[*place]).map(|numbered| (numbered.0, call(numbered))).unzip();
+        let ended = if calls.is_empty() && !commands.is_empty() {
+            TransactionOutcome::Done(Vec::new())
+        } else {
+            let Some(ended) = self.run(&calls, batch)? else { return Ok(no_engine()) };
+            self.reject_on_error(ended, &calls, batch)
+        };
+        let place_of = |place: usize| places.get(place).copied().unwrap_or(place);
+        Ok(match ended {
+            TransactionOutcome::Done(done) => {
+                if let Some(refused) = self.refuse_growth(batch)? {
+                    return Ok(refused);
+                }
+                let mut done = done.into_iter();
+                let mut replies = Vec::with_capacity(commands.len());
+                for (command, is_message) in commands.iter().zip(are_messages) {
+                    if is_message {
+                        self.command_costs.record(command, 0);
+                        batch.add_change(message(at, command));
+                        replies.push(NO_SUBSCRIBERS);
+                        continue;
+                    }
+                    let done = done.next().expect("each command of the engine has a reply");
+                    self.on_done(at, command, &done, batch);
+                    replies.push(done.reply.into());
+                }
+                (outcome::REPLIES, Response::Replies(replies))
+            }
+            TransactionOutcome::Rejected(place, text) => {
+                (outcome::REJECTED, Response::Rejected(format!("{text}{}", in_transaction(place_of(place)))))
+            }
+            TransactionOutcome::Failed(place, failure) => {
+                (outcome::FAILED, Response::Failed(format!("{failure}{}", in_transaction(place_of(place)))))
+            }
+        })
+    }
+
+    /// Discards a transaction in which a command has replied with an error, unless its client
+    /// expects the transaction to keep going.
+    fn reject_on_error(
+        &mut self,
+        ended: TransactionOutcome,
+        calls: &[Call<'_>],
+        batch: &mut Batch,
+    ) -> TransactionOutcome {
+        let Some(rejection) = rejection_by_reply(&ended, calls) else { return ended };
+        self.discard_writes(batch);
+        rejection
+    }
+
+    /// Discards the writes of commands that have succeeded.
+    pub(super) fn discard_writes(&mut self, batch: &mut Batch) {
+        batch.txn.rollback_command();
+        if let Some(applier) = &mut self.applier {
+            applier.on_discarded();
+        }
+    }
+
+    /// Whether commands can have a context, and transactions can be long. Released programs know
+    /// neither, and run no engine that has a context.
+    fn has_contexts(&self) -> bool {
+        self.applied_state.format_level >= CONTEXT_LEVEL
+            || self.applier.as_ref().is_some_and(|applier| applier.component().manifest().has_context)
+    }
+
+    /// Whether this is a message for subscribers, which changes no data.
+    fn is_message(&self, command: &[&[u8]]) -> bool {
+        // With an older format level, there may be nodes that run every command on the engine.
+        self.applied_state.format_level >= 3
+            && matches!(words(command), [name, _, _] if name.eq_ignore_ascii_case(b"PUBLISH"))
+            && self.applier.as_ref().is_none_or(|applier| applier.component().engine_command(b"PUBLISH").is_none())
+    }
+}
+
+/// The rejection of a transaction by its first command that has replied with an error and whose
+/// client does not expect it to keep going.
+pub(crate) fn rejection_by_reply(ended: &TransactionOutcome, calls: &[Call<'_>]) -> Option<TransactionOutcome> {
+    let TransactionOutcome::Done(done) = ended else { return None };
+    let fails =
+        |(done, call): (&Done, &Call<'_>)| done.reply.starts_with(b"-") && !Context::split(call.command).0.keeps_going;
+    let place = done.iter().zip(calls).position(fails)?;
+    Some(TransactionOutcome::Rejected(place, String::from_utf8_lossy(done[place].reply[1..].trim_ascii_end()).into()))
+}
+
+/// The reply to PUBLISH. The node does not know the subscribers; a listener on it replaces the
+/// number with that of its own subscribers.
+const NO_SUBSCRIBERS: Bytes = Bytes::from_static(b":0\r\n");
+
+/// The message that a PUBLISH sends.
+fn message<'a>(at: Moment, command: &[&'a [u8]]) -> Change<Blob<'a>> {
+    let [channel, text] = [1, 2].map(|place| Blob(words(command)[place]));
+    let command = Blob(b"PUBLISH");
+    Change { index: at.index, time_ms: at.time_ms, command, effect: Effect::Message { channel, text } }
+}
+
+fn unknown_command() -> Decided {
+    (outcome::REJECTED, Response::Rejected("ERR unknown command: a context needs format level 4".to_owned()))
+}
+
+fn no_engine() -> Decided {
+    (outcome::REJECTED, Response::Rejected("the cluster has no engine yet".to_owned()))
+}
+
+fn slices<'a>(blobs: &[Blob<'a>]) -> Vec<&'a [u8]> {
+    blobs.iter().map(|blob| blob.0).collect()
+}

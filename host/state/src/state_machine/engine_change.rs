@@ -1,0 +1,439 @@
+//! Changes of the engine that the cluster can reverse. `outboard_wire::engine_change` describes the
+//! replicated record of a change.
+//!
+//! While a change is in progress, one engine is active and the other is the *standby*. If they use
+//! different tables, the changes of every entry are also converted for the standby (*mirrored*). So
+//! the cluster can switch in either direction at any index.
+//!
+//! - Before the switch, the new engine is the standby. If a record cannot be converted or would not
+//!   come back (`crate::conversion`), the change is cancelled, and clients notice nothing.
+//! - After the switch, the old engine is the standby. If the new engine fails to run a command that
+//!   the old one can run, the client gets the reply of the old one, which becomes active again with
+//!   the same entry. The cluster never returns if that would lose a record, unless an operator has
+//!   given up its table.
+//!
+//! Invariant: until a change ends or cannot be reversed any more, the tables of the standby are
+//! always those that a conversion of the active tables would yield.
+
+use super::StateMachine;
+use super::batch::Batch;
+use super::garbage::FIRST_GARBAGE;
+use crate::component_store::ComponentStore;
+use crate::control::{ActiveEngine, Chain, UpgradeStep};
+use crate::conversion::Direction;
+use crate::halt::Halt;
+use outboard_sandbox::{Applier, Call, Component, Moment, TransactionOutcome};
+use outboard_store::Transaction;
+use outboard_wire::client::{Response, Upgraded, engine_title};
+use outboard_wire::command::{EngineRecord, Upgrade};
+use outboard_wire::context::{name, words};
+use outboard_wire::conversion_check::{Census, Loss, Losses, TableName};
+use outboard_wire::engine_change::{ChangeEnd, ChangeSide, CopyProgress, EngineChange, LogMoment};
+use outboard_wire::limits::{CHECKED_TABLES_MAX, CONVERT_RECORDS_MAX};
+use std::sync::Arc;
+
+/// What a node needs for the standby engine of a change.
+pub(super) struct Standby {
+    pub(super) component: Arc<Component>,
+    /// Converts changes into its tables; `None` if both engines use the same tables.
+    pub(super) mirror: Option<Direction>,
+    /// Converts its records for the active engine, once a check has needed that.
+    reverse: Option<Direction>,
+}
+
+impl Standby {
+    /// The conversion into the tables of the standby engine, and the opposite one if there is one
+    /// whose result can be compared record by record. `None` if both engines use the same tables.
+    pub(super) fn directions(
+        &mut self,
+        components: &ComponentStore,
+        change: &EngineChange,
+    ) -> Option<(&mut Direction, Option<&mut Direction>)> {
+        let mirror = self.mirror.as_mut()?;
+        if self.reverse.is_none() && [&change.from, &change.to].iter().all(|side| side.engine.publishes.is_none()) {
+            // Entries are applied only while both components are in memory.
+            self.reverse = Direction::load(components, change, change.standby(), change.active());
+        }
+        Some((mirror, self.reverse.as_mut()))
+    }
+}
+
+impl StateMachine {
+    /// Switches to another engine if all conditions are met when the entry is applied, or begins to
+    /// convert the tables for it. Otherwise the entry changes nothing, and the response has the
+    /// reason.
+    pub(super) fn upgrade(&mut self, at: Moment, upgrade: &Upgrade, txn: &mut Transaction) -> Result<Response, Halt> {
+        let to = match self.control.plan_upgrade(upgrade) {
+            Ok((to, UpgradeStep::Switch)) => to.clone(),
+            // The sender repeats the request until the cluster can switch.
+            Ok((_, UpgradeStep::Convert | UpgradeStep::Wait)) => return self.begin_change(at, upgrade, txn),
+            Err(reason) => return Ok(Response::UpgradeRefused(reason)),
+        };
+        let began_us = (self.stopwatch)();
+        let moment = LogMoment { index: at.index, time_ms: at.time_ms };
+        let current = self.control.changes.current().filter(|change| change.switched.is_none());
+        let mut change = match current {
+            Some(change) => EngineChange::clone(change),
+            None => self.change_in_place(moment, to),
+        };
+        if self.applied_state.format_level < 2 {
+            // At that level, a change was not recorded, the engine was not opened first, and the
+            // applied state had only the layout of the engine.
+            let component = self.component_store.load(&change.to.engine.digest);
+            let component = component.expect("the entry is applied only if it is available");
+            let applier = Applier::new(self.component_store.sandbox(), component, change.to.generation);
+            let layouts = [change.to.engine.layout.clone()].into();
+            self.activate(&ChangeSide { layouts, ..change.to.clone() }, moment, applier);
+            let from = change.from.engine;
+            let to = change.to.engine;
+            return Ok(Response::Upgraded(Box::new(Upgraded { from, to, index: at.index, pause_us: 0 })));
+        }
+        let opened = match self.control.changes.checks(change.id).and_then(|checks| checks.switch.refusal()) {
+            Some(losses) => Err(format!("the switch would lose data: {losses}")),
+            None => self.open_engine(&change.to, txn)?,
+        };
+        let applier = match opened {
+            Ok(applier) => applier,
+            Err(reason) => {
+                // Without an end, every write would be converted for an engine that cannot run.
+                if self.control.changes.current().is_some_and(|current| current.id == change.id) {
+                    self.end_change(at, change.id, false, reason.clone(), txn)?;
+                }
+                return Ok(Response::UpgradeRefused(reason));
+            }
+        };
+        self.keep_new_engine(moment, "another engine has replaced it", txn)?;
+        change.switched = Some(moment);
+        change.no_way_back = why_irreversible(&change);
+        self.activate(&change.to, moment, applier);
+        self.save_change(change.clone(), txn)?;
+        let pause_us = (self.stopwatch)().saturating_sub(began_us);
+        let EngineChange { from, to, .. } = change;
+        let index = at.index;
+        tracing::info!(from = %from.engine.digest, to = %to.engine.digest, index, pause_us, "engine switched");
+        let upgraded = Upgraded { from: from.engine, to: to.engine, index: at.index, pause_us };
+        Ok(Response::Upgraded(Box::new(upgraded)))
+    }
+
+    /// Begins a change: converts the tables if the new engine has another layout, and lets the
+    /// nodes try it.
+    pub(super) fn begin_change(
+        &mut self,
+        at: Moment,
+        upgrade: &Upgrade,
+        txn: &mut Transaction,
+    ) -> Result<Response, Halt> {
+        let (to, step) = match self.control.plan_upgrade(upgrade) {
+            Ok((to, step)) => (to.clone(), step),
+            Err(reason) => return Ok(Response::UpgradeRefused(reason)),
+        };
+        if self.control.changes.current().is_some_and(|change| change.switched.is_none()) {
+            // Another request has begun the same change.
+            return Ok(self.current_change());
+        }
+        let moment = LogMoment { index: at.index, time_ms: at.time_ms };
+        self.keep_new_engine(moment, "another engine replaces it", txn)?;
+        if step == UpgradeStep::Switch {
+            let change = self.change_in_place(moment, to);
+            self.save_change(change, txn)?;
+            return Ok(self.current_change());
+        }
+        let generation = self.control.changes.new_generation(txn)?;
+        let from = self.active_side();
+        let layouts = to.layouts_after_conversion(&from.layouts);
+        let change = EngineChange {
+            id: at.index,
+            began_ms: at.time_ms,
+            from,
+            to: ChangeSide { engine: to, layouts, generation },
+            copy: Some(CopyProgress { last: None, records: 0, slice: CONVERT_RECORDS_MAX, is_complete: false }),
+            switched: None,
+            no_way_back: None,
+            ended: None,
+        };
+        tracing::info!(to = %change.to.engine.digest, index = at.index, "converting the tables for a new engine");
+        self.save_change(change, txn)?;
+        Ok(self.current_change())
+    }
+
+    /// The response to a client that waits for a conversion.
+    pub(super) fn current_change(&self) -> Response {
+        match self.control.changes.current() {
+            Some(change) => Response::EngineConverting(change.progress(self.trial.records_total(change.id))),
+            None => Response::UpgradeRefused("another upgrade came first".into()),
+        }
+    }
+
+    /// Records the leader's check of all records.
+    pub(super) fn on_checked(
+        &mut self,
+        id: u64,
+        census: &Census,
+        losses: &Losses,
+        txn: &mut Transaction,
+    ) -> Result<Response, Halt> {
+        if self.control.changes.current().is_some_and(|change| change.id == id && self.control.awaits_check(change)) {
+            self.control.changes.update_checks(id, txn, |checks| {
+                checks.census = Some(census.clone());
+                // A write since the end of the copy may have been found by both checks.
+                for (table, loss) in &losses.tables {
+                    let table = table.within(&checks.switch.tables);
+                    let known = checks.switch.tables.get(&table).map_or(0, |known| known.records);
+                    checks.switch.add(table, Loss { records: loss.records.saturating_sub(known), ..loss.clone() });
+                }
+            })?;
+        }
+        Ok(Response::Done)
+    }
+
+    /// Sets the tables whose records the next step of a change may lose.
+    pub(super) fn allow_loss(
+        &mut self,
+        id: u64,
+        is_rollback: bool,
+        tables: &[TableName],
+        txn: &mut Transaction,
+    ) -> Result<Response, Halt> {
+        let is_next = |change: &Arc<EngineChange>| change.id == id && change.switched.is_some() == is_rollback;
+        if !self.control.changes.current().is_some_and(is_next) {
+            return Ok(Response::UpgradeRefused("this change of the engine has moved on".into()));
+        }
+        self.control.changes.update_checks(id, txn, |checks| {
+            let losses = if is_rollback { &mut checks.rollback } else { &mut checks.switch };
+            losses.allowed = tables.iter().copied().take(CHECKED_TABLES_MAX + 1).collect();
+        })?;
+        Ok(Response::Done)
+    }
+
+    /// Ends a change: keeps the new engine for good, returns to the old one, or cancels the change
+    /// if the cluster has not switched yet.
+    pub(super) fn end_change(
+        &mut self,
+        at: Moment,
+        id: u64,
+        keeps_new: bool,
+        reason: String,
+        txn: &mut Transaction,
+    ) -> Result<Response, Halt> {
+        let began_us = (self.stopwatch)();
+        let Some(change) = self.control.changes.current().filter(|change| change.id == id).cloned() else {
+            return Ok(Response::UpgradeRefused("this change of the engine has already ended".into()));
+        };
+        let moment = LogMoment { index: at.index, time_ms: at.time_ms };
+        let mut response = Response::Done;
+        match change.switched {
+            None if keeps_new => {
+                return Ok(Response::UpgradeRefused("the cluster has not switched to the new engine yet".into()));
+            }
+            None => {}
+            Some(_) if keeps_new => {}
+            Some(_) => {
+                if let Some(why) = change.no_way_back.clone().or_else(|| self.control.changes.rollback_refusal()) {
+                    let title = engine_title(&change.from.engine);
+                    return Ok(Response::UpgradeRefused(format!("the cluster cannot return to {title}: {why}")));
+                }
+                if !self.runs(&change.from) {
+                    // Control records of this entry must not be visible to the engine that opens.
+                    match self.open_engine(&change.from, txn)? {
+                        Ok(applier) => self.activate(&change.from, moment, applier),
+                        Err(reason) => return Ok(Response::UpgradeRefused(reason)),
+                    }
+                }
+                let from = change.to.engine.clone();
+                let to = change.from.engine.clone();
+                let pause_us = (self.stopwatch)().saturating_sub(began_us);
+                let index = at.index;
+                tracing::warn!(from = %from.digest, to = %to.digest, index, pause_us, "returned to the old engine");
+                response = Response::Upgraded(Box::new(Upgraded { from, to, index: at.index, pause_us }));
+            }
+        }
+        let ended = Some(ChangeEnd { at: moment, keeps_new, reason });
+        self.save_change(EngineChange { ended, ..EngineChange::clone(&change) }, txn)?;
+        Ok(response)
+    }
+
+    /// Runs commands on the active engine. If it fails, and the old engine of a change can run
+    /// them, the result is that of the old engine. The cluster then returns to it: see
+    /// [`StateMachine::after_command`].
+    pub(super) fn run(&mut self, calls: &[Call<'_>], batch: &mut Batch) -> Result<Option<TransactionOutcome>, Halt> {
+        let tried = self.try_new_engine(calls, batch);
+        let Some(applier) = &mut self.applier else { return Ok(None) };
+        let outcome = applier.transaction(&mut batch.txn, calls)?;
+        batch.fuel += applier.fuel_spent();
+        for (call, fuel) in calls.iter().zip(applier.fuel_by_command()) {
+            self.command_costs.record(call.command, *fuel);
+            self.usage.record(applier.component(), call.command, call.at.time_ms);
+        }
+        if let Some(tried) = tried {
+            self.conclude_trial(tried, calls, &outcome, &mut batch.txn);
+        }
+        let TransactionOutcome::Failed(place, failure) = &outcome else { return Ok(Some(outcome)) };
+        let (Some(applier), Some(change), Some(standby)) =
+            (&self.applier, self.control.changes.reversible(), &self.standby)
+        else {
+            return Ok(Some(outcome));
+        };
+        let failure = applier.describe(*failure);
+        let knows = |call: &Call<'_>| standby.component.find_in_engine(words(call.command)).is_some();
+        if !calls.iter().all(knows) {
+            return Ok(Some(outcome));
+        }
+        let sandbox = self.component_store.sandbox();
+        let mut old = Applier::new(sandbox, standby.component.clone(), change.from.generation);
+        let instead = old.transaction(&mut batch.txn, calls)?;
+        batch.fuel += old.fuel_spent();
+        if matches!(instead, TransactionOutcome::Failed(..)) {
+            // The commands fail on both engines, so the new one is not to blame.
+            return Ok(Some(outcome));
+        }
+        let name = calls.get(*place).map_or(&b""[..], |call| name(call.command));
+        self.engine_failure = Some(format!("{} failed: {failure}", String::from_utf8_lossy(name).to_ascii_uppercase()));
+        self.applier = Some(old);
+        Ok(Some(instead))
+    }
+
+    /// The new engine of a change before the switch, if its tables are complete.
+    pub(super) fn candidate(&self) -> Option<(u64, Arc<Component>, u32)> {
+        let change = self.control.changes.current()?;
+        let can_try = change.switched.is_none() && change.is_copied();
+        let standby = self.standby.as_ref().filter(|_| can_try)?;
+        Some((change.id, standby.component.clone(), change.to.generation))
+    }
+
+    /// Completes a return to the old engine that [`StateMachine::run`] has begun, and mirrors the
+    /// changes of the entry. Keeps the writes of the entry.
+    pub(super) fn after_command(&mut self, at: LogMoment, chain: &mut Chain, batch: &mut Batch) -> Result<(), Halt> {
+        if let Some(reason) = self.engine_failure.take() {
+            let change = self.control.changes.current().cloned().expect("a change is in progress");
+            tracing::warn!(reason, "the new engine failed; returning to the old one");
+            let applier = self.applier.take().expect("the old engine has run the command");
+            self.activate(&change.from, at, applier);
+            let ended = Some(ChangeEnd { at, keeps_new: false, reason });
+            self.save_change(EngineChange { ended, ..EngineChange::clone(&change) }, &mut batch.txn)?;
+            batch.control_changed = true;
+        }
+        self.mirror_entry(at, chain, batch)
+    }
+
+    /// A change to an engine that uses the tables of the active one.
+    fn change_in_place(&self, at: LogMoment, to: EngineRecord) -> EngineChange {
+        let mut from = self.active_side();
+        // The tables may then have records of both layouts, also for the old engine.
+        from.layouts.insert(to.layout.clone());
+        let to = ChangeSide { engine: to, ..from.clone() };
+        EngineChange {
+            id: at.index,
+            began_ms: at.time_ms,
+            from,
+            to,
+            copy: None,
+            switched: None,
+            no_way_back: None,
+            ended: None,
+        }
+    }
+
+    fn active_side(&self) -> ChangeSide {
+        let ActiveEngine { engine, layouts, .. } =
+            self.applied_state.active.clone().expect("a change is valid only if an engine is active");
+        ChangeSide { engine, layouts, generation: self.applied_state.generation }
+    }
+
+    /// Ends the current change, if the cluster has switched, because another one follows.
+    fn keep_new_engine(&mut self, at: LogMoment, reason: &str, txn: &mut Transaction) -> Result<(), Halt> {
+        if let Some(change) = self.control.changes.current().filter(|change| change.switched.is_some()).cloned() {
+            let ended = Some(ChangeEnd { at, keeps_new: true, reason: reason.to_owned() });
+            self.save_change(EngineChange { ended, ..EngineChange::clone(&change) }, txn)?;
+        }
+        Ok(())
+    }
+
+    /// Starts an engine on its tables. The inner error is the reason why it cannot open them. Must
+    /// be called before the entry writes anything.
+    fn open_engine(&self, side: &ChangeSide, txn: &mut Transaction) -> Result<Result<Applier, String>, Halt> {
+        let digest = &side.engine.digest;
+        let component = self.component_store.load(digest).expect("the entry is applied only if it is available");
+        let mut applier = Applier::new(self.component_store.sandbox(), component, side.generation);
+        Ok(match applier.open_now(txn)? {
+            Ok(()) => Ok(applier),
+            Err(failure) => {
+                Err(format!("{} cannot open the tables: {}", engine_title(&side.engine), applier.describe(failure)))
+            }
+        })
+    }
+
+    fn runs(&self, side: &ChangeSide) -> bool {
+        self.applied_state.active.as_ref().is_some_and(|active| active.engine.digest == side.engine.digest)
+    }
+
+    /// Makes an engine the active one.
+    pub(super) fn activate(&mut self, side: &ChangeSide, at: LogMoment, applier: Applier) {
+        let ChangeSide { engine, layouts, generation } = side.clone();
+        let active = ActiveEngine { engine, since: at.index, layouts };
+        self.applied_state.generation = generation;
+        self.applied_state.active = Some(active.clone());
+        self.control.active = Some(active);
+        self.applier = Some(applier);
+    }
+
+    pub(super) fn save_change(&mut self, change: EngineChange, txn: &mut Transaction) -> Result<(), Halt> {
+        let progresses = self.control.changes.current().is_some_and(|current| {
+            current.id == change.id && current.switched == change.switched && change.needs_standby()
+        });
+        self.control.changes.save(change, txn)?;
+        if !progresses {
+            self.standby = None;
+            self.trial_instance = None;
+            self.garbage = FIRST_GARBAGE;
+            assert!(self.load_standby(), "a change begins only when the components are available");
+        }
+        Ok(())
+    }
+
+    /// Prepares the standby engine of the current change. Returns false if its component is
+    /// missing.
+    pub(super) fn load_standby(&mut self) -> bool {
+        let Some(change) = self.control.changes.current().filter(|change| change.needs_standby()) else { return true };
+        if self.standby.is_some() {
+            return true;
+        }
+        let Some(component) = self.component_store.load(&change.standby().engine.digest) else { return false };
+        if let Some(copy) = change.copy.as_ref().filter(|copy| !copy.is_complete)
+            && change.from.engine.publishes.is_none()
+        {
+            // Most converted records have become one record.
+            let total = self.store.records_estimate().saturating_sub(copy.records);
+            self.trial.set_records_total(change.id, total);
+        }
+        let mut mirror = None;
+        if !change.shares_tables() {
+            mirror = Direction::load(&self.component_store, change, change.active(), change.standby());
+            if mirror.is_none() {
+                return false;
+            }
+        }
+        self.component_store.sandbox().prepare(&component);
+        self.standby = Some(Standby { component, mirror, reverse: None });
+        true
+    }
+
+    /// The old engine, if the cluster can return to it: its component, and the generation of its
+    /// tables.
+    pub(super) fn fallback(&self) -> Option<(u64, Arc<Component>, u32)> {
+        let change = self.control.changes.reversible()?;
+        Some((change.id, self.standby.as_ref()?.component.clone(), change.from.generation))
+    }
+}
+
+/// Why the cluster will not be able to return to the old engine after the switch.
+fn why_irreversible(change: &EngineChange) -> Option<String> {
+    let from = &change.from.engine;
+    let to = &change.to.engine;
+    if change.shares_tables() {
+        let reads = from.can_use(&to.layout);
+        return (!reads).then(|| format!("it cannot read records with the layout {}", to.layout));
+    }
+    let back = change.to.conversion_to(&change.from);
+    let is_possible = to.publishes_as(&from.layout) || change.converter(&back).is_some();
+    (!is_possible).then(|| format!("no engine converts {} to {}", back.source, back.target))
+}
