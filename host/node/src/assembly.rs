@@ -3,8 +3,11 @@
 //! same parts step by step.
 
 use crate::core::{Action, Core, CoreSettings, OwnerAction, Query};
+use crate::loop_sender::LoopSender;
 use crate::peers::{self, PeerTransport};
+use crate::published::PublishedState;
 use crate::recovery::RecoveredNode;
+use crate::reply_sender::ReplySender;
 use crate::workers::append::{AppendJob, AppendWorker};
 use crate::workers::apply::{ApplyJob, ApplyWorker};
 use crate::workers::census::CensusWorker;
@@ -12,7 +15,6 @@ use crate::workers::changes::{ChangeHistory, ChangesWorker};
 use crate::workers::content::{self, ContentWorker};
 use crate::workers::persist::PersistJob;
 use crate::workers::query::{LongReads, LongWorker, QueryWorker};
-use crate::workers::{LoopSender, PublishedState};
 use outboard_state::conversion::scratch::Scratch;
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::limits::reads::LONG_READ_THREADS;
@@ -44,6 +46,7 @@ pub(crate) struct Jobs {
     pub(crate) persist: Sender<PersistJob>,
     census: Sender<Arc<EngineChange>>,
     pub(crate) changes: Arc<ChangeHistory>,
+    pub(crate) replies: ReplySender,
 }
 
 impl Jobs {
@@ -51,15 +54,17 @@ impl Jobs {
     ///
     /// Errors of the queues are ignored: a worker that no longer takes jobs has already sent
     /// `LoopMessage::Halt` to the event loop.
-    pub(crate) fn execute(&self, action: Action, transport: &dyn PeerTransport) -> Option<OwnerAction> {
+    pub(crate) fn execute(&self, action: Action) -> Option<OwnerAction> {
+        let transport = &*self.replies.transport;
         match action {
             Action::Send(envelope) => peers::send(transport, envelope),
             // If the message is dropped, the request that it belongs to ends with its deadline.
             Action::SendPeer { to, message } => _ = peers::send_other(transport, to, &message),
+            Action::Replies(replies) => self.replies.send_answers(replies),
             Action::Log(job) => self.append.send(job).unwrap_or_default(),
             Action::Tables(job) => self.apply.send(job).unwrap_or_default(),
             Action::Query(queries) => self.queries.send(queries).unwrap_or_default(),
-            Action::Changes(request) => self.changes.request(request),
+            Action::Changes(request) => self.changes.request(request, &self.replies),
             Action::Census(change) => self.census.send(change).unwrap_or_default(),
             Action::PersistTables => self.persist.send(PersistJob::Now).unwrap_or_default(),
             Action::Owner(action) => return Some(action),
@@ -86,7 +91,7 @@ pub(crate) fn assemble(
     let published = PublishedState::new(machine.publish());
     let durability = settings.durability;
     let metrics = settings.metrics.clone();
-    let mut core = Core::new(raft, &machine, wal.epoch(), transport.clone(), settings);
+    let mut core = Core::new(raft, &machine, wal.epoch(), settings);
     core.on_log_opened(&wal.sizes_up_to(machine.applied_state().position.index));
     let (append, append_jobs) = channel();
     let (apply, apply_jobs) = channel();
@@ -94,38 +99,31 @@ pub(crate) fn assemble(
     let (persist, persist_jobs) = channel();
     let (census, census_jobs) = channel();
     let changes = Arc::new(ChangeHistory::new(machine.applied_state().position.index.0, change_bytes));
-    let long = Arc::new(LongReads::default());
-    let long_worker =
-        || LongWorker::new(sandbox.clone(), published.clone(), loop_sender.clone(), long.clone(), metrics.clone());
+    let replies =
+        ReplySender { transport: transport.clone(), loop_sender: loop_sender.clone(), metrics: metrics.clone() };
+    let long = Arc::new(LongReads::new(replies.clone()));
+    let long_worker = || LongWorker::new(sandbox.clone(), published.clone(), long.clone());
     let (slices, content) = content::new(loop_sender.clone());
     let workers = Workers {
         append: AppendWorker::new(wal, durability, transport.clone(), loop_sender.clone(), metrics.clone()),
         append_jobs,
-        apply: ApplyWorker::new(
-            machine,
-            published.clone(),
-            loop_sender.clone(),
-            append.clone(),
-            changes.clone(),
-            slices,
-        ),
+        apply: ApplyWorker::new(machine, published.clone(), replies.clone(), append.clone(), changes.clone(), slices),
         apply_jobs,
         long_reads: std::iter::repeat_with(long_worker).take(LONG_READ_THREADS).collect(),
         query: QueryWorker::new(
             sandbox.clone(),
             published.clone(),
-            loop_sender.clone(),
+            replies.clone(),
             short_read_fuel,
             long.clone(),
             core.running_reads(),
-            metrics.clone(),
         ),
         queries: query_jobs,
-        changes: ChangesWorker::new(changes.clone()),
+        changes: ChangesWorker::new(changes.clone(), replies.clone()),
         content,
         census: CensusWorker { components, scratch, published: published.clone(), loop_sender: loop_sender.clone() },
         census_jobs,
         persist_jobs,
     };
-    (core, workers, Jobs { append, apply, queries, persist, census, changes }, published)
+    (core, workers, Jobs { append, apply, queries, persist, census, changes, replies }, published)
 }

@@ -56,6 +56,7 @@
 
 mod assembly;
 pub mod backup;
+mod clock;
 mod core;
 mod damaged_tables;
 mod disk_space;
@@ -65,6 +66,7 @@ pub mod formation;
 mod gateway;
 mod history;
 mod last_voters;
+mod loop_sender;
 mod migration;
 mod node;
 mod own_address;
@@ -75,9 +77,11 @@ mod peers;
 mod permission;
 mod private_folder;
 mod protocols;
+mod published;
 mod recovery;
 mod repairs;
 mod reply;
+mod reply_sender;
 mod run;
 mod settings;
 mod signer;

@@ -4,14 +4,15 @@
 mod open;
 mod startup;
 
+use crate::clock::{Clock, RealTime};
 use crate::core::Event;
 use crate::error::StartError;
 use crate::formation::DataFolder;
 use crate::gateway::{Gateway, GatewayReceiver};
+use crate::loop_sender::{LoopMessage, LoopSender};
 use crate::own_address;
 use crate::settings::NodeSettings;
 use crate::workers::threads::thread;
-use crate::workers::{Clock, LoopMessage, LoopSender, RealTime};
 use open::NodeParts;
 use outboard_identity::ClusterId;
 use outboard_net::{Counters, Net};

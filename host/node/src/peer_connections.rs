@@ -7,9 +7,9 @@
 //! so that a slow answer delays no other peer.
 
 use crate::formation::resolve;
+use crate::loop_sender::LoopMessage;
 use crate::peer_address::PeerAddress;
 use crate::task_context::TaskContext;
-use crate::workers::LoopMessage;
 use outboard_net::{RejectReason, RevocationList};
 use outboard_raft::NodeId;
 use outboard_state::control::{Control, InitialMembers};

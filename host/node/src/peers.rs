@@ -1,8 +1,8 @@
 //! Sending messages to other nodes.
 //!
 //! The core's messages leave it as actions, and the event loop sends them. Other threads send
-//! messages directly: the log writer sends `then_send` after a sync, and reply handles answer
-//! requests that other nodes forwarded.
+//! messages directly: the log writer sends `then_send` after a sync, and the workers answer
+//! requests that other nodes have forwarded.
 
 use outboard_net::{Lane, PeerSender};
 use outboard_raft::{Envelope, Message, NodeId};

@@ -1,62 +1,71 @@
-//! Reply handles. A reply handle travels with the request that it answers, for example with the log
-//! entry of a write, and is used exactly once.
+//! Reply handles, and the replies that leave the core.
+//!
+//! A reply handle says who waits for the response to a request. It travels with the request, for
+//! example with the log entry of a write, and is used exactly once. It cannot send anything: the
+//! core pairs it with an answer, and the owner of the core delivers that.
 
-use crate::peers::{self, PeerTransport};
 use bytes::Bytes;
-use outboard_net::{ClientHandle, Responder};
-use outboard_raft::{Entry, NodeId};
-use outboard_wire::client::{NodeAddress, Response, ResponseFrame};
-use outboard_wire::metrics::{Metrics, ResponseKind};
-use outboard_wire::peer::{ForwardOutcome, PeerMessage};
+use outboard_raft::NodeId;
+use outboard_wire::client::{NodeAddress, Response};
+use outboard_wire::peer::ForwardOutcome;
+use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
-use tokio::sync::oneshot;
 
-/// A committed entry, and the reply handle of the request that proposed it.
-pub(crate) struct CommittedEntry {
-    pub(crate) entry: Entry,
-    pub(crate) reply: ReplyHandle,
-}
+/// Takes the response to one request. Only the owner of the core calls it.
+pub(crate) type Callback = Box<dyn FnOnce(Response) + Send>;
 
-/// Sends one response to the sender of a request.
+/// Who waits for the response to a request.
 pub(crate) enum ReplyHandle {
     /// A client that is connected to this node.
-    Client(Responder, Arc<Metrics>),
-    /// Another node, which forwarded a client's request. `own_address` is this node's address,
-    /// which the response passes on to the client.
-    Peer {
-        to: NodeId,
-        client: u64,
-        ticket: u64,
-        transport: Arc<dyn PeerTransport>,
-        own_address: Arc<NodeAddress>,
-        metrics: Arc<Metrics>,
-    },
+    Client(Box<dyn Connection>),
+    /// Another node, which has forwarded a client's request.
+    Peer(PeerReply),
     /// An async task of this node.
-    Local(oneshot::Sender<Response>),
+    Local(Callback),
     /// A client of a listener on this node.
     Gateway(GatewayReply),
-    /// The response is ignored: the core made the request itself.
+    /// The core itself. The response comes back as `Event::Answered`.
+    Core(OwnRequest),
+    /// Nobody: the response is ignored.
     Discard,
 }
 
-/// Sends the response to a listener on this node.
+/// What the core may ask about the connection on which a request has arrived.
+pub(crate) trait Connection: Any + Send {
+    /// An id that is unique among the open connections.
+    fn id(&self) -> usize;
+
+    /// Whether the client has disconnected.
+    fn is_disconnected(&self) -> bool;
+}
+
+/// Where the response to a forwarded request goes.
+pub(crate) struct PeerReply {
+    /// The node that has forwarded the request.
+    pub(crate) to: NodeId,
+    /// The number of the client on that node.
+    pub(crate) client: u64,
+    /// The number by which that node recognizes the response.
+    pub(crate) ticket: u64,
+    /// The address of this node. The response passes it on, so that the client finds the leader.
+    pub(crate) own_address: Arc<NodeAddress>,
+}
+
+/// Where the response to a client of a listener goes.
 pub(crate) struct GatewayReply {
-    client: Weak<()>,
-    answer: Box<dyn FnOnce(Response) + Send>,
-    metrics: Arc<Metrics>,
-    /// Marks the request id as in use, if this node assigned one from its own session. Dropped when
-    /// the reply is used.
+    /// Can be upgraded until the client disconnects. It is `Weak::new()` for an unknown client.
+    pub(crate) client: Weak<()>,
+    /// Passes the response to the listener.
+    pub(crate) answer: Callback,
+    /// Marks the request id as in use, if this node has assigned one from its own session.
     id_guard: Option<RequestIdGuard>,
 }
 
 impl GatewayReply {
-    pub(crate) fn new(
-        client: Weak<()>,
-        answer: Box<dyn FnOnce(Response) + Send>,
-        metrics: Arc<Metrics>,
-    ) -> GatewayReply {
-        GatewayReply { client, answer, metrics, id_guard: None }
+    /// Creates the handle of a request without an id from this node's session.
+    pub(crate) fn new(client: Weak<()>, answer: Callback) -> GatewayReply {
+        GatewayReply { client, answer, id_guard: None }
     }
 
     pub(crate) fn attach_id(&mut self, guard: RequestIdGuard) {
@@ -64,44 +73,31 @@ impl GatewayReply {
     }
 }
 
-/// The client that waits for a reply, as far as this node knows it.
-#[derive(Clone)]
-pub(crate) enum Client {
-    /// A client that is connected to this node.
-    Connection(ClientHandle),
-    /// A client of a listener on this node.
-    Listener(Weak<()>),
-    /// A client of another node, with the number that it has there. Node 0 with number 0 stands for
-    /// this node itself.
-    Remote(NodeId, u64),
+/// Whether the client of a listener has disconnected. Always false for an unknown client.
+pub(crate) fn has_left_listener(client: &Weak<()>) -> bool {
+    client.strong_count() == 0 && !client.ptr_eq(&Weak::new())
 }
 
-impl Client {
-    /// An id that is unique among the clients that exist at the same time.
-    pub(crate) fn id(&self) -> ClientId {
-        match self {
-            Client::Connection(connection) => ClientId::Connection(connection.id()),
-            Client::Listener(client) => ClientId::Listener(client.as_ptr() as usize),
-            Client::Remote(node, client) => ClientId::Remote(node.0, *client),
-        }
-    }
-
-    /// Whether the client has disconnected. Always false for clients of other nodes.
-    pub(crate) fn is_disconnected(&self) -> bool {
-        match self {
-            Client::Connection(connection) => connection.is_disconnected(),
-            Client::Listener(client) => client.strong_count() == 0 && !client.ptr_eq(&Weak::new()),
-            Client::Remote(..) => false,
-        }
-    }
+/// A request that the core has made itself.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(crate) enum OwnRequest {
+    /// A command for the engine's housekeeping.
+    Housekeeping,
+    /// The step of a change of the engine that has this number.
+    ChangeStep(u64),
 }
 
 /// Identifies a client among those that exist at the same time.
 #[derive(Copy, Clone, Eq, PartialEq, Hash, Debug)]
 pub(crate) enum ClientId {
+    /// A client that is connected to this node.
     Connection(usize),
+    /// A client of a listener on this node.
     Listener(usize),
-    Remote(u64, u64),
+    /// A client of another node, with the number that it has there.
+    Remote(NodeId, u64),
+    /// This node itself.
+    Own,
 }
 
 impl ClientId {
@@ -113,6 +109,7 @@ impl ClientId {
             ClientId::Connection(id) => id as u64,
             ClientId::Listener(id) => id as u64 | 1 << 63,
             ClientId::Remote(_, client) => client,
+            ClientId::Own => 0,
         }
     }
 }
@@ -146,82 +143,91 @@ impl ReplyHandle {
 
     /// Whether a client waits for the reply, and not this node itself.
     pub(crate) fn is_for_client(&self) -> bool {
-        matches!(self, ReplyHandle::Client(..) | ReplyHandle::Peer { .. } | ReplyHandle::Gateway(_))
+        matches!(self, ReplyHandle::Client(_) | ReplyHandle::Peer(_) | ReplyHandle::Gateway(_))
     }
 
     /// The client that waits for this reply.
-    pub(crate) fn client(&self) -> Client {
+    pub(crate) fn client(&self) -> ClientId {
         match self {
-            ReplyHandle::Client(responder, _) => Client::Connection(responder.client()),
-            ReplyHandle::Gateway(reply) => Client::Listener(reply.client.clone()),
-            ReplyHandle::Peer { to, client, .. } => Client::Remote(*to, *client),
-            ReplyHandle::Local(_) | ReplyHandle::Discard => Client::Remote(NodeId(0), 0),
+            ReplyHandle::Client(connection) => ClientId::Connection(connection.id()),
+            ReplyHandle::Gateway(reply) => ClientId::Listener(reply.client.as_ptr() as usize),
+            ReplyHandle::Peer(reply) => ClientId::Remote(reply.to, reply.client),
+            ReplyHandle::Local(_) | ReplyHandle::Core(_) | ReplyHandle::Discard => ClientId::Own,
         }
     }
 
-    /// Tells the network layer that the response may take long, although the node is not busy.
-    pub(crate) fn expect_no_reply_soon(&mut self) {
-        if let ReplyHandle::Client(responder, _) = self {
-            responder.expect_no_reply_soon();
-        }
-    }
-
-    /// Sends the response.
-    pub(crate) fn send(self, response: Response) {
-        self.send_with_hint(response, None);
-    }
-
-    /// Sends the response, and tells a client the leader's address.
-    pub(crate) fn send_with_hint(self, response: Response, leader: Option<NodeAddress>) {
+    /// Whether the client has disconnected. Always false for clients of other nodes.
+    pub(crate) fn is_disconnected(&self) -> bool {
         match self {
-            ReplyHandle::Client(responder, metrics) => {
-                metrics.count_response(ResponseKind::from(&response));
-                responder.send(ResponseFrame { leader, response }.encode().into());
-            }
-            ReplyHandle::Peer { to, ticket, transport, own_address, metrics, .. } => {
-                let answer = ResponseFrame { leader: Some(leader.unwrap_or_else(|| (*own_address).clone())), response };
-                let own_address = answer.leader.clone();
-                let outcome = ForwardOutcome::from(&answer.response);
-                if ResponseKind::of_forwarded(outcome).is_none() {
-                    metrics.count_response(ResponseKind::from(&answer.response));
-                }
-                let message = PeerMessage::ForwardReply { ticket, outcome, response: answer.encode().into() };
-                if !peers::send_other(&*transport, to, &message) {
-                    // Report the loss in a short message. The other node then sends the request
-                    // again if that is safe.
-                    let what =
-                        "the reply was dropped: too many replies are queued for the node that forwarded the request";
-                    let answer = ResponseFrame { leader: own_address, response: Response::Unknown(what.into()) };
-                    let outcome = ForwardOutcome::Unknown;
-                    let message = PeerMessage::ForwardReply { ticket, outcome, response: answer.encode().into() };
-                    peers::send_other(&*transport, to, &message);
-                }
-            }
-            ReplyHandle::Local(waiting) => drop(waiting.send(response)),
-            ReplyHandle::Gateway(GatewayReply { answer, metrics, .. }) => {
-                metrics.count_response(ResponseKind::from(&response));
-                answer(response);
-            }
-            ReplyHandle::Discard => {}
+            ReplyHandle::Client(connection) => connection.is_disconnected(),
+            ReplyHandle::Gateway(reply) => has_left_listener(&reply.client),
+            ReplyHandle::Peer(_) | ReplyHandle::Local(_) | ReplyHandle::Core(_) | ReplyHandle::Discard => false,
+        }
+    }
+}
+
+/// What the sender of a request is told.
+pub(crate) enum Answer {
+    /// A response of this node.
+    Response(Response),
+    /// A response of this node, with the address of the leader if it knows one.
+    Redirect(Response, Option<NodeAddress>),
+    /// An encoded response of another node, and its kind.
+    Forwarded(Bytes, ForwardOutcome),
+}
+
+/// Answers that are not sent yet, each with its receiver, in order.
+#[derive(Default)]
+pub(crate) struct Replies(Vec<(ReplyHandle, Answer)>);
+
+impl Replies {
+    /// Adds a response of this node.
+    pub(crate) fn push(&mut self, to: ReplyHandle, response: Response) {
+        self.push_answer(to, Answer::Response(response));
+    }
+
+    pub(crate) fn push_answer(&mut self, to: ReplyHandle, answer: Answer) {
+        if !matches!(to, ReplyHandle::Discard) {
+            self.0.push((to, answer));
         }
     }
 
-    /// Sends an encoded response that came from another node. `outcome` is its kind.
-    pub(crate) fn send_encoded(self, answer: Bytes, outcome: ForwardOutcome) {
-        if let ReplyHandle::Client(_, metrics) | ReplyHandle::Gateway(GatewayReply { metrics, .. }) = &self
-            && let Some(kind) = ResponseKind::of_forwarded(outcome)
-        {
-            metrics.count_response(kind);
-        }
-        let decode = || match ResponseFrame::decode_shared(&answer) {
-            Ok(answer) => answer.response,
-            Err(error) => Response::Unknown(format!("cannot decode the leader's response: {error}")),
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl IntoIterator for Replies {
+    type Item = (ReplyHandle, Answer);
+    type IntoIter = std::vec::IntoIter<(ReplyHandle, Answer)>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.0.into_iter()
+    }
+}
+
+#[cfg(test)]
+impl ReplyHandle {
+    /// The handle of a request from a client of another node.
+    pub(crate) fn of_peer(client: u64, ticket: u64) -> ReplyHandle {
+        let own_address = Arc::new(NodeAddress { node: 1, address: String::new() });
+        ReplyHandle::Peer(PeerReply { to: NodeId(2), client, ticket, own_address })
+    }
+
+    pub(crate) fn ticket(&self) -> u64 {
+        let ReplyHandle::Peer(reply) = self else { panic!("only the requests of peers have tickets") };
+        reply.ticket
+    }
+}
+
+#[cfg(test)]
+impl Replies {
+    /// Removes all responses, and returns them with the tickets of their requests.
+    pub(crate) fn take_responses(&mut self) -> Vec<(u64, Response)> {
+        let with_ticket = |(to, answer): (ReplyHandle, Answer)| {
+            let Answer::Response(response) = answer else { panic!("the answer is no plain response") };
+            (to.ticket(), response)
         };
-        match self {
-            ReplyHandle::Client(responder, _) => responder.send(answer),
-            ReplyHandle::Gateway(reply) => (reply.answer)(decode()),
-            ReplyHandle::Peer { .. } | ReplyHandle::Local(_) => self.send(decode()),
-            ReplyHandle::Discard => {}
-        }
+        self.0.drain(..).map(with_ticket).collect()
     }
 }

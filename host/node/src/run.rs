@@ -37,23 +37,25 @@
 //! 3. The query thread runs the command on the tables and sends the response.
 
 use crate::assembly::Jobs;
+use crate::clock::Clock;
 use crate::core::{Action, Core, Event, OwnerAction, StopReason};
 use crate::damaged_tables::DamagedTables;
 use crate::enrolment;
 use crate::gateway::GatewayReceiver;
+use crate::loop_sender::LoopMessage;
 use crate::pacing::Pacer;
 use crate::peer_connections;
-use crate::peers::{self, PeerTransport};
+use crate::peers;
 use crate::permission;
 use crate::protocols;
 use crate::reply::{GatewayReply, ReplyHandle};
+use crate::reply_sender::client_handle;
 use crate::settings::TICK;
 use crate::task_context::TaskContext;
 use crate::transfer::snapshot::Staged;
 use crate::transfer::{self, component, snapshot};
 use crate::workers::append::AppendJob;
 use crate::workers::apply::ApplyJob;
-use crate::workers::{Clock, LoopMessage};
 use bytes::Bytes;
 use outboard_identity::Principal;
 use outboard_net::{Counters, NetEvent, Responder, RevocationList};
@@ -64,6 +66,7 @@ use outboard_wire::client::{LocalRequest, Owner, Request, RequestBody, Response,
 use outboard_wire::gateway::GatewayRequest;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::Divergence;
+use outboard_wire::waiting::WaitRequest;
 use std::path::PathBuf;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -101,8 +104,6 @@ pub(crate) struct EventLoop<'a> {
     pub(crate) clock: Clock,
     /// The context for async tasks that the loop starts.
     pub(crate) context: TaskContext,
-    /// Sends messages to peers.
-    pub(crate) transport: Arc<dyn PeerTransport>,
     pub(crate) pacer: Pacer,
     pub(crate) jobs: Jobs,
     /// Input from the network.
@@ -167,7 +168,7 @@ impl EventLoop<'_> {
             self.pacer.configure(self.id, self.core.raft().term(), self.core.raft().membership());
             let ending = actions.drain(..).find_map(|action| self.execute(action));
             let due_us = if ending.is_some() { u64::MAX } else { self.clock.mono_us() };
-            self.pacer.send_due(due_us, |envelope| peers::send(&*self.transport, envelope));
+            self.pacer.send_due(due_us, |envelope| peers::send(&*self.jobs.replies.transport, envelope));
             if let Some(ending) = ending {
                 return ending;
             }
@@ -232,7 +233,7 @@ impl EventLoop<'_> {
         }
         let now = self.clock.now();
         for GatewayRequest { body, timeout_ms, client, reply } in requests.drain(..) {
-            let reply = ReplyHandle::Gateway(GatewayReply::new(client, reply, self.gateway.metrics().clone()));
+            let reply = ReplyHandle::Gateway(GatewayReply::new(client, reply));
             let request = Request { timeout_ms, body };
             let owner = Owner::Node(self.id.0);
             self.core.on_event(Event::Request { request, encoded: None, owner, reply }, now, actions);
@@ -271,7 +272,7 @@ impl EventLoop<'_> {
     /// Decodes a client's request, checks its permission, and passes it to the core with a reply
     /// handle.
     fn on_request(&mut self, principal: &Principal, frame: Bytes, mut responder: Responder, actions: &mut Vec<Action>) {
-        let reply = |responder| ReplyHandle::Client(responder, self.gateway.metrics().clone());
+        let answer = |responder, response| self.jobs.replies.send(client_handle(responder), response);
         match protocols::decode_request(frame, &mut responder) {
             Ok((mut request, encoded)) => {
                 let component = self.core.component().map(Arc::as_ref);
@@ -283,12 +284,12 @@ impl EventLoop<'_> {
                 if encoded.is_none()
                     && let Some(response) = protocols::pretend_session(&mut request.body, may_open_sessions)
                 {
-                    return reply(responder).send(response);
+                    return answer(responder, response);
                 }
                 if let Some(why) =
                     permission::denial_reason(&self.control.borrow(), component, principal, &request.body)
                 {
-                    return reply(responder).send(Response::Forbidden(why));
+                    return answer(responder, Response::Forbidden(why));
                 }
                 if let RequestBody::Local(LocalRequest::Renew { request }) = request.body {
                     let context = self.context.clone();
@@ -296,20 +297,23 @@ impl EventLoop<'_> {
                     return drop(tokio::spawn(enrolment::renew_client(context, principal, request, responder)));
                 }
                 if let RequestBody::Local(LocalRequest::CheckPermission { request }) = &request.body {
-                    let answer = match Request::decode(request) {
+                    let response = match Request::decode(request) {
                         Ok(asked) => {
                             permission::denial_reason(&self.control.borrow(), component, principal, &asked.body)
                                 .map_or(Response::Done, Response::Forbidden)
                         }
                         Err(error) => Response::Invalid(error.to_string()),
                     };
-                    return reply(responder).send(answer);
+                    return answer(responder, response);
+                }
+                if matches!(request.body, RequestBody::Wait(WaitRequest::Turn { .. })) {
+                    responder.expect_no_reply_soon();
                 }
                 let owner = Owner::from(principal.clone());
-                let event = Event::Request { request, encoded, owner, reply: reply(responder) };
+                let event = Event::Request { request, encoded, owner, reply: client_handle(responder) };
                 self.core.on_event(event, self.clock.now(), actions);
             }
-            Err(why) => reply(responder).send(Response::Invalid(why)),
+            Err(why) => answer(responder, Response::Invalid(why)),
         }
     }
 
@@ -399,10 +403,11 @@ impl EventLoop<'_> {
     /// Carries out one action. Returns how the loop ends, if the action ends it.
     fn execute(&mut self, action: Action) -> Option<LoopExit> {
         if let Action::Send(envelope) = action {
-            self.pacer.send(envelope, self.clock.mono_us(), |envelope| peers::send(&*self.transport, envelope));
+            self.pacer
+                .send(envelope, self.clock.mono_us(), |envelope| peers::send(&*self.jobs.replies.transport, envelope));
             return None;
         }
-        match self.jobs.execute(action, &*self.transport)? {
+        match self.jobs.execute(action)? {
             OwnerAction::SendSnapshot(request) => drop(tokio::spawn(snapshot::send(self.context.clone(), request))),
             OwnerAction::PrepareEngine(engine) => drop(tokio::spawn(component::prepare(self.context.clone(), engine))),
             OwnerAction::ProbePeer(peer) => self.probe(peer),

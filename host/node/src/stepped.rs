@@ -15,14 +15,16 @@
 use crate::assembly::{Jobs, Workers, assemble};
 use crate::core::{Action, Core, CoreSettings, EngineCheck, Event, OwnerAction, StopReason};
 use crate::error::{StartError, log_halt};
+use crate::loop_sender::{LoopMessage, LoopSender};
 use crate::peers::PeerTransport;
+use crate::published::PublishedState;
 use crate::recovery::{Recovery, raft_config};
-use crate::reply::ReplyHandle;
+use crate::reply_sender::task_handle;
 use crate::settings::Durability;
 use crate::transfer::snapshot::{self, Staged};
 use crate::workers::append::AppendJob;
 use crate::workers::apply::ApplyJob;
-use crate::workers::{LoopMessage, LoopSender, PublishedState, persist};
+use crate::workers::persist;
 use bytes::Bytes;
 use outboard_raft::{Config, Entry, Index, NodeId, Position, Raft, SnapshotMeta, SnapshotRequest, Term};
 use outboard_sandbox::{Component, Sandbox};
@@ -302,8 +304,8 @@ impl SteppedNode {
 
     /// Handles a request of a client.
     pub fn on_request(&mut self, owner: Owner, request: Request, now: Now) -> Waiting {
-        let (reply, waiting) = oneshot::channel();
-        self.on_event(Event::Request { request, encoded: None, owner, reply: ReplyHandle::Local(reply) }, now);
+        let (reply, waiting) = task_handle();
+        self.on_event(Event::Request { request, encoded: None, owner, reply }, now);
         Waiting(waiting)
     }
 
@@ -420,10 +422,10 @@ impl SteppedNode {
         if let Action::Log(AppendJob::Persist(persist)) = &action {
             output.appended.extend_from_slice(&persist.entries);
         }
-        if let Action::Tables(ApplyJob::Entries(committed)) = &action {
-            output.committed.extend(committed.iter().map(|committed| committed.entry.clone()));
+        if let Action::Tables(ApplyJob::Entries { entries, .. }) = &action {
+            output.committed.extend_from_slice(entries);
         }
-        match self.jobs.execute(action, &*self.frames) {
+        match self.jobs.execute(action) {
             None | Some(OwnerAction::DeleteDamagedTables) => {}
             Some(OwnerAction::SendSnapshot(request)) => output.snapshots.push(request),
             Some(OwnerAction::PrepareEngine(engine)) => output.engines.push(engine),

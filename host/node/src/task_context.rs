@@ -1,10 +1,12 @@
 //! The context of the async tasks that run beside the event loop, such as transfers and enrolment.
 //! Through it they send requests to the cluster, as clients do, and open streams to other nodes.
 
+use crate::clock::RealTime;
 use crate::core::Event;
-use crate::reply::ReplyHandle;
+use crate::loop_sender::LoopSender;
+use crate::published::PublishedState;
+use crate::reply_sender::task_handle;
 use crate::signer::Signer;
-use crate::workers::{LoopSender, PublishedState, RealTime};
 use outboard_identity::ClusterId;
 use outboard_net::{BulkStream, Net, NetError};
 use outboard_raft::NodeId;
@@ -15,7 +17,7 @@ use outboard_wire::client::{Owner, Request, RequestBody, Response};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep};
 
 /// Pause before a node asks for the read index again, for example because there is no leader.
@@ -80,10 +82,9 @@ impl TaskContext {
     /// Sends a request to the cluster through this node's event loop, and waits for the response.
     pub(crate) async fn request(&self, body: RequestBody, timeout: Duration) -> Result<Response, Stopping> {
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
-        let (waiting, answered) = oneshot::channel();
+        let (reply, answered) = task_handle();
         let request = Request { timeout_ms, body };
         let owner = Owner::Node(self.id.0);
-        let reply = ReplyHandle::Local(waiting);
         self.loop_sender.event(Event::Request { request, encoded: None, owner, reply });
         answered.await.map_err(|_| Stopping)
     }
@@ -95,8 +96,8 @@ impl TaskContext {
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let timeout_ms = u32::try_from(left.as_millis()).unwrap_or(u32::MAX);
-            let (waiting, answered) = oneshot::channel();
-            self.loop_sender.event(Event::ReadBarrier { timeout_ms, reply: ReplyHandle::Local(waiting) });
+            let (reply, answered) = task_handle();
+            self.loop_sender.event(Event::ReadBarrier { timeout_ms, reply });
             let why = match answered.await {
                 Ok(Response::Done) => return Ok(()),
                 Ok(Response::NotDone(why)) => why,

@@ -43,13 +43,14 @@ impl Core {
             return self.postpone(PendingRequest { body: RequestBody::Admin(request), context });
         }
         match request {
-            AdminRequest::MemberList => context.reply.send(Response::Members(self.members())),
+            AdminRequest::MemberList => self.replies.push(context.reply, Response::Members(self.members())),
             AdminRequest::MemberChange { change, forced, dry_run } => {
                 self.change_members(change, (forced, dry_run), context);
             }
             AdminRequest::AccessLists => {
                 let now_ms = self.log_time_ms();
-                context.reply.send(Response::AccessLists(Box::new(self.control.access_state.lists(now_ms))));
+                self.replies
+                    .push(context.reply, Response::AccessLists(Box::new(self.control.access_state.lists(now_ms))));
             }
             AdminRequest::LeaderTransfer { to } => self.transfer_leadership(to.map(NodeId), context),
             AdminRequest::EngineUpgrade { digest, change, switches } => {
@@ -79,23 +80,24 @@ impl Core {
     fn transfer_leadership(&mut self, to: Option<NodeId>, context: RequestContext) {
         let RequestContext { reply, deadline_us, .. } = context;
         if to == Some(self.raft.id()) && self.lifecycle.is_stopping() {
-            return reply.send(Response::NotDone("the node is stopping".into()));
+            return self.replies.push(reply, Response::NotDone("the node is stopping".into()));
         }
         match self.raft.transfer(to) {
             // A transfer in progress has ended.
             Ok(to) if to == self.raft.id() => {
-                reply.send(Response::Transferred { to: to.0, term: self.raft.term().0 });
+                self.replies.push(reply, Response::Transferred { to: to.0, term: self.raft.term().0 });
             }
             Ok(to) => {
                 if let Some(before) = self.pending.transfer.replace(Transfer { to, reply, deadline_us }) {
-                    before.reply.send(Response::NotDone("another leadership transfer was requested".into()));
+                    self.replies
+                        .push(before.reply, Response::NotDone("another leadership transfer was requested".into()));
                 }
             }
             // Another attempt would fail, too.
             Err(RaftError::Rejected(reason)) => {
-                reply.send(Response::ChangeRefused { reason: reason.to_owned(), can_be_forced: false });
+                self.replies.push(reply, Response::ChangeRefused { reason: reason.to_owned(), can_be_forced: false });
             }
-            Err(error) => reply.send(Response::NotDone(error.to_string())),
+            Err(error) => self.replies.push(reply, Response::NotDone(error.to_string())),
         }
     }
 
@@ -113,7 +115,7 @@ impl Core {
             return;
         };
         if let Some(transfer) = self.pending.transfer.take() {
-            transfer.reply.send(response);
+            self.replies.push(transfer.reply, response);
         }
     }
 }

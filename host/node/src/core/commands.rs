@@ -40,8 +40,10 @@ impl Core {
             return self.queue_until_leader(PendingRequest { body: RequestBody::Command(command), context });
         };
         match admission::admit(component, &command.arguments, command.id) {
-            Err(answer) => context.reply.send(answer),
-            Ok(true) if command.id == Some(RequestId::READ_ONLY) => context.reply.send(Response::SessionExpired),
+            Err(answer) => self.replies.push(context.reply, answer),
+            Ok(true) if command.id == Some(RequestId::READ_ONLY) => {
+                self.replies.push(context.reply, Response::SessionExpired)
+            }
             Ok(true) => self.start_write(WriteCommands::One(command), context),
             Ok(false) => self.start_read(command, context),
         }
@@ -53,7 +55,7 @@ impl Core {
             return self.queue_until_leader(PendingRequest { body: RequestBody::Transaction(transaction), context });
         };
         if let Err(answer) = admission::admit_all(component, &transaction) {
-            return context.reply.send(answer);
+            return self.replies.push(context.reply, answer);
         }
         self.start_write(WriteCommands::Transaction(transaction), context);
     }
@@ -78,7 +80,7 @@ impl Core {
             self.propose_write(write);
         }
         while let Some(excess) = self.pending.writes.pop_excess() {
-            excess.end_overloaded();
+            excess.end_overloaded(&mut self.replies);
         }
     }
 
@@ -151,7 +153,7 @@ impl Core {
         if let Some(component) = &self.component
             && let Err(answer) = admission::admit(component, &command.arguments, command.id)
         {
-            return context.reply.send(answer);
+            return self.replies.push(context.reply, answer);
         }
         if command.consistency == Consistency::Stale {
             let time_ms = self.clock.is_synchronized().then(|| self.log_time_ms());
@@ -176,7 +178,7 @@ impl Core {
         let id = self.pending.reads.next_id();
         match self.raft.read_local(id) {
             Ok(()) => self.pending.reads.wait(id, vec![query]),
-            Err(error) => query.reply.send(Response::NotDone(error.to_string())),
+            Err(error) => self.replies.push(query.reply, Response::NotDone(error.to_string())),
         }
     }
 
@@ -210,8 +212,7 @@ impl Core {
     fn reroute_reads(&mut self, queries: Vec<Query>, out: &mut Vec<Action>) {
         for Query { arguments, reply, received_us, deadline_us, .. } in queries {
             if arguments.is_empty() {
-                // It concerns the tables of this node, and the task tries again.
-                reply.send(Response::NotDone("the leader has changed".into()));
+                // It concerns the tables of this node, and the task tries self.replies.push(again.reply, Response::NotDone("the leader has changed".into()));
                 continue;
             }
             let command = CommandRequest { arguments, consistency: Consistency::Linearizable, id: None };

@@ -6,7 +6,7 @@
 
 use super::pending::{PendingRequest, RequestContext};
 use super::{Action, Core, Now};
-use crate::reply::ReplyHandle;
+use crate::reply::{OwnRequest, ReplyHandle};
 use outboard_state::control::UpgradeStep;
 use outboard_state::conversion::census::{Checked, Unchecked};
 use outboard_wire::client::{AdminRequest, Request, RequestBody, Response};
@@ -15,7 +15,6 @@ use outboard_wire::conversion_check::TableName;
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::limits::{CHECKED_TABLES_MAX, ENGINE_REFUSAL_BYTES_MAX};
 use std::sync::Arc;
-use tokio::sync::oneshot::{self, error::TryRecvError};
 
 /// How long the cluster can return to the old engine after a switch, in microseconds: ten minutes.
 const WATCH_US: u64 = 600_000_000;
@@ -31,8 +30,10 @@ const REPORT_TIMEOUT_MS: u32 = 5_000;
 /// What this node does for the current change of the engine.
 #[derive(Default)]
 pub(super) struct ChangeProgress {
-    /// Receives the result of the step in the log, and when the step was proposed.
-    step: Option<(oneshot::Receiver<Response>, Now)>,
+    /// Number of the last step that this node has proposed.
+    steps: u64,
+    /// When that step was proposed, until it has ended.
+    step: Option<Now>,
     /// When the next step may follow.
     next_step_us: u64,
     /// The change that this leader watches after its switch, and since when.
@@ -41,6 +42,15 @@ pub(super) struct ChangeProgress {
     reported_us: Option<u64>,
     /// The change whose records this node checks, and the result once there is one.
     census: Option<(u64, Option<Box<Checked>>)>,
+}
+
+impl ChangeProgress {
+    /// The step with this number was applied, or can no longer be applied here.
+    pub(super) fn on_step_ended(&mut self, step: u64, now: Now) {
+        if let Some(proposed) = self.step.take_if(|_| step == self.steps) {
+            self.next_step_us = now.mono_us + PAUSE_FACTOR * (now.mono_us - proposed.mono_us);
+        }
+    }
 }
 
 impl Core {
@@ -53,14 +63,14 @@ impl Core {
         context: RequestContext,
     ) {
         if let Some(reason) = change.and_then(|change| self.reason_for_end(change)) {
-            return context.reply.send(Response::UpgradeRefused(reason));
+            return self.replies.push(context.reply, Response::UpgradeRefused(reason));
         }
         let upgrade = match self.control.find(&prefix) {
             Ok(engine) => {
                 let from = self.control.active.as_ref().map_or(engine.digest, |active| active.engine.digest);
                 Upgrade { from, to: engine.digest }
             }
-            Err(reason) => return context.reply.send(Response::UpgradeRefused(reason)),
+            Err(reason) => return self.replies.push(context.reply, Response::UpgradeRefused(reason)),
         };
         // Entries that are not applied yet may contain the missing report of a voter. The upgrade
         // is then proposed, and checked again when its own entry is applied.
@@ -72,13 +82,13 @@ impl Core {
                     && (step == UpgradeStep::Wait || !switches) =>
             {
                 let progress = change.progress(self.trial.records_total(change.id));
-                return context.reply.send(Response::EngineConverting(progress));
+                return self.replies.push(context.reply, Response::EngineConverting(progress));
             }
             Ok((_, UpgradeStep::Convert)) if !self.control.full_disks.is_empty() => {
                 let reason = "a disk is almost full, and the tables need space for converted records";
-                return context.reply.send(Response::UpgradeRefused(reason.into()));
+                return self.replies.push(context.reply, Response::UpgradeRefused(reason.into()));
             }
-            Err(reason) if !is_behind => return context.reply.send(Response::UpgradeRefused(reason)),
+            Err(reason) if !is_behind => return self.replies.push(context.reply, Response::UpgradeRefused(reason)),
             Ok(_) | Err(_) if !switches => Command::EngineConvert(upgrade),
             Ok(_) | Err(_) => Command::Upgrade(upgrade),
         };
@@ -89,7 +99,7 @@ impl Core {
     pub(super) fn end_engine_change(&mut self, keeps_new: bool, mut reason: String, context: RequestContext) {
         let Some(change) = self.control.changes.current() else {
             let reason = "no change of the engine is in progress";
-            return context.reply.send(Response::UpgradeRefused(reason.into()));
+            return self.replies.push(context.reply, Response::UpgradeRefused(reason.into()));
         };
         reason.truncate(reason.floor_char_boundary(ENGINE_REFUSAL_BYTES_MAX));
         let command = Command::EngineChangeEnd { change: change.id, keeps_new, reason: reason.clone() };
@@ -105,9 +115,10 @@ impl Core {
         context: RequestContext,
     ) {
         if tables.len() > CHECKED_TABLES_MAX + 1 {
-            return context
-                .reply
-                .send(Response::Invalid(format!("at most {CHECKED_TABLES_MAX} tables can be given up")));
+            return self.replies.push(
+                context.reply,
+                Response::Invalid(format!("at most {CHECKED_TABLES_MAX} tables can be given up")),
+            );
         }
         let command = Command::EngineAllowLoss { change, is_rollback, tables: tables.clone() };
         self.propose_engine_command(command, AdminRequest::EngineAllowLoss { change, is_rollback, tables }, context);
@@ -117,7 +128,7 @@ impl Core {
     pub(super) fn remove_engine(&mut self, prefix: String, context: RequestContext) {
         let digest: Digest = match self.control.find(&prefix) {
             Ok(engine) => engine.digest,
-            Err(reason) => return context.reply.send(Response::Invalid(reason)),
+            Err(reason) => return self.replies.push(context.reply, Response::Invalid(reason)),
         };
         self.propose_engine_command(
             Command::EngineRemove(digest),
@@ -130,7 +141,7 @@ impl Core {
     /// old engine.
     pub(super) fn on_engine_failure_reported(&mut self, change: u64, reason: String, context: RequestContext) {
         if self.control.changes.reversible().is_none_or(|current| current.id != change) {
-            return context.reply.send(Response::Done);
+            return self.replies.push(context.reply, Response::Done);
         }
         let command = Command::EngineChangeEnd { change, keeps_new: false, reason: reason.clone() };
         self.propose_engine_command(command, AdminRequest::EngineFailed { change, reason }, context);
@@ -140,7 +151,7 @@ impl Core {
         let needed = command.format_level().max(2);
         if self.control.format_level < needed {
             // The level rises within a second after the last member has been upgraded.
-            return context.reply.send(Response::NotDone(format!(
+            return self.replies.push(context.reply, Response::NotDone(format!(
                 "the cluster has format level {}, and changes of the engine need level {needed}; upgrade all members \
                  to this version of outboard, and make sure that they are connected",
                 self.control.format_level
@@ -184,7 +195,7 @@ impl Core {
         if change.switched.is_some() {
             return self.watch_new_engine(&change);
         }
-        if change.is_copied() && !self.control.awaits_check(&change) || self.has_step_in_flight() {
+        if change.is_copied() && !self.control.awaits_check(&change) || self.change_progress.step.is_some() {
             return;
         }
         let command = if !self.control.full_disks.is_empty() {
@@ -203,10 +214,10 @@ impl Core {
     }
 
     fn propose_step(&mut self, command: Command<'_>) {
-        let (reply, answer) = oneshot::channel();
-        // If the proposal is refused, `answer` is closed, and the next call tries again.
-        self.propose_own(command, ReplyHandle::Local(reply));
-        self.change_progress.step = Some((answer, self.now));
+        self.change_progress.steps += 1;
+        let reply = ReplyHandle::Core(OwnRequest::ChangeStep(self.change_progress.steps));
+        // If the proposal is refused, the next flush tries again.
+        self.change_progress.step = self.propose_own(command, reply).then_some(self.now);
     }
 
     /// Lets the census worker check all records. Returns the entry for its result, if it has one.
@@ -238,18 +249,6 @@ impl Core {
         }
     }
 
-    /// Whether the last step is not applied yet.
-    fn has_step_in_flight(&mut self) -> bool {
-        let Some((answer, proposed)) = &mut self.change_progress.step else { return false };
-        if matches!(answer.try_recv(), Err(TryRecvError::Empty)) {
-            return true;
-        }
-        let took_us = self.now.mono_us - proposed.mono_us;
-        self.change_progress.next_step_us = self.now.mono_us + PAUSE_FACTOR * took_us;
-        self.change_progress.step = None;
-        false
-    }
-
     /// Keeps the new engine for good when it has run for some time.
     fn watch_new_engine(&mut self, change: &EngineChange) {
         let now = self.now;
@@ -260,7 +259,7 @@ impl Core {
                 now
             }
         };
-        if now.mono_us - since.mono_us >= WATCH_US && !self.has_step_in_flight() {
+        if now.mono_us - since.mono_us >= WATCH_US && self.change_progress.step.is_none() {
             let reason = "it has run for ten minutes".to_owned();
             self.propose_step(Command::EngineChangeEnd { change: change.id, keeps_new: true, reason });
         }

@@ -208,7 +208,7 @@ impl Core {
         let unapplied = self.engines.proposed.iter().map(|(_, known)| known);
         let known = unapplied.chain(self.control.readiness_of(&readiness.digest, NodeId(readiness.node)));
         if known.into_iter().any(|known| is_same_result(known, &readiness)) {
-            return context.reply.send(Response::Done);
+            return self.replies.push(context.reply, Response::Done);
         }
         self.propose_admin(Command::EngineReadiness(readiness), request, context);
     }

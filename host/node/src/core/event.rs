@@ -1,7 +1,7 @@
 //! The input and output of the core: events that it processes, and actions that its owner carries
 //! out.
 
-use crate::reply::ReplyHandle;
+use crate::reply::{OwnRequest, Replies, ReplyHandle};
 use crate::workers::append::AppendJob;
 use crate::workers::apply::ApplyJob;
 use crate::workers::changes::ChangesRequest;
@@ -12,7 +12,7 @@ use outboard_state::control::Control;
 use outboard_state::control::content::HashedSlice;
 use outboard_state::conversion::census::Checked;
 use outboard_state::state_machine::Wake;
-use outboard_wire::client::Request;
+use outboard_wire::client::{Request, Response};
 use outboard_wire::command::{Digest, EngineRecord, Owner};
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::peer::PeerMessage;
@@ -80,6 +80,8 @@ pub(crate) enum Event {
     ReadFailed { change: u64, reason: String },
     /// The census worker has ended its check of this change.
     ConversionChecked { change: u64, result: Box<Checked> },
+    /// The response to a request that the core has made itself.
+    Answered { request: OwnRequest, response: Response },
     /// The operator asked the node to stop.
     Stop,
 }
@@ -119,6 +121,8 @@ pub(crate) enum Action {
     Send(Envelope),
     /// Send any other message to a peer immediately.
     SendPeer { to: NodeId, message: PeerMessage },
+    /// Deliver these answers.
+    Replies(Replies),
     /// A job for the append worker, which owns the log.
     Log(AppendJob),
     /// A job for the apply worker, which owns the tables.

@@ -14,7 +14,7 @@ use super::node_session::{OPEN_TIMEOUT_MS, OpenResult};
 use super::pending::{ForwardedRequest, PendingRequest, RequestContext, RetryPolicy, outcome_unknown};
 use super::{Action, Core};
 use crate::permission;
-use crate::reply::ReplyHandle;
+use crate::reply::{Answer, Replies, ReplyHandle};
 use bytes::Bytes;
 use outboard_raft::{Index, NodeId};
 use outboard_wire::access::AccessCommand;
@@ -36,7 +36,7 @@ impl Core {
     pub(super) fn on_forwarded(&mut self, encoded: Bytes, owner: Owner, reply: ReplyHandle, out: &mut Vec<Action>) {
         let request = match Request::decode(&encoded) {
             Ok(request) => request,
-            Err(error) => return reply.send(Response::Invalid(error.to_string())),
+            Err(error) => return self.replies.push(reply, Response::Invalid(error.to_string())),
         };
         // A node that has moved may not reach the leader before the leader knows its new address.
         let is_relayed = self.raft.leader().is_some() && is_own_address(&request.body, &owner);
@@ -51,10 +51,8 @@ impl Core {
         {
             self.on_request(request, Some(encoded), owner, reply, out);
         } else {
-            reply.send_with_hint(
-                Response::NotDone("the request reached a node that is no longer the leader".into()),
-                self.leader_hint(),
-            );
+            let response = Response::NotDone("the request reached a node that is no longer the leader".into());
+            self.replies.push_answer(reply, Answer::Redirect(response, self.leader_hint()));
         }
     }
 
@@ -84,7 +82,7 @@ impl Core {
         let left_ms = context.deadline_us.saturating_sub(self.now.mono_us) / 1_000;
         let timeout_ms = u32::try_from(left_ms).unwrap_or(REQUEST_TIMEOUT_MS_MAX);
         let encoded = context.encoded.take().unwrap_or_else(|| Request { timeout_ms, body }.encode().into());
-        let client = context.reply.client().id().number();
+        let client = context.reply.client().number();
         let ticket = self.send_forward(to, context.owner.clone(), client, encoded.clone(), out);
         let forwarded = if is_wait { &mut self.pending.forwarded_waits } else { &mut self.pending.forwarded };
         forwarded.insert(ticket, ForwardedRequest { to, retry, encoded, context });
@@ -152,7 +150,7 @@ impl Core {
             return match outcome {
                 ForwardOutcome::NotDone | ForwardOutcome::Unknown => self.retry_later(wait),
                 ForwardOutcome::Decided | ForwardOutcome::Overloaded | ForwardOutcome::SessionGone => {
-                    wait.context.reply.send_encoded(answer, outcome)
+                    self.replies.push_answer(wait.context.reply, Answer::Forwarded(answer, outcome))
                 }
             };
         }
@@ -172,14 +170,15 @@ impl Core {
             | ForwardOutcome::Unknown => {
                 let waited_us = self.now.mono_us.saturating_sub(forwarded.context.received_us);
                 self.measurements.metrics.forwards.observe_us(waited_us);
-                forwarded.context.reply.send_encoded(answer, outcome);
+                self.replies.push_answer(forwarded.context.reply, Answer::Forwarded(answer, outcome));
             }
         }
     }
 
     /// The leader has confirmed a read that takes long, and leaves it to this node to run it.
     pub(super) fn on_read_locally(&mut self, ticket: u64, index: Index, time_ms: u64, out: &mut Vec<Action>) {
-        let request = self.pending.forwarded.remove(&ticket).and_then(into_pending);
+        let Some(forwarded) = self.pending.forwarded.remove(&ticket) else { return };
+        let request = into_pending(forwarded, &mut self.replies);
         if let Some(PendingRequest { body: RequestBody::Command(command), context }) = request {
             self.read_at(index, vec![query(command, context, Some(time_ms))], out);
         }
@@ -188,12 +187,13 @@ impl Core {
     /// The session of a forwarded request has expired, so this attempt changed nothing. An earlier
     /// attempt may have.
     fn on_session_expired(&mut self, forwarded: ForwardedRequest, answer: Bytes, out: &mut Vec<Action>) {
-        let Some(PendingRequest { mut body, mut context }) = into_pending(forwarded) else { return };
+        let Some(PendingRequest { mut body, mut context }) = into_pending(forwarded, &mut self.replies) else { return };
         if let Some(id) = body.id() {
             self.node_session.on_expired(id.session);
         }
         if context.maybe_applied {
-            context.reply.send(outcome_unknown("the session expired after an attempt that may have succeeded"));
+            self.replies
+                .push(context.reply, outcome_unknown("the session expired after an attempt that may have succeeded"));
         } else if context.reply.has_node_request_id() {
             // The client did not use a session itself, so the request can be sent without a request
             // id.
@@ -201,7 +201,7 @@ impl Core {
             context.encoded = None;
             self.route(PendingRequest { body, context }, out);
         } else {
-            context.reply.send_encoded(answer, ForwardOutcome::SessionGone);
+            self.replies.push_answer(context.reply, Answer::Forwarded(answer, ForwardOutcome::SessionGone));
         }
     }
 
@@ -215,7 +215,7 @@ impl Core {
         let stale: Vec<ForwardedRequest> = stale.chain(waits).map(|(_, forwarded)| forwarded).collect();
         for mut forwarded in stale {
             forwarded.context.maybe_applied |= forwarded.retry == RetryPolicy::Deduplicated;
-            if let Some(request) = into_pending(forwarded) {
+            if let Some(request) = into_pending(forwarded, &mut self.replies) {
                 self.route(request, out);
             }
         }
@@ -225,7 +225,7 @@ impl Core {
     /// Retries the request at the next tick or leader change. An immediate retry would get the same
     /// answer.
     fn retry_later(&mut self, forwarded: ForwardedRequest) {
-        if let Some(request) = into_pending(forwarded) {
+        if let Some(request) = into_pending(forwarded, &mut self.replies) {
             self.postpone(request);
         }
     }
@@ -244,7 +244,7 @@ impl Core {
 }
 
 /// Decodes a forwarded request so that it can be routed again. Answers it if that fails.
-fn into_pending(forwarded: ForwardedRequest) -> Option<PendingRequest> {
+fn into_pending(forwarded: ForwardedRequest, replies: &mut Replies) -> Option<PendingRequest> {
     let ForwardedRequest { encoded, mut context, .. } = forwarded;
     match Request::decode(&encoded) {
         Ok(Request { body, .. }) => {
@@ -252,7 +252,7 @@ fn into_pending(forwarded: ForwardedRequest) -> Option<PendingRequest> {
             Some(PendingRequest { body, context })
         }
         Err(error) => {
-            context.reply.send(outcome_unknown(&error.to_string()));
+            replies.push(context.reply, outcome_unknown(&error.to_string()));
             None
         }
     }

@@ -10,12 +10,11 @@
 //! The two commands are a convention between Outboard and engines. `sdk/src/lib.rs` describes it.
 
 use super::{Action, Core, Query};
-use crate::reply::ReplyHandle;
+use crate::reply::{OwnRequest, ReplyHandle};
 use bytes::Bytes;
 use outboard_wire::Blob;
 use outboard_wire::client::Response;
 use outboard_wire::command::Command;
-use tokio::sync::oneshot::{self, error::TryRecvError};
 
 /// The command that returns when housekeeping is due.
 const DUE: &[u8] = b"HOUSEKEEPING-DUE";
@@ -29,23 +28,30 @@ const RETRY_TICKS: u32 = 1_200;
 /// The leader's state of the engine's housekeeping.
 #[derive(Default)]
 pub(super) struct Housekeeping {
-    /// Receives the reply to the last command, which says when the next part is due.
-    answer: Option<oneshot::Receiver<Response>>,
+    /// Whether the last command is not answered yet.
+    is_running: bool,
+    /// The reply to the last command, which says when the next part is due.
+    answer: Option<Response>,
     /// Ticks until the leader asks the engine again.
     wait: u32,
+}
+
+impl Housekeeping {
+    /// The last command was answered. The next tick acts on that.
+    pub(super) fn on_answer(&mut self, response: Response) {
+        self.is_running = false;
+        self.answer = Some(response);
+    }
 }
 
 impl Core {
     /// Asks the engine when work is due, processes its reply, or runs the next part. Called at
     /// every tick.
     pub(super) fn run_housekeeping(&mut self, out: &mut Vec<Action>) {
-        if let Some(answer) = &mut self.housekeeping.answer {
-            let answer = match answer.try_recv() {
-                Err(TryRecvError::Empty) => return,
-                Err(TryRecvError::Closed) => None,
-                Ok(response) => Some(response),
-            };
-            self.housekeeping.answer = None;
+        if self.housekeeping.is_running {
+            return;
+        }
+        if let answer @ Some(_) = self.housekeeping.answer.take() {
             self.housekeeping.wait = CHECK_TICKS;
             match answer {
                 Some(Response::Reply(due)) => {
@@ -64,26 +70,23 @@ impl Core {
         }
         self.housekeeping.wait = self.housekeeping.wait.saturating_sub(1);
         if self.housekeeping.wait == 0 && self.is_leader() && self.supports_housekeeping() {
-            let (reply, answer) = oneshot::channel();
             let query = Query {
                 arguments: vec![Bytes::from_static(DUE)],
                 time_ms: Some(self.log_time_ms()),
-                reply: ReplyHandle::Local(reply),
+                reply: ReplyHandle::Core(OwnRequest::Housekeeping),
                 received_us: self.now.mono_us,
                 deadline_us: u64::MAX,
             };
             self.run_queries(vec![query], out);
-            self.housekeeping.answer = Some(answer);
+            self.housekeeping.is_running = true;
         }
     }
 
     /// Proposes the command that does the next part of the work.
     fn start_housekeeping(&mut self) {
-        let (reply, answer) = oneshot::channel();
-        // If the proposal is refused, `answer` is dropped, and the engine is asked again later.
-        if self.propose_own(Command::Engine(vec![Blob(RUN)]), ReplyHandle::Local(reply)) {
-            self.housekeeping.answer = Some(answer);
-        }
+        // If the proposal is refused, the engine is asked again later.
+        let reply = ReplyHandle::Core(OwnRequest::Housekeeping);
+        self.housekeeping.is_running = self.propose_own(Command::Engine(vec![Blob(RUN)]), reply);
     }
 
     /// Whether the active engine has both housekeeping commands.

@@ -205,11 +205,9 @@ impl Core {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::reply::GatewayReply;
-    use std::sync::Weak;
 
     fn client() -> ReplyHandle {
-        ReplyHandle::Gateway(GatewayReply::new(Weak::new(), Box::new(drop), Arc::default()))
+        ReplyHandle::of_peer(1, 1)
     }
 
     fn at(mono_us: u64) -> Now {

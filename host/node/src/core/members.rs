@@ -82,12 +82,12 @@ impl Core {
     ) {
         let request = AdminRequest::MemberChange { change, forced, dry_run };
         if let Some(reason) = self.unknown_member(change) {
-            return context.reply.send(Response::ChangeRefused { reason, can_be_forced: false });
+            return self.replies.push(context.reply, Response::ChangeRefused { reason, can_be_forced: false });
         }
         if let Some(node) = self.enrolled_nonmember(change) {
             let command = Command::Access(AccessCommand::MemberForget { node: node.0 });
             return if dry_run {
-                context.reply.send(Response::Done)
+                self.replies.push(context.reply, Response::Done)
             } else {
                 self.propose_admin(command, request, context)
             };
@@ -95,7 +95,7 @@ impl Core {
         let steps = MembershipChange { steps: vec![step(change, forced)] };
         if dry_run {
             return match self.raft.preview_membership(&steps, forced) {
-                Ok(_) => context.reply.send(Response::Done),
+                Ok(_) => self.replies.push(context.reply, Response::Done),
                 Err(error) => self.on_change_refused(error, change, request, context),
             };
         }
@@ -103,7 +103,7 @@ impl Core {
         match proposed {
             Ok(position) => {
                 tracing::info!(?change, %position, "proposed a membership change");
-                self.pending.proposals.push(position, context.reply, context.deadline_us);
+                self.pending.proposals.push(position, context.reply, context.deadline_us, &mut self.replies);
             }
             Err(error) => self.on_change_refused(error, change, request, context),
         }
@@ -125,11 +125,11 @@ impl Core {
             }
             RaftError::AtRisk(reason) => {
                 let reason = format!("{reason}{}", self.unreachable_voters(change));
-                context.reply.send(Response::ChangeRefused { reason, can_be_forced: true });
+                self.replies.push(context.reply, Response::ChangeRefused { reason, can_be_forced: true });
             }
             RaftError::Rejected(reason) => {
                 let reason = reason.to_owned();
-                context.reply.send(Response::ChangeRefused { reason, can_be_forced: false });
+                self.replies.push(context.reply, Response::ChangeRefused { reason, can_be_forced: false });
             }
             RaftError::NotLeader { .. } | RaftError::Overloaded => {
                 self.on_refused(error, PendingRequest { body: RequestBody::Admin(request), context });

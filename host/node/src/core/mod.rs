@@ -14,7 +14,8 @@
 //! - `process_command` proposes a log entry for a write. For a read, it confirms the leadership of
 //!   this node with a quorum.
 //! - `on_ready` takes what Raft has decided. Committed entries go to the apply worker with their
-//!   replies, and confirmed reads to the query worker. The workers send the replies.
+//!   reply handles, and confirmed reads to the query worker. The workers send those replies. All
+//!   that the core answers itself leaves in one [`Action::Replies`] per flush.
 //!
 //! | file | content |
 //! | --- | --- |
@@ -90,8 +91,7 @@ pub use event::Now;
 pub(crate) use event::{Action, ApplyReport, EngineCheck, Event, OwnerAction, Query, StopReason};
 pub(crate) use pending::RetryPolicy;
 
-use crate::peers::PeerTransport;
-use crate::reply::{CommittedEntry, ReplyHandle};
+use crate::reply::{OwnRequest, PeerReply, Replies, ReplyHandle};
 use crate::settings::{Durability, STATE_HASH_TICKS};
 use crate::workers::append::AppendJob;
 use crate::workers::apply::ApplyJob;
@@ -195,22 +195,16 @@ pub(crate) struct Core {
     measurements: Measurements,
     /// The peers that this node is connected to.
     connected_peers: BTreeSet<NodeId>,
-    /// Sends the replies to requests that other nodes have forwarded.
-    transport: Arc<dyn PeerTransport>,
-    /// Address of this node. Those replies contain it, so that clients can find the leader.
+    /// The answers since the last flush.
+    replies: Replies,
+    /// Address of this node, for the replies to forwarded requests.
     own_address: Arc<NodeAddress>,
 }
 
 impl Core {
     /// Creates the core of a node whose tables `machine` owns. `epoch` is the number of this run of
     /// the node, which is higher than in all earlier runs.
-    pub(crate) fn new(
-        raft: Raft,
-        machine: &StateMachine,
-        epoch: u64,
-        transport: Arc<dyn PeerTransport>,
-        settings: CoreSettings,
-    ) -> Core {
+    pub(crate) fn new(raft: Raft, machine: &StateMachine, epoch: u64, settings: CoreSettings) -> Core {
         let CoreSettings { own, cluster, durability, now, .. } = settings;
         let id = raft.id();
         let applied = machine.applied_state();
@@ -245,7 +239,7 @@ impl Core {
             lifecycle: Lifecycle::default(),
             measurements: Measurements::new(settings.metrics, now),
             connected_peers: BTreeSet::new(),
-            transport,
+            replies: Replies::default(),
             own_address: Arc::new(NodeAddress { node: id.0, address: own.address.clone() }),
             status: Status {
                 own,
@@ -258,7 +252,7 @@ impl Core {
             },
         };
         core.update_own_address();
-        core.pending.waiters.forget_wakes(applied.position.index.0, now.mono_us);
+        core.pending.waiters.forget_wakes(applied.position.index.0, now.mono_us, &mut core.replies);
         core
     }
 
@@ -267,7 +261,7 @@ impl Core {
         self.now = now;
         if self.lifecycle.has_ended() {
             if let Event::Request { reply, .. } = event {
-                reply.send(Response::NotDone("the node is stopping".into()));
+                self.replies.push(reply, Response::NotDone("the node is stopping".into()));
             }
             return;
         }
@@ -316,6 +310,10 @@ impl Core {
             Event::ReadFailed { change, reason } => self.on_read_failed(change, reason, out),
             Event::EnginePrepared { digest, check } => self.on_engine_prepared(digest, check, out),
             Event::ConversionChecked { change, result } => self.on_conversion_checked(change, result),
+            Event::Answered { request: OwnRequest::Housekeeping, response } => self.housekeeping.on_answer(response),
+            Event::Answered { request: OwnRequest::ChangeStep(step), .. } => {
+                self.change_progress.on_step_ended(step, now)
+            }
             Event::Stop => self.on_stop(),
         }
     }
@@ -324,10 +322,20 @@ impl Core {
     /// of events.
     pub(crate) fn flush(&mut self, now: Now, out: &mut Vec<Action>) {
         self.now = now;
-        // The log or the state of this node may be wrong, so the node must not send anything.
-        if self.lifecycle.has_ended() {
-            return;
+        // After the end, the log or the state may be wrong, so the node only refuses requests.
+        if !self.lifecycle.has_ended() {
+            self.advance(out);
         }
+        if !self.replies.is_empty() {
+            // The owner carries out nothing after the end.
+            let end = out.iter().position(|action| matches!(action, Action::Owner(OwnerAction::End(_))));
+            out.insert(end.unwrap_or(out.len()), Action::Replies(std::mem::take(&mut self.replies)));
+        }
+    }
+
+    /// Continues everything that the latest events may have made possible.
+    fn advance(&mut self, out: &mut Vec<Action>) {
+        let now = self.now;
         if self.is_leader() {
             self.clock.on_leader(now)
         } else {
@@ -369,13 +377,14 @@ impl Core {
             out.push(Action::Log(AppendJob::Persist(persist)));
         }
         if !ready.apply.is_empty() {
-            let committed = ready.apply.into_iter().map(|entry| {
+            let mut replies = Vec::new();
+            for entry in &ready.apply {
                 self.log.on_committed(entry.bytes());
                 self.measurements.on_committed(entry.position(), self.now);
-                let reply = self.pending.proposals.take_reply(entry.position());
-                CommittedEntry { entry, reply }
-            });
-            out.push(Action::Tables(ApplyJob::Entries(committed.collect())));
+                let reply = self.pending.proposals.take_reply(entry.position(), &mut self.replies);
+                replies.extend(reply.map(|reply| (entry.index, reply)));
+            }
+            out.push(Action::Tables(ApplyJob::Entries { entries: ready.apply, replies }));
         }
         out.extend(ready.reads.into_iter().map(|request| Action::Log(AppendJob::Read(request))));
         for barrier in ready.barriers {
@@ -383,7 +392,7 @@ impl Core {
             self.on_barrier(barrier, out);
         }
         for id in ready.barriers_lost {
-            self.pending.positions.on_lost(id);
+            self.pending.positions.on_lost(id, &mut self.replies);
             self.on_reads_lost(id, out);
         }
         self.log.on_snapshots_begun(ready.snapshots.len());
@@ -409,7 +418,7 @@ impl Core {
         out.extend(self.raft.silent_leader().map(|leader| Action::Owner(OwnerAction::ProbePeer(leader))));
         self.clock.on_tick(&self.raft.membership().voters, self.now);
         self.check_log_readable();
-        self.pending.expire(self.now, self.raft.leader().is_some());
+        self.pending.expire(self.now, self.raft.leader().is_some(), &mut self.replies);
         self.expire_status_queries();
         self.resume_postponed(out);
         self.admit_enrolled_nodes();
@@ -441,14 +450,8 @@ impl Core {
         match message {
             PeerMessage::Raft(envelope) => self.on_envelope(envelope, out),
             PeerMessage::Forward { ticket, owner, client, request } => {
-                let reply = ReplyHandle::Peer {
-                    to: from,
-                    client,
-                    ticket,
-                    transport: self.transport.clone(),
-                    own_address: self.own_address.clone(),
-                    metrics: self.measurements.metrics.clone(),
-                };
+                let own_address = self.own_address.clone();
+                let reply = ReplyHandle::Peer(PeerReply { to: from, client, ticket, own_address });
                 self.on_forwarded(request, owner, reply, out);
             }
             PeerMessage::ForwardReply { ticket, outcome, response } => {
@@ -526,8 +529,8 @@ impl Core {
         }
         self.format_levels.on_peer_down(peer);
         self.raft.on_unreachable(peer);
-        self.pending.on_peer_lost(peer);
-        self.pending.waiters.on_peer_lost(peer, self.now.mono_us);
+        self.pending.on_peer_lost(peer, &mut self.replies);
+        self.pending.waiters.on_peer_lost(peer, self.now.mono_us, &mut self.replies);
         self.reroute(out);
     }
 
@@ -545,10 +548,10 @@ impl Core {
         if self.log.on_applied(report.index) {
             out.push(Action::PersistTables);
         }
-        self.pending.waiters.on_wakes(&report.wakes, self.now.mono_us);
+        self.pending.waiters.on_wakes(&report.wakes, self.now.mono_us, &mut self.replies);
         if let Some((control, component)) = report.control {
             if component.as_ref().map(|new| new.digest()) != self.component.as_ref().map(|old| old.digest()) {
-                self.pending.waiters.forget_wakes(report.index.0, self.now.mono_us);
+                self.pending.waiters.forget_wakes(report.index.0, self.now.mono_us, &mut self.replies);
             }
             self.log_own_role(&control);
             self.note_control_change(&control);
@@ -713,12 +716,16 @@ impl Core {
             has_forwarded: !self.pending.forwarded.is_empty(),
         };
         let Some(ending) = self.lifecycle.poll(self.now, work) else { return };
-        self.pending.end(match ending {
-            StopReason::Removed(_) => "this node was removed from the cluster",
-            StopReason::Stopped | StopReason::Diverged(_) | StopReason::Damaged(_) | StopReason::LastCopyDamaged(_) => {
-                "the node is stopping"
-            }
-        });
+        self.pending.end(
+            match ending {
+                StopReason::Removed(_) => "this node was removed from the cluster",
+                StopReason::Stopped
+                | StopReason::Diverged(_)
+                | StopReason::Damaged(_)
+                | StopReason::LastCopyDamaged(_) => "the node is stopping",
+            },
+            &mut self.replies,
+        );
         out.push(Action::Owner(OwnerAction::End(ending)));
     }
 }

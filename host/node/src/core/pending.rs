@@ -9,7 +9,7 @@ use super::positions::UncheckedPositions;
 use super::waiters::Waiters;
 use super::write_queue::WriteQueue;
 use super::{Now, Query};
-use crate::reply::ReplyHandle;
+use crate::reply::{Replies, ReplyHandle};
 use crate::workers::query::RunningReads;
 use bytes::Bytes;
 use outboard_raft::{Index, NodeId, Position, ReadId};
@@ -141,25 +141,27 @@ impl PendingRequests {
 
     /// Answers all requests whose deadline has passed. The answer says whether the request may have
     /// been applied. `has_leader` says whether the cluster has a leader now.
-    pub(super) fn expire(&mut self, now: Now, has_leader: bool) {
+    pub(super) fn expire(&mut self, now: Now, has_leader: bool, replies: &mut Replies) {
         let late = |deadline: u64| now.mono_us >= deadline;
         for proposal in self.proposals.waiting.iter_mut().filter(|p| late(p.deadline_us)) {
             let reply = std::mem::replace(&mut proposal.reply, ReplyHandle::Discard);
             proposal.deadline_us = u64::MAX;
-            reply.send(Response::Unknown("the entry was proposed but did not commit before the timeout".into()));
+            replies
+                .push(reply, Response::Unknown("the entry was proposed but did not commit before the timeout".into()));
         }
         for query in self.reads.take_expired(now) {
-            query.reply.send(Response::NotDone("no majority confirmed the read before the timeout".into()));
+            replies.push(query.reply, Response::NotDone("no majority confirmed the read before the timeout".into()));
         }
-        self.positions.end_due(now.mono_us, "no majority confirmed the index before the timeout");
+        self.positions.end_due(now.mono_us, "no majority confirmed the index before the timeout", replies);
         for (_, forwarded) in self.forwarded.extract_if(.., |_, forwarded| late(forwarded.context.deadline_us)) {
-            forwarded.context.reply.send(lost(forwarded.retry, "the leader did not respond before the timeout"));
+            replies
+                .push(forwarded.context.reply, lost(forwarded.retry, "the leader did not respond before the timeout"));
         }
-        self.waiters.expire(now.mono_us);
+        self.waiters.expire(now.mono_us, replies);
         if late(self.waits_checked_us) {
             self.waits_checked_us = now.mono_us + WAITS_CHECK_US;
             for (_, wait) in self.forwarded_waits.extract_if(.., |_, wait| late(wait.context.deadline_us)) {
-                wait.context.end("the leader did not respond before the timeout");
+                wait.context.end("the leader did not respond before the timeout", replies);
             }
         }
         let why = if has_leader {
@@ -169,31 +171,31 @@ impl PendingRequests {
         };
         for request in std::mem::take(&mut self.awaiting_leader) {
             if late(request.context.deadline_us) {
-                request.context.end(why);
+                request.context.end(why, replies);
             } else {
                 self.awaiting_leader.push_back(request);
             }
         }
         for postponed in self.postponed.extract_if(.., |postponed| late(postponed.context.deadline_us)) {
-            postponed.context.end("no leader accepted the request before the timeout");
+            postponed.context.end("no leader accepted the request before the timeout", replies);
         }
         for context in self.writes.take_late(now.mono_us) {
-            context.end_overloaded();
+            context.end_overloaded(replies);
         }
         if let Some(transfer) = self.transfer.take_if(|transfer| late(transfer.deadline_us)) {
-            transfer.reply.send(Response::NotDone("the leadership transfer timed out".into()));
+            replies.push(transfer.reply, Response::NotDone("the leadership transfer timed out".into()));
         }
     }
 
     /// The connection to this peer was lost, and with it all answers that were under way. Answers
     /// the requests that may not be sent again. The caller retries the others.
-    pub(super) fn on_peer_lost(&mut self, peer: NodeId) {
+    pub(super) fn on_peer_lost(&mut self, peer: NodeId, replies: &mut Replies) {
         let ended = |forwarded: &mut ForwardedRequest| forwarded.to == peer && !forwarded.retry.always();
         for (_, forwarded) in self.forwarded.extract_if(.., |_, forwarded| ended(forwarded)) {
-            forwarded
-                .context
-                .reply
-                .send(lost(forwarded.retry, "the connection to the leader was lost before it responded"));
+            replies.push(
+                forwarded.context.reply,
+                lost(forwarded.retry, "the connection to the leader was lost before it responded"),
+            );
         }
         let all = self.forwarded.values_mut().chain(self.forwarded_waits.values_mut());
         for forwarded in all.filter(|forwarded| forwarded.to == peer) {
@@ -203,34 +205,34 @@ impl PendingRequests {
 
     /// The node is stopping. Tells the clients whose requests were never proposed that nothing was
     /// changed.
-    pub(super) fn end(&mut self, why: &str) {
+    pub(super) fn end(&mut self, why: &str, replies: &mut Replies) {
         let Reads { collected, waiting, released, .. } = &mut self.reads;
         let confirmed = std::mem::take(waiting).into_values().chain(std::mem::take(released).into_values());
         let all = std::mem::take(collected).into_iter().chain(confirmed.flatten());
         self.reads.waiting_count = 0;
-        self.positions.end_due(u64::MAX, why);
+        self.positions.end_due(u64::MAX, why, replies);
         for query in all {
-            query.reply.send(Response::NotDone(why.into()));
+            replies.push(query.reply, Response::NotDone(why.into()));
         }
-        std::mem::take(&mut self.forwarded_waits).into_values().for_each(|wait| wait.context.end(why));
-        self.waiters.drain().for_each(|request| request.context.end(why));
+        std::mem::take(&mut self.forwarded_waits).into_values().for_each(|wait| wait.context.end(why, replies));
+        self.waiters.drain().for_each(|request| request.context.end(why, replies));
         for request in self.awaiting_leader.drain(..).chain(self.postponed.drain(..)).chain(self.writes.drain()) {
-            request.context.end(why);
+            request.context.end(why, replies);
         }
     }
 }
 
 impl RequestContext {
     /// Answers a request that cannot be queued because too many are pending.
-    pub(super) fn end_overloaded(self) {
+    pub(super) fn end_overloaded(self, replies: &mut Replies) {
         let why = "the leader was lost, and too many requests are pending to try again";
-        self.reply.send(if self.maybe_applied { outcome_unknown(why) } else { Response::Overloaded });
+        replies.push(self.reply, if self.maybe_applied { outcome_unknown(why) } else { Response::Overloaded });
     }
 
     /// Answers a request that was not processed. If an earlier attempt may have applied it, the
     /// outcome is unknown.
-    pub(super) fn end(self, why: &str) {
-        self.reply.send(if self.maybe_applied { outcome_unknown(why) } else { Response::NotDone(why.into()) });
+    pub(super) fn end(self, why: &str, replies: &mut Replies) {
+        replies.push(self.reply, if self.maybe_applied { outcome_unknown(why) } else { Response::NotDone(why.into()) });
     }
 }
 
@@ -260,7 +262,7 @@ struct Proposal {
 
 impl Proposals {
     /// Stores the reply of a proposal until its entry is committed.
-    pub(super) fn push(&mut self, position: Position, reply: ReplyHandle, deadline_us: u64) {
+    pub(super) fn push(&mut self, position: Position, reply: ReplyHandle, deadline_us: u64, replies: &mut Replies) {
         if matches!(reply, ReplyHandle::Discard) {
             return;
         }
@@ -268,7 +270,7 @@ impl Proposals {
         // log was truncated there. Another node may still hold the old entry, win an election and
         // commit it, so the outcome is unknown.
         while let Some(last) = self.waiting.pop_back_if(|last| last.position.index >= position.index) {
-            last.reply.send(Response::Unknown("leadership changed before the entry committed".into()));
+            replies.push(last.reply, Response::Unknown("leadership changed before the entry committed".into()));
         }
         self.waiting.push_back(Proposal { position, reply, deadline_us });
     }
@@ -277,19 +279,22 @@ impl Proposals {
     ///
     /// A proposal that waits for another entry at the same index has failed. Proposals at lower
     /// indexes were covered by a snapshot, which does not show whether they were committed.
-    pub(super) fn take_reply(&mut self, position: Position) -> ReplyHandle {
+    pub(super) fn take_reply(&mut self, position: Position, replies: &mut Replies) -> Option<ReplyHandle> {
         while let Some(front) = self.waiting.pop_front_if(|front| front.position.index <= position.index) {
             if front.position == position {
                 self.committed = position.index;
-                return front.reply;
+                return Some(front.reply);
             }
-            front.reply.send(if front.position.index == position.index {
-                Response::NotDone("a new leader overwrote the entry before it committed".into())
-            } else {
-                Response::Unknown("a snapshot replaced the log before the outcome was known".into())
-            });
+            replies.push(
+                front.reply,
+                if front.position.index == position.index {
+                    Response::NotDone("a new leader overwrote the entry before it committed".into())
+                } else {
+                    Response::Unknown("a snapshot replaced the log before the outcome was known".into())
+                },
+            );
         }
-        ReplyHandle::Discard
+        None
     }
 
     /// Whether a client still waits for the outcome of an entry, given the last applied one.
@@ -392,172 +397,4 @@ impl Reads {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use outboard_wire::client::UpdateRequest;
-    use tokio::sync::oneshot::{self, Receiver};
-
-    const NEVER: u64 = u64::MAX;
-
-    fn waiting() -> (ReplyHandle, Receiver<Response>) {
-        let (reply, answer) = oneshot::channel();
-        (ReplyHandle::Local(reply), answer)
-    }
-
-    fn proposed(proposals: &mut Proposals, index: u64, term: u64) -> Receiver<Response> {
-        let (reply, answer) = waiting();
-        proposals.push(Position::new(index, term), reply, NEVER);
-        answer
-    }
-
-    fn query(deadline_us: u64) -> (Query, Receiver<Response>) {
-        let (reply, answer) = waiting();
-        (Query { arguments: Vec::new(), time_ms: None, reply, received_us: 0, deadline_us }, answer)
-    }
-
-    fn forwarded(to: u64, retry: RetryPolicy, reply: ReplyHandle, deadline_us: u64) -> ForwardedRequest {
-        ForwardedRequest { to: NodeId(to), retry, encoded: Bytes::new(), context: context(reply, deadline_us) }
-    }
-
-    fn context(reply: ReplyHandle, deadline_us: u64) -> RequestContext {
-        RequestContext {
-            encoded: None,
-            owner: Owner::Node(1),
-            reply,
-            received_us: 0,
-            deadline_us,
-            maybe_applied: false,
-        }
-    }
-
-    #[test]
-    fn a_reply_is_claimed_by_its_own_entry_only() {
-        let mut proposals = Proposals::default();
-        let mut first = proposed(&mut proposals, 5, 1);
-        let mut second = proposed(&mut proposals, 6, 1);
-        assert!(matches!(proposals.take_reply(Position::new(4, 1)), ReplyHandle::Discard));
-        proposals.take_reply(Position::new(5, 1)).send(Response::Done);
-        assert_eq!(first.try_recv(), Ok(Response::Done));
-        // The next leader's entry is committed at index 6.
-        assert!(matches!(proposals.take_reply(Position::new(6, 2)), ReplyHandle::Discard));
-        assert!(matches!(second.try_recv(), Ok(Response::NotDone(_))), "it can no longer commit");
-        assert!(!proposals.are_answered(Index(4)), "the reply to entry 5 is sent when it is applied");
-        assert!(proposals.are_answered(Index(5)));
-    }
-
-    #[test]
-    fn a_write_whose_entry_is_overwritten_before_it_commits_has_an_unknown_outcome() {
-        let mut proposals = Proposals::default();
-        let mut old = proposed(&mut proposals, 5, 1);
-        let mut new = proposed(&mut proposals, 5, 3);
-        assert!(matches!(old.try_recv(), Ok(Response::Unknown(_))));
-        proposals.take_reply(Position::new(5, 3)).send(Response::Done);
-        assert_eq!(new.try_recv(), Ok(Response::Done));
-    }
-
-    #[test]
-    fn a_write_whose_entry_is_replaced_by_a_snapshot_has_an_unknown_outcome() {
-        let mut proposals = Proposals::default();
-        let mut passed = proposed(&mut proposals, 5, 1);
-        assert!(matches!(proposals.take_reply(Position::new(9, 2)), ReplyHandle::Discard));
-        assert!(matches!(passed.try_recv(), Ok(Response::Unknown(_))));
-    }
-
-    #[test]
-    fn tickets_are_not_reused_after_a_restart() {
-        let mut before = PendingRequests::for_epoch(7);
-        let mut after = PendingRequests::for_epoch(8);
-        assert!((0..1_000).map(|_| before.new_ticket()).max() < Some(after.new_ticket()));
-    }
-
-    #[test]
-    fn d6_after_a_timeout_the_outcome_is_unknown_only_if_the_request_may_have_been_applied() {
-        let mut all = PendingRequests::default();
-        let (reply, mut write) = waiting();
-        all.proposals.push(Position::new(1, 1), reply, 10);
-        let (reading, mut read) = query(10);
-        let id = all.reads.next_id();
-        all.reads.wait(id, vec![reading]);
-        let mut forwarded_request = |retry| {
-            let (reply, answer) = waiting();
-            let ticket = all.new_ticket();
-            all.forwarded.insert(ticket, forwarded(2, retry, reply, 10));
-            answer
-        };
-        let mut forwarded_write = forwarded_request(RetryPolicy::Deduplicated);
-        let mut forwarded_read = forwarded_request(RetryPolicy::Idempotent);
-        let mut wait_for_leader = |maybe_applied| {
-            let (reply, answer) = waiting();
-            let body = RequestBody::Update(UpdateRequest::SessionOpen);
-            all.awaiting_leader
-                .push_back(PendingRequest { body, context: RequestContext { maybe_applied, ..context(reply, 10) } });
-            answer
-        };
-        let mut parked = wait_for_leader(false);
-        let mut parked_after_an_attempt = wait_for_leader(true);
-        all.expire(Now { wall_ms: 0, mono_us: 9 }, false);
-        assert!(write.try_recv().is_err() && read.try_recv().is_err(), "not yet");
-        all.expire(Now { wall_ms: 0, mono_us: 10 }, false);
-        assert!(matches!(write.try_recv(), Ok(Response::Unknown(_))));
-        assert!(matches!(read.try_recv(), Ok(Response::NotDone(_))));
-        assert!(matches!(forwarded_write.try_recv(), Ok(Response::Unknown(_))));
-        assert!(matches!(forwarded_read.try_recv(), Ok(Response::NotDone(_))));
-        assert!(matches!(parked.try_recv(), Ok(Response::NotDone(_))));
-        assert!(matches!(parked_after_an_attempt.try_recv(), Ok(Response::Unknown(_))));
-        assert!(
-            matches!(all.proposals.take_reply(Position::new(1, 1)), ReplyHandle::Discard),
-            "every request is answered only once"
-        );
-    }
-
-    #[test]
-    fn reads_wait_for_the_previous_group_and_start_together() {
-        let mut reads = Reads::default();
-        assert!(reads.next_group().is_none());
-        reads.collect(query(NEVER).0);
-        let first = reads.next_group().expect("nothing else is in progress");
-        let id = reads.next_id();
-        reads.wait(id, first);
-        reads.collect(query(NEVER).0);
-        reads.collect(query(NEVER).0);
-        assert!(reads.next_group().is_none(), "the first read is not confirmed");
-        let confirmed = reads.take(id);
-        reads.running.begin(confirmed.len());
-        assert!(reads.next_group().is_none() && reads.len() == 2, "the first read is running");
-        assert!(reads.running.finish(1), "the core waits for it");
-        assert_eq!(reads.next_group().map(|group| group.len()), Some(2));
-        reads.running.begin(2);
-        assert!(!reads.running.finish(2), "nobody waits");
-    }
-
-    #[test]
-    fn a_read_is_due_when_the_tables_have_come_to_its_barrier() {
-        let mut reads = Reads::default();
-        reads.release_at(Index(5), vec![query(NEVER).0]);
-        reads.release_at(Index(7), vec![query(NEVER).0, query(NEVER).0]);
-        assert_eq!(reads.due(Index(4)).len(), 0);
-        assert_eq!(reads.due(Index(6)).len(), 1);
-        assert_eq!(reads.due(Index(7)).len(), 2);
-        assert_eq!(reads.len(), 0);
-    }
-
-    #[test]
-    fn d6_r8_if_a_peer_is_lost_forwarded_writes_are_unknown_and_retryable_requests_are_kept() {
-        let mut all = PendingRequests::default();
-        let mut forwarded_request = |to, retry| {
-            let (reply, answer) = waiting();
-            let ticket = all.new_ticket();
-            all.forwarded.insert(ticket, forwarded(to, retry, reply, NEVER));
-            answer
-        };
-        let mut lost = forwarded_request(2, RetryPolicy::IfNotDone);
-        let mut other = forwarded_request(3, RetryPolicy::IfNotDone);
-        let mut read = forwarded_request(2, RetryPolicy::Idempotent);
-        let mut named = forwarded_request(2, RetryPolicy::Deduplicated);
-        all.on_peer_lost(NodeId(2));
-        assert!(matches!(lost.try_recv(), Ok(Response::Unknown(_))));
-        assert!(other.try_recv().is_err(), "its node is still connected");
-        assert!(read.try_recv().is_err() && named.try_recv().is_err(), "they may be sent again");
-        assert_eq!(all.forwarded.values().filter(|forwarded_request| forwarded_request.to == NodeId(2)).count(), 0);
-    }
-}
+mod tests;

@@ -6,6 +6,7 @@
 //! that an index from another history is not mistaken for one of this log.
 
 use super::{Action, Core};
+use crate::reply::Replies;
 use crate::workers::changes::ChangesRequest;
 use outboard_raft::{Barrier, Index, ReadId};
 use outboard_wire::client::Response;
@@ -22,16 +23,16 @@ impl UncheckedPositions {
     }
 
     /// The leader has changed before it gave this read index. The client tries again.
-    pub(super) fn on_lost(&mut self, id: ReadId) {
+    pub(super) fn on_lost(&mut self, id: ReadId, replies: &mut Replies) {
         if let Some((request, _)) = self.0.remove(&id) {
-            request.reply.send(Response::NotDone("the leader has changed".into()));
+            replies.push(request.reply, Response::NotDone("the leader has changed".into()));
         }
     }
 
     /// Answers the requests whose deadline is not after `now_us`.
-    pub(super) fn end_due(&mut self, now_us: u64, why: &str) {
+    pub(super) fn end_due(&mut self, now_us: u64, why: &str, replies: &mut Replies) {
         for (_, (request, _)) in self.0.extract_if(.., |_, (_, deadline_us)| *deadline_us <= now_us) {
-            request.reply.send(Response::NotDone(why.into()));
+            replies.push(request.reply, Response::NotDone(why.into()));
         }
     }
 }
@@ -45,7 +46,7 @@ impl Core {
         let id = self.pending.reads.next_id();
         match self.raft.read_local(id) {
             Ok(()) => drop(self.pending.positions.0.insert(id, (request, deadline_us))),
-            Err(error) => request.reply.send(Response::NotDone(error.to_string())),
+            Err(error) => self.replies.push(request.reply, Response::NotDone(error.to_string())),
         }
     }
 

@@ -53,7 +53,7 @@ impl Core {
             query.waiting.is_empty() || now_us - query.started_us >= STATUS_TIMEOUT_MS * 1_000
         };
         for query in self.status.report_queries.extract_if(.., is_done) {
-            query.reply.send(Response::Reports(query.reports));
+            self.replies.push(query.reply, Response::Reports(query.reports));
         }
     }
 

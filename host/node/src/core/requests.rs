@@ -14,7 +14,6 @@ use bytes::Bytes;
 use outboard_raft::{NodeId, RaftError};
 use outboard_wire::client::{NodeAddress, Owner, Request, RequestBody, Response};
 use outboard_wire::limits::{PARKED_REQUESTS_MAX, PENDING_REQUESTS_MAX, REQUEST_TIMEOUT_MS_MAX};
-use outboard_wire::waiting::WaitRequest;
 
 /// Where the leader is, as seen from this node.
 enum Leader {
@@ -34,20 +33,17 @@ impl Core {
         request: Request,
         encoded: Option<Bytes>,
         owner: Owner,
-        mut reply: ReplyHandle,
+        reply: ReplyHandle,
         out: &mut Vec<Action>,
     ) {
         self.relay_own_address(&request, &owner, out);
         let Request { timeout_ms, body } = request;
         if self.pending.len() >= PENDING_REQUESTS_MAX {
-            return reply.send(Response::Overloaded);
+            return self.replies.push(reply, Response::Overloaded);
         }
         let is_status = matches!(&body, RequestBody::Local(request) if request.is_status());
         if self.state_check.is_isolated() && !is_status {
-            return reply.send(Response::NotDone(ISOLATED.into()));
-        }
-        if matches!(body, RequestBody::Wait(WaitRequest::Turn { .. })) {
-            reply.expect_no_reply_soon();
+            return self.replies.push(reply, Response::NotDone(ISOLATED.into()));
         }
         let deadline_us = self.now.mono_us + u64::from(timeout_ms.min(REQUEST_TIMEOUT_MS_MAX)) * 1_000;
         let received_us = self.now.mono_us;
@@ -96,7 +92,7 @@ impl Core {
     /// Queues a request until there is a leader that can process it.
     pub(super) fn queue_until_leader(&mut self, request: PendingRequest) {
         if self.pending.awaiting_leader.len() >= PARKED_REQUESTS_MAX {
-            return request.context.end_overloaded();
+            return request.context.end_overloaded(&mut self.replies);
         }
         self.pending.awaiting_leader.push_back(request);
     }
@@ -121,9 +117,9 @@ impl Core {
         match error {
             RaftError::NotLeader { .. } | RaftError::Transferring => self.queue_until_leader(request),
             RaftError::Overloaded if request.context.maybe_applied => self.postpone(request),
-            RaftError::Overloaded => request.context.reply.send(Response::Overloaded),
+            RaftError::Overloaded => self.replies.push(request.context.reply, Response::Overloaded),
             RaftError::MembershipBusy | RaftError::AtRisk(_) | RaftError::Rejected(_) => {
-                request.context.end(&error.to_string());
+                request.context.end(&error.to_string(), &mut self.replies);
             }
         }
     }

@@ -293,7 +293,7 @@ impl Core {
     }
 
     fn end_without_state(&mut self, reason: StopReason, out: &mut Vec<Action>) {
-        self.pending.end(ISOLATED);
+        self.pending.end(ISOLATED, &mut self.replies);
         self.lifecycle.end();
         out.push(Action::Owner(OwnerAction::End(reason)));
     }
@@ -302,11 +302,13 @@ impl Core {
     /// another node can lead. Requests that wait for the state are answered with an error.
     pub(super) fn without_state(&mut self, ready: Ready) -> Ready {
         for entry in ready.apply {
-            self.pending.proposals.take_reply(entry.position()).send(Response::Unknown(ISOLATED.into()));
+            if let Some(reply) = self.pending.proposals.take_reply(entry.position(), &mut self.replies) {
+                self.replies.push(reply, Response::Unknown(ISOLATED.into()));
+            }
         }
         for id in ready.barriers.into_iter().flat_map(|barrier| barrier.ids).chain(ready.barriers_lost) {
             for query in self.pending.reads.take(id) {
-                query.reply.send(Response::NotDone(ISOLATED.into()));
+                self.replies.push(query.reply, Response::NotDone(ISOLATED.into()));
             }
         }
         Ready {

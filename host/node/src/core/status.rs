@@ -89,16 +89,24 @@ impl Core {
         match request {
             LocalRequest::Status => self.on_status(false, reply, out),
             LocalRequest::StatusWithReasons => self.on_status(true, reply, out),
-            LocalRequest::NodeStatus => reply.send(Response::NodeStatus(Box::new(self.node_status(false)))),
-            LocalRequest::NodeStatusWithReasons => reply.send(Response::NodeStatus(Box::new(self.node_status(true)))),
+            LocalRequest::NodeStatus => {
+                self.replies.push(reply, Response::NodeStatus(Box::new(self.node_status(false))))
+            }
+            LocalRequest::NodeStatusWithReasons => {
+                self.replies.push(reply, Response::NodeStatus(Box::new(self.node_status(true))))
+            }
             LocalRequest::Reports(request) => self.gather_reports(request, reply, out),
-            LocalRequest::NodeReport(request) => reply.send(Response::Reports(vec![self.engine_report(request)])),
-            LocalRequest::EngineList => reply.send(Response::Engines(self.control.infos())),
-            LocalRequest::EngineChanges => reply.send(Response::EngineChanges(self.control.changes.list())),
-            LocalRequest::EngineCommands => reply.send(self.engine_commands()),
+            LocalRequest::NodeReport(request) => {
+                self.replies.push(reply, Response::Reports(vec![self.engine_report(request)]))
+            }
+            LocalRequest::EngineList => self.replies.push(reply, Response::Engines(self.control.infos())),
+            LocalRequest::EngineChanges => {
+                self.replies.push(reply, Response::EngineChanges(self.control.changes.list()))
+            }
+            LocalRequest::EngineCommands => self.replies.push(reply, self.engine_commands()),
             // A node without a leader may have been cut off. Another one may know more.
             LocalRequest::Changes { .. } | LocalRequest::Events { .. } if !self.reaches_leader() => {
-                reply.send(Response::NotDone("this node has no leader".into()));
+                self.replies.push(reply, Response::NotDone("this node has no leader".into()));
             }
             LocalRequest::Changes { from, ref filter } | LocalRequest::Events { from, ref filter } => {
                 let selection =
@@ -109,7 +117,8 @@ impl Core {
             }
             // The event loop processes requests of connected clients.
             LocalRequest::Renew { .. } | LocalRequest::CheckPermission { .. } => {
-                reply.send(Response::Invalid("only a connected client can make this request for itself".into()));
+                self.replies
+                    .push(reply, Response::Invalid("only a connected client can make this request for itself".into()));
             }
         }
     }
@@ -180,7 +189,7 @@ impl Core {
             self.status.queries.extract_if(.., |query| query.waiting.is_empty() || late(query)).collect();
         for query in done {
             let status = self.cluster_status(query.with_reasons, query.reports);
-            query.reply.send(Response::Status(Box::new(status)));
+            self.replies.push(query.reply, Response::Status(Box::new(status)));
         }
     }
 

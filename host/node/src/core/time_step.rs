@@ -17,9 +17,9 @@ const NO_CLOCKS: &str = "the leader does not know the clocks of a majority of th
 
 impl Core {
     /// On the leader: compares the log's time with real time.
-    pub(super) fn report_log_time(&self, context: RequestContext) {
+    pub(super) fn report_log_time(&mut self, context: RequestContext) {
         let time = self.clock.compare(self.now);
-        context.reply.send(time.map_or_else(|| Response::NotDone(NO_CLOCKS.into()), Response::LogTime));
+        self.replies.push(context.reply, time.map_or_else(|| Response::NotDone(NO_CLOCKS.into()), Response::LogTime));
     }
 
     /// On the leader: proposes the step, if the log's time is ahead.
@@ -29,7 +29,7 @@ impl Core {
         };
         let command = Command::StepTimeBack { to_ms: time.real_ms };
         if let Err(answer) = self.check_format_level(&command, "a step of the time", "step the time back") {
-            return context.reply.send(answer);
+            return self.replies.push(context.reply, answer);
         }
         self.propose_admin(command, AdminRequest::StepTimeBack, context);
     }

@@ -69,12 +69,12 @@ impl Core {
     pub(super) fn process_update(&mut self, update: UpdateRequest, context: RequestContext) {
         let checked = self.check_owner(&update, &context.owner).and_then(|()| check_new_address(&update));
         if let Err(answer) = checked.and_then(|()| self.check_level(&update)) {
-            return context.reply.send(answer);
+            return self.replies.push(context.reply, answer);
         }
         if let UpdateRequest::Watch { keys, .. } | UpdateRequest::WatchIn { keys, .. } = &update
             && let Err(answer) = admission::admit_keys(keys)
         {
-            return context.reply.send(answer);
+            return self.replies.push(context.reply, answer);
         }
         if let Err((error, context)) = self.propose(to_entry(&update, &context.owner), context) {
             self.on_refused(error, PendingRequest { body: RequestBody::Update(update), context });
@@ -159,7 +159,7 @@ impl Core {
             self.engines.on_proposed(position, readiness);
         }
         self.measurements.on_proposed(position, context.received_us, &context.reply, self.now);
-        self.pending.proposals.push(position, context.reply, context.deadline_us);
+        self.pending.proposals.push(position, context.reply, context.deadline_us, &mut self.replies);
         Ok(position)
     }
 

@@ -15,7 +15,7 @@
 use super::pending::{PendingRequest, RequestContext, RetryPolicy};
 use super::{Action, Core};
 use crate::permission::{READ, Rule, WRITE};
-use crate::reply::Client;
+use crate::reply::{ClientId, Replies};
 use outboard_raft::NodeId;
 use outboard_sandbox::{key_hash, queue_key};
 use outboard_state::state_machine::Wake;
@@ -122,12 +122,12 @@ fn queue_ids(queues: &Queues) -> impl Iterator<Item = QueueId> {
 
 impl Waiters {
     /// The wakes up to this index are unknown.
-    pub(super) fn forget_wakes(&mut self, index: u64, now_us: u64) {
-        self.on_wakes(&[(index, Wake::All(None))], now_us);
+    pub(super) fn forget_wakes(&mut self, index: u64, now_us: u64, replies: &mut Replies) {
+        self.on_wakes(&[(index, Wake::All(None))], now_us, replies);
     }
 
     /// Entries with these indexes and wakes were applied.
-    pub(super) fn on_wakes(&mut self, wakes: &[(u64, Wake)], now_us: u64) {
+    pub(super) fn on_wakes(&mut self, wakes: &[(u64, Wake)], now_us: u64, replies: &mut Replies) {
         let mut woken = BTreeSet::new();
         for &(index, wake) in wakes {
             let (ids, database, count) = match wake {
@@ -150,7 +150,7 @@ impl Waiters {
                 }
             }
         }
-        woken.into_iter().for_each(|id| self.serve(id, now_us));
+        woken.into_iter().for_each(|id| self.serve(id, now_us, replies));
     }
 
     /// The last index at which a key may have been woken.
@@ -158,16 +158,24 @@ impl Waiters {
         self.all_woken_at.max(self.woken_at.get((key % WAKE_SLOTS) as usize).copied().unwrap_or(0))
     }
 
-    fn wait(&mut self, id: WaiterId, after: u64, queues: Queues, request: RequestContext, now_us: u64) {
+    fn wait(
+        &mut self,
+        id: WaiterId,
+        after: u64,
+        queues: Queues,
+        request: RequestContext,
+        now_us: u64,
+        replies: &mut Replies,
+    ) {
         if self.by_id.get(&id).is_some_and(|known| known.turn.is_some() && known.after == after) {
             // The client has not heard of its turn yet.
-            return request.reply.send(Response::Turn(true));
+            return replies.push(request.reply, Response::Turn(true));
         }
-        let mut affected = self.take_out(id, Response::Turn(false));
+        let mut affected = self.take_out(id, Response::Turn(false), replies);
         if queues.class.is_none() && queues.keys.iter().any(|key| self.woken_at(*key) > after) {
-            request.reply.send(Response::Turn(true));
+            replies.push(request.reply, Response::Turn(true));
         } else if self.keys + queues.keys.len().max(1) > WAITED_KEYS_MAX {
-            request.reply.send(Response::Overloaded);
+            replies.push(request.reply, Response::Overloaded);
         } else {
             for queue_id in queue_ids(&queues) {
                 let known_at = self.woken_at(queue_id.0);
@@ -184,8 +192,8 @@ impl Waiters {
                 affected.push(queue_id);
             }
             let through = match request.reply.client() {
-                Client::Remote(node, _) => Some(node),
-                Client::Connection(_) | Client::Listener(_) => None,
+                ClientId::Remote(node, _) => Some(node),
+                ClientId::Connection(_) | ClientId::Listener(_) | ClientId::Own => None,
             };
             let left_us = request.deadline_us.saturating_sub(now_us);
             let deadline_us = now_us + left_us - EARLY_US.min(left_us / 2);
@@ -193,20 +201,20 @@ impl Waiters {
             self.due.insert((deadline_us, id));
             self.by_id.insert(id, Waiter { queues, after, request: Some(request), through, turn: None, deadline_us });
         }
-        affected.into_iter().for_each(|id| self.serve(id, now_us));
+        affected.into_iter().for_each(|id| self.serve(id, now_us, replies));
     }
 
-    fn leave(&mut self, id: WaiterId, now_us: u64) {
-        self.take_out(id, Response::Turn(false)).into_iter().for_each(|id| self.serve(id, now_us));
+    fn leave(&mut self, id: WaiterId, now_us: u64, replies: &mut Replies) {
+        self.take_out(id, Response::Turn(false), replies).into_iter().for_each(|id| self.serve(id, now_us, replies));
     }
 
     /// Removes a client and answers its request. Returns the queues that must be served now.
-    fn take_out(&mut self, id: WaiterId, answer: Response) -> Vec<QueueId> {
+    fn take_out(&mut self, id: WaiterId, answer: Response, replies: &mut Replies) -> Vec<QueueId> {
         let Some(waiter) = self.by_id.remove(&id) else { return Vec::new() };
         self.due.remove(&(waiter.deadline_us, id));
         self.keys -= waiter.queues.keys.len().max(1);
         if let Some(request) = waiter.request {
-            request.reply.send(answer);
+            replies.push(request.reply, answer);
         }
         if let Some(turn) = waiter.turn {
             let queue = self.queues.get_mut(&turn).expect("a queue exists while a client has its turn");
@@ -226,22 +234,22 @@ impl Waiters {
     }
 
     /// Gives the turns that a queue can give, and drops queues that nobody uses.
-    fn serve(&mut self, queue_id: QueueId, now_us: u64) {
+    fn serve(&mut self, queue_id: QueueId, now_us: u64, replies: &mut Replies) {
         let mut left = vec![queue_id];
         while let Some(queue) = self.queues.get_mut(&queue_id)
             && queue.turns < queue.available.min(TURNS_MAX).min(1 + queue.run / 4)
             && let Some(id) = queue.waiting.first().copied()
         {
             let waiter = self.by_id.get_mut(&id).expect("every client in a queue is known");
-            let has_left = waiter.request.as_ref().is_some_and(|request| request.reply.client().is_disconnected());
+            let has_left = waiter.request.as_ref().is_some_and(|request| request.reply.is_disconnected());
             if has_left || queue_id.1.is_none() {
-                left.extend(self.take_out(id, Response::Turn(true)));
+                left.extend(self.take_out(id, Response::Turn(true), replies));
                 continue;
             }
             queue.turns += 1;
             waiter.turn = Some(queue_id);
             if let Some(request) = waiter.request.take() {
-                request.reply.send(Response::Turn(true));
+                replies.push(request.reply, Response::Turn(true));
             }
             let ids: Vec<QueueId> = queue_ids(&waiter.queues).collect();
             ids.iter().for_each(|queue| self.dequeue(*queue, id));
@@ -262,13 +270,13 @@ impl Waiters {
     }
 
     /// Answers requests whose time is nearly up, and passes on the turns of silent clients.
-    pub(super) fn expire(&mut self, now_us: u64) {
+    pub(super) fn expire(&mut self, now_us: u64, replies: &mut Replies) {
         while let Some((deadline_us, id)) = self.due.first().copied()
             && deadline_us <= now_us
         {
             let waiter = self.by_id.get_mut(&id).expect("only a known client has a deadline");
             if let Some(request) = waiter.request.take() {
-                request.reply.send(Response::Turn(false));
+                replies.push(request.reply, Response::Turn(false));
                 self.set_deadline(id, now_us + GRACE_US);
                 continue;
             }
@@ -276,15 +284,15 @@ impl Waiters {
             if let Some(queue) = waiter.turn.and_then(|turn| self.queues.get_mut(&turn)) {
                 queue.run = queue.run.saturating_add(4);
             }
-            self.leave(id, now_us);
+            self.leave(id, now_us, replies);
         }
     }
 
     /// The connection to a node was lost. Its clients ask again if they still exist.
-    pub(super) fn on_peer_lost(&mut self, peer: NodeId, now_us: u64) {
+    pub(super) fn on_peer_lost(&mut self, peer: NodeId, now_us: u64, replies: &mut Replies) {
         let ids = self.by_id.iter().filter(|(_, waiter)| waiter.through == Some(peer)).map(|(id, _)| *id);
-        let lost = ids.collect::<Vec<_>>().into_iter().flat_map(|id| self.take_out(id, Response::Turn(false)));
-        lost.collect::<Vec<_>>().into_iter().for_each(|id| self.serve(id, now_us));
+        let lost = ids.collect::<Vec<_>>().into_iter().flat_map(|id| self.take_out(id, Response::Turn(false), replies));
+        lost.collect::<Vec<_>>().into_iter().for_each(|id| self.serve(id, now_us, replies));
     }
 
     fn has_turns(&self, key: u64) -> bool {
@@ -345,16 +353,19 @@ impl Core {
         };
         match request {
             WaitRequest::Turn { queues, .. } if queues.keys.len() > WAIT_KEYS_MAX => {
-                context.reply.send(Response::Invalid(format!("a client can wait at {WAIT_KEYS_MAX} keys at most")));
+                self.replies.push(
+                    context.reply,
+                    Response::Invalid(format!("a client can wait at {WAIT_KEYS_MAX} keys at most")),
+                );
             }
             WaitRequest::Turn { place, after, queues } => {
                 // No attempt is beyond the log. Such an index would hide wakes from other clients.
                 let after = after.min(self.raft.last().index.0);
-                self.pending.waiters.wait((place, owner), after, queues, context, self.now.mono_us);
+                self.pending.waiters.wait((place, owner), after, queues, context, self.now.mono_us, &mut self.replies);
             }
             WaitRequest::Leave(place) => {
-                self.pending.waiters.leave((place, owner), self.now.mono_us);
-                context.reply.send(Response::Done);
+                self.pending.waiters.leave((place, owner), self.now.mono_us, &mut self.replies);
+                self.replies.push(context.reply, Response::Done);
             }
         }
     }
@@ -383,8 +394,8 @@ impl Core {
         }
         for request in self.pending.waiters.drain() {
             match request.context.reply.client() {
-                Client::Remote(node, _) if node.0 != 0 => request.context.end("the leader has changed"),
-                Client::Remote(..) | Client::Connection(_) | Client::Listener(_) => self.route(request, out),
+                ClientId::Remote(..) => request.context.end("the leader has changed", &mut self.replies),
+                ClientId::Connection(_) | ClientId::Listener(_) | ClientId::Own => self.route(request, out),
             }
         }
     }

@@ -136,7 +136,7 @@ impl WriteQueue {
         if may_pass && self.clients.is_empty() {
             return Some(write);
         }
-        let client = write.context.reply.client().id();
+        let client = write.context.reply.client();
         let last = self.clients.get(&client).copied();
         if may_pass && last.is_none() {
             return Some(write);
@@ -188,7 +188,7 @@ impl WriteQueue {
 
     /// Removes and returns the writes whose deadline has passed or whose client has disconnected.
     pub(super) fn take_late(&mut self, now_us: u64) -> Vec<RequestContext> {
-        let is_late = |it: &RequestContext| now_us >= it.deadline_us || it.reply.client().is_disconnected();
+        let is_late = |it: &RequestContext| now_us >= it.deadline_us || it.reply.is_disconnected();
         let late = self.waiting.iter().filter(|(_, waiting)| is_late(&waiting.write.context));
         let late: Vec<Turn> = late.map(|(turn, _)| *turn).collect();
         late.into_iter().filter_map(|turn| self.remove(turn)).map(|write| write.context).collect()
@@ -231,29 +231,12 @@ impl WriteQueue {
 mod tests {
     use super::*;
     use crate::reply::ReplyHandle;
-    use outboard_raft::NodeId;
-    use outboard_wire::client::{Consistency, NodeAddress};
-    use std::sync::Arc;
 
-    struct Nowhere;
-
-    impl crate::peers::PeerTransport for Nowhere {
-        fn send(&self, _: NodeId, _: outboard_net::Lane, _: outboard_wire::Parts) -> bool {
-            false
-        }
-    }
+    use outboard_wire::client::Consistency;
 
     /// A write from a client of another node. The ticket identifies it.
     fn write(client: u64, ticket: u64, fuel: u64) -> Write {
-        let hint = NodeAddress { node: 2, address: String::new() };
-        let reply = ReplyHandle::Peer {
-            to: NodeId(2),
-            client,
-            ticket,
-            transport: Arc::new(Nowhere),
-            own_address: Arc::new(hint),
-            metrics: Arc::default(),
-        };
+        let reply = ReplyHandle::of_peer(client, ticket);
         let command = CommandRequest { arguments: Vec::new(), consistency: Consistency::Linearizable, id: None };
         let owner = Owner::Node(2);
         let context =
@@ -261,14 +244,9 @@ mod tests {
         Write { commands: WriteCommands::One(command), context, estimate: Some(fuel) }
     }
 
-    fn ticket(context: &RequestContext) -> u64 {
-        let ReplyHandle::Peer { ticket, .. } = &context.reply else { panic!("all replies go to a peer") };
-        *ticket
-    }
-
     /// Removes the writes that may be proposed now, and returns their tickets.
     fn released(queue: &mut WriteQueue) -> Vec<u64> {
-        std::iter::from_fn(|| queue.next(&CommandCosts::default())).map(|write| ticket(&write.context)).collect()
+        std::iter::from_fn(|| queue.next(&CommandCosts::default())).map(|write| write.context.reply.ticket()).collect()
     }
 
     #[test]
@@ -287,13 +265,13 @@ mod tests {
         assert_eq!(released(&mut queue), [], "the first write is not applied yet");
         queue.on_applied(Index(7));
         assert_eq!(
-            ticket(&queue.next(&CommandCosts::default()).expect("there is room").context),
+            queue.next(&CommandCosts::default()).expect("there is room").context.reply.ticket(),
             98,
             "the cheapest goes first"
         );
         let next = queue.next(&CommandCosts::default()).expect("nothing expensive is in the log");
         queue.on_proposed(Index(9), next.fuel());
-        assert_eq!((ticket(&next.context), released(&mut queue).len(), queue.len()), (2, 0, 48));
+        assert_eq!((next.context.reply.ticket(), released(&mut queue).len(), queue.len()), (2, 0, 48));
     }
 
     #[test]
@@ -312,7 +290,7 @@ mod tests {
         costs.record(&[b"SET"], 1_000);
         queue.on_applied(Index(1));
         while let Some(write) = queue.next(&costs) {
-            queue.on_proposed(Index(1 + ticket(&write.context)), write.fuel());
+            queue.on_proposed(Index(1 + write.context.reply.ticket()), write.fuel());
         }
         assert_eq!(queue.len(), 1, "only the second SPIN still waits");
     }
@@ -337,7 +315,7 @@ mod tests {
         assert!(queue.take_late(999).is_empty());
         assert_eq!(queue.take_late(1_000).len(), 3);
         assert!(queue.enter(write(4, 4, ENTRY_FUEL_MAX), 0).is_none());
-        assert_eq!(queue.drain().map(|request| ticket(&request.context)).collect::<Vec<_>>(), [4]);
+        assert_eq!(queue.drain().map(|request| request.context.reply.ticket()).collect::<Vec<_>>(), [4]);
         assert!(queue.enter(write(5, 5, ENTRY_FUEL_MAX), 0).is_some(), "entries of the old term no longer count");
     }
 }

@@ -1,6 +1,7 @@
 //! Opens the parts of a node that are stored in its data directory: the log, the tables and the
 //! engines. Damaged tables are set aside if another voter can replace them.
 
+use crate::clock::Clock;
 use crate::damaged_tables::DamagedTables;
 use crate::disk_space::{DiskLayout, NodeDisk};
 use crate::error::StartError;
@@ -12,7 +13,6 @@ use crate::recovery::{RecoveredNode, Recovery, raft_config};
 use crate::repairs;
 use crate::settings::NodeSettings;
 use crate::transfer::snapshot;
-use crate::workers::Clock;
 use outboard_raft::Index;
 use outboard_sandbox::{Limits, Sandbox};
 use outboard_state::component_store::{ComponentStore, InsertError};

@@ -4,6 +4,7 @@
 use super::LoopInputs;
 use super::open::NodeParts;
 use crate::assembly::{Jobs, assemble};
+use crate::clock::{Clock, RealTime};
 use crate::core::CoreSettings;
 use crate::damaged_tables::DamagedTables;
 use crate::disk_space::NodeDisk;
@@ -11,6 +12,7 @@ use crate::enrolment;
 use crate::error::StartError;
 use crate::formation::{self, DataFolder};
 use crate::last_voters;
+use crate::loop_sender::LoopSender;
 use crate::own_address;
 use crate::peer_connections;
 use crate::peers::PeerTransport;
@@ -19,7 +21,7 @@ use crate::settings::NodeSettings;
 use crate::signer::Signer;
 use crate::task_context::TaskContext;
 use crate::workers::threads::Threads;
-use crate::workers::{Clock, LoopSender, RealTime, persist, scrub, space};
+use crate::workers::{persist, scrub, space};
 use outboard_net::{JoinRequest, Net, NetError, NetEvent, TimeSource};
 use outboard_state::control::Member;
 use outboard_state::{Halt, HaltKind};
@@ -139,7 +141,6 @@ impl NodeParts {
             id,
             clock,
             context,
-            transport,
             pacer: Default::default(),
             jobs,
             net_events,

@@ -5,9 +5,10 @@
 //! is never sent before its batch is durable. A failed write or sync is never retried; the node
 //! halts.
 
-use super::{Clock, LoopMessage, LoopSender};
+use crate::clock::Clock;
 use crate::core::Event;
 use crate::error::log_halt;
+use crate::loop_sender::{LoopMessage, LoopSender};
 use crate::peers::{self, PeerTransport};
 use crate::settings::Durability;
 use outboard_raft::{Envelope, Index, LogAnswer, LogPurpose, LogRequest, Persist, PersistId, Position, SnapshotMeta};

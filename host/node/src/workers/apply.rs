@@ -8,30 +8,33 @@ use super::append::AppendJob;
 use super::changes::ChangeHistory;
 use super::content::SliceSender;
 use super::persist::{PersistJob, ReplayTime};
-use super::{LoopSender, PublishedState};
 use crate::core::{ApplyReport, Event};
-use crate::reply::{CommittedEntry, ReplyHandle};
+use crate::published::PublishedState;
+use crate::reply::ReplyHandle;
+use crate::reply_sender::ReplySender;
 use crate::settings::APPLY_BATCH_BYTES;
 use crate::transfer::snapshot::Staged;
 use outboard_raft::{Entry, Index, SnapshotMeta};
 use outboard_sandbox::processor_time;
 use outboard_state::Halt;
 use outboard_state::state_machine::{Applied, StateMachine};
-use outboard_wire::wakeups;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError};
 
 /// A task for the apply worker.
 pub(crate) enum ApplyJob {
-    Entries(Vec<CommittedEntry>),
+    /// Apply committed entries, and answer the requests that have proposed them.
+    Entries {
+        /// The entries, in order.
+        entries: Vec<Entry>,
+        /// The handles of those for which somebody waits on this node, by ascending index.
+        replies: Vec<(Index, ReplyHandle)>,
+    },
     /// Continue, because the missing component has arrived.
     Resume,
     /// Replace the whole state by this staged snapshot.
-    Install {
-        meta: SnapshotMeta,
-        staged: Staged,
-    },
+    Install { meta: SnapshotMeta, staged: Staged },
     /// All members had the same content as this node at this index.
     ConfirmCopy(Index),
 }
@@ -40,13 +43,13 @@ pub(crate) enum ApplyJob {
 pub(crate) struct ApplyWorker {
     machine: StateMachine,
     published: PublishedState,
-    loop_sender: LoopSender,
+    sender: ReplySender,
     log: Sender<AppendJob>,
     changes: Arc<ChangeHistory>,
     slices: SliceSender,
     queue: VecDeque<Entry>,
-    /// The reply handle of each entry in `queue`.
-    replies: VecDeque<ReplyHandle>,
+    /// The handles that wait for entries in `queue`, by ascending index.
+    waiting: VecDeque<(Index, ReplyHandle)>,
     stalled: bool,
 }
 
@@ -60,7 +63,7 @@ impl ApplyWorker {
     pub(crate) fn new(
         machine: StateMachine,
         published: PublishedState,
-        loop_sender: LoopSender,
+        sender: ReplySender,
         log: Sender<AppendJob>,
         changes: Arc<ChangeHistory>,
         slices: SliceSender,
@@ -68,12 +71,12 @@ impl ApplyWorker {
         ApplyWorker {
             machine,
             published,
-            loop_sender,
+            sender,
             log,
             changes,
             slices,
             queue: VecDeque::new(),
-            replies: VecDeque::new(),
+            waiting: VecDeque::new(),
             stalled: false,
         }
     }
@@ -81,7 +84,7 @@ impl ApplyWorker {
     /// Runs until the queue is closed. An error of the sandbox or of the disk halts the node.
     pub(crate) fn run(mut self, jobs: &Receiver<ApplyJob>, persist: &Sender<PersistJob>) {
         if let Err(halt) = self.apply_until_closed(jobs, persist) {
-            self.loop_sender.fail(halt);
+            self.sender.loop_sender.fail(halt);
         }
     }
 
@@ -126,11 +129,9 @@ impl ApplyWorker {
 
     pub(crate) fn on_job(&mut self, job: ApplyJob) -> Result<(), Halt> {
         match job {
-            ApplyJob::Entries(entries) => {
-                for CommittedEntry { entry, reply } in entries {
-                    self.queue.push_back(entry);
-                    self.replies.push_back(reply);
-                }
+            ApplyJob::Entries { entries, replies } => {
+                self.queue.extend(entries);
+                self.waiting.extend(replies);
             }
             ApplyJob::Resume => self.resume(),
             ApplyJob::Install { meta, staged } => self.install(meta, staged)?,
@@ -157,16 +158,18 @@ impl ApplyWorker {
         // get the changes that the reply confirms.
         self.changes.add(applied.index.0, changes);
         let note = self.report(applied);
-        let replies = self.replies.drain(..responses.len()).zip(responses);
-        let answer = || replies.for_each(|(reply, response)| reply.send(response));
+        let first = note.index.0 + 1 - responses.len() as u64;
+        let replies = (first..).zip(responses).filter_map(|(index, response)| {
+            self.waiting.pop_front_if(|(waited, _)| waited.0 == index).map(|(_, reply)| (reply, response))
+        });
         // The loop must receive a change of permissions before the client does, so that it already
         // applies to the client's next request. The same holds for wakes, when it passes its turn on.
         if note.control.is_some() || !note.wakes.is_empty() {
-            self.loop_sender.event(Event::Applied(note));
-            wakeups::after(answer);
+            self.sender.loop_sender.event(Event::Applied(note));
+            self.sender.send_all(replies);
         } else {
-            wakeups::after(answer);
-            self.loop_sender.event(Event::Applied(note));
+            self.sender.send_all(replies);
+            self.sender.loop_sender.event(Event::Applied(note));
         }
     }
 
@@ -192,12 +195,14 @@ impl ApplyWorker {
         self.stalled = false;
         let applied = self.machine.install(&meta, staged.records())?;
         staged.remove();
-        for (entry, reply) in self.queue.drain(..).zip(self.replies.drain(..)) {
+        for entry in self.queue.drain(..) {
             assert!(
                 entry.index <= meta.position.index,
                 "the snapshot contains all entries that are committed on this node"
             );
-            reply.send(self.machine.answer_skipped(&entry));
+            if let Some((_, reply)) = self.waiting.pop_front_if(|(index, _)| *index == entry.index) {
+                self.sender.send(reply, self.machine.answer_skipped(&entry));
+            }
         }
         self.changes.add(applied.index.0, None);
         let report = self.report(applied);
@@ -227,13 +232,13 @@ mod tests {
         let members = [(NodeId(1), Member { name: "n1".into(), address: "h1:1".into() })].into();
         let machine = StateMachine::open(store.clone(), components, members, 7, FORMAT_LEVEL, || 0).expect("memory");
         let published = PublishedState::new(machine.publish());
-        let loop_sender = LoopSender(tokio::sync::mpsc::unbounded_channel().0);
+        let sender = ReplySender::alone();
         let changes = Arc::new(ChangeHistory::new(0, 0));
-        let (slices, _) = crate::workers::content::new(loop_sender.clone());
-        let mut worker = ApplyWorker::new(machine, published, loop_sender, channel().0, changes, slices);
+        let (slices, _) = crate::workers::content::new(sender.loop_sender.clone());
+        let mut worker = ApplyWorker::new(machine, published, sender, channel().0, changes, slices);
         let job = |index| {
             let entry = Entry { index: Index(index), term: Term(1), payload: Payload::Noop };
-            ApplyJob::Entries(vec![CommittedEntry { entry, reply: ReplyHandle::Discard }])
+            ApplyJob::Entries { entries: vec![entry], replies: Vec::new() }
         };
         worker.on_job(job(1)).and_then(|()| worker.step()).expect("memory");
 

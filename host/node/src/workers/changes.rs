@@ -10,6 +10,7 @@
 //! [`Changes::next`], or is [`Response::ChangesGone`].
 
 use crate::reply::ReplyHandle;
+use crate::reply_sender::{ReplySender, expect_no_reply_soon};
 use bytes::Bytes;
 use outboard_state::EncodedChanges;
 use outboard_wire::changes::{Change, ChangeFilter, Changes, Effect, KeyFilter};
@@ -107,8 +108,8 @@ impl ChangeHistory {
     }
 
     /// Accepts a request.
-    pub(crate) fn request(&self, mut request: ChangesRequest) {
-        request.reply.expect_no_reply_soon();
+    pub(crate) fn request(&self, mut request: ChangesRequest, sender: &ReplySender) {
+        expect_no_reply_soon(&mut request.reply);
         let mut state = self.lock();
         // A listener on this node has one request for all of its clients.
         let is_full = state.waiting >= CHANGES_WAITING_MAX && !matches!(request.reply, ReplyHandle::Gateway(_));
@@ -116,7 +117,7 @@ impl ChangeHistory {
             let response =
                 if state.has_ended { Response::NotDone("the node is stopping".into()) } else { Response::Overloaded };
             drop(state);
-            return request.reply.send(response);
+            return sender.send(request.reply, response);
         }
         state.waiting += 1;
         state.requests.push(request);
@@ -176,15 +177,16 @@ impl ChangeHistory {
 /// Answers the clients that wait for changes.
 pub(crate) struct ChangesWorker {
     history: Arc<ChangeHistory>,
+    sender: ReplySender,
     waiting: Waiting,
     /// The waiting clients know all changes up to this index.
     seen: u64,
 }
 
 impl ChangesWorker {
-    pub(crate) fn new(history: Arc<ChangeHistory>) -> ChangesWorker {
+    pub(crate) fn new(history: Arc<ChangeHistory>, sender: ReplySender) -> ChangesWorker {
         let seen = history.lock().newest;
-        ChangesWorker { history, waiting: Waiting::default(), seen }
+        ChangesWorker { history, sender, waiting: Waiting::default(), seen }
     }
 
     /// Runs until the history has ended.
@@ -241,7 +243,7 @@ impl ChangesWorker {
         }
         self.seen = newest;
         history.lock().waiting -= replies.len();
-        replies.into_iter().for_each(|(reply, response)| reply.send(response));
+        self.sender.send_all(replies);
         !has_ended
     }
 
@@ -447,7 +449,7 @@ mod tests {
     impl Node {
         fn new(applied: u64, bytes_max: usize) -> Node {
             let history = Arc::new(ChangeHistory::new(applied, bytes_max));
-            let worker = ChangesWorker::new(history.clone());
+            let worker = ChangesWorker::new(history.clone(), ReplySender::alone());
             Node { history, worker }
         }
 
@@ -460,16 +462,16 @@ mod tests {
         }
 
         fn ask_for(&mut self, from: Option<u64>, keys: KeyFilter, wait: Duration) -> oneshot::Receiver<Response> {
-            let (reply, response) = oneshot::channel();
+            let (reply, response) = crate::reply_sender::task_handle();
             let filter = ChangeFilter { keys, messages: false };
-            let reply = ReplyHandle::Local(reply);
-            self.history.request(ChangesRequest {
+            let request = ChangesRequest {
                 from,
                 is_beyond_log: false,
                 filter: Selection { filter, has_events: false },
                 wait,
                 reply,
-            });
+            };
+            self.history.request(request, &self.worker.sender);
             self.worker.step(false);
             response
         }

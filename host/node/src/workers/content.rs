@@ -3,9 +3,9 @@
 //! Invariant: at most one slice waits, because a slice keeps files and write buffers alive. A node
 //! that catches up skips the checks that the others have long finished.
 
-use super::LoopSender;
 use super::threads::lower_priority;
 use crate::core::Event;
+use crate::loop_sender::LoopSender;
 use outboard_state::control::content::{SLICE_BYTES, Slice};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};

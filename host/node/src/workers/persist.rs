@@ -3,8 +3,8 @@
 //!
 //! Invariant: the log is never compacted beyond the durable state of the tables.
 
-use super::LoopSender;
 use crate::core::Event;
+use crate::loop_sender::LoopSender;
 use crate::settings::{PERSIST_ENTRIES_MIN, PERSIST_EVERY, PERSIST_FEW_EVERY, REPLAY_TIME_MAX};
 use outboard_raft::Index;
 use outboard_state::Halt;

@@ -20,10 +20,12 @@ mod long;
 
 pub(crate) use long::{LongReads, LongWorker};
 
-use super::{Clock, LoopSender, PublishedState};
+use crate::clock::Clock;
 use crate::core::{Event, Query};
-use crate::peers;
+use crate::loop_sender::LoopSender;
+use crate::published::PublishedState;
 use crate::reply::{ClientId, ReplyHandle};
+use crate::reply_sender::ReplySender;
 use crate::settings::QUERY_BATCH;
 use bytes::Bytes;
 use outboard_raft::SplitMix64;
@@ -34,9 +36,6 @@ use outboard_state::trial::{Comparison, FreshRuns};
 use outboard_wire::client::Response;
 use outboard_wire::context::{self, words};
 use outboard_wire::limits::reads::{FORWARDED_REPLY_BYTES_MAX, SHORT_READ_FUEL_MAX};
-use outboard_wire::metrics::Metrics;
-use outboard_wire::peer::PeerMessage;
-use outboard_wire::wakeups;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -54,13 +53,12 @@ const REPLY_DELAY_US: u64 = 500;
 pub(crate) struct QueryWorker {
     reader: Reader,
     published: PublishedState,
-    loop_sender: LoopSender,
+    sender: ReplySender,
     /// Fuel limit of a short read.
     fuel: u64,
     long: Arc<LongReads>,
     recently_long: RecentlyLong,
     running: RunningReads,
-    metrics: Arc<Metrics>,
     /// Replies that are sent together, so that a pipeline gets them in one packet.
     replies: Vec<(ReplyHandle, Response)>,
 }
@@ -96,21 +94,19 @@ impl QueryWorker {
     pub(crate) fn new(
         sandbox: Sandbox,
         published_state: PublishedState,
-        loop_sender: LoopSender,
+        sender: ReplySender,
         fuel: u64,
         long: Arc<LongReads>,
         running: RunningReads,
-        metrics: Arc<Metrics>,
     ) -> QueryWorker {
         QueryWorker {
-            reader: Reader::new(sandbox, loop_sender.clone()),
+            reader: Reader::new(sandbox, sender.loop_sender.clone()),
             published: published_state,
-            loop_sender,
+            sender,
             fuel,
             long,
             recently_long: RecentlyLong::default(),
             running,
-            metrics,
             replies: Vec::new(),
         }
     }
@@ -130,7 +126,7 @@ impl QueryWorker {
                 queries.extend(more);
             }
             if let Err(halt) = self.answer_all(queries, || clock.mono_us()) {
-                self.loop_sender.fail(halt);
+                self.sender.loop_sender.fail(halt);
                 return self.long.close();
             }
             let now_us = clock.mono_us();
@@ -160,7 +156,7 @@ impl QueryWorker {
             })?;
             let ended_us = mono_us();
             if is_answered && is_measured {
-                self.metrics.observe_read(received_us, started_us, ended_us);
+                self.sender.metrics.observe_read(received_us, started_us, ended_us);
             }
             started_us = ended_us;
             if ended_us - sent_us >= REPLY_DELAY_US {
@@ -170,23 +166,23 @@ impl QueryWorker {
         }
         self.send_replies();
         if self.running.finish(count) {
-            self.loop_sender.event(Event::ReadsFinished);
+            self.sender.loop_sender.event(Event::ReadsFinished);
         }
         Ok(())
     }
 
     fn send_replies(&mut self) {
-        wakeups::after(|| self.replies.drain(..).for_each(|(reply, response)| reply.send(response)));
+        self.sender.send_all(self.replies.drain(..));
     }
 
     /// Runs a short read. Returns false if it has not run, or is passed on as a long one.
     fn answer(&mut self, published: &Published, query: Query, mono_us: u64) -> Result<bool, Halt> {
         if mono_us >= query.deadline_us {
-            query.reply.send(too_late());
+            self.sender.send(query.reply, too_late());
             return Ok(false);
         }
         if query.arguments.is_empty() {
-            query.reply.send(Response::Done);
+            self.sender.send(query.reply, Response::Done);
             return Ok(false);
         }
         if self.recently_long.contains(&query, mono_us) {
@@ -211,7 +207,7 @@ impl QueryWorker {
                 return Ok(false);
             }
             Some(Response::Reply(reply))
-                if reply.len() > FORWARDED_REPLY_BYTES_MAX && matches!(query.reply, ReplyHandle::Peer { .. }) =>
+                if reply.len() > FORWARDED_REPLY_BYTES_MAX && matches!(query.reply, ReplyHandle::Peer(_)) =>
             {
                 self.pass_to_long_reads(published, query);
                 return Ok(false);
@@ -224,15 +220,9 @@ impl QueryWorker {
     /// Passes a read on to the threads for long reads: those of this node, or those of the node
     /// that forwarded it.
     fn pass_to_long_reads(&self, published: &Published, query: Query) {
-        let ReplyHandle::Peer { to, ticket, transport, .. } = &query.reply else { return self.long.push(query) };
-        let index = published.state.position.index;
-        let message = PeerMessage::ReadLocally { ticket: *ticket, index, time_ms: time_ms(published, &query) };
-        if !peers::send_other(&**transport, *to, &message) {
-            // The forwarding node sends the read again.
-            query.reply.send(Response::NotDone(
-                "the leader has too many pending replies for the node that forwarded the read".into(),
-            ));
-        }
+        let time_ms = time_ms(published, &query);
+        let ReplyHandle::Peer(peer) = query.reply else { return self.long.push(query) };
+        self.sender.hand_read_back(peer, published.state.position.index, time_ms);
     }
 }
 
@@ -452,6 +442,6 @@ impl RecentlyLong {
 
     fn key(query: &Query) -> (ClientId, Bytes) {
         let name = context::name(&query.arguments);
-        (query.reply.client().id(), name.to_ascii_uppercase().into())
+        (query.reply.client(), name.to_ascii_uppercase().into())
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! Invariant: if a worker panicked, the node does not stop without an error.
 
-use super::Clock;
 use super::persist::PersistJob;
 use crate::assembly::{Jobs, Workers};
+use crate::clock::Clock;
 use crate::run::LoopExit;
 use outboard_state::{Halt, HaltKind};
 use std::sync::mpsc::{Receiver, Sender, channel};

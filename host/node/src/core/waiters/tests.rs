@@ -1,14 +1,14 @@
 use super::*;
 use crate::reply::ReplyHandle;
 use outboard_wire::client::Consistency;
-use tokio::sync::oneshot::{self, Receiver};
 
 const MINUTE_US: u64 = 60_000_000;
 
 #[derive(Default)]
 struct Bench {
     waiters: Waiters,
-    answers: BTreeMap<u64, Receiver<Response>>,
+    /// The ticket of each request is the place of its client.
+    replies: Replies,
     now_us: u64,
 }
 
@@ -17,17 +17,15 @@ fn id(index: u64) -> WaiterId {
 }
 
 impl Bench {
-    fn request(&self) -> (RequestContext, Receiver<Response>) {
-        let (reply, answer) = oneshot::channel();
+    fn request(&self, place: u64) -> RequestContext {
         let (received_us, deadline_us) = (self.now_us, self.now_us + MINUTE_US);
-        let (owner, reply) = (Owner::Node(1), ReplyHandle::Local(reply));
-        (RequestContext { encoded: None, owner, reply, received_us, deadline_us, maybe_applied: false }, answer)
+        let (owner, reply) = (Owner::Node(1), ReplyHandle::of_peer(0, place));
+        RequestContext { encoded: None, owner, reply, received_us, deadline_us, maybe_applied: false }
     }
 
     fn ask(&mut self, place: u64, after: u64, keys: &[u64], class: Option<u64>) {
-        let (request, answer) = self.request();
-        self.waiters.wait(id(place), after, Queues { database: 0, keys: keys.to_vec(), class }, request, self.now_us);
-        self.answers.insert(place, answer);
+        let queues = Queues { database: 0, keys: keys.to_vec(), class };
+        self.waiters.wait(id(place), after, queues, self.request(place), self.now_us, &mut self.replies);
     }
 
     fn wait(&mut self, place: u64, after: u64, keys: &[u64]) {
@@ -35,24 +33,23 @@ impl Bench {
     }
 
     fn wake(&mut self, index: u64, key: u64, count: u32) {
-        self.waiters.on_wakes(&[(index, Wake::Key { key, count })], self.now_us);
+        self.waiters.on_wakes(&[(index, Wake::Key { key, count })], self.now_us, &mut self.replies);
     }
 
     fn leave(&mut self, place: u64) {
-        self.waiters.leave(id(place), self.now_us);
+        self.waiters.leave(id(place), self.now_us, &mut self.replies);
     }
 
     fn pass(&mut self, us: u64) {
         self.now_us += us;
-        self.waiters.expire(self.now_us);
+        self.waiters.expire(self.now_us, &mut self.replies);
     }
 
     /// The places that have got a turn since the last call.
     fn turns(&mut self) -> Vec<u64> {
-        let has_turn = |(place, answer): (&u64, &mut Receiver<Response>)| {
-            (answer.try_recv() == Ok(Response::Turn(true))).then_some(*place)
-        };
-        self.answers.iter_mut().filter_map(has_turn).collect()
+        let has_turn = |(place, response)| (response == Response::Turn(true)).then_some(place);
+        let places: BTreeSet<u64> = self.replies.take_responses().into_iter().filter_map(has_turn).collect();
+        places.into_iter().collect()
     }
 }
 
@@ -118,7 +115,7 @@ fn a_client_keeps_its_place_while_it_renews_its_request() {
     let mut bench = Bench::default();
     bench.wait(1, 1, &[7]);
     bench.pass(MINUTE_US - 1);
-    assert_eq!(bench.answers.get_mut(&1).expect("it has asked").try_recv(), Ok(Response::Turn(false)));
+    assert_eq!(bench.replies.take_responses(), [(1, Response::Turn(false))]);
     bench.wait(2, 2, &[7]);
     bench.wake(3, 7, 1);
     assert_eq!(bench.turns(), []);
@@ -160,7 +157,7 @@ fn a_first_attempt_is_held_back_while_others_have_turns_but_not_for_long() {
     let is_kept = |bench: &mut Bench, context: Context| {
         let arguments = context.attach(vec!["BLPOP".into(), "other".into(), "q".into(), "0".into()]);
         let command = CommandRequest { arguments, consistency: Consistency::Linearizable, id: None };
-        let request = bench.request().0;
+        let request = bench.request(0);
         bench.waiters.hold(command, request).is_none()
     };
     assert!(!is_kept(&mut bench, first), "nobody waits");

@@ -6,22 +6,23 @@
 //! has disconnected.
 
 use super::{Reader, too_late};
+use crate::clock::Clock;
 use crate::core::Query;
+use crate::published::PublishedState;
 use crate::reply::ClientId;
+use crate::reply_sender::{ReplySender, watch_client};
 use crate::workers::threads::lower_priority;
-use crate::workers::{Clock, LoopSender, PublishedState};
 use bytes::Bytes;
 use outboard_sandbox::Sandbox;
 use outboard_state::Halt;
 use outboard_wire::client::Response;
 use outboard_wire::limits::reads::{LONG_READ_BYTES_MIN, LONG_READS_BYTES_MAX};
-use outboard_wire::metrics::Metrics;
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
 /// The long reads of a node that are waiting for a thread.
-#[derive(Default)]
 pub(crate) struct LongReads {
+    sender: ReplySender,
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -34,6 +35,10 @@ struct State {
 }
 
 impl LongReads {
+    pub(crate) fn new(sender: ReplySender) -> LongReads {
+        LongReads { sender, state: Mutex::default(), changed: Condvar::new() }
+    }
+
     /// Adds a read. If the limit is exceeded, the newest reads of the client with the largest share
     /// are refused.
     pub(crate) fn push(&self, mut query: Query) {
@@ -44,18 +49,18 @@ impl LongReads {
         let mut state = self.lock();
         if state.closed {
             drop(state);
-            return query.reply.send(ending());
+            return self.sender.send(query.reply, ending());
         }
         let refused = state.waiting.push(query);
         drop(state);
         self.changed.notify_one();
-        refused.into_iter().for_each(|query| query.reply.send(Response::Overloaded));
+        refused.into_iter().for_each(|query| self.sender.send(query.reply, Response::Overloaded));
     }
 
     /// Answers the reads whose deadline has passed or whose client has disconnected.
     pub(crate) fn expire(&self, now_us: u64) {
         let expired = self.lock().waiting.take_expired(now_us);
-        expired.into_iter().for_each(|query| query.reply.send(too_late()));
+        expired.into_iter().for_each(|query| self.sender.send(query.reply, too_late()));
     }
 
     /// Ends the threads and cancels all running and waiting reads.
@@ -65,7 +70,7 @@ impl LongReads {
         let waiting = std::mem::take(&mut state.waiting);
         drop(state);
         self.changed.notify_all();
-        waiting.into_queries().for_each(|query| query.reply.send(ending()));
+        waiting.into_queries().for_each(|query| self.sender.send(query.reply, ending()));
     }
 
     fn is_closed(&self) -> bool {
@@ -117,7 +122,7 @@ impl FairQueue {
 
     /// Adds a read and returns those that exceed the limit.
     fn push(&mut self, query: Query) -> Vec<Query> {
-        let client = query.reply.client().id();
+        let client = query.reply.client();
         let bytes = bytes(&query);
         let waiting = self.clients.entry(client).or_insert_with(|| {
             self.turns.push_back(client);
@@ -168,7 +173,7 @@ impl FairQueue {
             return unwanted;
         }
         for query in std::mem::take(self).into_queries() {
-            if now_us >= query.deadline_us || query.reply.client().is_disconnected() {
+            if now_us >= query.deadline_us || query.reply.is_disconnected() {
                 unwanted.push(query);
             } else {
                 // It fitted before, so nothing is refused.
@@ -193,21 +198,12 @@ fn bytes(query: &Query) -> usize {
 pub(crate) struct LongWorker {
     reader: Reader,
     published: PublishedState,
-    loop_sender: LoopSender,
     reads: Arc<LongReads>,
-    metrics: Arc<Metrics>,
 }
 
 impl LongWorker {
-    pub(crate) fn new(
-        sandbox: Sandbox,
-        published_state: PublishedState,
-        loop_sender: LoopSender,
-        reads: Arc<LongReads>,
-        metrics: Arc<Metrics>,
-    ) -> LongWorker {
-        let reader = Reader::new(sandbox, loop_sender.clone());
-        LongWorker { reader, published: published_state, loop_sender, reads, metrics }
+    pub(crate) fn new(sandbox: Sandbox, published: PublishedState, reads: Arc<LongReads>) -> LongWorker {
+        LongWorker { reader: Reader::new(sandbox, reads.sender.loop_sender.clone()), published, reads }
     }
 
     /// Runs until the node stops. An error of the sandbox halts the node.
@@ -215,7 +211,7 @@ impl LongWorker {
         lower_priority();
         while let Some(query) = self.reads.next() {
             if let Err(halt) = self.answer(query, move || clock.mono_us()) {
-                return self.loop_sender.fail(halt);
+                return self.reads.sender.loop_sender.fail(halt);
             }
         }
     }
@@ -229,30 +225,30 @@ impl LongWorker {
     }
 
     fn answer(&mut self, query: Query, mono_us: impl Fn() -> u64 + Clone + Send + Sync + 'static) -> Result<(), Halt> {
-        let client = query.reply.client();
+        let is_disconnected = watch_client(&query.reply);
         let reads = self.reads.clone();
         let received_us = query.received_us;
         let deadline_us = query.deadline_us;
         let stopwatch = mono_us.clone();
         let started_us = stopwatch();
-        let wanted = move || mono_us() < deadline_us && !client.is_disconnected() && !reads.is_closed();
+        let wanted = move || mono_us() < deadline_us && !is_disconnected() && !reads.is_closed();
         if !wanted() {
-            query.reply.send(too_late());
+            self.reads.sender.send(query.reply, too_late());
             return Ok(());
         }
         let mut published = self.published.get();
         // A second run on the new engine would delay the reply.
         published.candidate = None;
         if let Some(response) = self.reader.read_watched(&published, &query)? {
-            query.reply.send(response);
-            self.metrics.observe_read(received_us, started_us, stopwatch());
+            self.reads.sender.send(query.reply, response);
+            self.reads.sender.metrics.observe_read(received_us, started_us, stopwatch());
             return Ok(());
         }
         let response = self.reader.read(&published, &query, |querier, at, arguments| {
             querier.query_while(published.view.clone(), at, arguments, wanted.clone()).map(Some)
         })?;
-        query.reply.send(response.expect("a read without a fuel limit has an outcome"));
-        self.metrics.observe_read(received_us, started_us, stopwatch());
+        self.reads.sender.send(query.reply, response.expect("a read without a fuel limit has an outcome"));
+        self.reads.sender.metrics.observe_read(received_us, started_us, stopwatch());
         Ok(())
     }
 }
@@ -282,11 +278,7 @@ mod tests {
             Query {
                 arguments: vec![argument.into()],
                 time_ms: None,
-                reply: ReplyHandle::Gateway(GatewayReply::new(
-                    Arc::downgrade(&self.alive[client]),
-                    answer,
-                    Arc::default(),
-                )),
+                reply: ReplyHandle::Gateway(GatewayReply::new(Arc::downgrade(&self.alive[client]), answer)),
                 received_us: 0,
                 deadline_us: 1_000,
             }
@@ -304,7 +296,7 @@ mod tests {
 
     #[test]
     fn each_client_has_its_turn() {
-        let reads = LongReads::default();
+        let reads = LongReads::new(ReplySender::alone());
         let clients = Clients::new(3);
         for number in 0..4 {
             reads.push(clients.query(0, vec![0, number]));
@@ -318,7 +310,7 @@ mod tests {
 
     #[test]
     fn beyond_the_limit_the_client_with_most_is_refused_and_others_have_room() {
-        let reads = LongReads::default();
+        let reads = LongReads::new(ReplySender::alone());
         let clients = Clients::new(2);
         let large = 1 << 20;
         for _ in 0..LONG_READS_BYTES_MAX / large {
@@ -334,7 +326,7 @@ mod tests {
 
     #[test]
     fn a_read_waits_no_longer_than_its_deadline_and_its_client() {
-        let reads = LongReads::default();
+        let reads = LongReads::new(ReplySender::alone());
         let mut clients = Clients::new(3);
         for client in 0..3 {
             reads.push(clients.query(client, vec![client as u8]));
@@ -351,7 +343,7 @@ mod tests {
 
     #[test]
     fn queued_and_later_reads_get_a_response_when_the_node_stops() {
-        let reads = LongReads::default();
+        let reads = LongReads::new(ReplySender::alone());
         let clients = Clients::new(1);
         reads.push(clients.query(0, Vec::new()));
         reads.close();

@@ -1,0 +1,59 @@
+//! The clocks of a node.
+
+use crate::core::Now;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+/// The clocks of one node. The event loop and the log read the time only here.
+#[derive(Copy, Clone)]
+pub(crate) struct Clock(Instant);
+
+impl Clock {
+    pub(crate) fn start() -> Clock {
+        Clock(Instant::now())
+    }
+
+    pub(crate) fn mono_us(&self) -> u64 {
+        u64::try_from(self.0.elapsed().as_micros()).unwrap_or(u64::MAX)
+    }
+
+    /// The moment at which the monotonic clock shows this time.
+    pub(crate) fn instant(&self, mono_us: u64) -> Instant {
+        self.0 + Duration::from_micros(mono_us)
+    }
+
+    pub(crate) fn now(&self) -> Now {
+        let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        Now { wall_ms: u64::try_from(wall.as_millis()).unwrap_or(u64::MAX), mono_us: self.mono_us() }
+    }
+}
+
+/// Real time, estimated from the wall clocks of a majority of the voters, for tasks outside the
+/// event loop. Clones share the value.
+#[derive(Clone)]
+pub(crate) struct RealTime {
+    clock: Clock,
+    /// Difference between real time and this node's monotonic clock, in microseconds; 0 while it is
+    /// unknown.
+    ahead_us: Arc<AtomicU64>,
+}
+
+impl RealTime {
+    pub(crate) fn new(clock: Clock) -> RealTime {
+        RealTime { clock, ahead_us: Arc::default() }
+    }
+
+    /// Sets the estimate: it was `real_us` microseconds after 1970 when the monotonic clock was at
+    /// `mono_us`.
+    pub(crate) fn set(&self, real_us: Option<u64>, mono_us: u64) {
+        self.ahead_us.store(real_us.map_or(0, |real_us| real_us.saturating_sub(mono_us)), Ordering::Relaxed);
+    }
+
+    /// The current real time; `None` while the clocks of a majority are unknown.
+    pub(crate) fn now(&self) -> Option<SystemTime> {
+        let ahead_us = self.ahead_us.load(Ordering::Relaxed);
+        let since_1970 = Duration::from_micros(ahead_us.saturating_add(self.clock.mono_us()));
+        if ahead_us == 0 { None } else { UNIX_EPOCH.checked_add(since_1970) }
+    }
+}

@@ -1,0 +1,56 @@
+//! Messages from the workers and the async tasks to the event loop.
+
+use crate::core::Event;
+use outboard_raft::SnapshotMeta;
+use outboard_state::{Halt, HaltKind};
+use outboard_store::{RecordIter, StoreError};
+use tokio::sync::mpsc::UnboundedSender;
+
+/// A message from a worker or a transfer to the event loop.
+pub(crate) enum LoopMessage {
+    Event(Event),
+    /// All batches from before this snapshot are durable, so the tables can install it.
+    Install(SnapshotMeta),
+    /// An error that halts this node.
+    Halt(Halt),
+    /// This node was removed from the cluster, for this reason.
+    Removed(String),
+    /// Stop immediately without any cleanup, as `kill -9` does.
+    Kill,
+}
+
+/// Sends messages to the event loop from any thread or task.
+#[derive(Clone)]
+pub(crate) struct LoopSender(pub(crate) UnboundedSender<LoopMessage>);
+
+impl LoopSender {
+    pub(crate) fn event(&self, event: Event) {
+        self.send(LoopMessage::Event(event));
+    }
+
+    /// Reports the error with which a worker ends. It halts the node, except that the core decides
+    /// about damaged tables.
+    pub(crate) fn fail(&self, halt: Halt) {
+        if halt.kind == HaltKind::DamagedTables {
+            self.event(Event::TablesDamaged(halt.reason));
+        } else {
+            self.send(LoopMessage::Halt(halt));
+        }
+    }
+
+    /// Passes records on, and tells the event loop if reading them finds damage.
+    pub(crate) fn reporting_damage(&self, records: RecordIter) -> RecordIter {
+        let sender = self.clone();
+        Box::new(records.inspect(move |record| {
+            if let Err(error @ StoreError::Corrupt { .. }) = record {
+                sender.event(Event::TablesDamaged(error.to_string()));
+            }
+        }))
+    }
+
+    pub(crate) fn send(&self, message: LoopMessage) {
+        // An error means that the loop has ended. The queue of the sending worker is closed then,
+        // too.
+        self.0.send(message).unwrap_or_default();
+    }
+}

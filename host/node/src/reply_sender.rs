@@ -1,0 +1,190 @@
+//! Delivers answers to those who wait for them: QUIC clients, listeners, other nodes, tasks, and the
+//! core itself. The event loop and the workers share this code.
+
+use crate::core::Event;
+use crate::loop_sender::LoopSender;
+use crate::peers::{self, PeerTransport};
+use crate::reply::{Answer, Connection, PeerReply, Replies, ReplyHandle, has_left_listener};
+use bytes::Bytes;
+use outboard_net::Responder;
+use outboard_raft::Index;
+use outboard_wire::client::{NodeAddress, Response, ResponseFrame};
+use outboard_wire::metrics::{Metrics, ResponseKind};
+use outboard_wire::peer::{ForwardOutcome, PeerMessage};
+use outboard_wire::wakeups;
+use std::any::Any;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+
+/// Sends answers from any thread, and counts them. It never blocks.
+#[derive(Clone)]
+pub(crate) struct ReplySender {
+    pub(crate) transport: Arc<dyn PeerTransport>,
+    pub(crate) loop_sender: LoopSender,
+    pub(crate) metrics: Arc<Metrics>,
+}
+
+impl ReplySender {
+    /// Sends the answers of the core. Each receiving thread is woken once.
+    pub(crate) fn send_answers(&self, replies: Replies) {
+        wakeups::after(|| {
+            for (to, answer) in replies {
+                match answer {
+                    Answer::Response(response) => self.send(to, response),
+                    Answer::Redirect(response, leader) => self.send_with_hint(to, response, leader),
+                    Answer::Forwarded(encoded, outcome) => self.pass_on(to, encoded, outcome),
+                }
+            }
+        });
+    }
+
+    /// Sends the responses of a batch. Each receiving thread is woken once.
+    pub(crate) fn send_all(&self, replies: impl IntoIterator<Item = (ReplyHandle, Response)>) {
+        wakeups::after(|| replies.into_iter().for_each(|(to, response)| self.send(to, response)));
+    }
+
+    /// Sends one response.
+    pub(crate) fn send(&self, to: ReplyHandle, response: Response) {
+        self.send_with_hint(to, response, None);
+    }
+
+    /// Tells the node that has forwarded a read to run it itself, once it has applied `index`.
+    pub(crate) fn hand_read_back(&self, to: PeerReply, index: Index, time_ms: u64) {
+        let message = PeerMessage::ReadLocally { ticket: to.ticket, index, time_ms };
+        if !peers::send_other(&*self.transport, to.to, &message) {
+            // That node sends the read again.
+            let why = "the leader has too many pending replies for the node that forwarded the read";
+            self.send_to_peer(to, Response::NotDone(why.into()), None);
+        }
+    }
+
+    /// Sends a response, and tells a client the leader's address.
+    fn send_with_hint(&self, to: ReplyHandle, response: Response, leader: Option<NodeAddress>) {
+        match to {
+            ReplyHandle::Client(connection) => {
+                self.metrics.count_response(ResponseKind::from(&response));
+                responder(connection).send(ResponseFrame { leader, response }.encode().into());
+            }
+            ReplyHandle::Gateway(reply) => {
+                self.metrics.count_response(ResponseKind::from(&response));
+                (reply.answer)(response);
+            }
+            ReplyHandle::Peer(peer) => self.send_to_peer(peer, response, leader),
+            ReplyHandle::Local(answer) => answer(response),
+            ReplyHandle::Core(request) => self.loop_sender.event(Event::Answered { request, response }),
+            ReplyHandle::Discard => {}
+        }
+    }
+
+    fn send_to_peer(&self, peer: PeerReply, response: Response, leader: Option<NodeAddress>) {
+        let PeerReply { to, ticket, own_address, .. } = peer;
+        let send = |answer: &ResponseFrame| {
+            let outcome = ForwardOutcome::from(&answer.response);
+            let message = PeerMessage::ForwardReply { ticket, outcome, response: answer.encode().into() };
+            peers::send_other(&*self.transport, to, &message)
+        };
+        if ResponseKind::of_forwarded(ForwardOutcome::from(&response)).is_none() {
+            self.metrics.count_response(ResponseKind::from(&response));
+        }
+        let answer = ResponseFrame { leader: Some(leader.unwrap_or_else(|| (*own_address).clone())), response };
+        if !send(&answer) {
+            // Report the loss in a short message. The other node then sends the request again if
+            // that is safe.
+            let what = "the reply was dropped: too many replies are queued for the node that forwarded the request";
+            send(&ResponseFrame { response: Response::Unknown(what.into()), ..answer });
+        }
+    }
+
+    /// Sends an encoded response that came from another node. `outcome` is its kind.
+    fn pass_on(&self, to: ReplyHandle, encoded: Bytes, outcome: ForwardOutcome) {
+        if let ReplyHandle::Client(_) | ReplyHandle::Gateway(_) = &to
+            && let Some(kind) = ResponseKind::of_forwarded(outcome)
+        {
+            self.metrics.count_response(kind);
+        }
+        let decode = || match ResponseFrame::decode_shared(&encoded) {
+            Ok(answer) => answer.response,
+            Err(error) => Response::Unknown(format!("cannot decode the leader's response: {error}")),
+        };
+        match to {
+            ReplyHandle::Client(connection) => responder(connection).send(encoded),
+            ReplyHandle::Gateway(reply) => (reply.answer)(decode()),
+            ReplyHandle::Peer(_) | ReplyHandle::Local(_) | ReplyHandle::Core(_) => self.send(to, decode()),
+            ReplyHandle::Discard => {}
+        }
+    }
+}
+
+/// The connection of a QUIC client.
+struct QuicClient(Responder);
+
+const ONLY_QUIC: &str = "`client_handle` creates all handles of connected clients";
+
+impl Connection for QuicClient {
+    fn id(&self) -> usize {
+        self.0.client().id()
+    }
+
+    fn is_disconnected(&self) -> bool {
+        self.0.client().is_disconnected()
+    }
+}
+
+fn responder(connection: Box<dyn Any>) -> Responder {
+    connection.downcast::<QuicClient>().expect(ONLY_QUIC).0
+}
+
+/// The reply handle of a request from a QUIC client.
+pub(crate) fn client_handle(responder: Responder) -> ReplyHandle {
+    ReplyHandle::Client(Box::new(QuicClient(responder)))
+}
+
+/// A reply handle for a task of this node, and the channel on which the task gets the response.
+pub(crate) fn task_handle() -> (ReplyHandle, oneshot::Receiver<Response>) {
+    let (sender, receiver) = oneshot::channel();
+    // An error means that the task has ended.
+    (ReplyHandle::Local(Box::new(|response| drop(sender.send(response)))), receiver)
+}
+
+/// Tells the network layer that the response may take long, although the node is not busy.
+pub(crate) fn expect_no_reply_soon(reply: &mut ReplyHandle) {
+    if let ReplyHandle::Client(connection) = reply {
+        let connection: &mut dyn Any = &mut **connection;
+        connection.downcast_mut::<QuicClient>().expect(ONLY_QUIC).0.expect_no_reply_soon();
+    }
+}
+
+/// Returns a function that says whether the client has disconnected, and that outlives the handle.
+pub(crate) fn watch_client(reply: &ReplyHandle) -> Arc<dyn Fn() -> bool + Send + Sync> {
+    match reply {
+        ReplyHandle::Client(connection) => {
+            let connection: &dyn Any = &**connection;
+            let client = connection.downcast_ref::<QuicClient>().expect(ONLY_QUIC).0.client();
+            Arc::new(move || client.is_disconnected())
+        }
+        ReplyHandle::Gateway(reply) => {
+            let client = reply.client.clone();
+            Arc::new(move || has_left_listener(&client))
+        }
+        ReplyHandle::Peer(_) | ReplyHandle::Local(_) | ReplyHandle::Core(_) | ReplyHandle::Discard => {
+            Arc::new(|| false)
+        }
+    }
+}
+
+#[cfg(test)]
+impl ReplySender {
+    /// A sender on a node without peers and without an event loop.
+    pub(crate) fn alone() -> ReplySender {
+        struct Nowhere;
+
+        impl PeerTransport for Nowhere {
+            fn send(&self, _: outboard_raft::NodeId, _: outboard_net::Lane, _: outboard_wire::Parts) -> bool {
+                false
+            }
+        }
+
+        let loop_sender = LoopSender(tokio::sync::mpsc::unbounded_channel().0);
+        ReplySender { transport: Arc::new(Nowhere), loop_sender, metrics: Arc::default() }
+    }
+}
