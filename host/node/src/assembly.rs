@@ -2,19 +2,22 @@
 //! carry out what it decides. A running node gives each worker a thread. The simulator runs the
 //! same parts step by step.
 
-use crate::core::{Action, Core, CoreSettings, OwnerAction, Query};
 use crate::loop_sender::LoopSender;
 use crate::peers::{self, PeerTransport};
 use crate::published::PublishedState;
 use crate::recovery::RecoveredNode;
 use crate::reply_sender::ReplySender;
-use crate::workers::append::{AppendJob, AppendWorker};
-use crate::workers::apply::{ApplyJob, ApplyWorker};
+use crate::workers::append::AppendWorker;
+use crate::workers::apply::{ApplyInput, ApplyWorker};
 use crate::workers::census::CensusWorker;
 use crate::workers::changes::{ChangeHistory, ChangesWorker};
 use crate::workers::content::{self, ContentWorker};
 use crate::workers::persist::PersistJob;
 use crate::workers::query::{LongReads, LongWorker, QueryWorker};
+use outboard_replica::action::{Action, OwnerAction};
+use outboard_replica::core::Core;
+use outboard_replica::jobs::{AppendJob, Query};
+use outboard_replica::settings::CoreSettings;
 use outboard_state::conversion::scratch::Scratch;
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::limits::reads::LONG_READ_THREADS;
@@ -26,7 +29,7 @@ pub(crate) struct Workers {
     pub(crate) append: AppendWorker,
     pub(crate) append_jobs: Receiver<AppendJob>,
     pub(crate) apply: ApplyWorker,
-    pub(crate) apply_jobs: Receiver<ApplyJob>,
+    pub(crate) apply_jobs: Receiver<ApplyInput>,
     pub(crate) query: QueryWorker,
     pub(crate) queries: Receiver<Vec<Query>>,
     pub(crate) changes: ChangesWorker,
@@ -41,7 +44,7 @@ pub(crate) struct Workers {
 /// The queues of the workers. Dropping them ends the workers' threads.
 pub(crate) struct Jobs {
     pub(crate) append: Sender<AppendJob>,
-    pub(crate) apply: Sender<ApplyJob>,
+    pub(crate) apply: Sender<ApplyInput>,
     pub(crate) queries: Sender<Vec<Query>>,
     pub(crate) persist: Sender<PersistJob>,
     census: Sender<Arc<EngineChange>>,
@@ -62,7 +65,7 @@ impl Jobs {
             Action::SendPeer { to, message } => _ = peers::send_other(transport, to, &message),
             Action::Replies(replies) => self.replies.send_answers(replies),
             Action::Log(job) => self.append.send(job).unwrap_or_default(),
-            Action::Tables(job) => self.apply.send(job).unwrap_or_default(),
+            Action::Tables(job) => self.apply.send(ApplyInput::Job(job)).unwrap_or_default(),
             Action::Query(queries) => self.queries.send(queries).unwrap_or_default(),
             Action::Changes(request) => self.changes.request(request, &self.replies),
             Action::Census(change) => self.census.send(change).unwrap_or_default(),

@@ -1,6 +1,6 @@
 //! The clocks of a node.
 
-use crate::core::Now;
+use outboard_replica::event::Now;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};

@@ -1,7 +1,7 @@
 //! Messages from the workers and the async tasks to the event loop.
 
-use crate::core::Event;
 use outboard_raft::SnapshotMeta;
+use outboard_replica::event::Event;
 use outboard_state::{Halt, HaltKind};
 use outboard_store::{RecordIter, StoreError};
 use tokio::sync::mpsc::UnboundedSender;

@@ -5,7 +5,6 @@ mod open;
 mod startup;
 
 use crate::clock::{Clock, RealTime};
-use crate::core::Event;
 use crate::error::StartError;
 use crate::formation::DataFolder;
 use crate::gateway::{Gateway, GatewayReceiver};
@@ -17,6 +16,7 @@ use open::NodeParts;
 use outboard_identity::ClusterId;
 use outboard_net::{Counters, Net};
 use outboard_raft::NodeId;
+use outboard_replica::event::Event;
 use outboard_state::{Halt, HaltKind};
 use startup::{NetInputs, Next, bind};
 use std::net::SocketAddr;

@@ -12,8 +12,9 @@ pub(crate) mod offline;
 
 use crate::error::StartError;
 use crate::formation::DataFolder;
-use crate::settings::{APPLIED_ENTRIES_BYTES_MAX, ELECTION_TIMEOUT_TICKS, HEARTBEAT_TICKS, START_TAIL_BYTES};
+use crate::settings::{APPLIED_ENTRIES_BYTES_MAX, START_TAIL_BYTES};
 use outboard_raft::{Config, Entry, Index, NodeId, Payload, Position, Raft, Suspension};
+use outboard_replica::settings::{ELECTION_TIMEOUT_TICKS, HEARTBEAT_TICKS};
 use outboard_state::component_store::ComponentStore;
 use outboard_state::control::InitialMembers;
 use outboard_state::state_machine::{StateMachine, Stopwatch};

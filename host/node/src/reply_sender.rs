@@ -1,13 +1,13 @@
 //! Delivers answers to those who wait for them: QUIC clients, listeners, other nodes, tasks, and the
 //! core itself. The event loop and the workers share this code.
 
-use crate::core::Event;
 use crate::loop_sender::LoopSender;
 use crate::peers::{self, PeerTransport};
-use crate::reply::{Answer, Connection, PeerReply, Replies, ReplyHandle, has_left_listener};
 use bytes::Bytes;
 use outboard_net::Responder;
 use outboard_raft::Index;
+use outboard_replica::event::Event;
+use outboard_replica::reply::{Answer, Connection, PeerReply, Replies, ReplyHandle, has_left_listener};
 use outboard_wire::client::{NodeAddress, Response, ResponseFrame};
 use outboard_wire::metrics::{Metrics, ResponseKind};
 use outboard_wire::peer::{ForwardOutcome, PeerMessage};

@@ -38,28 +38,30 @@
 
 use crate::assembly::Jobs;
 use crate::clock::Clock;
-use crate::core::{Action, Core, Event, OwnerAction, StopReason};
 use crate::damaged_tables::DamagedTables;
 use crate::enrolment;
 use crate::gateway::GatewayReceiver;
 use crate::loop_sender::LoopMessage;
-use crate::pacing::Pacer;
 use crate::peer_connections;
 use crate::peers;
-use crate::permission;
 use crate::protocols;
-use crate::reply::{GatewayReply, ReplyHandle};
 use crate::reply_sender::client_handle;
-use crate::settings::TICK;
 use crate::task_context::TaskContext;
 use crate::transfer::snapshot::Staged;
 use crate::transfer::{self, component, snapshot};
-use crate::workers::append::AppendJob;
-use crate::workers::apply::ApplyJob;
+use crate::workers::apply::ApplyInput;
 use bytes::Bytes;
 use outboard_identity::Principal;
 use outboard_net::{Counters, NetEvent, Responder, RevocationList};
 use outboard_raft::{NodeId, SnapshotMeta};
+use outboard_replica::action::{Action, OwnerAction, StopReason};
+use outboard_replica::core::Core;
+use outboard_replica::event::Event;
+use outboard_replica::jobs::AppendJob;
+use outboard_replica::pacing::Pacer;
+use outboard_replica::permission;
+use outboard_replica::reply::{GatewayReply, ReplyHandle};
+use outboard_replica::settings::TICK;
 use outboard_state::Halt;
 use outboard_state::control::Control;
 use outboard_wire::client::{LocalRequest, Owner, Request, RequestBody, Response, UpdateRequest};
@@ -381,7 +383,7 @@ impl EventLoop<'_> {
     /// Replaces the tables with a staged snapshot. All earlier batches of the log are durable now.
     fn install(&self, meta: SnapshotMeta) {
         let staged = Staged::File(self.staged_path(&meta));
-        self.jobs.apply.send(ApplyJob::Install { meta, staged }).unwrap_or_default();
+        self.jobs.apply.send(ApplyInput::Install { meta, staged }).unwrap_or_default();
     }
 
     fn staged_path(&self, meta: &SnapshotMeta) -> PathBuf {

@@ -1,6 +1,7 @@
 //! The settings with which a node is started, and its internal timeouts and limits, each with its
 //! unit.
 
+use outboard_replica::settings::Durability;
 use outboard_wire::limits::MemoryBudget;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -64,40 +65,6 @@ impl Default for LogOptions {
     }
 }
 
-/// When a write is acknowledged.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
-pub enum Durability {
-    /// When it is on the disks of a majority.
-    Sync,
-    /// When it is in the memory of a majority. A power failure of several nodes at once may lose
-    /// it. For temporary clusters only.
-    None,
-}
-
-impl Durability {
-    /// The name that `status` shows.
-    pub fn name(self) -> &'static str {
-        match self {
-            Durability::Sync => "sync",
-            Durability::None => "none",
-        }
-    }
-}
-
-/// The lowest format level of a release that can be in one cluster with this version.
-pub(crate) const RELEASED_LEVEL_MIN: u8 = 3;
-
-/// Interval between two ticks of the core. All values in ticks refer to it.
-pub(crate) const TICK: Duration = Duration::from_millis(50);
-/// A follower starts an election after 12 to 24 ticks (600 to 1200 ms) without a message from the
-/// leader. With a minimum of 300 ms, pauses of a fully loaded machine deposed a leader within
-/// minutes.
-pub(crate) const ELECTION_TIMEOUT_TICKS: u32 = 12;
-/// A leader sends a heartbeat every 2 ticks (100 ms).
-pub(crate) const HEARTBEAT_TICKS: u32 = 2;
-/// Interval at which nodes exchange state hashes and clock readings, and check for staged engines:
-/// 20 ticks (1 s).
-pub(crate) const STATE_HASH_TICKS: u32 = 20;
 /// How often the tables are made durable if at least [`PERSIST_ENTRIES_MIN`] entries were applied
 /// since the last time.
 ///
@@ -126,7 +93,3 @@ pub(crate) const APPLIED_ENTRIES_BYTES_MAX: usize = 16 << 20;
 /// Maximum number of requests that the query worker takes at once. In between, it switches to the
 /// latest published state.
 pub(crate) const QUERY_BATCH: usize = 256;
-/// How long a node that is stopping tries to transfer leadership.
-pub(crate) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long `status` waits for the answers of other nodes, in milliseconds.
-pub(crate) const STATUS_TIMEOUT_MS: u64 = 1_000;

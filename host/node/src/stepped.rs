@@ -13,20 +13,22 @@
 //! [`Halt`], drop the node. The transfer of snapshots and components is left to the owner.
 
 use crate::assembly::{Jobs, Workers, assemble};
-use crate::core::{Action, Core, CoreSettings, EngineCheck, Event, OwnerAction, StopReason};
 use crate::error::{StartError, log_halt};
 use crate::loop_sender::{LoopMessage, LoopSender};
 use crate::peers::PeerTransport;
 use crate::published::PublishedState;
 use crate::recovery::{Recovery, raft_config};
 use crate::reply_sender::task_handle;
-use crate::settings::Durability;
 use crate::transfer::snapshot::{self, Staged};
-use crate::workers::append::AppendJob;
-use crate::workers::apply::ApplyJob;
+use crate::workers::apply::ApplyInput;
 use crate::workers::persist;
 use bytes::Bytes;
 use outboard_raft::{Config, Entry, Index, NodeId, Position, Raft, SnapshotMeta, SnapshotRequest, Term};
+use outboard_replica::action::{Action, OwnerAction, StopReason};
+use outboard_replica::core::Core;
+use outboard_replica::event::{EngineCheck, Event};
+use outboard_replica::jobs::{AppendJob, ApplyJob};
+use outboard_replica::settings::{CoreSettings, Durability};
 use outboard_sandbox::{Component, Sandbox};
 use outboard_state::component_store::ComponentStore;
 use outboard_state::control::{InitialMembers, Member};
@@ -47,9 +49,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-pub use crate::core::Now;
 pub use crate::transfer::snapshot::{read_staged, receive_snapshot};
 pub use outboard_net::Lane;
+pub use outboard_replica::event::Now;
 pub use outboard_state::inspect::record;
 
 /// Memory for the latest changes of the data, in bytes. None are kept here.
@@ -175,13 +177,13 @@ pub struct SteppedNode {
     log_queue: VecDeque<AppendJob>,
     /// Whether batches are written but not synced.
     log_busy: bool,
-    tables_queue: VecDeque<ApplyJob>,
+    tables_queue: VecDeque<ApplyInput>,
     tables_busy: bool,
     /// Whether the apply worker has ended, because it has found damage.
     tables_ended: bool,
     /// The change whose records the census worker is to check.
     census: Option<Arc<EngineChange>>,
-    queries: Vec<crate::core::Query>,
+    queries: Vec<outboard_replica::jobs::Query>,
     /// Staged snapshots that the core has decided to install.
     staged: Vec<(Position, Vec<Bytes>)>,
 }
@@ -442,7 +444,7 @@ impl SteppedNode {
     fn install(&mut self, meta: SnapshotMeta) {
         let staged = self.staged.iter().rposition(|(at, _)| *at == meta.position);
         let (_, frames) = self.staged.swap_remove(staged.expect("the core only installs staged snapshots"));
-        self.tables_queue.push_back(ApplyJob::Install { meta, staged: Staged::Frames(frames) });
+        self.tables_queue.push_back(ApplyInput::Install { meta, staged: Staged::Frames(frames) });
     }
 
     /// Returns the frames that were sent since the last call, in order.

@@ -2,7 +2,6 @@
 //! Through it they send requests to the cluster, as clients do, and open streams to other nodes.
 
 use crate::clock::RealTime;
-use crate::core::Event;
 use crate::loop_sender::LoopSender;
 use crate::published::PublishedState;
 use crate::reply_sender::task_handle;
@@ -10,6 +9,7 @@ use crate::signer::Signer;
 use outboard_identity::ClusterId;
 use outboard_net::{BulkStream, Net, NetError};
 use outboard_raft::NodeId;
+use outboard_replica::event::Event;
 use outboard_state::component_store::ComponentStore;
 use outboard_state::control::Control;
 use outboard_wire::bulk::{BulkHeader, BulkReply};

@@ -12,9 +12,9 @@
 use super::{BackupError, BackupReader, BackupSummary};
 use crate::error::StartError;
 use crate::formation::{self, AUTHORITY, FirstNodeSetup, FormError, IDENTITY, NodeSpec};
-use crate::settings::RELEASED_LEVEL_MIN;
 use outboard_identity::{ClusterId, Credentials};
 use outboard_raft::{HardState, Membership, NodeId, Position, Term};
+use outboard_replica::settings::RELEASED_LEVEL_MIN;
 use outboard_state::component_store;
 use outboard_state::control::{AppliedState, Control, FullDisks};
 use outboard_store::{DiskStore, Store, StoreError, Transaction};

@@ -8,11 +8,11 @@
 use super::answer;
 use super::export::Pages;
 use super::snapshot::Frames;
-use crate::permission;
 use crate::task_context::TaskContext;
 use crate::workers::threads::lower_priority;
 use bytes::Bytes;
 use outboard_net::{BulkStream, NetError};
+use outboard_replica::permission;
 use outboard_sandbox::{Applier, TableMap};
 use outboard_state::backup::{self, BackupInfo};
 use outboard_state::control::{AccessState, ActiveEngine};

@@ -1,10 +1,10 @@
 //! Transfers of engine components: clients push them, and nodes fetch those that they lack.
 
 use super::answer;
-use crate::core::{EngineCheck, Event};
 use crate::task_context::{Stopping, TaskContext, blocking};
 use outboard_net::{BulkStream, NetError};
 use outboard_raft::NodeId;
+use outboard_replica::event::{EngineCheck, Event};
 use outboard_sandbox::{AdmissionError, Applier};
 use outboard_state::component_store::{ComponentStore, InsertError};
 use outboard_state::inspect::record;

@@ -8,12 +8,12 @@ mod export;
 pub(crate) mod snapshot;
 
 use crate::enrolment;
-use crate::permission;
 use crate::task_context::TaskContext;
 use backup::Wanted;
 use bytes::Bytes;
 use outboard_identity::Principal;
 use outboard_net::{BulkStream, NetError};
+use outboard_replica::permission;
 use outboard_wire::bulk::{BulkHeader, BulkReply};
 use outboard_wire::{CodecError, protocol_1};
 

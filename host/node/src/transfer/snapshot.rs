@@ -22,13 +22,13 @@
 mod chunks;
 
 use super::answer;
-use crate::core::Event;
 use crate::settings::SNAPSHOT_BYTES_PER_SECOND;
 use crate::task_context::{TaskContext, blocking};
 use bytes::Bytes;
 use chunks::{CHUNKS_MAX, HASHES_MAX, IncomingSnapshot, LIST, Manifest};
 use outboard_net::{BulkStream, NetError};
 use outboard_raft::{NodeId, Position, SnapshotMeta, SnapshotRequest, Term};
+use outboard_replica::event::Event;
 use outboard_state::snapshot::{END, FRAME_BYTES_MAX, StagedFrames};
 use outboard_state::state_machine::Published;
 use outboard_store::RecordIter;

@@ -6,41 +6,18 @@
 //! halts.
 
 use crate::clock::Clock;
-use crate::core::Event;
 use crate::error::log_halt;
 use crate::loop_sender::{LoopMessage, LoopSender};
 use crate::peers::{self, PeerTransport};
-use crate::settings::Durability;
-use outboard_raft::{Envelope, Index, LogAnswer, LogPurpose, LogRequest, Persist, PersistId, Position, SnapshotMeta};
+use outboard_raft::{Envelope, Index, LogAnswer, LogPurpose, LogRequest, Persist, PersistId};
+use outboard_replica::event::Event;
+use outboard_replica::jobs::AppendJob;
+use outboard_replica::settings::Durability;
 use outboard_state::{Halt, HaltKind};
 use outboard_wal::{Wal, WalError};
 use outboard_wire::metrics::Metrics;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
-
-/// A task for the append worker.
-pub(crate) enum AppendJob {
-    Persist(Persist),
-    Read(LogRequest),
-    Compact(Index),
-    /// Delete the record of a data loss, because peers have restored the lost data.
-    ClearLoss,
-    /// Record that this node has lost data that it had acknowledged, and halt.
-    RecordLoss {
-        reason: String,
-        at_ms: u64,
-    },
-    /// Check this segment, which may be damaged.
-    CheckSegment(u32),
-    /// A snapshot is about to be installed. Make all waiting batches durable first, because the
-    /// tables must never be ahead of the log's term and vote.
-    BeforeInstall(SnapshotMeta),
-    /// A snapshot was installed: restart the log after it, then send this event.
-    Reset {
-        base: Position,
-        then: Box<Event>,
-    },
-}
 
 /// The append worker.
 pub(crate) struct AppendWorker {
@@ -206,6 +183,7 @@ mod tests {
     use outboard_identity::{Authority, ClusterId};
     use outboard_net::{Net, Options};
     use outboard_raft::{Entry, HardState, Membership, NodeId, Payload, Term};
+    use outboard_raft::{Position, SnapshotMeta};
     use outboard_wal::{LockedLog, MemDisk};
     use std::collections::BTreeMap;
     use std::sync::mpsc::channel;

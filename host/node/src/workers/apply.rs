@@ -4,17 +4,17 @@
 //! Invariants: a reply is sent only after its batch is committed to the tables. While an engine
 //! component is missing, no entries are applied and none are discarded.
 
-use super::append::AppendJob;
 use super::changes::ChangeHistory;
 use super::content::SliceSender;
 use super::persist::{PersistJob, ReplayTime};
-use crate::core::{ApplyReport, Event};
 use crate::published::PublishedState;
-use crate::reply::ReplyHandle;
 use crate::reply_sender::ReplySender;
 use crate::settings::APPLY_BATCH_BYTES;
 use crate::transfer::snapshot::Staged;
 use outboard_raft::{Entry, Index, SnapshotMeta};
+use outboard_replica::event::{ApplyReport, Event};
+use outboard_replica::jobs::{AppendJob, ApplyJob};
+use outboard_replica::reply::ReplyHandle;
 use outboard_sandbox::processor_time;
 use outboard_state::Halt;
 use outboard_state::state_machine::{Applied, StateMachine};
@@ -22,21 +22,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError};
 
-/// A task for the apply worker.
-pub(crate) enum ApplyJob {
-    /// Apply committed entries, and answer the requests that have proposed them.
-    Entries {
-        /// The entries, in order.
-        entries: Vec<Entry>,
-        /// The handles of those for which somebody waits on this node, by ascending index.
-        replies: Vec<(Index, ReplyHandle)>,
-    },
-    /// Continue, because the missing component has arrived.
-    Resume,
+/// What the apply worker takes from its queue.
+pub(crate) enum ApplyInput {
+    /// A job from the core.
+    Job(ApplyJob),
     /// Replace the whole state by this staged snapshot.
     Install { meta: SnapshotMeta, staged: Staged },
-    /// All members had the same content as this node at this index.
-    ConfirmCopy(Index),
 }
 
 /// The apply worker.
@@ -82,7 +73,7 @@ impl ApplyWorker {
     }
 
     /// Runs until the queue is closed. An error of the sandbox or of the disk halts the node.
-    pub(crate) fn run(mut self, jobs: &Receiver<ApplyJob>, persist: &Sender<PersistJob>) {
+    pub(crate) fn run(mut self, jobs: &Receiver<ApplyInput>, persist: &Sender<PersistJob>) {
         if let Err(halt) = self.apply_until_closed(jobs, persist) {
             self.sender.loop_sender.fail(halt);
         }
@@ -90,7 +81,7 @@ impl ApplyWorker {
 
     /// Ends after the current batch once the queue is closed. A node that catches up may have many
     /// entries left then. They are in its log, and it applies them after its next start.
-    fn apply_until_closed(&mut self, jobs: &Receiver<ApplyJob>, persist: &Sender<PersistJob>) -> Result<(), Halt> {
+    fn apply_until_closed(&mut self, jobs: &Receiver<ApplyInput>, persist: &Sender<PersistJob>) -> Result<(), Halt> {
         let mut replay = ReplayTime::default();
         while let Ok(first) = jobs.recv() {
             self.on_job(first)?;
@@ -127,15 +118,15 @@ impl ApplyWorker {
         Ok(true)
     }
 
-    pub(crate) fn on_job(&mut self, job: ApplyJob) -> Result<(), Halt> {
+    pub(crate) fn on_job(&mut self, job: ApplyInput) -> Result<(), Halt> {
         match job {
-            ApplyJob::Entries { entries, replies } => {
+            ApplyInput::Job(ApplyJob::Entries { entries, replies }) => {
                 self.queue.extend(entries);
                 self.waiting.extend(replies);
             }
-            ApplyJob::Resume => self.resume(),
-            ApplyJob::Install { meta, staged } => self.install(meta, staged)?,
-            ApplyJob::ConfirmCopy(at) => self.machine.confirm_copy(at)?,
+            ApplyInput::Job(ApplyJob::Resume) => self.resume(),
+            ApplyInput::Install { meta, staged } => self.install(meta, staged)?,
+            ApplyInput::Job(ApplyJob::ConfirmCopy(at)) => self.machine.confirm_copy(at)?,
         }
         Ok(())
     }
@@ -238,7 +229,7 @@ mod tests {
         let mut worker = ApplyWorker::new(machine, published, sender, channel().0, changes, slices);
         let job = |index| {
             let entry = Entry { index: Index(index), term: Term(1), payload: Payload::Noop };
-            ApplyJob::Entries { entries: vec![entry], replies: Vec::new() }
+            ApplyInput::Job(ApplyJob::Entries { entries: vec![entry], replies: Vec::new() })
         };
         worker.on_job(job(1)).and_then(|()| worker.step()).expect("memory");
 

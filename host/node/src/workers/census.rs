@@ -1,8 +1,8 @@
 //! The worker that checks all records of a conversion for the leader (`conversion/census.rs`).
 
-use crate::core::Event;
 use crate::loop_sender::LoopSender;
 use crate::published::PublishedState;
+use outboard_replica::event::Event;
 use outboard_state::component_store::ComponentStore;
 use outboard_state::conversion::census;
 use outboard_state::conversion::census::Unchecked;

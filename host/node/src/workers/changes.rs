@@ -9,16 +9,17 @@
 //! Invariant: a response contains all selected changes from the requested index up to
 //! [`Changes::next`], or is [`Response::ChangesGone`].
 
-use crate::reply::ReplyHandle;
 use crate::reply_sender::{ReplySender, expect_no_reply_soon};
 use bytes::Bytes;
+use outboard_replica::jobs::{ChangesRequest, Selection};
+use outboard_replica::reply::ReplyHandle;
 use outboard_state::EncodedChanges;
-use outboard_wire::changes::{Change, ChangeFilter, Changes, Effect, KeyFilter};
+use outboard_wire::changes::{Change, Changes, Effect, KeyFilter};
 use outboard_wire::client::Response;
 use outboard_wire::limits::{CHANGES_REPLY_BYTES, CHANGES_WAIT_MAX, CHANGES_WAITING_MAX};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// The latest changes. The event loop, the apply worker and the changes worker share it.
 pub(crate) struct ChangeHistory {
@@ -66,30 +67,6 @@ impl Batch {
         };
         Batch { newest, bytes: changes.bytes, changes: LazyLock::new(Box::new(decode)) }
     }
-}
-
-/// The changes that a client wants to see, and whether it knows events and databases.
-pub(crate) struct Selection {
-    pub(crate) filter: ChangeFilter,
-    pub(crate) has_events: bool,
-}
-
-impl Selection {
-    fn select(&self, change: &Change) -> Option<Change> {
-        let selected = self.filter.select(change)?;
-        if self.has_events { Some(selected) } else { selected.without_events() }
-    }
-}
-
-/// A client that wants to see changes.
-pub(crate) struct ChangesRequest {
-    pub(crate) from: Option<u64>,
-    /// The leader has confirmed that the log ends before `from`.
-    pub(crate) is_beyond_log: bool,
-    pub(crate) filter: Selection,
-    /// How long to wait if there are no changes yet.
-    pub(crate) wait: Duration,
-    pub(crate) reply: ReplyHandle,
 }
 
 impl ChangeHistory {
@@ -438,6 +415,8 @@ impl Waiting {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use outboard_wire::changes::ChangeFilter;
+    use std::time::Duration;
     use tokio::sync::oneshot;
 
     /// A node's history, with a worker that runs when the test says so.

@@ -4,8 +4,8 @@
 //! that catches up skips the checks that the others have long finished.
 
 use super::threads::lower_priority;
-use crate::core::Event;
 use crate::loop_sender::LoopSender;
+use outboard_replica::event::Event;
 use outboard_state::control::content::{SLICE_BYTES, Slice};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -3,10 +3,10 @@
 //!
 //! Invariant: the log is never compacted beyond the durable state of the tables.
 
-use crate::core::Event;
 use crate::loop_sender::LoopSender;
 use crate::settings::{PERSIST_ENTRIES_MIN, PERSIST_EVERY, PERSIST_FEW_EVERY, REPLAY_TIME_MAX};
 use outboard_raft::Index;
+use outboard_replica::event::Event;
 use outboard_state::Halt;
 use outboard_store::{Store, StoreError};
 use std::sync::Arc;

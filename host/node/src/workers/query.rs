@@ -21,14 +21,15 @@ mod long;
 pub(crate) use long::{LongReads, LongWorker};
 
 use crate::clock::Clock;
-use crate::core::{Event, Query};
 use crate::loop_sender::LoopSender;
 use crate::published::PublishedState;
-use crate::reply::{ClientId, ReplyHandle};
 use crate::reply_sender::ReplySender;
 use crate::settings::QUERY_BATCH;
 use bytes::Bytes;
 use outboard_raft::SplitMix64;
+use outboard_replica::event::Event;
+use outboard_replica::jobs::{Query, RunningReads};
+use outboard_replica::reply::{ClientId, ReplyHandle};
 use outboard_sandbox::{Component, Failure, Moment, NodeFault, Outcome, Querier, Sandbox};
 use outboard_state::Halt;
 use outboard_state::state_machine::Published;
@@ -38,7 +39,6 @@ use outboard_wire::context::{self, words};
 use outboard_wire::limits::reads::{FORWARDED_REPLY_BYTES_MAX, SHORT_READ_FUEL_MAX};
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
@@ -61,32 +61,6 @@ pub(crate) struct QueryWorker {
     running: RunningReads,
     /// Replies that are sent together, so that a pipeline gets them in one packet.
     replies: Vec<(ReplyHandle, Response)>,
-}
-
-/// The number of reads that the core has passed to the query worker and that are not finished. The
-/// lowest bit is set while the core waits for their end.
-#[derive(Clone, Default)]
-pub(crate) struct RunningReads(Arc<AtomicUsize>);
-
-const IS_AWAITED: usize = 1;
-const ONE_READ: usize = 2;
-
-impl RunningReads {
-    pub(crate) fn begin(&self, count: usize) {
-        self.0.fetch_add(count * ONE_READ, Ordering::AcqRel);
-    }
-
-    /// Whether no read is running. If some are, the core gets an event when they are finished.
-    pub(crate) fn are_finished(&self) -> bool {
-        // The second check is needed because the reads may have finished before the bit was set.
-        self.0.load(Ordering::Acquire) < ONE_READ || self.0.fetch_or(IS_AWAITED, Ordering::AcqRel) < ONE_READ
-    }
-
-    /// Returns whether the core waits for the end of these reads, and no others are running.
-    pub(crate) fn finish(&self, count: usize) -> bool {
-        let before = self.0.fetch_sub(count * ONE_READ, Ordering::AcqRel);
-        before == count * ONE_READ + IS_AWAITED && self.0.fetch_and(!IS_AWAITED, Ordering::AcqRel) & IS_AWAITED != 0
-    }
 }
 
 impl QueryWorker {

@@ -5,9 +5,9 @@
 //! core. The workers limit their read rate. Tests are in
 //! `tests/cluster/damage.rs` and `tests/cluster/tables.rs`, and in the `tests/scrubbing.rs` of the log.
 
-use super::append::AppendJob;
 use crate::loop_sender::LoopSender;
 use crate::settings::LogOptions;
+use outboard_replica::jobs::AppendJob;
 use outboard_store::{Store, StoreError};
 use outboard_wal::{ScrubStep, Scrubber};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};

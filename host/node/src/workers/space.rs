@@ -3,9 +3,9 @@
 //! It measures often, because a node can write hundreds of megabytes in a second. It reports to the
 //! core every second, and immediately when the disk becomes full or has enough space again.
 
-use crate::core::Event;
 use crate::disk_space::NodeDisk;
 use crate::loop_sender::LoopSender;
+use outboard_replica::event::Event;
 use outboard_store::Store;
 use outboard_wire::status::DiskSpace;
 use std::sync::Arc;

@@ -7,12 +7,12 @@
 
 use super::{Reader, too_late};
 use crate::clock::Clock;
-use crate::core::Query;
 use crate::published::PublishedState;
-use crate::reply::ClientId;
 use crate::reply_sender::{ReplySender, watch_client};
 use crate::workers::threads::lower_priority;
 use bytes::Bytes;
+use outboard_replica::jobs::Query;
+use outboard_replica::reply::ClientId;
 use outboard_sandbox::Sandbox;
 use outboard_state::Halt;
 use outboard_wire::client::Response;
@@ -256,7 +256,7 @@ impl LongWorker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::reply::{GatewayReply, ReplyHandle};
+    use outboard_replica::reply::{GatewayReply, ReplyHandle};
     use std::sync::mpsc::{Receiver, Sender, channel};
 
     /// Clients of a listener and the responses that they have received.

@@ -1,0 +1,207 @@
+//! Compares the content of the tables between the nodes, one slice after the other.
+//!
+//! The leader proposes an entry that names the start of a slice. Each node hashes that slice as of
+//! this entry (`control/content.rs`) and reports the hash with its state hashes. `state_check`
+//! treats a difference like one of the hash chains. So a record that no command reads is repaired
+//! too, whatever has changed it.
+//!
+//! The same hashes confirm a state that came from a snapshot (`control/origin.rs`): all members
+//! must have the same hash for each slice, from the first to the last. While a copy waits for that,
+//! the leader makes shorter pauses.
+
+use super::Core;
+use crate::action::Action;
+use crate::jobs::ApplyJob;
+use crate::reply::ReplyHandle;
+use outboard_raft::{Index, NodeId};
+use outboard_state::control::content::{HashedSlice, RecordPosition};
+use outboard_state::control::{Comparison, StateHashes};
+use outboard_wire::Blob;
+use outboard_wire::command::{CONTENT_CHECK_LEVEL, Command};
+use outboard_wire::status::StateHash;
+use std::collections::VecDeque;
+use std::time::Duration;
+
+/// Number of its newest hashes that a node reports. Nodes finish a slice at different times.
+const SLICES_KEPT: usize = 4;
+/// The pause between two slices is this part of the pause between the last slice and the first.
+const SLICE_PAUSE_PART: u64 = 6;
+/// The pause while a copy waits for its confirmation, in microseconds.
+const CONFIRM_PAUSE_US: u64 = 1_000_000;
+/// The same pause if a member has not reported the last hash, in microseconds.
+const CONFIRM_LATE_US: u64 = 5_000_000;
+
+/// This node's part in the comparison.
+pub(super) struct ContentCheck {
+    pub(super) hashes: StateHashes,
+    /// The newest slices that this node has hashed, oldest first.
+    slices: VecDeque<HashedSlice>,
+    /// The node whose state this one has copied, until the copy is confirmed.
+    copied_from: Option<NodeId>,
+    /// All members had the same records before this position, in slices after `confirmed_at`.
+    confirmed_upto: RecordPosition,
+    /// Index of the last slice that counts for `confirmed_upto`.
+    confirmed_at: u64,
+    /// Index of the last snapshot. Slices of earlier entries belong to the tables before it.
+    replaced_at: u64,
+    /// When this node last proposed or finished a check, in microseconds.
+    last_us: u64,
+    /// Whether this node has proposed a check since it last finished one.
+    is_proposed: bool,
+    /// Pause after the last slice.
+    pause: Duration,
+}
+
+impl ContentCheck {
+    pub(super) fn new(copied_from: Option<NodeId>, pause: Duration, now_us: u64) -> ContentCheck {
+        ContentCheck {
+            hashes: StateHashes::default(),
+            slices: VecDeque::new(),
+            copied_from,
+            confirmed_upto: RecordPosition::FIRST,
+            confirmed_at: 0,
+            replaced_at: 0,
+            last_us: now_us,
+            is_proposed: false,
+            pause,
+        }
+    }
+
+    /// A snapshot of the state at `index` has replaced the tables.
+    pub(super) fn on_replaced(&mut self, index: Index, copied_from: Option<NodeId>) {
+        *self = ContentCheck { replaced_at: index.0, ..ContentCheck::new(copied_from, self.pause, self.last_us) };
+    }
+
+    pub(super) fn copied_from(&self) -> Option<NodeId> {
+        self.copied_from
+    }
+
+    /// Hashes for the peers.
+    pub(super) fn for_peers(&self) -> Vec<StateHash> {
+        self.slices.iter().map(|slice| slice.hash).collect()
+    }
+
+    fn on_hashed(&mut self, slice: HashedSlice, now_us: u64) {
+        if slice.hash.index <= self.replaced_at {
+            return;
+        }
+        (self.last_us, self.is_proposed) = (now_us, false);
+        self.hashes.on_applied(&[slice.hash]);
+        self.slices.push_back(slice);
+        if self.slices.len() > SLICES_KEPT {
+            self.slices.pop_front();
+        }
+    }
+
+    /// Returns the index of the last slice, if these peers have confirmed all of a copy just now.
+    fn confirm(&mut self, peers: &[NodeId]) -> Option<Index> {
+        self.copied_from?;
+        for slice in &self.slices {
+            let continues = slice.hash.index > self.confirmed_at && slice.start == self.confirmed_upto;
+            let begins = slice.hash.index > self.confirmed_at && slice.start == RecordPosition::FIRST;
+            if (continues || begins) && peers.iter().all(|peer| self.hashes.has_reported(*peer, slice.hash)) {
+                let Some(next) = &slice.next else {
+                    self.copied_from = None;
+                    return Some(Index(slice.hash.index));
+                };
+                (self.confirmed_upto, self.confirmed_at) = (next.clone(), slice.hash.index);
+            }
+        }
+        None
+    }
+
+    /// The pause before the next check, in microseconds. `awaited` are the peers, if a copy waits
+    /// for its confirmation and can get it.
+    fn pause_us(&self, awaited: Option<&[NodeId]>) -> u64 {
+        let last = self.slices.back();
+        let is_in_round = !self.is_proposed && last.is_some_and(|last| last.next.is_some());
+        let round_us = u64::try_from(self.pause.as_micros()).unwrap_or(u64::MAX);
+        let usual_us = if is_in_round { round_us / SLICE_PAUSE_PART } else { round_us };
+        let Some(peers) = awaited else { return usual_us };
+        let has_reported = |peer: &NodeId| last.is_none_or(|last| self.hashes.has_reported(*peer, last.hash));
+        let is_finished = !self.is_proposed && peers.iter().all(has_reported);
+        usual_us.min(if is_finished { CONFIRM_PAUSE_US } else { CONFIRM_LATE_US })
+    }
+}
+
+impl Core {
+    /// On the leader: proposes the next check when it is due. Called at every tick.
+    pub(super) fn propose_content_check(&mut self) {
+        if !self.is_leader() || !self.clock.is_leading() || self.control.format_level < CONTENT_CHECK_LEVEL {
+            return;
+        }
+        let check = &self.content_check;
+        let peers = self.peers();
+        let has_copy = check.copied_from.is_some() || peers.iter().any(|peer| check.hashes.is_copy(*peer));
+        let can_confirm = |peer| self.connected_peers.contains(peer) && check.hashes.difference(*peer).is_none();
+        let awaited = (has_copy && peers.iter().all(can_confirm)).then_some(&peers[..]);
+        if peers.is_empty() && !has_copy || self.now.mono_us - check.last_us < check.pause_us(awaited) {
+            return;
+        }
+        // Another slice would be equal, and the difference would be forgotten.
+        let is_undecided = matches!(self.assess(&check.hashes), Comparison::NoMajority(_));
+        let next = |last: &HashedSlice| if is_undecided { Some(last.start.clone()) } else { last.next.clone() };
+        let RecordPosition { table, key } = check.slices.back().and_then(next).unwrap_or(RecordPosition::FIRST);
+        (self.content_check.last_us, self.content_check.is_proposed) = (self.now.mono_us, true);
+        self.propose_own(Command::CheckContent { table: table.0, key: Blob(&key) }, ReplyHandle::Discard);
+    }
+
+    /// The content worker has hashed a slice.
+    pub(super) fn on_slice_hashed(&mut self, slice: HashedSlice, out: &mut Vec<Action>) {
+        self.content_check.on_hashed(slice, self.now.mono_us);
+        self.check_state(out);
+        self.send_state_hashes(out);
+    }
+
+    /// Confirms this node's copy of a state, if all members have had the same content.
+    pub(super) fn confirm_copy(&mut self, out: &mut Vec<Action>) {
+        if let Some(at) = self.content_check.confirm(&self.peers()) {
+            tracing::info!(%at, "all members have the same content as the snapshot that this node has installed");
+            out.push(Action::Tables(ApplyJob::ConfirmCopy(at)));
+            self.send_state_hashes(out);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use outboard_store::Table;
+
+    const PEERS: [NodeId; 2] = [NodeId(1), NodeId(2)];
+    const PAUSE: Duration = Duration::from_secs(60);
+
+    /// Hashes one of three slices at this index. These peers report the same hash.
+    fn hash(check: &mut ContentCheck, index: u64, slice: u64, equal: &[NodeId]) -> Option<Index> {
+        let position = |slice| RecordPosition { table: Table(slice), ..RecordPosition::FIRST };
+        let hash = StateHash { index, hash: [1; 32] };
+        check
+            .on_hashed(HashedSlice { hash, start: position(slice), next: (slice < 2).then(|| position(slice + 1)) }, 0);
+        for peer in equal {
+            check.hashes.on_peer(*peer, vec![hash], None);
+        }
+        check.confirm(&PEERS)
+    }
+
+    #[test]
+    fn a_copy_is_confirmed_when_all_members_have_agreed_on_every_slice_since_the_snapshot() {
+        let mut check = ContentCheck::new(None, PAUSE, 0);
+        check.on_replaced(Index(10), Some(NodeId(1)));
+        assert_eq!(hash(&mut check, 9, 0, &PEERS), None, "these were the tables before the snapshot");
+        assert_eq!((hash(&mut check, 11, 1, &PEERS), hash(&mut check, 12, 2, &PEERS)), (None, None));
+        assert_eq!((hash(&mut check, 13, 0, &PEERS), hash(&mut check, 14, 1, &PEERS[..1])), (None, None));
+        assert_eq!(hash(&mut check, 15, 2, &PEERS), None, "only the source has agreed on the second slice");
+        assert_eq!((hash(&mut check, 16, 0, &PEERS), hash(&mut check, 17, 1, &PEERS)), (None, None));
+        assert_eq!(check.copied_from(), Some(NodeId(1)));
+        assert_eq!((hash(&mut check, 18, 2, &PEERS), check.copied_from()), (Some(Index(18)), None));
+    }
+
+    #[test]
+    fn the_pause_is_shorter_within_a_round_and_shortest_while_a_copy_waits() {
+        let mut check = ContentCheck::new(None, PAUSE, 0);
+        hash(&mut check, 1, 0, &PEERS[..1]);
+        assert_eq!((check.pause_us(None), check.pause_us(Some(&PEERS))), (10_000_000, CONFIRM_LATE_US));
+        hash(&mut check, 2, 2, &PEERS);
+        assert_eq!((check.pause_us(None), check.pause_us(Some(&PEERS))), (60_000_000, CONFIRM_PAUSE_US));
+    }
+}

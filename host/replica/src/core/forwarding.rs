@@ -1,0 +1,261 @@
+//! Requests that this node forwards to the leader, and their retries if the leader changes or is
+//! lost before it answers.
+//!
+//! Invariants:
+//!
+//! - A request whose outcome is unknown is retried only if that cannot apply it twice: it changes
+//!   nothing, or it has a request id within a session.
+//! - After such a retry, no response says that the request was not applied, because the
+//!   earlier attempt may have succeeded.
+//! - A retry keeps the deadline of the first attempt.
+
+use super::Core;
+use super::commands::query;
+use crate::action::Action;
+use crate::node_session::{OPEN_TIMEOUT_MS, OpenResult};
+use crate::pending::{ForwardedRequest, PendingRequest, RequestContext, outcome_unknown};
+use crate::reply::{Answer, Replies, ReplyHandle};
+use crate::rules;
+use crate::rules::RetryPolicy;
+use bytes::Bytes;
+use outboard_raft::{Index, NodeId};
+use outboard_wire::access::AccessCommand;
+use outboard_wire::client::{LocalRequest, Owner, Request, RequestBody, Response, ResponseFrame, UpdateRequest};
+use outboard_wire::limits::REQUEST_TIMEOUT_MS_MAX;
+use outboard_wire::peer::{ForwardOutcome, PeerMessage};
+use outboard_wire::waiting::WaitRequest;
+
+/// Whether a node tells its own new address.
+fn is_own_address(body: &RequestBody, owner: &Owner) -> bool {
+    let RequestBody::Update(UpdateRequest::Access(AccessCommand::MemberAddress { node, .. })) = body else {
+        return false;
+    };
+    matches!(owner, Owner::Node(sender) if sender == node)
+}
+
+impl Core {
+    /// Accepts a request that another node has forwarded to this node as the last known leader.
+    pub(super) fn on_forwarded(&mut self, encoded: Bytes, owner: Owner, reply: ReplyHandle, out: &mut Vec<Action>) {
+        let request = match Request::decode(&encoded) {
+            Ok(request) => request,
+            Err(error) => return self.replies.push(reply, Response::Invalid(error.to_string())),
+        };
+        // A node that has moved may not reach the leader before the leader knows its new address.
+        let is_relayed = self.raft.leader().is_some() && is_own_address(&request.body, &owner);
+        if self.is_leader()
+            || is_relayed
+            || matches!(
+                request.body,
+                RequestBody::Local(
+                    LocalRequest::NodeStatus | LocalRequest::NodeStatusWithReasons | LocalRequest::NodeReport(_)
+                )
+            )
+        {
+            self.on_request(request, Some(encoded), owner, reply, out);
+        } else {
+            let response = Response::NotDone("the request reached a node that is no longer the leader".into());
+            self.replies.push_answer(reply, Answer::Redirect(response, self.leader_hint()));
+        }
+    }
+
+    /// Asks all connected nodes to tell the leader the new address of this node, which does not
+    /// know any leader. The request itself waits for one.
+    pub(super) fn relay_own_address(&mut self, request: &Request, owner: &Owner, out: &mut Vec<Action>) {
+        if self.raft.leader().is_none() && *owner == self.as_owner() && is_own_address(&request.body, owner) {
+            let encoded: Bytes = request.encode().into();
+            let peers: Vec<NodeId> = self.connected_peers.iter().copied().collect();
+            for peer in peers {
+                self.send_forward(peer, owner.clone(), 0, encoded.clone(), out);
+            }
+        }
+    }
+
+    /// Sends a request to the leader `to`, and remembers it until the answer arrives.
+    pub(super) fn forward(
+        &mut self,
+        to: NodeId,
+        mut body: RequestBody,
+        mut context: RequestContext,
+        out: &mut Vec<Action>,
+    ) {
+        self.assign_request_id(to, &mut body, &mut context, out);
+        let retry = self.retry_policy(&body);
+        let is_wait = matches!(body, RequestBody::Wait(WaitRequest::Turn { .. }));
+        let left_ms = context.deadline_us.saturating_sub(self.now.mono_us) / 1_000;
+        let timeout_ms = u32::try_from(left_ms).unwrap_or(REQUEST_TIMEOUT_MS_MAX);
+        let encoded = context.encoded.take().unwrap_or_else(|| Request { timeout_ms, body }.encode().into());
+        let client = context.reply.client().number();
+        let ticket = self.send_forward(to, context.owner.clone(), client, encoded.clone(), out);
+        let forwarded = if is_wait { &mut self.pending.forwarded_waits } else { &mut self.pending.forwarded };
+        forwarded.insert(ticket, ForwardedRequest { to, retry, encoded, context });
+    }
+
+    fn retry_policy(&self, body: &RequestBody) -> RetryPolicy {
+        rules::rule(body, self.component.as_deref()).retry
+    }
+
+    /// Sends a request to another node and returns its ticket, by which the answer is recognized.
+    fn send_forward(&mut self, to: NodeId, owner: Owner, client: u64, request: Bytes, out: &mut Vec<Action>) -> u64 {
+        let ticket = self.pending.new_ticket();
+        let message = PeerMessage::Forward { ticket, owner, client, request };
+        out.push(Action::SendPeer { to, message });
+        ticket
+    }
+
+    /// Assigns a request id to a write from this node's own listeners, so that it can be retried if
+    /// the leader is lost.
+    fn assign_request_id(
+        &mut self,
+        leader: NodeId,
+        body: &mut RequestBody,
+        context: &mut RequestContext,
+        out: &mut Vec<Action>,
+    ) {
+        let ReplyHandle::Gateway(reply) = &mut context.reply else { return };
+        if context.maybe_applied || self.retry_policy(body) != RetryPolicy::IfNotDone {
+            return;
+        }
+        if self.node_session.wants_to_open(self.now) {
+            let body = RequestBody::Update(UpdateRequest::SessionOpen);
+            let request = Request { timeout_ms: OPEN_TIMEOUT_MS, body };
+            let ticket = self.send_forward(leader, self.as_owner(), 0, request.encode().into(), out);
+            self.node_session.on_opening(leader, ticket, self.now);
+        }
+        if let Some((id, guard)) = self.node_session.next_request_id() {
+            body.set_id(Some(id));
+            context.encoded = None;
+            reply.attach_id(guard);
+        }
+    }
+
+    /// The leader has answered a forwarded request. Passes the answer to the client, or retries the
+    /// request.
+    pub(super) fn on_forward_reply(
+        &mut self,
+        from: NodeId,
+        ticket: u64,
+        outcome: ForwardOutcome,
+        answer: Bytes,
+        out: &mut Vec<Action>,
+    ) {
+        if self.on_status_reply(from, ticket, &answer) {
+            return;
+        }
+        if self.node_session.is_opening(ticket) {
+            let opened = match ResponseFrame::decode(&answer) {
+                Ok(ResponseFrame { response: Response::SessionOpened { session }, .. }) => OpenResult::Yes(session),
+                Ok(_) | Err(_) => OpenResult::No,
+            };
+            return self.node_session.on_opened(opened);
+        }
+        if let Some(wait) = self.pending.forwarded_waits.remove(&ticket) {
+            return match outcome {
+                ForwardOutcome::NotDone | ForwardOutcome::Unknown => self.retry_later(wait),
+                ForwardOutcome::Decided | ForwardOutcome::Overloaded | ForwardOutcome::SessionGone => {
+                    self.replies.push_answer(wait.context.reply, Answer::Forwarded(answer, outcome))
+                }
+            };
+        }
+        // If the request is unknown, its deadline has passed and it was already answered.
+        let Some(mut forwarded) = self.pending.forwarded.remove(&ticket) else { return };
+        match outcome {
+            ForwardOutcome::NotDone if forwarded.retry != RetryPolicy::Never => self.retry_later(forwarded),
+            ForwardOutcome::Overloaded if forwarded.context.maybe_applied => self.retry_later(forwarded),
+            ForwardOutcome::Unknown if forwarded.retry.always() => {
+                forwarded.context.maybe_applied = true;
+                self.retry_later(forwarded);
+            }
+            ForwardOutcome::SessionGone => self.on_session_expired(forwarded, answer, out),
+            ForwardOutcome::Decided
+            | ForwardOutcome::NotDone
+            | ForwardOutcome::Overloaded
+            | ForwardOutcome::Unknown => {
+                let waited_us = self.now.mono_us.saturating_sub(forwarded.context.received_us);
+                self.measurements.metrics.forwards.observe_us(waited_us);
+                self.replies.push_answer(forwarded.context.reply, Answer::Forwarded(answer, outcome));
+            }
+        }
+    }
+
+    /// The leader has confirmed a read that takes long, and leaves it to this node to run it.
+    pub(super) fn on_read_locally(&mut self, ticket: u64, index: Index, time_ms: u64, out: &mut Vec<Action>) {
+        let Some(forwarded) = self.pending.forwarded.remove(&ticket) else { return };
+        let request = into_pending(forwarded, &mut self.replies);
+        if let Some(PendingRequest { body: RequestBody::Command(command), context }) = request {
+            self.read_at(index, vec![query(command, context, Some(time_ms))], out);
+        }
+    }
+
+    /// The session of a forwarded request has expired, so this attempt changed nothing. An earlier
+    /// attempt may have.
+    fn on_session_expired(&mut self, forwarded: ForwardedRequest, answer: Bytes, out: &mut Vec<Action>) {
+        let Some(PendingRequest { mut body, mut context }) = into_pending(forwarded, &mut self.replies) else { return };
+        if let Some(id) = body.id() {
+            self.node_session.on_expired(id.session);
+        }
+        if context.maybe_applied {
+            self.replies
+                .push(context.reply, outcome_unknown("the session expired after an attempt that may have succeeded"));
+        } else if context.reply.has_node_request_id() {
+            // The client did not use a session itself, so the request can be sent without a request
+            // id.
+            body.set_id(None);
+            context.encoded = None;
+            self.route(PendingRequest { body, context }, out);
+        } else {
+            self.replies.push_answer(context.reply, Answer::Forwarded(answer, ForwardOutcome::SessionGone));
+        }
+    }
+
+    /// Retries requests that were sent to a node that no longer leads or is no longer connected, if
+    /// that is safe. The other requests wait for their answer or their deadline.
+    pub(super) fn reroute(&mut self, out: &mut Vec<Action>) {
+        let leader = self.raft.leader();
+        let is_stale = |forwarded: &mut ForwardedRequest| forwarded.retry.always() && Some(forwarded.to) != leader;
+        let stale = self.pending.forwarded.extract_if(.., |_, forwarded| is_stale(forwarded));
+        let waits = self.pending.forwarded_waits.extract_if(.., |_, forwarded| is_stale(forwarded));
+        let stale: Vec<ForwardedRequest> = stale.chain(waits).map(|(_, forwarded)| forwarded).collect();
+        for mut forwarded in stale {
+            forwarded.context.maybe_applied |= forwarded.retry == RetryPolicy::Deduplicated;
+            if let Some(request) = into_pending(forwarded, &mut self.replies) {
+                self.route(request, out);
+            }
+        }
+        self.node_session.on_leader(leader);
+    }
+
+    /// Retries the request at the next tick or leader change. An immediate retry would get the same
+    /// answer.
+    fn retry_later(&mut self, forwarded: ForwardedRequest) {
+        if let Some(request) = into_pending(forwarded, &mut self.replies) {
+            self.postpone(request);
+        }
+    }
+
+    /// Routes the request again at the next tick or leader change.
+    pub(super) fn postpone(&mut self, request: PendingRequest) {
+        self.pending.postponed.push(request);
+    }
+
+    /// Routes the postponed requests again.
+    pub(super) fn resume_postponed(&mut self, out: &mut Vec<Action>) {
+        for request in std::mem::take(&mut self.pending.postponed) {
+            self.route(request, out);
+        }
+    }
+}
+
+/// Decodes a forwarded request so that it can be routed again. Answers it if that fails.
+fn into_pending(forwarded: ForwardedRequest, replies: &mut Replies) -> Option<PendingRequest> {
+    let ForwardedRequest { encoded, mut context, .. } = forwarded;
+    match Request::decode(&encoded) {
+        Ok(Request { body, .. }) => {
+            context.encoded = Some(encoded);
+            Some(PendingRequest { body, context })
+        }
+        Err(error) => {
+            replies.push(context.reply, outcome_unknown(&error.to_string()));
+            None
+        }
+    }
+}

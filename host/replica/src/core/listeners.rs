@@ -1,0 +1,191 @@
+//! Which members serve Redis clients, and which of them clients should use: the master.
+//!
+//! Every node announces its listener to its peers. A peer is live while it is connected, its
+//! announcements arrive, and no probe has found its port closed. The master is the first of these
+//! that is live and has a listener:
+//!
+//! 1. The leader. All nodes then agree, and no request has to be forwarded.
+//! 2. The node with the lowest id that reaches a leader.
+//! 3. This node, if a majority of the voters is live. Its clients wait for the election.
+//!
+//! Otherwise this node is cut off and names no master, so that clients ask another node.
+
+use super::Core;
+use crate::action::Action;
+use outboard_raft::NodeId;
+use outboard_wire::listeners::{ANNOUNCEMENT_LEVEL, Advertised, Announcement, Endpoint, Listener, Listeners};
+use outboard_wire::peer::{PeerMessage, Program};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+/// Interval at which an unchanged announcement is repeated, in microseconds.
+const ANNOUNCE_EVERY_US: u64 = 1_000_000;
+/// Time without an announcement after which a peer is not live, in microseconds.
+const SILENCE_US_MAX: u64 = 2_500_000;
+
+/// What this node and its peers have announced.
+#[derive(Default)]
+pub(super) struct Announcements {
+    own: Announcement,
+    /// When `own` was last sent. `None` if it is due now.
+    sent_us: Option<u64>,
+    /// The peers whose programs understand announcements.
+    receivers: BTreeSet<NodeId>,
+    heard: BTreeMap<NodeId, Heard>,
+    has_lookups: bool,
+}
+
+/// The last announcement of a peer.
+struct Heard {
+    announcement: Announcement,
+    /// When it arrived. `None` if the peer's process has ended since.
+    at_us: Option<u64>,
+}
+
+impl Announcements {
+    /// A peer has made a new connection. It may have restarted with other settings.
+    pub(super) fn on_program(&mut self, from: NodeId, program: &Program) {
+        self.heard.remove(&from);
+        if program.format_level >= ANNOUNCEMENT_LEVEL {
+            self.receivers.insert(from);
+        } else {
+            self.receivers.remove(&from);
+        }
+        self.send_soon();
+    }
+
+    /// Repeats the announcement at the next tick, for a new connection.
+    pub(super) fn send_soon(&mut self) {
+        self.sent_us = None;
+    }
+
+    pub(super) fn on_announcement(&mut self, from: NodeId, announcement: Announcement, now_us: u64) {
+        self.has_lookups |= announcement.has_lookups;
+        self.heard.insert(from, Heard { announcement, at_us: Some(now_us) });
+    }
+
+    pub(super) fn on_peer_stopped(&mut self, peer: NodeId) {
+        if let Some(heard) = self.heard.get_mut(&peer) {
+            heard.at_us = None;
+        }
+    }
+
+    /// Returns whether a peer has stopped announcing. A peer of an older version never begins.
+    fn is_silent(&self, peer: NodeId, now_us: u64) -> bool {
+        let is_recent = |at_us: u64| now_us.saturating_sub(at_us) <= SILENCE_US_MAX;
+        self.heard.get(&peer).is_some_and(|heard| !heard.at_us.is_some_and(is_recent))
+    }
+}
+
+impl Core {
+    /// Announces this node's listener to the peers if that is due. The owner calls it at every tick.
+    pub fn announce_listener(&mut self, address: Option<Advertised>, has_lookups: bool, out: &mut Vec<Action>) {
+        if self.lifecycle.has_ended() {
+            return;
+        }
+        let takes_clients = !self.lifecycle.is_stopping() && !self.state_check.is_isolated();
+        let is_serving = self.reaches_leader() && self.component.is_some();
+        let now_us = self.now.mono_us;
+        let state = &mut self.announcements;
+        state.has_lookups |= has_lookups;
+        let address = address.filter(|_| takes_clients);
+        let own = Announcement { address, is_serving, has_lookups: state.has_lookups };
+        if own == state.own && state.sent_us.is_some_and(|sent_us| now_us - sent_us < ANNOUNCE_EVERY_US) {
+            return;
+        }
+        for to in state.receivers.intersection(&self.connected_peers) {
+            out.push(Action::SendPeer { to: *to, message: PeerMessage::Listener(own.clone()) });
+        }
+        state.own = own;
+        state.sent_us = Some(now_us);
+    }
+
+    /// The Redis listeners of the cluster, as this node sees them now.
+    pub(super) fn listeners(&self) -> Listeners {
+        let me = self.raft.id();
+        let state = &self.announcements;
+        let is_live = |node: NodeId| {
+            node == me || self.connected_peers.contains(&node) && !state.is_silent(node, self.now.mono_us)
+        };
+        let own_address = &self.status.own.address;
+        let peers = self.control.directory.iter().filter(|(node, _)| *node != me && is_live(*node));
+        let peers =
+            peers.filter_map(|(node, entry)| Some((node, &entry.address, &state.heard.get(&node)?.announcement)));
+        let mut live = Vec::new();
+        let mut serving = BTreeSet::new();
+        for (node, address, announcement) in peers.chain([(me, own_address, &state.own)]) {
+            let Some(advertised) = &announcement.address else { continue };
+            let Some(endpoint) = endpoint(advertised, address, own_address) else { continue };
+            live.push(Listener { node: node.0, endpoint });
+            serving.extend(announcement.is_serving.then_some(node));
+        }
+        live.sort_unstable_by_key(|listener| listener.node);
+        let voters = &self.raft.membership().voters;
+        let has_majority = 2 * voters.iter().filter(|voter| is_live(**voter)).count() > voters.len();
+        let choices = [self.raft.leader(), serving.first().copied(), has_majority.then_some(me)];
+        let master =
+            choices.into_iter().flatten().map(|node| node.0).find(|node| live.iter().any(|it| it.node == *node));
+        Listeners { live, master, has_leader: self.reaches_leader(), has_lookups: state.has_lookups }
+    }
+}
+
+/// Returns where the clients of the member at `own` reach the listener of the member at `member`.
+/// `None` if that listener is on the loopback address of another machine.
+fn endpoint(advertised: &Advertised, member: &str, own: &str) -> Option<Endpoint> {
+    match advertised {
+        Advertised::At(endpoint) => Some(endpoint.clone()),
+        Advertised::Port(port) => Some(Endpoint { host: host(member).to_owned(), port: *port }),
+        Advertised::Loopback(endpoint) => {
+            let is_loopback = |host: &str| host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+            (host(member) == host(own) || is_loopback(host(member))).then(|| endpoint.clone())
+        }
+    }
+}
+
+/// Returns the host of a member's address, without brackets.
+fn host(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']'])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_address_is_one_that_the_clients_of_the_asked_node_can_reach() {
+        let found = |listener: &str, member, own| {
+            let advertised = Advertised::of_listener(listener.parse().expect("an address"));
+            endpoint(&advertised, member, own).map_or_else(String::new, |endpoint| endpoint.to_string())
+        };
+        assert_eq!(found("0.0.0.0:6379", "db2:4410", "db1:4410"), "db2:6379");
+        assert_eq!(found("[::]:6379", "[2001:db8::2]:4410", "db1:4410"), "[2001:db8::2]:6379");
+        assert_eq!(found("192.0.2.2:6379", "db2:4410", "db1:4410"), "192.0.2.2:6379");
+        assert_eq!(found("127.0.0.1:6380", "db1:4411", "db1:4410"), "127.0.0.1:6380");
+        assert_eq!(found("127.0.0.1:6380", "127.0.0.2:4410", "localhost:4410"), "127.0.0.1:6380");
+        assert_eq!(found("127.0.0.1:6379", "db2:4410", "db1:4410"), "", "the loopback address of another machine");
+    }
+
+    #[test]
+    fn a_peer_is_silent_after_its_end_or_a_pause_until_it_announces_itself_again() {
+        let mut state = Announcements::default();
+        let peer = NodeId(2);
+        assert!(!state.is_silent(peer, u64::MAX), "it may run an older version");
+        state.on_announcement(peer, Announcement::default(), 10);
+        assert!(!state.is_silent(peer, 10 + SILENCE_US_MAX) && state.is_silent(peer, 11 + SILENCE_US_MAX));
+        state.on_peer_stopped(peer);
+        assert!(state.is_silent(peer, 10));
+        state.on_announcement(peer, Announcement::default(), 20);
+        assert!(!state.is_silent(peer, 20));
+    }
+
+    #[test]
+    fn a_peer_of_an_older_version_gets_no_announcements_and_loses_its_address() {
+        let mut state = Announcements::default();
+        let program = |format_level| Program { version: String::new(), format_level };
+        state.on_program(NodeId(2), &program(ANNOUNCEMENT_LEVEL));
+        state.on_announcement(NodeId(2), Announcement::default(), 0);
+        assert!(state.receivers.contains(&NodeId(2)));
+        state.on_program(NodeId(2), &program(ANNOUNCEMENT_LEVEL - 1));
+        assert!(state.receivers.is_empty() && state.heard.is_empty());
+    }
+}

@@ -1,0 +1,134 @@
+//! Routing of requests: where each request is processed.
+//!
+//! The leader processes writes and linearizable reads. All other nodes forward them to the leader
+//! (`forwarding.rs`), or park them while there is none. A follower can run a linearizable read
+//! itself: it only needs the read index from the leader.
+//!
+//! `route` looks at the class of a request once and calls the function that processes it.
+
+use super::Core;
+use super::state_check::ISOLATED;
+use crate::action::Action;
+use crate::pending::{PendingRequest, RequestContext};
+use crate::reply::ReplyHandle;
+use bytes::Bytes;
+use outboard_raft::{NodeId, RaftError};
+use outboard_wire::client::{NodeAddress, Owner, Request, RequestBody, Response};
+use outboard_wire::limits::{PARKED_REQUESTS_MAX, PENDING_REQUESTS_MAX, REQUEST_TIMEOUT_MS_MAX};
+
+/// Where the leader is, as seen from this node.
+enum Leader {
+    /// This node leads and can propose entries.
+    Here,
+    /// This node is connected to the leader.
+    Peer(NodeId),
+    /// There is no leader, or it is not ready or not connected.
+    Unavailable,
+}
+
+impl Core {
+    /// Accepts a request from a client of this node, from another node, or from this node itself.
+    /// `encoded` is the request as it was received, if it came over the network.
+    pub(super) fn on_request(
+        &mut self,
+        request: Request,
+        encoded: Option<Bytes>,
+        owner: Owner,
+        reply: ReplyHandle,
+        out: &mut Vec<Action>,
+    ) {
+        self.relay_own_address(&request, &owner, out);
+        let Request { timeout_ms, body } = request;
+        if self.pending.len() >= PENDING_REQUESTS_MAX {
+            return self.replies.push(reply, Response::Overloaded);
+        }
+        let is_status = matches!(&body, RequestBody::Local(request) if request.is_status());
+        if self.state_check.is_isolated() && !is_status {
+            return self.replies.push(reply, Response::NotDone(ISOLATED.into()));
+        }
+        let deadline_us = self.now.mono_us + u64::from(timeout_ms.min(REQUEST_TIMEOUT_MS_MAX)) * 1_000;
+        let received_us = self.now.mono_us;
+        let context = RequestContext { encoded, owner, reply, received_us, deadline_us, maybe_applied: false };
+        // Earlier requests of the same client may be waiting for the leader that is known now.
+        self.on_leader_change(out);
+        self.retry_parked(out);
+        self.route(PendingRequest { body, context }, out);
+    }
+
+    /// Processes a request on this node, forwards it to the leader, or parks it until there is one.
+    pub(super) fn route(&mut self, request: PendingRequest, out: &mut Vec<Action>) {
+        let PendingRequest { body, context } = request;
+        match (body, self.locate_leader()) {
+            (RequestBody::Local(request), _) => self.process_local(request, context, out),
+            (RequestBody::Command(command), _) if self.can_read_here(&command) => {
+                self.read_here(command, context, out);
+            }
+            // Waiting clients must not take the places of other requests.
+            (body @ RequestBody::Wait(_), Leader::Unavailable) => self.postpone(PendingRequest { body, context }),
+            (body, Leader::Unavailable) => self.queue_until_leader(PendingRequest { body, context }),
+            (body, Leader::Peer(leader)) => self.forward(leader, body, context, out),
+            (RequestBody::Command(command), Leader::Here) => self.process_in_turn(command, context),
+            (RequestBody::Transaction(transaction), Leader::Here) => self.process_transaction(transaction, context),
+            (RequestBody::Update(update), Leader::Here) => self.process_update(update, context),
+            (RequestBody::Admin(request), Leader::Here) => self.process_admin(request, context),
+            (RequestBody::Wait(request), Leader::Here) => self.process_wait(request, context),
+        }
+    }
+
+    /// Whether this node leads, or is connected to the leader.
+    pub(super) fn reaches_leader(&self) -> bool {
+        !matches!(self.locate_leader(), Leader::Unavailable)
+    }
+
+    fn locate_leader(&self) -> Leader {
+        match self.raft.leader() {
+            // A new leader cannot propose entries until it has compared its clock with those of a
+            // majority, and no leader while it waits for a step of the time.
+            Some(leader) if leader == self.raft.id() && self.knows_log_time() => Leader::Here,
+            Some(leader) if self.connected_peers.contains(&leader) => Leader::Peer(leader),
+            Some(_) | None => Leader::Unavailable,
+        }
+    }
+
+    /// Queues a request until there is a leader that can process it.
+    pub(super) fn queue_until_leader(&mut self, request: PendingRequest) {
+        if self.pending.awaiting_leader.len() >= PARKED_REQUESTS_MAX {
+            return request.context.end_overloaded(&mut self.replies);
+        }
+        self.pending.awaiting_leader.push_back(request);
+    }
+
+    /// Routes the parked requests again, in their order, if there is now a leader that can process
+    /// them.
+    pub(super) fn retry_parked(&mut self, out: &mut Vec<Action>) {
+        let is_possible = match self.locate_leader() {
+            Leader::Here => !self.raft.is_transferring() && self.component.is_some(),
+            Leader::Peer(_) => true,
+            Leader::Unavailable => false,
+        };
+        if is_possible && !self.pending.awaiting_leader.is_empty() {
+            for request in std::mem::take(&mut self.pending.awaiting_leader) {
+                self.route(request, out);
+            }
+        }
+    }
+
+    /// Raft refused a request. Queues it if another attempt can succeed, and otherwise answers it.
+    pub(super) fn on_refused(&mut self, error: RaftError, request: PendingRequest) {
+        match error {
+            RaftError::NotLeader { .. } | RaftError::Transferring => self.queue_until_leader(request),
+            RaftError::Overloaded if request.context.maybe_applied => self.postpone(request),
+            RaftError::Overloaded => self.replies.push(request.context.reply, Response::Overloaded),
+            RaftError::MembershipBusy | RaftError::AtRisk(_) | RaftError::Rejected(_) => {
+                request.context.end(&error.to_string(), &mut self.replies);
+            }
+        }
+    }
+
+    /// The leader's address, for clients that have contacted another node.
+    pub(super) fn leader_hint(&self) -> Option<NodeAddress> {
+        let leader = self.raft.leader()?;
+        let member = self.control.directory.get(leader)?;
+        Some(NodeAddress { node: leader.0, address: member.address.clone() })
+    }
+}

@@ -1,0 +1,39 @@
+//! The decisions of a node: Raft, and the requests that wait for it.
+//!
+//! ```text
+//! Event, Now ─▶ Core::on_event ─▶ … ─▶ Core::flush ─▶ Action: messages, replies, jobs for workers
+//! ```
+//!
+//! This crate does no I/O, reads no clock and sends nothing itself, so a running node and the
+//! simulator use the same code. Start with [`core`]. Each module uses only those below it in this
+//! table.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | [`core`] | routes requests, drives Raft, and does the periodic work of a node |
+//! | `pending` | all requests that wait, and their deadlines |
+//! | `node_session` | the session that makes writes of this node's own listeners safe to retry |
+//! | `lifecycle` | stopping, and leaving the cluster |
+//! | `clock` | the log's time, and the clocks of the nodes |
+//! | [`pacing`] | delays the messages that no quorum needs |
+//! | [`permission`] | whether a client may make a request |
+//! | `rules` | the role that each request requires, and when it may be sent again |
+//! | [`settings`] | settings and timeouts |
+//! | [`action`] | the output of the core |
+//! | [`jobs`] | what the core hands to the workers |
+//! | [`event`] | the input of the core |
+//! | [`reply`] | who waits for a response, and the answers that are not sent yet |
+
+pub mod action;
+mod clock;
+pub mod core;
+pub mod event;
+pub mod jobs;
+mod lifecycle;
+mod node_session;
+pub mod pacing;
+mod pending;
+pub mod permission;
+pub mod reply;
+mod rules;
+pub mod settings;

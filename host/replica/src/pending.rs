@@ -1,0 +1,191 @@
+//! Pending requests, each with its deadline. There are four kinds:
+//!
+//! - A proposal waits until its entry is applied.
+//! - A read waits for its read index, and then until the tables have applied the log up to it.
+//! - A forwarded request waits for the leader's answer.
+//! - A parked request waits for a leader, or for the component of the engine.
+
+mod positions;
+mod proposals;
+mod reads;
+mod request;
+mod waiters;
+pub(crate) mod write_queue;
+
+pub(crate) use request::{PendingRequest, RequestContext, outcome_unknown};
+
+use crate::event::Now;
+use crate::reply::{Replies, ReplyHandle};
+use crate::rules::RetryPolicy;
+use bytes::Bytes;
+use outboard_raft::NodeId;
+use outboard_wire::client::Response;
+use outboard_wire::metrics::PendingCounts;
+use positions::UncheckedPositions;
+use proposals::Proposals;
+use reads::Reads;
+use std::collections::{BTreeMap, VecDeque};
+use waiters::Waiters;
+use write_queue::WriteQueue;
+
+/// All pending requests of this node.
+#[derive(Default)]
+pub(crate) struct PendingRequests {
+    pub(crate) proposals: Proposals,
+    pub(crate) reads: Reads,
+    /// Requests for changes from an index that this node does not know to exist.
+    pub(crate) positions: UncheckedPositions,
+    /// Requests that were forwarded to another node, by ticket.
+    pub(crate) forwarded: BTreeMap<u64, ForwardedRequest>,
+    /// Forwarded requests for a turn, by ticket. They take long, and there may be very many.
+    pub(crate) forwarded_waits: BTreeMap<u64, ForwardedRequest>,
+    /// When their deadlines are checked next, in microseconds.
+    waits_checked_us: u64,
+    /// On the leader: clients that wait for their turn.
+    pub(crate) waiters: Waiters,
+    /// On the leader: writes that wait until expensive ones are applied.
+    pub(crate) writes: WriteQueue,
+    /// Requests that wait for a leader, or for the component of the engine.
+    pub(crate) awaiting_leader: VecDeque<PendingRequest>,
+    /// Requests that are routed again at the next tick or leader change.
+    pub(crate) postponed: Vec<PendingRequest>,
+    /// The leadership transfer that an operator is waiting for.
+    pub(crate) transfer: Option<Transfer>,
+    tickets: u64,
+}
+
+/// A request that was forwarded to another node.
+pub(crate) struct ForwardedRequest {
+    pub(crate) to: NodeId,
+    pub(crate) retry: RetryPolicy,
+    /// The request as it was sent.
+    pub(crate) encoded: Bytes,
+    pub(crate) context: RequestContext,
+}
+
+/// An operator is waiting until the node `to` leads.
+pub(crate) struct Transfer {
+    pub(crate) to: NodeId,
+    pub(crate) reply: ReplyHandle,
+    pub(crate) deadline_us: u64,
+}
+
+/// Number of tickets that a node can issue between two restarts, as a power of two.
+const TICKETS_PER_EPOCH_BITS: u32 = 40;
+
+/// Time between two checks of the deadlines of forwarded requests for a turn, in microseconds.
+const WAITS_CHECK_US: u64 = 1_000_000;
+
+impl PendingRequests {
+    /// Creates the pending requests of a node's run number `epoch`. After a restart, answers to
+    /// earlier requests may still arrive, so tickets of an earlier run must not be used again.
+    pub(crate) fn for_epoch(epoch: u64) -> PendingRequests {
+        PendingRequests { tickets: epoch << TICKETS_PER_EPOCH_BITS, ..PendingRequests::default() }
+    }
+
+    /// Number of pending requests.
+    pub(crate) fn len(&self) -> usize {
+        let pending =
+            self.awaiting_leader.len() + self.postponed.len() + self.writes.len() + self.forwarded_waits.len();
+        let pending = pending + self.waiters.held;
+        self.proposals.len() + self.reads.len() + self.positions.len() + self.forwarded.len() + pending
+    }
+
+    /// Number of pending requests, by what they wait for.
+    pub(crate) fn counts(&self) -> PendingCounts {
+        PendingCounts {
+            commit: self.proposals.len(),
+            write_queue: self.writes.len(),
+            reads: self.reads.len() + self.positions.len(),
+            forwarded: self.forwarded.len(),
+            leader: self.awaiting_leader.len() + self.postponed.len(),
+        }
+    }
+
+    /// A new ticket, by which the answer to a forwarded request is recognized.
+    pub(crate) fn new_ticket(&mut self) -> u64 {
+        self.tickets += 1;
+        self.tickets
+    }
+
+    /// Answers all requests whose deadline has passed. The answer says whether the request may have
+    /// been applied. `has_leader` says whether the cluster has a leader now.
+    pub(crate) fn expire(&mut self, now: Now, has_leader: bool, replies: &mut Replies) {
+        let late = |deadline: u64| now.mono_us >= deadline;
+        self.proposals.expire(now.mono_us, replies);
+        for query in self.reads.take_expired(now) {
+            replies.push(query.reply, Response::NotDone("no majority confirmed the read before the timeout".into()));
+        }
+        self.positions.end_due(now.mono_us, "no majority confirmed the index before the timeout", replies);
+        for (_, forwarded) in self.forwarded.extract_if(.., |_, forwarded| late(forwarded.context.deadline_us)) {
+            replies
+                .push(forwarded.context.reply, lost(forwarded.retry, "the leader did not respond before the timeout"));
+        }
+        self.waiters.expire(now.mono_us, replies);
+        if late(self.waits_checked_us) {
+            self.waits_checked_us = now.mono_us + WAITS_CHECK_US;
+            for (_, wait) in self.forwarded_waits.extract_if(.., |_, wait| late(wait.context.deadline_us)) {
+                wait.context.end("the leader did not respond before the timeout", replies);
+            }
+        }
+        let why = if has_leader {
+            "the leader was not reachable or not ready before the timeout"
+        } else {
+            "the cluster did not elect a leader before the timeout"
+        };
+        for request in std::mem::take(&mut self.awaiting_leader) {
+            if late(request.context.deadline_us) {
+                request.context.end(why, replies);
+            } else {
+                self.awaiting_leader.push_back(request);
+            }
+        }
+        for postponed in self.postponed.extract_if(.., |postponed| late(postponed.context.deadline_us)) {
+            postponed.context.end("no leader accepted the request before the timeout", replies);
+        }
+        for context in self.writes.take_late(now.mono_us) {
+            context.end_overloaded(replies);
+        }
+        if let Some(transfer) = self.transfer.take_if(|transfer| late(transfer.deadline_us)) {
+            replies.push(transfer.reply, Response::NotDone("the leadership transfer timed out".into()));
+        }
+    }
+
+    /// The connection to this peer was lost, and with it all answers that were under way. Answers
+    /// the requests that may not be sent again. The caller retries the others.
+    pub(crate) fn on_peer_lost(&mut self, peer: NodeId, replies: &mut Replies) {
+        let ended = |forwarded: &mut ForwardedRequest| forwarded.to == peer && !forwarded.retry.always();
+        for (_, forwarded) in self.forwarded.extract_if(.., |_, forwarded| ended(forwarded)) {
+            replies.push(
+                forwarded.context.reply,
+                lost(forwarded.retry, "the connection to the leader was lost before it responded"),
+            );
+        }
+        let all = self.forwarded.values_mut().chain(self.forwarded_waits.values_mut());
+        for forwarded in all.filter(|forwarded| forwarded.to == peer) {
+            forwarded.to = NodeId(0);
+        }
+    }
+
+    /// The node is stopping. Tells the clients whose requests were never proposed that nothing was
+    /// changed.
+    pub(crate) fn end(&mut self, why: &str, replies: &mut Replies) {
+        self.positions.end_due(u64::MAX, why, replies);
+        for query in self.reads.drain() {
+            replies.push(query.reply, Response::NotDone(why.into()));
+        }
+        std::mem::take(&mut self.forwarded_waits).into_values().for_each(|wait| wait.context.end(why, replies));
+        self.waiters.drain().for_each(|request| request.context.end(why, replies));
+        for request in self.awaiting_leader.drain(..).chain(self.postponed.drain(..)).chain(self.writes.drain()) {
+            request.context.end(why, replies);
+        }
+    }
+}
+
+/// The answer to a forwarded request for which no response arrived.
+fn lost(retry: RetryPolicy, why: &str) -> Response {
+    if retry == RetryPolicy::Idempotent { Response::NotDone(why.into()) } else { outcome_unknown(why) }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,107 @@
+//! Reads, from their arrival until they may run.
+
+use crate::event::Now;
+use crate::jobs::{Query, RunningReads};
+use outboard_raft::{Index, ReadId};
+use std::collections::BTreeMap;
+
+/// Reads that wait for their read index, and reads whose read index is not applied yet.
+///
+/// The leader collects linearizable reads, and confirms its leadership once for a group of them. A
+/// group starts when the reads of the previous one have run. A single read therefore starts at
+/// once, and many clients share the messages to the other nodes.
+#[derive(Default)]
+pub(crate) struct Reads {
+    next: u64,
+    /// The reads of the next group.
+    collected: Vec<Query>,
+    waiting: BTreeMap<ReadId, Vec<Query>>,
+    /// Number of reads in `waiting`.
+    waiting_count: usize,
+    released: BTreeMap<Index, Vec<Query>>,
+    /// The reads that the query worker is running.
+    pub(crate) running: RunningReads,
+}
+
+impl Reads {
+    pub(crate) fn len(&self) -> usize {
+        self.collected.len() + self.waiting_count + self.released.len()
+    }
+
+    pub(crate) fn next_id(&mut self) -> ReadId {
+        self.next += 1;
+        ReadId(self.next)
+    }
+
+    /// Adds a read to the next group.
+    pub(crate) fn collect(&mut self, query: Query) {
+        self.collected.push(query);
+    }
+
+    /// Removes and returns the next group if it may start now.
+    pub(crate) fn next_group(&mut self) -> Option<Vec<Query>> {
+        let starts = !self.collected.is_empty() && self.waiting_count == 0 && self.running.are_finished();
+        starts.then(|| self.take_collected())
+    }
+
+    /// Removes and returns the reads of the next group.
+    pub(crate) fn take_collected(&mut self) -> Vec<Query> {
+        std::mem::take(&mut self.collected)
+    }
+
+    /// Stores reads until Raft reports their read index.
+    pub(crate) fn wait(&mut self, id: ReadId, queries: Vec<Query>) {
+        self.waiting_count += queries.len();
+        self.waiting.insert(id, queries);
+    }
+
+    /// Removes and returns the reads with this id whose deadline has not passed.
+    pub(crate) fn take(&mut self, id: ReadId) -> Vec<Query> {
+        let queries = self.waiting.remove(&id).unwrap_or_default();
+        self.waiting_count -= queries.len();
+        queries
+    }
+
+    /// Stores reads until the tables have applied the log up to `index`.
+    pub(crate) fn release_at(&mut self, index: Index, queries: Vec<Query>) {
+        self.released.entry(index).or_default().extend(queries);
+    }
+
+    /// Removes and returns the reads that may run now that the tables have applied the log up to
+    /// `applied`.
+    pub(crate) fn due(&mut self, applied: Index) -> Vec<Query> {
+        let later = self.released.split_off(&applied.next());
+        std::mem::replace(&mut self.released, later).into_values().flatten().collect()
+    }
+
+    /// Lets no waiting read have a later time than this, in milliseconds since 1970.
+    pub(crate) fn limit_times(&mut self, limit_ms: u64) {
+        let confirmed = self.waiting.values_mut().chain(self.released.values_mut()).flatten();
+        for query in self.collected.iter_mut().chain(confirmed) {
+            query.time_ms = query.time_ms.map(|time_ms| time_ms.min(limit_ms));
+        }
+    }
+
+    /// Removes and returns all reads that are not running.
+    pub(crate) fn drain(&mut self) -> impl Iterator<Item = Query> + use<> {
+        self.waiting_count = 0;
+        let confirmed =
+            std::mem::take(&mut self.waiting).into_values().chain(std::mem::take(&mut self.released).into_values());
+        self.take_collected().into_iter().chain(confirmed.flatten())
+    }
+
+    pub(crate) fn take_expired(&mut self, now: Now) -> Vec<Query> {
+        let late = |query: &mut Query| now.mono_us >= query.deadline_us;
+        let mut taken: Vec<Query> = self.collected.extract_if(.., late).collect();
+        for queries in self.waiting.values_mut() {
+            let before = taken.len();
+            taken.extend(queries.extract_if(.., late));
+            self.waiting_count -= taken.len() - before;
+        }
+        for queries in self.released.values_mut() {
+            taken.extend(queries.extract_if(.., late));
+        }
+        self.released.retain(|_, queries| !queries.is_empty());
+        taken
+    }
+}

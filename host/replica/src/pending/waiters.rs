@@ -1,0 +1,338 @@
+//! The leader's queues of waiting clients. `outboard_wire::waiting` describes the steps of a client.
+//!
+//! A queue belongs to a key and a class, and knows how many clients can find something there: from
+//! the engine's last wake, or from the last attempt that found nothing, whichever is later in the
+//! log. It gives turns in the order of first attempts, one after the other, and several at once
+//! only in a long run. Nothing here is replicated: after a change of the leader, the clients ask the
+//! new one, with their old places.
+//!
+//! A first attempt at a key whose clients have turns is held back until they are served, so that
+//! it does not take their elements. It is held for one [`TURN_TIME`] at most.
+//!
+//! Invariant: if a wake follows the last attempt of a client that asks for its turn, some client of
+//! that queue makes another attempt.
+
+use super::request::{PendingRequest, RequestContext};
+use crate::reply::{ClientId, Replies};
+use outboard_raft::NodeId;
+use outboard_sandbox::queue_key;
+use outboard_state::state_machine::Wake;
+use outboard_wire::client::{CommandRequest, RequestBody, Response};
+use outboard_wire::context::Context;
+use outboard_wire::limits::{TURN_TIME, WAIT_KEYS_MAX, WAITED_KEYS_MAX};
+use outboard_wire::waiting::{Place, Queues, WaitRequest};
+use std::collections::{BTreeMap, BTreeSet};
+
+#[cfg(test)]
+mod tests;
+
+/// Number of hashes of keys for which a node remembers the last wake.
+const WAKE_SLOTS: u64 = 1 << 14;
+/// Maximum number of clients of one queue that have a turn at the same time.
+const TURNS_MAX: u32 = 256;
+/// How long before its deadline a request for a turn is answered, in microseconds.
+const EARLY_US: u64 = 500_000;
+/// How long a client keeps its place after that, in microseconds.
+const GRACE_US: u64 = 2_000_000;
+
+/// A place, and a hash of its owner.
+type WaiterId = (Place, u64);
+/// A key and a class; no class for clients that read.
+type QueueId = (u64, Option<u64>);
+
+/// All waiting clients, and the latest wakes.
+#[derive(Default)]
+pub(crate) struct Waiters {
+    by_id: BTreeMap<WaiterId, Waiter>,
+    queues: BTreeMap<QueueId, Queue>,
+    /// The deadline of each client, in microseconds.
+    due: BTreeSet<(u64, WaiterId)>,
+    /// Number of keys of all clients.
+    keys: usize,
+    /// The index of the last wake in each slot of keys. Followers keep it too.
+    woken_at: Vec<u64>,
+    /// The last index at which any key may have been woken.
+    all_woken_at: u64,
+    /// The first attempts since the last flush. The wakes that precede them may be among the same
+    /// events, so they are looked at after those.
+    arrived: Vec<Newcomer>,
+    /// The first attempts that are held back, by key.
+    newcomers: BTreeMap<u64, Newcomers>,
+    /// Number of the attempts in `arrived` and `newcomers`.
+    pub(crate) held: usize,
+}
+
+type Newcomer = (CommandRequest, RequestContext);
+
+/// First attempts that wait for the turns at one key to end.
+struct Newcomers {
+    until_us: u64,
+    requests: Vec<Newcomer>,
+}
+
+struct Waiter {
+    queues: Queues,
+    /// The index of its last attempt.
+    after: u64,
+    /// Its request for a turn, until that is answered.
+    request: Option<RequestContext>,
+    /// The node through which it waits, if that is not this one.
+    through: Option<NodeId>,
+    /// The queue whose turn it has. It then waits in none.
+    turn: Option<QueueId>,
+    deadline_us: u64,
+}
+
+struct Queue {
+    database: u8,
+    waiting: BTreeSet<WaiterId>,
+    /// How many clients can find something, as of the index `known_at`.
+    available: u32,
+    known_at: u64,
+    /// Number of clients that have a turn.
+    turns: u32,
+    /// Number of turns that have ended since nothing was available.
+    run: u32,
+}
+
+impl Queue {
+    fn learn(&mut self, index: u64, available: u32) {
+        (self.known_at, self.available) = (index, available);
+        if available == 0 {
+            self.run = 0;
+        }
+    }
+}
+
+fn queue_ids(queues: &Queues) -> impl Iterator<Item = QueueId> {
+    queues.keys.iter().map(|key| (*key, queues.class))
+}
+
+impl Waiters {
+    /// Whether no client waits or has a turn.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.by_id.is_empty()
+    }
+
+    /// The wakes up to this index are unknown.
+    pub(crate) fn forget_wakes(&mut self, index: u64, now_us: u64, replies: &mut Replies) {
+        self.on_wakes(&[(index, Wake::All(None))], now_us, replies);
+    }
+
+    /// Entries with these indexes and wakes were applied.
+    pub(crate) fn on_wakes(&mut self, wakes: &[(u64, Wake)], now_us: u64, replies: &mut Replies) {
+        let mut woken = BTreeSet::new();
+        for &(index, wake) in wakes {
+            let (ids, database, count) = match wake {
+                Wake::Key { key, count } => {
+                    if count > 0 {
+                        self.woken_at.resize(WAKE_SLOTS as usize, 0);
+                        self.woken_at[(key % WAKE_SLOTS) as usize] = index;
+                    }
+                    ((key, None)..=(key, Some(u64::MAX)), None, count)
+                }
+                Wake::All(database) => {
+                    self.all_woken_at = index;
+                    ((0, None)..=(u64::MAX, Some(u64::MAX)), database, u32::MAX)
+                }
+            };
+            for (id, queue) in self.queues.range_mut(ids) {
+                if index >= queue.known_at && database.is_none_or(|database| database == queue.database) {
+                    queue.learn(index, count);
+                    woken.insert(*id);
+                }
+            }
+        }
+        woken.into_iter().for_each(|id| self.serve(id, now_us, replies));
+    }
+
+    /// The last index at which a key may have been woken.
+    fn woken_at(&self, key: u64) -> u64 {
+        self.all_woken_at.max(self.woken_at.get((key % WAKE_SLOTS) as usize).copied().unwrap_or(0))
+    }
+
+    pub(crate) fn wait(
+        &mut self,
+        id: WaiterId,
+        after: u64,
+        queues: Queues,
+        request: RequestContext,
+        now_us: u64,
+        replies: &mut Replies,
+    ) {
+        if self.by_id.get(&id).is_some_and(|known| known.turn.is_some() && known.after == after) {
+            // The client has not heard of its turn yet.
+            return replies.push(request.reply, Response::Turn(true));
+        }
+        let mut affected = self.take_out(id, Response::Turn(false), replies);
+        if queues.class.is_none() && queues.keys.iter().any(|key| self.woken_at(*key) > after) {
+            replies.push(request.reply, Response::Turn(true));
+        } else if self.keys + queues.keys.len().max(1) > WAITED_KEYS_MAX {
+            replies.push(request.reply, Response::Overloaded);
+        } else {
+            for queue_id in queue_ids(&queues) {
+                let known_at = self.woken_at(queue_id.0);
+                let (database, waiting) = (queues.database, BTreeSet::new());
+                let new = Queue { database, waiting, available: u32::MAX, known_at, turns: 0, run: 0 };
+                let queue = self.queues.entry(queue_id).or_insert(new);
+                if queues.class.is_none() {
+                    // Reads wait for different things, so every later wake counts.
+                    queue.learn(0, 0);
+                } else if after >= queue.known_at {
+                    queue.learn(after, 0);
+                }
+                queue.waiting.insert(id);
+                affected.push(queue_id);
+            }
+            let through = match request.reply.client() {
+                ClientId::Remote(node, _) => Some(node),
+                ClientId::Connection(_) | ClientId::Listener(_) | ClientId::Own => None,
+            };
+            let left_us = request.deadline_us.saturating_sub(now_us);
+            let deadline_us = now_us + left_us - EARLY_US.min(left_us / 2);
+            self.keys += queues.keys.len().max(1);
+            self.due.insert((deadline_us, id));
+            self.by_id.insert(id, Waiter { queues, after, request: Some(request), through, turn: None, deadline_us });
+        }
+        affected.into_iter().for_each(|id| self.serve(id, now_us, replies));
+    }
+
+    pub(crate) fn leave(&mut self, id: WaiterId, now_us: u64, replies: &mut Replies) {
+        self.take_out(id, Response::Turn(false), replies).into_iter().for_each(|id| self.serve(id, now_us, replies));
+    }
+
+    /// Removes a client and answers its request. Returns the queues that must be served now.
+    fn take_out(&mut self, id: WaiterId, answer: Response, replies: &mut Replies) -> Vec<QueueId> {
+        let Some(waiter) = self.by_id.remove(&id) else { return Vec::new() };
+        self.due.remove(&(waiter.deadline_us, id));
+        self.keys -= waiter.queues.keys.len().max(1);
+        if let Some(request) = waiter.request {
+            replies.push(request.reply, answer);
+        }
+        if let Some(turn) = waiter.turn {
+            let queue = self.queues.get_mut(&turn).expect("a queue exists while a client has its turn");
+            queue.turns -= 1;
+            queue.run = queue.run.saturating_add(u32::from(queue.available > 0));
+            return vec![turn];
+        }
+        let ids: Vec<QueueId> = queue_ids(&waiter.queues).collect();
+        ids.iter().for_each(|queue| self.dequeue(*queue, id));
+        ids
+    }
+
+    fn dequeue(&mut self, queue: QueueId, id: WaiterId) {
+        if let Some(queue) = self.queues.get_mut(&queue) {
+            queue.waiting.remove(&id);
+        }
+    }
+
+    /// Gives the turns that a queue can give, and drops queues that nobody uses.
+    fn serve(&mut self, queue_id: QueueId, now_us: u64, replies: &mut Replies) {
+        let mut left = vec![queue_id];
+        while let Some(queue) = self.queues.get_mut(&queue_id)
+            && queue.turns < queue.available.min(TURNS_MAX).min(1 + queue.run / 4)
+            && let Some(id) = queue.waiting.first().copied()
+        {
+            let waiter = self.by_id.get_mut(&id).expect("every client in a queue is known");
+            let has_left = waiter.request.as_ref().is_some_and(|request| request.reply.is_disconnected());
+            if has_left || queue_id.1.is_none() {
+                left.extend(self.take_out(id, Response::Turn(true), replies));
+                continue;
+            }
+            queue.turns += 1;
+            waiter.turn = Some(queue_id);
+            if let Some(request) = waiter.request.take() {
+                replies.push(request.reply, Response::Turn(true));
+            }
+            let ids: Vec<QueueId> = queue_ids(&waiter.queues).collect();
+            ids.iter().for_each(|queue| self.dequeue(*queue, id));
+            left.extend(ids);
+            self.set_deadline(id, now_us + TURN_TIME.as_micros() as u64);
+        }
+        for id in left {
+            if self.queues.get(&id).is_some_and(|queue| queue.waiting.is_empty() && queue.turns == 0) {
+                self.queues.remove(&id);
+            }
+        }
+    }
+
+    fn set_deadline(&mut self, id: WaiterId, deadline_us: u64) {
+        let waiter = self.by_id.get_mut(&id).expect("only a known client has a deadline");
+        self.due.remove(&(std::mem::replace(&mut waiter.deadline_us, deadline_us), id));
+        self.due.insert((deadline_us, id));
+    }
+
+    /// Answers requests whose time is nearly up, and passes on the turns of silent clients.
+    pub(crate) fn expire(&mut self, now_us: u64, replies: &mut Replies) {
+        while let Some((deadline_us, id)) = self.due.first().copied()
+            && deadline_us <= now_us
+        {
+            let waiter = self.by_id.get_mut(&id).expect("only a known client has a deadline");
+            if let Some(request) = waiter.request.take() {
+                replies.push(request.reply, Response::Turn(false));
+                self.set_deadline(id, now_us + GRACE_US);
+                continue;
+            }
+            // The next clients may have gone too, so more of them get a turn at once.
+            if let Some(queue) = waiter.turn.and_then(|turn| self.queues.get_mut(&turn)) {
+                queue.run = queue.run.saturating_add(4);
+            }
+            self.leave(id, now_us, replies);
+        }
+    }
+
+    /// The connection to a node was lost. Its clients ask again if they still exist.
+    pub(crate) fn on_peer_lost(&mut self, peer: NodeId, now_us: u64, replies: &mut Replies) {
+        let ids = self.by_id.iter().filter(|(_, waiter)| waiter.through == Some(peer)).map(|(id, _)| *id);
+        let lost = ids.collect::<Vec<_>>().into_iter().flat_map(|id| self.take_out(id, Response::Turn(false), replies));
+        lost.collect::<Vec<_>>().into_iter().for_each(|id| self.serve(id, now_us, replies));
+    }
+
+    fn has_turns(&self, key: u64) -> bool {
+        self.queues.range((key, None)..=(key, Some(u64::MAX))).any(|(_, queue)| queue.turns > 0)
+    }
+
+    /// Keeps a command if it is a first attempt and other clients wait. Returns any other one.
+    pub(crate) fn hold(&mut self, command: CommandRequest, request: RequestContext) -> Option<Newcomer> {
+        let context = Context::split(&command.arguments).0;
+        if !context.may_wait || context.has_waited || self.by_id.is_empty() {
+            return Some((command, request));
+        }
+        self.arrived.push((command, request));
+        self.held += 1;
+        None
+    }
+
+    /// Returns the first attempts that need not be held back any longer.
+    pub(crate) fn take_newcomers(&mut self, now_us: u64) -> Vec<Newcomer> {
+        let mut ready = Vec::new();
+        for newcomer in std::mem::take(&mut self.arrived) {
+            // Any argument counts as a key, because only the engine knows which are.
+            let (context, words) = Context::split(&newcomer.0.arguments);
+            let mut keys = words.iter().skip(1).take(WAIT_KEYS_MAX).map(|word| queue_key(context.database, word));
+            let new = Newcomers { until_us: now_us.saturating_add(TURN_TIME.as_micros() as u64), requests: Vec::new() };
+            match keys.find(|key| self.has_turns(*key)) {
+                Some(key) => self.newcomers.entry(key).or_insert(new).requests.push(newcomer),
+                None => ready.push(newcomer),
+            }
+        }
+        let is_due = |key: &u64, newcomers: &Newcomers| newcomers.until_us <= now_us || !self.has_turns(*key);
+        let due: Vec<u64> = self.newcomers.iter().filter(|(key, it)| is_due(key, it)).map(|(key, _)| *key).collect();
+        let due = due.iter().filter_map(|key| self.newcomers.remove(key));
+        ready.splice(..0, due.flat_map(|newcomers| newcomers.requests));
+        self.held -= ready.len();
+        ready
+    }
+
+    /// Removes all clients, and returns their requests.
+    pub(crate) fn drain(&mut self) -> impl Iterator<Item = PendingRequest> + use<> {
+        (self.queues, self.due, self.keys) = Default::default();
+        let request = |((place, _), Waiter { queues, after, request, .. })| {
+            let body = RequestBody::Wait(WaitRequest::Turn { place, after, queues });
+            Some(PendingRequest { body, context: request? })
+        };
+        let command = |(command, context)| PendingRequest { body: RequestBody::Command(command), context };
+        let newcomers = self.take_newcomers(u64::MAX).into_iter().map(command);
+        std::mem::take(&mut self.by_id).into_iter().filter_map(request).chain(newcomers)
+    }
+}

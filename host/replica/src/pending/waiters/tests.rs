@@ -1,0 +1,179 @@
+use super::*;
+use crate::reply::ReplyHandle;
+use outboard_wire::client::{Consistency, Owner};
+
+const MINUTE_US: u64 = 60_000_000;
+
+#[derive(Default)]
+struct Bench {
+    waiters: Waiters,
+    /// The ticket of each request is the place of its client.
+    replies: Replies,
+    now_us: u64,
+}
+
+fn id(index: u64) -> WaiterId {
+    (Place { index, number: 0 }, 1)
+}
+
+impl Bench {
+    fn request(&self, place: u64) -> RequestContext {
+        let (received_us, deadline_us) = (self.now_us, self.now_us + MINUTE_US);
+        let (owner, reply) = (Owner::Node(1), ReplyHandle::of_peer(0, place));
+        RequestContext { encoded: None, owner, reply, received_us, deadline_us, maybe_applied: false }
+    }
+
+    fn ask(&mut self, place: u64, after: u64, keys: &[u64], class: Option<u64>) {
+        let queues = Queues { database: 0, keys: keys.to_vec(), class };
+        self.waiters.wait(id(place), after, queues, self.request(place), self.now_us, &mut self.replies);
+    }
+
+    fn wait(&mut self, place: u64, after: u64, keys: &[u64]) {
+        self.ask(place, after, keys, Some(0));
+    }
+
+    fn wake(&mut self, index: u64, key: u64, count: u32) {
+        self.waiters.on_wakes(&[(index, Wake::Key { key, count })], self.now_us, &mut self.replies);
+    }
+
+    fn leave(&mut self, place: u64) {
+        self.waiters.leave(id(place), self.now_us, &mut self.replies);
+    }
+
+    fn pass(&mut self, us: u64) {
+        self.now_us += us;
+        self.waiters.expire(self.now_us, &mut self.replies);
+    }
+
+    /// The places that have got a turn since the last call.
+    fn turns(&mut self) -> Vec<u64> {
+        let has_turn = |(place, response)| (response == Response::Turn(true)).then_some(place);
+        let places: BTreeSet<u64> = self.replies.take_responses().into_iter().filter_map(has_turn).collect();
+        places.into_iter().collect()
+    }
+}
+
+#[test]
+fn turns_follow_the_first_attempts_and_end_when_nothing_is_left() {
+    let mut bench = Bench::default();
+    for place in [3, 1, 2] {
+        bench.wait(place, place, &[7]);
+    }
+    bench.wake(4, 7, 2);
+    assert_eq!(bench.turns(), [1]);
+    bench.wake(5, 7, 1);
+    bench.leave(1);
+    assert_eq!(bench.turns(), [2]);
+    bench.wake(6, 7, 0);
+    bench.leave(2);
+    assert_eq!(bench.turns(), []);
+    bench.leave(3);
+    assert!(bench.waiters.queues.is_empty() && bench.waiters.due.is_empty() && bench.waiters.keys == 0);
+}
+
+#[test]
+fn a_client_that_finds_nothing_keeps_its_place_and_spares_the_others_an_attempt() {
+    let mut bench = Bench::default();
+    bench.wait(1, 1, &[7]);
+    bench.wait(2, 2, &[7]);
+    bench.wake(3, 7, u32::MAX);
+    assert_eq!(bench.turns(), [1]);
+    bench.wait(1, 4, &[7]);
+    assert_eq!(bench.turns(), []);
+    bench.wake(5, 7, 1);
+    assert_eq!(bench.turns(), [1]);
+}
+
+#[test]
+fn a_wake_between_an_attempt_and_its_request_is_not_missed() {
+    for class in [Some(0), None] {
+        let mut bench = Bench::default();
+        bench.wake(5, 7, 1);
+        bench.ask(6, 6, &[8], class);
+        bench.ask(4, 4, &[8, 7], class);
+        assert_eq!(bench.turns(), [4]);
+    }
+}
+
+#[test]
+fn a_turn_passes_on_if_its_client_is_served_from_another_key_or_is_silent() {
+    let mut bench = Bench::default();
+    bench.wait(1, 1, &[6, 7]);
+    bench.wait(2, 2, &[7]);
+    bench.wait(3, 3, &[7]);
+    bench.wake(4, 7, 1);
+    assert_eq!(bench.turns(), [1]);
+    bench.wake(5, 6, 0);
+    bench.leave(1);
+    assert_eq!(bench.turns(), [2]);
+    bench.pass(TURN_TIME.as_micros() as u64);
+    assert_eq!(bench.turns(), [3]);
+}
+
+#[test]
+fn a_client_keeps_its_place_while_it_renews_its_request() {
+    let mut bench = Bench::default();
+    bench.wait(1, 1, &[7]);
+    bench.pass(MINUTE_US - 1);
+    assert_eq!(bench.replies.take_responses(), [(1, Response::Turn(false))]);
+    bench.wait(2, 2, &[7]);
+    bench.wake(3, 7, 1);
+    assert_eq!(bench.turns(), []);
+    bench.wait(1, 1, &[7]);
+    assert_eq!(bench.turns(), [1]);
+}
+
+#[test]
+fn all_reads_and_one_client_of_each_class_are_woken_at_once() {
+    let mut bench = Bench::default();
+    for (place, class) in [(1, None), (2, None), (3, Some(1)), (4, Some(1)), (5, Some(2))] {
+        bench.ask(place, place, &[7], class);
+    }
+    bench.wake(6, 7, u32::MAX);
+    assert_eq!(bench.turns(), [1, 2, 3, 5]);
+}
+
+#[test]
+fn a_long_run_gives_many_turns_at_once() {
+    let mut bench = Bench::default();
+    (1..=2_000).for_each(|place| bench.wait(place, place, &[7]));
+    bench.wake(2_001, 7, 2_000);
+    let (mut served, mut rounds) = (Vec::new(), 0);
+    while served.len() < 2_000 {
+        let turns = bench.turns();
+        turns.iter().for_each(|place| bench.leave(*place));
+        served.extend(turns);
+        rounds += 1;
+        assert!(rounds < 50);
+    }
+    assert!(served.is_sorted());
+}
+
+#[test]
+fn a_first_attempt_is_held_back_while_others_have_turns_but_not_for_long() {
+    let mut bench = Bench::default();
+    let key = queue_key(0, b"q");
+    let first = Context { may_wait: true, ..Context::default() };
+    let is_kept = |bench: &mut Bench, context: Context| {
+        let arguments = context.attach(vec!["BLPOP".into(), "other".into(), "q".into(), "0".into()]);
+        let command = CommandRequest { arguments, consistency: Consistency::Linearizable, id: None };
+        let request = bench.request(0);
+        bench.waiters.hold(command, request).is_none()
+    };
+    assert!(!is_kept(&mut bench, first), "nobody waits");
+    (1..=2).for_each(|place| bench.wait(place, place, &[key]));
+    assert!(!is_kept(&mut bench, Context::default()) && !is_kept(&mut bench, Context { has_waited: true, ..first }));
+    assert!(is_kept(&mut bench, first));
+    assert_eq!(bench.waiters.take_newcomers(0).len(), 1, "nobody has a turn");
+
+    assert!(is_kept(&mut bench, first) && is_kept(&mut bench, Context { database: 1, ..first }));
+    bench.wake(3, key, 2);
+    assert_eq!(bench.waiters.take_newcomers(0).len(), 1, "that of the other database");
+    assert_eq!(bench.waiters.take_newcomers(TURN_TIME.as_micros() as u64).len(), 1);
+
+    assert!(is_kept(&mut bench, first));
+    bench.leave(1);
+    assert_eq!(bench.waiters.take_newcomers(1).len(), 0, "the second client has its turn");
+    bench.leave(2);
+    assert_eq!((bench.waiters.take_newcomers(1).len(), bench.waiters.held), (1, 0));
+}

@@ -1,0 +1,250 @@
+//! Permissions: which requests a client may make.
+//!
+//! The node that receives a request looks up the role of the name in the client's certificate. This
+//! happens for every request, so changes of roles take effect at once. Forwarded requests are not
+//! checked again: nodes trust each other.
+//!
+//! | role | permissions |
+//! | --- | --- |
+//! | any | see the status of the cluster, its engines and members; renew its own certificate |
+//! | reader | commands that read |
+//! | writer | also commands that write, transactions, watches, sessions |
+//! | operator | change the membership, transfer leadership |
+//! | deployer | push and upgrade engines |
+//! | admin | all of the above; tokens, roles of other clients, revocations; backups and exports |
+//!
+//! Sessions and watchers belong to the client that opened them. This is checked when the entry is
+//! applied (`control/leases.rs` of `outboard_state`).
+//!
+//! Unit tests are below. `tests/processes/access/` has a table of forbidden actions and their
+//! errors, which it checks against real nodes.
+
+use crate::rules::{ADMINISTER, DEPLOY, RequiredRole, Rule, rule};
+use outboard_identity::Principal;
+use outboard_sandbox::Component;
+use outboard_state::control::Control;
+use outboard_wire::access::Role;
+use outboard_wire::client::RequestBody;
+
+/// Returns an error text if `principal` may not make this request.
+pub fn denial_reason(
+    control: &Control,
+    component: Option<&Component>,
+    principal: &Principal,
+    body: &RequestBody,
+) -> Option<String> {
+    let Rule { role, action, .. } = rule(body, component);
+    check(control, principal, role, action)
+}
+
+/// Returns an error text if `principal` may not push an engine component.
+pub fn push_denial_reason(control: &Control, principal: &Principal) -> Option<String> {
+    check(control, principal, DEPLOY, "push an engine")
+}
+
+/// Returns an error text if `principal` may not take a backup, or export records.
+pub fn backup_denial_reason(control: &Control, principal: &Principal) -> Option<String> {
+    check(control, principal, ADMINISTER, "copy all data")
+}
+
+/// Returns an error text if `principal` does not have the required role.
+fn check(control: &Control, principal: &Principal, required: RequiredRole, action: &str) -> Option<String> {
+    let (name, role) = match principal {
+        Principal::Client { name } => match control.access_state.role_of(name) {
+            Some(role) => (name, role),
+            None => return Some(format!("{name} has no role in this cluster, so it may not {action}")),
+        },
+        // A node that connects as a client may read the status.
+        Principal::Node(_) if required == RequiredRole::Any => return None,
+        Principal::Node(node) => return Some(format!("{node} is a node and not a client, so it may not {action}")),
+    };
+    match required {
+        RequiredRole::Any => None,
+        RequiredRole::One(_) if role == Role::Admin => None,
+        RequiredRole::One(roles) if roles.contains(&role) => None,
+        RequiredRole::One(roles) => {
+            let able: Vec<String> = roles.iter().map(|role| with_article(role.name())).collect();
+            let able = if able.is_empty() { String::new() } else { format!("{} or ", able.join(", ")) };
+            let is = with_article(role.name());
+            Some(format!("{name} is {is} and may not {action}: that takes {able}an admin"))
+        }
+        RequiredRole::Node => Some(format!("no client may {action}")),
+    }
+}
+
+fn with_article(word: &str) -> String {
+    if word.starts_with(['a', 'o']) { format!("an {word}") } else { format!("a {word}") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::Bytes;
+    use outboard_sandbox::{Limits, Sandbox};
+    use outboard_wire::access::{AccessCommand, Enrolment, MemberChange, NodeRole, TokenPurpose, TokenSpec};
+    use outboard_wire::changes::{ChangeFilter, KeyFilter};
+    use outboard_wire::client::{
+        AdminRequest, CommandRequest, Consistency, LocalRequest, TransactionRequest, UpdateRequest,
+    };
+    use outboard_wire::command::{Digest, EngineReadiness};
+    use outboard_wire::report::ReportRequest;
+    use std::sync::Arc;
+
+    /// A cluster with one client for each role, named after it, and one revoked client.
+    fn control() -> Control {
+        use outboard_store::{MemoryStore, Store, Transaction};
+        let store = MemoryStore::new();
+        let mut txn = Transaction::new(store.view());
+        let mut control = Control::default();
+        let directory = Arc::make_mut(&mut control.directory);
+        let permissions = Arc::make_mut(&mut control.access_state);
+        let names = Role::ALL.iter().map(|role| (format!("a-{role}"), *role)).chain([("gone".into(), Role::Writer)]);
+        for (number, (name, role)) in (1..).zip(names) {
+            let spec =
+                TokenSpec { id: number, verifier: [0; 32], purpose: TokenPurpose::Client(role), ttl_ms: 9, uses: 1 };
+            permissions.token_create(&spec, 0, &mut txn).expect("memory");
+            let enrolment = Enrolment { token: number, key: [1; 32], name, address: String::new() };
+            permissions.enrol(&enrolment, 0, directory, &mut txn).expect("memory");
+        }
+        permissions.client_revoke("gone", &mut txn).expect("memory");
+        control
+    }
+
+    fn kv() -> Arc<Component> {
+        Sandbox::new(Limits::default(), None).expect("a sandbox").admit(outboard_embedded::KV).expect("an engine")
+    }
+
+    fn command(words: &[&str]) -> RequestBody {
+        let arguments = words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
+        RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None })
+    }
+
+    /// One request of each kind, and the roles that may make it: R(eader), W(riter), O(perator),
+    /// D(eployer), A(dmin).
+    fn table() -> Vec<(RequestBody, &'static str)> {
+        let spec =
+            TokenSpec { id: 1, verifier: [0; 32], purpose: TokenPurpose::Node(NodeRole::Voter), ttl_ms: 1, uses: 1 };
+        let enrolment = Enrolment { token: 1, key: [0; 32], name: String::new(), address: String::new() };
+        let readiness = EngineReadiness { node: 1, digest: Digest([0; 32]), environment: 1, refusal: None };
+        let name = || "a-reader".to_owned();
+        let change = MemberChange::Remove { node: 1 };
+        let everything = ChangeFilter { keys: KeyFilter::Prefix(Bytes::new()), messages: true };
+        vec![
+            (command(&["GET", "k"]), "RWA"),
+            (command(&["SET", "k", "v"]), "WA"),
+            (command(&["NOSUCH"]), "WA"),
+            (RequestBody::Transaction(TransactionRequest { commands: vec![], watcher: None, id: None }), "WA"),
+            (RequestBody::Update(UpdateRequest::Watch { watcher: None, keys: vec![] }), "WA"),
+            (RequestBody::Update(UpdateRequest::Unwatch { watcher: 1 }), "WA"),
+            (RequestBody::Update(UpdateRequest::SessionOpen), "WA"),
+            (RequestBody::Update(UpdateRequest::SessionClose { session: 1 }), "WA"),
+            (RequestBody::Local(LocalRequest::Status), "RWODA"),
+            (RequestBody::Local(LocalRequest::NodeStatus), "RWODA"),
+            (RequestBody::Local(LocalRequest::Changes { from: None, filter: everything }), "RWA"),
+            (RequestBody::Local(LocalRequest::EngineList), "RWODA"),
+            (RequestBody::Local(LocalRequest::EngineChanges), "RWDA"),
+            (RequestBody::Local(LocalRequest::EngineCommands), "RWODA"),
+            (RequestBody::Local(LocalRequest::StatusWithReasons), "RWDA"),
+            (RequestBody::Local(LocalRequest::NodeStatusWithReasons), "RWDA"),
+            (RequestBody::Local(LocalRequest::Reports(ReportRequest::default())), "RWODA"),
+            (RequestBody::Local(LocalRequest::Reports(ReportRequest { with_keys: true, engine: None })), "RWDA"),
+            (RequestBody::Admin(AdminRequest::EngineAllowLoss { change: 1, is_rollback: false, tables: vec![] }), "DA"),
+            (RequestBody::Admin(AdminRequest::MemberList), "RWODA"),
+            (RequestBody::Admin(AdminRequest::LogTime), "RWODA"),
+            (RequestBody::Admin(AdminRequest::StepTimeBack), "A"),
+            (RequestBody::Local(LocalRequest::Renew { request: Bytes::new() }), "RWODA"),
+            (
+                RequestBody::Admin(AdminRequest::EngineUpgrade { digest: String::new(), change: None, switches: true }),
+                "DA",
+            ),
+            (RequestBody::Admin(AdminRequest::LeaderTransfer { to: None }), "OA"),
+            (RequestBody::Admin(AdminRequest::MemberChange { change, forced: true, dry_run: true }), "OA"),
+            (RequestBody::Update(UpdateRequest::Access(AccessCommand::MemberForget { node: 1 })), "OA"),
+            (RequestBody::Update(UpdateRequest::Access(AccessCommand::TokenCreate(spec))), "A"),
+            (RequestBody::Update(UpdateRequest::Access(AccessCommand::TokenRevoke { id: 1 })), "A"),
+            (
+                RequestBody::Update(UpdateRequest::Access(AccessCommand::ClientRole {
+                    name: name(),
+                    role: Role::Admin,
+                })),
+                "A",
+            ),
+            (RequestBody::Update(UpdateRequest::Access(AccessCommand::ClientRevoke { name: name() })), "A"),
+            (
+                RequestBody::Update(UpdateRequest::Access(AccessCommand::MemberAddress { node: 1, address: name() })),
+                "A",
+            ),
+            (RequestBody::Local(LocalRequest::CheckPermission { request: Bytes::new() }), "RWODA"),
+            (RequestBody::Update(UpdateRequest::Access(AccessCommand::Enrol(enrolment))), ""),
+            (RequestBody::Admin(AdminRequest::AccessLists), "A"),
+            (RequestBody::Admin(AdminRequest::EngineReadiness(readiness)), ""),
+        ]
+    }
+
+    #[test]
+    fn each_role_may_do_what_the_table_says_and_nothing_else() {
+        let control = control();
+        let kv = kv();
+        for (body, able) in table() {
+            for role in Role::ALL {
+                let principal = Principal::Client { name: format!("a-{role}") };
+                let letter = role.name().to_ascii_uppercase().chars().next().expect("roles have names");
+                let refused = denial_reason(&control, Some(&kv), &principal, &body);
+                assert_eq!(refused.is_none(), able.contains(letter), "{role} {body:?}: {refused:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn unknown_and_revoked_clients_are_denied_and_nodes_have_only_what_every_role_has() {
+        let control = control();
+        let kv = kv();
+        let client = |name: &str| Principal::Client { name: name.into() };
+        for (body, able) in table() {
+            for principal in [client("eve"), client("gone"), client(""), client("A-ADMIN")] {
+                assert!(denial_reason(&control, Some(&kv), &principal, &body).is_some(), "{principal} {body:?}");
+            }
+            let node = Principal::Node(outboard_raft::NodeId(1));
+            assert_eq!(denial_reason(&control, Some(&kv), &node, &body).is_none(), able == "RWODA", "{body:?}");
+        }
+    }
+
+    #[test]
+    fn a_denied_request_is_reported_with_the_roles_that_permit_it() {
+        let control = control();
+        let kv = kv();
+        let told = |role: Role, body: RequestBody| {
+            let principal = Principal::Client { name: format!("a-{role}") };
+            denial_reason(&control, Some(&kv), &principal, &body).expect("the role does not permit this request")
+        };
+        for (role, body, says) in [
+            (
+                Role::Reader,
+                RequestBody::Admin(AdminRequest::AccessLists),
+                "a reader and may not list tokens and clients: that takes an admin",
+            ),
+            (Role::Reader, command(&["SET"]), "may not run a command that writes: that takes a writer or an admin"),
+            (
+                Role::Reader,
+                command(&["GTE"]),
+                "may not run a command that is not known to read only: that takes a writer or",
+            ),
+            (
+                Role::Operator,
+                command(&["GET"]),
+                "an operator and may not run a command that reads: that takes a reader, a writer or",
+            ),
+        ] {
+            assert!(told(role, body).contains(says), "{says}");
+        }
+    }
+
+    #[test]
+    fn only_a_deployer_and_an_admin_push() {
+        let able: Vec<Role> = Role::ALL
+            .into_iter()
+            .filter(|role| push_denial_reason(&control(), &Principal::Client { name: format!("a-{role}") }).is_none())
+            .collect();
+        assert_eq!(able, [Role::Deployer, Role::Admin]);
+    }
+}

@@ -1,0 +1,176 @@
+//! The rule for each kind of request: the role that it requires, and when it may be sent again.
+
+use outboard_sandbox::Component;
+use outboard_wire::access::{AccessCommand, Role};
+use outboard_wire::client::{
+    AdminRequest, CommandRequest, LocalRequest, RequestBody, TransactionRequest, UpdateRequest,
+};
+use outboard_wire::context::words;
+use outboard_wire::waiting::{Queues, WaitRequest};
+
+/// The role that a request requires.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(crate) enum RequiredRole {
+    /// Any role.
+    Any,
+    /// One of these roles, or admin.
+    One(&'static [Role]),
+    /// No client may make the request. It is reserved for nodes.
+    Node,
+}
+
+const ANY: RequiredRole = RequiredRole::Any;
+const READ: RequiredRole = RequiredRole::One(&[Role::Reader, Role::Writer]);
+const WRITE: RequiredRole = RequiredRole::One(&[Role::Writer]);
+const OPERATE: RequiredRole = RequiredRole::One(&[Role::Operator]);
+pub(crate) const DEPLOY: RequiredRole = RequiredRole::One(&[Role::Deployer]);
+const DATA: RequiredRole = RequiredRole::One(&[Role::Reader, Role::Writer, Role::Deployer]);
+pub(crate) const ADMINISTER: RequiredRole = RequiredRole::One(&[]);
+const NODE: RequiredRole = RequiredRole::Node;
+
+/// What a kind of request requires.
+#[derive(Copy, Clone, Debug)]
+pub(crate) struct Rule {
+    pub(crate) role: RequiredRole,
+    /// What the request does. It completes the error "… may not …".
+    pub(crate) action: &'static str,
+    pub(crate) retry: RetryPolicy,
+}
+
+impl Rule {
+    fn new(role: RequiredRole, action: &'static str, retry: RetryPolicy) -> Rule {
+        Rule { role, action, retry }
+    }
+}
+
+/// When a request may be sent to the leader again.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(crate) enum RetryPolicy {
+    /// Never. The client has to decide.
+    Never,
+    /// Only if the request was certainly not applied.
+    IfNotDone,
+    /// Always: the request is idempotent.
+    Idempotent,
+    /// Always: the request id ensures that it is applied only once.
+    Deduplicated,
+}
+
+impl RetryPolicy {
+    /// Whether the request may be sent again even if an earlier attempt may have applied it.
+    pub(crate) fn always(self) -> bool {
+        matches!(self, RetryPolicy::Idempotent | RetryPolicy::Deduplicated)
+    }
+}
+
+/// Returns the rule for a request.
+pub(crate) fn rule(body: &RequestBody, component: Option<&Component>) -> Rule {
+    match body {
+        RequestBody::Command(command) => command_rule(command, component),
+        RequestBody::Transaction(transaction) => transaction_rule(transaction),
+        RequestBody::Update(update) => update_rule(update),
+        RequestBody::Admin(request) => admin_rule(request),
+        RequestBody::Local(request) => local_rule(request),
+        RequestBody::Wait(request) => wait_rule(request),
+    }
+}
+
+/// What an engine command requires.
+fn command_rule(command: &CommandRequest, component: Option<&Component>) -> Rule {
+    let spec = component.and_then(|component| component.find(words(&command.arguments)));
+    let retry = if command.id.is_some() { RetryPolicy::Deduplicated } else { RetryPolicy::IfNotDone };
+    match spec {
+        Some(spec) if !spec.writes => Rule::new(READ, "run a command that reads", RetryPolicy::Idempotent),
+        Some(_) => Rule::new(WRITE, "run a command that writes", retry),
+        // A command that this node does not know may be a write on a node with a newer engine.
+        None => Rule::new(WRITE, "run a command that is not known to read only", retry),
+    }
+}
+
+/// What a transaction requires.
+fn transaction_rule(transaction: &TransactionRequest) -> Rule {
+    let retry = if transaction.id.is_some() { RetryPolicy::Deduplicated } else { RetryPolicy::IfNotDone };
+    Rule::new(WRITE, "run transactions", retry)
+}
+
+/// What a request that becomes one entry requires.
+fn update_rule(update: &UpdateRequest) -> Rule {
+    match update {
+        UpdateRequest::Watch { .. } | UpdateRequest::WatchIn { .. } | UpdateRequest::Unwatch { .. } => {
+            Rule::new(WRITE, "watch keys", RetryPolicy::Idempotent)
+        }
+        UpdateRequest::SessionOpen | UpdateRequest::SessionClose { .. } => {
+            Rule::new(WRITE, "open sessions", RetryPolicy::Idempotent)
+        }
+        UpdateRequest::Access(command) => {
+            let (role, action) = match command {
+                AccessCommand::MemberForget { .. } => (OPERATE, "change the members"),
+                AccessCommand::TokenCreate(_) | AccessCommand::TokenRevoke { .. } => {
+                    (ADMINISTER, "create or revoke tokens")
+                }
+                AccessCommand::ClientRole { .. } | AccessCommand::ClientRevoke { .. } => {
+                    (ADMINISTER, "change the roles of clients")
+                }
+                AccessCommand::MemberAddress { .. } => (ADMINISTER, "change the address of a node"),
+                AccessCommand::Enrol(_) => (NODE, "enrol nodes or clients"),
+            };
+            // A second attempt would change nothing, but it would be answered differently, for
+            // example with an error.
+            Rule::new(role, action, RetryPolicy::IfNotDone)
+        }
+        UpdateRequest::EngineStage(_) => Rule::new(NODE, "register engines", RetryPolicy::Never),
+    }
+}
+
+/// What a request to manage the cluster requires.
+fn admin_rule(request: &AdminRequest) -> Rule {
+    match request {
+        AdminRequest::MemberList => Rule::new(ANY, "list the members", RetryPolicy::Idempotent),
+        // A second attempt would change nothing, but it would be answered with an error.
+        AdminRequest::MemberChange { .. } => Rule::new(OPERATE, "change the members", RetryPolicy::IfNotDone),
+        AdminRequest::AccessLists => Rule::new(ADMINISTER, "list tokens and clients", RetryPolicy::Idempotent),
+        AdminRequest::LeaderTransfer { .. } => Rule::new(OPERATE, "transfer leadership", RetryPolicy::Never),
+        AdminRequest::EngineUpgrade { .. } => Rule::new(DEPLOY, "upgrade the engine", RetryPolicy::Never),
+        // A second attempt would change nothing, but it would be answered with an error.
+        AdminRequest::EngineChangeEnd { .. } => Rule::new(DEPLOY, "end a change of the engine", RetryPolicy::IfNotDone),
+        AdminRequest::EngineAllowLoss { .. } => Rule::new(DEPLOY, "give up records", RetryPolicy::Idempotent),
+        AdminRequest::EngineRemove { .. } => Rule::new(DEPLOY, "remove an engine", RetryPolicy::IfNotDone),
+        AdminRequest::LogTime => Rule::new(ANY, "see the log's time", RetryPolicy::Idempotent),
+        AdminRequest::StepTimeBack => Rule::new(ADMINISTER, "step the time back", RetryPolicy::IfNotDone),
+        AdminRequest::EngineFailed { .. } => Rule::new(NODE, "report failures of the engine", RetryPolicy::Idempotent),
+        AdminRequest::EngineReadiness(_) => Rule::new(NODE, "report whether engines can run", RetryPolicy::Never),
+    }
+}
+
+/// What a request that any node answers requires.
+fn local_rule(request: &LocalRequest) -> Rule {
+    let action = match request {
+        LocalRequest::Status | LocalRequest::NodeStatus => "see the cluster's status",
+        LocalRequest::EngineList => "list the engines",
+        LocalRequest::EngineCommands => "list the commands",
+        // The reason why a change has ended can contain a key.
+        LocalRequest::EngineChanges | LocalRequest::StatusWithReasons | LocalRequest::NodeStatusWithReasons => {
+            return Rule::new(DATA, "see changes of the engine", RetryPolicy::Idempotent);
+        }
+        LocalRequest::Reports(request) | LocalRequest::NodeReport(request) if request.with_keys => {
+            return Rule::new(DATA, "see changes of the engine", RetryPolicy::Idempotent);
+        }
+        LocalRequest::Reports(_) | LocalRequest::NodeReport(_) => "see the cluster's status",
+        LocalRequest::Changes { .. } | LocalRequest::Events { .. } => {
+            return Rule::new(READ, "follow changes of the data", RetryPolicy::Idempotent);
+        }
+        LocalRequest::Renew { .. } => "renew a certificate",
+        LocalRequest::CheckPermission { .. } => "check its permissions",
+    };
+    Rule::new(ANY, action, RetryPolicy::Idempotent)
+}
+
+/// What a request of a waiting client requires.
+fn wait_rule(request: &WaitRequest) -> Rule {
+    match request {
+        WaitRequest::Turn { queues: Queues { class: Some(_), .. }, .. } => {
+            Rule::new(WRITE, "wait for a turn to write", RetryPolicy::Idempotent)
+        }
+        WaitRequest::Turn { .. } | WaitRequest::Leave(_) => Rule::new(READ, "wait for data", RetryPolicy::Idempotent),
+    }
+}

@@ -1,0 +1,84 @@
+//! The settings of the core, and its timeouts, each with its unit.
+
+use crate::event::Now;
+use outboard_state::control::Member;
+use outboard_wire::command::EngineRecord;
+use outboard_wire::metrics::Metrics;
+use outboard_wire::report::Repair;
+use outboard_wire::status::Divergence;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The settings of the core.
+pub struct CoreSettings {
+    /// Name and address of this node. The replicated directory may not list the node yet.
+    pub own: Member,
+    /// The id of the cluster.
+    pub cluster: String,
+    /// When a write is acknowledged.
+    pub durability: Durability,
+    /// The engine that this node proposes if the cluster does not have one yet.
+    pub own_engine: EngineRecord,
+    /// Set if the tables were discarded because they differed from a majority's, and no snapshot
+    /// has replaced them yet.
+    pub restoring: Option<Divergence>,
+    /// What is damaged, if the tables were set aside and the data is not restored yet.
+    pub table_damage: Option<String>,
+    /// When the tables were discarded because they had diverged, oldest first.
+    pub repairs: Vec<Repair>,
+    /// Pause between two comparisons of the whole content of the tables with that of the peers.
+    pub compare_pause: Duration,
+    /// How much log to keep although the durable tables contain it, in bytes. Followers that lag
+    /// read it.
+    pub log_keep_bytes: u64,
+    /// Size of the entries that may be applied before the tables must be made durable, in bytes.
+    pub log_unpersisted_bytes: u64,
+    /// What the node measures. It outlives the core.
+    pub metrics: Arc<Metrics>,
+    /// The time at which the core starts.
+    pub now: Now,
+}
+
+/// When a write is acknowledged.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub enum Durability {
+    /// When it is on the disks of a majority.
+    Sync,
+    /// When it is in the memory of a majority. A power failure of several nodes at once may lose
+    /// it. For temporary clusters only.
+    None,
+}
+
+impl Durability {
+    /// The name that `status` shows.
+    pub fn name(self) -> &'static str {
+        match self {
+            Durability::Sync => "sync",
+            Durability::None => "none",
+        }
+    }
+}
+
+/// The lowest format level of a release that can be in one cluster with this version.
+pub const RELEASED_LEVEL_MIN: u8 = 3;
+
+/// Interval between two ticks of the core. All values in ticks refer to it.
+pub const TICK: Duration = Duration::from_millis(50);
+
+/// A follower starts an election after 12 to 24 ticks (600 to 1200 ms) without a message from the
+/// leader. With a minimum of 300 ms, pauses of a fully loaded machine deposed a leader within
+/// minutes.
+pub const ELECTION_TIMEOUT_TICKS: u32 = 12;
+
+/// A leader sends a heartbeat every 2 ticks (100 ms).
+pub const HEARTBEAT_TICKS: u32 = 2;
+
+/// Interval at which nodes exchange state hashes and clock readings, and check for staged engines:
+/// 20 ticks (1 s).
+pub(crate) const STATE_HASH_TICKS: u32 = 20;
+
+/// How long a node that is stopping tries to transfer leadership.
+pub(crate) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long `status` waits for the answers of other nodes, in milliseconds.
+pub(crate) const STATUS_TIMEOUT_MS: u64 = 1_000;
