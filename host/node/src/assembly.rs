@@ -3,10 +3,10 @@
 //! same parts step by step.
 
 use crate::loop_sender::LoopSender;
-use crate::peers::{self, PeerTransport};
 use crate::published::PublishedState;
 use crate::recovery::RecoveredNode;
 use crate::reply_sender::ReplySender;
+use crate::transport::{self, PeerTransport};
 use crate::workers::append::AppendWorker;
 use crate::workers::apply::{ApplyInput, ApplyWorker};
 use crate::workers::census::CensusWorker;
@@ -60,9 +60,9 @@ impl Jobs {
     pub(crate) fn execute(&self, action: Action) -> Option<OwnerAction> {
         let transport = &*self.replies.transport;
         match action {
-            Action::Send(envelope) => peers::send(transport, envelope),
+            Action::Send(envelope) => transport::send(transport, envelope),
             // If the message is dropped, the request that it belongs to ends with its deadline.
-            Action::SendPeer { to, message } => _ = peers::send_other(transport, to, &message),
+            Action::SendPeer { to, message } => _ = transport::send_other(transport, to, &message),
             Action::Replies(replies) => self.replies.send_answers(replies),
             Action::Log(job) => self.append.send(job).unwrap_or_default(),
             Action::Tables(job) => self.apply.send(ApplyInput::Job(job)).unwrap_or_default(),

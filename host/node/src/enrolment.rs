@@ -36,7 +36,7 @@
 //! | `joiner` | the joiner's side |
 //!
 //! Invariants: the private key of a joiner never leaves its directory. Every step of a join can be
-//! repeated with the same key. The tests are in `tests/cluster/enrolment.rs`.
+//! repeated with the same key. The tests are in `tests/nodes/enrolment.rs`.
 
 mod authority;
 mod certificates;

@@ -1,47 +1,44 @@
-//! One node of a cluster: the part between the network and the disks that makes the decisions.
+//! One node of a cluster as a process: the event loop, the threads, and the files around the
+//! decisions of [`outboard_replica`] and the state of [`outboard_state`].
 //!
 //! ```text
 //!           Event    Action
 //! net ──▶ run ──▶ core ──▶ run ─┬─▶ workers/append ──▶ wal
-//!          ▲                    ├─▶ workers/apply ───▶ machine
-//!          │                    └─▶ workers/query ───▶ tables
-//!          │                              │
-//!          └─── events of the workers ◀───┘
+//!          ▲                    ├─▶ workers/apply ───▶ state machine ─┐
+//!          │                    ├─▶ workers/query ───▶ tables ────────┼─▶ reply_sender
+//!          │                    └─────────────────────────────────────┘
+//!          └─── events of the workers
 //! ```
 //!
-//! Start with `run.rs`, which follows a write and a read through these parts.
+//! Start with `run.rs`, which follows a write and a read through these parts. Each module uses
+//! only those below it in this table.
 //!
-//! - [`run`]: the event loop. It passes all input to the core and carries out what the core
-//!   decides.
-//! - [`core`]: consensus and pending requests. It has no I/O, clock or threads, so the simulator
-//!   runs the same code.
-//! - [`state_machine`]: the state machine. It applies committed entries: commands of the engine in
-//!   the sandbox, all others to the control state.
-//! - [`control`]: replicated state besides the engine's tables: which engines exist, which nodes
-//!   can run them, which one is active, and the hash chain by which nodes check that they have
-//!   applied the same entries.
-//! - [`component_store`]: the engine components on this node's disk.
-//! - [`disk_space`]: how much disk space a node keeps free.
-//! - [`assembly`]: creates the core and the workers, and the queues between them.
-//! - [`workers`]: the threads that write the log, apply entries, run queries, make the tables
-//!   durable, and re-read the log and the tables in search of damage.
-//! - [`task_context`]: the handles that async tasks beside the event loop need.
-//! - [`transfer`]: transfers that are too long for one message: snapshots and engine components.
-//! - [`gateway`]: the interface through which listeners for other protocols, such as Redis, send
-//!   requests.
-//! - [`recovery`]: opens the log and the tables at startup and repairs what it can.
-//!   [`damaged_tables`] sets tables aside for a snapshot, if [`last_voters`] knows another voter.
-//!   [`repairs`] remembers when the tables were discarded because they had diverged.
-//! - [`migration`]: converts the tables of the first release at startup.
-//! - [`stepped`]: the same node without threads, for the simulator.
-//! - [`rehearsal`]: runs commands as a node does, but without a cluster, for the tests of engines.
-//! - [`backup`]: the format of backups, and the creation of a new cluster from one.
-//! - [`formation`]: the layout of the data directory, and the creation of the directories of a new
-//!   cluster.
-//! - [`enrolment`]: joining with a token, and issuing and renewing certificates.
-//! - [`peer_connections`]: which nodes this node connects to and accepts, and [`peer_address`]:
-//!   where. [`own_address`]: tells the cluster when this node moves. [`permission`]: which requests
-//!   a client may make.
+//! | module | job |
+//! | --- | --- |
+//! | `node` | opens a data directory, starts all parts, and ends them |
+//! | [`stepped`] | the same node without threads, for the simulator |
+//! | `run` | the event loop: passes all input to the core, and carries out what it decides |
+//! | `assembly` | creates the core and the workers, and the queues between them |
+//! | `transfer` | what is too long for one message: snapshots, components, backups, exports |
+//! | [`enrolment`] | joining with a token, and issuing and renewing certificates |
+//! | `peers` | connections to the other nodes |
+//! | [`backup`] | creates a new cluster from a backup |
+//! | `recovery` | opens, migrates and repairs the log and the tables at startup |
+//! | `gateway` | where listeners for other protocols, such as Redis, submit requests |
+//! | `task_context` | the handles that async tasks beside the event loop need |
+//! | `workers` | the threads that write the log, apply entries, run reads and check files |
+//! | `reply_sender` | delivers answers to clients, listeners and other nodes |
+//! | [`formation`] | the public functions for data directories |
+//! | `data_dir` | the files of a node |
+//! | `protocols` | decodes the requests of clients of every release |
+//! | `signer` | the certificate authority, if this node has its key |
+//! | `transport` | sends messages to other nodes |
+//! | `loop_sender` | sends messages to the event loop |
+//! | `published` | the latest state of the tables, for all threads |
+//! | `clock` | the clocks of this machine |
+//! | `threads` | starts threads, and lowers their priority |
+//! | `settings` | settings, and internal limits |
+//! | `error` | why a node does not start |
 //!
 //! Invariants:
 //!
@@ -51,32 +48,23 @@
 //!   memory) halts the node ([`Halt`]). The node never retries such an operation. If other voters
 //!   exist, it replaces damaged tables instead.
 //!
-//! Unit tests are next to the code. Tests of whole nodes are in this crate's `tests/`, tests with
-//! real processes in the workspace's `tests/`.
+//! Unit tests are next to the code. The workspace's `tests/` runs whole nodes: step by step
+//! (`sim`), in one process (`nodes`), and as processes.
 
 mod assembly;
 pub mod backup;
 mod clock;
-mod damaged_tables;
-mod disk_space;
+mod data_dir;
 pub mod enrolment;
 mod error;
 pub mod formation;
 mod gateway;
-mod history;
-mod last_voters;
 mod loop_sender;
-mod migration;
 mod node;
-mod own_address;
-mod peer_address;
-mod peer_connections;
 mod peers;
-mod private_folder;
 mod protocols;
 mod published;
 mod recovery;
-mod repairs;
 mod reply_sender;
 mod run;
 mod settings;
@@ -84,7 +72,9 @@ mod signer;
 #[doc(hidden)]
 pub mod stepped;
 mod task_context;
+mod threads;
 mod transfer;
+mod transport;
 mod workers;
 
 pub use error::StartError;

@@ -3,15 +3,16 @@
 
 mod open;
 mod startup;
+mod threads;
 
 use crate::clock::{Clock, RealTime};
+use crate::data_dir::addresses;
+use crate::data_dir::folder::DataFolder;
 use crate::error::StartError;
-use crate::formation::DataFolder;
 use crate::gateway::{Gateway, GatewayReceiver};
 use crate::loop_sender::{LoopMessage, LoopSender};
-use crate::own_address;
 use crate::settings::NodeSettings;
-use crate::workers::threads::thread;
+use crate::threads::thread;
 use open::NodeParts;
 use outboard_identity::ClusterId;
 use outboard_net::{Counters, Net};
@@ -48,7 +49,7 @@ impl Node {
     /// This blocks while the end of the log is read.
     pub fn start(settings: NodeSettings) -> Result<Node, StartError> {
         let folder = DataFolder::open(&settings.data_dir)?;
-        let listen = own_address::listen_address(&folder.own.address, &settings)?;
+        let listen = addresses::listen_address(&folder.own.address, &settings)?;
         let parts = NodeParts::open(&folder, &settings)?;
         let id = folder.node;
         let cluster = folder.cluster;

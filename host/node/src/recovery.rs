@@ -8,10 +8,12 @@
 //! start. See `damage`.
 
 mod damage;
+pub(crate) mod history;
+pub(crate) mod migration;
 pub(crate) mod offline;
 
+use crate::data_dir::folder::DataFolder;
 use crate::error::StartError;
-use crate::formation::DataFolder;
 use crate::settings::{APPLIED_ENTRIES_BYTES_MAX, START_TAIL_BYTES};
 use outboard_raft::{Config, Entry, Index, NodeId, Payload, Position, Raft, Suspension};
 use outboard_replica::settings::{ELECTION_TIMEOUT_TICKS, HEARTBEAT_TICKS};

@@ -2,7 +2,7 @@
 //! core itself. The event loop and the workers share this code.
 
 use crate::loop_sender::LoopSender;
-use crate::peers::{self, PeerTransport};
+use crate::transport::{self, PeerTransport};
 use bytes::Bytes;
 use outboard_net::Responder;
 use outboard_raft::Index;
@@ -51,7 +51,7 @@ impl ReplySender {
     /// Tells the node that has forwarded a read to run it itself, once it has applied `index`.
     pub(crate) fn hand_read_back(&self, to: PeerReply, index: Index, time_ms: u64) {
         let message = PeerMessage::ReadLocally { ticket: to.ticket, index, time_ms };
-        if !peers::send_other(&*self.transport, to.to, &message) {
+        if !transport::send_other(&*self.transport, to.to, &message) {
             // That node sends the read again.
             let why = "the leader has too many pending replies for the node that forwarded the read";
             self.send_to_peer(to, Response::NotDone(why.into()), None);
@@ -81,7 +81,7 @@ impl ReplySender {
         let send = |answer: &ResponseFrame| {
             let outcome = ForwardOutcome::from(&answer.response);
             let message = PeerMessage::ForwardReply { ticket, outcome, response: answer.encode().into() };
-            peers::send_other(&*self.transport, to, &message)
+            transport::send_other(&*self.transport, to, &message)
         };
         if ResponseKind::of_forwarded(ForwardOutcome::from(&response)).is_none() {
             self.metrics.count_response(ResponseKind::from(&response));

@@ -17,9 +17,9 @@
 //!
 //! 1. `on_request` decodes the client's request, checks its permission and passes it to the core,
 //!    together with a `ReplyHandle`, the handle through which the client gets its response.
-//! 2. The core of a follower forwards the request to the leader (`core/forwarding.rs`). The core of
-//!    the leader appends it to its Raft log as an entry (`core/commands.rs`) and remembers the
-//!    reply under the entry's position.
+//! 2. The core of a follower forwards the request to the leader (`replica/src/core/forwarding.rs`).
+//!    The core of the leader appends it to its Raft log as an entry
+//!    (`replica/src/core/commands.rs`) and remembers the reply under the entry's position.
 //! 3. The next `flush` returns `Action::Send`, which replicates the entry, and `Action::Log`, which
 //!    hands it to the thread that writes the log. That thread reports `Event::Persisted` after the
 //!    sync.
@@ -38,17 +38,17 @@
 
 use crate::assembly::Jobs;
 use crate::clock::Clock;
-use crate::damaged_tables::DamagedTables;
+use crate::data_dir::damaged_tables::DamagedTables;
+use crate::data_dir::incoming::{Staged, staged_path};
 use crate::enrolment;
 use crate::gateway::GatewayReceiver;
 use crate::loop_sender::LoopMessage;
-use crate::peer_connections;
-use crate::peers;
+use crate::peers::connections;
 use crate::protocols;
 use crate::reply_sender::client_handle;
 use crate::task_context::TaskContext;
-use crate::transfer::snapshot::Staged;
 use crate::transfer::{self, component, snapshot};
+use crate::transport;
 use crate::workers::apply::ApplyInput;
 use bytes::Bytes;
 use outboard_identity::Principal;
@@ -170,7 +170,7 @@ impl EventLoop<'_> {
             self.pacer.configure(self.id, self.core.raft().term(), self.core.raft().membership());
             let ending = actions.drain(..).find_map(|action| self.execute(action));
             let due_us = if ending.is_some() { u64::MAX } else { self.clock.mono_us() };
-            self.pacer.send_due(due_us, |envelope| peers::send(&*self.jobs.replies.transport, envelope));
+            self.pacer.send_due(due_us, |envelope| transport::send(&*self.jobs.replies.transport, envelope));
             if let Some(ending) = ending {
                 return ending;
             }
@@ -357,7 +357,7 @@ impl EventLoop<'_> {
     /// Passes removed nodes and revoked clients to the network layer, which closes their
     /// connections at once.
     fn set_access(&mut self, control: &Control) {
-        let access = peer_connections::revocations(control);
+        let access = connections::revocations(control);
         if access != self.access {
             self.access = access.clone();
             self.context.net.set_access(access);
@@ -387,7 +387,7 @@ impl EventLoop<'_> {
     }
 
     fn staged_path(&self, meta: &SnapshotMeta) -> PathBuf {
-        snapshot::staged_path(&self.context.incoming, meta.position)
+        staged_path(&self.context.incoming, meta.position)
     }
 
     /// Tells the core if the process of this peer has ended.
@@ -405,8 +405,9 @@ impl EventLoop<'_> {
     /// Carries out one action. Returns how the loop ends, if the action ends it.
     fn execute(&mut self, action: Action) -> Option<LoopExit> {
         if let Action::Send(envelope) = action {
-            self.pacer
-                .send(envelope, self.clock.mono_us(), |envelope| peers::send(&*self.jobs.replies.transport, envelope));
+            self.pacer.send(envelope, self.clock.mono_us(), |envelope| {
+                transport::send(&*self.jobs.replies.transport, envelope)
+            });
             return None;
         }
         match self.jobs.execute(action)? {

@@ -11,7 +11,7 @@ use std::time::Duration;
 /// The settings of a node. Everything else is stored in its data directory.
 #[derive(Clone, Debug)]
 pub struct NodeSettings {
-    /// The node's directory (see `formation.rs`).
+    /// The node's directory (see `data_dir.rs`).
     pub data_dir: PathBuf,
     /// The engine component that the cluster starts with if it has none yet. Later, the log
     /// determines which engine is active.

@@ -13,13 +13,13 @@
 //! [`Halt`], drop the node. The transfer of snapshots and components is left to the owner.
 
 use crate::assembly::{Jobs, Workers, assemble};
+use crate::data_dir::incoming::Staged;
 use crate::error::{StartError, log_halt};
 use crate::loop_sender::{LoopMessage, LoopSender};
-use crate::peers::PeerTransport;
 use crate::published::PublishedState;
 use crate::recovery::{Recovery, raft_config};
 use crate::reply_sender::task_handle;
-use crate::transfer::snapshot::{self, Staged};
+use crate::transport::PeerTransport;
 use crate::workers::apply::ApplyInput;
 use crate::workers::persist;
 use bytes::Bytes;
@@ -33,7 +33,7 @@ use outboard_sandbox::{Component, Sandbox};
 use outboard_state::component_store::ComponentStore;
 use outboard_state::control::{InitialMembers, Member};
 use outboard_state::conversion::scratch::Scratch;
-use outboard_state::{Halt, HaltKind};
+use outboard_state::{Halt, HaltKind, snapshot};
 use outboard_store::{Store, StoreError};
 use outboard_wal::{Disk, Wal};
 use outboard_wire::Parts;

@@ -126,11 +126,3 @@ impl TaskContext {
         Ok((reply, stream))
     }
 }
-
-/// Runs blocking work on a separate thread, and waits for the result.
-pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(done) => done,
-        Err(error) => std::panic::resume_unwind(error.into_panic()),
-    }
-}

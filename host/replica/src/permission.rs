@@ -14,7 +14,7 @@
 //! | admin | all of the above; tokens, roles of other clients, revocations; backups and exports |
 //!
 //! Sessions and watchers belong to the client that opened them. This is checked when the entry is
-//! applied (`control/leases.rs` of `outboard_state`).
+//! applied (`state/src/control/leases.rs`).
 //!
 //! Unit tests are below. `tests/processes/access/` has a table of forbidden actions and their
 //! errors, which it checks against real nodes.

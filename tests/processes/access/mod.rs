@@ -21,7 +21,7 @@
 //! chain), unless the request is checked when its log entry is applied.
 //!
 //! The crates of the node test the attempts that need their internals: `host/net/tests/net` tests
-//! an invalid proof of a valid token and damaged bytes, and `host/node/src/permission.rs` tests
+//! an invalid proof of a valid token and damaged bytes, and `host/replica/src/permission.rs` tests
 //! every role with every request.
 
 mod nodes;

@@ -1,7 +1,7 @@
 //! Creates a new one-node cluster from a backup.
 //!
 //! The tables get the records of the backup and a fresh control state, as if the node had installed
-//! a snapshot, and the log begins far beyond the index of the backup ([`crate::history`]). Members
+//! a snapshot, and the log begins far beyond the index of the backup ([`crate::recovery::history`]). Members
 //! that join later get everything in a snapshot, because the log does not have it.
 //!
 //! Invariants: `node.toml` is written last, so the directory contains the whole data or no node.
@@ -10,8 +10,9 @@
 //! deletes what is there and begins again.
 
 use super::{BackupError, BackupReader, BackupSummary};
+use crate::data_dir::create::{FirstNodeSetup, NodeSpec};
+use crate::data_dir::folder::{AUTHORITY, FormError, IDENTITY, holds_node};
 use crate::error::StartError;
-use crate::formation::{self, AUTHORITY, FirstNodeSetup, FormError, IDENTITY, NodeSpec};
 use outboard_identity::{ClusterId, Credentials};
 use outboard_raft::{HardState, Membership, NodeId, Position, Term};
 use outboard_replica::settings::RELEASED_LEVEL_MIN;
@@ -74,7 +75,7 @@ impl Restore {
         let existed = dir.exists();
         let marker = dir.join(MARKER);
         let lock = |file: &File| file.try_lock().map_err(|_| FormError::NotEmpty(dir.to_owned()));
-        if !formation::holds_node(dir)
+        if !holds_node(dir)
             && let Ok(left) = File::open(&marker)
         {
             // Another process may still be restoring.
@@ -117,7 +118,8 @@ impl Restore {
         if !is_possible {
             return Err(BackupError::Damaged { what: "its index or time is impossible", piece_at: 0 }.into());
         }
-        let position = Position { index: crate::history::first_index(outboard_raft::Index(info.index)), term: TERM };
+        let position =
+            Position { index: crate::recovery::history::first_index(outboard_raft::Index(info.index)), term: TERM };
         let engines = self.dir.join(ENGINES);
         component_store::save(&engines, &info.engine.digest, backup.engine())
             .map_err(|source| StartError::Folder { path: engines, source })?;

@@ -1,7 +1,8 @@
 //! Restoring a backup, and what a failed attempt leaves behind.
 
 use super::*;
-use crate::formation::{NodeSpec, holds_node, is_vacant};
+use crate::data_dir::create::{NodeSpec, is_vacant};
+use crate::data_dir::folder::holds_node;
 use bytes::Bytes;
 use outboard_state::backup::write;
 use outboard_store::{Batch, DiskStore, MemoryStore, Store, Table, View};

@@ -1,7 +1,7 @@
 //! Distribution of the authority's key. Voters have a copy, nodes that are no longer voters delete
 //! theirs, and the last copy is never deleted automatically.
 
-use crate::formation::AUTHORITY;
+use crate::data_dir::folder::AUTHORITY;
 use crate::signer::Signer;
 use crate::task_context::TaskContext;
 use outboard_identity::Authority;

@@ -3,7 +3,7 @@
 
 use super::CHANGING_AUTHORITY;
 use super::authority::{NO_SIGNER, SIGN_TIMEOUT};
-use crate::formation::IDENTITY;
+use crate::data_dir::folder::IDENTITY;
 use crate::task_context::{Stopping, TaskContext};
 use bytes::Bytes;
 use outboard_identity::{Authority, CertificateRequest, Credentials, Principal, TokenId, Validity};

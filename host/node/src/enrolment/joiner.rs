@@ -2,7 +2,8 @@
 //! program the credentials of a client. After an interruption, a join continues with the same key.
 
 use super::join_info::JoinInfo;
-use crate::formation::{self, FormError, IDENTITY};
+use crate::data_dir::create::write_node_folder;
+use crate::data_dir::folder::{FormError, IDENTITY};
 use outboard_identity::join::JoinRejection;
 use outboard_identity::{Credentials, IdentityKey, Token};
 use outboard_net::{JoinError, JoinParams};
@@ -71,14 +72,7 @@ pub async fn join_node(
     let info = JoinInfo::decode(&admitted.members).ok_or(EnrolError::InvalidJoinInfo)?;
     admitted.credentials.save(&home).map_err(FormError::from)?;
     let own = Member { name: info.name.clone(), address: advertised.to_owned() };
-    formation::write_node_folder(
-        dir,
-        &admitted.credentials,
-        own,
-        &info.initial_members(),
-        &info.members(),
-        info.incarnation,
-    )?;
+    write_node_folder(dir, &admitted.credentials, own, &info.initial_members(), &info.members(), info.incarnation)?;
     Ok(())
 }
 

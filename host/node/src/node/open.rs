@@ -2,17 +2,13 @@
 //! engines. Damaged tables are set aside if another voter can replace them.
 
 use crate::clock::Clock;
-use crate::damaged_tables::DamagedTables;
-use crate::disk_space::{DiskLayout, NodeDisk};
+use crate::data_dir::damaged_tables::DamagedTables;
+use crate::data_dir::disk_space::{DiskLayout, NodeDisk};
+use crate::data_dir::folder::{DataFolder, IDENTITY};
+use crate::data_dir::{incoming, last_voters, private_folder, repairs};
 use crate::error::StartError;
-use crate::formation::{DataFolder, IDENTITY};
-use crate::last_voters;
-use crate::migration;
-use crate::private_folder;
-use crate::recovery::{RecoveredNode, Recovery, raft_config};
-use crate::repairs;
+use crate::recovery::{RecoveredNode, Recovery, migration, raft_config};
 use crate::settings::NodeSettings;
-use crate::transfer::snapshot;
 use outboard_raft::Index;
 use outboard_sandbox::{Limits, Sandbox};
 use outboard_state::component_store::{ComponentStore, InsertError};
@@ -93,7 +89,7 @@ impl NodeParts {
         let store = open_tables(dir, options, recovery.tables_removed || has_all_entries(&log))?;
         let (component_store, own_engine) = open_engines(dir, sandbox, &settings.engine)?;
         let incoming = dir.join("incoming");
-        snapshot::clean_up(&incoming).map_err(|source| StartError::Folder { path: incoming.clone(), source })?;
+        incoming::clean_up(&incoming).map_err(|source| StartError::Folder { path: incoming.clone(), source })?;
         let repairs = repairs::update(folder, &log, &component_store, Clock::start().now().wall_ms);
         let node = recovery.open_node(log, store.clone(), component_store)?;
         check_last_component(&node, dir)?;

@@ -3,23 +3,22 @@
 
 use super::LoopInputs;
 use super::open::NodeParts;
+use super::threads::Threads;
 use crate::assembly::{Jobs, assemble};
 use crate::clock::{Clock, RealTime};
-use crate::damaged_tables::DamagedTables;
-use crate::disk_space::NodeDisk;
+use crate::data_dir::damaged_tables::DamagedTables;
+use crate::data_dir::disk_space::NodeDisk;
+use crate::data_dir::folder::{DataFolder, mark_removed};
+use crate::data_dir::{addresses, last_voters};
 use crate::enrolment;
 use crate::error::StartError;
-use crate::formation::{self, DataFolder};
-use crate::last_voters;
 use crate::loop_sender::LoopSender;
-use crate::own_address;
-use crate::peer_connections;
-use crate::peers::PeerTransport;
+use crate::peers::{connections, own_address};
 use crate::run::{EventLoop, LoopExit};
 use crate::settings::NodeSettings;
 use crate::signer::Signer;
 use crate::task_context::TaskContext;
-use crate::workers::threads::Threads;
+use crate::transport::PeerTransport;
 use crate::workers::{persist, scrub, space};
 use outboard_net::{JoinRequest, Net, NetError, NetEvent, TimeSource};
 use outboard_replica::settings::CoreSettings;
@@ -64,7 +63,7 @@ impl NodeParts {
         let loop_sender = inputs.loop_sender.clone();
         let component_store = self.node.machine.component_store().clone();
         let (control, control_seen) = watch::channel(self.node.machine.control());
-        let access = peer_connections::revocations(&control.borrow());
+        let access = connections::revocations(&control.borrow());
         net.set_access(access.clone());
         let core_settings = CoreSettings {
             own: folder.own.clone(),
@@ -123,14 +122,14 @@ impl NodeParts {
         tracing::info!(node = %folder.node, address = %net.local_addr(), cluster = %folder.cluster, "listening");
         begin_tasks(&context, folder, net_inputs.joins);
         let Member { name, address } = folder.own.clone();
-        let last = own_address::last_listen(&folder.dir);
-        let new = own_address::new_address(&address, last, settings.listen, settings.advertise.as_deref());
-        match new.or_else(|| own_address::was_moving(&folder.dir).then_some(address)) {
+        let last = addresses::last_listen(&folder.dir);
+        let new = addresses::changed_address(&address, last, settings.listen, settings.advertise.as_deref());
+        match new.or_else(|| addresses::was_moving(&folder.dir).then_some(address)) {
             Some(address) => {
                 let own = Member { name, address };
                 tokio::spawn(own_address::register(context.clone(), folder.dir.clone(), own, settings.listen));
             }
-            None => own_address::save_listen(&folder.dir, settings.listen),
+            None => addresses::save_listen(&folder.dir, settings.listen),
         }
         let id = folder.node;
         let signer = context.signer.clone();
@@ -161,7 +160,7 @@ impl NodeParts {
             LoopExit::Stopped | LoopExit::Removed(_) | LoopExit::Killed | LoopExit::Halted(_) => (Next::Ended, Ok(())),
         };
         if let LoopExit::Removed(reason) = &ending {
-            formation::mark_removed(&folder.dir, reason).unwrap_or_else(
+            mark_removed(&folder.dir, reason).unwrap_or_else(
                 |error| tracing::warn!(%error, "cannot record in the data directory that this node was removed"),
             );
             enrolment::delete_on_removal(&signer, &folder.dir);
@@ -200,8 +199,8 @@ fn start_maintenance(
 
 /// Starts the async tasks that run beside the event loop until the node ends.
 fn begin_tasks(context: &TaskContext, folder: &DataFolder, joins: mpsc::Receiver<JoinRequest>) {
-    tokio::spawn(peer_connections::maintain_connections(context.clone(), folder.known.clone()));
-    tokio::spawn(peer_connections::watch_for_removal(context.clone()));
+    tokio::spawn(connections::maintain_connections(context.clone(), folder.known.clone()));
+    tokio::spawn(connections::watch_for_removal(context.clone()));
     tokio::spawn(last_voters::maintain(folder.dir.clone(), context.control.clone()));
     tokio::spawn(enrolment::maintain_identity(context.clone(), folder.dir.clone()));
     tokio::spawn(enrolment::serve_joins(context.clone(), folder.initial_members.clone(), joins));
@@ -222,7 +221,7 @@ pub(super) async fn bind(
 ) -> Result<(Arc<Net>, NetInputs), StartError> {
     let (events, net_events) = mpsc::channel(NET_EVENTS_MAX);
     let (joins, join_requests) = mpsc::channel(enrolment::JOINS_MAX);
-    // `peer_connections::maintain_connections` sets the peers later.
+    // `connections::maintain_connections` sets the peers later.
     let peers = BTreeMap::new();
     let options = outboard_net::Options {
         joins: Some(joins),

@@ -7,7 +7,7 @@
 //! explains why this is safe.
 //!
 //! If no other node has the data, the start fails without changing anything, and the error tells
-//! the operator. `tests/cluster/damage.rs` has more tests.
+//! the operator. `tests/nodes/damage.rs` has more tests.
 
 use super::Recovery;
 use crate::error::StartError;

@@ -14,15 +14,15 @@
 //! Invariants: making a plan changes nothing except what every start of a node does. Applying a
 //! plan ends with the single step that creates the new cluster. After a crash before that step, the
 //! cluster still has no quorum, and the plan can be applied again. More tests are in
-//! `tests/cluster/damage.rs` and, with real processes, in the workspace's
+//! `tests/nodes/damage.rs` and, with real processes, in the workspace's
 //! `tests/processes/recovery.rs`.
 
 mod new_history;
 
 use super::Recovery;
+use crate::data_dir::folder::DataFolder;
 use crate::error::StartError;
-use crate::formation::DataFolder;
-use crate::migration;
+use crate::recovery::migration;
 use outboard_raft::{Membership, NodeId, Position, Term};
 use outboard_state::control::{AppliedState, Control};
 use outboard_store::{DiskStore, Store};
@@ -253,7 +253,7 @@ fn most_advanced(reports: &[FolderReport]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::formation::{NodeSpec, create_cluster};
+    use crate::data_dir::create::{NodeSpec, create_cluster};
     use outboard_raft::{Entry, HardState, Index, Payload};
     use outboard_store::Transaction;
 

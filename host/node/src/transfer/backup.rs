@@ -9,7 +9,7 @@ use super::answer;
 use super::export::Pages;
 use super::snapshot::Frames;
 use crate::task_context::TaskContext;
-use crate::workers::threads::lower_priority;
+use crate::threads::lower_priority;
 use bytes::Bytes;
 use outboard_net::{BulkStream, NetError};
 use outboard_replica::permission;

@@ -1,7 +1,8 @@
 //! Transfers of engine components: clients push them, and nodes fetch those that they lack.
 
 use super::answer;
-use crate::task_context::{Stopping, TaskContext, blocking};
+use crate::task_context::{Stopping, TaskContext};
+use crate::threads::blocking;
 use outboard_net::{BulkStream, NetError};
 use outboard_raft::NodeId;
 use outboard_replica::event::{EngineCheck, Event};

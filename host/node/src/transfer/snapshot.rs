@@ -1,5 +1,5 @@
-//! Snapshot transfers. A view of the tables is split into frames (`snapshot/frames.rs`). The
-//! receiver stores them as chunks (`snapshot/chunks.rs`), which a manifest lists by their hashes.
+//! Snapshot transfers. A view of the tables is split into frames (`state/src/snapshot.rs`). The
+//! receiver stores them as chunks (`data_dir/incoming.rs`), which a manifest lists by their hashes.
 //!
 //! ```text
 //! sender                                        receiver
@@ -17,19 +17,18 @@
 //!
 //! Invariants: a snapshot is installed only if it is complete and intact. Entries are still applied
 //! while a snapshot is sent, and its rate is limited. The log after the snapshot is kept until the
-//! transfer has ended. `tests/cluster.rs` has more tests.
-
-mod chunks;
+//! transfer has ended. `tests/nodes` has more tests.
 
 use super::answer;
+use crate::data_dir::incoming::{self, CHUNKS_MAX, HASHES_MAX, IncomingSnapshot, LIST, Manifest, staged_path};
 use crate::settings::SNAPSHOT_BYTES_PER_SECOND;
-use crate::task_context::{TaskContext, blocking};
+use crate::task_context::TaskContext;
+use crate::threads::blocking;
 use bytes::Bytes;
-use chunks::{CHUNKS_MAX, HASHES_MAX, IncomingSnapshot, LIST, Manifest};
 use outboard_net::{BulkStream, NetError};
 use outboard_raft::{NodeId, Position, SnapshotMeta, SnapshotRequest, Term};
 use outboard_replica::event::Event;
-use outboard_state::snapshot::{END, FRAME_BYTES_MAX, StagedFrames};
+use outboard_state::snapshot::{END, FRAME_BYTES_MAX, read_out};
 use outboard_state::state_machine::Published;
 use outboard_store::RecordIter;
 use outboard_wire::bulk::{BulkHeader, BulkReply};
@@ -37,9 +36,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
-
-pub(crate) use chunks::{clean_up, staged_path};
-pub(crate) use outboard_state::snapshot::{check, read_out};
 
 /// Maximum number of frames that are buffered between disk and network.
 const FRAMES_WAITING: usize = 8;
@@ -274,39 +270,13 @@ pub fn receive_snapshot(incoming: &Path, frames: impl IntoIterator<Item = Bytes>
 
 /// Reads a staged snapshot from the disk in the same way.
 pub fn read_staged(incoming: &Path) -> Result<usize, String> {
-    let records = chunks::read(&staged_path(incoming, Position::ZERO));
+    let records = incoming::read(&staged_path(incoming, Position::ZERO));
     records
         .map(|record| record.map_err(|error| error.to_string()))
         .try_fold(0, |count, record| record.map(|_| count + 1))
 }
 
-/// A complete snapshot that is ready to be installed.
-pub(crate) enum Staged {
-    /// On this node's disk; the path is that of the manifest.
-    File(PathBuf),
-    /// In memory, for the simulator.
-    Frames(Vec<Bytes>),
-}
-
-impl Staged {
-    /// The records of the snapshot. If it is damaged, the last item is an error, and the tables
-    /// must stay unchanged.
-    pub(crate) fn records(&self) -> RecordIter {
-        match self {
-            Staged::File(path) => chunks::read(path),
-            Staged::Frames(frames) => StagedFrames::records(frames.clone().into_iter().map(Ok)),
-        }
-    }
-
-    /// Deletes the snapshot after it has been installed.
-    pub(crate) fn remove(self) {
-        if let Staged::File(path) = self {
-            chunks::remove(&path);
-        }
-    }
-}
-
 /// Discards a staged snapshot that is not needed.
 pub(crate) async fn discard(path: PathBuf) {
-    blocking(move || chunks::release(Path::new(&path))).await;
+    blocking(move || incoming::release(Path::new(&path))).await;
 }

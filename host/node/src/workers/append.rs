@@ -8,7 +8,7 @@
 use crate::clock::Clock;
 use crate::error::log_halt;
 use crate::loop_sender::{LoopMessage, LoopSender};
-use crate::peers::{self, PeerTransport};
+use crate::transport::{self, PeerTransport};
 use outboard_raft::{Envelope, Index, LogAnswer, LogPurpose, LogRequest, Persist, PersistId};
 use outboard_replica::event::Event;
 use outboard_replica::jobs::AppendJob;
@@ -161,7 +161,7 @@ impl AppendWorker {
         }
         for (id, then_send) in self.waiting.drain(..) {
             for envelope in then_send {
-                peers::send(&*self.transport, envelope);
+                transport::send(&*self.transport, envelope);
             }
             self.loop_sender.event(Event::Persisted(id));
         }

@@ -7,10 +7,10 @@
 use super::changes::ChangeHistory;
 use super::content::SliceSender;
 use super::persist::{PersistJob, ReplayTime};
+use crate::data_dir::incoming::Staged;
 use crate::published::PublishedState;
 use crate::reply_sender::ReplySender;
 use crate::settings::APPLY_BATCH_BYTES;
-use crate::transfer::snapshot::Staged;
 use outboard_raft::{Entry, Index, SnapshotMeta};
 use outboard_replica::event::{ApplyReport, Event};
 use outboard_replica::jobs::{AppendJob, ApplyJob};

@@ -1,4 +1,5 @@
-//! The worker that checks all records of a conversion for the leader (`conversion/census.rs`).
+//! The worker that checks all records of a conversion for the leader
+//! (`state/src/conversion/census.rs`).
 
 use crate::loop_sender::LoopSender;
 use crate::published::PublishedState;

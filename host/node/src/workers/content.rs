@@ -1,10 +1,11 @@
-//! The content worker. It hashes slices of the tables at a low priority (`control/content.rs`).
+//! The content worker. It hashes slices of the tables at a low priority
+//! (`state/src/control/content.rs`).
 //!
 //! Invariant: at most one slice waits, because a slice keeps files and write buffers alive. A node
 //! that catches up skips the checks that the others have long finished.
 
-use super::threads::lower_priority;
 use crate::loop_sender::LoopSender;
+use crate::threads::lower_priority;
 use outboard_replica::event::Event;
 use outboard_state::control::content::{SLICE_BYTES, Slice};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};

@@ -17,4 +17,3 @@ pub(crate) mod persist;
 pub(crate) mod query;
 pub(crate) mod scrub;
 pub(crate) mod space;
-pub(crate) mod threads;

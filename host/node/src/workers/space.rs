@@ -3,7 +3,7 @@
 //! It measures often, because a node can write hundreds of megabytes in a second. It reports to the
 //! core every second, and immediately when the disk becomes full or has enough space again.
 
-use crate::disk_space::NodeDisk;
+use crate::data_dir::disk_space::NodeDisk;
 use crate::loop_sender::LoopSender;
 use outboard_replica::event::Event;
 use outboard_store::Store;

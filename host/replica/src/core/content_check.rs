@@ -1,13 +1,13 @@
 //! Compares the content of the tables between the nodes, one slice after the other.
 //!
 //! The leader proposes an entry that names the start of a slice. Each node hashes that slice as of
-//! this entry (`control/content.rs`) and reports the hash with its state hashes. `state_check`
-//! treats a difference like one of the hash chains. So a record that no command reads is repaired
-//! too, whatever has changed it.
+//! this entry (`state/src/control/content.rs`) and reports the hash with its state hashes.
+//! `state_check` treats a difference like one of the hash chains. So a record that no command reads
+//! is repaired too, whatever has changed it.
 //!
-//! The same hashes confirm a state that came from a snapshot (`control/origin.rs`): all members
-//! must have the same hash for each slice, from the first to the last. While a copy waits for that,
-//! the leader makes shorter pauses.
+//! The same hashes confirm a state that came from a snapshot (`state/src/control/origin.rs`): all
+//! members must have the same hash for each slice, from the first to the last. While a copy waits
+//! for that, the leader makes shorter pauses.
 
 use super::Core;
 use crate::action::Action;

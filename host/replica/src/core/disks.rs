@@ -1,6 +1,6 @@
 //! Full disks. Every node reports its free disk space to the others. The leader records in the log
 //! which voters' disks are full, and from that entry on, commands that add data are rejected
-//! (`state_machine/full_disks.rs`).
+//! (`state/src/state_machine/full_disks.rs`).
 //!
 //! Only voters that have reported within [`REPORT_US_MAX`] count, so a learner, a node that is
 //! being added or a node that is down cannot block writes.

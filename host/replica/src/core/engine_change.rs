@@ -2,7 +2,7 @@
 //! the tables step by step, checks them, cancels a conversion when a disk becomes full, and
 //! completes a change some time after the switch.
 //!
-//! `state_machine/engine_change.rs` carries out the entries that are proposed here.
+//! `state/src/state_machine/engine_change.rs` carries out the entries that are proposed here.
 
 use super::Core;
 use crate::action::Action;

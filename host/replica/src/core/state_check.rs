@@ -1,11 +1,11 @@
 //! Detects whether this node's state differs from that of a majority of the voters. Isolates the
 //! node if it does, or if its tables are damaged.
 //!
-//! Nodes exchange hashes of their states (`control/state_hashes.rs`) and of their content
+//! Nodes exchange hashes of their states (`state/src/control/state_hashes.rs`) and of their content
 //! (`content_check.rs`). A state that differs from a majority's is wrong, for example because the
 //! memory or the processor is faulty. The node then isolates itself: it rejects requests, transfers
 //! leadership, and ends. Its owner records the reason, removes the tables and restarts the node,
-//! which takes a snapshot from the leader (`recovery/damage.rs`). Until that is done, its
+//! which takes a snapshot from the leader (`node/src/recovery/damage.rs`). Until that is done, its
 //! acknowledgements do not count. The log may be intact. It is kept until the leader has confirmed
 //! that no entry is missing.
 //!

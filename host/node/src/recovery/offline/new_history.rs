@@ -1,16 +1,14 @@
 //! The step of a recovery that creates the new cluster, in the data directory of its first leader.
 //!
 //! The new history must not use the indexes of entries that only the lost nodes had
-//! ([`crate::history`]), and a log has no gaps. So the tables first get all entries of the log, and
+//! ([`crate::recovery::history`]), and a log has no gaps. So the tables first get all entries of the log, and
 //! then the new membership at a much higher index. From then on they are ahead of the log, as after
 //! a snapshot, and every start knows how to continue.
 
 use super::{RecoveryPlan, open};
+use crate::data_dir::folder::DataFolder;
 use crate::error::StartError;
-use crate::formation::DataFolder;
-use crate::history;
-use crate::migration;
-use crate::recovery::{RecoveredNode, Recovery, raft_config};
+use crate::recovery::{RecoveredNode, Recovery, history, migration, raft_config};
 use outboard_raft::{Entry, HardState, Membership, Payload};
 use outboard_sandbox::{Limits, Sandbox};
 use outboard_state::component_store::ComponentStore;

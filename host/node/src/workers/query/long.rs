@@ -9,7 +9,7 @@ use super::{Reader, too_late};
 use crate::clock::Clock;
 use crate::published::PublishedState;
 use crate::reply_sender::{ReplySender, watch_client};
-use crate::workers::threads::lower_priority;
+use crate::threads::lower_priority;
 use bytes::Bytes;
 use outboard_replica::jobs::Query;
 use outboard_replica::reply::ClientId;

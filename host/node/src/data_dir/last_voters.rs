@@ -3,8 +3,8 @@
 //! The newest membership in the log decides. A compacted log may have none, so a node also keeps
 //! the numbers of the voters in the file `DIR/voters`.
 
-use crate::formation::DataFolder;
-use crate::task_context::blocking;
+use crate::data_dir::folder::DataFolder;
+use crate::threads::blocking;
 use outboard_raft::{Index, NodeId};
 use outboard_state::control::Control;
 use outboard_wal::Inspection;

@@ -6,9 +6,9 @@
 //! time does not contain the current leader yet. Each host name is resolved on a thread of its own,
 //! so that a slow answer delays no other peer.
 
-use crate::formation::resolve;
+use crate::data_dir::addresses::resolve;
 use crate::loop_sender::LoopMessage;
-use crate::peer_address::PeerAddress;
+use crate::peers::address::PeerAddress;
 use crate::task_context::TaskContext;
 use outboard_net::{RejectReason, RevocationList};
 use outboard_raft::NodeId;

@@ -5,7 +5,7 @@
 //! The file only informs the operator. A node starts whether or not it can read or write it. It has
 //! names of commands, and never their arguments.
 
-use crate::formation::DataFolder;
+use crate::data_dir::folder::DataFolder;
 use outboard_raft::{Entry, Index, Payload};
 use outboard_sandbox::Component;
 use outboard_state::component_store::ComponentStore;

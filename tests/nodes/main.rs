@@ -5,24 +5,15 @@
     reason = "a test matches the response that it expects; all others are failures"
 )]
 
-#[path = "cluster/damage.rs"]
 mod damage;
-#[path = "cluster/disks.rs"]
 mod disks;
-#[path = "cluster/divergence.rs"]
 mod divergence;
-#[path = "cluster/enrolment.rs"]
 mod enrolment;
-#[path = "cluster/gateway.rs"]
 mod gateway;
 mod harness;
-#[path = "cluster/heavy.rs"]
 mod heavy;
-#[path = "cluster/reads.rs"]
 mod reads;
-#[path = "cluster/sessions.rs"]
 mod sessions;
-#[path = "cluster/tables.rs"]
 mod tables;
 
 use harness::{TEST_TIMEOUT, TestCluster};

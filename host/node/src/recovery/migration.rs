@@ -2,8 +2,9 @@
 //! starts.
 //!
 //! Only the tables are rewritten: the engine's records as they are, and the control records in
-//! their current encodings (`control/level_zero.rs`). The log keeps its files, and its entries are
-//! applied as entries of format level 0. Certificates, contexts and engines stay as they are.
+//! their current encodings (`state/src/control/level_zero.rs`). The log keeps its files, and its
+//! entries are applied as entries of format level 0. Certificates, contexts and engines stay as
+//! they are.
 //!
 //! | step | after a crash |
 //! | --- | --- |
@@ -17,8 +18,8 @@
 #[cfg(test)]
 mod tests;
 
+use crate::data_dir::folder::DataFolder;
 use crate::error::StartError;
-use crate::formation::DataFolder;
 use outboard_raft::Index;
 use outboard_sandbox::Sandbox;
 use outboard_state::component_store::ComponentStore;

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Each step is one rename, so a start after a crash continues with the next one. Tests:
-//! `tests/cluster/tables.rs`.
+//! `tests/nodes/tables.rs`.
 
 use crate::error::StartError;
 use std::fs::{self, File};

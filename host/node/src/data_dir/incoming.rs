@@ -26,30 +26,30 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
 /// Maximum number of chunks of a snapshot, which is enough for several hundred GB.
-pub(super) const CHUNKS_MAX: usize = 1 << 22;
+pub(crate) const CHUNKS_MAX: usize = 1 << 22;
 /// At startup, chunks that are older than this are deleted.
 const CHUNK_AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 const MAGIC: &[u8; 8] = b"OUTBSNAP";
 const HASH_BYTES: usize = 32;
 /// The first byte of a frame of hashes.
-pub(super) const LIST: u8 = 3;
+pub(crate) const LIST: u8 = 3;
 /// Maximum number of hashes in such a frame.
-pub(super) const HASHES_MAX: usize = 8_192;
+pub(crate) const HASHES_MAX: usize = 8_192;
 
 /// The hash of a chunk, which is also its file name.
-pub(super) type Hash = [u8; HASH_BYTES];
+pub(crate) type Hash = [u8; HASH_BYTES];
 
 /// The list of the chunks of a snapshot.
 #[derive(Clone, Eq, PartialEq, Debug, Default)]
-pub(super) struct Manifest {
-    pub(super) chunks: Vec<Hash>,
+pub(crate) struct Manifest {
+    pub(crate) chunks: Vec<Hash>,
     /// The last frame, with the hash of all others.
-    pub(super) end: Bytes,
+    pub(crate) end: Bytes,
 }
 
 impl Manifest {
     /// Adds the next received frame of a manifest. Returns true if it was the last one.
-    pub(super) fn take(&mut self, frame: Bytes) -> Result<bool, &'static str> {
+    pub(crate) fn take(&mut self, frame: Bytes) -> Result<bool, &'static str> {
         match frame.split_first() {
             Some((&END, _)) => {
                 self.end = frame;
@@ -93,7 +93,7 @@ pub(crate) fn staged_path(incoming: &Path, at: Position) -> PathBuf {
 
 /// A snapshot that is being received. There is only one at a time, because
 /// [`IncomingSnapshot::begin`] deletes all other chunks.
-pub(super) struct IncomingSnapshot {
+pub(crate) struct IncomingSnapshot {
     incoming: PathBuf,
     manifest: Manifest,
     /// Indexes of the missing chunks in ascending order, beginning with the one that is received
@@ -104,7 +104,7 @@ pub(super) struct IncomingSnapshot {
 impl IncomingSnapshot {
     /// Finds the chunks that are already stored, and deletes those that are not part of this
     /// snapshot. Fails while another snapshot is ready to be installed.
-    pub(super) fn begin(incoming: &Path, manifest: Manifest) -> io::Result<IncomingSnapshot> {
+    pub(crate) fn begin(incoming: &Path, manifest: Manifest) -> io::Result<IncomingSnapshot> {
         let wanted: BTreeSet<&Hash> = manifest.chunks.iter().collect();
         let mut here = BTreeSet::new();
         for entry in fs::read_dir(incoming)? {
@@ -123,7 +123,7 @@ impl IncomingSnapshot {
     }
 
     /// The missing chunks as a bit set, beginning with the lowest bit.
-    pub(super) fn wanted(&self) -> Vec<u8> {
+    pub(crate) fn wanted(&self) -> Vec<u8> {
         let mut bits = vec![0; self.manifest.chunks.len().div_ceil(8)];
         for number in self.missing.as_slice() {
             bits[*number as usize / 8] |= 1 << (number % 8);
@@ -131,12 +131,12 @@ impl IncomingSnapshot {
         bits
     }
 
-    pub(super) fn missing(&self) -> usize {
+    pub(crate) fn missing(&self) -> usize {
         self.missing.len()
     }
 
     /// Stores the next missing chunk.
-    pub(super) fn take(&mut self, chunk: &[u8]) -> io::Result<()> {
+    pub(crate) fn take(&mut self, chunk: &[u8]) -> io::Result<()> {
         let number =
             self.missing.next().ok_or_else(|| io::Error::other("the sender sent more chunks than requested"))?;
         let hash = self.manifest.chunks[number as usize];
@@ -149,7 +149,7 @@ impl IncomingSnapshot {
     }
 
     /// Marks the snapshot as ready to be installed. Fails if chunks are missing.
-    pub(super) fn stage(self, at: Position) -> io::Result<()> {
+    pub(crate) fn stage(self, at: Position) -> io::Result<()> {
         if self.missing.len() > 0 {
             return Err(io::Error::other("the transfer ended early"));
         }
@@ -161,7 +161,7 @@ impl IncomingSnapshot {
 
 /// The records of a complete snapshot. If it is damaged, the last item is an error, and the tables
 /// must stay unchanged.
-pub(super) fn read(staged: &Path) -> RecordIter {
+pub(crate) fn read(staged: &Path) -> RecordIter {
     let incoming = staged.parent().unwrap_or(Path::new(".")).to_owned();
     let manifest = fs::read(staged)
         .and_then(|bytes| Manifest::decode(&bytes).ok_or_else(|| io::Error::other("the manifest is damaged")));
@@ -175,7 +175,7 @@ pub(super) fn read(staged: &Path) -> RecordIter {
 }
 
 /// Deletes an installed snapshot and all its chunks.
-pub(super) fn remove(staged: &Path) {
+pub(crate) fn remove(staged: &Path) {
     let Some(incoming) = staged.parent() else { return };
     let files = fs::read_dir(incoming).into_iter().flatten().flatten().map(|entry| entry.path());
     files.filter(|path| hash_of(path).is_some()).for_each(|path| fs::remove_file(path).unwrap_or_default());
@@ -183,7 +183,7 @@ pub(super) fn remove(staged: &Path) {
 }
 
 /// Deletes the manifest of a snapshot that is not needed. Its chunks are kept for the next one.
-pub(super) fn release(staged: &Path) {
+pub(crate) fn release(staged: &Path) {
     fs::remove_file(staged).unwrap_or_default();
 }
 
@@ -232,6 +232,32 @@ fn has_ending(path: &Path, ending: &str) -> bool {
 fn temp_path(incoming: &Path) -> PathBuf {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     incoming.join(format!("{}.part", NEXT.fetch_add(1, Ordering::Relaxed)))
+}
+
+/// A complete snapshot that is ready to be installed.
+pub(crate) enum Staged {
+    /// On this node's disk; the path is that of the manifest.
+    File(PathBuf),
+    /// In memory, for the simulator.
+    Frames(Vec<Bytes>),
+}
+
+impl Staged {
+    /// The records of the snapshot. If it is damaged, the last item is an error, and the tables
+    /// must stay unchanged.
+    pub(crate) fn records(&self) -> RecordIter {
+        match self {
+            Staged::File(path) => read(path),
+            Staged::Frames(frames) => StagedFrames::records(frames.clone().into_iter().map(Ok)),
+        }
+    }
+
+    /// Deletes the snapshot after it has been installed.
+    pub(crate) fn remove(self) {
+        if let Staged::File(path) = self {
+            remove(&path);
+        }
+    }
 }
 
 #[cfg(test)]

@@ -1,9 +1,4 @@
-//! The address at which others reach this node. If the node is started with another one than
-//! before, it tells the cluster, which replicates the change through the log.
-//!
-//! The other nodes do not know the new address yet. They reach this node anyway, because they dial
-//! the address from which it has dialled them (`dial.rs` of `outboard_net`). So it learns who
-//! leads, and can send the request.
+//! The addresses of a node: where it listens, where others reach it, and whether that has changed.
 //!
 //! The address in `node.toml` is the one that this node has last told the cluster. It is compared
 //! with that, and not with the directory. Otherwise, each restart would undo a change by hand.
@@ -12,21 +7,34 @@
 //! advertises. So a listen address counts only if it differs from that of the last start, which is
 //! in the file `listen`.
 
+use super::folder::DataFolder;
 use crate::error::StartError;
-use crate::formation::{self, resolve};
 use crate::settings::NodeSettings;
-use crate::task_context::{TaskContext, blocking};
-use outboard_state::control::Member;
-use outboard_wire::access::AccessCommand;
-use outboard_wire::client::{RequestBody, Response, UpdateRequest};
-use std::net::{SocketAddr, UdpSocket};
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::net::{SocketAddr, ToSocketAddrs, UdpSocket};
+use std::path::Path;
 
-/// Timeout of one request.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Pause between two requests.
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// Returns the addresses of `HOST:PORT`, at least one. This blocks, and may take long for a name.
+pub fn resolve(address: &str) -> Result<Vec<SocketAddr>, String> {
+    let unknown = |why: String| format!("cannot resolve {address}: {why}");
+    let found: Vec<SocketAddr> = address.to_socket_addrs().map_err(|error| unknown(error.to_string()))?.collect();
+    if found.is_empty() { Err(unknown("it has no address".into())) } else { Ok(found) }
+}
+
+/// The address of the node in this directory, and then those of the nodes that it knew when it was
+/// created.
+pub fn known_addresses(dir: &Path) -> Result<Vec<String>, StartError> {
+    let DataFolder { node, own, known, .. } = DataFolder::open(dir)?;
+    let others = known.into_iter().filter(|(other, member)| *other != node && member.address != own.address);
+    Ok([own.address.clone()].into_iter().chain(others.map(|(_, member)| member.address)).collect())
+}
+
+/// The address that others know this node by, and the new one if it is started with these settings
+/// and they lead to another one.
+pub fn new_address(dir: &Path, listen: Option<SocketAddr>, advertise: Option<&str>) -> Option<(String, String)> {
+    let before = DataFolder::open(dir).ok()?.own.address;
+    let after = changed_address(&before, last_listen(dir), listen, advertise)?;
+    Some((before, after))
+}
 
 /// The address on which the node listens: by default, the first one of its name that belongs to
 /// this machine.
@@ -40,7 +48,7 @@ pub(crate) fn listen_address(own: &str, settings: &NodeSettings) -> Result<Socke
 
 /// The new address of the node if it is started with another one than `own`. `last` is the address
 /// on which it has listened before, if that is known.
-pub(crate) fn new_address(
+pub(crate) fn changed_address(
     own: &str,
     last: Option<SocketAddr>,
     listen: Option<SocketAddr>,
@@ -79,56 +87,12 @@ pub(crate) fn save_listen(dir: &Path, listen: Option<SocketAddr>) {
 }
 
 /// The file that exists while the cluster may have another address than `node.toml`.
-const MOVING_FILE: &str = "moving";
+pub(crate) const MOVING_FILE: &str = "moving";
 
 /// Whether the node has stopped before the cluster confirmed its new address. It then has to
 /// register its address even if that is the old one again.
 pub(crate) fn was_moving(dir: &Path) -> bool {
     dir.join(MOVING_FILE).exists()
-}
-
-/// Tells the cluster the new address of this node. Repeats the request until it is accepted or
-/// the node stops: if the address is refused because another node has it, that one may be moving,
-/// too.
-pub(crate) async fn register(context: TaskContext, dir: PathBuf, own: Member, listen: Option<SocketAddr>) {
-    let address = own.address.clone();
-    let moving = dir.join(MOVING_FILE);
-    if let Err(error) = std::fs::write(&moving, "") {
-        tracing::warn!(%error, "cannot record that this node is moving");
-    }
-    let mut last_error = String::new();
-    loop {
-        let command = AccessCommand::MemberAddress { node: context.id.0, address: address.clone() };
-        let body = RequestBody::Update(UpdateRequest::Access(command));
-        let error = match context.request(body, REQUEST_TIMEOUT).await {
-            Ok(Response::Done) => break,
-            Ok(
-                Response::ChangeRefused { reason: why, .. }
-                | Response::NotDone(why)
-                | Response::Unknown(why)
-                | Response::Invalid(why),
-            ) => why,
-            Ok(_) => "unexpected response".to_owned(),
-            // The node is stopping. It tries again at its next start.
-            Err(_) => return,
-        };
-        if error != last_error {
-            tracing::warn!(address, "cannot tell the cluster the new address of this node yet: {error}");
-            last_error = error;
-        }
-        tokio::time::sleep(RETRY_INTERVAL).await;
-    }
-    tracing::info!(address, "the cluster knows the new address of this node");
-    let save = move || {
-        formation::set_own_address(&dir, &own).map(|()| {
-            save_listen(&dir, listen);
-            // If the file stays, the next start only repeats the request.
-            std::fs::remove_file(moving).unwrap_or_default();
-        })
-    };
-    if let Err(error) = blocking(save).await {
-        tracing::warn!(%error, "cannot save the new address; start the node with the same flags again");
-    }
 }
 
 #[cfg(test)]
@@ -138,7 +102,7 @@ mod tests {
     #[test]
     fn an_address_is_new_if_the_node_listens_or_is_reached_elsewhere() {
         let new = |own: &str, listen: &str, advertise| {
-            new_address(own, None, listen.parse().ok(), advertise).unwrap_or_default()
+            changed_address(own, None, listen.parse().ok(), advertise).unwrap_or_default()
         };
         assert_eq!(new("127.0.0.1:1", "", None), "");
         assert_eq!(new("127.0.0.1:1", "127.0.0.1:1", None), "");
@@ -151,6 +115,6 @@ mod tests {
         assert_eq!(new("db1:1", "10.0.0.9:1", Some("db1:1")), "");
         assert_eq!(new("db1:1", "", Some("db2:1")), "db2:1");
         let private = "10.0.0.5:1".parse().ok();
-        assert_eq!(new_address("203.0.113.5:1", private, private, None), None, "it has not moved");
+        assert_eq!(changed_address("203.0.113.5:1", private, private, None), None, "it has not moved");
     }
 }

@@ -1,0 +1,53 @@
+//! The data directory of a node.
+//!
+//! ```text
+//! DIR/node.toml    the node's id, the cluster's first members, and the state of recoveries
+//! DIR/identity/    certificate, key (0600), the cluster's CA certificate
+//! DIR/ca/          the certificate authority with its key (0600), if this node issues certificates
+//!                  (`enrolment.rs` describes which nodes do)
+//! DIR/admin.toml   the administrator's context with its key (0600), on the node that created the
+//!                  cluster
+//! DIR/removed      why this node was removed from the cluster; it then refuses to start
+//! DIR/listen       the address on which the node has last listened, if it was given one
+//! DIR/moving       exists until the cluster has confirmed a new address
+//! DIR/log/         the log                        (host/wal/FORMAT.md)
+//! DIR/tables/      the tables                     (host/store/FORMAT.md)
+//! DIR/damaged/     damaged tables, until a snapshot has replaced them (`damaged_tables.rs`)
+//! DIR/voters       the voters, for a start with damaged tables (`last_voters.rs`)
+//! DIR/repairs.toml when the tables were discarded because they had diverged (`repairs.rs`)
+//! DIR/engines/     engine components, named by digest
+//! DIR/compiled/    compiled engine components: a cache, which may be deleted
+//! DIR/incoming/    incomplete snapshots: chunks survive a restart (`incoming.rs`)
+//! DIR/scratch/     temporary tables while a conversion is checked; a start deletes them
+//! DIR/ballast      reserves disk space, which the node frees when it starts on a full disk
+//!                  (`disk_space.rs`)
+//! ```
+//!
+//! `node.toml` is written last and atomically. A directory without it does not contain a node yet,
+//! and an interrupted creation continues where it stopped. The file's `members` are the nodes that
+//! the cluster was created with. They never change, because they are the state before the first log
+//! entry. The tables hold the current members.
+//!
+//! These values in `node.toml` change:
+//!
+//! - `format` rises when the directory of the first release is migrated.
+//! - `address` is the address that this node has last told the cluster (`addresses.rs`).
+//! - `incarnation` counts how often the cluster was recovered by hand.
+//! - `begun` is set at the first start, once the log exists. If the log is missing later, it was
+//!   lost, whatever the tables contain. The node's acknowledgements then do not count until peers
+//!   have restored the data.
+//! - `last_loss` is the number of the last data loss.
+//! - `diverged` is set if this node's state differs from that of a majority. It is written before
+//!   the tables are discarded, and removed once they are replaced.
+
+pub(crate) mod addresses;
+pub(crate) mod create;
+pub(crate) mod damaged_tables;
+pub(crate) mod disk_space;
+pub(crate) mod folder;
+pub(crate) mod incoming;
+pub(crate) mod last_voters;
+pub(crate) mod private_folder;
+pub(crate) mod repairs;
+#[cfg(test)]
+mod tests;

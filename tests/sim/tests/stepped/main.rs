@@ -1,0 +1,13 @@
+//! Tests of whole nodes that run step by step: time, disks and network only change when the test
+//! changes them.
+
+mod divergence;
+mod engine_changes;
+mod harness;
+mod positions;
+mod readiness;
+mod reads;
+mod stalled;
+mod start;
+mod stopping;
+mod time_step;
