@@ -1,5 +1,6 @@
-//! The crates of the workspace against the layers that `host/README.md` describes, and the paths
-//! that the READMEs name against the files.
+//! The crates of the workspace against the layers that `host/README.md` describes, the modules of a
+//! node against the order in their crate's header, and the paths that the READMEs name against the
+//! files.
 //!
 //! Only normal dependencies count: the tests of a crate may use any other crate.
 
@@ -26,6 +27,28 @@ const TESTS: [&str; 4] = ["tests", "tests/model", "tests/sim", "tests/fuzz"];
 
 /// Dependencies that only one crate may have.
 const EXCLUSIVE: [(&str, &str); 3] = [("wasmtime", "host/sandbox"), ("lsm-tree", "host/store"), ("quinn", "host/net")];
+
+/// The crates of a node. The header of each lists its modules, from the highest down.
+const NODE_CRATES: [&str; 3] = ["host/state", "host/replica", "host/node"];
+
+/// What the code of a crate must not name, outside its tests.
+const NEVER: [(&str, &[&str]); 2] = [
+    ("host/state", &["tokio", "outboard_net", "outboard_wal", "RoleKind", "thread::spawn", "std::net", "mpsc"]),
+    (
+        "host/replica",
+        &[
+            "tokio",
+            "outboard_net",
+            "outboard_wal",
+            "std::thread",
+            "std::net",
+            "std::fs",
+            "mpsc",
+            "Instant",
+            "SystemTime",
+        ],
+    ),
+];
 
 /// The pages that name files.
 const READMES: [&str; 11] = [
@@ -57,6 +80,66 @@ fn a_crate_depends_on_lower_layers_only() {
             }
         }
     }
+}
+
+#[test]
+fn a_module_of_a_node_uses_only_those_below_it() {
+    for name in NODE_CRATES {
+        let src = root().join(name).join("src");
+        let header = std::fs::read_to_string(src.join("lib.rs")).expect("the crate is there");
+        let order: Vec<&str> =
+            header.lines().filter_map(|line| line.strip_prefix("//! | ")?.split('`').nth(1)).collect();
+        let mut existing = BTreeSet::new();
+        for (path, code) in sources(&src).into_iter().filter(|(path, _)| path != Path::new("lib.rs")) {
+            let top = Path::new(path.iter().next().expect("a path has a part"));
+            let module = top.with_extension("").to_str().expect("modules have plain names").to_owned();
+            let place = order.iter().position(|listed| *listed == module);
+            let allowed = &order[place.unwrap_or_else(|| panic!("the header of {name} does not list {module}"))..];
+            for used in used_modules(&code, path.iter().count() - usize::from(path.ends_with("mod.rs"))) {
+                assert!(allowed.contains(&used), "{name}/src/{} uses `{used}`, which is not below it", path.display());
+            }
+            existing.insert(module);
+        }
+        assert_eq!(existing.len(), order.len(), "the header of {name} lists a module that does not exist");
+    }
+}
+
+#[test]
+fn the_state_and_the_decisions_of_a_node_use_no_threads_or_sockets() {
+    for (name, words) in NEVER {
+        for (path, code) in sources(&root().join(name).join("src")) {
+            let found = words.iter().find(|word| code.contains(**word));
+            assert_eq!(found, None, "{name}/src/{}", path.display());
+        }
+    }
+}
+
+/// The files below `src`, each with its code, without tests and comments.
+fn sources(src: &Path) -> Vec<(PathBuf, String)> {
+    let mut found = Vec::new();
+    let mut pending = vec![src.to_owned()];
+    while let Some(path) = pending.pop() {
+        if path.file_stem().is_some_and(|stem| stem == "tests") {
+            continue;
+        }
+        if path.is_dir() {
+            let entries = std::fs::read_dir(&path).expect("the directory can be read");
+            pending.extend(entries.map(|entry| entry.expect("the directory can be read").path()));
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let text = std::fs::read_to_string(&path).expect("sources are text");
+            let lines = text.lines().take_while(|line| *line != "mod tests {");
+            let code: Vec<&str> = lines.filter(|line| !line.trim_start().starts_with("//")).collect();
+            found.push((path.strip_prefix(src).expect("it was found there").to_owned(), code.join("\n")));
+        }
+    }
+    found
+}
+
+/// What code names at the root of its crate, from a module that is `depth` levels below the root.
+fn used_modules(code: &str, depth: usize) -> Vec<&str> {
+    let starts = ["crate::".to_owned(), "super::".repeat(depth)];
+    let paths = starts.iter().flat_map(|start| code.split(start.as_str()).skip(1));
+    paths.filter_map(|path| path.split(|c: char| !c.is_alphanumeric() && c != '_').next()).collect()
 }
 
 #[test]
