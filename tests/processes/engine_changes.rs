@@ -96,7 +96,10 @@ fn a_change_can_be_aborted_before_the_switch_and_not_after_it() {
 #[test]
 fn a_removed_engine_loses_its_compiled_form_and_keeps_its_file_while_the_log_may_need_it() {
     let mut cluster = Cluster::start(OUTBOARD, 1);
-    let pushed = cluster.run(["engine", "push", "kv-basic", "-o", "json"]).ok().document();
+    // The node compiles such a file itself.
+    let file = cluster.folder().join("basic.wasm").display().to_string();
+    cluster.run(["engine", "extract", "kv-basic", &file]).ok();
+    let pushed = cluster.run(["engine", "push", &file, "-o", "json"]).ok().document();
     let digest = pushed["engine"]["digest"].as_str().expect("a digest");
     let dir = cluster.dir(1).to_owned();
     let is_compiled = || {

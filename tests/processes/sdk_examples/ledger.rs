@@ -3,7 +3,7 @@
 use super::{Examples, passes};
 use crate::OUTBOARD;
 use crate::mistakes::under_load;
-use outboard_sandbox::{Applier, Limits, Moment, Outcome, Sandbox};
+use outboard_sandbox::{Applier, Moment, Outcome};
 use outboard_store::{MemoryStore, Store, Transaction};
 use outboard_tests::Cluster;
 use std::collections::BTreeMap;

@@ -5,40 +5,19 @@
 //! is never sent before its batch is durable. A failed write or sync is never retried; the node
 //! halts.
 
-use super::{Clock, LoopMessage, LoopSender};
-use crate::core::Event;
-use crate::error::{Halt, HaltKind};
-use crate::peers::{self, PeerTransport};
-use crate::settings::Durability;
-use outboard_raft::{Envelope, Index, LogAnswer, LogPurpose, LogRequest, Persist, PersistId, Position, SnapshotMeta};
+use crate::clock::Clock;
+use crate::error::log_halt;
+use crate::loop_sender::{LoopMessage, LoopSender};
+use crate::transport::{self, PeerTransport};
+use outboard_raft::{Envelope, Index, LogAnswer, LogPurpose, LogRequest, Persist, PersistId};
+use outboard_replica::event::Event;
+use outboard_replica::jobs::AppendJob;
+use outboard_replica::settings::Durability;
+use outboard_state::{Halt, HaltKind};
 use outboard_wal::{Wal, WalError};
 use outboard_wire::metrics::Metrics;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
-
-/// A task for the append worker.
-pub(crate) enum AppendJob {
-    Persist(Persist),
-    Read(LogRequest),
-    Compact(Index),
-    /// Delete the record of a data loss, because peers have restored the lost data.
-    ClearLoss,
-    /// Record that this node has lost data that it had acknowledged, and halt.
-    RecordLoss {
-        reason: String,
-        at_ms: u64,
-    },
-    /// Check this segment, which may be damaged.
-    CheckSegment(u32),
-    /// A snapshot is about to be installed. Make all waiting batches durable first, because the
-    /// tables must never be ahead of the log's term and vote.
-    BeforeInstall(SnapshotMeta),
-    /// A snapshot was installed: restart the log after it, then send this event.
-    Reset {
-        base: Position,
-        then: Box<Event>,
-    },
-}
 
 /// The append worker.
 pub(crate) struct AppendWorker {
@@ -78,7 +57,7 @@ impl AppendWorker {
         while let Ok(first) = jobs.recv() {
             let done = std::iter::once(first).chain(jobs.try_iter()).try_for_each(|job| self.on_job(job));
             if let Err(error) = done.and_then(|()| self.flush()) {
-                return self.loop_sender.send(LoopMessage::Halt(Halt::from(error)));
+                return self.loop_sender.send(LoopMessage::Halt(log_halt(error)));
             }
             self.report_size();
         }
@@ -182,7 +161,7 @@ impl AppendWorker {
         }
         for (id, then_send) in self.waiting.drain(..) {
             for envelope in then_send {
-                peers::send(&*self.transport, envelope);
+                transport::send(&*self.transport, envelope);
             }
             self.loop_sender.event(Event::Persisted(id));
         }
@@ -204,6 +183,7 @@ mod tests {
     use outboard_identity::{Authority, ClusterId};
     use outboard_net::{Net, Options};
     use outboard_raft::{Entry, HardState, Membership, NodeId, Payload, Term};
+    use outboard_raft::{Position, SnapshotMeta};
     use outboard_wal::{LockedLog, MemDisk};
     use std::collections::BTreeMap;
     use std::sync::mpsc::channel;
@@ -240,8 +220,11 @@ mod tests {
 
     #[tokio::test]
     async fn all_batches_that_wait_share_one_sync_and_are_reported_in_order() {
-        let disk = MemDisk::new();
+        // Opening the log takes syncs too.
+        let (idle, disk) = (MemDisk::new(), MemDisk::new());
+        messages_after(&idle, Vec::new(), false).await;
         let loop_sender = messages_after(&disk, (1..=10).map(batch).collect(), false).await;
+        assert_eq!(disk.syncs() - idle.syncs(), 1);
         let persisted = loop_sender.iter().filter_map(|message| match message {
             LoopMessage::Event(Event::Persisted(id)) => Some(id.0),
             LoopMessage::Event(_)

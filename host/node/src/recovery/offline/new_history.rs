@@ -1,21 +1,19 @@
 //! The step of a recovery that creates the new cluster, in the data directory of its first leader.
 //!
 //! The new history must not use the indexes of entries that only the lost nodes had
-//! ([`crate::history`]), and a log has no gaps. So the tables first get all entries of the log, and
+//! ([`crate::recovery::history`]), and a log has no gaps. So the tables first get all entries of the log, and
 //! then the new membership at a much higher index. From then on they are ahead of the log, as after
 //! a snapshot, and every start knows how to continue.
 
 use super::{RecoveryPlan, open};
-use crate::component_store::ComponentStore;
-use crate::error::{Halt, HaltKind, StartError};
-use crate::formation::DataFolder;
-use crate::history;
-use crate::migration;
-use crate::recovery::{RecoveredNode, Recovery, raft_config};
-use crate::reply::{CommittedEntry, ReplyHandle};
-use crate::state_machine::StateMachine;
+use crate::data_dir::folder::DataFolder;
+use crate::error::StartError;
+use crate::recovery::{RecoveredNode, Recovery, history, migration, raft_config};
 use outboard_raft::{Entry, HardState, Membership, Payload};
 use outboard_sandbox::{Limits, Sandbox};
+use outboard_state::component_store::ComponentStore;
+use outboard_state::state_machine::StateMachine;
+use outboard_state::{Halt, HaltKind};
 use outboard_store::{DiskStore, Store};
 use outboard_wal::Inspection;
 use outboard_wire::FORMAT_LEVEL;
@@ -64,8 +62,7 @@ pub(super) fn begin(plan: &RecoveryPlan, membership: Membership) -> Result<(), S
 }
 
 fn apply(plan: &RecoveryPlan, machine: &mut StateMachine, entries: Vec<Entry>) -> Result<(), StartError> {
-    let mut entries: VecDeque<CommittedEntry> =
-        entries.into_iter().map(|entry| CommittedEntry { entry, reply: ReplyHandle::Discard }).collect();
+    let mut entries = VecDeque::from(entries);
     while !entries.is_empty() {
         if let Some(engine) = machine.apply(&mut entries, BATCH_BYTES).map_err(not_applied)?.missing_engine {
             copy_component(plan, &engine, machine.component_store())?;

@@ -1,0 +1,94 @@
+//! Starts the threads of the workers, and ends them after the event loop has ended.
+//!
+//! Invariant: if a worker panicked, the node does not stop without an error.
+
+use crate::assembly::{Jobs, Workers};
+use crate::clock::Clock;
+use crate::run::LoopExit;
+use crate::threads::thread;
+use crate::workers::persist::PersistJob;
+use outboard_state::{Halt, HaltKind};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread::JoinHandle;
+
+/// The threads of one node. They end when the event loop has dropped its [`Jobs`] and this value is
+/// consumed by [`Threads::end`].
+pub(crate) struct Threads {
+    node: String,
+    persist: Sender<PersistJob>,
+    /// Dropping them ends the threads that have no queue.
+    running: Vec<Sender<()>>,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl Threads {
+    /// Starts the threads that read and write the log and the tables for the event loop. Returns
+    /// the queue of the persist worker, for which the caller starts a thread.
+    pub(crate) fn start(node: &str, workers: Workers, jobs: &Jobs, clock: Clock) -> (Threads, Receiver<PersistJob>) {
+        let Workers {
+            append,
+            append_jobs,
+            apply,
+            apply_jobs,
+            query,
+            queries,
+            changes,
+            content,
+            census,
+            census_jobs,
+            long_reads,
+            persist_jobs,
+        } = workers;
+        let mut threads =
+            Threads { node: node.to_owned(), persist: jobs.persist.clone(), running: Vec::new(), threads: Vec::new() };
+        threads.spawn("append", move || append.run(&append_jobs));
+        let persist = jobs.persist.clone();
+        threads.spawn("apply", move || apply.run(&apply_jobs, &persist));
+        threads.spawn("query", move || query.run(&queries, clock));
+        threads.spawn("changes", move || changes.run());
+        threads.spawn("content", move || content.run());
+        threads.spawn("census", move || census.run(&census_jobs));
+        for worker in long_reads {
+            threads.spawn("read", move || worker.run(clock));
+        }
+        (threads, persist_jobs)
+    }
+
+    /// Starts a thread that ends by itself when the node stops.
+    pub(crate) fn spawn(&mut self, purpose: &str, work: impl FnOnce() + Send + 'static) {
+        self.threads.push(thread(&format!("{}-{purpose}", self.node), work));
+    }
+
+    /// Starts a thread for a regular task. It has to end when the sender of its receiver is
+    /// dropped.
+    pub(crate) fn spawn_task(&mut self, purpose: &str, work: impl FnOnce(&Receiver<()>) + Send + 'static) {
+        let (running, end) = channel();
+        self.running.push(running);
+        self.spawn(purpose, move || work(&end));
+    }
+
+    /// Ends all threads after the event loop has ended and dropped its queues.
+    pub(crate) fn end(self, ending: LoopExit) -> Result<(), Halt> {
+        let Threads { persist, running, threads, .. } = self;
+        drop(running);
+        if let LoopExit::Stopped | LoopExit::Removed(_) = ending {
+            persist.send(PersistJob::Last).unwrap_or_default();
+        }
+        drop(persist);
+        let mut broken = false;
+        for thread in threads {
+            broken |= thread.join().is_err();
+        }
+        match ending {
+            LoopExit::Halted(halt) => Err(halt),
+            LoopExit::Removed(reason) => Err(Halt { kind: HaltKind::Removed, reason }),
+            LoopExit::Stopped | LoopExit::Killed | LoopExit::Diverged(_) | LoopExit::Damaged(_) if broken => {
+                Err(Halt {
+                    kind: HaltKind::Machine,
+                    reason: "a worker thread panicked; the reason is in the log above".into(),
+                })
+            }
+            LoopExit::Stopped | LoopExit::Killed | LoopExit::Diverged(_) | LoopExit::Damaged(_) => Ok(()),
+        }
+    }
+}
