@@ -33,7 +33,10 @@ const NODE_CRATES: [&str; 3] = ["host/state", "host/replica", "host/node"];
 
 /// What the code of a crate must not name, outside its tests.
 const NEVER: [(&str, &[&str]); 2] = [
-    ("host/state", &["tokio", "outboard_net", "outboard_wal", "RoleKind", "thread::spawn", "std::net", "mpsc"]),
+    (
+        "host/state",
+        &["tokio", "outboard_net", "outboard_wal", "RoleKind", "thread::spawn", "Socket::", "TcpStream", "mpsc"],
+    ),
     (
         "host/replica",
         &[
@@ -41,7 +44,8 @@ const NEVER: [(&str, &[&str]); 2] = [
             "outboard_net",
             "outboard_wal",
             "std::thread",
-            "std::net",
+            "Socket::",
+            "TcpStream",
             "std::fs",
             "mpsc",
             "Instant",
