@@ -5,6 +5,10 @@
 //! moment, and keeps the others in this queue. Cheap writes are proposed at once: they only wait
 //! for the few expensive entries that are already in the log.
 //!
+//! A command that this node has never applied may be cheap or expensive. Its write takes the turn
+//! of a cheap one, but counts as the most expensive. Once it is applied, the other writes with that
+//! command get the turn of their real cost.
+//!
 //! Invariant: the writes of one client are proposed in the order in which they arrived.
 
 use super::request::{PendingRequest, RequestContext};
@@ -16,7 +20,7 @@ use outboard_wire::client::{CommandRequest, Owner, RequestBody, TransactionReque
 use outboard_wire::command::Command;
 use outboard_wire::limits::ENTRY_FUEL_MAX;
 use outboard_wire::limits::writes::{CHEAP_FUEL_MAX, UNAPPLIED_FUEL_MAX, WAITING_BYTES_MAX};
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
 /// An expensive write lets cheaper ones overtake it if they arrive within its estimated run time
 /// multiplied by this factor.
@@ -33,8 +37,8 @@ pub(crate) struct WriteQueue {
     unapplied_fuel: u64,
     /// The queued writes, in the order in which they will be proposed.
     waiting: BTreeMap<Turn, Waiting>,
-    /// For each client, the number of its queued writes and the turn of the last one.
-    clients: HashMap<ClientId, (usize, Turn)>,
+    /// The turns of each client's queued writes.
+    clients: HashMap<ClientId, BTreeSet<Turn>>,
     /// Total size of the arguments of the queued writes, in bytes.
     bytes: usize,
     /// Number of writes that were ever queued.
@@ -48,6 +52,8 @@ struct Waiting {
     write: Write,
     client: ClientId,
     bytes: usize,
+    /// When the write has entered the queue, in microseconds.
+    entered_us: u64,
 }
 
 /// A write of the engine's data, with its estimated cost.
@@ -137,26 +143,45 @@ impl WriteQueue {
             return Some(write);
         }
         let client = write.context.reply.client();
-        let last = self.clients.get(&client).copied();
-        if may_pass && last.is_none() {
+        if may_pass && !self.clients.contains_key(&client) {
             return Some(write);
         }
-        let (others, (last_us, _)) = last.unwrap_or_default();
         self.count += 1;
-        let turn = (last_us.max(now_us + fuel / FUEL_PER_US * PATIENCE), self.count);
         let bytes = write.commands.argument_bytes();
-        self.clients.insert(client, (others + 1, turn));
         self.bytes += bytes;
-        self.waiting.insert(turn, Waiting { write, client, bytes });
+        self.insert(self.count, Waiting { write, client, bytes, entered_us: now_us });
         None
+    }
+
+    /// Gives the write with this number its turn, after all others of its client.
+    fn insert(&mut self, number: u64, waiting: Waiting) {
+        let turns = self.clients.entry(waiting.client).or_default();
+        let (last_us, _) = turns.last().copied().unwrap_or_default();
+        let patience_us = waiting.write.estimate.unwrap_or(0) / FUEL_PER_US * PATIENCE;
+        let turn = (last_us.max(waiting.entered_us + patience_us), number);
+        turns.insert(turn);
+        self.waiting.insert(turn, waiting);
+    }
+
+    /// Gives the writes of a client new turns, with the costs that have become known.
+    fn requeue(&mut self, client: ClientId, costs: &CommandCosts) {
+        for turn @ (_, number) in self.clients.remove(&client).unwrap_or_default() {
+            let mut waiting = self.waiting.remove(&turn).expect("every turn of a client belongs to a write");
+            waiting.write.estimate = waiting.write.estimate.or_else(|| waiting.write.commands.estimate(costs));
+            self.insert(number, waiting);
+        }
     }
 
     /// Removes and returns the next write if it may be proposed now.
     pub(crate) fn next(&mut self, costs: &CommandCosts) -> Option<Write> {
-        let (turn, Waiting { write, .. }) = self.waiting.iter_mut().next()?;
-        let turn = *turn;
         // An earlier write may have shown what the commands cost.
-        write.estimate = write.estimate.or_else(|| write.commands.estimate(costs));
+        while let Some((_, Waiting { write, client, .. })) = self.waiting.first_key_value()
+            && write.estimate.is_none()
+            && write.commands.estimate(costs).is_some()
+        {
+            self.requeue(*client, costs);
+        }
+        let (&turn, Waiting { write, .. }) = self.waiting.first_key_value()?;
         let fuel = write.fuel();
         if fuel > CHEAP_FUEL_MAX && !self.has_room(fuel) {
             return None;
@@ -215,11 +240,11 @@ impl WriteQueue {
     }
 
     fn remove(&mut self, turn: Turn) -> Option<Write> {
-        let Waiting { write, client, bytes } = self.waiting.remove(&turn)?;
+        let Waiting { write, client, bytes, .. } = self.waiting.remove(&turn)?;
         self.bytes -= bytes;
-        if let Some((count, _)) = self.clients.get_mut(&client) {
-            *count -= 1;
-            if *count == 0 {
+        if let Some(turns) = self.clients.get_mut(&client) {
+            turns.remove(&turn);
+            if turns.is_empty() {
                 self.clients.remove(&client);
             }
         }
@@ -228,94 +253,4 @@ impl WriteQueue {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::reply::ReplyHandle;
-
-    use outboard_wire::client::Consistency;
-
-    /// A write from a client of another node. The ticket identifies it.
-    fn write(client: u64, ticket: u64, fuel: u64) -> Write {
-        let reply = ReplyHandle::of_peer(client, ticket);
-        let command = CommandRequest { arguments: Vec::new(), consistency: Consistency::Linearizable, id: None };
-        let owner = Owner::Node(2);
-        let context =
-            RequestContext { encoded: None, owner, reply, received_us: 0, deadline_us: 1_000, maybe_applied: false };
-        Write { commands: WriteCommands::One(command), context, estimate: Some(fuel) }
-    }
-
-    /// Removes the writes that may be proposed now, and returns their tickets.
-    fn released(queue: &mut WriteQueue) -> Vec<u64> {
-        std::iter::from_fn(|| queue.next(&CommandCosts::default())).map(|write| write.context.reply.ticket()).collect()
-    }
-
-    #[test]
-    fn cheap_writes_overtake_expensive_ones_which_are_proposed_one_at_a_time() {
-        let mut queue = WriteQueue::default();
-        let first = queue.enter(write(1, 1, ENTRY_FUEL_MAX), 0).expect("the queue is empty");
-        queue.on_proposed(Index(7), first.fuel());
-        for client in 2..=50 {
-            assert!(queue.enter(write(client, client, ENTRY_FUEL_MAX), 0).is_none());
-        }
-        assert!(
-            queue.enter(write(99, 99, CHEAP_FUEL_MAX), 0).is_some(),
-            "a cheap write is never queued behind those of other clients"
-        );
-        assert!(queue.enter(write(98, 98, 2 * CHEAP_FUEL_MAX), 0).is_none());
-        assert_eq!(released(&mut queue), [], "the first write is not applied yet");
-        queue.on_applied(Index(7));
-        assert_eq!(
-            queue.next(&CommandCosts::default()).expect("there is room").context.reply.ticket(),
-            98,
-            "the cheapest goes first"
-        );
-        let next = queue.next(&CommandCosts::default()).expect("nothing expensive is in the log");
-        queue.on_proposed(Index(9), next.fuel());
-        assert_eq!((next.context.reply.ticket(), released(&mut queue).len(), queue.len()), (2, 0, 48));
-    }
-
-    #[test]
-    fn writes_with_a_new_command_wait_only_until_the_first_one_has_shown_that_it_is_cheap() {
-        let costs = CommandCosts::default();
-        let mut queue = WriteQueue::default();
-        queue.on_proposed(Index(1), ENTRY_FUEL_MAX);
-        for (client, name) in (1..).zip(["SET", "SET", "SET", "SPIN", "SPIN"]) {
-            let arguments = vec![name.into()];
-            let commands =
-                WriteCommands::One(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
-            let write = Write { estimate: commands.estimate(&costs), commands, ..write(client, client, 0) };
-            assert!(queue.enter(write, 0).is_none());
-        }
-        assert!(queue.next(&costs).is_none());
-        costs.record(&[b"SET"], 1_000);
-        queue.on_applied(Index(1));
-        while let Some(write) = queue.next(&costs) {
-            queue.on_proposed(Index(1 + write.context.reply.ticket()), write.fuel());
-        }
-        assert_eq!(queue.len(), 1, "only the second SPIN still waits");
-    }
-
-    #[test]
-    fn the_writes_of_one_client_keep_their_order() {
-        let mut queue = WriteQueue::default();
-        queue.on_proposed(Index(1), ENTRY_FUEL_MAX);
-        for (ticket, fuel) in [(1, ENTRY_FUEL_MAX), (2, 1), (3, 1), (4, 2 * CHEAP_FUEL_MAX), (5, 1)] {
-            assert!(queue.enter(write(1, ticket, fuel), ticket).is_none(), "an earlier write of this client waits");
-        }
-        queue.on_applied(Index(1));
-        assert_eq!(released(&mut queue), [1, 2, 3, 4, 5]);
-        assert!(queue.enter(write(1, 6, 1), 6).is_some(), "the client has no queued writes");
-    }
-
-    #[test]
-    fn writes_that_wait_end_with_their_time_or_when_this_node_does_not_lead_any_more() {
-        let mut queue = WriteQueue::default();
-        queue.on_proposed(Index(1), ENTRY_FUEL_MAX);
-        (1..=3).for_each(|client| assert!(queue.enter(write(client, client, ENTRY_FUEL_MAX), 0).is_none()));
-        assert!(queue.take_late(999).is_empty());
-        assert_eq!(queue.take_late(1_000).len(), 3);
-        assert!(queue.enter(write(4, 4, ENTRY_FUEL_MAX), 0).is_none());
-        assert_eq!(queue.drain().map(|request| request.context.reply.ticket()).collect::<Vec<_>>(), [4]);
-        assert!(queue.enter(write(5, 5, ENTRY_FUEL_MAX), 0).is_some(), "entries of the old term no longer count");
-    }
-}
+mod tests;

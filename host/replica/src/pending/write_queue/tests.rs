@@ -1,0 +1,129 @@
+
+use super::*;
+use crate::reply::ReplyHandle;
+
+use outboard_wire::client::Consistency;
+
+/// A write from a client of another node. The ticket identifies it.
+fn write(client: u64, ticket: u64, fuel: u64) -> Write {
+    let reply = ReplyHandle::of_peer(client, ticket);
+    let command = CommandRequest { arguments: Vec::new(), consistency: Consistency::Linearizable, id: None };
+    let owner = Owner::Node(2);
+    let context =
+        RequestContext { encoded: None, owner, reply, received_us: 0, deadline_us: 1_000, maybe_applied: false };
+    Write { commands: WriteCommands::One(command), context, estimate: Some(fuel) }
+}
+
+/// Removes the writes that may be proposed now, and returns their tickets.
+fn released(queue: &mut WriteQueue) -> Vec<u64> {
+    std::iter::from_fn(|| queue.next(&CommandCosts::default())).map(|write| write.context.reply.ticket()).collect()
+}
+
+#[test]
+fn cheap_writes_overtake_expensive_ones_which_are_proposed_one_at_a_time() {
+    let mut queue = WriteQueue::default();
+    let first = queue.enter(write(1, 1, ENTRY_FUEL_MAX), 0).expect("the queue is empty");
+    queue.on_proposed(Index(7), first.fuel());
+    for client in 2..=50 {
+        assert!(queue.enter(write(client, client, ENTRY_FUEL_MAX), 0).is_none());
+    }
+    assert!(
+        queue.enter(write(99, 99, CHEAP_FUEL_MAX), 0).is_some(),
+        "a cheap write is never queued behind those of other clients"
+    );
+    assert!(queue.enter(write(98, 98, 2 * CHEAP_FUEL_MAX), 0).is_none());
+    assert_eq!(released(&mut queue), [], "the first write is not applied yet");
+    queue.on_applied(Index(7));
+    assert_eq!(
+        queue.next(&CommandCosts::default()).expect("there is room").context.reply.ticket(),
+        98,
+        "the cheapest goes first"
+    );
+    let next = queue.next(&CommandCosts::default()).expect("nothing expensive is in the log");
+    queue.on_proposed(Index(9), next.fuel());
+    assert_eq!((next.context.reply.ticket(), released(&mut queue).len(), queue.len()), (2, 0, 48));
+}
+
+#[test]
+fn writes_with_a_new_command_wait_only_until_the_first_one_has_shown_that_it_is_cheap() {
+    let costs = CommandCosts::default();
+    let mut queue = WriteQueue::default();
+    queue.on_proposed(Index(1), ENTRY_FUEL_MAX);
+    for (client, name) in (1..).zip(["SET", "SET", "SET", "SPIN", "SPIN"]) {
+        let arguments = vec![name.into()];
+        let commands =
+            WriteCommands::One(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
+        let write = Write { estimate: commands.estimate(&costs), commands, ..write(client, client, 0) };
+        assert!(queue.enter(write, 0).is_none());
+    }
+    assert!(queue.next(&costs).is_none());
+    costs.record(&[b"SET"], 1_000);
+    queue.on_applied(Index(1));
+    while let Some(write) = queue.next(&costs) {
+        queue.on_proposed(Index(1 + write.context.reply.ticket()), write.fuel());
+    }
+    assert_eq!(queue.len(), 1, "only the second SPIN still waits");
+}
+
+/// Queues these commands, each with its client, behind an expensive entry. Returns their
+/// numbers in the order in which they are applied. Only `SPIN` is expensive.
+fn order_of(commands: &[(u64, &'static str)], costs: &CommandCosts) -> Vec<u64> {
+    let mut queue = WriteQueue::default();
+    queue.on_proposed(Index(1), ENTRY_FUEL_MAX);
+    for (ticket, (client, name)) in (0..).zip(commands) {
+        let arguments = vec![(*name).into()];
+        let commands =
+            WriteCommands::One(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
+        let write = Write { estimate: commands.estimate(costs), commands, ..write(*client, ticket, 0) };
+        assert!(queue.enter(write, ticket).is_none());
+    }
+    let apply_next = || {
+        queue.on_applied(Index(1));
+        let write = queue.next(costs)?;
+        queue.on_proposed(Index(1), write.fuel());
+        let ticket = write.context.reply.ticket();
+        let name = commands[ticket as usize].1;
+        costs.record(&[name.as_bytes()], if name == "SPIN" { ENTRY_FUEL_MAX } else { 1_000 });
+        Some(ticket)
+    };
+    std::iter::from_fn(apply_next).collect()
+}
+
+#[test]
+fn a_new_command_does_not_wait_for_the_expensive_writes_ahead_of_it() {
+    let commands = [(1, "SPIN"), (2, "SPIN"), (3, "SPIN"), (4, "SET"), (5, "INCR"), (6, "SET")];
+    let costs = CommandCosts::default();
+    costs.record(&[b"SPIN"], ENTRY_FUEL_MAX);
+    assert_eq!(order_of(&commands, &costs), [3, 4, 5, 0, 1, 2]);
+    assert_eq!(order_of(&commands, &CommandCosts::default()), [0, 3, 4, 5, 1, 2], "SPIN is new too");
+}
+
+#[test]
+fn a_write_that_turns_out_to_be_expensive_keeps_the_later_ones_of_its_client_behind_it() {
+    let commands = [(1, "SPIN"), (2, "SPIN"), (2, "SET"), (2, "INCR"), (3, "SET")];
+    assert_eq!(order_of(&commands, &CommandCosts::default()), [0, 4, 1, 2, 3]);
+}
+
+#[test]
+fn the_writes_of_one_client_keep_their_order() {
+    let mut queue = WriteQueue::default();
+    queue.on_proposed(Index(1), ENTRY_FUEL_MAX);
+    for (ticket, fuel) in [(1, ENTRY_FUEL_MAX), (2, 1), (3, 1), (4, 2 * CHEAP_FUEL_MAX), (5, 1)] {
+        assert!(queue.enter(write(1, ticket, fuel), ticket).is_none(), "an earlier write of this client waits");
+    }
+    queue.on_applied(Index(1));
+    assert_eq!(released(&mut queue), [1, 2, 3, 4, 5]);
+    assert!(queue.enter(write(1, 6, 1), 6).is_some(), "the client has no queued writes");
+}
+
+#[test]
+fn writes_that_wait_end_with_their_time_or_when_this_node_does_not_lead_any_more() {
+    let mut queue = WriteQueue::default();
+    queue.on_proposed(Index(1), ENTRY_FUEL_MAX);
+    (1..=3).for_each(|client| assert!(queue.enter(write(client, client, ENTRY_FUEL_MAX), 0).is_none()));
+    assert!(queue.take_late(999).is_empty());
+    assert_eq!(queue.take_late(1_000).len(), 3);
+    assert!(queue.enter(write(4, 4, ENTRY_FUEL_MAX), 0).is_none());
+    assert_eq!(queue.drain().map(|request| request.context.reply.ticket()).collect::<Vec<_>>(), [4]);
+    assert!(queue.enter(write(5, 5, ENTRY_FUEL_MAX), 0).is_some(), "entries of the old term no longer count");
+}
