@@ -2,18 +2,22 @@
 //!
 //! | table    | key                         | value                                          |
 //! |----------|-----------------------------|------------------------------------------------|
-//! | programs | SHA-1 in hexadecimal        | origin, access, version of bytecode, bytecode  |
+//! | programs | SHA-1 in hexadecimal        | origin, access, version of bytecode, digest    |
+//! | programs | the same, and a zero byte   | the bytecode                                   |
 //! | sources  | SHA-1 in hexadecimal        | the source                                     |
 //! | ring     | position, 2 bytes           | the SHA-1 of a script that EVAL has stored     |
 //! | ring     | empty                       | the next position                              |
 //!
-//! A call reads only the program. The source is compiled again if the bytecode has another version.
-//! Version 0 means that the bytecode was too large for a record. Positions are big-endian.
+//! A call reads the bytecode only if no script with its digest is loaded. Bytecode that is too
+//! large to stay loaded has an empty digest. The source is compiled again if the bytecode has
+//! another version. Version 0 means that it was too large for a record. Positions are big-endian.
 
-use outboard_sdk::{ReadAccess, Result, Store, View};
+use outboard_sdk::{ReadAccess, Result, Store, Value, View};
 
+use super::Sha;
+use super::caller::Caller;
+use super::lua::{self, Bytecode, Digest, Ending};
 use super::shebang::{self, Access};
-use super::{Sha, lua};
 use crate::codec::Reader;
 use crate::keyspace::FIRST_SHARED_TABLE;
 
@@ -25,8 +29,7 @@ pub(crate) const TABLES: [u32; 3] = [PROGRAMS, SOURCES, RING];
 /// How many scripts from EVAL are kept. A further one replaces the oldest.
 const EVAL_SCRIPTS_MAX: u16 = 10_000;
 
-const HEADER_BYTES: usize = 3;
-const PROGRAM_BYTES_MAX: usize = 1 << 20;
+const BYTECODE_BYTES_MAX: usize = 1 << 20;
 
 /// The command that has stored a script. The numbers are stored.
 #[derive(Copy, Clone, Eq, PartialEq)]
@@ -44,32 +47,45 @@ impl Origin {
 
 /// A script that is ready to run.
 pub(super) struct Script {
-    pub(super) sha: Sha,
+    sha: Sha,
     pub(super) access: Access,
-    program: Vec<u8>,
-    /// Whether the table holds bytecode of another version.
-    is_outdated: bool,
+    code: Code,
+}
+
+enum Code {
+    Compiled(Vec<u8>),
+    Stored(Option<Digest>),
 }
 
 impl Script {
-    pub(super) fn compile(sha: Sha, source: &[u8], origin: Origin) -> Result<Script> {
+    pub(super) fn compile(sha: Sha, source: &[u8]) -> Result<Script> {
         let (access, code) = shebang::split(source)?;
-        let program = [&[origin as u8, access as u8, lua::BYTECODE_VERSION], &lua::compile(code)?[..]].concat();
-        Ok(Script { sha, access, program, is_outdated: false })
+        Ok(Script { sha, access, code: Code::Compiled(lua::compile(code)?) })
     }
 
-    pub(super) fn bytecode(&self) -> &[u8] {
-        &self.program[HEADER_BYTES..]
+    pub(super) fn run(&self, store: &View, keys: &[Value], arguments: &[Value], caller: Caller) -> Result<Ending> {
+        let read = || store.get(PROGRAMS, &bytecode_key(self.sha)).expect("a program of this version has bytecode");
+        let bytecode = match &self.code {
+            Code::Compiled(bytecode) => Bytecode::Given(bytecode),
+            Code::Stored(digest) => Bytecode::Stored(*digest, &read),
+        };
+        lua::run(self.sha, bytecode, keys, arguments, caller)
     }
 
-    fn put(&self, store: &mut Store) {
-        match self.program[..] {
-            [origin, access, ..] if self.program.len() > PROGRAM_BYTES_MAX => {
-                store.put(PROGRAMS, &self.sha.0, &[origin, access, 0]);
-            }
-            _ => store.put(PROGRAMS, &self.sha.0, &self.program),
+    fn put(&self, store: &mut Store, origin: Origin) {
+        let Code::Compiled(bytecode) = &self.code else { return };
+        let mut program = vec![origin as u8, self.access as u8, 0];
+        if bytecode.len() <= BYTECODE_BYTES_MAX {
+            program[2] = lua::BYTECODE_VERSION;
+            program.extend(lua::digest(bytecode).into_iter().flatten());
+            store.put(PROGRAMS, &bytecode_key(self.sha), bytecode);
         }
+        store.put(PROGRAMS, &self.sha.0, &program);
     }
+}
+
+fn bytecode_key(sha: Sha) -> Vec<u8> {
+    [&sha.0[..], &[0]].concat()
 }
 
 /// How a script was stored, or `None` if it is unknown.
@@ -78,32 +94,34 @@ pub(super) fn origin(store: &View, sha: Sha) -> Option<Origin> {
 }
 
 pub(super) fn find(store: &View, sha: Sha) -> Result<Option<Script>> {
-    let Some(program) = store.get(PROGRAMS, &sha.0) else { return Ok(None) };
-    let [_, access, version] = Reader(&program).array();
-    if version == lua::BYTECODE_VERSION {
-        let access = [Access::Undeclared, Access::Writes, Access::NoWrites][usize::from(access)];
-        return Ok(Some(Script { sha, access, program, is_outdated: false }));
-    }
-    let source = store.get(SOURCES, &sha.0).expect("every program has a source");
-    Ok(Some(Script { is_outdated: version != 0, ..Script::compile(sha, &source, Origin::of(&program))? }))
+    store.get(PROGRAMS, &sha.0).map(|program| script(store, sha, &program)).transpose()
 }
 
 /// Finds a script, and replaces bytecode of another version.
 pub(super) fn find_and_update(store: &mut Store, sha: Sha) -> Result<Option<Script>> {
-    let found = find(&store.view(), sha)?;
-    if let Some(script) = found.as_ref().filter(|script| script.is_outdated) {
-        script.put(store);
+    let Some(program) = store.get(PROGRAMS, &sha.0) else { return Ok(None) };
+    let script = script(&store.view(), sha, &program)?;
+    if !matches!(program[..], [_, _, 0 | lua::BYTECODE_VERSION, ..]) {
+        script.put(store, Origin::of(&program));
     }
-    Ok(found)
+    Ok(Some(script))
+}
+
+fn script(store: &View, sha: Sha, program: &[u8]) -> Result<Script> {
+    let [_, access, lua::BYTECODE_VERSION, digest @ ..] = program else {
+        return Script::compile(sha, &store.get(SOURCES, &sha.0).expect("every program has a source"));
+    };
+    let access = [Access::Undeclared, Access::Writes, Access::NoWrites][usize::from(*access)];
+    Ok(Script { sha, access, code: Code::Stored(digest.try_into().ok()) })
 }
 
 /// Compiles and stores a script. One from EVAL must be new.
 pub(super) fn add(store: &mut Store, sha: Sha, source: &[u8], origin: Origin) -> Result<Script> {
-    let script = Script::compile(sha, source, origin)?;
+    let script = Script::compile(sha, source)?;
     if origin == Origin::Eval {
         replace_oldest(store, sha);
     }
-    script.put(store);
+    script.put(store, origin);
     store.put(SOURCES, &sha.0, source);
     Ok(script)
 }
@@ -114,6 +132,7 @@ fn replace_oldest(store: &mut Store, sha: Sha) {
         && origin(&store.view(), oldest) == Some(Origin::Eval)
     {
         store.remove(PROGRAMS, &oldest.0);
+        store.delete(PROGRAMS, &bytecode_key(oldest));
         store.remove(SOURCES, &oldest.0);
     }
     store.put(RING, &position, &sha.0);

@@ -1,7 +1,7 @@
 //! Lua scripts.
 //!
-//! Every call gets a new interpreter, and loads the script's bytecode from a table. Nothing stays
-//! in memory, so a script can't behave differently on two nodes.
+//! Every call gets a new interpreter. Only a script's decoded bytecode stays in memory, which is
+//! immutable, so a script can't behave differently on two nodes.
 //!
 //! - `catalog` stores the scripts.
 //! - `caller` runs the commands that a script calls.
@@ -99,7 +99,7 @@ fn eval_ro(store: &View, source: Value, key_count: Value, words: Vec<Value>) -> 
     let sha = Sha::of(&source);
     let script = match catalog::find(store, sha)? {
         Some(script) => script,
-        None => Script::compile(sha, &source, Origin::Eval)?,
+        None => Script::compile(sha, &source)?,
     };
     query(store, &script, keys, arguments)
 }
@@ -113,8 +113,8 @@ fn evalsha_ro(store: &View, sha: Value, key_count: Value, words: Vec<Value>) -> 
 }
 
 fn run(store: &Store, script: &Script, keys: &[Value], arguments: &[Value]) -> Result<Ending> {
-    let caller = Caller::new(&store.view(), script.access != Access::NoWrites)?;
-    lua::run(script.sha, script.bytecode(), keys, arguments, caller)
+    let view = store.view();
+    script.run(&view, keys, arguments, Caller::new(&view, script.access != Access::NoWrites)?)
 }
 
 fn reply(store: &Store, ending: Ending) -> Result<Encoded> {
@@ -129,7 +129,7 @@ fn query(store: &View, script: &Script, keys: &[Value], arguments: &[Value]) -> 
     if script.access == Access::Writes {
         return Err("ERR Can not execute a script with write flag using *_ro command.".into());
     }
-    match lua::run(script.sha, script.bytecode(), keys, arguments, Caller::new(store, false)?)? {
+    match script.run(store, keys, arguments, Caller::new(store, false)?)? {
         Ending::Returned(reply) => Ok(Encoded(reply)),
         Ending::Failed { error, .. } => Err(error),
     }

@@ -224,7 +224,8 @@ fn give_function(lua: &mut Lua, code: &[u8], default_name: &[u8]) -> Outcome {
     let name = String::from_utf8_lossy(&name[..name.len().min(128)]).into_owned();
     match source::compile(code, &name) {
         Ok(bytecode) => {
-            let function = bytecode::load(lua, &bytecode, &name);
+            let main = bytecode::decode(&mut lua.gc, &bytecode, &name);
+            let function = bytecode::closure(lua, main);
             lua.give(function)
         }
         Err(error) => give_error(lua, &error),

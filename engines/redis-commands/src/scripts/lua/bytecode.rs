@@ -1,7 +1,7 @@
 //! The stored form of a compiled script.
 //!
-//! Every call loads it, so it is made for that: unlike in Lua's own format, each string appears
-//! once, and goes into the interpreter without a copy in between.
+//! It is made for loading: unlike in Lua's own format, each string appears once, and goes into the
+//! interpreter without a copy in between.
 //!
 //! The bytecode is a list of strings, the names of all variables as one text, and then the main
 //! function. A function has its two line numbers, four bytes of counts and flags, and lists of its
@@ -12,13 +12,14 @@
 use outboard_sdk::Map;
 use rilua::vm::closure::{Closure, LuaClosure};
 use rilua::vm::proto::{LocalVar, Proto, ProtoRef};
+use rilua::vm::state::Gc;
 
-use super::api::{Api, Lua, Val};
+use super::api::{Lua, Val};
 use crate::codec::{Reader, put_bytes, put_number};
 
-/// Changes with the format, with the version of rilua, and with what `source.rs` makes of a script.
-/// It is never 0.
-pub(in crate::scripts) const BYTECODE_VERSION: u8 = 2;
+/// Changes with the format, with the records that hold it, with the version of rilua, and with what
+/// `source.rs` makes of a script. It is never 0.
+pub(in crate::scripts) const BYTECODE_VERSION: u8 = 3;
 
 // The first number of a constant.
 const NIL: u64 = 0;
@@ -101,13 +102,17 @@ fn kind(constant: Val) -> u64 {
     }
 }
 
-/// Returns the main function of bytecode from [`encode`].
-pub(super) fn load(lua: &mut Lua, bytecode: &[u8], chunk_name: &str) -> Val {
+/// Returns the main function of bytecode from [`encode`], and creates its strings.
+pub(super) fn decode(gc: &mut Gc, bytecode: &[u8], chunk_name: &str) -> ProtoRef {
     let reader = &mut Reader(bytecode);
-    let strings = list(reader, |reader| lua.string(reader.bytes()));
+    let strings = list(reader, |reader| Val::Str(gc.intern_string(reader.bytes())));
     let names = &mut str::from_utf8(reader.bytes()).expect("names are ASCII");
-    let main = LuaClosure::new(function(reader, &strings, names, chunk_name), lua.global);
-    Val::Function(lua.gc.alloc_closure(Closure::Lua(main)))
+    function(reader, &strings, names, chunk_name)
+}
+
+/// Makes a main function callable.
+pub(super) fn closure(lua: &mut Lua, main: ProtoRef) -> Val {
+    Val::Function(lua.gc.alloc_closure(Closure::Lua(LuaClosure::new(main, lua.global))))
 }
 
 fn function(reader: &mut Reader, strings: &[Val], names: &mut &str, chunk_name: &str) -> ProtoRef {

@@ -3,6 +3,7 @@
 //! Each collection runs to its end at once. Between the steps of an incremental one, rilua would
 //! hand out strings that it is about to free, and every change of a table would need a barrier.
 
+use rilua::vm::gc::arena::GcRef;
 use rilua::vm::value::Userdata;
 
 use super::api::{Api, Lua, Outcome, Val};
@@ -11,17 +12,26 @@ use super::api::{Api, Lua, Outcome, Val};
 /// counts as at least this many bytes. So most scripts never collect.
 const LIVE_BYTES_MIN: usize = 1 << 20;
 
-pub(super) fn configure(lua: &mut Lua) {
+/// Garbage that the first collection of an interpreter finds.
+pub(super) struct Witness(GcRef<Userdata>);
+
+impl Witness {
+    pub(super) fn has_seen_collection(&self, lua: &Lua) -> bool {
+        lua.gc.userdata.get(self.0).is_none_or(Userdata::finalized)
+    }
+}
+
+pub(super) fn configure(lua: &mut Lua) -> Witness {
     lua.gc.gc_state.gc_stepmul = 0;
     lua.gc.gc_state.gc_threshold = 2 * LIVE_BYTES_MIN;
-    await_collection(lua);
+    Witness(await_collection(lua))
 }
 
 /// Leaves garbage whose finalizer runs at the end of the next collection.
-fn await_collection(lua: &mut Lua) {
+fn await_collection(lua: &mut Lua) -> GcRef<Userdata> {
     let finalizer = lua.function(measure, &[]);
     let metatable = lua.record("__gc", finalizer);
-    lua.gc.alloc_userdata(Userdata::with_metatable(Box::new(()), metatable));
+    lua.gc.alloc_userdata(Userdata::with_metatable(Box::new(()), metatable))
 }
 
 /// Corrects rilua's estimate of what is left. It includes the contents of freed strings and tables,

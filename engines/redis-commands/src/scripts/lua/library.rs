@@ -4,6 +4,8 @@
 //! table with the members that exist so far. The metatable of that one creates the others. The
 //! globals are such a library too, so a call pays only for the names that it uses.
 
+use rilua::vm::metatable::TMS;
+
 use super::api::{Api, Function, Lua, LuaError, Outcome, Slot, Table, TableRef, Val, failure};
 
 /// The names and definitions of a library's members.
@@ -47,11 +49,11 @@ const READ_ONLY: &str = "Attempt to modify a readonly table";
 /// Creates the globals, and the library that holds the methods of strings.
 pub(super) fn open_globals(lua: &mut Lua, globals: Members, string: Members) {
     const STRING_TYPE: usize = 3;
-    lua.keep(Slot::Libraries, Vec::<Library>::new());
+    lua.keep(Slot::Libraries, Vec::<Library>::with_capacity(8));
     install(lua, lua.global, globals);
     let string = open(lua, string);
     add_global(lua, "string", string);
-    lua.gc.type_metatables[STRING_TYPE] = Some(lua.record("__index", string));
+    lua.gc.type_metatables[STRING_TYPE] = Some(metatable(lua, &[(TMS::Index, string)]));
 }
 
 pub(super) fn add_global(lua: &mut Lua, name: &str, value: Val) {
@@ -66,18 +68,26 @@ pub(super) fn open(lua: &mut Lua, members: Members) -> Val {
 }
 
 fn install(lua: &mut Lua, facade: TableRef, members: Members) {
-    let create = Val::Num(libraries(lua).len() as f64);
-    let create = lua.function(create_member, &[create]);
-    let created = lua.gc.alloc_table(Table::with_sizes(0, members.len().min(16)));
-    let metatable = lua.record("__index", create);
-    lua.table_mut(created).set_metatable(Some(metatable));
+    let number = Val::Num(libraries(lua).len() as f64);
+    let create = lua.function(create_member, &[number]);
+    let usually_used = if facade == lua.global { 16 } else { 4 };
+    let created = lua.gc.alloc_table(Table::with_sizes(0, usually_used));
+    let creating = metatable(lua, &[(TMS::Index, create)]);
+    lua.table_mut(created).set_metatable(Some(creating));
 
     let refuse = lua.function(|_| Err(failure(READ_ONLY)), &[]);
-    let metatable = lua.gc.alloc_table(Table::with_sizes(0, 2));
-    lua.set_field(metatable, "__index", Val::Table(created));
-    lua.set_field(metatable, "__newindex", refuse);
-    lua.table_mut(facade).set_metatable(Some(metatable));
+    let guarding = metatable(lua, &[(TMS::Index, Val::Table(created)), (TMS::NewIndex, refuse)]);
+    lua.table_mut(facade).set_metatable(Some(guarding));
     libraries(lua).push(Library { facade, created, members });
+}
+
+fn metatable(lua: &mut Lua, methods: &[(TMS, Val)]) -> TableRef {
+    let table = lua.gc.alloc_table(Table::with_sizes(0, methods.len()));
+    for (event, method) in methods {
+        let name = lua.gc.tm_name(*event).expect("an interpreter has the names of all metamethods");
+        lua.set(table, Val::Str(name), *method).expect("a string is a valid key");
+    }
+    table
 }
 
 fn create_member(lua: &mut Lua) -> Outcome {

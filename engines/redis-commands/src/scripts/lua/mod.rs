@@ -4,7 +4,7 @@
 //! replaces the functions whose results differ from Lua's, or depend on the width of `usize`.
 //!
 //! - `api` is the access to arguments and values, and `collector` configures the collector.
-//! - `source` and `bytecode` turn a script into a function.
+//! - `source` and `bytecode` turn a script into a function, and `loaded` keeps that.
 //! - `library` creates read-only libraries when a script uses them. `base` lists the globals.
 //! - `replies` converts between replies and values.
 
@@ -18,6 +18,7 @@ mod collector;
 mod coroutine;
 mod format;
 mod library;
+mod loaded;
 mod math;
 mod numbers;
 mod patterns;
@@ -36,6 +37,8 @@ use super::Sha;
 use super::caller::Caller;
 use api::{Api, Lua, Outcome, Slot, Val};
 pub(super) use bytecode::BYTECODE_VERSION;
+use loaded::Loaded;
+pub(super) use loaded::{Digest, digest};
 
 /// The name of a script in error messages.
 const CHUNK_NAME: &str = "@user_script";
@@ -54,26 +57,41 @@ pub(super) fn compile(code: &[u8]) -> Result<Vec<u8>> {
         .map_err(|error| replies::error(format!("ERR Error compiling script (new function): {error}").as_bytes(), ""))
 }
 
+/// The bytecode of a script.
+pub(super) enum Bytecode<'a> {
+    Given(&'a [u8]),
+    /// The function reads it, unless a script with this digest is still loaded.
+    Stored(Option<Digest>, &'a dyn Fn() -> Vec<u8>),
+}
+
 /// Runs bytecode in a new interpreter. After an `Err`, none of its writes may be kept.
-pub(super) fn run(
-    sha: Sha,
-    bytecode: &[u8],
-    keys: &[Value],
-    arguments: &[Value],
-    mut caller: Caller,
-) -> Result<Ending> {
-    let lua = &mut Lua::new();
-    math::seed(lua, caller.next_seed());
+pub(super) fn run(sha: Sha, code: Bytecode, keys: &[Value], arguments: &[Value], mut caller: Caller) -> Result<Ending> {
+    let mut script = match code {
+        Bytecode::Given(bytecode) => Loaded::decode(bytecode, None),
+        Bytecode::Stored(digest, read) => {
+            digest.and_then(Loaded::take).unwrap_or_else(|| Loaded::decode(&read(), digest))
+        }
+    };
+    let mut lua = script.start();
+    math::seed(&mut lua, caller.next_seed());
     lua.keep(Slot::Caller, caller);
-    collector::configure(lua);
+    let witness = collector::configure(&mut lua);
+    let main = bytecode::closure(&mut lua, script.main.clone());
+    let ending = run_main(&mut lua, sha, main, keys, arguments);
+    if !witness.has_seen_collection(&lua) {
+        script.keep(lua);
+    }
+    ending
+}
+
+fn run_main(lua: &mut Lua, sha: Sha, main: Val, keys: &[Value], arguments: &[Value]) -> Result<Ending> {
     library::open_globals(lua, base::GLOBALS, string::LIBRARY);
     for (name, words) in [("KEYS", keys), ("ARGV", arguments)] {
         let words: Vec<Val> = words.iter().map(|word| lua.string(word)).collect();
         let words = lua.array(&words);
         library::add_global(lua, name, words);
     }
-    let function = bytecode::load(lua, bytecode, CHUNK_NAME);
-    let outcome = call(lua, function);
+    let outcome = call(lua, main);
     if let Some(error) = redis::caller(lua).take_incomplete() {
         return Err(error);
     }

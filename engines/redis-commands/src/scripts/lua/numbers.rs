@@ -25,6 +25,9 @@ pub(super) fn exact(number: f64) -> Option<i64> {
 
 /// Parses a number, which may have spaces around it.
 pub(super) fn parse(text: &[u8]) -> Option<f64> {
+    if let Some(integer) = outboard_sdk::args::parse_i64(text) {
+        return Some(integer as f64);
+    }
     let text = &text[text.iter().position(|byte| !is_space(*byte))?..];
     let (number, length) = parse_prefix(text)?;
     text[length..].iter().take_while(|byte| **byte != 0).all(|byte| is_space(*byte)).then_some(number)

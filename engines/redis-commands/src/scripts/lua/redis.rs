@@ -58,9 +58,10 @@ fn protected_call(lua: &mut Lua) -> Outcome {
 /// Runs the command in the arguments. Returns its reply, or a table with its error.
 fn run_command(lua: &mut Lua) -> Result<Val, Val> {
     let words = words(lua).map_err(|problem| error_table(lua, problem))?;
-    match caller(lua).call(words) {
+    let caller = caller(lua);
+    let protocol = caller.protocol();
+    match caller.call(words) {
         Ok(reply) => {
-            let protocol = caller(lua).protocol();
             let value = replies::to_value(lua, &mut &reply[..], protocol);
             if reply[0] == b'-' { Err(value) } else { Ok(value) }
         }

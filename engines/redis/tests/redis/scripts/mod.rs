@@ -1,6 +1,7 @@
 //! Scripts: their commands, what they call, and what they keep.
 
 mod libraries;
+mod loaded;
 
 use outboard_sdk::testing::{TestEngine, continue_script};
 
@@ -129,8 +130,8 @@ fn eval_replaces_its_oldest_script_but_none_that_was_loaded() {
         }
     }
     assert_eq!(engine.run(&format!("SCRIPT EXISTS {shas}")), "1) (integer) 0\n2) (integer) 1\n3) (integer) 1");
-    // A program and a source for each script, and the ring with its position.
-    assert_eq!(engine.tables().records().count(), 2 * 10_001 + 10_001);
+    // A program, its bytecode and a source for each script, and the ring with its position.
+    assert_eq!(engine.tables().records().count(), 3 * 10_001 + 10_001);
 }
 
 #[test]
