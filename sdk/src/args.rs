@@ -315,11 +315,13 @@ pub fn parse_u64(text: &[u8]) -> Option<u64> {
         return None;
     }
     let mut number = 0u64;
-    for &digit in text {
+    for (place, &digit) in text.iter().enumerate() {
         if !digit.is_ascii_digit() {
             return None;
         }
-        number = number.checked_mul(10)?.checked_add(u64::from(digit - b'0'))?;
+        // In the sandbox, a checked multiplication is a call. Only the last digit can overflow.
+        let tens = if place + 1 < DIGITS_MAX { number.wrapping_mul(10) } else { number.checked_mul(10)? };
+        number = tens.checked_add(u64::from(digit - b'0'))?;
     }
     Some(number)
 }

@@ -1,10 +1,12 @@
 //! Finds the command that a client means.
 
+use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
+
 use crate::engine::{Command, WAITS, name_code};
 use crate::error::{Error, Result, until_zero};
 
 /// Finds the command or subcommand that these words call, in any case, and checks the number of its
-/// arguments. The errors are those of Redis.
+/// arguments. The errors are those of Redis. No two commands may have the same name.
 pub fn find<'a>(commands: &'a [Command], words: &[Vec<u8>]) -> Result<&'a Command> {
     let found = match words.first().and_then(|name| named(commands, name)) {
         Some(found) => found,
@@ -18,17 +20,33 @@ pub fn find<'a>(commands: &'a [Command], words: &[Vec<u8>]) -> Result<&'a Comman
     Ok(found)
 }
 
+/// Where the last search has found a name, by a hash of its code. A hint is checked before it is
+/// used, so it affects only the cost of a lookup.
+static HINTS: [AtomicU16; 512] = [const { AtomicU16::new(0) }; 512];
+
 /// Finds a command that is not a subcommand.
 pub(crate) fn named<'a>(commands: &'a [Command], name: &[u8]) -> Option<&'a Command> {
     let code = name_code(name);
-    let is_it =
-        |command: &&Command| command.code & !WAITS == code && command.name.as_bytes().eq_ignore_ascii_case(name);
-    // Every round of a loop is metered, so this passes eight commands at a time.
-    let may_have_it =
-        |eight: &[Command; 8]| eight.iter().fold(false, |is, command| is | (command.code & !WAITS == code));
-    let eights = commands.as_chunks().0;
-    let passed = eights.iter().position(may_have_it).unwrap_or(eights.len());
-    commands[8 * passed..].iter().find(is_it).filter(|_| !name.contains(&b'|'))
+    let is_it = |command: &Command| {
+        // The code has the first eight bytes.
+        let rests = command.name.as_bytes().get(8..).zip(name.get(8..));
+        command.code & !WAITS == code
+            && command.name.len() == name.len()
+            && rests.is_none_or(|(rest, given)| rest.eq_ignore_ascii_case(given))
+    };
+    let hint = &HINTS[(code.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - HINTS.len().ilog2())) as usize];
+    let hinted = commands.get(usize::from(hint.load(Relaxed))).filter(|command| is_it(command));
+    let found = hinted.or_else(|| {
+        // Every round of a loop is metered, so this passes eight commands at a time.
+        let may_have_it =
+            |eight: &[Command; 8]| eight.iter().fold(false, |is, command| is | (command.code & !WAITS == code));
+        let eights = commands.as_chunks().0;
+        let passed = 8 * eights.iter().position(may_have_it).unwrap_or(eights.len());
+        let place = passed + commands[passed..].iter().position(is_it)?;
+        hint.store(place as u16, Relaxed);
+        Some(&commands[place])
+    });
+    found.filter(|_| name.iter().all(|byte| *byte != b'|'))
 }
 
 fn subcommand<'a>(commands: &'a [Command], words: &[Vec<u8>]) -> Result<&'a Command> {

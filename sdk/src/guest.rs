@@ -45,12 +45,12 @@ impl<T: ExportedEngine> commands::Guest for T {
     }
 
     fn apply(at: types::Moment, chosen: types::Context, command: Vec<u8>) -> Result<Vec<u8>, String> {
-        let reply = T::ENGINE.apply_in(&mut HostTables, moment(at), context(chosen), unpacked(&command).collect());
+        let reply = T::ENGINE.apply_in(&mut HostTables, moment(at), context(chosen), words(&command));
         reply.map_err(crate::Error::into_text)
     }
 
     fn query(at: types::Moment, chosen: types::Context, command: Vec<u8>) -> Result<Vec<u8>, String> {
-        let reply = T::ENGINE.query_in(&HostTables, moment(at), context(chosen), unpacked(&command).collect());
+        let reply = T::ENGINE.query_in(&HostTables, moment(at), context(chosen), words(&command));
         reply.map_err(crate::Error::into_text)
     }
 }
@@ -111,6 +111,13 @@ pub(crate) fn unpacked(mut packed: &[u8]) -> impl Iterator<Item = Vec<u8>> {
         packed = rest;
         Some(part.to_vec())
     })
+}
+
+/// The name and the arguments of a command. Most have at most eight words.
+fn words(command: &[u8]) -> Vec<Vec<u8>> {
+    let mut words = Vec::with_capacity(8);
+    unpacked(command).for_each(|word| words.push(word));
+    words
 }
 
 /// Creates a buffer of the type `packed`.
