@@ -87,7 +87,7 @@ outboard_sdk::engine! {
     library: true,
 }
 
-/// All commands. The most frequent ones come first, because a lookup searches from the start.
+/// All commands.
 pub const COMMANDS: &[Command] = concat_commands![
     string::COMMANDS,
     list::COMMANDS,

@@ -10,6 +10,9 @@ pub(crate) fn integer(text: &[u8]) -> Result<i64> {
 /// Parses a number like `strtod`, which must use the whole text. Refuses NaN, and numbers that are
 /// too large or too small for a double.
 pub(crate) fn parse_double(text: &[u8]) -> Option<f64> {
+    if let Some(integer) = outboard_sdk::args::parse_i64(text) {
+        return Some(integer as f64);
+    }
     if let [b'0', b'x' | b'X', ..] | [b'+' | b'-', b'0', b'x' | b'X', ..] = text {
         return crate::long_double::parse_as_double(text);
     }

@@ -13,7 +13,7 @@ pub(crate) struct Output {
 
 impl Output {
     pub(crate) fn new(store: &impl ReadAccess) -> Output {
-        Output { bytes: Vec::new(), protocol: store.view().context().protocol }
+        Output { bytes: Vec::with_capacity(64), protocol: store.view().context().protocol }
     }
 
     pub(crate) fn is_resp2(&self) -> bool {

@@ -1,6 +1,7 @@
 //! The engine `redis` in the sandbox, which uses all of contract 0.3.
 
 mod common;
+mod redis_costs;
 
 use bytes::Bytes;
 use outboard_sandbox::{
@@ -47,8 +48,12 @@ fn the_engine_uses_the_whole_contract() {
     let added: BTreeSet<&str> = names.filter(|name| kv.command(name.as_bytes()).is_none()).collect();
     assert_eq!(Vec::from_iter(added), outboard_embedded::redis_only_commands());
 
+    let new_applier = || Applier::new(&sandbox, redis.clone(), 1);
+    redis_costs::a_script_is_decoded_once_and_replies_alike(new_applier);
+    redis_costs::common_commands_stay_cheap(new_applier());
+
     let context = Context { database: 3, is_resp2: true, may_wait: true, ..Context::default() };
-    let bench = &mut Bench { applier: Applier::new(&sandbox, redis, 1), txn: common::transaction(), context };
+    let bench = &mut Bench { applier: new_applier(), txn: common::transaction(), context };
     a_command_waits_and_another_wakes(bench);
     clearing_moves_only_large_tables_and_can_be_discarded(bench);
     scripts_that_go_too_far_keep_nothing(bench);

@@ -58,7 +58,8 @@ impl<const MIN: u32> FromArgs for Rest<MIN> {
 
 /// Whether an argument is this option. Like Redis, it ignores a zero byte and what follows it.
 pub(crate) fn is_keyword(argument: &[u8], keyword: &str) -> bool {
-    argument.split(|byte| *byte == 0).next().is_some_and(|word| word.eq_ignore_ascii_case(keyword.as_bytes()))
+    let Some((word, [] | [0, ..])) = argument.split_at_checked(keyword.len()) else { return false };
+    word.eq_ignore_ascii_case(keyword.as_bytes())
 }
 
 /// Parses a number that must be at least `min`. Anything else causes this error.
@@ -68,7 +69,7 @@ pub(crate) fn at_least(min: i64, text: &[u8], error: &'static str) -> Result<u64
 
 /// Parses the arguments `[count]` of a command that pops.
 pub(crate) fn pop_count(mut args: Args) -> Result<Option<u64>> {
-    let count = args.take().ok();
+    let count: Option<Vec<u8>> = FromArgs::from_args(&mut args)?;
     args.finish()?;
     count.map(|count| at_least(0, &count, "ERR value is out of range, must be positive")).transpose()
 }

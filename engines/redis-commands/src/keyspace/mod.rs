@@ -204,7 +204,10 @@ impl<'a, 's> Database<'a, 's> {
         }
         if let Some(to_ms) = to_ms {
             self.store.put(self.tables.expiries, &expiry_key(to_ms, key), b"");
-            sweep::on_expiry(self.store, to_ms);
+            // Sweeps would have found the earlier expiry, so they find a later one.
+            if from_ms.is_none_or(|from_ms| to_ms < from_ms) {
+                sweep::on_expiry(self.store, to_ms);
+            }
         }
     }
 }

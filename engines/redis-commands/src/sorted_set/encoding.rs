@@ -100,8 +100,9 @@ impl SortedSet {
         if self.has_dictionary {
             return dictionary::get(parts, member).map(|score| Score::read(&score));
         }
-        let mut all = self.tree.range(*parts, 0..self.len(), false);
-        all.find(|(key, _)| key[Score::BYTES..] == *member).map(|(key, _)| Score::read(&key))
+        // Members tend to differ at their ends.
+        let is_it = |found: &[u8]| found.last() == member.last() && found == member;
+        self.tree.find_map(*parts, |key| is_it(&key[Score::BYTES..]).then(|| Score::read(key)))
     }
 
     /// Returns the rank of a member, which has this score.

@@ -2,7 +2,8 @@
 
 use super::balance::Growth;
 use super::page::{Cell, Entry, entries};
-use super::{End, Path, Step, Target, Tree, starts};
+use super::search::starts;
+use super::{End, Path, Step, Target, Tree};
 use crate::keyspace::PartsMut;
 
 impl Tree {

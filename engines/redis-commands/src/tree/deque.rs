@@ -10,7 +10,8 @@ use std::ops::Range;
 use outboard_sdk::Pair;
 
 use super::Tree;
-use super::page::{Entry, INLINE_BYTES_MAX};
+use super::page::{Cell, Entry, INLINE_BYTES_MAX};
+use super::search::nth_start;
 use crate::codec::{Reader, put_number};
 use crate::keyspace::{Parts, PartsMut};
 
@@ -128,18 +129,16 @@ impl Deque {
     /// Adds elements at an end. They are in the order that they have afterwards.
     pub(crate) fn push(&mut self, parts: &mut PartsMut<'_, '_>, end: End, elements: &[(&[u8], &[u8])]) {
         let size = |(key, value): &(&[u8], &[u8])| key.len() + value.len().min(INLINE_BYTES_MAX) + ENTRY_OVERHEAD_BYTES;
-        let add = |tree: &mut Tree, parts: &mut PartsMut<'_, '_>| {
-            tree.insert_at(parts, if end == End::Front { 0 } else { tree.len }, elements.iter().copied());
-        };
-        if elements.iter().map(size).sum::<usize>() <= PUSH_BYTES_MAX {
-            add(self.buffer(end), parts);
+        let bytes = elements.iter().map(size).sum::<usize>();
+        if bytes <= PUSH_BYTES_MAX {
+            self.buffer(end).push_to_root(parts, end, elements, bytes);
             return self.spill(parts, end);
         }
         let mut middle = self.middle(&parts.read());
         if !self.buffer(end).is_empty() {
             self.buffer(end).hand_over(parts, end.opposite(), usize::MAX, &mut middle);
         }
-        add(&mut middle, parts);
+        middle.insert_at(parts, if end == End::Front { 0 } else { middle.len }, elements.iter().copied());
         self.set_middle(parts, &middle);
     }
 
@@ -149,6 +148,9 @@ impl Deque {
             let mut middle = self.middle(&parts.read());
             middle.hand_over(parts, end, REFILL_BYTES, self.buffer(end));
             self.set_middle(parts, &middle);
+        }
+        if count == 1 && !self.buffer(end).is_empty() {
+            return self.buffer(end).pop_from_root(parts, end, visitor);
         }
         let ranks = self.ranks_at(end, count);
         if let Some(visitor) = visitor {
@@ -233,6 +235,36 @@ impl Deque {
         let mut bytes = Vec::with_capacity(middle.root.len() + 16);
         middle.encode(&mut bytes);
         parts.put(MIDDLE, &bytes);
+    }
+}
+
+/// Shortcuts for a buffer, whose root is its only page.
+impl Tree {
+    /// Adds elements that need about this many bytes.
+    fn push_to_root(&mut self, parts: &mut PartsMut<'_, '_>, end: End, elements: &[(&[u8], &[u8])], bytes: usize) {
+        let mut after = Vec::new();
+        if end == End::Front {
+            after = std::mem::take(&mut self.root);
+        }
+        self.root.reserve_exact(bytes + after.len());
+        for (key, value) in elements {
+            Cell::key(parts, key).encode(&mut self.root);
+            Cell::value(parts, value).encode(&mut self.root);
+        }
+        self.root.extend_from_slice(&after);
+        self.len += elements.len() as u64;
+    }
+
+    /// Removes one element, which exists.
+    fn pop_from_root(&mut self, parts: &mut PartsMut<'_, '_>, end: End, visitor: Option<Visitor<'_>>) {
+        self.len -= 1;
+        let entry = Entry::at(&self.root, if end == End::Front { 0 } else { nth_start(&self.root, self.len) });
+        if let Some(visitor) = visitor {
+            visitor(&entry.key.load(&parts.read()), &entry.value.load(&parts.read()));
+        }
+        entry.free(parts);
+        let at = entry.at;
+        self.root.drain(at);
     }
 }
 

@@ -11,11 +11,11 @@ mod balance;
 mod batch;
 mod deque;
 mod page;
+mod search;
 #[cfg(test)]
 mod tests;
 
 use std::borrow::Cow;
-use std::cmp::Ordering;
 
 use outboard_sdk::Pair;
 
@@ -23,7 +23,8 @@ use crate::codec::{Reader, put_bytes, put_number};
 use crate::keyspace::{Parts, PartsMut};
 use balance::Growth;
 pub(crate) use deque::{Deque, End};
-use page::{Cell, Entry, count_before, end_of, entries};
+use page::{Cell, Entry, entries};
+use search::{child_with_key, child_with_rank, nth_start, place_of_key, starts};
 
 /// A counted tree. The methods that change it write its pages; the caller saves the tree itself.
 #[derive(Clone, Default, Debug)]
@@ -118,6 +119,17 @@ impl Tree {
         (rank < self.len).then(|| load(parts, &self.descend(parts, Target::Rank(rank)).entry()))
     }
 
+    /// Returns the first result that a function has for a key. It reads the keys in their order.
+    pub(crate) fn find_map<T>(&self, parts: Parts<'_>, function: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
+        let mut elements = self.range(parts, 0..self.len, false);
+        loop {
+            let start = elements.next_start()?;
+            if let Some(found) = function(&Cell::at(&elements.leaf, start).load(&parts)) {
+                return Some(found);
+            }
+        }
+    }
+
     /// Iterates over the elements with these ranks. It holds one leaf in memory.
     pub(crate) fn range<'t>(&'t self, parts: Parts<'t>, ranks: std::ops::Range<u64>, reverse: bool) -> Elements<'t> {
         let ranks = ranks.start..ranks.end.min(self.len);
@@ -193,7 +205,7 @@ impl Tree {
         path: Path<'static>,
         elements: impl IntoIterator<Item = (&'e [u8], &'e [u8])>,
     ) {
-        let (mut encoded, mut added) = (Vec::new(), 0);
+        let (mut encoded, mut added) = (Vec::with_capacity(128), 0);
         for (key, value) in elements {
             Cell::key(parts, key).encode(&mut encoded);
             Cell::value(parts, value).encode(&mut encoded);
@@ -260,56 +272,15 @@ impl Tree {
             (number, page) = (child, Cow::Owned(parts.numbered(child)));
         }
         let (at, is_found) = match target {
-            Target::Key(key) => {
-                let starts = starts(&page);
-                let found = starts.binary_search_by(|start| Entry::at(&page, *start).key.compare(parts, key));
-                let (Ok(before) | Err(before)) = found;
-                rank += before as u64;
-                (starts.get(before).copied(), found.is_ok())
-            }
+            Target::Key(key) => place_of_key(parts, &page, key, &mut rank),
             Target::Rank(wanted) if wanted == self.len => {
                 rank = wanted;
-                (None, false)
+                (page.len(), false)
             }
-            Target::Rank(wanted) => {
-                let before = (wanted - std::mem::replace(&mut rank, wanted)) as usize;
-                (Some((0..before).fold(0, |start, _| end_of(&page, start))), false)
-            }
+            Target::Rank(wanted) => (nth_start(&page, wanted - std::mem::replace(&mut rank, wanted)), false),
         };
-        steps.push(Step { number, at: at.unwrap_or(page.len()), page });
+        steps.push(Step { number, at, page });
         Path { steps, rank, is_found }
-    }
-}
-
-/// Where each entry of a page begins.
-fn starts(page: &[u8]) -> Vec<usize> {
-    let (mut starts, mut start) = (Vec::with_capacity(page.len() / 8), 0);
-    while start < page.len() {
-        starts.push(start);
-        start = end_of(page, start);
-    }
-    starts
-}
-
-/// Chooses the child for a key, and adds the elements before it to `rank`.
-fn child_with_key<'p>(parts: &Parts<'_>, page: &'p [u8], key: &[u8], rank: &mut u64) -> Entry<'p> {
-    let starts = starts(page);
-    let is_passed = |start: &usize| Entry::at(page, *start).key.compare(parts, key) != Ordering::Greater;
-    let before = starts[1..].partition_point(is_passed);
-    *rank += starts[1..=before].iter().map(|end| count_before(page, *end)).sum::<u64>();
-    Entry::at(page, starts[before])
-}
-
-/// Chooses the child for a rank, and adds the elements before it to `rank`.
-fn child_with_rank<'p>(page: &'p [u8], wanted: u64, rank: &mut u64) -> Entry<'p> {
-    let mut start = 0;
-    loop {
-        let end = end_of(page, start);
-        let after = *rank + count_before(page, end);
-        if end == page.len() || after > wanted {
-            return Entry::at(page, start);
-        }
-        (start, *rank) = (end, after);
     }
 }
 

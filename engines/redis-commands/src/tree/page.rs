@@ -44,7 +44,13 @@ impl<'a> Cell<'a> {
         Cell { inline, rest: Some(parts.add_numbered(rest)) }
     }
 
-    #[inline]
+    /// Decodes the key of the entry that begins at `start`.
+    #[inline(always)]
+    pub(super) fn at(page: &'a [u8], start: usize) -> Cell<'a> {
+        Cell::decode(&mut Reader(&page[start..]))
+    }
+
+    #[inline(always)]
     fn decode(reader: &mut Reader<'a>) -> Cell<'a> {
         let header = reader.number();
         let inline = reader.take((header / 2) as usize);
@@ -73,12 +79,28 @@ impl<'a> Cell<'a> {
         }
     }
 
+    #[inline]
     pub(super) fn compare(self, parts: &Parts<'_>, key: &[u8]) -> Ordering {
-        match (self.rest, key.strip_prefix(self.inline)) {
-            (Some(rest), Some(key_rest)) => parts.numbered(rest)[..].cmp(key_rest),
-            (None, _) | (_, None) => self.inline.cmp(key),
+        match self.rest {
+            Some(rest) if key.starts_with(self.inline) => compare(&parts.numbered(rest), &key[self.inline.len()..]),
+            Some(_) | None => compare(self.inline, key),
         }
     }
+}
+
+/// Compares like `cmp`, which takes one byte at a time in the sandbox.
+fn compare(mut one: &[u8], mut other: &[u8]) -> Ordering {
+    while let (Some((word, rest)), Some((other_word, other_rest))) =
+        (one.split_first_chunk::<8>(), other.split_first_chunk::<8>())
+    {
+        let (word, other_word) = (u64::from_le_bytes(*word), u64::from_le_bytes(*other_word));
+        if word != other_word {
+            let shift = (word ^ other_word).trailing_zeros() & !7;
+            return ((word >> shift) as u8).cmp(&((other_word >> shift) as u8));
+        }
+        (one, other) = (rest, other_rest);
+    }
+    one.iter().cmp(other)
 }
 
 /// The value in an inner page: the number of a page and of the elements below it, in 6 bytes each,
@@ -154,6 +176,11 @@ pub(super) fn end_of(page: &[u8], start: usize) -> usize {
             return value_start.wrapping_add(1 + usize::from(value / 2));
         }
     }
+    end_of_unusual(page, start)
+}
+
+#[inline(never)]
+fn end_of_unusual(page: &[u8], start: usize) -> usize {
     Entry::at(page, start).at.end
 }
 
