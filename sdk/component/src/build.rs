@@ -14,6 +14,9 @@ use crate::{TARGET, componentize};
 ///
 /// Integer overflow traps. The host then discards the command, while a wrapped number would be
 /// written to the tables.
+///
+/// Cargo applies link-time optimization only to a crate that is no `rlib`, and most engines are one
+/// for their tests. Forcing it would compile all of `redis` again for each change of an extension.
 const PROFILE: [(&str, &str); 9] = [
     ("OPT_LEVEL", "3"),
     ("LTO", "fat"),
