@@ -13,22 +13,27 @@
 //! [`Halt`], drop the node. The transfer of snapshots and components is left to the owner.
 
 use crate::assembly::{Jobs, Workers, assemble};
-use crate::component_store::ComponentStore;
-use crate::control::{InitialMembers, Member};
-use crate::conversion::scratch::Scratch;
-use crate::core::{Action, Core, CoreSettings, EngineCheck, Event, OwnerAction, StopReason};
-use crate::error::{Halt, HaltKind, StartError};
-use crate::peers::PeerTransport;
+use crate::data_dir::incoming::Staged;
+use crate::error::{StartError, log_halt};
+use crate::loop_sender::{LoopMessage, LoopSender};
+use crate::published::PublishedState;
 use crate::recovery::{Recovery, raft_config};
-use crate::reply::ReplyHandle;
-use crate::settings::Durability;
-use crate::transfer::snapshot::{self, Staged};
-use crate::workers::append::AppendJob;
-use crate::workers::apply::ApplyJob;
-use crate::workers::{LoopMessage, LoopSender, PublishedState, persist};
+use crate::reply_sender::task_handle;
+use crate::transport::PeerTransport;
+use crate::workers::apply::ApplyInput;
+use crate::workers::persist;
 use bytes::Bytes;
 use outboard_raft::{Config, Entry, Index, NodeId, Position, Raft, SnapshotMeta, SnapshotRequest, Term};
+use outboard_replica::action::{Action, OwnerAction, StopReason};
+use outboard_replica::core::Core;
+use outboard_replica::event::{EngineCheck, Event};
+use outboard_replica::jobs::{AppendJob, ApplyJob};
+use outboard_replica::settings::{CoreSettings, Durability};
 use outboard_sandbox::{Component, Sandbox};
+use outboard_state::component_store::ComponentStore;
+use outboard_state::control::{InitialMembers, Member};
+use outboard_state::conversion::scratch::Scratch;
+use outboard_state::{Halt, HaltKind, snapshot};
 use outboard_store::{Store, StoreError};
 use outboard_wal::{Disk, Wal};
 use outboard_wire::Parts;
@@ -44,10 +49,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-pub use crate::core::Now;
-pub use crate::inspect::record;
 pub use crate::transfer::snapshot::{read_staged, receive_snapshot};
 pub use outboard_net::Lane;
+pub use outboard_replica::event::Now;
+pub use outboard_state::inspect::record;
 
 /// Memory for the latest changes of the data, in bytes. None are kept here.
 const CHANGE_BYTES: usize = 0;
@@ -172,13 +177,13 @@ pub struct SteppedNode {
     log_queue: VecDeque<AppendJob>,
     /// Whether batches are written but not synced.
     log_busy: bool,
-    tables_queue: VecDeque<ApplyJob>,
+    tables_queue: VecDeque<ApplyInput>,
     tables_busy: bool,
     /// Whether the apply worker has ended, because it has found damage.
     tables_ended: bool,
     /// The change whose records the census worker is to check.
     census: Option<Arc<EngineChange>>,
-    queries: Vec<crate::core::Query>,
+    queries: Vec<outboard_replica::jobs::Query>,
     /// Staged snapshots that the core has decided to install.
     staged: Vec<(Position, Vec<Bytes>)>,
 }
@@ -227,7 +232,7 @@ impl SteppedNode {
             own,
             cluster: format!("{:032x}", settings.cluster),
             durability: settings.durability,
-            own_engine: crate::inspect::record(&settings.engine),
+            own_engine: outboard_state::inspect::record(&settings.engine),
             restoring: None,
             table_damage: None,
             repairs: Vec::new(),
@@ -301,8 +306,8 @@ impl SteppedNode {
 
     /// Handles a request of a client.
     pub fn on_request(&mut self, owner: Owner, request: Request, now: Now) -> Waiting {
-        let (reply, waiting) = oneshot::channel();
-        self.on_event(Event::Request { request, encoded: None, owner, reply: ReplyHandle::Local(reply) }, now);
+        let (reply, waiting) = task_handle();
+        self.on_event(Event::Request { request, encoded: None, owner, reply }, now);
         Waiting(waiting)
     }
 
@@ -419,10 +424,10 @@ impl SteppedNode {
         if let Action::Log(AppendJob::Persist(persist)) = &action {
             output.appended.extend_from_slice(&persist.entries);
         }
-        if let Action::Tables(ApplyJob::Entries(committed)) = &action {
-            output.committed.extend(committed.iter().map(|committed| committed.entry.clone()));
+        if let Action::Tables(ApplyJob::Entries { entries, .. }) = &action {
+            output.committed.extend_from_slice(entries);
         }
-        match self.jobs.execute(action, &*self.frames) {
+        match self.jobs.execute(action) {
             None | Some(OwnerAction::DeleteDamagedTables) => {}
             Some(OwnerAction::SendSnapshot(request)) => output.snapshots.push(request),
             Some(OwnerAction::PrepareEngine(engine)) => output.engines.push(engine),
@@ -439,7 +444,7 @@ impl SteppedNode {
     fn install(&mut self, meta: SnapshotMeta) {
         let staged = self.staged.iter().rposition(|(at, _)| *at == meta.position);
         let (_, frames) = self.staged.swap_remove(staged.expect("the core only installs staged snapshots"));
-        self.tables_queue.push_back(ApplyJob::Install { meta, staged: Staged::Frames(frames) });
+        self.tables_queue.push_back(ApplyInput::Install { meta, staged: Staged::Frames(frames) });
     }
 
     /// Returns the frames that were sent since the last call, in order.
@@ -458,13 +463,13 @@ impl SteppedNode {
         self.log_busy = true;
         self.log_queue.extend(self.workers.append_jobs.try_iter());
         let jobs = std::mem::take(&mut self.log_queue);
-        Ok(jobs.into_iter().try_for_each(|job| self.workers.append.on_job(job))?)
+        jobs.into_iter().try_for_each(|job| self.workers.append.on_job(job)).map_err(log_halt)
     }
 
     /// Lets the append worker sync, send the messages that depend on it, and notify the core.
     pub fn log_end(&mut self) -> Result<(), Halt> {
         self.log_busy = false;
-        self.workers.append.flush()?;
+        self.workers.append.flush().map_err(log_halt)?;
         self.workers.append.report_size();
         Ok(())
     }
@@ -557,7 +562,7 @@ impl SteppedNode {
             if from > last {
                 return Ok(entries);
             }
-            entries.extend(self.workers.append.read_back(from, last)?);
+            entries.extend(self.workers.append.read_back(from, last).map_err(log_halt)?);
         }
     }
 
@@ -569,8 +574,10 @@ impl SteppedNode {
     /// The last applied entry, and the active engine.
     pub fn running(&self) -> (Position, Option<RunningEngine>) {
         let head = self.published.get().state;
-        let running =
-            |active: crate::control::ActiveEngine| RunningEngine { digest: active.engine.digest, since: active.since };
+        let running = |active: outboard_state::control::ActiveEngine| RunningEngine {
+            digest: active.engine.digest,
+            since: active.since,
+        };
         (head.position, head.active.map(running))
     }
 

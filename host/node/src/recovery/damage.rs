@@ -7,12 +7,12 @@
 //! explains why this is safe.
 //!
 //! If no other node has the data, the start fails without changing anything, and the error tells
-//! the operator. `tests/cluster/damage.rs` has more tests.
+//! the operator. `tests/nodes/damage.rs` has more tests.
 
 use super::Recovery;
 use crate::error::StartError;
-use crate::state_machine::StateMachine;
 use outboard_raft::{HardState, Position};
+use outboard_state::state_machine::StateMachine;
 use outboard_store::Store;
 use outboard_wal::{DamagedLog, DataLoss, IntactLog, IntactTail, Recovered, Wal};
 

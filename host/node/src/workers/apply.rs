@@ -4,47 +4,43 @@
 //! Invariants: a reply is sent only after its batch is committed to the tables. While an engine
 //! component is missing, no entries are applied and none are discarded.
 
-use super::append::AppendJob;
 use super::changes::ChangeHistory;
 use super::content::SliceSender;
 use super::persist::{PersistJob, ReplayTime};
-use super::{LoopSender, PublishedState};
-use crate::core::{ApplyReport, Event};
-use crate::error::Halt;
-use crate::reply::CommittedEntry;
+use crate::data_dir::incoming::Staged;
+use crate::published::PublishedState;
+use crate::reply_sender::ReplySender;
 use crate::settings::APPLY_BATCH_BYTES;
-use crate::state_machine::{Applied, StateMachine};
-use crate::transfer::snapshot::Staged;
-use outboard_raft::{Index, SnapshotMeta};
+use outboard_raft::{Entry, Index, SnapshotMeta};
+use outboard_replica::event::{ApplyReport, Event};
+use outboard_replica::jobs::{AppendJob, ApplyJob};
+use outboard_replica::reply::ReplyHandle;
 use outboard_sandbox::processor_time;
-use outboard_wire::wakeups;
+use outboard_state::Halt;
+use outboard_state::state_machine::{Applied, StateMachine};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError};
 
-/// A task for the apply worker.
-pub(crate) enum ApplyJob {
-    Entries(Vec<CommittedEntry>),
-    /// Continue, because the missing component has arrived.
-    Resume,
+/// What the apply worker takes from its queue.
+pub(crate) enum ApplyInput {
+    /// A job from the core.
+    Job(ApplyJob),
     /// Replace the whole state by this staged snapshot.
-    Install {
-        meta: SnapshotMeta,
-        staged: Staged,
-    },
-    /// All members had the same content as this node at this index.
-    ConfirmCopy(Index),
+    Install { meta: SnapshotMeta, staged: Staged },
 }
 
 /// The apply worker.
 pub(crate) struct ApplyWorker {
     machine: StateMachine,
     published: PublishedState,
-    loop_sender: LoopSender,
+    sender: ReplySender,
     log: Sender<AppendJob>,
     changes: Arc<ChangeHistory>,
     slices: SliceSender,
-    queue: VecDeque<CommittedEntry>,
+    queue: VecDeque<Entry>,
+    /// The handles that wait for entries in `queue`, by ascending index.
+    waiting: VecDeque<(Index, ReplyHandle)>,
     stalled: bool,
 }
 
@@ -58,24 +54,34 @@ impl ApplyWorker {
     pub(crate) fn new(
         machine: StateMachine,
         published: PublishedState,
-        loop_sender: LoopSender,
+        sender: ReplySender,
         log: Sender<AppendJob>,
         changes: Arc<ChangeHistory>,
         slices: SliceSender,
     ) -> ApplyWorker {
-        ApplyWorker { machine, published, loop_sender, log, changes, slices, queue: VecDeque::new(), stalled: false }
+        ApplyWorker {
+            machine,
+            published,
+            sender,
+            log,
+            changes,
+            slices,
+            queue: VecDeque::new(),
+            waiting: VecDeque::new(),
+            stalled: false,
+        }
     }
 
     /// Runs until the queue is closed. An error of the sandbox or of the disk halts the node.
-    pub(crate) fn run(mut self, jobs: &Receiver<ApplyJob>, persist: &Sender<PersistJob>) {
+    pub(crate) fn run(mut self, jobs: &Receiver<ApplyInput>, persist: &Sender<PersistJob>) {
         if let Err(halt) = self.apply_until_closed(jobs, persist) {
-            self.loop_sender.fail(halt);
+            self.sender.loop_sender.fail(halt);
         }
     }
 
     /// Ends after the current batch once the queue is closed. A node that catches up may have many
     /// entries left then. They are in its log, and it applies them after its next start.
-    fn apply_until_closed(&mut self, jobs: &Receiver<ApplyJob>, persist: &Sender<PersistJob>) -> Result<(), Halt> {
+    fn apply_until_closed(&mut self, jobs: &Receiver<ApplyInput>, persist: &Sender<PersistJob>) -> Result<(), Halt> {
         let mut replay = ReplayTime::default();
         while let Ok(first) = jobs.recv() {
             self.on_job(first)?;
@@ -112,12 +118,15 @@ impl ApplyWorker {
         Ok(true)
     }
 
-    pub(crate) fn on_job(&mut self, job: ApplyJob) -> Result<(), Halt> {
+    pub(crate) fn on_job(&mut self, job: ApplyInput) -> Result<(), Halt> {
         match job {
-            ApplyJob::Entries(entries) => self.queue.extend(entries),
-            ApplyJob::Resume => self.resume(),
-            ApplyJob::Install { meta, staged } => self.install(meta, staged)?,
-            ApplyJob::ConfirmCopy(at) => self.machine.confirm_copy(at)?,
+            ApplyInput::Job(ApplyJob::Entries { entries, replies }) => {
+                self.queue.extend(entries);
+                self.waiting.extend(replies);
+            }
+            ApplyInput::Job(ApplyJob::Resume) => self.resume(),
+            ApplyInput::Install { meta, staged } => self.install(meta, staged)?,
+            ApplyInput::Job(ApplyJob::ConfirmCopy(at)) => self.machine.confirm_copy(at)?,
         }
         Ok(())
     }
@@ -131,7 +140,7 @@ impl ApplyWorker {
 
     fn publish(&mut self, mut applied: Applied) {
         self.stalled = applied.missing_engine.is_some();
-        let replies = std::mem::take(&mut applied.replies);
+        let responses = std::mem::take(&mut applied.responses);
         if let Some(slice) = applied.slice.take() {
             self.slices.send(slice);
         }
@@ -140,15 +149,18 @@ impl ApplyWorker {
         // get the changes that the reply confirms.
         self.changes.add(applied.index.0, changes);
         let note = self.report(applied);
-        let answer = || replies.into_iter().for_each(|(reply, response)| reply.send(response));
+        let first = note.index.0 + 1 - responses.len() as u64;
+        let replies = (first..).zip(responses).filter_map(|(index, response)| {
+            self.waiting.pop_front_if(|(waited, _)| waited.0 == index).map(|(_, reply)| (reply, response))
+        });
         // The loop must receive a change of permissions before the client does, so that it already
         // applies to the client's next request. The same holds for wakes, when it passes its turn on.
         if note.control.is_some() || !note.wakes.is_empty() {
-            self.loop_sender.event(Event::Applied(note));
-            wakeups::after(answer);
+            self.sender.loop_sender.event(Event::Applied(note));
+            self.sender.send_all(replies);
         } else {
-            wakeups::after(answer);
-            self.loop_sender.event(Event::Applied(note));
+            self.sender.send_all(replies);
+            self.sender.loop_sender.event(Event::Applied(note));
         }
     }
 
@@ -174,12 +186,14 @@ impl ApplyWorker {
         self.stalled = false;
         let applied = self.machine.install(&meta, staged.records())?;
         staged.remove();
-        for CommittedEntry { entry, reply } in self.queue.drain(..) {
+        for entry in self.queue.drain(..) {
             assert!(
                 entry.index <= meta.position.index,
                 "the snapshot contains all entries that are committed on this node"
             );
-            reply.send(self.machine.answer_skipped(&entry));
+            if let Some((_, reply)) = self.waiting.pop_front_if(|(index, _)| *index == entry.index) {
+                self.sender.send(reply, self.machine.answer_skipped(&entry));
+            }
         }
         self.changes.add(applied.index.0, None);
         let report = self.report(applied);
@@ -188,5 +202,41 @@ impl ApplyWorker {
         // An error means that the node is stopping.
         self.log.send(AppendJob::Reset { base, then }).unwrap_or_default();
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use outboard_raft::{NodeId, Payload, Term};
+    use outboard_sandbox::{Limits, Sandbox};
+    use outboard_state::component_store::ComponentStore;
+    use outboard_state::control::Member;
+    use outboard_store::{MemoryStore, Store};
+    use outboard_wire::FORMAT_LEVEL;
+    use std::sync::mpsc::channel;
+
+    #[test]
+    fn a_node_that_stops_does_not_first_apply_its_backlog() {
+        let store = Arc::new(MemoryStore::new());
+        let components = ComponentStore::in_memory(Sandbox::new(Limits::default(), None).expect("a sandbox"));
+        let members = [(NodeId(1), Member { name: "n1".into(), address: "h1:1".into() })].into();
+        let machine = StateMachine::open(store.clone(), components, members, 7, FORMAT_LEVEL, || 0).expect("memory");
+        let published = PublishedState::new(machine.publish());
+        let sender = ReplySender::alone();
+        let changes = Arc::new(ChangeHistory::new(0, 0));
+        let (slices, _) = crate::workers::content::new(sender.loop_sender.clone());
+        let mut worker = ApplyWorker::new(machine, published, sender, channel().0, changes, slices);
+        let job = |index| {
+            let entry = Entry { index: Index(index), term: Term(1), payload: Payload::Noop };
+            ApplyInput::Job(ApplyJob::Entries { entries: vec![entry], replies: Vec::new() })
+        };
+        worker.on_job(job(1)).and_then(|()| worker.step()).expect("memory");
+
+        let (jobs, queue) = channel();
+        jobs.send(job(2)).expect("the queue is open");
+        drop(jobs);
+        worker.run(&queue, &channel().0);
+        assert_eq!(store.applied(), 1, "the second entry stays in the log and is applied after the next start");
     }
 }

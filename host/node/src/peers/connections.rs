@@ -1,0 +1,121 @@
+//! Connections to other nodes: which peers this node connects to, which connections it accepts, and
+//! whether the other nodes report that this node was removed.
+//!
+//! The node connects to all nodes in the directory, and to those that it knew when its data
+//! directory was created. A new node reads the log from the beginning, and the directory of that
+//! time does not contain the current leader yet. Each host name is resolved on a thread of its own,
+//! so that a slow answer delays no other peer.
+
+use crate::data_dir::addresses::resolve;
+use crate::loop_sender::LoopMessage;
+use crate::peers::address::PeerAddress;
+use crate::task_context::TaskContext;
+use outboard_net::{RejectReason, RevocationList};
+use outboard_raft::NodeId;
+use outboard_state::control::{Control, InitialMembers};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
+
+/// How often the connections are checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The revoked clients and removed nodes, whose connections the network layer rejects.
+pub(crate) fn revocations(control: &Control) -> RevocationList {
+    RevocationList {
+        revoked_clients: control.access_state.revoked(),
+        removed_nodes: control.directory.removed(),
+        ..RevocationList::default()
+    }
+}
+
+/// The nodes to connect to, with their addresses.
+fn peers_to_dial(control: &Control, known: &InitialMembers, own: NodeId) -> BTreeMap<NodeId, String> {
+    let known = known.iter().map(|(node, member)| (*node, member.address.clone()));
+    let mut all: BTreeMap<NodeId, String> = known.collect();
+    all.extend(control.directory.iter().map(|(node, listed)| (node, listed.address.clone())));
+    all.retain(|node, _| *node != own && !control.directory.is_removed(*node));
+    all
+}
+
+/// Keeps the network layer's list of peers up to date as long as the node runs.
+pub(crate) async fn maintain_connections(context: TaskContext, known: InitialMembers) {
+    let mut control = context.control.clone();
+    let mut peers: BTreeMap<NodeId, PeerAddress> = BTreeMap::new();
+    let mut dialled: BTreeMap<NodeId, SocketAddr> = BTreeMap::new();
+    let mut lookups = JoinSet::new();
+    loop {
+        let now = Instant::now();
+        let names = peers_to_dial(&control.borrow_and_update(), &known, context.id);
+        let links = context.net.links();
+        peers.retain(|node, _| names.contains_key(node));
+        for (node, name) in names {
+            let peer = peers.entry(node).or_insert_with(|| PeerAddress::new(name.clone(), now));
+            if peer.name() != name {
+                peer.rename(name, now);
+            }
+            let is_connected = links.iter().any(|link| link.peer == node && link.round_trip.is_some());
+            peer.on_tick(is_connected, now);
+            if let Some(name) = peer.begin_lookup(is_connected, now) {
+                lookups.spawn_blocking(move || (node, resolve(&name), name));
+            }
+        }
+        let wanted: BTreeMap<_, _> = peers.iter().filter_map(|(node, peer)| Some((*node, peer.to_dial()?))).collect();
+        if wanted != dialled {
+            context.net.set_peers(wanted.clone());
+            dialled = wanted;
+        }
+        tokio::select! {
+            changed = control.changed() => if changed.is_err() { return },
+            Some(Ok((node, found, name))) = lookups.join_next() => {
+                if let Some(peer) = peers.get_mut(&node).filter(|peer| peer.name() == name)
+                    && let Some(why) = peer.on_resolved(found, context.net.local_addr(), Instant::now())
+                {
+                    tracing::warn!(%node, why, "cannot find the address of a node; trying again");
+                }
+            }
+            () = tokio::time::sleep(CHECK_INTERVAL) => {}
+        }
+    }
+}
+
+/// Stops the node when a majority of the other voters report that it was removed. This happens if
+/// it was down when it was removed, so that it never received the entry.
+pub(crate) async fn watch_for_removal(context: TaskContext) {
+    let mut reports = context.net.removal_reports();
+    loop {
+        {
+            let control = context.control.borrow();
+            let others: Vec<NodeId> = control.voters.iter().copied().filter(|node| *node != context.id).collect();
+            let reports = reports.borrow_and_update();
+            let is_out = |node: &&NodeId| reports.get(node) == Some(&RejectReason::Removed);
+            let count = others.iter().filter(is_out).count();
+            if count * 2 > others.len() {
+                let name = |node: &NodeId| control.directory.get(*node).map_or(node.to_string(), |it| it.name.clone());
+                let names: Vec<String> = others.iter().filter(is_out).map(name).collect();
+                return context.loop_sender.send(LoopMessage::Removed(removal_message(&names)));
+            }
+        }
+        if reports.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+fn removal_message(names: &[String]) -> String {
+    let say = if names.len() == 1 { "says" } else { "say" };
+    format!("{} {say} that it is no longer a member", names.join(" and "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_removal_reason_names_the_nodes_that_report_it() {
+        let told = |names: &[&str]| removal_message(&names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>());
+        assert_eq!(told(&["oslo"]), "oslo says that it is no longer a member");
+        assert_eq!(told(&["oslo", "n2"]), "oslo and n2 say that it is no longer a member");
+    }
+}
