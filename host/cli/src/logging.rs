@@ -28,7 +28,7 @@ pub(crate) fn start(node: Option<LogFormat>, shows_engine: bool, verbose: u8, qu
     let usual = if shows_engine { usual.with_target("outboard::engine", level(true, verbose, quiet)) } else { usual };
     let requested = std::env::var("OUTBOARD_LOG").ok().map(|directives| directives.parse::<Targets>());
     let (filter, error) = match requested {
-        Some(Ok(filter)) => (filter, None),
+        Some(Ok(filter)) => (with_parts_of_node(&filter), None),
         Some(Err(error)) => (usual, Some(error)),
         None => (usual, None),
     };
@@ -54,6 +54,15 @@ fn targets(ours: LevelFilter, verbose: u8) -> Targets {
     let theirs = if verbose > 1 { ours } else { ours.min(LevelFilter::WARN) };
     // A filter matches all targets that start with it, so this covers all crates of Outboard.
     Targets::new().with_default(theirs).with_target("outboard", ours)
+}
+
+/// Lets the directives for `outboard_node` also cover the other two crates of a node, unless these
+/// have their own.
+fn with_parts_of_node(filter: &Targets) -> Targets {
+    let of_node = filter.iter().filter_map(|(target, level)| Some((target.strip_prefix("outboard_node")?, level)));
+    let parts = of_node
+        .flat_map(|(rest, level)| ["outboard_replica", "outboard_state"].map(|name| (format!("{name}{rest}"), level)));
+    filter.clone().with_targets(parts).with_targets(filter.clone())
 }
 
 fn level(is_node: bool, verbose: u8, quiet: bool) -> LevelFilter {
@@ -83,6 +92,18 @@ mod tests {
             assert_eq!(targets(ours, verbose), expected.parse().expect("a valid filter"));
             assert!(targets(ours, verbose).would_enable("outboard_node::core", &tracing::Level::ERROR));
         }
+    }
+
+    #[test]
+    fn a_directive_for_the_node_covers_all_its_crates() {
+        let shows = |directives: &str, target| {
+            with_parts_of_node(&directives.parse().expect("a valid filter"))
+                .would_enable(target, &tracing::Level::DEBUG)
+        };
+        assert!(shows("warn,outboard_node=debug", "outboard_state::control"));
+        assert!(shows("warn,outboard_node::core=debug", "outboard_replica::core::commands"));
+        assert!(!shows("warn,outboard_node::core=debug", "outboard_replica::pacing"));
+        assert!(!shows("outboard_node=debug,outboard_state=warn", "outboard_state::control"));
     }
 
     #[test]
