@@ -258,6 +258,8 @@ impl TestCluster {
             memory,
             log,
             disk_reserve,
+            // More than a small machine has by default.
+            read_threads: Some(3),
             compiles_apart: false,
             format_level: outboard_wire::FORMAT_LEVEL,
         }

@@ -29,7 +29,7 @@ pub(crate) struct Key {
 }
 
 /// All settings.
-pub(crate) const KEYS: [Key; 21] = [
+pub(crate) const KEYS: [Key; 22] = [
     Key { name: "data-dir", environment: "OUTBOARD_DATA_DIR", default: "" },
     Key { name: "engine", environment: "OUTBOARD_ENGINE", default: component::DEFAULT },
     Key { name: "listen", environment: "OUTBOARD_LISTEN", default: "" },
@@ -40,6 +40,7 @@ pub(crate) const KEYS: [Key; 21] = [
     Key { name: "durability", environment: "OUTBOARD_DURABILITY", default: "sync" },
     Key { name: "memory", environment: "OUTBOARD_MEMORY", default: "a quarter of the machine's memory" },
     Key { name: "disk-reserve", environment: "OUTBOARD_DISK_RESERVE", default: "5 % of the disk, at least 1GiB" },
+    Key { name: "read-threads", environment: "OUTBOARD_READ_THREADS", default: "half of the cores, 1 to 8" },
     Key { name: "log-format", environment: "OUTBOARD_LOG_FORMAT", default: "text" },
     Key { name: "http", environment: "OUTBOARD_HTTP", default: "127.0.0.1:9410" },
     Key { name: "http-public", environment: "OUTBOARD_HTTP_PUBLIC", default: "false" },

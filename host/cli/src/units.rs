@@ -111,6 +111,12 @@ fn split(text: &str) -> Option<(f64, &str)> {
     Some((number, text[end..].trim()))
 }
 
+/// Parses a number of threads from 1 to `max`.
+pub(crate) fn parse_threads(text: &str, max: usize) -> Result<usize, String> {
+    let count = text.trim().parse().ok().filter(|count| (1..=max).contains(count));
+    count.ok_or_else(|| format!("expected a number of threads from 1 to {max}"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -13,7 +13,7 @@ use crate::workers::census::CensusWorker;
 use crate::workers::changes::{ChangeHistory, ChangesWorker};
 use crate::workers::content::{self, ContentWorker};
 use crate::workers::persist::PersistJob;
-use crate::workers::query::{LongReads, LongWorker, QueryWorker};
+use crate::workers::query::{LongReads, LongWorker, QueryQueues, QueryWorker};
 use outboard_replica::action::{Action, OwnerAction};
 use outboard_replica::core::Core;
 use outboard_replica::jobs::{AppendJob, Query};
@@ -30,8 +30,8 @@ pub(crate) struct Workers {
     pub(crate) append_jobs: Receiver<AppendJob>,
     pub(crate) apply: ApplyWorker,
     pub(crate) apply_jobs: Receiver<ApplyInput>,
-    pub(crate) query: QueryWorker,
-    pub(crate) queries: Receiver<Vec<Query>>,
+    /// Workers for short reads, each with its queue.
+    pub(crate) short_reads: Vec<(QueryWorker, Receiver<Vec<Query>>)>,
     pub(crate) changes: ChangesWorker,
     pub(crate) content: ContentWorker,
     pub(crate) census: CensusWorker,
@@ -45,7 +45,7 @@ pub(crate) struct Workers {
 pub(crate) struct Jobs {
     pub(crate) append: Sender<AppendJob>,
     pub(crate) apply: Sender<ApplyInput>,
-    pub(crate) queries: Sender<Vec<Query>>,
+    pub(crate) queries: QueryQueues,
     pub(crate) persist: Sender<PersistJob>,
     census: Sender<Arc<EngineChange>>,
     pub(crate) changes: Arc<ChangeHistory>,
@@ -66,7 +66,7 @@ impl Jobs {
             Action::Replies(replies) => self.replies.send_answers(replies),
             Action::Log(job) => self.append.send(job).unwrap_or_default(),
             Action::Tables(job) => self.apply.send(ApplyInput::Job(job)).unwrap_or_default(),
-            Action::Query(queries) => self.queries.send(queries).unwrap_or_default(),
+            Action::Query(queries) => self.queries.send(queries),
             Action::Changes(request) => self.changes.request(request, &self.replies),
             Action::Census(change) => self.census.send(change).unwrap_or_default(),
             Action::PersistTables => self.persist.send(PersistJob::Now).unwrap_or_default(),
@@ -76,14 +76,21 @@ impl Jobs {
     }
 }
 
-/// Creates the core and the workers of a node that was opened from its disks. A read that needs
-/// more than `short_read_fuel` is a long one. The latest changes of the data may occupy
-/// `change_bytes` of memory.
+/// How much the workers may use.
+pub(crate) struct WorkerSizes {
+    /// A read that needs more fuel is a long one.
+    pub(crate) short_read_fuel: u64,
+    /// Number of threads for short reads.
+    pub(crate) short_read_threads: usize,
+    /// Memory for the latest changes of the data, in bytes.
+    pub(crate) change_bytes: usize,
+}
+
+/// Creates the core and the workers of a node that was opened from its disks.
 pub(crate) fn assemble(
     node: RecoveredNode,
     settings: CoreSettings,
-    short_read_fuel: u64,
-    change_bytes: usize,
+    sizes: WorkerSizes,
     scratch: Scratch,
     transport: &Arc<dyn PeerTransport>,
     loop_sender: &LoopSender,
@@ -98,14 +105,18 @@ pub(crate) fn assemble(
     core.on_log_opened(&wal.sizes_up_to(machine.applied_state().position.index));
     let (append, append_jobs) = channel();
     let (apply, apply_jobs) = channel();
-    let (queries, query_jobs) = channel();
+    let (queries, query_jobs) = QueryQueues::open(sizes.short_read_threads);
     let (persist, persist_jobs) = channel();
     let (census, census_jobs) = channel();
-    let changes = Arc::new(ChangeHistory::new(machine.applied_state().position.index.0, change_bytes));
+    let changes = Arc::new(ChangeHistory::new(machine.applied_state().position.index.0, sizes.change_bytes));
     let replies =
         ReplySender { transport: transport.clone(), loop_sender: loop_sender.clone(), metrics: metrics.clone() };
     let long = Arc::new(LongReads::new(replies.clone()));
     let long_worker = || LongWorker::new(sandbox.clone(), published.clone(), long.clone());
+    let query_worker = || {
+        let (fuel, running) = (sizes.short_read_fuel, core.running_reads());
+        QueryWorker::new(sandbox.clone(), published.clone(), replies.clone(), fuel, long.clone(), running)
+    };
     let (slices, content) = content::new(loop_sender.clone());
     let workers = Workers {
         append: AppendWorker::new(wal, durability, transport.clone(), loop_sender.clone(), metrics.clone()),
@@ -113,15 +124,7 @@ pub(crate) fn assemble(
         apply: ApplyWorker::new(machine, published.clone(), replies.clone(), append.clone(), changes.clone(), slices),
         apply_jobs,
         long_reads: std::iter::repeat_with(long_worker).take(LONG_READ_THREADS).collect(),
-        query: QueryWorker::new(
-            sandbox.clone(),
-            published.clone(),
-            replies.clone(),
-            short_read_fuel,
-            long.clone(),
-            core.running_reads(),
-        ),
-        queries: query_jobs,
+        short_reads: query_jobs.into_iter().map(|queue| (query_worker(), queue)).collect(),
         changes: ChangesWorker::new(changes.clone(), replies.clone()),
         content,
         census: CensusWorker { components, scratch, published: published.clone(), loop_sender: loop_sender.clone() },

@@ -33,6 +33,8 @@ pub struct NodeSettings {
     /// The default is 5 % of the disk, but at least 1 GiB, at most 4 GiB, and never more than a
     /// quarter of the disk. It is higher while merging the tables' files needs more space.
     pub disk_reserve: Option<u64>,
+    /// Number of threads for short reads. The default depends on the cores and the memory budget.
+    pub read_threads: Option<usize>,
     /// Whether engines are compiled in a process of their own. The program must support this: see
     /// [`outboard_sandbox::run_as_compiler`].
     pub compiles_apart: bool,

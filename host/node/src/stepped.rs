@@ -12,7 +12,7 @@
 //! [`SteppedNode::flush`], as they would wait in the queue of the event loop. If a step returns a
 //! [`Halt`], drop the node. The transfer of snapshots and components is left to the owner.
 
-use crate::assembly::{Jobs, Workers, assemble};
+use crate::assembly::{Jobs, WorkerSizes, Workers, assemble};
 use crate::data_dir::incoming::Staged;
 use crate::error::{StartError, log_halt};
 use crate::loop_sender::{LoopMessage, LoopSender};
@@ -245,8 +245,11 @@ impl SteppedNode {
         let (core, workers, jobs, published) = assemble(
             recovered,
             core_settings,
-            settings.short_read_fuel,
-            CHANGE_BYTES,
+            WorkerSizes {
+                short_read_fuel: settings.short_read_fuel,
+                short_read_threads: 1,
+                change_bytes: CHANGE_BYTES,
+            },
             Scratch::Memory,
             &transport,
             &loop_sender,
@@ -414,7 +417,7 @@ impl SteppedNode {
         }
         self.tables_queue.extend(self.workers.apply_jobs.try_iter());
         self.census = self.workers.census_jobs.try_iter().last().or(self.census.take());
-        self.queries.extend(self.workers.queries.try_iter().flatten());
+        self.queries.extend(self.workers.short_reads[0].1.try_iter().flatten());
         // The owner calls [`SteppedNode::persist`] whenever it wants.
         self.workers.persist_jobs.try_iter().for_each(drop);
         Ok(output)
@@ -514,7 +517,8 @@ impl SteppedNode {
 
     /// Runs all waiting reads on the latest state.
     pub fn queries_step(&mut self, now: Now) -> Result<(), Halt> {
-        let Workers { query, long_reads, .. } = &mut self.workers;
+        let Workers { short_reads, long_reads, .. } = &mut self.workers;
+        let (query, _) = &mut short_reads[0];
         let short = query.answer_all(std::mem::take(&mut self.queries), || now.mono_us);
         let all = short.and_then(|()| long_reads.iter_mut().try_for_each(|worker| worker.step(now.mono_us)));
         self.unless_damaged(all)

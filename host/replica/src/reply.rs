@@ -45,7 +45,7 @@ pub struct PeerReply {
     /// The node that has forwarded the request.
     pub to: NodeId,
     /// The number of the client on that node.
-    pub(crate) client: u64,
+    pub client: u64,
     /// The number by which that node recognizes the response.
     pub ticket: u64,
     /// The address of this node. The response passes it on, so that the client finds the leader.
@@ -102,7 +102,7 @@ pub enum ClientId {
 
 impl ClientId {
     /// The number by which other nodes distinguish this client in forwarded requests.
-    pub(crate) fn number(self) -> u64 {
+    pub fn number(self) -> u64 {
         match self {
             // Both ids are memory addresses, so the highest bit is free to tell the two kinds
             // apart.

@@ -353,9 +353,16 @@ pub mod writes {
 
 /// Limits on the reads of a node.
 pub mod reads {
-    /// Maximum fuel of a read on the thread that all reads share, about a millisecond. A read that
-    /// needs more moves to the threads for long reads.
+    /// Maximum fuel of a read on a thread for short reads, about a millisecond. A read that needs
+    /// more moves to the threads for long reads.
     pub const SHORT_READ_FUEL_MAX: u64 = 1_000_000;
+    /// Maximum number of threads for short reads (`--read-threads`).
+    pub const SHORT_READ_THREADS_MAX: usize = 8;
+    /// By default, a node has one thread for short reads for this many cores.
+    pub const CORES_PER_SHORT_READ_THREAD: usize = 2;
+    /// By default, a node has at most one thread for short reads for this many bytes of its memory
+    /// budget, because each has an instance of the engine.
+    pub const MEMORY_PER_SHORT_READ_THREAD: u64 = 512 << 20;
     /// Number of threads that run long reads, at a low priority.
     pub const LONG_READ_THREADS: usize = 2;
     /// Maximum total size of the long reads that wait for a thread, in bytes: their arguments, and

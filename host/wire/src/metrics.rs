@@ -28,6 +28,10 @@ pub const DURATION_BOUNDS_US: [u64; 18] = [
 ];
 const DURATION_RANGES: usize = DURATION_BOUNDS_US.len() + 1;
 
+fn range_of(duration_us: u64) -> usize {
+    DURATION_BOUNDS_US.partition_point(|bound_us| *bound_us < duration_us)
+}
+
 impl Histogram {
     /// Adds a duration in microseconds.
     pub fn observe_us(&self, duration_us: u64) {
@@ -36,9 +40,15 @@ impl Histogram {
 
     /// Adds the same duration `count` times, for example for the entries of one batch.
     pub fn observe_many_us(&self, duration_us: u64, count: u64) {
-        let range = DURATION_BOUNDS_US.partition_point(|bound_us| *bound_us < duration_us);
-        self.counts[range].fetch_add(count, Ordering::Relaxed);
+        self.counts[range_of(duration_us)].fetch_add(count, Ordering::Relaxed);
         self.sum_us.fetch_add(duration_us.saturating_mul(count), Ordering::Relaxed);
+    }
+
+    fn add(&self, durations: &Durations) {
+        for (total, count) in self.counts.iter().zip(durations.counts).filter(|(_, count)| *count > 0) {
+            total.fetch_add(count, Ordering::Relaxed);
+        }
+        self.sum_us.fetch_add(durations.sum_us, Ordering::Relaxed);
     }
 
     /// The current counts.
@@ -60,6 +70,11 @@ pub struct Durations {
 }
 
 impl Durations {
+    fn observe_us(&mut self, duration_us: u64) {
+        self.counts[range_of(duration_us)] += 1;
+        self.sum_us += duration_us;
+    }
+
     /// Number of durations.
     pub fn count(&self) -> u64 {
         self.counts.iter().sum()
@@ -127,12 +142,37 @@ pub struct Metrics {
     events: Mutex<VecDeque<NodeEvent>>,
 }
 
+/// The durations of reads that one thread has run. It adds them to the [`Metrics`] together, so
+/// that threads do not contend for the counters at every read.
+#[derive(Debug, Default)]
+pub struct ReadDurations {
+    barrier: Durations,
+    run: Durations,
+    whole: Durations,
+}
+
+impl ReadDurations {
+    /// Adds a read that has run, given three times on the same monotonic clock.
+    pub fn observe(&mut self, received_us: u64, started_us: u64, ended_us: u64) {
+        self.barrier.observe_us(started_us.saturating_sub(received_us));
+        self.run.observe_us(ended_us.saturating_sub(started_us));
+        self.whole.observe_us(ended_us.saturating_sub(received_us));
+    }
+}
+
 impl Metrics {
     /// Adds a read that has run, given three times on the same monotonic clock.
     pub fn observe_read(&self, received_us: u64, started_us: u64, ended_us: u64) {
-        self.read_barrier.observe_us(started_us.saturating_sub(received_us));
-        self.read_run.observe_us(ended_us.saturating_sub(started_us));
-        self.reads.observe_us(ended_us.saturating_sub(received_us));
+        let mut read = ReadDurations::default();
+        read.observe(received_us, started_us, ended_us);
+        self.add_reads(&read);
+    }
+
+    /// Adds reads that have run.
+    pub fn add_reads(&self, reads: &ReadDurations) {
+        self.read_barrier.add(&reads.barrier);
+        self.read_run.add(&reads.run);
+        self.reads.add(&reads.whole);
     }
 
     /// Counts a response.

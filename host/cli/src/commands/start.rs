@@ -29,6 +29,7 @@ use outboard_identity::Token;
 use outboard_node::formation;
 use outboard_node::{Durability, Node, NodeSettings, StartError};
 use outboard_wire::limits::MemoryBudget;
+use outboard_wire::limits::reads::SHORT_READ_THREADS_MAX;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -79,6 +80,10 @@ pub(crate) struct StartArgs {
     /// the disk, at least 1GiB]
     #[arg(long, env = "OUTBOARD_DISK_RESERVE", value_name = "SIZE", value_parser = units::parse_size)]
     disk_reserve: Option<u64>,
+    /// Number of threads that run short reads [default: half of the cores, 1 to 8, and at most one
+    /// for each 512MiB of --memory]
+    #[arg(long, env = "OUTBOARD_READ_THREADS", value_name = "N", value_parser = read_threads)]
+    read_threads: Option<usize>,
     /// Format of log lines on stderr [default: text]
     #[arg(long, env = "OUTBOARD_LOG_FORMAT", value_enum)]
     log_format: Option<LogFormat>,
@@ -90,6 +95,10 @@ pub(crate) struct StartArgs {
     /// /etc/outboard]
     #[arg(long, env = "OUTBOARD_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
+}
+
+fn read_threads(text: &str) -> Result<usize, String> {
+    units::parse_threads(text, SHORT_READ_THREADS_MAX)
 }
 
 impl StartArgs {
@@ -116,6 +125,9 @@ impl StartArgs {
             disk_reserve: self
                 .disk_reserve
                 .map_or_else(|| file.parsed("disk-reserve", units::parse_size), |size| Ok(Some(size)))?,
+            read_threads: self
+                .read_threads
+                .map_or_else(|| file.parsed("read-threads", read_threads), |count| Ok(Some(count)))?,
             log_format: self.log_format.map_or_else(|| file.choice("log-format"), |choice| Ok(Some(choice)))?,
             http,
             redis,
@@ -133,6 +145,7 @@ impl StartArgs {
             (self.durability.is_some(), "--durability"),
             (self.memory.is_some(), "--memory"),
             (self.disk_reserve.is_some(), "--disk-reserve"),
+            (self.read_threads.is_some(), "--read-threads"),
             (self.http.http.is_some(), "--http"),
             (self.redis.redis.is_some(), "--redis"),
         ];
@@ -224,6 +237,7 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
         memory,
         log: Default::default(),
         disk_reserve: args.disk_reserve,
+        read_threads: args.read_threads,
         compiles_apart: true,
         format_level: format_level(),
     };

@@ -4,7 +4,7 @@
 use super::LoopInputs;
 use super::open::NodeParts;
 use super::threads::Threads;
-use crate::assembly::{Jobs, assemble};
+use crate::assembly::{Jobs, WorkerSizes, assemble};
 use crate::clock::{Clock, RealTime};
 use crate::data_dir::damaged_tables::DamagedTables;
 use crate::data_dir::disk_space::NodeDisk;
@@ -19,6 +19,7 @@ use crate::settings::NodeSettings;
 use crate::signer::Signer;
 use crate::task_context::TaskContext;
 use crate::transport::PeerTransport;
+use crate::workers::query::short_read_threads;
 use crate::workers::{persist, scrub, space};
 use outboard_net::{JoinRequest, Net, NetError, NetEvent, TimeSource};
 use outboard_replica::settings::CoreSettings;
@@ -30,6 +31,7 @@ use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use outboard_wire::limits::{BACKUPS_MAX, MemoryBudget, REQUESTS_BEFORE_LOOP_MAX};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::SystemTime;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -79,16 +81,8 @@ impl NodeParts {
             metrics: inputs.gateway.metrics().clone(),
             now: clock.now(),
         };
-        let change_bytes = usize::try_from(settings.memory.changes()).unwrap_or(usize::MAX);
-        let (core, workers, jobs, published) = assemble(
-            self.node,
-            core_settings,
-            SHORT_READ_FUEL_MAX,
-            change_bytes,
-            self.scratch,
-            &transport,
-            &loop_sender,
-        );
+        let (core, workers, jobs, published) =
+            assemble(self.node, core_settings, worker_sizes(settings), self.scratch, &transport, &loop_sender);
         let (mut threads, persist_jobs) = Threads::start(&folder.own.name, workers, &jobs, clock);
         start_maintenance(&mut threads, folder, settings, &jobs, self.disk, self.store.clone(), loop_sender.clone());
         let store = self.store;
@@ -175,6 +169,15 @@ impl NodeParts {
             kind: HaltKind::Disk,
             reason: format!("the tables must be replaced, and this cannot be recorded in the data directory: {error}"),
         })
+    }
+}
+
+fn worker_sizes(settings: &NodeSettings) -> WorkerSizes {
+    let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+    WorkerSizes {
+        short_read_fuel: SHORT_READ_FUEL_MAX,
+        short_read_threads: settings.read_threads.unwrap_or_else(|| short_read_threads(cores, settings.memory)),
+        change_bytes: usize::try_from(settings.memory.changes()).unwrap_or(usize::MAX),
     }
 }
 

@@ -30,8 +30,7 @@ impl Threads {
             append_jobs,
             apply,
             apply_jobs,
-            query,
-            queries,
+            short_reads,
             changes,
             content,
             census,
@@ -44,7 +43,9 @@ impl Threads {
         threads.spawn("append", move || append.run(&append_jobs));
         let persist = jobs.persist.clone();
         threads.spawn("apply", move || apply.run(&apply_jobs, &persist));
-        threads.spawn("query", move || query.run(&queries, clock));
+        for (worker, queue) in short_reads {
+            threads.spawn("query", move || worker.run(&queue, clock));
+        }
         threads.spawn("changes", move || changes.run());
         threads.spawn("content", move || content.run());
         threads.spawn("census", move || census.run(&census_jobs));

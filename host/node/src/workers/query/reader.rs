@@ -1,0 +1,191 @@
+//! Runs one read on an instance of the published engine, and during a change also on the other one.
+
+use crate::loop_sender::LoopSender;
+use outboard_raft::SplitMix64;
+use outboard_replica::event::Event;
+use outboard_replica::jobs::Query;
+use outboard_sandbox::{Component, Failure, Moment, NodeFault, Outcome, Querier, Sandbox};
+use outboard_state::Halt;
+use outboard_state::state_machine::Published;
+use outboard_state::trial::{Comparison, FreshRuns};
+use outboard_wire::client::Response;
+use outboard_wire::context::{self, words};
+use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
+use std::sync::Arc;
+
+/// A read on a new engine gets this fraction of a query's time limit, half a second, before it is
+/// tried on the old engine.
+const WATCHED_READ_TIME_PART: u32 = 4;
+
+/// During the trial of a new engine, the first reads also run on that engine, and then one in this
+/// many.
+const TRIED_ONE_IN: u32 = 8;
+const TRIED_FIRST: u32 = 64;
+
+/// The new engine of a change, which runs some reads before the switch.
+struct Candidate {
+    change: u64,
+    querier: Querier,
+    /// Number of reads that could have been tried.
+    reads: u32,
+    fresh_runs: FreshRuns,
+    /// The last command for which a read took too long. This thread tries no more of them.
+    too_slow: Option<Vec<u8>>,
+}
+
+/// Runs the reads of one thread on an instance of the published engine.
+pub(super) struct Reader {
+    sandbox: Sandbox,
+    loop_sender: LoopSender,
+    querier: Option<Querier>,
+    candidate: Option<Candidate>,
+    /// Gives each read its own seed.
+    random: SplitMix64,
+}
+
+impl Reader {
+    pub(super) fn new(sandbox: Sandbox, loop_sender: LoopSender) -> Reader {
+        Reader { sandbox, loop_sender, querier: None, candidate: None, random: SplitMix64::new(0) }
+    }
+
+    /// Calls `run` with the querier of the published engine. If the engine fails, and the cluster
+    /// can return to the old one, the old one answers the read. Returns `None` if `run` does.
+    pub(super) fn read(
+        &mut self,
+        published: &Published,
+        query: &Query,
+        run: impl Fn(&mut Querier, Moment, &[&[u8]]) -> Result<Option<Outcome>, NodeFault>,
+    ) -> Result<Option<Response>, Halt> {
+        let Some(component) = &published.component else {
+            return Ok(Some(Response::NotDone("this node does not have its engine yet".into())));
+        };
+        let generation = published.state.generation;
+        let fits = |querier: &Querier| {
+            (querier.component().digest(), querier.generation()) == (component.digest(), generation)
+        };
+        let querier = match self.querier.take().filter(fits) {
+            Some(querier) => querier,
+            None => Querier::new(&self.sandbox, component.clone(), generation),
+        };
+        let querier = self.querier.insert(querier);
+        let (at, arguments) = moment_and_arguments(published, query, self.random.number());
+        published.usage.record(component, &arguments, at.time_ms);
+        let mut outcome = run(querier, at, &arguments)?;
+        if let Some(Outcome::Failed(failure)) = &outcome
+            && *failure != Failure::TimedOut
+            && let Some((change, component, generation)) = &published.fallback
+            && component.find(words(&arguments)).is_some()
+        {
+            let failure = querier.describe(*failure);
+            let mut old = Querier::new(&self.sandbox, component.clone(), *generation);
+            let instead = run(&mut old, at, &arguments)?;
+            if matches!(instead, Some(Outcome::Reply(_) | Outcome::Blocked(_) | Outcome::Rejected(_))) {
+                self.report_failure(*change, &arguments, &failure);
+            }
+            if !matches!(instead, Some(Outcome::Failed(_))) {
+                outcome = instead;
+            }
+        }
+        if let (Some(outcome), Some(candidate)) = (&outcome, &published.candidate) {
+            self.try_new_engine(published, candidate, outcome, (at, &arguments), run);
+        }
+        Ok(outcome.map(response_to))
+    }
+
+    /// While the cluster can return to the old engine: runs a long read with a time limit. If that
+    /// is not enough, but the read is a short one for the old engine, the new engine has failed,
+    /// for example in a loop without end. Returns `None` if the read is long for both.
+    pub(super) fn read_watched(&mut self, published: &Published, query: &Query) -> Result<Option<Response>, Halt> {
+        let Some((change, component, generation)) = &published.fallback else { return Ok(None) };
+        let (at, arguments) = moment_and_arguments(published, query, self.random.number());
+        if component.find(words(&arguments)).is_none() {
+            return Ok(None);
+        }
+        let limit = self.sandbox.limits().query_timeout / WATCHED_READ_TIME_PART;
+        let response = self.read(published, query, |querier, at, arguments| {
+            querier.query_within(published.view.clone(), at, arguments, limit)
+        })?;
+        if response.is_some() {
+            return Ok(response);
+        }
+        let mut old = Querier::new(&self.sandbox, component.clone(), *generation);
+        let answered = old.try_query(published.view.clone(), at, &arguments, SHORT_READ_FUEL_MAX)?;
+        let Some(outcome @ (Outcome::Reply(_) | Outcome::Blocked(_) | Outcome::Rejected(_))) = answered else {
+            return Ok(None);
+        };
+        let failure = format!("it took more than {limit:?}, and the old engine answers it at once");
+        self.report_failure(*change, &arguments, &failure);
+        Ok(Some(response_to(outcome)))
+    }
+
+    fn report_failure(&self, change: u64, arguments: &[&[u8]], failure: &str) {
+        let name = String::from_utf8_lossy(context::name(arguments)).to_ascii_uppercase();
+        self.loop_sender.event(Event::ReadFailed { change, reason: format!("{name} failed: {failure}") });
+    }
+
+    /// Runs some reads on the new engine as well, and compares the replies.
+    fn try_new_engine(
+        &mut self,
+        published: &Published,
+        (change, component, generation): &(u64, Arc<Component>, u32),
+        outcome: &Outcome,
+        (at, arguments): (Moment, &[&[u8]]),
+        run: impl Fn(&mut Querier, Moment, &[&[u8]]) -> Result<Option<Outcome>, NodeFault>,
+    ) {
+        let Some(name) = component.find(words(arguments)).map(|_| context::name(arguments)) else { return };
+        let new_querier = || Querier::new(&self.sandbox, component.clone(), *generation);
+        let candidate = self.candidate.take().filter(|candidate| candidate.change == *change).unwrap_or_else(|| {
+            let fresh_runs = FreshRuns::default();
+            Candidate { change: *change, querier: new_querier(), reads: 0, fresh_runs, too_slow: None }
+        });
+        let Candidate { querier, reads, fresh_runs, too_slow, .. } = self.candidate.insert(candidate);
+        *reads = reads.wrapping_add(1);
+        let is_slow = too_slow.as_ref().is_some_and(|slow| slow.eq_ignore_ascii_case(name));
+        if *reads > TRIED_FIRST && !reads.is_multiple_of(TRIED_ONE_IN) || is_slow {
+            return;
+        }
+        let mut tried = run(querier, at, arguments);
+        if matches!(tried, Ok(None)) {
+            // A short read is a long one on the new engine. If it is too long for a command that
+            // writes, this counts as a failure.
+            *too_slow = Some(name.to_vec());
+            let fuel = self.sandbox.limits().apply_fuel;
+            let again = querier.try_query(published.view.clone(), at, arguments, fuel);
+            tried = again.map(|outcome| outcome.or(Some(Outcome::Failed(Failure::OutOfFuel))));
+        }
+        // A fault of this machine says nothing about the engine.
+        let Ok(Some(tried)) = tried else { return };
+        let comparison = match (outcome, tried) {
+            (Outcome::Failed(_), _) | (_, Outcome::Failed(Failure::TimedOut)) => return,
+            (_, Outcome::Failed(failure)) => Comparison::Failed(querier.describe(failure)),
+            (_, tried) => match fresh_runs.is_due(name).then(|| run(&mut new_querier(), at, arguments)) {
+                Some(Ok(Some(fresh))) if fresh != tried && !matches!(fresh, Outcome::Failed(_)) => {
+                    Comparison::ReplyDependsOnMemory
+                }
+                Some(_) | None if *outcome == tried => Comparison::SAME,
+                Some(_) | None => Comparison::OTHER_REPLY,
+            },
+        };
+        published.trial.record(*change, name, comparison);
+    }
+}
+
+fn moment_and_arguments<'a>(published: &Published, query: &'a Query, random: u64) -> (Moment, Vec<&'a [u8]>) {
+    let index = published.state.position.index.0;
+    let at = Moment { index, time_ms: time_ms(published, query), seed: index ^ random };
+    (at, query.arguments.iter().map(|argument| &argument[..]).collect())
+}
+
+fn response_to(outcome: Outcome) -> Response {
+    match outcome {
+        Outcome::Reply(bytes) => Response::Reply(bytes.into()),
+        Outcome::Blocked(blocked) => Response::Blocked(blocked),
+        Outcome::Rejected(text) => Response::Rejected(text),
+        Outcome::Failed(failure) => Response::Failed(failure.to_string()),
+    }
+}
+
+/// The timestamp that a read gets, in milliseconds since 1970.
+pub(super) fn time_ms(published: &Published, query: &Query) -> u64 {
+    query.time_ms.unwrap_or(0).max(published.state.time_ms)
+}
