@@ -117,16 +117,29 @@ fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
 }
 
+/// `SPEED_REDIS_THREADS` has the numbers of listener threads to compare, such as `1,2,4`.
 #[test]
 #[ignore = "a measurement: which thread of the leader is the limit if each has a core of its own"]
 fn threads() {
-    let (cluster, leader) = filled(3, SETS.keys);
-    for (name, write_percent) in [("SET", 100), ("GET", 0)] {
-        for (pipeline, operations) in [(1, 100_000), (16, 500_000)] {
-            let mut cost = Load { clients: 50, pipeline, write_percent, ..SETS }.cost(&cluster, leader, operations).0;
-            cost.retain(|_, us| *us >= 0.1);
-            let (thread, us) = cost.iter().max_by(|one, other| one.1.total_cmp(other.1)).expect("a thread");
-            println!("{name}, pipelines of {pipeline}: µs {cost:.1?}; {thread} is the limit, at {:.0}/s", 1e6 / us);
+    let counts = std::env::var("SPEED_REDIS_THREADS").unwrap_or_else(|_| "1,4".into());
+    let operations = setting("SPEED_OPERATIONS", 100_000);
+    for count in counts.split(',') {
+        let mut cluster = Cluster::create(&program(), 3).with_redis().with_arguments(["--memory", "1GiB"]);
+        // Releases without this setting ignore the variable, and have one thread.
+        (1..=3).for_each(|n| cluster.set_environment(n, vec![("OUTBOARD_REDIS_THREADS".into(), count.into())]));
+        let cluster = cluster.started();
+        let leader = cluster.leader();
+        Load { from_key: Some(0), ..SETS }.run(&cluster, leader, SETS.keys);
+        println!("listener threads: {count}");
+        for (name, write_percent) in [("SET", 100), ("GET", 0)] {
+            for (pipeline, operations) in [(1, operations), (16, 5 * operations)] {
+                let load = Load { clients: 50, pipeline, write_percent, ..SETS };
+                let mut cost = load.cost(&cluster, leader, operations).0;
+                cost.retain(|_, us| *us >= 0.05);
+                let (thread, us) = cost.iter().max_by(|one, other| one.1.total_cmp(other.1)).expect("a thread");
+                let rate = 1e6 / us;
+                println!("  {name}, pipelines of {pipeline}: µs {cost:.2?}; {thread} is the limit, at {rate:.0}/s");
+            }
         }
     }
 }

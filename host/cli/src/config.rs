@@ -29,7 +29,7 @@ pub(crate) struct Key {
 }
 
 /// All settings.
-pub(crate) const KEYS: [Key; 21] = [
+pub(crate) const KEYS: [Key; 22] = [
     Key { name: "data-dir", environment: "OUTBOARD_DATA_DIR", default: "" },
     Key { name: "engine", environment: "OUTBOARD_ENGINE", default: component::DEFAULT },
     Key { name: "listen", environment: "OUTBOARD_LISTEN", default: "" },
@@ -51,6 +51,7 @@ pub(crate) const KEYS: [Key; 21] = [
     Key { name: "redis-cert", environment: "OUTBOARD_REDIS_CERT_FILE", default: "" },
     Key { name: "redis-key", environment: "OUTBOARD_REDIS_KEY_FILE", default: "" },
     Key { name: "redis-keep-going", environment: "OUTBOARD_REDIS_KEEP_GOING", default: "false" },
+    Key { name: "redis-threads", environment: "OUTBOARD_REDIS_THREADS", default: "half of the cores, 1 to 8" },
 ];
 
 const NAME: &str = "outboard.toml";

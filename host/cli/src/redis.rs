@@ -11,7 +11,7 @@ use crate::error::CliError;
 use crate::reload::CredentialFiles;
 use clap::Args;
 use outboard_node::{Gateway, Node};
-use outboard_redis::limits::{MASTER_NAME_BYTES_MAX, MASTER_NAMES_MAX};
+use outboard_redis::limits::{MASTER_NAME_BYTES_MAX, MASTER_NAMES_MAX, THREADS_MAX};
 use outboard_redis::{Backend, Options, UpgradeHint};
 use outboard_sandbox::Manifest;
 use outboard_wire::gateway::{GatewayRequest, NodeSummary};
@@ -49,6 +49,9 @@ pub(crate) struct RedisArgs {
     /// Keep the other writes of a MULTI or a script in which a command fails, as Redis does
     #[arg(long, env = "OUTBOARD_REDIS_KEEP_GOING")]
     pub(crate) redis_keep_going: bool,
+    /// Number of threads that serve Redis clients [default: half of the cores, 1 to 8]
+    #[arg(long, env = "OUTBOARD_REDIS_THREADS", value_name = "N", value_parser = threads)]
+    pub(crate) redis_threads: Option<usize>,
 }
 
 impl RedisArgs {
@@ -67,6 +70,9 @@ impl RedisArgs {
             redis_cert: self.redis_cert.or_else(|| file.path_of("redis-cert")),
             redis_key: self.redis_key.or_else(|| file.path_of("redis-key")),
             redis_keep_going: file.is_on("redis-keep-going")? || self.redis_keep_going,
+            redis_threads: self
+                .redis_threads
+                .map_or_else(|| file.parsed("redis-threads", threads), |threads| Ok(Some(threads)))?,
         })
     }
 }
@@ -75,6 +81,11 @@ fn advertised(text: &str) -> Result<Endpoint, String> {
     let is_reachable = |at: &Endpoint| at.port != 0 && !at.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
     let expected = || "expected HOST:PORT to which a client can connect, such as db1.example.com:6379".to_owned();
     Endpoint::parse(text.trim()).filter(is_reachable).ok_or_else(expected)
+}
+
+fn threads(text: &str) -> Result<usize, String> {
+    let count = text.trim().parse().ok().filter(|count| (1..=THREADS_MAX).contains(count));
+    count.ok_or_else(|| format!("expected a number of threads from 1 to {THREADS_MAX}"))
 }
 
 /// The value of `--redis-master-names`.
@@ -100,6 +111,8 @@ pub(crate) struct Listener {
     advertised: Option<Endpoint>,
     files: CredentialFiles,
     options: Options,
+    /// The number of threads, if it does not follow from the cores.
+    threads: Option<usize>,
 }
 
 impl Listener {
@@ -108,8 +121,8 @@ impl Listener {
     pub(crate) fn prepare(args: &RedisArgs, memory: MemoryBudget) -> Result<Option<Listener>, CliError> {
         let Some(address) = args.redis else {
             let stray = [&args.redis_users, &args.redis_cert, &args.redis_key].into_iter().any(Option::is_some);
-            let stray =
-                stray || args.redis_advertise.is_some() || args.redis_cluster || args.redis_master_names.is_some();
+            let stray = stray || args.redis_advertise.is_some() || args.redis_cluster;
+            let stray = stray || args.redis_master_names.is_some() || args.redis_threads.is_some();
             let without = || CliError::new(Code::Usage, "the settings of the Redis listener need its address");
             return if stray { Err(without().help("use --redis IP:PORT")) } else { Ok(None) };
         };
@@ -123,7 +136,8 @@ impl Listener {
             Options { keeps_going: args.redis_keep_going, is_cluster: args.redis_cluster, master_names, ..usual };
         outboard_redis::check_exposure(address, &options)
             .map_err(|exposed| CliError::new(Code::Usage, exposed.to_string()).help(PROTECT))?;
-        Ok(Some(Listener { advertised: args.redis_advertise.clone(), files, ..Listener::bind(address, options)? }))
+        let (advertised, threads) = (args.redis_advertise.clone(), args.redis_threads);
+        Ok(Some(Listener { advertised, files, threads, ..Listener::bind(address, options)? }))
     }
 
     /// Binds a listener without TLS and users to a loopback address, for a node with the smallest
@@ -141,7 +155,7 @@ impl Listener {
         let socket = TcpListener::bind(address).map_err(taken)?;
         socket.set_nonblocking(true).map_err(taken)?;
         let address = socket.local_addr().map_err(taken)?;
-        Ok(Listener { socket, address, advertised: None, files: CredentialFiles::default(), options })
+        Ok(Listener { socket, address, advertised: None, files: CredentialFiles::default(), options, threads: None })
     }
 
     /// Returns the address that the listener is bound to.
@@ -154,17 +168,20 @@ impl Listener {
         self.files.clone()
     }
 
-    /// Serves clients on a separate thread until the node stops.
+    /// Serves clients on separate threads until the node stops.
     pub(crate) fn serve(self, node: &Node) {
         let backend = NodeBackend(node.gateway());
-        let Listener { socket, address, advertised, options, .. } = self;
+        let Listener { socket, address, advertised, options, threads, .. } = self;
+        let cores = || std::thread::available_parallelism().map_or(1, usize::from);
+        let threads = threads.unwrap_or_else(|| outboard_redis::default_threads(cores()));
         let advertised = advertised.map_or_else(|| Advertised::of_listener(address), Advertised::At);
         let not_served = move |error| tracing::error!(%address, %error, "cannot start the Redis listener");
         let started = node.spawn("redis", move || async move {
             match tokio::net::TcpListener::from_std(socket) {
                 Ok(listener) => {
                     backend.0.advertise(advertised);
-                    match outboard_redis::serve(listener, options, backend).await {}
+                    let Err(error) = outboard_redis::serve_on_threads(listener, options, backend, threads).await;
+                    not_served(error);
                 }
                 Err(error) => not_served(error),
             }
@@ -227,6 +244,15 @@ mod tests {
         assert_eq!(options_error(stray).code, Code::Usage);
         let missing = RedisArgs { redis: loopback, redis_users: Some("/no/such/file".into()), ..RedisArgs::default() };
         assert_eq!(options_error(missing).code, Code::ReadFile);
+    }
+
+    #[test]
+    fn the_number_of_threads_has_bounds_and_needs_a_listener() {
+        assert_eq!(["1", " 64 "].map(threads), [Ok(1), Ok(64)]);
+        for wrong in ["0", "65", "-1", "", "two", "1.5"] {
+            assert_eq!(threads(wrong), Err("expected a number of threads from 1 to 64".to_owned()), "{wrong}");
+        }
+        assert_eq!(options_error(RedisArgs { redis_threads: Some(2), ..RedisArgs::default() }).code, Code::Usage);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use outboard_sandbox::Manifest;
 use outboard_wire::gateway::{GatewayRequest, NodeSummary};
 use std::sync::Arc;
 
-/// The node, as the listener uses it. The methods are called on the listener's thread and must
+/// The node, as the listener uses it. The methods are called on the listener's threads and must
 /// never block.
 pub trait Backend: Clone + 'static {
     /// Submits requests, in order. The node should put all requests of one call into the log
@@ -13,8 +13,47 @@ pub trait Backend: Clone + 'static {
     /// Returns the manifest of the active engine, or `None` while the node is starting or does not
     /// have the engine. This is called often: return clones of one `Arc` until the engine changes.
     fn manifest(&self) -> Option<Arc<Manifest>>;
+    /// Returns a number that changes after each change of the manifest. The listener then asks for
+    /// the manifest only when it has changed. With `None`, it asks in every turn of a connection.
+    fn manifest_version(&self) -> Option<u64> {
+        None
+    }
     /// Returns the data about the node and its cluster that INFO, SENTINEL and CLUSTER show.
     fn summary(&self) -> NodeSummary;
     /// Reports that a client has asked which node to use.
     fn on_lookup(&self) {}
+}
+
+/// An object-safe version of [`Backend`].
+pub(crate) trait DynBackend {
+    fn submit(&self, requests: Vec<GatewayRequest>);
+    fn manifest(&self) -> Option<Arc<Manifest>>;
+    fn manifest_version(&self) -> Option<u64>;
+    fn summary(&self) -> NodeSummary;
+    fn on_lookup(&self);
+}
+
+/// Hides the type of a backend.
+pub(crate) struct Erased<B>(pub(crate) B);
+
+impl<B: Backend> DynBackend for Erased<B> {
+    fn submit(&self, requests: Vec<GatewayRequest>) {
+        self.0.submit(requests);
+    }
+
+    fn manifest(&self) -> Option<Arc<Manifest>> {
+        self.0.manifest()
+    }
+
+    fn manifest_version(&self) -> Option<u64> {
+        self.0.manifest_version()
+    }
+
+    fn summary(&self) -> NodeSummary {
+        self.0.summary()
+    }
+
+    fn on_lookup(&self) {
+        self.0.on_lookup();
+    }
 }

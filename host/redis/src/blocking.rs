@@ -10,6 +10,7 @@
 
 use crate::completions::{Completion, ReplyHandle, Ticket};
 use crate::listener_state::ListenerState;
+use crate::lock::Lock;
 use crate::request_ids::{HeldId, RequestIds};
 use bytes::Bytes;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, UpdateRequest};
@@ -17,11 +18,12 @@ use outboard_wire::context::words;
 use outboard_wire::gateway::GatewayRequest;
 use outboard_wire::limits::REQUEST_TIMEOUT_MS_MAX;
 use outboard_wire::waiting::{Blocked, Waiter};
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::rc::Rc;
-use std::sync::Weak;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
@@ -48,27 +50,33 @@ pub(crate) enum Stop {
     Error,
 }
 
-/// Tells the task of a command to stop.
+/// Tells the task of a command to stop, from any thread.
 #[derive(Debug, Default)]
 pub(crate) struct StopSignal {
-    stop: Cell<Option<Stop>>,
+    stop: Lock<Option<Stop>>,
     changed: Notify,
 }
 
 impl StopSignal {
     pub(crate) fn send(&self, stop: Stop) {
-        if !self.has_left() {
-            self.stop.set(Some(stop));
+        let mut current = self.stop.lock();
+        if *current != Some(Stop::Left) {
+            *current = Some(stop);
+            drop(current);
             self.changed.notify_one();
         }
     }
 
+    fn get(&self) -> Option<Stop> {
+        *self.stop.lock()
+    }
+
     pub(crate) fn has_left(&self) -> bool {
-        self.stop.get() == Some(Stop::Left)
+        self.get() == Some(Stop::Left)
     }
 
     async fn until(&self, is_reason: impl Fn(Stop) -> bool) {
-        while !self.stop.get().is_some_and(&is_reason) {
+        while !self.get().is_some_and(&is_reason) {
             self.changed.notified().await;
         }
     }
@@ -83,21 +91,27 @@ pub(crate) struct BlockingCommand {
     /// The consistency of the first attempt.
     pub(crate) consistency: Consistency,
     pub(crate) client: Weak<()>,
-    pub(crate) signal: Rc<StopSignal>,
+    pub(crate) signal: Arc<StopSignal>,
 }
 
-/// The blocking commands of all connections.
+/// The blocking commands of one thread that have no task yet.
 #[derive(Default)]
 pub(crate) struct Blocking {
     new: RefCell<Vec<BlockingCommand>>,
     has_new: Notify,
-    /// The clients that have asked for their turn, by the numbers of their connections.
-    blocked: RefCell<HashMap<u64, BlockedClient>>,
+}
+
+/// The waiting clients of all threads.
+pub(crate) struct BlockedClients {
+    /// The clients that have asked for their turn, by the IDs of their connections.
+    by_id: Lock<HashMap<u64, BlockedClient>>,
     ids: RequestIds,
+    /// The number of the next waiter.
+    next_number: AtomicU64,
 }
 
 struct BlockedClient {
-    signal: Rc<StopSignal>,
+    signal: Arc<StopSignal>,
     /// The hashes of the keys at which it waits.
     keys: Vec<u64>,
     /// Whether it reads in a consumer group, so that its waiting ends if a key is removed.
@@ -110,40 +124,47 @@ impl Blocking {
         self.new.borrow_mut().push(command);
         self.has_new.notify_one();
     }
+}
+
+impl BlockedClients {
+    /// Waiters are numbered from the log's time on, because a restarted node must not reuse numbers
+    /// that the leader still knows.
+    pub(crate) fn new(time_us: u64) -> BlockedClients {
+        BlockedClients { by_id: Lock::default(), ids: RequestIds::default(), next_number: AtomicU64::new(time_us + 1) }
+    }
 
     /// Records that the client of this connection no longer waits.
     pub(crate) fn end(&self, connection: u64) {
-        self.blocked.borrow_mut().remove(&connection);
+        self.by_id.lock().remove(&connection);
     }
 
     pub(crate) fn blocked_count(&self) -> usize {
-        self.blocked.borrow().len()
+        self.by_id.lock().len()
     }
 
     /// Returns at how many keys clients wait, and how many of these a client needs to exist.
     pub(crate) fn key_counts(&self) -> (usize, usize) {
         let mut keys: HashMap<u64, bool> = HashMap::new();
-        for client in self.blocked.borrow().values() {
+        for client in self.by_id.lock().values() {
             client.keys.iter().for_each(|key| *keys.entry(*key).or_default() |= client.needs_keys);
         }
         (keys.len(), keys.values().filter(|is_needed| **is_needed).count())
     }
 
     pub(crate) fn is_blocked(&self, connection: u64) -> bool {
-        self.blocked.borrow().contains_key(&connection)
+        self.by_id.lock().contains_key(&connection)
     }
 
     /// Ends the waiting of a client. Returns false if it does not wait.
     pub(crate) fn unblock(&self, connection: u64, stop: Stop) -> bool {
-        self.blocked.borrow_mut().remove(&connection).map(|client| client.signal.send(stop)).is_some()
+        let client = self.by_id.lock().remove(&connection);
+        client.map(|client| client.signal.send(stop)).is_some()
     }
 }
 
 /// Starts a task for each blocking command.
 pub(crate) async fn run_blocking(listener: Rc<ListenerState>) -> Infallible {
     let mut tasks = JoinSet::new();
-    // A restarted node must not reuse the numbers of waiters that the leader still knows.
-    let mut number = listener.backend.summary().time_us;
     loop {
         tokio::select! {
             biased;
@@ -154,7 +175,7 @@ pub(crate) async fn run_blocking(listener: Rc<ListenerState>) -> Infallible {
             }
             () = listener.blocking.has_new.notified() => {
                 for command in listener.blocking.new.take() {
-                    number += 1;
+                    let number = listener.shared.blocked.next_number.fetch_add(1, Ordering::Relaxed);
                     tasks.spawn_local(Task { listener: listener.clone(), command }.run(number));
                 }
             }
@@ -196,7 +217,7 @@ impl Task {
         if !self.has_left() {
             let needs_keys = words(&self.command.arguments)[0].eq_ignore_ascii_case(b"XREADGROUP");
             let client = BlockedClient { signal: self.command.signal.clone(), keys, needs_keys };
-            self.listener.blocking.blocked.borrow_mut().insert(self.command.ticket.connection, client);
+            self.listener.shared.blocked.by_id.lock().insert(self.command.ticket.connection, client);
         }
         loop {
             tokio::select! {
@@ -249,7 +270,7 @@ impl Task {
                 tokio::select! {
                     biased;
                     () = over => return Outcome::GivenUp(last),
-                    taken = self.listener.blocking.ids.take(async || self.open_session().await) => match taken {
+                    taken = self.listener.shared.blocked.ids.take(async || self.open_session().await) => match taken {
                         Ok(taken) => id = Some(taken),
                         Err(response) => refusal = Some(response),
                     },
@@ -305,7 +326,7 @@ impl Task {
         let (queue, ticket) = (self.listener.completions.clone(), self.command.ticket);
         self.submit(body, self.listener.options.timeout_ms, self.command.client.clone(), move |response| {
             let other = if matches!(response, Response::Reply(_)) {
-                ReplyHandle::new(&queue, ticket, false).into_reply()(response);
+                ReplyHandle::send_once(&queue, ticket, response);
                 None
             } else {
                 Some(response)
@@ -335,7 +356,8 @@ impl Task {
         client: Weak<()>,
         reply: impl FnOnce(Response) + Send + 'static,
     ) {
-        self.listener.submit(vec![GatewayRequest { body, timeout_ms, client, reply: Box::new(reply) }]);
+        let request = GatewayRequest { body, timeout_ms, client, reply: Box::new(reply) };
+        self.listener.submit(|requests| requests.push(request));
     }
 
     /// Returns when the client no longer wants to wait.
@@ -356,15 +378,15 @@ impl Task {
 
     /// Looks at the socket too, because the connection may not have read up to its end.
     fn has_left(&self) -> bool {
-        if let Some(connection) = self.listener.connection(self.command.ticket) {
-            connection.borrow().check_waiting_client();
+        if let Some(connection) = self.listener.connection(self.command.ticket.connection) {
+            connection.lock().check_waiting_client();
         }
         self.command.signal.has_left()
     }
 
     /// Ends the command without a result: with `at_timeout`, unless it was stopped otherwise.
     fn give_up(&self, at_timeout: Response) {
-        match self.command.signal.stop.get() {
+        match self.command.signal.get() {
             Some(Stop::Left) => self.listener.completions.push(self.command.ticket, Completion::Abandoned),
             Some(Stop::Error) => self.answer(Response::Rejected(UNBLOCKED.into())),
             Some(Stop::Timeout) | None => self.answer(at_timeout),

@@ -1,17 +1,20 @@
 //! How often each command was called and how long its replies took, for `INFO commandstats`.
 
-use crate::commands::Commands;
+use crate::counters::Counter;
+use crate::lock::Lock;
 use crate::session::Last;
-use std::cell::RefCell;
+use outboard_sandbox::Manifest;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-/// The counts for the commands of one command table.
+/// The counts of one thread, for the commands of one engine.
 #[derive(Default)]
 pub(crate) struct CommandStats {
-    /// By the index in the manifest.
-    of_engine: RefCell<Vec<Totals>>,
-    of_listener: RefCell<BTreeMap<&'static str, Totals>>,
+    manifest: Option<Arc<Manifest>>,
+    /// The calls and their time in nanoseconds, by the index in the manifest.
+    of_engine: Box<[(Counter, Counter)]>,
+    of_listener: Lock<BTreeMap<&'static str, Totals>>,
 }
 
 /// The totals of one command.
@@ -21,34 +24,51 @@ pub(crate) struct Totals {
     pub(crate) time: Duration,
 }
 
+impl Totals {
+    fn add(&mut self, calls: u64, time: Duration) {
+        self.calls += calls;
+        self.time += time;
+    }
+}
+
 impl CommandStats {
+    pub(crate) fn new(manifest: Option<Arc<Manifest>>) -> CommandStats {
+        let of_engine = manifest.iter().flat_map(|manifest| &manifest.commands).map(|_| Default::default()).collect();
+        CommandStats { manifest, of_engine, of_listener: Lock::default() }
+    }
+
+    /// Returns whether these are the counts for this engine.
+    pub(crate) fn is_for(&self, manifest: Option<&Arc<Manifest>>) -> bool {
+        self.manifest.as_ref().map(Arc::as_ptr) == manifest.map(Arc::as_ptr)
+    }
+
     pub(crate) fn add(&self, command: Last, calls: u64, time: Duration) {
-        let add = |totals: &mut Totals| *totals = Totals { calls: totals.calls + calls, time: totals.time + time };
         match command {
             Last::None => {}
-            Last::Builtin(spec) => add(self.of_listener.borrow_mut().entry(spec.name).or_default()),
+            Last::Builtin(spec) => self.of_listener.lock().entry(spec.name).or_default().add(calls, time),
+            // The engine may have changed since the command began.
             Last::Engine(place) => {
-                let mut all = self.of_engine.borrow_mut();
-                if all.len() <= place {
-                    all.resize(place + 1, Totals::default());
+                if let Some((all_calls, time_ns)) = self.of_engine.get(place) {
+                    all_calls.add(calls);
+                    time_ns.add(u64::try_from(time.as_nanos()).unwrap_or_default());
                 }
-                add(&mut all[place]);
             }
         }
     }
 
     pub(crate) fn reset(&self) {
-        self.of_engine.take();
-        self.of_listener.take();
+        self.of_engine.iter().flat_map(|(calls, time_ns)| [calls, time_ns]).for_each(Counter::reset);
+        self.of_listener.lock().clear();
     }
 
-    /// Returns the commands that were called, by their names in lower case.
-    pub(crate) fn called(&self, commands: &Commands) -> BTreeMap<String, Totals> {
-        let named =
-            |(place, totals): (usize, &Totals)| Some((commands.engine_command(place)?.name.to_lowercase(), *totals));
-        let mut all: BTreeMap<String, Totals> = self.of_engine.borrow().iter().enumerate().filter_map(named).collect();
-        all.extend(self.of_listener.borrow().iter().map(|(name, totals)| ((*name).to_owned(), *totals)));
-        all.retain(|_, totals| totals.calls > 0);
-        all
+    /// Adds the counts to those of other threads, by the names of the commands in lower case.
+    pub(crate) fn add_to(&self, all: &mut BTreeMap<String, Totals>) {
+        let specs = self.manifest.iter().flat_map(|manifest| &manifest.commands);
+        for (spec, (calls, time_ns)) in specs.zip(&self.of_engine).filter(|(_, (calls, _))| calls.get() > 0) {
+            all.entry(spec.name.to_lowercase()).or_default().add(calls.get(), Duration::from_nanos(time_ns.get()));
+        }
+        for (name, totals) in self.of_listener.lock().iter() {
+            all.entry((*name).to_owned()).or_default().add(totals.calls, totals.time);
+        }
     }
 }

@@ -1,5 +1,6 @@
-//! Delivers responses from any thread to the listener's thread: one queue for all connections, and
-//! one wake-up for all responses that arrive in the meantime.
+//! Delivers responses from any thread to a thread of the listener: one queue for all its connections,
+//! and one wake-up for all responses that arrive in the meantime. The responses that the node sends
+//! in one [`wakeups::after`] are collected on its thread, and enter the queue together.
 //!
 //! Long replies count towards the memory budget from here on, until the client has read them; short
 //! ones count from when they have reached their connection. A long reply that exceeds the budget is
@@ -13,17 +14,18 @@ use crate::memory_quota::MemoryQuota;
 use bytes::Bytes;
 use outboard_wire::client::Response;
 use outboard_wire::wakeups;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Wake, Waker};
 
 /// Identifies the request to which a response belongs.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub(crate) struct Ticket {
-    /// Slot of the connection among those that are open.
-    pub(crate) slot: usize,
-    /// Number of the connection. It is needed because slots are reused.
+    /// The thread of the connection.
+    pub(crate) thread: usize,
+    /// The ID of the connection.
     pub(crate) connection: u64,
     /// Sequence number of the request on its connection.
     pub(crate) sequence: u64,
@@ -85,12 +87,13 @@ fn response_bytes(response: &Response) -> usize {
     }
 }
 
-/// The queue of responses.
+/// The queue of responses for one thread.
 #[derive(Debug)]
+#[repr(align(128))]
 pub(crate) struct CompletionQueue {
     state: Mutex<State>,
     /// Memory budget for replies, from their arrival here until they are read.
-    pub(crate) quota: MemoryQuota,
+    pub(crate) quota: Arc<MemoryQuota>,
 }
 
 #[derive(Debug, Default)]
@@ -100,19 +103,39 @@ struct State {
 }
 
 impl CompletionQueue {
-    /// Creates a queue. Its replies and those that the connections hold have at most this many
-    /// bytes.
-    pub(crate) fn new(reply_bytes_max: usize) -> CompletionQueue {
-        CompletionQueue { state: Mutex::default(), quota: MemoryQuota::new(reply_bytes_max) }
+    /// Creates a queue whose replies count towards this budget.
+    pub(crate) fn new(quota: Arc<MemoryQuota>) -> CompletionQueue {
+        CompletionQueue { state: Mutex::default(), quota }
     }
 
     /// Adds a response, and wakes the listener if it is the first one.
     pub(crate) fn push(&self, ticket: Ticket, completion: Completion) {
         self.quota.change(0, completion.counted_bytes());
+        self.extend([(ticket, completion)]);
+    }
+
+    /// Like [`Self::push`], but inside [`wakeups::after`] the response is added at its end.
+    fn push_with_others(self: &Arc<Self>, ticket: Ticket, completion: Completion) {
+        self.quota.change(0, completion.counted_bytes());
+        let is_first = COLLECTED.with_borrow_mut(|collected| {
+            match collected.runs.last_mut() {
+                Some((queue, count)) if Arc::ptr_eq(queue, self) => *count += 1,
+                Some(_) | None => collected.runs.push((self.clone(), 1)),
+            }
+            collected.completions.push((ticket, completion));
+            collected.completions.len() == 1
+        });
+        if is_first {
+            wakeups::wake(HAND_OVER.with(Waker::clone));
+        }
+    }
+
+    /// Adds responses that already count towards the budget.
+    fn extend(&self, completions: impl IntoIterator<Item = (Ticket, Completion)>) {
         let mut state = self.lock();
-        state.arrived.push((ticket, completion));
+        state.arrived.extend(completions);
         // The listener takes all responses at once, so only the first one has to wake it.
-        let waker = if state.arrived.len() == 1 { state.waker.take() } else { None };
+        let waker = state.waker.take();
         drop(state);
         if let Some(waker) = waker {
             wakeups::wake(waker);
@@ -144,11 +167,59 @@ impl CompletionQueue {
     }
 }
 
+/// Responses that are on their way from the current thread to their queues.
+#[derive(Default)]
+struct Collected {
+    completions: Vec<(Ticket, Completion)>,
+    /// The queues, each with the number of consecutive responses for it.
+    runs: Vec<(Arc<CompletionQueue>, usize)>,
+}
+
+thread_local! {
+    static COLLECTED: RefCell<Collected> = RefCell::default();
+    static HAND_OVER: Waker = Arc::new(HandOver).into();
+}
+
+/// Moves the collected responses into their queues when it is woken.
+struct HandOver;
+
+impl Wake for HandOver {
+    fn wake(self: Arc<Self>) {
+        let mut collected = COLLECTED.take();
+        let mut completions = collected.completions.drain(..);
+        collected.runs.drain(..).for_each(|(queue, count)| queue.extend(completions.by_ref().take(count)));
+        drop(completions);
+        COLLECTED.set(collected);
+    }
+}
+
+/// The way back to one connection. Its requests share it instead of the queue, whose reference
+/// count the listener and the node would otherwise both write all the time.
+pub(crate) struct ReplyRoute {
+    queue: Arc<CompletionQueue>,
+    thread: usize,
+    connection: u64,
+}
+
+impl ReplyRoute {
+    pub(crate) fn new(queue: &Arc<CompletionQueue>, thread: usize, connection: u64) -> Arc<ReplyRoute> {
+        Arc::new(ReplyRoute { queue: queue.clone(), thread, connection })
+    }
+
+    pub(crate) fn connection(&self) -> u64 {
+        self.connection
+    }
+
+    pub(crate) fn ticket(&self, sequence: u64) -> Ticket {
+        Ticket { thread: self.thread, connection: self.connection, sequence }
+    }
+}
+
 /// Sends the response to one request. If it is dropped without a response, it reports an unknown
 /// outcome, so that the client does not wait forever.
 pub(crate) struct ReplyHandle {
-    queue: Arc<CompletionQueue>,
-    ticket: Ticket,
+    route: Arc<ReplyRoute>,
+    sequence: u64,
     /// Whether the request changes nothing and can therefore be repeated.
     is_read: bool,
     /// Memory reserved for the response, in bytes.
@@ -157,29 +228,31 @@ pub(crate) struct ReplyHandle {
 }
 
 impl ReplyHandle {
-    pub(crate) fn new(queue: &Arc<CompletionQueue>, ticket: Ticket, is_read: bool) -> ReplyHandle {
-        ReplyHandle { queue: queue.clone(), ticket, is_read, reserved: 0, used: false }
+    pub(crate) fn new(route: Arc<ReplyRoute>, sequence: u64, is_read: bool) -> ReplyHandle {
+        ReplyHandle { route, sequence, is_read, reserved: 0, used: false }
     }
 
     /// For the second attempt of a read whose reply has this many bytes. The budget must have room
     /// for them.
-    pub(crate) fn with_reserved(queue: &Arc<CompletionQueue>, ticket: Ticket, bytes: usize) -> ReplyHandle {
-        queue.quota.change(0, bytes);
-        let mut handle = ReplyHandle::new(queue, ticket, true);
-        handle.reserved = bytes;
-        handle
+    pub(crate) fn with_reserved(route: Arc<ReplyRoute>, sequence: u64, bytes: usize) -> ReplyHandle {
+        route.queue.quota.change(0, bytes);
+        ReplyHandle { route, sequence, is_read: true, reserved: bytes, used: false }
+    }
+
+    /// Sends a response that a task of the listener has, and that cannot be computed again.
+    pub(crate) fn send_once(queue: &Arc<CompletionQueue>, ticket: Ticket, response: Response) {
+        let route = ReplyRoute::new(queue, ticket.thread, ticket.connection);
+        ReplyHandle::new(route, ticket.sequence, false).answer(response);
     }
 
     /// Converts this into the callback that the node gets.
     pub(crate) fn into_reply(mut self) -> Box<dyn FnOnce(Response) + Send> {
-        Box::new(move |response| {
-            self.used = true;
-            self.answer(response);
-        })
+        Box::new(move |response| self.answer(response))
     }
 
     fn answer(&mut self, response: Response) {
-        let quota = &self.queue.quota;
+        self.used = true;
+        let quota = &self.route.queue.quota;
         let bytes = response_bytes(&response);
         let reserved = mem::take(&mut self.reserved);
         quota.change(reserved, 0);
@@ -191,7 +264,7 @@ impl ReplyHandle {
             } else {
                 Completion::Answer(Response::Unknown("this node had no memory for the reply".into()))
             };
-        self.queue.push(self.ticket, completion);
+        self.route.queue.push_with_others(self.route.ticket(self.sequence), completion);
     }
 }
 
@@ -207,7 +280,6 @@ impl Drop for ReplyHandle {
 mod tests {
     use super::*;
     use std::sync::atomic::{AtomicUsize, Ordering};
-    use std::task::Wake;
 
     #[derive(Default)]
     struct Count(AtomicUsize);
@@ -218,13 +290,28 @@ mod tests {
         }
     }
 
-    fn ticket(sequence: u64) -> Ticket {
-        Ticket { slot: 0, connection: 1, sequence }
+    fn queue() -> (Arc<CompletionQueue>, Arc<ReplyRoute>) {
+        let queue = Arc::new(CompletionQueue::new(Arc::new(MemoryQuota::new(1 << 20))));
+        let route = ReplyRoute::new(&queue, 0, 1);
+        (queue, route)
+    }
+
+    #[test]
+    fn the_responses_of_a_batch_enter_their_queues_in_order_at_its_end() {
+        let [(one, to_one), (other, to_other)] = [queue(), queue()];
+        wakeups::after(|| {
+            for (sequence, route) in (0..).zip([&to_one, &to_one, &to_other, &to_one]) {
+                ReplyHandle::new(route.clone(), sequence, false).into_reply()(Response::Done);
+            }
+            assert!(one.take().is_empty() && other.take().is_empty());
+        });
+        let arrived = |queue: &CompletionQueue| Vec::from_iter(queue.take().iter().map(|(ticket, _)| ticket.sequence));
+        assert_eq!((arrived(&one), arrived(&other)), (vec![0, 1, 3], vec![2]));
     }
 
     #[test]
     fn answers_that_come_together_wake_the_listener_once() {
-        let queue = Arc::new(CompletionQueue::new(1 << 20));
+        let (queue, route) = queue();
         let count = Arc::new(Count::default());
         let waker = Waker::from(count.clone());
         let mut cx = Context::from_waker(&waker);
@@ -232,7 +319,7 @@ mod tests {
         for round in 1..=3 {
             assert!(queue.poll_take(&mut cx, &mut completions).is_pending());
             for sequence in 0..10 {
-                ReplyHandle::new(&queue, ticket(sequence), false).into_reply()(Response::Done);
+                ReplyHandle::new(route.clone(), sequence, false).into_reply()(Response::Done);
             }
             assert_eq!(count.0.load(Ordering::Relaxed), round);
             assert!(queue.poll_take(&mut cx, &mut completions).is_ready());
@@ -245,10 +332,10 @@ mod tests {
 
     #[test]
     fn a_dropped_reply_handle_answers_unknown_and_a_used_one_answers_once() {
-        let queue = Arc::new(CompletionQueue::new(1 << 20));
-        drop(ReplyHandle::new(&queue, ticket(1), false));
-        drop(ReplyHandle::new(&queue, ticket(2), false).into_reply());
-        ReplyHandle::new(&queue, ticket(3), false).into_reply()(Response::Overloaded);
+        let (queue, route) = queue();
+        drop(ReplyHandle::new(route.clone(), 1, false));
+        drop(ReplyHandle::new(route.clone(), 2, false).into_reply());
+        ReplyHandle::new(route.clone(), 3, false).into_reply()(Response::Overloaded);
         let completions = queue.take();
         assert_eq!(completions.len(), 3);
         assert!(matches!(completions[0].1, Completion::Answer(Response::Unknown(_))));
@@ -258,7 +345,7 @@ mod tests {
 
     #[test]
     fn a_reply_over_the_memory_quota_is_dropped_and_only_a_read_can_be_repeated() {
-        let queue = Arc::new(CompletionQueue::new(1 << 20));
+        let (queue, route) = queue();
         let large = || Response::Reply(vec![b'x'; 700 << 10].into());
         let completion = |handle: ReplyHandle| {
             handle.into_reply()(large());
@@ -266,14 +353,14 @@ mod tests {
         };
         // Another client reads slowly.
         queue.quota.change(0, 512 << 10);
-        let Completion::NoMemory(bytes) = completion(ReplyHandle::new(&queue, ticket(1), true)) else {
+        let Completion::NoMemory(bytes) = completion(ReplyHandle::new(route.clone(), 1, true)) else {
             panic!("there is no room")
         };
-        let Completion::Answer(Response::Unknown(_)) = completion(ReplyHandle::new(&queue, ticket(2), false)) else {
+        let Completion::Answer(Response::Unknown(_)) = completion(ReplyHandle::new(route.clone(), 2, false)) else {
             panic!("a write cannot be repeated")
         };
         queue.quota.change(512 << 10, 0);
-        let handle = ReplyHandle::with_reserved(&queue, ticket(1), bytes);
+        let handle = ReplyHandle::with_reserved(route.clone(), 1, bytes);
         queue.quota.change(0, 300 << 10);
         assert!(
             matches!(completion(handle), Completion::Answer(Response::Reply(_))),

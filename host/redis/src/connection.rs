@@ -1,9 +1,9 @@
 //! One connection: it parses commands, decides which of them may start, executes them in order, and
 //! sends the replies in order.
 //!
-//! Two tasks drive a connection, never at the same time. Its own task reads and writes when the
-//! socket is ready; the delivery task brings responses. Both call [`Connection::pump`], which
-//! executes as many commands as are allowed now.
+//! Two tasks of one thread drive a connection. Its own task reads and writes when the socket is
+//! ready; the delivery task brings responses. Both call [`Connection::pump`], which executes as many
+//! commands as are allowed now.
 //!
 //! ```text
 //! Open ──▶ Ending ──▶ Lingering ──▶ Over
@@ -39,10 +39,10 @@ mod wait;
 use crate::blocking::StopSignal;
 use crate::commands::builtin::{Builtin, ConnectionCommand};
 use crate::commands::{Commands, ParsedCommand};
-use crate::completions::Completion;
+use crate::completions::{Completion, ReplyRoute};
 use crate::input::InputBuffer;
 use crate::limits::{READ_BYTES, READS_PER_TURN, TURN_TIME, WRITE_BYTES_PER_TURN};
-use crate::listener_state::{ListenerState, add};
+use crate::listener_state::ListenerState;
 use crate::log_throttle::LogTopic;
 use crate::memory_quota::WaitingPlace;
 use crate::newcomers::Newcomer;
@@ -67,7 +67,9 @@ use std::time::Instant;
 /// One connection.
 pub(crate) struct Connection {
     info: ConnectionInfo,
-    slot: usize,
+    route: Arc<ReplyRoute>,
+    /// The last reading of the clock, which all commands or responses of a turn share.
+    now: Instant,
     /// Lets the node detect that the connection has ended.
     alive: Arc<()>,
     session: Session,
@@ -79,7 +81,7 @@ pub(crate) struct Connection {
     /// A command that has to wait for commands in progress.
     waiting: Option<ParsedCommand>,
     /// Set while a command runs that may let the client wait for data.
-    blocking: Option<Rc<StopSignal>>,
+    blocking: Option<Arc<StopSignal>>,
     /// The memory of that command, in bytes.
     blocked_bytes: usize,
     /// Whether an invalidation was sent while that command ran.
@@ -180,13 +182,13 @@ impl Connection {
     /// Creates the state of a connection that was just accepted.
     pub(crate) fn new(
         transport: Transport,
-        slot: usize,
-        id: u64,
+        route: Arc<ReplyRoute>,
         peer: SocketAddr,
         local: SocketAddr,
         listener: &ListenerState,
     ) -> Connection {
         let now = Instant::now();
+        let id = route.connection();
         let info = ConnectionInfo {
             id,
             peer,
@@ -199,7 +201,8 @@ impl Connection {
         };
         Connection {
             info,
-            slot,
+            route,
+            now,
             alive: Arc::default(),
             session: Session::new(listener.options.users.is_empty()),
             transport,
@@ -220,7 +223,7 @@ impl Connection {
             last_command: Bytes::new(),
             stage: Stage::Open,
             new: true,
-            newcomer: Some(listener.newcomers.borrow_mut().add(peer.into(), slot)),
+            newcomer: Some(listener.shared.newcomers.lock().add(peer.into(), id)),
             has_commanded: false,
             reserved_bytes: 0,
             unfinished_since: None,
@@ -251,10 +254,11 @@ impl Connection {
         if !self.task.as_ref().is_some_and(|task| task.will_wake(cx.waker())) {
             self.task = Some(cx.waker().clone());
         }
-        let mut requests = Vec::new();
-        let result = self.read(cx, listener, &mut requests).and_then(|()| self.write(cx, listener, &mut requests));
-        self.retry_reads(listener, &mut requests);
-        listener.submit(requests);
+        let result = listener.submit(|requests| {
+            let result = self.read(cx, listener, requests).and_then(|()| self.write(cx, listener, requests));
+            self.retry_reads(listener, requests);
+            result
+        });
         self.account(listener);
         if result.is_err() {
             // The client is gone or cannot be reached.
@@ -293,13 +297,14 @@ impl Connection {
                     self.input.clear();
                 }
                 count => {
-                    self.info.active = Instant::now();
+                    self.now = Instant::now();
+                    self.info.active = self.now;
                     self.has_caught_up = false;
                     if let Some(newcomer) = &mut self.newcomer {
-                        listener.newcomers.borrow_mut().on_activity(newcomer);
+                        listener.shared.newcomers.lock().on_activity(newcomer);
                     }
-                    add(&listener.counters.input_bytes, count);
-                    self.pump(listener, requests)?;
+                    listener.counters.input_bytes.add(count as u64);
+                    self.pump_now(listener, requests)?;
                 }
             }
         }
@@ -387,14 +392,21 @@ impl Connection {
 
     /// Stores a response. Returns true if it is the first one since
     /// [`Connection::process_completions`] was last called.
-    pub(crate) fn on_completion(&mut self, sequence: u64, completion: Completion, listener: &ListenerState) -> bool {
+    pub(crate) fn on_completion(
+        &mut self,
+        sequence: u64,
+        completion: Completion,
+        now: Instant,
+        listener: &ListenerState,
+    ) -> bool {
+        self.now = now;
         let completion = self.stored(sequence, completion);
         if let Some(error) = retryable_error(&self.pending.expected(sequence).kind, &completion, listener) {
             self.refuse_pipeline(error);
         }
         self.pipeline.on_reply(if let Completion::NoMemory(bytes) = completion { bytes } else { completion.bytes() });
         if let Some(freed) = self.pending.on_completion(sequence, completion) {
-            self.pipeline.finish(freed.concurrency, freed.argument_bytes);
+            self.pipeline.finish(freed.concurrency, freed.argument_bytes, now);
         }
         !std::mem::replace(&mut self.touched, true)
     }
@@ -425,6 +437,12 @@ impl Connection {
 
     /// Executes the commands that may start now, and writes as many replies as the socket accepts.
     fn pump(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<GatewayRequest>) -> io::Result<()> {
+        self.now = Instant::now();
+        self.pump_now(listener, requests)
+    }
+
+    /// Like [`Self::pump`], when the clock has just been read.
+    fn pump_now(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<GatewayRequest>) -> io::Result<()> {
         let stop = self.advance(listener, requests);
         self.needs_input = stop == Stall::NeedsInput;
         let written = self.flush(listener)?;
@@ -439,7 +457,6 @@ impl Connection {
 
     fn advance(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<GatewayRequest>) -> Stall {
         let commands = listener.commands();
-        let began = Instant::now();
         let mut started = 0;
         loop {
             if let Some(stall) = self.write_refused(listener) {
@@ -481,7 +498,7 @@ impl Connection {
             }
             started += 1;
             self.last_command = Bytes::new();
-            if (is_own || started % 8 == 0) && began.elapsed() >= TURN_TIME {
+            if (is_own || started % 8 == 0) && self.now.elapsed() >= TURN_TIME {
                 return Stall::TimeSliceOver;
             }
         }
@@ -523,7 +540,7 @@ impl Connection {
         listener: &Rc<ListenerState>,
         requests: &mut Vec<GatewayRequest>,
     ) {
-        add(&listener.counters.commands, 1);
+        listener.counters.commands.add(1);
         let had_exception = self.session.tracking.is_some_and(|options| options.is_exception);
         let caching = Builtin::ConnectionCommand(ConnectionCommand::ClientCaching);
         let is_caching = matches!(call, ParsedCommand::Builtin { builtin, .. } if builtin == caching);
@@ -558,7 +575,7 @@ impl Connection {
         }
         let written = self.output.write_to(&mut self.transport, WRITE_BYTES_PER_TURN)?;
         let whole = self.output.is_empty() && self.flush_transport()?;
-        add(&listener.counters.output_bytes, written);
+        listener.counters.output_bytes.add(written as u64);
         self.is_socket_full = !whole && written < WRITE_BYTES_PER_TURN;
         if whole {
             self.stuck_since = None;

@@ -6,11 +6,11 @@
 
 use crate::completions::LoginOutcome;
 use crate::listener_state::ListenerState;
+use crate::lock::Lock;
 use crate::log_throttle::LogTopic;
 use crate::options::Options;
 use crate::users::Users;
 use rustls::ServerConfig;
-use std::cell::{Ref, RefCell};
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -54,21 +54,21 @@ impl Reloads {
 
 /// The credentials in use. Those in the [`Options`] are the first ones.
 pub(crate) struct Credentials {
-    tls: RefCell<Option<Arc<ServerConfig>>>,
-    users: RefCell<Users>,
+    tls: Lock<Option<Arc<ServerConfig>>>,
+    users: Lock<Users>,
 }
 
 impl Credentials {
     pub(crate) fn new(options: &Options) -> Credentials {
-        Credentials { tls: RefCell::new(options.tls.clone()), users: RefCell::new(options.users.clone()) }
+        Credentials { tls: Lock::new(options.tls.clone()), users: Lock::new(options.users.clone()) }
     }
 
     pub(crate) fn tls(&self) -> Option<Arc<ServerConfig>> {
-        self.tls.borrow().clone()
+        self.tls.lock().clone()
     }
 
-    pub(crate) fn users(&self) -> Ref<'_, Users> {
-        self.users.borrow()
+    pub(crate) fn users(&self) -> Users {
+        self.users.lock().clone()
     }
 
     /// Returns the outcome of a login, which fails if its user has changed since the check began.
@@ -80,14 +80,14 @@ impl Credentials {
     }
 }
 
-/// Takes over new credentials when they arrive.
+/// Takes over new credentials when they arrive. One thread does this for all.
 pub(crate) async fn reload(state: Rc<ListenerState>) -> Infallible {
     let reloads = &state.options.reloads;
     loop {
         reloads.0.has_new.notified().await;
         let Replacements { tls, users } = std::mem::take(&mut *reloads.lock());
         if let Some(tls) = tls.filter(|_| state.options.tls.is_some()) {
-            state.credentials.tls.replace(Some(tls));
+            *state.shared.credentials.tls.lock() = Some(tls);
             tracing::info!("reloaded the certificate of the Redis listener");
         }
         if let Some(users) = users.filter(|_| !state.options.users.is_empty()) {
@@ -97,13 +97,15 @@ pub(crate) async fn reload(state: Rc<ListenerState>) -> Infallible {
 }
 
 fn replace_users(state: &ListenerState, users: &Users) {
-    let before = state.credentials.users.replace(users.clone());
-    state.logins.replace_users(users.clone());
-    let has_changed = |name: &String| before.revision(name.as_bytes()) != users.revision(name.as_bytes());
+    *state.shared.credentials.users.lock() = users.clone();
+    state.shared.logins.replace_users(users.clone());
     let mut closed_connections = 0;
-    for connection in state.connections() {
-        let mut connection = connection.borrow_mut();
-        if connection.session().user.as_ref().is_some_and(has_changed) {
+    // A login on another thread is confirmed either before its connection is visited here, or with
+    // the new users.
+    for connection in state.shared.clients.all() {
+        let mut connection = connection.lock();
+        let session = connection.session();
+        if session.user.as_ref().is_some_and(|name| users.revision(name.as_bytes()) != session.revision) {
             connection.disconnect(LogTopic::Login, "its user was changed or removed", state);
             closed_connections += 1;
         }

@@ -8,11 +8,11 @@
 
 use crate::limits::{LEADERLESS_TIMEOUT, MASTER_NAME_BYTES_MAX, MASTER_NAMES_MAX};
 use crate::listener_state::ListenerState;
+use crate::lock::Lock;
 use crate::log_throttle::LogTopic;
 use crate::subscriptions::{Sender, Topic};
 use outboard_wire::gateway::NodeSummary;
 use outboard_wire::listeners::{Endpoint, Listeners};
-use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::convert::Infallible;
 use std::rc::Rc;
@@ -35,12 +35,12 @@ pub(crate) fn member_id(summary: &NodeSummary, node: u64) -> String {
 
 /// The master names that clients have asked this node for, the most recent last.
 #[derive(Default)]
-pub(crate) struct AskedNames(RefCell<VecDeque<String>>);
+pub(crate) struct AskedNames(Lock<VecDeque<String>>);
 
 impl AskedNames {
     /// Remembers a name, because its client ignores `+switch-master` with other names.
     pub(crate) fn add(&self, name: &str) {
-        let mut names = self.0.borrow_mut();
+        let mut names = self.0.lock();
         names.retain(|known| known != name);
         if names.len() == MASTER_NAMES_MAX {
             names.pop_front();
@@ -49,7 +49,7 @@ impl AskedNames {
     }
 }
 
-/// Tells clients when they should use another node.
+/// Tells the clients of this thread when they should use another node.
 pub(crate) async fn follow_master(state: Rc<ListenerState>) -> Infallible {
     let mut master: Option<Endpoint> = None;
     let mut outage = Outage::None;
@@ -70,7 +70,7 @@ pub(crate) async fn follow_master(state: Rc<ListenerState>) -> Infallible {
 }
 
 async fn announce_switch(state: &ListenerState, old: &Endpoint, new: &Endpoint) {
-    let asked = state.asked_names.0.borrow().clone();
+    let asked = state.shared.asked_names.0.lock().clone();
     // Without Sentinel clients, the subscribers of `*` are applications that don't expect this.
     if asked.is_empty() && state.subscriptions.subscribers(Topic::Channel, SWITCH_MASTER) == 0 {
         return;
@@ -84,7 +84,7 @@ async fn announce_switch(state: &ListenerState, old: &Endpoint, new: &Endpoint) 
 
 fn close_connections(state: &ListenerState) {
     for connection in state.connections() {
-        let mut connection = connection.borrow_mut();
+        let mut connection = connection.lock();
         // After READONLY, the local data is what the client wants.
         if !connection.session().read_only {
             connection.disconnect(LogTopic::Moved, "this node has no leader, and the client may find another", state);
@@ -129,7 +129,7 @@ mod tests {
             asked.add(&number.to_string());
             asked.add("regular");
         }
-        let names = asked.0.borrow();
+        let names = asked.0.lock();
         assert_eq!((names.len(), names.iter().filter(|name| *name == "regular").count()), (MASTER_NAMES_MAX, 1));
     }
 

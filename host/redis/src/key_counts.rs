@@ -7,6 +7,7 @@
 use crate::commands::ParsedCommand;
 use crate::completions::{Completion, Ticket};
 use crate::listener_state::ListenerState;
+use crate::lock::Lock;
 use bytes::Bytes;
 use outboard_resp::Reply;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
@@ -35,13 +36,18 @@ pub(crate) struct KeyCount {
     pub(crate) expires: Option<u64>,
 }
 
-/// The INFO commands that wait for numbers, and the counts of all pages.
+/// The INFO commands that wait for numbers on one thread.
 #[derive(Default)]
 pub(crate) struct KeyCounts {
     waiting: RefCell<Vec<Ticket>>,
     has_waiting: Notify,
-    totals: RefCell<BTreeMap<u8, (u64, Instant)>>,
-    to_count: RefCell<BTreeSet<u8>>,
+}
+
+/// The counts of all pages, which the threads share.
+#[derive(Default)]
+pub(crate) struct ExpiryCounts {
+    totals: Lock<BTreeMap<u8, (u64, Instant)>>,
+    to_count: Lock<BTreeSet<u8>>,
     has_to_count: Notify,
 }
 
@@ -73,7 +79,9 @@ pub(crate) async fn count_keys(listener: Rc<ListenerState>) -> Infallible {
         let mut counts = BTreeMap::new();
         for (database, keys, first) in pages {
             let expires = match first.await.and_then(page) {
-                Some((count, Some(_))) => last_total(state, database).map(|total| total.max(count)),
+                Some((count, Some(_))) => {
+                    last_total(&listener.shared.expiry_counts, database).map(|total| total.max(count))
+                }
                 first => first.map(|(count, _)| count),
             };
             counts.insert(database, KeyCount { keys, expires: expires.map(|expires| expires.min(keys)) });
@@ -82,24 +90,25 @@ pub(crate) async fn count_keys(listener: Rc<ListenerState>) -> Infallible {
     }
 }
 
-fn last_total(state: &KeyCounts, database: u8) -> Option<u64> {
-    state.to_count.borrow_mut().insert(database);
+fn last_total(state: &ExpiryCounts, database: u8) -> Option<u64> {
+    state.to_count.lock().insert(database);
     state.has_to_count.notify_one();
-    state.totals.borrow().get(&database).filter(|(_, at)| at.elapsed() <= AGE_MAX).map(|(total, _)| *total)
+    state.totals.lock().get(&database).filter(|(_, at)| at.elapsed() <= AGE_MAX).map(|(total, _)| *total)
 }
 
-/// Counts all pages of the databases that have several.
+/// Counts all pages of the databases that have several. One thread does this for all.
 pub(crate) async fn count_expiries(listener: Rc<ListenerState>) -> Infallible {
-    let state = &listener.key_counts;
+    let state = &listener.shared.expiry_counts;
     loop {
         state.has_to_count.notified().await;
         let began = Instant::now();
-        for database in state.to_count.take() {
+        let databases = std::mem::take(&mut *state.to_count.lock());
+        for database in databases {
             let (mut total, mut command) = (0u64, vec![EXPIRES]);
             while let Some((count, cursor)) = read(&listener, database, command).await.and_then(page) {
                 total = total.saturating_add(count);
                 let Some(cursor) = cursor.filter(|_| began.elapsed() <= AGE_MAX) else {
-                    state.totals.borrow_mut().insert(database, (total, began));
+                    state.totals.lock().insert(database, (total, began));
                     break;
                 };
                 command = vec![EXPIRES, cursor];

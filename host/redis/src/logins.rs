@@ -35,7 +35,8 @@ pub(crate) struct Logins {
 }
 
 struct Shared {
-    completions: Arc<CompletionQueue>,
+    /// The queues of the listener's threads.
+    completions: Vec<Arc<CompletionQueue>>,
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -49,7 +50,7 @@ struct State {
 
 impl Logins {
     /// Starts the thread, unless the listener has no users. The results go to `completions`.
-    pub(crate) fn new(users: Users, completions: Arc<CompletionQueue>) -> Logins {
+    pub(crate) fn new(users: Users, completions: Vec<Arc<CompletionQueue>>) -> Logins {
         let has_users = !users.is_empty();
         let checked_passwords = CheckedPasswords::default();
         let state = Mutex::new(State { users, queue: Queue::default(), checked_passwords, is_over: false });
@@ -68,13 +69,13 @@ impl Logins {
         if state.checked_passwords.contains(&name, &password) {
             let outcome = LoginOutcome::Right(state.users.revision(&name));
             drop(state);
-            return self.shared.completions.push(ticket, Completion::Login(outcome));
+            return self.shared.answer(ticket, outcome);
         }
         let refused = state.queue.push(source, Check { ticket, name, password });
         drop(state);
         self.shared.changed.notify_one();
         if let Some(refused) = refused {
-            self.shared.completions.push(refused.ticket, Completion::Login(LoginOutcome::Busy));
+            self.shared.answer(refused.ticket, LoginOutcome::Busy);
         }
     }
 
@@ -119,8 +120,12 @@ impl Shared {
             state.queue.on_checked(source, is_right, now - began, now);
             drop(state);
             let outcome = if is_right { LoginOutcome::Right(revision) } else { LoginOutcome::Wrong };
-            self.completions.push(ticket, Completion::Login(outcome));
+            self.answer(ticket, outcome);
         }
+    }
+
+    fn answer(&self, ticket: Ticket, outcome: LoginOutcome) {
+        self.completions[ticket.thread].push(ticket, Completion::Login(outcome));
     }
 
     /// Waits for the next password. Returns `None` when the listener has ended.
@@ -262,7 +267,7 @@ mod tests {
     const TOOK: Duration = Duration::from_millis(30);
 
     fn check(connection: u64) -> Check {
-        Check { ticket: Ticket { slot: 0, connection, sequence: 0 }, name: Vec::new(), password: Vec::new() }
+        Check { ticket: Ticket { thread: 0, connection, sequence: 0 }, name: Vec::new(), password: Vec::new() }
     }
 
     /// Returns the connection that is served next.

@@ -6,17 +6,40 @@
 //! Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998.
 
 use crate::limits::SMALL_BYTES;
-use std::cell::{Cell, RefCell};
+use crate::lock::Lock;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
 /// The memory budget for one purpose. It can be used from any thread.
 #[derive(Debug)]
+#[repr(align(128))]
 pub(crate) struct MemoryQuota {
     bytes_max: usize,
     used: AtomicUsize,
+}
+
+/// Memory that counts as used until this is dropped. It bridges the time between checking the budget
+/// and updating it, so that several threads cannot each take the same free memory.
+#[must_use]
+pub(crate) struct Claim<'a> {
+    quota: &'a MemoryQuota,
+    bytes: usize,
+}
+
+impl Claim<'_> {
+    /// Returns a part of the memory, which counts in another way now.
+    pub(crate) fn release(&mut self, bytes: usize) {
+        self.bytes -= bytes;
+        self.quota.change(bytes, 0);
+    }
+}
+
+impl Drop for Claim<'_> {
+    fn drop(&mut self) {
+        self.quota.change(self.bytes, 0);
+    }
 }
 
 impl MemoryQuota {
@@ -32,8 +55,27 @@ impl MemoryQuota {
     /// Returns whether a connection that holds `held` bytes may take `more`. Up to [`SMALL_BYTES`]
     /// are always allowed.
     pub(crate) fn allows(&self, held: usize, more: usize) -> bool {
-        let free = self.bytes_max.saturating_sub(self.used() + more);
+        self.allows_at(self.used(), held, more)
+    }
+
+    fn allows_at(&self, used: usize, held: usize, more: usize) -> bool {
+        let free = self.bytes_max.saturating_sub(used + more);
         held + more <= SMALL_BYTES || (held + more) / 2 <= free
+    }
+
+    /// Claims `more` bytes if the budget [allows](Self::allows) them.
+    pub(crate) fn claim(&self, held: usize, more: usize) -> Option<Claim<'_>> {
+        self.claim_if(more, |used| self.allows_at(used, held, more))
+    }
+
+    /// Claims this many bytes if they are free.
+    pub(crate) fn claim_free(&self, bytes: usize) -> Option<Claim<'_>> {
+        self.claim_if(bytes, |used| used + bytes <= self.bytes_max)
+    }
+
+    fn claim_if(&self, bytes: usize, fits: impl Fn(usize) -> bool) -> Option<Claim<'_>> {
+        self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, |used| fits(used).then_some(used + bytes)).ok()?;
+        Some(Claim { quota: self, bytes })
     }
 
     /// Returns whether this many bytes are free.
@@ -81,10 +123,23 @@ pub(crate) enum Need {
 /// completed does not hold up those that come after it.
 #[derive(Debug, Default)]
 pub(crate) struct WaitingList {
+    queue: Lock<Queue>,
+    /// Lets connections release memory without the lock while none waits.
+    has_waiting: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
     /// The connections by their [`Need`], in the order in which they began to wait.
-    waiting: RefCell<[BTreeMap<u64, (Instant, Waker)>; 2]>,
-    next: Cell<u64>,
-    is_turn_of_newest: Cell<bool>,
+    waiting: [BTreeMap<u64, (Instant, Waker)>; 2],
+    next: u64,
+    is_turn_of_newest: bool,
+}
+
+impl Queue {
+    fn remove(&mut self, place: &WaitingPlace) {
+        self.waiting.iter_mut().for_each(|list| drop(list.remove(&place.number)));
+    }
 }
 
 /// A connection's position in the list. The connection keeps it until it has got memory.
@@ -97,31 +152,37 @@ pub(crate) struct WaitingPlace {
 impl WaitingList {
     /// Registers the connection, which is woken when it is its turn to try again.
     pub(crate) fn wait(&self, place: &mut Option<WaitingPlace>, need: Need, waker: &Waker) {
+        let mut queue = self.queue.lock();
         let place = place.get_or_insert_with(|| {
-            self.next.set(self.next.get() + 1);
-            WaitingPlace { number: self.next.get(), since: Instant::now() }
+            queue.next += 1;
+            WaitingPlace { number: queue.next, since: Instant::now() }
         });
-        self.remove(place);
-        self.waiting.borrow_mut()[need as usize].insert(place.number, (place.since, waker.clone()));
+        queue.remove(place);
+        queue.waiting[need as usize].insert(place.number, (place.since, waker.clone()));
+        self.has_waiting.store(true, Ordering::Relaxed);
     }
 
     /// Removes a connection that has got its memory or has ended, and wakes the next one.
     pub(crate) fn leave(&self, place: &mut Option<WaitingPlace>) {
         if let Some(place) = place.take() {
-            self.remove(&place);
-            self.is_turn_of_newest.update(|is_newest| !is_newest);
+            let mut queue = self.queue.lock();
+            queue.remove(&place);
+            queue.is_turn_of_newest = !queue.is_turn_of_newest;
+            drop(queue);
             self.wake_next();
         }
     }
 
-    fn remove(&self, place: &WaitingPlace) {
-        self.waiting.borrow_mut().iter_mut().for_each(|list| drop(list.remove(&place.number)));
-    }
-
     /// Wakes the next connection after memory has been released.
     pub(crate) fn wake_next(&self) {
-        let pop = if self.is_turn_of_newest.get() { BTreeMap::pop_last } else { BTreeMap::pop_first };
-        let next = self.waiting.borrow_mut().iter_mut().find_map(pop);
+        if !self.has_waiting.load(Ordering::Relaxed) {
+            return;
+        }
+        let mut queue = self.queue.lock();
+        let pop = if queue.is_turn_of_newest { BTreeMap::pop_last } else { BTreeMap::pop_first };
+        let next = queue.waiting.iter_mut().find_map(pop);
+        self.has_waiting.store(next.is_some(), Ordering::Relaxed);
+        drop(queue);
         if let Some((_, (_, waker))) = next {
             waker.wake();
         }
@@ -129,7 +190,7 @@ impl WaitingList {
 
     /// Returns how long the oldest connection with this need has been waiting.
     pub(crate) fn longest(&self, need: Need, now: Instant) -> Duration {
-        let oldest = self.waiting.borrow()[need as usize].first_key_value().map(|(_, (since, _))| *since);
+        let oldest = self.queue.lock().waiting[need as usize].first_key_value().map(|(_, (since, _))| *since);
         oldest.map_or(Duration::ZERO, |since| now.saturating_duration_since(since))
     }
 }
@@ -168,6 +229,16 @@ mod tests {
     }
 
     #[test]
+    fn claimed_memory_cannot_be_claimed_again_until_it_is_returned() {
+        let quota = MemoryQuota::new(1 << 20);
+        let claim = quota.claim(0, 600 << 10).expect("it leaves enough");
+        assert!(quota.claim(0, 600 << 10).is_none() && quota.claim_free(600 << 10).is_none());
+        drop(claim);
+        assert!(quota.claim_free(1 << 20).is_some());
+        assert_eq!(quota.used(), 0);
+    }
+
+    #[test]
     fn small_needs_come_first_and_then_the_oldest_and_the_newest_take_turns() {
         let list = WaitingList::default();
         let mut places: [Option<WaitingPlace>; 5] = Default::default();
@@ -177,7 +248,7 @@ mod tests {
         assert!(list.longest(Need::Small, Instant::now() + Duration::from_secs(5)) >= Duration::from_secs(5));
         let woken = |places: &[Option<WaitingPlace>]| {
             let is_listed =
-                |place: &WaitingPlace| list.waiting.borrow().iter().any(|it| it.contains_key(&place.number));
+                |place: &WaitingPlace| list.queue.lock().waiting.iter().any(|it| it.contains_key(&place.number));
             places.iter().position(|place| place.as_ref().is_some_and(|place| !is_listed(place)))
         };
         list.wake_next();

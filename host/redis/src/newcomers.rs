@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 /// All newcomers, by source address.
 #[derive(Debug, Default)]
 pub(crate) struct Newcomers {
-    /// Slot numbers of the connections, in the order of their last activity.
-    by_source: BTreeMap<Source, BTreeMap<u64, usize>>,
+    /// IDs of the connections, in the order of their last activity.
+    by_source: BTreeMap<Source, BTreeMap<u64, u64>>,
     next: u64,
 }
 
@@ -24,18 +24,18 @@ pub(crate) struct Newcomer {
 }
 
 impl Newcomers {
-    /// Adds a new connection, which has this slot.
-    pub(crate) fn add(&mut self, source: Source, place: usize) -> Newcomer {
+    /// Adds a new connection, which has this ID.
+    pub(crate) fn add(&mut self, source: Source, id: u64) -> Newcomer {
         self.next += 1;
-        self.by_source.entry(source).or_default().insert(self.next, place);
+        self.by_source.entry(source).or_default().insert(self.next, id);
         Newcomer { source, number: self.next }
     }
 
     /// Removes a connection that has logged in or ended.
     pub(crate) fn remove(&mut self, newcomer: &Newcomer) {
-        if let Some(places) = self.by_source.get_mut(&newcomer.source) {
-            places.remove(&newcomer.number);
-            if places.is_empty() {
+        if let Some(ids) = self.by_source.get_mut(&newcomer.source) {
+            ids.remove(&newcomer.number);
+            if ids.is_empty() {
                 self.by_source.remove(&newcomer.source);
             }
         }
@@ -43,9 +43,9 @@ impl Newcomers {
 
     /// Records that the connection has sent something.
     pub(crate) fn on_activity(&mut self, newcomer: &mut Newcomer) {
-        let places = self.by_source.get_mut(&newcomer.source);
-        if let Some(place) = places.and_then(|places| places.remove(&newcomer.number)) {
-            *newcomer = self.add(newcomer.source, place);
+        let ids = self.by_source.get_mut(&newcomer.source);
+        if let Some(id) = ids.and_then(|ids| ids.remove(&newcomer.number)) {
+            *newcomer = self.add(newcomer.source, id);
         }
     }
 
@@ -55,19 +55,19 @@ impl Newcomers {
     }
 
     /// Removes the newcomer from this source that has been idle for the longest time, and returns
-    /// its slot.
-    pub(crate) fn give_way(&mut self, source: Source) -> Option<usize> {
-        let places = self.by_source.get_mut(&source)?;
-        let (_, place) = places.pop_first()?;
-        if places.is_empty() {
+    /// its ID.
+    pub(crate) fn give_way(&mut self, source: Source) -> Option<u64> {
+        let ids = self.by_source.get_mut(&source)?;
+        let (_, id) = ids.pop_first()?;
+        if ids.is_empty() {
             self.by_source.remove(&source);
         }
-        Some(place)
+        Some(id)
     }
 
     /// Returns the source with the most newcomers.
     pub(crate) fn busiest(&self) -> Option<Source> {
-        self.by_source.iter().max_by_key(|(_, places)| places.len()).map(|(source, _)| *source)
+        self.by_source.iter().max_by_key(|(_, ids)| ids.len()).map(|(source, _)| *source)
     }
 }
 
@@ -82,7 +82,7 @@ mod tests {
     fn the_busiest_source_gives_way_and_of_it_the_connection_that_was_idle_for_longest() {
         let mut newcomers = Newcomers::default();
         let first = newcomers.add(OTHER, 0);
-        let mut crowd: Vec<Newcomer> = (1..=4).map(|place| newcomers.add(CROWD, place)).collect();
+        let mut crowd: Vec<Newcomer> = (1..=4).map(|id| newcomers.add(CROWD, id)).collect();
         newcomers.on_activity(&mut crowd[0]);
         newcomers.remove(&crowd[1]);
         assert_eq!((newcomers.count(CROWD), newcomers.count(OTHER)), (3, 1));

@@ -128,10 +128,10 @@ impl Pipeline {
     }
 
     /// Records that a command was sent to the node.
-    pub(crate) fn start(&mut self, concurrency: Concurrency, argument_bytes: usize) {
+    pub(crate) fn start(&mut self, concurrency: Concurrency, argument_bytes: usize, now: Instant) {
         assert!(self.admits(concurrency), "a command starts only when it is admitted");
         if concurrency != Concurrency::Blocking {
-            self.window.begin(self.in_flight(), Instant::now);
+            self.window.begin(self.in_flight(), || now);
         }
         match concurrency {
             Concurrency::Any => unreachable!("a command that is answered at once is never in progress"),
@@ -151,7 +151,7 @@ impl Pipeline {
     }
 
     /// Records that a command was answered.
-    pub(crate) fn finish(&mut self, concurrency: Concurrency, argument_bytes: usize) {
+    pub(crate) fn finish(&mut self, concurrency: Concurrency, argument_bytes: usize, now: Instant) {
         match concurrency {
             Concurrency::Any => unreachable!("a command that is answered at once is never in progress"),
             Concurrency::Read => self.reads -= 1,
@@ -161,7 +161,7 @@ impl Pipeline {
         }
         self.argument_bytes -= argument_bytes;
         if concurrency != Concurrency::Blocking {
-            self.window.end(Instant::now);
+            self.window.end(|| now);
         }
     }
 
@@ -177,28 +177,28 @@ mod tests {
     #[test]
     fn reads_and_writes_take_turns_and_runs_of_one_kind_do_not_wait() {
         let mut pipeline = Pipeline::new();
-        pipeline.start(Concurrency::Write, 1);
-        pipeline.start(Concurrency::Write, 1);
+        pipeline.start(Concurrency::Write, 1, Instant::now());
+        pipeline.start(Concurrency::Write, 1, Instant::now());
         assert!(
             !pipeline.admits(Concurrency::Read)
                 && !pipeline.admits(Concurrency::Alone)
                 && pipeline.admits(Concurrency::Any)
         );
-        pipeline.finish(Concurrency::Write, 1);
+        pipeline.finish(Concurrency::Write, 1, Instant::now());
         assert!(!pipeline.admits(Concurrency::Read), "the other write is still under way");
-        pipeline.finish(Concurrency::Write, 1);
-        pipeline.start(Concurrency::Read, 1);
-        pipeline.start(Concurrency::Read, 1);
+        pipeline.finish(Concurrency::Write, 1, Instant::now());
+        pipeline.start(Concurrency::Read, 1, Instant::now());
+        pipeline.start(Concurrency::Read, 1, Instant::now());
         assert!(!pipeline.admits(Concurrency::Write) && !pipeline.admits(Concurrency::Alone));
-        pipeline.finish(Concurrency::Read, 1);
-        pipeline.finish(Concurrency::Read, 1);
-        pipeline.start(Concurrency::Alone, 0);
+        pipeline.finish(Concurrency::Read, 1, Instant::now());
+        pipeline.finish(Concurrency::Read, 1, Instant::now());
+        pipeline.start(Concurrency::Alone, 0, Instant::now());
         assert!(
             [Concurrency::Any, Concurrency::Read, Concurrency::Write, Concurrency::Alone]
                 .iter()
                 .all(|concurrency| !pipeline.admits(*concurrency))
         );
-        pipeline.finish(Concurrency::Alone, 0);
+        pipeline.finish(Concurrency::Alone, 0, Instant::now());
         assert!(pipeline.is_idle() && pipeline.argument_bytes() == 0);
     }
 
@@ -206,20 +206,20 @@ mod tests {
     fn a_read_behind_a_write_goes_through_the_log_unless_replies_are_large() {
         let mut pipeline = Pipeline::new();
         assert_eq!(pipeline.place_of_read(), Concurrency::Read);
-        pipeline.start(Concurrency::Write, 1);
+        pipeline.start(Concurrency::Write, 1, Instant::now());
         assert_eq!(pipeline.place_of_read(), Concurrency::ReadInLog);
-        pipeline.start(Concurrency::ReadInLog, 1);
-        pipeline.start(Concurrency::Write, 1);
-        pipeline.finish(Concurrency::Write, 1);
+        pipeline.start(Concurrency::ReadInLog, 1, Instant::now());
+        pipeline.start(Concurrency::Write, 1, Instant::now());
+        pipeline.finish(Concurrency::Write, 1, Instant::now());
         pipeline.on_reply(READ_IN_LOG_BYTES_MAX + 1);
         assert_eq!(pipeline.place_of_read(), Concurrency::Read);
         pipeline.on_reply(0);
         assert_eq!(pipeline.place_of_read(), Concurrency::ReadInLog);
-        pipeline.finish(Concurrency::Write, 1);
+        pipeline.finish(Concurrency::Write, 1, Instant::now());
         assert_eq!(pipeline.place_of_read(), Concurrency::Read, "only a read is in progress");
         assert!(!pipeline.admits(Concurrency::Read), "the new read could see an older state");
-        pipeline.finish(Concurrency::ReadInLog, 1);
-        pipeline.start(Concurrency::Read, 1);
+        pipeline.finish(Concurrency::ReadInLog, 1, Instant::now());
+        pipeline.start(Concurrency::Read, 1, Instant::now());
         assert!(!pipeline.admits(Concurrency::Write), "the new read could see it");
     }
 
@@ -227,10 +227,10 @@ mod tests {
     fn a_blocking_command_runs_alone_and_is_not_measured() {
         let mut pipeline = Pipeline::new();
         let window = format!("{:?}", pipeline.window);
-        pipeline.start(Concurrency::Blocking, 1);
+        pipeline.start(Concurrency::Blocking, 1, Instant::now());
         assert!(!pipeline.admits(Concurrency::Any));
         assert_eq!(format!("{:?}", pipeline.window), window);
-        pipeline.finish(Concurrency::Blocking, 1);
+        pipeline.finish(Concurrency::Blocking, 1, Instant::now());
         assert_eq!(format!("{:?}", pipeline.window), window);
     }
 
@@ -239,21 +239,21 @@ mod tests {
         let mut pipeline = Pipeline::new();
         pipeline.reply_bytes = 5;
         assert!(!pipeline.is_full(0, usize::MAX));
-        pipeline.start(Concurrency::Read, 10);
+        pipeline.start(Concurrency::Read, 10, Instant::now());
         assert!(pipeline.is_full(0, usize::MAX), "the size of the replies is not known yet");
         for _ in 0..PIPELINE_MAX {
             pipeline.on_reply(5);
-            pipeline.finish(Concurrency::Read, 10);
-            pipeline.start(Concurrency::Read, 10);
+            pipeline.finish(Concurrency::Read, 10, Instant::now());
+            pipeline.start(Concurrency::Read, 10, Instant::now());
         }
         for _ in 1..PIPELINE_MAX {
             assert!(!pipeline.is_full(0, usize::MAX));
-            pipeline.start(Concurrency::Read, 10);
+            pipeline.start(Concurrency::Read, 10, Instant::now());
         }
         assert!(pipeline.is_full(0, usize::MAX));
         let mut pipeline = Pipeline::new();
         assert!(!pipeline.is_full(0, usize::MAX));
-        pipeline.start(Concurrency::Write, PIPELINE_BYTES_MAX);
+        pipeline.start(Concurrency::Write, PIPELINE_BYTES_MAX, Instant::now());
         assert!(pipeline.is_full(0, usize::MAX));
     }
 
@@ -261,16 +261,16 @@ mod tests {
     fn unread_and_expected_replies_delay_the_next_command() {
         let mut pipeline = Pipeline::new();
         assert!(pipeline.is_full(UNREAD_BYTES_MAX, usize::MAX) && !pipeline.is_full(UNREAD_BYTES_MAX - 1, usize::MAX));
-        pipeline.start(Concurrency::Read, 1);
+        pipeline.start(Concurrency::Read, 1, Instant::now());
         pipeline.on_reply(UNREAD_BYTES_MAX);
-        pipeline.finish(Concurrency::Read, 1);
+        pipeline.finish(Concurrency::Read, 1, Instant::now());
         assert!(!pipeline.is_full(0, usize::MAX), "one command may always start");
-        pipeline.start(Concurrency::Read, 1);
+        pipeline.start(Concurrency::Read, 1, Instant::now());
         assert!(pipeline.is_full(0, usize::MAX), "two large replies at once are too much");
         for _ in 0..200 {
             pipeline.on_reply(5);
-            pipeline.finish(Concurrency::Read, 1);
-            pipeline.start(Concurrency::Read, 1);
+            pipeline.finish(Concurrency::Read, 1, Instant::now());
+            pipeline.start(Concurrency::Read, 1, Instant::now());
         }
         assert!(!pipeline.is_full(0, usize::MAX), "small replies lower the expected size again");
     }

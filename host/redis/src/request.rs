@@ -336,11 +336,14 @@ fn find(bytes: &[u8], from: usize, wanted: u8) -> Option<usize> {
 
 /// Parses an integer as strictly as Redis: no plus sign, leading zeros or spaces.
 pub(crate) fn integer(text: &[u8]) -> Option<i64> {
-    let digits = text.strip_prefix(b"-").unwrap_or(text);
-    let plain = match digits {
-        [] => false,
-        [b'0', ..] => text == b"0",
-        digits => digits.iter().all(u8::is_ascii_digit),
+    let (sign, digits) = match text {
+        b"0" => return Some(0),
+        [b'-', digits @ ..] => (-1, digits),
+        digits => (1, digits),
     };
-    if plain { str::from_utf8(text).ok()?.parse().ok() } else { None }
+    let [b'1'..=b'9', ..] = digits else { return None };
+    digits.iter().try_fold(0i64, |number, digit| {
+        let digit = digit.is_ascii_digit().then(|| i64::from(digit - b'0'))?;
+        number.checked_mul(10)?.checked_add(sign * digit)
+    })
 }

@@ -1,17 +1,17 @@
 //! The listener's session with the cluster, whose request ids make the attempts of blocking
 //! commands safe to resend. An id is held for one attempt, and never while its client waits.
 
+use crate::lock::Lock;
 use outboard_wire::client::{RequestId, Response};
 use outboard_wire::limits::SESSION_OUTSTANDING_MAX;
-use std::cell::RefCell;
 use std::collections::BTreeSet;
 use tokio::sync::{Mutex, Notify};
 
-/// Hands out request ids.
+/// Hands out request ids, to all threads.
 #[derive(Default)]
 pub(crate) struct RequestIds {
-    session: RefCell<Option<OpenSession>>,
-    /// Orders those who want an id. Only the first opens a session or waits for room.
+    session: Lock<Option<OpenSession>>,
+    /// Orders those who have to wait for an id. Only the first opens a session or waits for room.
     line: Mutex<()>,
     has_room: Notify,
 }
@@ -32,19 +32,27 @@ impl RequestIds {
     /// Returns the next id once the session has room for it. If there is no session, `open` asks
     /// for one; the error is its response.
     pub(crate) async fn take(&self, open: impl AsyncFn() -> Response) -> Result<HeldId<'_>, Response> {
+        // The line moves only as fast as threads wake each other, so it is avoided if possible.
+        if let Some(held) = self.try_take() {
+            return Ok(held);
+        }
         let _first = self.line.lock().await;
         loop {
-            if self.session.borrow().is_none() {
+            if self.session.lock().is_none() {
                 let response = open().await;
                 let Response::SessionOpened { session } = response else { return Err(response) };
-                self.session.replace(Some(OpenSession { number: session, next: 1, outstanding: BTreeSet::new() }));
+                *self.session.lock() = Some(OpenSession { number: session, next: 1, outstanding: BTreeSet::new() });
             }
-            let id = self.session.borrow_mut().as_mut().and_then(OpenSession::next_id);
-            match id {
-                Some(id) => return Ok(HeldId { ids: self, id }),
+            match self.try_take() {
+                Some(held) => return Ok(held),
                 None => self.has_room.notified().await,
             }
         }
+    }
+
+    fn try_take(&self) -> Option<HeldId<'_>> {
+        let id = self.session.lock().as_mut()?.next_id()?;
+        Some(HeldId { ids: self, id })
     }
 }
 
@@ -63,16 +71,17 @@ impl OpenSession {
 impl HeldId<'_> {
     /// Forgets the session of this id, which the cluster no longer knows.
     pub(crate) fn expire(self) {
-        self.ids.session.borrow_mut().take_if(|session| session.number == self.id.session);
+        self.ids.session.lock().take_if(|session| session.number == self.id.session);
     }
 }
 
 impl Drop for HeldId<'_> {
     fn drop(&mut self) {
-        let mut session = self.ids.session.borrow_mut();
+        let mut session = self.ids.session.lock();
         if let Some(session) = session.as_mut().filter(|session| session.number == self.id.session) {
             session.outstanding.remove(&self.id.sequence);
         }
+        drop(session);
         self.ids.has_room.notify_one();
     }
 }

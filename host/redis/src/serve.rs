@@ -1,205 +1,141 @@
-//! The listener's tasks: accepting connections, delivering responses, and closing connections that
-//! time out.
+//! Starts and stops the threads of a listener.
 
+use crate::accept::{Entrance, allow_files};
 use crate::backend::Backend;
-use crate::blocking::run_blocking;
-use crate::commands::client::list_clients;
-use crate::commands::pubsub::list_channels;
-use crate::completions::{Completion, Ticket};
-use crate::connection::Connection;
-use crate::credentials::reload;
-use crate::discovery::follow_master;
-use crate::key_counts::{count_expiries, count_keys};
-use crate::limits::{ACCEPT_PAUSE, FILES_RESERVED, KEEPALIVE, MEMORY_WAIT_TIMEOUT, SWEEP_EVERY};
-use crate::listener_state::{ConnectionRef, ListenerState, add};
-use crate::log_throttle::LogTopic;
+use crate::limits::{THREADS_DEFAULT_MAX, THREADS_MAX};
+use crate::listener_state::ListenerState;
 use crate::options::Options;
-use crate::subscriptions::follow;
-use crate::tracking::keep_caches_right;
-use crate::transport::Transport;
-use rustls::ServerConnection;
+use crate::shared::Shared;
+use crate::tasks;
 use std::convert::Infallible;
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
+use std::io;
 use std::net::SocketAddr;
-use std::pin::Pin;
-use std::rc::Rc;
-use std::task::{Context, Poll};
-use std::time::Instant;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::{JoinSet, LocalSet, spawn_local};
+use std::sync::Arc;
+use std::task::Poll;
+use std::thread::JoinHandle;
+use tokio::net::TcpListener;
+use tokio::sync::oneshot;
 
-/// Serves Redis clients until the future is dropped. It then still writes the responses that have
-/// already arrived, and closes the connections.
+/// Serves Redis clients on the current thread until the future is dropped. It then still writes the
+/// responses that have already arrived, and closes the connections.
 ///
 /// Run it on a separate single-threaded runtime with I/O and time enabled, so that no client can
 /// delay the event loop of the node. Call [`check_exposure`](crate::check_exposure) first to check
 /// that the options are safe for the address of the listener.
-pub async fn serve(listener: TcpListener, mut options: Options, backend: impl Backend) -> Infallible {
+pub async fn serve(listener: TcpListener, options: Options, backend: impl Backend) -> Infallible {
+    let shared = share(&listener, options, &backend, 1);
+    run_first(shared, listener, backend, Vec::new()).await
+}
+
+/// Like [`serve`], on this many threads: the current one, and others whose names are its name with
+/// a number. Clients see one server, and the limits in the options apply to all threads together.
+/// Dropping the future waits until the other threads have ended.
+///
+/// Fails if `threads` is not between 1 and [`THREADS_MAX`], or if the system cannot start them.
+pub async fn serve_on_threads(
+    listener: TcpListener,
+    options: Options,
+    backend: impl Backend + Send,
+    threads: usize,
+) -> io::Result<Infallible> {
+    if !(1..=THREADS_MAX).contains(&threads) {
+        let text = format!("a listener has 1 to {THREADS_MAX} threads, not {threads}");
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
+    }
+    let shared = share(&listener, options, &backend, threads);
+    let mut others = OtherThreads::default();
+    let mut entrances = Vec::new();
+    for thread in 1..threads {
+        entrances.push(others.start(shared.clone(), thread, backend.clone()).await?);
+    }
+    tokio::select! {
+        never = run_first(shared, listener, backend, entrances) => Ok(never),
+        () = others.until_one_ends() => panic!("a thread of the Redis listener has panicked"),
+    }
+}
+
+/// Returns the number of threads for a machine with this many cores. The node's other threads need
+/// about as much processor time for a request as the listener, so it gets half of the cores.
+pub fn default_threads(cores: usize) -> usize {
+    (cores / 2).clamp(1, THREADS_DEFAULT_MAX)
+}
+
+fn share(listener: &TcpListener, mut options: Options, backend: &impl Backend, threads: usize) -> Arc<Shared> {
     let address = listener.local_addr().unwrap_or_else(|_| SocketAddr::from(([0, 0, 0, 0], 0)));
     options.connections_max = allow_files(options.connections_max);
-    let state = Rc::new(ListenerState::new(backend, options, address));
-    let tasks = LocalSet::new();
-    let mut running = JoinSet::new();
-    running.spawn_local_on(accept(state.clone(), listener), &tasks);
-    running.spawn_local_on(deliver(state.clone()), &tasks);
-    running.spawn_local_on(submit(state.clone()), &tasks);
-    running.spawn_local_on(follow(state.clone()), &tasks);
-    running.spawn_local_on(keep_caches_right(state.clone()), &tasks);
-    running.spawn_local_on(list_clients(state.clone()), &tasks);
-    running.spawn_local_on(list_channels(state.clone()), &tasks);
-    running.spawn_local_on(count_keys(state.clone()), &tasks);
-    running.spawn_local_on(count_expiries(state.clone()), &tasks);
-    running.spawn_local_on(run_blocking(state.clone()), &tasks);
-    running.spawn_local_on(reload(state.clone()), &tasks);
-    running.spawn_local_on(follow_master(state.clone()), &tasks);
-    running.spawn_local_on(sweep(state.clone()), &tasks);
-    // Dropped before the tasks, and so before the connections.
-    let _last = LastDelivery(state);
-    // Fail loudly: the listener must not seem to run after one of its tasks has panicked.
-    let Err(panicked) = tasks.run_until(running.join_next()).await.expect("there are tasks");
-    std::panic::resume_unwind(panicked.into_panic())
+    Arc::new(Shared::new(options, address, threads, backend.summary().time_us))
 }
 
-/// Raises the soft limit on open files to the hard limit, because each connection needs a file and
-/// shells often allow only about a thousand. If that is still not enough, lowers the number of
-/// connections, since the node needs files too. Returns that number.
-fn allow_files(connections_max: usize) -> usize {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    // `None` means that there is no limit.
-    let wanted = Rlimit { current: maximum, maximum };
-    let allowed = if current == maximum || setrlimit(Resource::Nofile, wanted).is_ok() { maximum } else { current };
-    let Some(files) = allowed else { return connections_max };
-    let left = usize::try_from(files.saturating_sub(FILES_RESERVED).max(files / 2)).unwrap_or(usize::MAX);
-    if left < connections_max {
-        tracing::warn!(
-            files,
-            "only {left} Redis clients can be served at once: raise the limit on open files (ulimit -Hn)"
-        );
+/// Runs the first thread, given the entrances of the others.
+async fn run_first(
+    shared: Arc<Shared>,
+    listener: TcpListener,
+    backend: impl Backend,
+    mut entrances: Vec<Entrance>,
+) -> Infallible {
+    let (own, arrivals) = Entrance::open();
+    entrances.insert(0, own);
+    tasks::run(ListenerState::new(shared, 0, backend), arrivals, Some((listener, entrances))).await
+}
+
+/// The threads after the first. They end when this is dropped.
+#[derive(Default)]
+struct OtherThreads {
+    /// Nothing is sent on these channels. Each side notices that the other is dropped.
+    stops: Vec<oneshot::Sender<Infallible>>,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl OtherThreads {
+    async fn start(
+        &mut self,
+        shared: Arc<Shared>,
+        thread: usize,
+        backend: impl Backend + Send,
+    ) -> io::Result<Entrance> {
+        let (stop, stopped) = oneshot::channel();
+        let (tell, started) = oneshot::channel();
+        let work = move || match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+            Ok(runtime) => runtime.block_on(async {
+                let (entrance, arrivals) = Entrance::open();
+                drop(tell.send(Ok(entrance)));
+                tokio::select! {
+                    never = tasks::run(ListenerState::new(shared, thread, backend), arrivals, None) => match never {},
+                    _ = stopped => {}
+                }
+            }),
+            Err(error) => drop(tell.send(Err(error))),
+        };
+        let name = format!("{}{}", std::thread::current().name().unwrap_or("redis"), thread + 1);
+        self.threads.push(std::thread::Builder::new().name(name).spawn(work)?);
+        self.stops.push(stop);
+        started.await.map_err(io::Error::other)?
     }
-    left.min(connections_max)
-}
 
-async fn accept(state: Rc<ListenerState>, listener: TcpListener) -> Infallible {
-    loop {
-        match listener.accept().await {
-            Ok((stream, peer)) => start_connection(&state, stream, peer),
-            Err(error) => {
-                state.log_event(LogTopic::Accept, state.address, format_args!("cannot accept a connection: {error}"));
-                // The most likely cause is that too many files are open.
-                state.remove_idle_newcomer();
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
-        }
-    }
-}
-
-fn start_connection(state: &Rc<ListenerState>, stream: TcpStream, peer: SocketAddr) {
-    if !state.admit_source(peer.into()) {
-        add(&state.counters.rejected, 1);
-        let limit = state.options.connections_max;
-        state.log_event(
-            LogTopic::Full,
-            peer,
-            format_args!("connection refused: the limit of {limit} connections is reached"),
-        );
-        if state.options.tls.is_none() {
-            stream.try_write(b"-ERR max number of clients reached\r\n").map(drop).unwrap_or_default();
-        }
-        return;
-    }
-    // These options are not essential, so errors are ignored.
-    stream.set_nodelay(true).unwrap_or_default();
-    keep_alive(&stream).unwrap_or_default();
-    let local = stream.local_addr().unwrap_or(state.address);
-    let transport = match state.credentials.tls() {
-        None => Transport::plain(stream),
-        Some(config) => match ServerConnection::new(config) {
-            Ok(session) => Transport::tls(stream, session),
-            Err(error) => {
-                return state.log_event(LogTopic::Tls, peer, format_args!("cannot start a TLS session: {error}"));
-            }
-        },
-    };
-    let connection = state.admit(|place, id| Connection::new(transport, place, id, peer, local, state));
-    spawn_local(Serving { state: state.clone(), connection });
-}
-
-fn keep_alive(stream: &TcpStream) -> rustix::io::Result<()> {
-    use rustix::net::sockopt;
-    sockopt::set_tcp_keepidle(stream, KEEPALIVE)?;
-    sockopt::set_tcp_keepintvl(stream, KEEPALIVE / 3)?;
-    sockopt::set_tcp_keepcnt(stream, 3)?;
-    sockopt::set_socket_keepalive(stream, true)
-}
-
-/// The task of one connection.
-struct Serving {
-    state: Rc<ListenerState>,
-    connection: ConnectionRef,
-}
-
-impl Future for Serving {
-    type Output = ();
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        self.connection.borrow_mut().poll(cx, &self.state)
+    async fn until_one_ends(&mut self) {
+        poll_fn(|cx| {
+            let has_ended = self.stops.iter_mut().any(|stop| stop.poll_closed(cx).is_ready());
+            if has_ended { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
     }
 }
 
-impl Drop for Serving {
+impl Drop for OtherThreads {
     fn drop(&mut self) {
-        let mut requests = Vec::new();
-        let place = self.connection.borrow_mut().release(&self.state, &mut requests);
-        self.state.remove(place);
-        self.state.submit(requests);
+        self.stops.clear();
+        // A panic has already been reported by its thread.
+        self.threads.drain(..).for_each(|thread| drop(thread.join()));
     }
 }
 
-/// Submits requests to the node. The task runs after the connections that were ready when the first
-/// request was made.
-async fn submit(state: Rc<ListenerState>) -> Infallible {
-    loop {
-        state.wait_for_submitted().await;
-        state.flush_submitted();
-    }
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// Delivers all responses that have arrived, in a loop. This cannot starve the other tasks, because
-/// they make the requests that are answered here.
-async fn deliver(state: Rc<ListenerState>) -> Infallible {
-    let mut completions: Vec<(Ticket, Completion)> = Vec::new();
-    loop {
-        poll_fn(|cx| state.completions.poll_take(cx, &mut completions)).await;
-        let requests = state.deliver(&mut completions);
-        state.submit(requests);
-    }
-}
-
-async fn sweep(state: Rc<ListenerState>) -> Infallible {
-    let mut last = Instant::now();
-    loop {
-        tokio::time::sleep(MEMORY_WAIT_TIMEOUT).await;
-        let now = Instant::now();
-        state.free_memory(now);
-        if now - last < SWEEP_EVERY {
-            continue;
-        }
-        state.counters.measure(now - last);
-        last = now;
-        for connection in state.connections() {
-            connection.borrow_mut().check_timeouts(now, &state);
-        }
-    }
-}
-
-/// Writes the responses that arrive after the delivery task has stopped.
-struct LastDelivery(Rc<ListenerState>);
-
-impl Drop for LastDelivery {
-    fn drop(&mut self) {
-        let mut completions = self.0.completions.take();
-        // Requests that this would start are dropped.
-        drop(self.0.deliver(&mut completions));
+    #[test]
+    fn the_listener_gets_half_of_the_cores() {
+        assert_eq!([0, 1, 2, 3, 4, 8, 16, 256].map(default_threads), [1, 1, 1, 1, 2, 4, 8, 8]);
     }
 }

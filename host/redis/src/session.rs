@@ -4,6 +4,7 @@
 use crate::commands::builtin::{LocalCommand, Spec};
 use crate::limits::TRANSACTION_DESCRIPTIONS_MAX;
 use crate::subscriptions::Subscribed;
+use crate::users::Revision;
 use bytes::{Bytes, BytesMut};
 use outboard_resp::Protocol;
 use outboard_wire::client::argument_bytes;
@@ -23,6 +24,8 @@ pub(crate) struct Session {
     pub(crate) library_version: String,
     /// The user that is logged in.
     pub(crate) user: Option<String>,
+    /// The hash and the role with which it has logged in; `None` on a listener without users.
+    pub(crate) revision: Option<Revision>,
     /// Whether reads may be stale.
     pub(crate) read_only: bool,
     pub(crate) transaction: Option<Queue>,
@@ -161,6 +164,7 @@ impl Session {
             library_name: String::new(),
             library_version: String::new(),
             user: open.then(|| crate::users::DEFAULT.to_owned()),
+            revision: None,
             read_only: false,
             transaction: None,
             watch: Watch::None,

@@ -4,15 +4,20 @@
 //! table has only hashes of keys. When it is full, the client with the most keys is told to empty
 //! its cache. All clients are told so when the node loses its leader, because it then no longer
 //! learns of writes.
+//!
+//! Each thread has a table for its own connections, which others lock only when the budget of all
+//! tables is used up.
 
 use crate::limits::MEMORY_WAIT_TIMEOUT;
 use crate::listener_state::ListenerState;
+use crate::lock::Lock;
 use crate::subscriptions::Sender;
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
 use std::hash::{BuildHasher, RandomState};
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::Notify;
 
 /// Memory for one key of one client, in bytes.
@@ -20,12 +25,26 @@ const ENTRY_BYTES: usize = 80;
 /// Number of entries that are forgotten in one turn.
 const ENTRIES_PER_TURN: usize = 256;
 
-/// The tracked keys of all connections of a listener.
-pub(crate) struct Tracking {
-    table: RefCell<Table>,
+/// The tracked keys of all threads.
+pub(crate) struct TrackingTables {
+    by_thread: Box<[ThreadTable]>,
+    /// Number of entries in all tables.
+    entries: AtomicUsize,
     entries_max: usize,
     hasher: RandomState,
+}
+
+#[derive(Default)]
+#[repr(align(128))]
+struct ThreadTable {
+    table: Lock<Table>,
     has_work: Notify,
+}
+
+/// The tracked keys, as one thread uses them.
+pub(crate) struct Tracking {
+    all: Arc<TrackingTables>,
+    thread: usize,
 }
 
 /// A *reader* stands for a connection until its cache is emptied. That takes constant time: the
@@ -37,84 +56,126 @@ struct Table {
     /// The same pairs, with the reader first.
     by_reader: BTreeSet<(u64, u64)>,
     readers: BTreeMap<u64, Reader>,
-    by_slot: BTreeMap<usize, u64>,
+    by_id: BTreeMap<u64, u64>,
     last_reader: u64,
     /// Readers that have ended and may still have entries.
     ended: VecDeque<u64>,
-    /// The slots of the connections that have lost their keys and do not know it yet.
-    evicted: BTreeSet<usize>,
+    /// The IDs of the connections that have lost their keys and do not know it yet.
+    evicted: BTreeSet<u64>,
 }
 
 struct Reader {
-    slot: usize,
+    id: u64,
     keys: usize,
 }
 
+impl TrackingTables {
+    pub(crate) fn new(bytes_max: usize, threads: usize) -> TrackingTables {
+        TrackingTables {
+            by_thread: (0..threads).map(|_| ThreadTable::default()).collect(),
+            entries: AtomicUsize::new(0),
+            entries_max: (bytes_max / ENTRY_BYTES).max(1),
+            hasher: RandomState::new(),
+        }
+    }
+
+    /// Counts one more entry, and makes room for it if necessary.
+    fn count_entry(&self) {
+        let one_more = |entries| (entries < self.entries_max).then_some(entries + 1);
+        while self.entries.try_update(Ordering::Relaxed, Ordering::Relaxed, one_more).is_err() {
+            if !self.by_thread.iter().any(|of| self.shrink(of, Table::forget_one)) {
+                self.evict_largest();
+            }
+        }
+    }
+
+    /// Takes the keys of the connection that has the most.
+    fn evict_largest(&self) {
+        let largest = self.by_thread.iter().filter_map(|of| Some((of.table.lock().largest()?, of)));
+        // Without one, other threads are about to add the entries that they have counted.
+        let Some(((_, id), of)) = largest.max_by_key(|(largest, _)| *largest) else {
+            return std::thread::yield_now();
+        };
+        let mut table = of.table.lock();
+        if table.end(id) {
+            table.evicted.insert(id);
+            of.has_work.notify_one();
+        }
+    }
+
+    /// Changes a table, and counts the entries that this removes.
+    fn shrink<T>(&self, of: &ThreadTable, change: impl FnOnce(&mut Table) -> T) -> T {
+        let mut table = of.table.lock();
+        let before = table.by_hash.len();
+        let result = change(&mut table);
+        if table.by_hash.len() < before {
+            self.entries.fetch_sub(before - table.by_hash.len(), Ordering::Relaxed);
+        }
+        result
+    }
+}
+
 impl Tracking {
-    pub(crate) fn new(bytes_max: usize) -> Tracking {
-        let entries_max = (bytes_max / ENTRY_BYTES).max(1);
-        Tracking { table: RefCell::default(), entries_max, hasher: RandomState::new(), has_work: Notify::new() }
+    pub(crate) fn new(all: Arc<TrackingTables>, thread: usize) -> Tracking {
+        Tracking { all, thread }
+    }
+
+    fn own(&self) -> &ThreadTable {
+        &self.all.by_thread[self.thread]
     }
 
     pub(crate) fn hash(&self, key: &[u8]) -> u64 {
-        self.hasher.hash_one(key)
+        self.all.hasher.hash_one(key)
     }
 
-    /// Records that the connection in this slot reads a key. `applied` is the last entry that the
+    /// Records that a connection of this thread reads a key. `applied` is the last entry that the
     /// node has applied.
-    pub(crate) fn add(&self, slot: usize, key: &[u8], applied: u64) {
+    pub(crate) fn add(&self, id: u64, key: &[u8], applied: u64) {
         let hash = self.hash(key);
-        let table = &mut *self.table.borrow_mut();
-        if table.by_slot.get(&slot).is_some_and(|reader| table.by_hash.contains_key(&(hash, *reader))) {
+        if self.own().table.lock().has(id, hash) {
             return;
         }
-        while table.by_hash.len() >= self.entries_max {
-            if !table.forget_one() {
-                let largest =
-                    table.readers.values().max_by_key(|reader| reader.keys).expect("entries have readers").slot;
-                table.end(largest);
-                table.evicted.insert(largest);
-                self.has_work.notify_one();
-            }
-        }
-        let reader = *table.by_slot.entry(slot).or_insert_with(|| {
+        self.all.count_entry();
+        let table = &mut *self.own().table.lock();
+        let reader = *table.by_id.entry(id).or_insert_with(|| {
             table.last_reader += 1;
             table.last_reader
         });
-        table.readers.entry(reader).or_insert(Reader { slot, keys: 0 }).keys += 1;
+        table.readers.entry(reader).or_insert(Reader { id, keys: 0 }).keys += 1;
         table.by_hash.insert((hash, reader), applied + 1);
         table.by_reader.insert((reader, hash));
     }
 
-    /// Returns the first reader from `start` on that has read a key before the log entry, and its
-    /// slot.
-    pub(crate) fn next_reader(&self, hash: u64, start: u64, index: u64) -> Option<(u64, usize)> {
-        let table = self.table.borrow();
+    /// Returns the first reader from `start` on that has read a key before the log entry, and the
+    /// ID of its connection.
+    pub(crate) fn next_reader(&self, hash: u64, start: u64, index: u64) -> Option<(u64, u64)> {
+        let table = self.own().table.lock();
         let mut earlier = table.by_hash.range((hash, start)..=(hash, u64::MAX)).filter(|(_, from)| **from <= index);
-        earlier.find_map(|((_, reader), _)| Some((*reader, table.readers.get(reader)?.slot)))
+        earlier.find_map(|((_, reader), _)| Some((*reader, table.readers.get(reader)?.id)))
     }
 
     /// Forgets a key whose reader has been told of its change.
     pub(crate) fn remove(&self, hash: u64, reader: u64) {
-        let table = &mut *self.table.borrow_mut();
-        table.by_hash.remove(&(hash, reader));
-        if table.by_reader.remove(&(reader, hash))
-            && let Some(reader) = table.readers.get_mut(&reader)
-        {
-            reader.keys -= 1;
+        self.all.shrink(self.own(), |table| {
+            table.by_hash.remove(&(hash, reader));
+            if table.by_reader.remove(&(reader, hash))
+                && let Some(reader) = table.readers.get_mut(&reader)
+            {
+                reader.keys -= 1;
+            }
+        });
+    }
+
+    /// Forgets all keys of a connection of this thread.
+    pub(crate) fn remove_all(&self, id: u64) {
+        if self.own().table.lock().end(id) {
+            self.own().has_work.notify_one();
         }
     }
 
-    /// Forgets all keys of the connection in this slot.
-    pub(crate) fn remove_all(&self, slot: usize) {
-        if self.table.borrow_mut().end(slot) {
-            self.has_work.notify_one();
-        }
-    }
-
-    /// Returns the number of entries: one for each key and client.
+    /// Returns the number of entries of all threads: one for each key and client.
     pub(crate) fn entries(&self) -> usize {
-        self.table.borrow().by_hash.len()
+        self.all.entries.load(Ordering::Relaxed)
     }
 
     /// Returns the memory in use, in bytes.
@@ -124,9 +185,18 @@ impl Tracking {
 }
 
 impl Table {
-    /// Ends the reader of a slot. Returns false if there is none.
-    fn end(&mut self, slot: usize) -> bool {
-        let Some(reader) = self.by_slot.remove(&slot) else { return false };
+    fn has(&self, id: u64, hash: u64) -> bool {
+        self.by_id.get(&id).is_some_and(|reader| self.by_hash.contains_key(&(hash, *reader)))
+    }
+
+    /// Returns the number of keys and the ID of the connection that has the most.
+    fn largest(&self) -> Option<(usize, u64)> {
+        self.readers.values().filter(|reader| reader.keys > 0).map(|reader| (reader.keys, reader.id)).max()
+    }
+
+    /// Ends the reader of a connection. Returns false if there is none.
+    fn end(&mut self, id: u64) -> bool {
+        let Some(reader) = self.by_id.remove(&id) else { return false };
         self.readers.remove(&reader);
         self.ended.push_back(reader);
         true
@@ -146,21 +216,22 @@ impl Table {
     }
 }
 
-/// Tells clients to empty their caches when changes can't be reported to them, and frees the
-/// entries that are no longer needed.
+/// Tells the clients of this thread to empty their caches when changes can't be reported to them,
+/// and frees the entries that are no longer needed.
 pub(crate) async fn keep_caches_right(state: Rc<ListenerState>) -> Infallible {
     let tracking = &state.tracking;
+    let own = tracking.own();
     let mut had_leader = true;
     loop {
-        if (0..ENTRIES_PER_TURN).all(|_| tracking.table.borrow_mut().forget_one()) {
+        if (0..ENTRIES_PER_TURN).all(|_| tracking.all.shrink(own, Table::forget_one)) {
             tokio::task::yield_now().await;
-        } else if tracking.table.borrow().evicted.is_empty() {
-            tokio::time::timeout(MEMORY_WAIT_TIMEOUT, tracking.has_work.notified()).await.unwrap_or_default();
+        } else if own.table.lock().evicted.is_empty() {
+            tokio::time::timeout(MEMORY_WAIT_TIMEOUT, own.has_work.notified()).await.unwrap_or_default();
         }
         let mut sender = Sender::new(&state);
-        let evicted = std::mem::take(&mut tracking.table.borrow_mut().evicted);
-        for slot in evicted {
-            sender.invalidate_all_of(slot).await;
+        let evicted = std::mem::take(&mut own.table.lock().evicted);
+        for id in evicted {
+            sender.invalidate_all_of(id).await;
         }
         let summary = state.backend.summary();
         let has_leader = summary.role == "leader" || summary.role == "follower" && summary.leader.is_some();
@@ -176,20 +247,20 @@ mod tests {
 
     #[test]
     fn a_full_table_evicts_the_client_with_the_most_keys() {
-        let tracking = Tracking::new(10 * ENTRY_BYTES);
-        let slot_of = |key: &str| tracking.next_reader(tracking.hash(key.as_bytes()), 0, 1).map(|(_, slot)| slot);
+        let tracking = Tracking::new(Arc::new(TrackingTables::new(10 * ENTRY_BYTES, 1)), 0);
+        let id_of = |key: &str| tracking.next_reader(tracking.hash(key.as_bytes()), 0, 1).map(|(_, id)| id);
         (0..8).for_each(|number| tracking.add(1, format!("a{number}").as_bytes(), 0));
         (0..5).for_each(|number| tracking.add(2, format!("b{number}").as_bytes(), 0));
-        assert_eq!((tracking.entries(), slot_of("a7"), slot_of("b0"), slot_of("b4")), (10, None, Some(2), Some(2)));
-        assert_eq!(tracking.table.borrow().evicted, BTreeSet::from([1]));
+        assert_eq!((tracking.entries(), id_of("a7"), id_of("b0"), id_of("b4")), (10, None, Some(2), Some(2)));
+        assert_eq!(tracking.own().table.lock().evicted, BTreeSet::from([1]));
         tracking.remove_all(2);
-        while tracking.table.borrow_mut().forget_one() {}
+        while tracking.all.shrink(tracking.own(), Table::forget_one) {}
         assert_eq!(tracking.held_bytes(), 0);
     }
 
     #[test]
     fn a_write_concerns_the_reads_before_it() {
-        let tracking = Tracking::new(1 << 20);
+        let tracking = Tracking::new(Arc::new(TrackingTables::new(1 << 20, 1)), 0);
         tracking.add(1, b"k", 5);
         tracking.add(1, b"k", 9);
         let hash = tracking.hash(b"k");

@@ -61,13 +61,15 @@ impl Role {
 
 struct User {
     hash: PasswordHash,
-    role: Role,
     revision: Revision,
 }
 
 /// Identifies the hash and the role of a user, and so changes when one of them does.
 #[derive(Copy, Clone, Eq, PartialEq)]
-pub(crate) struct Revision([u8; 16]);
+pub(crate) struct Revision {
+    digest: [u8; 16],
+    pub(crate) role: Role,
+}
 
 impl fmt::Debug for Revision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -130,10 +132,6 @@ impl Users {
         self.known.keys().map(String::as_str)
     }
 
-    pub(crate) fn role(&self, name: &str) -> Option<Role> {
-        self.known.get(name).map(|user| user.role)
-    }
-
     pub(crate) fn revision(&self, name: &[u8]) -> Option<Revision> {
         self.find(name).map(|user| user.revision)
     }
@@ -172,8 +170,8 @@ fn user(line: &str) -> Result<(String, User), String> {
     let (Some(name), Some(hash), Some(role), None) = (name, hash, role, words.next()) else {
         return Err("expected a name and an argon2id hash, then reader, writer or nothing".to_owned());
     };
-    let mut revision = Revision([0; 16]);
-    blake3::Hasher::new().update(&[role as u8]).update(hash.as_bytes()).finalize_xof().fill(&mut revision.0);
+    let mut revision = Revision { digest: [0; 16], role };
+    blake3::Hasher::new().update(&[role as u8]).update(hash.as_bytes()).finalize_xof().fill(&mut revision.digest);
     check_name(name)?;
     let not_a_hash = || format!("the hash of {name} is not an argon2id hash like $argon2id$v=19$m=…,t=…,p=…$salt$hash");
     let hash = PasswordHash::new(hash).map_err(|_| not_a_hash())?;
@@ -187,7 +185,7 @@ fn user(line: &str) -> Result<(String, User), String> {
             "the hash of {name} is too expensive: the limits are m={MEMORY_KIB_MAX}, t={PASSES_MAX} and p={LANES_MAX}"
         ));
     }
-    Ok((name.to_owned(), User { hash, role, revision }))
+    Ok((name.to_owned(), User { hash, revision }))
 }
 
 fn check_name(name: &str) -> Result<(), String> {

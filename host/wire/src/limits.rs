@@ -384,6 +384,10 @@ pub mod redis {
     /// allows too few files for all Redis connections as well, the node accepts fewer and logs a
     /// warning.
     pub const FILES_RESERVED: u64 = 1_024;
+    /// Maximum number of threads of the listener. A higher `--redis-threads` is refused.
+    pub const THREADS_MAX: usize = 64;
+    /// Maximum number of threads without `--redis-threads`, however many cores the node has.
+    pub const THREADS_DEFAULT_MAX: usize = 8;
 
     /// Maximum length of an inline command or of a line that contains a length, in bytes. A longer
     /// one closes the connection.

@@ -10,7 +10,7 @@ use std::fs;
 use std::sync::LazyLock;
 
 pub(crate) fn cluster(nodes: usize) -> Cluster {
-    let cluster = Cluster::create(OUTBOARD, nodes).with_redis().with_engine("redis");
+    let cluster = Cluster::create(OUTBOARD, nodes).with_redis().with_engine("redis").with_arguments(super::THREADS);
     add_compiled_engine(&cluster);
     cluster.started()
 }

@@ -1,6 +1,6 @@
 //! Thousands of connections and their memory use.
 
-use crate::OUTBOARD;
+use super::on_threads;
 use outboard_tests::{Cluster, Redis, RedisTools, Reply, skip};
 use std::process::Command;
 
@@ -10,7 +10,7 @@ const IDLE: usize = 10_000;
 #[test]
 fn hundreds_of_idle_connections_do_not_affect_other_clients() {
     let Some(tools) = RedisTools::find() else { return };
-    let cluster = Cluster::start_with_redis(OUTBOARD, 1);
+    let cluster = on_threads(1);
     cluster.redis_client(1);
     let mut idle = IdleConnections::open(&cluster, 400);
     let load = ["-t", "set,get", "-n", "2000", "-c", "100", "-q", "-P", "4"];
@@ -29,7 +29,7 @@ fn ten_thousand_idle_and_five_hundred_busy_connections_work_at_the_same_time() {
             2 * IDLE
         ));
     }
-    let cluster = Cluster::start_with_redis(OUTBOARD, 3);
+    let cluster = on_threads(3);
     for n in cluster.all() {
         cluster.redis_client(n);
     }

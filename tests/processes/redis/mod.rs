@@ -36,3 +36,13 @@ mod transactions;
 mod transcripts;
 pub(crate) mod transfer;
 mod users;
+
+use outboard_tests::Cluster;
+
+/// Gives a listener several threads, which a machine with few cores does not do by default.
+const THREADS: [&str; 2] = ["--redis-threads", "3"];
+
+/// Starts a cluster whose listeners have several threads.
+fn on_threads(nodes: usize) -> Cluster {
+    Cluster::create(crate::OUTBOARD, nodes).with_redis().with_arguments(THREADS).started()
+}

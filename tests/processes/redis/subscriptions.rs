@@ -1,6 +1,7 @@
 //! Publish and subscribe with Redis clients on several nodes.
 
 use super::engine::fields;
+use super::{THREADS, on_threads};
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, Redis, Reply, command as encode, wait_for};
 
@@ -22,7 +23,7 @@ fn subscriber(cluster: &Cluster, node: usize, command: &str, names: &[&str]) -> 
 
 #[test]
 fn a_message_reaches_the_subscribers_of_every_node_in_one_order() {
-    let mut cluster = Cluster::start_with_redis(OUTBOARD, 3);
+    let mut cluster = on_threads(3);
     let mut subscribers: Vec<Redis> =
         cluster.all().into_iter().map(|node| subscriber(&cluster, node, "SUBSCRIBE", &["news", "results/1"])).collect();
     let [mut first, mut third] = [1, 3].map(|node| cluster.redis_client(node));
@@ -58,7 +59,7 @@ fn a_message_reaches_the_subscribers_of_every_node_in_one_order() {
 
 #[test]
 fn subscribers_learn_which_keys_change_and_expire() {
-    let cluster = Cluster::start_with_redis(OUTBOARD, 1);
+    let cluster = on_threads(1);
     let mut client = cluster.redis_client(1);
     assert_eq!(client.call(["CONFIG", "SET", "notify-keyspace-events", "KEA"]), Reply::ok());
     let mut events = subscriber(&cluster, 1, "PSUBSCRIBE", &["__keyevent@0__:*"]);
@@ -84,7 +85,7 @@ fn subscribers_learn_which_keys_change_and_expire() {
 
 #[test]
 fn shard_channels_are_apart_from_the_others() {
-    let cluster = Cluster::start_with_redis(OUTBOARD, 3);
+    let cluster = on_threads(3);
     let mut sharded = subscriber(&cluster, 1, "SSUBSCRIBE", &["room"]);
     let mut others =
         [("SUBSCRIBE", "room"), ("PSUBSCRIBE", "*")].map(|(command, name)| subscriber(&cluster, 1, command, &[name]));
@@ -108,7 +109,7 @@ fn shard_channels_are_apart_from_the_others() {
 }
 
 fn small_node() -> Cluster {
-    Cluster::create(OUTBOARD, 1).with_redis().with_arguments(["--memory", "512MiB"]).started()
+    Cluster::create(OUTBOARD, 1).with_redis().with_arguments(["--memory", "512MiB"]).with_arguments(THREADS).started()
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! CLIENT TRACKING: clients with a cache learn of writes through any node.
 
 use super::engine::{self, fields, run};
-use crate::OUTBOARD;
+use super::on_threads;
 use outboard_tests::{Cluster, Redis, Reply, wait_for};
 
 fn invalidation(keys: &[&str]) -> Reply {
@@ -26,7 +26,7 @@ fn expect(client: &mut Redis, invalidations: &[&[&str]]) {
 
 #[test]
 fn every_mode_gets_its_invalidations_for_writes_through_any_node() {
-    let cluster = Cluster::start_with_redis(OUTBOARD, 3);
+    let cluster = on_threads(3);
     for (node, other) in [(1, 2), (2, 3), (3, 1)] {
         let mut writer = cluster.redis_client(other);
         // A write that the read has seen invalidates nothing, also on a follower that lags.
@@ -71,7 +71,7 @@ fn every_mode_gets_its_invalidations_for_writes_through_any_node() {
 
 #[test]
 fn a_cache_is_never_left_with_an_old_value_and_is_emptied_when_its_node_loses_the_leader() {
-    let mut cluster = Cluster::start_with_redis(OUTBOARD, 3);
+    let mut cluster = on_threads(3);
     let leader = cluster.leader();
     let follower = leader % 3 + 1;
     let mut writer = cluster.redis_client(leader);

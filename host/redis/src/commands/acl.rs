@@ -8,7 +8,6 @@ use super::Commands;
 use super::ParsedCommand;
 use super::answer::{CommandContext, help_of};
 use super::builtin::{Builtin, ConnectionCommand, LocalCommand, Spec, spec};
-use crate::listener_state::ListenerState;
 use crate::session::Session;
 use crate::users::{DEFAULT, Role};
 use outboard_resp::Writer;
@@ -44,7 +43,7 @@ pub(crate) fn answer(command: AclCommand, context: &CommandContext<'_>, writer: 
     match command {
         AclCommand::Help => help_of(&ACL, writer),
         AclCommand::Users => {
-            let users = context.listener.credentials.users();
+            let users = context.listener.shared.credentials.users();
             let names: Vec<&str> = if users.is_empty() { vec![DEFAULT] } else { users.names().collect() };
             writer.array(names.len());
             names.iter().for_each(|name| writer.bulk(name));
@@ -54,12 +53,8 @@ pub(crate) fn answer(command: AclCommand, context: &CommandContext<'_>, writer: 
 }
 
 /// Returns the error if the user of this session may not run the command.
-pub(crate) fn refusal(
-    call: &ParsedCommand,
-    session: &Session,
-    commands: &Commands,
-    listener: &ListenerState,
-) -> Option<String> {
+pub(crate) fn refusal(call: &ParsedCommand, session: &Session, commands: &Commands) -> Option<String> {
+    session.revision.filter(|revision| revision.role == Role::Reader)?;
     let name = match call {
         ParsedCommand::Builtin { builtin, spec, .. } if !only_reads(*builtin) => spec.name,
         ParsedCommand::Engine { writes: true, place, .. } => {
@@ -73,9 +68,7 @@ pub(crate) fn refusal(
         | ParsedCommand::HttpRequest => return None,
     };
     let user = session.user.as_deref()?;
-    let is_reader = listener.credentials.users().role(user) == Some(Role::Reader);
-    is_reader
-        .then(|| format!("NOPERM User {user} has no permissions to run the '{}' command", name.to_ascii_lowercase()))
+    Some(format!("NOPERM User {user} has no permissions to run the '{}' command", name.to_ascii_lowercase()))
 }
 
 /// Returns whether a reader may run a command of the listener.

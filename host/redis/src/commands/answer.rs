@@ -33,7 +33,7 @@ const FUNCTION_HELP: &[(&str, &str)] =
 pub(crate) fn answer(command: LocalCommand, arguments: &[Bytes], context: &mut CommandContext<'_>, out: &mut Vec<u8>) {
     let mut writer = Writer::new(out, context.session.protocol);
     let writer = &mut writer;
-    let ListenerState { subscriptions, slow_log, .. } = context.listener;
+    let (subscriptions, slow_log) = (&context.listener.subscriptions, &context.listener.shared.slow_log);
     match command {
         LocalCommand::Ping => ping(arguments, writer),
         LocalCommand::Acl(command) => acl::answer(command, context, writer),
@@ -100,8 +100,7 @@ pub(crate) fn answer(command: LocalCommand, arguments: &[Bytes], context: &mut C
         LocalCommand::ConfigGet => config::show(&arguments[2..], context, writer),
         LocalCommand::ConfigHelp => help("CONFIG", config::HELP, writer),
         LocalCommand::ConfigResetStat => {
-            context.listener.counters.reset();
-            context.commands.stats.reset();
+            context.listener.shared.reset_counters();
             writer.ok();
         }
         LocalCommand::ConfigRewrite => writer.error("ERR The server is running without a config file"),

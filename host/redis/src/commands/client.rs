@@ -111,7 +111,7 @@ pub(crate) fn unblock(arguments: &[Bytes], listener: &ListenerState, writer: &mu
         }
     };
     match integer(&arguments[2]) {
-        Some(id) => writer.integer(listener.blocking.unblock(id.cast_unsigned(), stop).into()),
+        Some(id) => writer.integer(listener.shared.blocked.unblock(id.cast_unsigned(), stop).into()),
         None => writer.error(NOT_AN_INTEGER),
     }
 }
@@ -132,7 +132,7 @@ pub(crate) fn tracking_info(session: &Session, listener: &ListenerState, writer:
         ("optout", options.keys == TrackedKeys::OptOut),
         ("caching-no", options.keys == TrackedKeys::OptOut && options.is_exception),
         ("noloop", options.no_loop),
-        ("broken_redirect", options.redirect.is_some_and(|id| listener.with_id(id).is_none())),
+        ("broken_redirect", options.redirect.is_some_and(|id| listener.shared.clients.with_id(id).is_none())),
     ];
     let flags: Vec<&str> = flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag)).collect();
     let prefixes = session.subscribed.names(Topic::Prefix);
@@ -198,17 +198,17 @@ impl ClientLists {
 /// Number of connections that are described in one turn.
 const LINES_PER_TURN: usize = 64;
 
-/// Creates the lists, a few lines per turn. All pending commands share one text.
+/// Creates the lists, a few lines per turn. All pending commands of this thread share one text.
 pub(crate) async fn list_clients(listener: Rc<ListenerState>) -> Infallible {
     loop {
         listener.client_lists.requested.notified().await;
         let waiting = listener.client_lists.wanted.take();
         let mut text = String::new();
         let mut lines = BTreeMap::new();
-        for some in listener.connections().chunks(LINES_PER_TURN) {
+        for some in listener.shared.clients.all().chunks(LINES_PER_TURN) {
             let commands = listener.commands();
             for connection in some {
-                let connection = connection.borrow();
+                let connection = connection.lock();
                 let start = text.len();
                 text += &line(connection.connection_info(), connection.session(), &commands, &listener);
                 lines.insert(connection.connection_info().id, start..text.len());
@@ -235,7 +235,7 @@ pub(crate) async fn list_clients(listener: Rc<ListenerState>) -> Infallible {
 pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands, listener: &ListenerState) -> String {
     let (flags, queued) = match &session.transaction {
         Some(queue) => ("x", i64::try_from(queue.commands.len()).unwrap_or(i64::MAX)),
-        None if listener.blocking.is_blocked(info.id) => ("b", -1),
+        None if listener.shared.blocked.is_blocked(info.id) => ("b", -1),
         None if session.subscribed.count() > 0 => ("P", -1),
         None if session.tracking.is_some() => ("t", -1),
         None => ("N", -1),

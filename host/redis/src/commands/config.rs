@@ -7,11 +7,11 @@ use super::answer::{CommandContext, SYNTAX};
 use crate::event_mask::EventMask;
 use crate::glob::{check_pattern, fits};
 use crate::limits::{KEEPALIVE, NAMES_MAX, SLOWLOG_ENTRIES_MAX};
+use crate::lock::Lock;
 use crate::request::integer;
 use bytes::Bytes;
 use outboard_resp::Writer;
 use outboard_wire::limits::VALUE_BYTES_MAX;
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 pub(crate) const HELP: &[(&str, &str)] = &[
@@ -68,7 +68,7 @@ const TUNING: &[(&[&str], &str)] = &[
 
 /// The values that clients have given to the tuning settings, by their index in [`TUNING`].
 #[derive(Default)]
-pub(crate) struct Tuning(RefCell<BTreeMap<usize, String>>);
+pub(crate) struct Tuning(Lock<BTreeMap<usize, String>>);
 
 fn tuning_index(name: &[u8]) -> Option<usize> {
     TUNING.iter().position(|(names, _)| names.iter().any(|known| known.as_bytes().eq_ignore_ascii_case(name)))
@@ -86,7 +86,7 @@ fn tuning_value(value: &[u8], default: &str) -> Result<String, &'static str> {
 
 fn value(name: &str, context: &CommandContext<'_>) -> String {
     if let Some(index) = tuning_index(name.as_bytes()) {
-        return context.listener.tuning.0.borrow().get(&index).map_or(TUNING[index].1, String::as_str).to_owned();
+        return context.listener.shared.tuning.0.lock().get(&index).map_or(TUNING[index].1, String::as_str).to_owned();
     }
     let local = context.info.local;
     let tls = context.listener.options.tls.is_some();
@@ -106,12 +106,12 @@ fn value(name: &str, context: &CommandContext<'_>) -> String {
         "maxmemory" | "timeout" => of("0"),
         "maxmemory-policy" => of("noeviction"),
         "proto-max-bulk-len" => number(VALUE_BYTES_MAX),
-        "slowlog-log-slower-than" => context.listener.slow_log.threshold_us.get().to_string(),
-        "slowlog-max-len" => number(context.listener.slow_log.length_max()),
+        "slowlog-log-slower-than" => context.listener.shared.slow_log.threshold_us().to_string(),
+        "slowlog-max-len" => number(context.listener.shared.slow_log.length_max()),
         "tcp-keepalive" => KEEPALIVE.as_secs().to_string(),
         // Without a mask, messages about keys are sent to everybody who subscribes to them.
         "notify-keyspace-events" => {
-            context.listener.subscriptions.mask.get().map_or_else(|| of("AKE"), |mask| mask.to_string())
+            context.listener.subscriptions.mask().map_or_else(|| of("AKE"), |mask| mask.to_string())
         }
         // There are no scheduled snapshots.
         _ => String::new(),
@@ -154,10 +154,10 @@ pub(crate) fn set(pairs: &[Bytes], context: &CommandContext<'_>, writer: &mut Wr
         Ok(changes) => {
             for change in changes.into_iter().flatten() {
                 match change {
-                    Change::Tuning(index, value) => drop(context.listener.tuning.0.borrow_mut().insert(index, value)),
-                    Change::Mask(mask) => context.listener.subscriptions.mask.set(Some(mask)),
-                    Change::SlowThreshold(time_us) => context.listener.slow_log.threshold_us.set(time_us),
-                    Change::SlowLength(length) => context.listener.slow_log.set_length_max(length),
+                    Change::Tuning(index, value) => drop(context.listener.shared.tuning.0.lock().insert(index, value)),
+                    Change::Mask(mask) => context.listener.subscriptions.set_mask(mask),
+                    Change::SlowThreshold(time_us) => context.listener.shared.slow_log.set_threshold_us(time_us),
+                    Change::SlowLength(length) => context.listener.shared.slow_log.set_length_max(length),
                 }
             }
             writer.ok();

@@ -5,6 +5,7 @@
 //! The section `outboard` names the actual leader. A number that the node does not know is left out.
 
 use super::Commands;
+use crate::counters::Counters;
 use crate::key_counts::KeyCount;
 use crate::listener_state::ListenerState;
 use crate::subscriptions::Topic;
@@ -70,11 +71,11 @@ pub(crate) fn text(
         match *section {
             "server" => server(listener, commands, &mut line),
             "clients" => {
-                line("connected_clients", &listener.counters.connected.get());
+                line("connected_clients", &listener.shared.clients.count());
                 line("maxclients", &listener.options.connections_max);
-                line("blocked_clients", &listener.blocking.blocked_count());
+                line("blocked_clients", &listener.shared.blocked.blocked_count());
                 line("tracking_clients", &listener.subscriptions.subscribers(Topic::Flush, b""));
-                let (all, needed) = listener.blocking.key_counts();
+                let (all, needed) = listener.shared.blocked.key_counts();
                 line("total_blocking_keys", &all);
                 line("total_blocking_keys_on_nokey", &needed);
             }
@@ -99,7 +100,7 @@ pub(crate) fn text(
                 line("used_cpu_user", &format_args!("{user:.6}"));
             }
             "commandstats" => {
-                for (name, totals) in commands.stats.called(commands) {
+                for (name, totals) in listener.shared.called_commands(commands) {
                     let (calls, time_us) = (totals.calls, totals.time.as_micros());
                     let each = time_us as f64 / calls as f64;
                     line(
@@ -109,7 +110,7 @@ pub(crate) fn text(
                 }
             }
             "errorstats" => {
-                for (code, count) in listener.counters.errors_by_code.borrow().iter() {
+                for (code, count) in listener.shared.errors_by_code() {
                     line(&format!("errorstat_{code}"), &format_args!("count={count}"));
                 }
             }
@@ -137,7 +138,7 @@ fn server(listener: &ListenerState, commands: &Commands, line: &mut Line<'_>) {
     line("os", &std::env::consts::OS);
     line("arch_bits", &usize::BITS);
     line("process_id", &std::process::id());
-    line("tcp_port", &listener.address.port());
+    line("tcp_port", &listener.shared.address.port());
     line("server_time_usec", &summary.time_us);
     line("uptime_in_seconds", &uptime_s);
     line("uptime_in_days", &(uptime_s / 86_400));
@@ -166,21 +167,21 @@ fn memory(listener: &ListenerState, line: &mut Line<'_>) {
 }
 
 fn stats(listener: &ListenerState, line: &mut Line<'_>) {
-    let counters = &listener.counters;
-    line("total_connections_received", &counters.connections.get());
-    line("total_commands_processed", &counters.commands.get());
-    line("instantaneous_ops_per_sec", &counters.commands_per_second.get());
-    line("total_net_input_bytes", &counters.input_bytes.get());
-    line("total_net_output_bytes", &counters.output_bytes.get());
-    line("rejected_connections", &counters.rejected.get());
-    line("total_error_replies", &counters.errors.get());
+    let shared = &listener.shared;
+    line("total_connections_received", &shared.sum(|counters| counters.connections.get()));
+    line("total_commands_processed", &shared.sum(|counters| counters.commands.get()));
+    line("instantaneous_ops_per_sec", &shared.sum(Counters::commands_per_second));
+    line("total_net_input_bytes", &shared.sum(|counters| counters.input_bytes.get()));
+    line("total_net_output_bytes", &shared.sum(|counters| counters.output_bytes.get()));
+    line("rejected_connections", &shared.sum(|counters| counters.rejected.get()));
+    line("total_error_replies", &shared.sum(|counters| counters.errors.get()));
     line("evicted_keys", &0);
     line("pubsub_channels", &listener.subscriptions.count(Topic::Channel));
     line("pubsub_patterns", &listener.subscriptions.count(Topic::Pattern));
     line("pubsubshard_channels", &listener.subscriptions.count(Topic::Shard));
     line("tracking_total_items", &listener.tracking.entries());
     line("tracking_total_prefixes", &listener.subscriptions.count(Topic::Prefix));
-    line("cut_off_connections", &counters.cut_off.get());
+    line("cut_off_connections", &shared.sum(|counters| counters.cut_off.get()));
 }
 
 fn outboard(listener: &ListenerState, commands: &Commands, line: &mut Line<'_>) {
@@ -195,6 +196,9 @@ fn outboard(listener: &ListenerState, commands: &Commands, line: &mut Line<'_>) 
     line("durability", &summary.durability);
     line("engine", &summary.engine.map_or_else(|| "none".to_owned(), |engine| engine.title()));
     line("engine_commands", &(commands.of_engine().count() + commands.containers().count()));
+    let counts: Vec<String> = listener.shared.clients.counts().iter().map(usize::to_string).collect();
+    line("redis_threads", &counts.len());
+    line("redis_thread_clients", &counts.join(" "));
 }
 
 /// Returns the resident memory of the process, or 0 if the system has no `/proc`.

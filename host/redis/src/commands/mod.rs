@@ -21,11 +21,11 @@ use crate::glob::fits;
 use crate::options::UpgradeHint;
 use builtin::{BUILTINS, Builtin, ConnectionCommand, REPLACEABLE, Spec};
 use bytes::Bytes;
+use hashbrown::HashMap;
 use outboard_resp::{Protocol, Writer};
 use outboard_sandbox::{CommandSpec, Manifest};
 use outboard_wire::client::argument_bytes;
 use std::cell::OnceCell;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 /// Maximum length of a command name, in bytes. The sandbox rejects longer names.
@@ -41,7 +41,7 @@ pub(crate) struct Commands {
     /// Replies that describe all commands, by kind and protocol version. They are long and stay the
     /// same until the engine changes, so they are cached.
     listings: [[OnceCell<Vec<u8>>; 2]; 2],
-    pub(crate) stats: CommandStats,
+    pub(crate) stats: Arc<CommandStats>,
 }
 
 /// The subcommands of the engine that have the same first word.
@@ -135,7 +135,8 @@ impl Commands {
                 by_name.insert(name, CommandRef::Builtin(spec));
             }
         }
-        Commands { manifest, by_name, containers, hint, listings: Default::default(), stats: CommandStats::default() }
+        let stats = Arc::new(CommandStats::new(manifest.clone()));
+        Commands { manifest, by_name, containers, hint, listings: Default::default(), stats }
     }
 
     /// Returns the number of databases of the engine.

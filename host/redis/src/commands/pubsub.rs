@@ -107,12 +107,12 @@ pub(crate) async fn list_channels(listener: Rc<ListenerState>) -> Infallible {
     loop {
         listener.channel_lists.requested.notified().await;
         for (ticket, mut list) in listener.channel_lists.wanted.take() {
-            while listener.connection(ticket).is_some() && !list.step(&listener.subscriptions) {
+            while listener.connection(ticket.connection).is_some() && !list.step(&listener.subscriptions) {
                 tokio::task::yield_now().await;
             }
             let mut reply = Vec::new();
             list.write(&mut Writer::new(&mut reply, Protocol::Resp2));
-            ReplyHandle::new(&listener.completions, ticket, false).into_reply()(Response::Reply(reply.into()));
+            ReplyHandle::send_once(&listener.completions, ticket, Response::Reply(reply.into()));
             tokio::task::yield_now().await;
         }
     }

@@ -86,7 +86,7 @@ pub(crate) fn answer(
     let name = arguments.get(2).map(|name| String::from_utf8_lossy(name));
     if matches!(command, SentinelCommand::Master | SentinelCommand::MasterAddress | SentinelCommand::Masters) {
         listener.backend.on_lookup();
-        name.iter().for_each(|name| listener.asked_names.add(name));
+        name.iter().for_each(|name| listener.shared.asked_names.add(name));
     }
     let summary = listener.backend.summary();
     match (command, summary.listeners.master()) {

@@ -4,11 +4,14 @@
 use super::builtin::{Builtin, LocalCommand, Spec, spec};
 use crate::connection::ConnectionInfo;
 use crate::input;
+use crate::lock::Lock;
 use crate::request::integer;
 use bytes::Bytes;
 use outboard_resp::{Protocol, Writer};
-use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime};
 
 const fn sub(
@@ -41,20 +44,42 @@ const ARGUMENTS_KEPT: usize = 32;
 /// Length of an argument that an entry keeps, in bytes, as in Redis.
 const ARGUMENT_BYTES_KEPT: usize = 128;
 
-/// The slow commands of one listener.
+/// Length up to which an entry keeps a command as it was received, in bytes.
+const RECEIVED_BYTES_MAX: usize = 512;
+
+/// The slow commands of all threads. On an overloaded node every command is slow, so adding one is
+/// cheap, and SLOWLOG GET does the formatting.
 pub(crate) struct SlowLog {
-    /// The setting `slowlog-log-slower-than`, in microseconds. A negative one turns the log off.
-    pub(crate) threshold_us: Cell<i64>,
-    length_max: Cell<usize>,
-    /// The encoded entries, the newest first.
-    entries: RefCell<VecDeque<Vec<u8>>>,
-    next_id: Cell<i64>,
+    threshold_us: AtomicI64,
+    kept: Lock<Kept>,
+}
+
+struct Kept {
+    /// The newest first. Their IDs are consecutive.
+    entries: VecDeque<Arc<Entry>>,
+    next_id: i64,
+    length_max: usize,
+}
+
+struct Entry {
+    at: SystemTime,
+    time_us: i64,
+    words: Words,
+    peer: SocketAddr,
+    client_name: String,
+}
+
+/// The name and the arguments of a command.
+enum Words {
+    Received(Vec<u8>),
+    /// Shortened and encoded for the reply.
+    Shown(Vec<u8>),
 }
 
 impl Default for SlowLog {
     fn default() -> SlowLog {
-        let (threshold_us, length_max) = (Cell::new(10_000), Cell::new(128));
-        SlowLog { threshold_us, length_max, entries: RefCell::default(), next_id: Cell::new(0) }
+        let kept = Kept { entries: VecDeque::new(), next_id: 0, length_max: 128 };
+        SlowLog { threshold_us: AtomicI64::new(10_000), kept: Lock::new(kept) }
     }
 }
 
@@ -62,38 +87,53 @@ impl SlowLog {
     /// Adds a command, given as the bytes that were received, if it was slow.
     pub(crate) fn add(&self, command: Bytes, time: Duration, client: &ConnectionInfo, client_name: &str) {
         let time_us = i64::try_from(time.as_micros()).unwrap_or(i64::MAX);
-        if !(0..=time_us).contains(&self.threshold_us.get()) {
+        if !(0..=time_us).contains(&self.threshold_us()) {
             return;
         }
-        let mut entry = Vec::new();
-        let mut writer = Writer::new(&mut entry, Protocol::Resp2);
-        writer.array(6);
-        writer.integer(self.next_id.replace(self.next_id.get() + 1));
-        writer.integer(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed());
-        writer.integer(time_us);
-        write_shortened(&input::parse(command), &mut writer);
-        writer.bulk(client.peer.to_string());
-        writer.bulk(client_name);
-        self.entries.borrow_mut().push_front(entry);
-        self.set_length_max(self.length_max());
+        let words = if command.len() <= RECEIVED_BYTES_MAX {
+            Words::Received(command.to_vec())
+        } else {
+            let mut shown = Vec::new();
+            write_shortened(&input::parse(command), &mut Writer::new(&mut shown, Protocol::Resp2));
+            Words::Shown(shown)
+        };
+        let client_name = client_name.to_owned();
+        let entry = Arc::new(Entry { at: SystemTime::now(), time_us, words, peer: client.peer, client_name });
+        let mut kept = self.kept.lock();
+        kept.entries.push_front(entry);
+        kept.next_id += 1;
+        let oldest = if kept.entries.len() > kept.length_max { kept.entries.pop_back() } else { None };
+        drop(kept);
+        drop(oldest);
+    }
+
+    /// Returns the setting `slowlog-log-slower-than`, in microseconds. A negative one turns the log
+    /// off.
+    pub(crate) fn threshold_us(&self) -> i64 {
+        self.threshold_us.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_threshold_us(&self, threshold_us: i64) {
+        self.threshold_us.store(threshold_us, Ordering::Relaxed);
     }
 
     /// Returns the setting `slowlog-max-len`.
     pub(crate) fn length_max(&self) -> usize {
-        self.length_max.get()
+        self.kept.lock().length_max
     }
 
     pub(crate) fn set_length_max(&self, length_max: usize) {
-        self.length_max.set(length_max);
-        self.entries.borrow_mut().truncate(length_max);
+        let mut kept = self.kept.lock();
+        kept.length_max = length_max;
+        kept.entries.truncate(length_max);
     }
 
     pub(crate) fn count(&self) -> usize {
-        self.entries.borrow().len()
+        self.kept.lock().entries.len()
     }
 
     pub(crate) fn reset(&self) {
-        self.entries.take();
+        self.kept.lock().entries.clear();
     }
 
     /// Answers SLOWLOG GET.
@@ -106,8 +146,26 @@ impl SlowLog {
             },
             _ => return writer.error(super::wrong_number("slowlog|get")),
         };
-        writer.array(count.min(self.count()));
-        self.entries.borrow().iter().take(count).for_each(|entry| writer.raw(entry));
+        let kept = self.kept.lock();
+        let entries: Vec<_> = (0..kept.next_id).rev().zip(kept.entries.iter().cloned()).take(count).collect();
+        drop(kept);
+        writer.array(entries.len());
+        entries.iter().for_each(|(id, entry)| entry.write(*id, writer));
+    }
+}
+
+impl Entry {
+    fn write(&self, id: i64, writer: &mut Writer<'_>) {
+        writer.array(6);
+        writer.integer(id);
+        writer.integer(self.at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs().cast_signed());
+        writer.integer(self.time_us);
+        match &self.words {
+            Words::Received(command) => write_shortened(&input::parse(Bytes::copy_from_slice(command)), writer),
+            Words::Shown(shown) => writer.raw(shown),
+        }
+        writer.bulk(self.peer.to_string());
+        writer.bulk(&self.client_name);
     }
 }
 

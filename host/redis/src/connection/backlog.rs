@@ -19,7 +19,7 @@ impl Connection {
     }
 
     fn has_memory_for_backlog(&self, listener: &ListenerState) -> bool {
-        self.session.is_logged_in() && listener.request_memory.allows(self.info.request_bytes, READ_BYTES)
+        self.session.is_logged_in() && listener.shared.request_memory.allows(self.info.request_bytes, READ_BYTES)
     }
 
     /// Reads commands that can't start yet, as far as there is memory.

@@ -2,7 +2,7 @@
 
 use super::{Connection, Stage};
 use crate::limits::{HALF_COMMAND_TIMEOUT, HANDSHAKE_TIMEOUT, LINGER, STUCK_READER_TIMEOUT};
-use crate::listener_state::{ListenerState, add};
+use crate::listener_state::ListenerState;
 use crate::log_throttle::LogTopic;
 use crate::output::Output;
 use outboard_wire::gateway::GatewayRequest;
@@ -15,17 +15,16 @@ impl Connection {
         self.input.clear();
     }
 
-    /// Releases everything that the connection holds when its task is dropped. Returns its slot.
-    pub(crate) fn release(&mut self, listener: &ListenerState, requests: &mut Vec<GatewayRequest>) -> usize {
+    /// Releases everything that the connection holds when its task is dropped.
+    pub(crate) fn release(&mut self, listener: &ListenerState, requests: &mut Vec<GatewayRequest>) {
         self.clear_watch(listener, requests);
         self.end_subscriptions(listener);
         self.end_blocking(listener);
         if !self.session.is_logged_in() && !self.pending.is_empty() {
-            listener.logins.cancel(self.info.peer.into(), self.info.id);
+            listener.shared.logins.cancel(self.info.peer.into(), self.info.id);
         }
         self.release_memory(listener);
         self.stage = Stage::Over;
-        self.slot
     }
 
     /// Disconnects the client if it has exceeded a timeout.
@@ -53,15 +52,19 @@ impl Connection {
         }
     }
 
-    /// Closes the connection at once and logs the reason.
+    /// Closes the connection at once and logs the reason. Any thread may call this.
     pub(crate) fn disconnect(&mut self, topic: LogTopic, why: &str, listener: &ListenerState) {
+        // Its memory may have been released, and must not count again.
+        if self.stage == Stage::Over {
+            return;
+        }
         let output_bytes = self.output.bytes();
         listener.log_event(
             topic,
             self.info.peer,
             format_args!("disconnected: {why} ({output_bytes} bytes of replies unread)"),
         );
-        add(&listener.counters.cut_off, 1);
+        listener.counters.cut_off.add(1);
         self.stage = Stage::Over;
         self.output = Output::default();
         self.account(listener);

@@ -29,7 +29,7 @@ use outboard_wire::gateway::GatewayRequest;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The first byte of a TLS handshake. No command begins with it.
 const TLS_HANDSHAKE: u8 = 0x16;
@@ -144,7 +144,7 @@ impl Connection {
         if let Some(error) = self.refusal_while_subscribed(&call) {
             return self.reply_error(&error, listener);
         }
-        if let Some(error) = acl::refusal(&call, &self.session, commands, listener) {
+        if let Some(error) = acl::refusal(&call, &self.session, commands) {
             return self.reply_error(error.as_bytes(), listener);
         }
         match call {
@@ -391,7 +391,7 @@ impl Connection {
         let checked = name.to_vec();
         let password = password.to_vec();
         let ticket = self.expect(ReplyKind::Login(name, hello), Concurrency::Alone, 0);
-        listener.logins.check(self.info.peer.into(), checked, password, ticket);
+        listener.shared.logins.check(self.info.peer.into(), checked, password, ticket);
     }
 
     /// Sends a request to the node.
@@ -404,10 +404,14 @@ impl Connection {
         requests: &mut Vec<GatewayRequest>,
     ) {
         let is_read = matches!(kind, ReplyKind::Read(..)) && !self.is_muted;
-        let timed = Timed { command: self.last_command.clone(), name: self.session.last, began: Instant::now() };
-        let timed = Some(timed).filter(|_| !matches!(kind, ReplyKind::Ignored));
+        // The client's command follows one whose reply is ignored.
+        let timed = (!matches!(kind, ReplyKind::Ignored)).then(|| Timed {
+            command: std::mem::take(&mut self.last_command),
+            name: self.session.last,
+            began: self.now,
+        });
         let ticket = self.add_pending(Expected { kind, timed }, concurrency, body.argument_bytes());
-        let reply = ReplyHandle::new(&listener.completions, ticket, is_read).into_reply();
+        let reply = ReplyHandle::new(self.route.clone(), ticket.sequence, is_read).into_reply();
         let client = Arc::downgrade(&self.alive);
         requests.push(GatewayRequest { body, timeout_ms: listener.options.timeout_ms, client, reply });
     }
@@ -421,9 +425,9 @@ impl Connection {
         if self.is_muted {
             expected.kind = ReplyKind::Muted(Box::new(expected.kind));
         }
-        self.pipeline.start(concurrency, argument_bytes);
+        self.pipeline.start(concurrency, argument_bytes, self.now);
         let sequence = self.pending.push(expected, concurrency, argument_bytes);
-        self.ticket(sequence)
+        self.route.ticket(sequence)
     }
 
     /// Returns the context of an engine's command in this database. An engine that does not know
@@ -434,10 +438,6 @@ impl Connection {
         }
         let is_resp2 = self.session.protocol == Protocol::Resp2;
         Context { database, is_resp2, keeps_going: listener.options.keeps_going, ..Context::default() }
-    }
-
-    pub(super) fn ticket(&self, sequence: u64) -> Ticket {
-        Ticket { slot: self.slot, connection: self.info.id, sequence }
     }
 
     /// Writes a reply in its place, after the replies that have not arrived yet.

@@ -33,13 +33,16 @@ impl Connection {
         let (held, missing) = (self.info.request_bytes, self.input.missing());
         // Memory is reserved for a long argument, so that some of many can always be completed.
         let more = if missing > READ_BYTES { missing.saturating_sub(self.reserved_bytes) } else { 0 };
+        let memory = &listener.shared.request_memory;
         let bytes = if self.input.has_backlog() {
             READ_BYTES
-        } else if listener.request_memory.allows(held, more.max(READ_BYTES)) {
-            if more > 0 {
-                self.reserved_bytes += more;
-                self.account(listener);
-            }
+        } else if more == 0 && memory.allows(held, READ_BYTES) {
+            missing.max(READ_BYTES)
+        } else if more > 0
+            && let Some(_claim) = memory.claim(held, more.max(READ_BYTES))
+        {
+            self.reserved_bytes += more;
+            self.account(listener);
             missing.max(READ_BYTES)
         } else if (1..=self.reserved_bytes).contains(&missing) {
             missing
@@ -50,10 +53,14 @@ impl Connection {
             1
         } else {
             let need = if more == 0 && held <= READ_BYTES { Need::Small } else { Need::Large };
-            listener.requests_waiting.wait(&mut self.waits_to_read, need, self.task.as_ref().expect("the task reads"));
+            listener.shared.requests_waiting.wait(
+                &mut self.waits_to_read,
+                need,
+                self.task.as_ref().expect("the task reads"),
+            );
             return None;
         };
-        listener.requests_waiting.leave(&mut self.waits_to_read);
+        listener.shared.requests_waiting.leave(&mut self.waits_to_read);
         Some(bytes)
     }
 
@@ -61,6 +68,9 @@ impl Connection {
     /// that of a request or transaction that the client should have completed by now, or of
     /// commands that may wait for any time.
     pub(crate) fn overdue_bytes(&self, now: Instant, need: Need) -> usize {
+        if self.stage == Stage::Over {
+            return 0;
+        }
         let has_passed = |since: Instant, time| now.saturating_duration_since(since) >= time;
         if self.has_stuck_commands(now) {
             let waiting = self.waiting.as_ref().map_or(0, ParsedCommand::held_bytes);
@@ -143,24 +153,24 @@ impl Connection {
             if self.stage == Stage::Over || !self.has_memory_for_reply(bytes, again.is_first) {
                 return;
             }
-            if !listener.replies().has(bytes) {
+            let Some(_claim) = listener.replies().claim_free(bytes) else {
                 if let Some(task) = &self.task {
-                    listener.replies_waiting.wait(&mut self.waits_to_retry, Need::Large, task);
+                    listener.shared.replies_waiting.wait(&mut self.waits_to_retry, Need::Large, task);
                 }
                 return;
-            }
+            };
             let Expected { kind: ReplyKind::Read(context, consistency), timed: Some(timed) } = again.expect else {
                 unreachable!("only reads are asked again")
             };
             let arguments = context.attach(input::parse(timed.command.clone()));
             let consistency = *consistency;
             let body = RequestBody::Command(CommandRequest { arguments, consistency, id: None });
-            let reply = ReplyHandle::with_reserved(&listener.completions, self.ticket(sequence), bytes).into_reply();
+            let reply = ReplyHandle::with_reserved(self.route.clone(), sequence, bytes).into_reply();
             let client = Arc::downgrade(&self.alive);
             requests.push(GatewayRequest { body, timeout_ms: listener.options.timeout_ms, client, reply });
             self.pending.on_retried(sequence);
         }
-        listener.replies_waiting.leave(&mut self.waits_to_retry);
+        listener.shared.replies_waiting.leave(&mut self.waits_to_retry);
     }
 
     /// Reports to the listener how much memory the connection holds.
@@ -179,39 +189,43 @@ impl Connection {
         let requests = unfinished + waiting + self.pipeline.argument_bytes();
         let replies = self.output.own_bytes() + self.pending.kept_bytes();
         let before = std::mem::replace(&mut self.info.request_bytes, requests);
-        listener.request_memory.change(charged(before), charged(requests));
+        listener.shared.request_memory.change(charged(before), charged(requests));
         if charged(requests) < charged(before) {
-            listener.requests_waiting.wake_next();
+            listener.shared.requests_waiting.wake_next();
         }
         let before = std::mem::replace(&mut self.info.output_bytes, replies);
         listener.replies().change(before, replies);
         if replies < before {
-            listener.replies_waiting.wake_next();
+            listener.shared.replies_waiting.wake_next();
         }
         self.info.input_bytes = self.input.unused().len();
         self.account_newcomer(listener);
     }
 
+    /// Returns whether the connection has to give way to new ones.
+    pub(crate) fn is_newcomer(&self, listener: &ListenerState) -> bool {
+        if listener.options.users.is_empty() { !self.has_commanded } else { !self.session.is_logged_in() }
+    }
+
     fn account_newcomer(&mut self, listener: &ListenerState) {
-        let is_open = listener.options.users.is_empty();
-        let is_newcomer = if is_open { !self.has_commanded } else { !self.session.is_logged_in() };
+        let is_newcomer = self.is_newcomer(listener);
         if is_newcomer && self.newcomer.is_none() {
-            self.newcomer = Some(listener.newcomers.borrow_mut().add(self.info.peer.into(), self.slot));
+            self.newcomer = Some(listener.shared.newcomers.lock().add(self.info.peer.into(), self.info.id));
         } else if !is_newcomer && let Some(newcomer) = self.newcomer.take() {
-            listener.newcomers.borrow_mut().remove(&newcomer);
+            listener.shared.newcomers.lock().remove(&newcomer);
         }
     }
 
     /// Releases all memory of a connection that has ended.
     pub(super) fn release_memory(&mut self, listener: &ListenerState) {
         if let Some(newcomer) = self.newcomer.take() {
-            listener.newcomers.borrow_mut().remove(&newcomer);
+            listener.shared.newcomers.lock().remove(&newcomer);
         }
-        listener.request_memory.change(charged(std::mem::take(&mut self.info.request_bytes)), 0);
+        listener.shared.request_memory.change(charged(std::mem::take(&mut self.info.request_bytes)), 0);
         listener.replies().change(std::mem::take(&mut self.info.output_bytes), 0);
         for (list, place) in [
-            (&listener.requests_waiting, &mut self.waits_to_read),
-            (&listener.replies_waiting, &mut self.waits_to_retry),
+            (&listener.shared.requests_waiting, &mut self.waits_to_read),
+            (&listener.shared.replies_waiting, &mut self.waits_to_retry),
         ] {
             list.leave(place);
             list.wake_next();

@@ -75,12 +75,14 @@ impl Connection {
             && let Some((Expected { kind, timed }, completion, after)) = self.pending.pop()
         {
             if let Some(Timed { command, name, began }) = timed {
-                let time = began.elapsed();
+                let time = self.now.saturating_duration_since(began);
                 listener.known_commands().stats.add(name, 0, time);
-                listener.slow_log.add(command, time, &self.info, &self.session.name);
+                listener.shared.slow_log.add(command, time, &self.info, &self.session.name);
             }
             self.write_completion(kind, completion, listener, requests);
-            self.output.small().extend_from_slice(&after);
+            if !after.is_empty() {
+                self.output.small().extend_from_slice(&after);
+            }
         }
     }
 
@@ -191,8 +193,9 @@ impl Connection {
         hello: Option<Hello>,
         listener: &ListenerState,
     ) {
-        match listener.credentials.confirm(&user, outcome) {
-            LoginOutcome::Right(_) => {
+        match listener.shared.credentials.confirm(&user, outcome) {
+            LoginOutcome::Right(revision) => {
+                self.session.revision = revision;
                 self.session.user = Some(String::from_utf8_lossy(&user).into_owned());
                 match hello {
                     None => self.write_reply(|writer| writer.ok()),

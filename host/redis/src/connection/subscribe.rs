@@ -12,6 +12,7 @@ use crate::glob::check_pattern;
 use crate::limits::{SUBSCRIPTION_BYTES_MAX, UNREAD_BYTES_MAX};
 use crate::listener_state::ListenerState;
 use crate::log_throttle::LogTopic;
+use crate::memory_quota::Claim;
 use crate::pipeline::Concurrency;
 use crate::session::QueuedCommand;
 use crate::subscriptions::{Message, Pushed, Receivers, SHARD_PREFIX, Topic};
@@ -28,34 +29,39 @@ impl Connection {
             Topic::Channel if name.starts_with(SHARD_PREFIX) => Err("ERR this name is reserved for SSUBSCRIBE".into()),
             Topic::Channel | Topic::Shard | Topic::Prefix | Topic::Flush => Ok(()),
         };
-        if let Err(error) = names.iter().try_for_each(check).and_then(|()| self.check_room(topic, names, listener)) {
-            return self.reply_error(error.as_bytes(), listener);
-        }
+        let mut claim = match names.iter().try_for_each(check).and_then(|()| self.claim_room(topic, names, listener)) {
+            Ok(claim) => claim,
+            Err(error) => return self.reply_error(error.as_bytes(), listener),
+        };
         let applied = listener.backend.summary().applied;
         for name in names {
-            listener.subscriptions.add(&mut self.session.subscribed, self.slot, topic, name, applied);
+            claim.release(listener.subscriptions.add(&mut self.session.subscribed, self.info.id, topic, name, applied));
             self.confirm(topic, word, Some(name));
         }
     }
 
-    /// Returns the error if there is no memory for these subscriptions.
-    pub(super) fn check_room(&self, topic: Topic, names: &[Bytes], listener: &ListenerState) -> Result<(), String> {
+    /// Claims the memory for these subscriptions, or returns the error.
+    pub(super) fn claim_room<'a>(
+        &self,
+        topic: Topic,
+        names: &[Bytes],
+        listener: &'a ListenerState,
+    ) -> Result<Claim<'a>, String> {
         let subscribed = &self.session.subscribed;
         let (held, more) = (subscribed.held_bytes(), subscribed.bytes_for(topic, names));
         if held + more > SUBSCRIPTION_BYTES_MAX {
-            Err("ERR the subscriptions of this connection are too long".into())
-        } else if more > 0 && !listener.subscriptions.memory.allows(held, more) {
-            Err("ERR this node has no memory for more subscriptions; end some, or use another node".into())
-        } else {
-            Ok(())
+            return Err("ERR the subscriptions of this connection are too long".into());
         }
+        // Repeating a subscription is always allowed.
+        let claim = listener.subscriptions.memory().claim(if more > 0 { held } else { 0 }, more);
+        claim.ok_or_else(|| "ERR this node has no memory for more subscriptions; end some, or use another node".into())
     }
 
     /// Ends these subscriptions or, without names, all with this topic.
     pub(super) fn unsubscribe(&mut self, topic: Topic, word: &str, names: &[Bytes], listener: &ListenerState) {
         let names = if names.is_empty() { &self.session.subscribed.names(topic) } else { names };
         for name in names {
-            listener.subscriptions.remove(&mut self.session.subscribed, self.slot, topic, name);
+            listener.subscriptions.remove(&mut self.session.subscribed, self.info.id, topic, name);
             self.confirm(topic, word, Some(name));
         }
         if names.is_empty() {
@@ -81,7 +87,7 @@ impl Connection {
     /// Ends all subscriptions and the tracking of keys, without a reply.
     pub(super) fn end_subscriptions(&mut self, listener: &ListenerState) {
         self.end_tracking(listener);
-        listener.subscriptions.remove_all(&mut self.session.subscribed, self.slot, None);
+        listener.subscriptions.remove_all(&mut self.session.subscribed, self.info.id, None);
     }
 
     /// Answers PUBSUB CHANNELS and SHARDCHANNELS. Another task creates the list, which may be long.

@@ -1,10 +1,13 @@
 //! Tests of timeouts and limits. They pass the time as an argument instead of waiting.
 
-use super::{Connection, Stage};
+use super::Stage;
+use crate::accept::register;
 use crate::backend::Backend;
+use crate::clients::ConnectionRef;
 use crate::limits::{HALF_COMMAND_TIMEOUT, HANDSHAKE_TIMEOUT, LINGER, STUCK_READER_TIMEOUT};
-use crate::listener_state::{ConnectionRef, ListenerState};
+use crate::listener_state::ListenerState;
 use crate::options::{Options, tls_from_pem};
+use crate::shared::Shared;
 use crate::testing::{certificate, manifest};
 use crate::transport::Transport;
 use outboard_sandbox::Manifest;
@@ -58,8 +61,9 @@ impl Pair {
         } else {
             Transport::plain(stream)
         };
-        let state = Rc::new(ListenerState::new(Large, Options::default(), address));
-        let shared = state.admit(|place, id| Connection::new(transport, place, id, peer, address, &state));
+        let state = Rc::new(ListenerState::new(Arc::new(Shared::new(Options::default(), address, 1, 0)), 0, Large));
+        let shared = register(&state, 0, 1, transport, peer, address);
+        state.adopt(1, shared.clone());
         Pair { listener: state, shared, client }
     }
 
@@ -68,14 +72,13 @@ impl Pair {
         for _ in 0..20 {
             let mut over = false;
             poll_fn(|cx| {
-                over = self.shared.borrow_mut().poll(cx, &self.listener).is_ready();
+                over = self.shared.lock().poll(cx, &self.listener).is_ready();
                 Poll::Ready(())
             })
             .await;
             self.listener.flush_submitted();
             let mut words = self.listener.completions.take();
-            let requests = self.listener.deliver(&mut words);
-            self.listener.submit(requests);
+            self.listener.deliver(&mut words);
             self.listener.flush_submitted();
             if over {
                 return;
@@ -85,8 +88,8 @@ impl Pair {
     }
 
     fn is_over_after(&self, time: Duration) -> bool {
-        self.shared.borrow_mut().check_timeouts(Instant::now() + time, &self.listener);
-        self.shared.borrow().stage == Stage::Over
+        self.shared.lock().check_timeouts(Instant::now() + time, &self.listener);
+        self.shared.lock().stage == Stage::Over
     }
 }
 
@@ -115,12 +118,12 @@ async fn a_client_that_reads_nothing_is_disconnected_but_a_slow_one_is_not() {
     pair.client.readable_soon().await;
     pair.drive().await;
     assert!(!pair.is_over_after(STUCK_READER_TIMEOUT - MOMENT));
-    let before = pair.shared.borrow().stuck_since.expect("more than the sockets hold is to be written");
+    let before = pair.shared.lock().stuck_since.expect("more than the sockets hold is to be written");
     // When the client reads some data, the timeout starts again.
     tokio::time::sleep(Duration::from_millis(5)).await;
     let mut taken = vec![0; 6 << 20];
     loop {
-        let stuck_since = pair.shared.borrow().stuck_since;
+        let stuck_since = pair.shared.lock().stuck_since;
         match stuck_since {
             Some(since) if since != before => break,
             // The socket accepts more data and is soon full again.
@@ -168,11 +171,10 @@ async fn a_connection_releases_its_memory_when_it_ends() {
     pair.client.readable_soon().await;
     pair.drive().await;
     assert!(pair.listener.held_bytes() > 1 << 20, "{}", pair.listener.held_bytes());
-    let place = pair.shared.borrow_mut().release(&pair.listener, &mut Vec::new());
-    pair.listener.remove(place);
+    pair.listener.remove(1);
     // Responses that are still on their way are dropped.
     let mut words = pair.listener.completions.take();
-    drop(pair.listener.deliver(&mut words));
+    pair.listener.deliver(&mut words);
     assert_eq!((pair.listener.held_bytes(), pair.listener.connections().len()), (0, 0));
 }
 
@@ -182,7 +184,7 @@ async fn one_turn_of_a_connection_is_short_however_much_it_has_sent() {
     let commands = 200_000 / b"COMMAND INFO get\r\n".len();
     pair.client.write_all(&b"COMMAND INFO get\r\n".repeat(commands)).await.expect("the sockets hold it");
     pair.client.readable_soon().await;
-    poll_fn(|cx| Poll::Ready(pair.shared.borrow_mut().poll(cx, &pair.listener).is_ready())).await;
+    poll_fn(|cx| Poll::Ready(pair.shared.lock().poll(cx, &pair.listener).is_ready())).await;
     let done = pair.listener.counters.commands.get();
     assert!((1..commands as u64 / 2).contains(&done), "{done} of {commands} in one turn");
     // The connection continues on its own in further turns.

@@ -49,7 +49,7 @@ impl Connection {
         mut prefixes: Vec<Bytes>,
         listener: &ListenerState,
     ) -> Result<(), String> {
-        if options.redirect.is_some_and(|id| listener.with_id(id).is_none()) {
+        if options.redirect.is_some_and(|id| listener.shared.clients.with_id(id).is_none()) {
             return Err("ERR The client ID you want redirect to does not exist".into());
         }
         if self.session.tracking.is_some_and(|before| before.keys != options.keys) {
@@ -67,13 +67,13 @@ impl Connection {
                 "ERR Prefix '{long}' overlaps with '{short}'. Prefixes for a single client must not overlap."
             ));
         }
-        self.check_room(Topic::Prefix, &prefixes, listener)?;
+        let mut claim = self.claim_room(Topic::Prefix, &prefixes, listener)?;
         let applied = listener.backend.summary().applied;
         let subscribed = &mut self.session.subscribed;
-        listener.subscriptions.add(subscribed, self.slot, Topic::Flush, b"", applied);
-        prefixes
-            .iter()
-            .for_each(|prefix| listener.subscriptions.add(subscribed, self.slot, Topic::Prefix, prefix, applied));
+        listener.subscriptions.add(subscribed, self.info.id, Topic::Flush, b"", applied);
+        for prefix in &prefixes {
+            claim.release(listener.subscriptions.add(subscribed, self.info.id, Topic::Prefix, prefix, applied));
+        }
         self.session.tracking = Some(options);
         Ok(())
     }
@@ -81,9 +81,9 @@ impl Connection {
     pub(super) fn end_tracking(&mut self, listener: &ListenerState) {
         if self.session.tracking.take().is_some() {
             for topic in [Topic::Prefix, Topic::Flush] {
-                listener.subscriptions.remove_all(&mut self.session.subscribed, self.slot, Some(topic));
+                listener.subscriptions.remove_all(&mut self.session.subscribed, self.info.id, Some(topic));
             }
-            listener.tracking.remove_all(self.slot);
+            listener.tracking.remove_all(self.info.id);
         }
     }
 
@@ -122,7 +122,7 @@ impl Connection {
         };
         let up_to_last = arguments.iter().take(usize::try_from(last + 1).unwrap_or(0));
         for key in up_to_last.skip(first as usize).step_by(step as usize) {
-            listener.tracking.add(self.slot, key, applied);
+            listener.tracking.add(self.info.id, key, applied);
         }
     }
 

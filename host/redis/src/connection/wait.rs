@@ -7,12 +7,11 @@ use super::{Connection, Stage};
 use crate::blocking::{BlockingCommand, Stop, StopSignal};
 use crate::completions::Completion;
 use crate::limits::{READ_BYTES, READS_PER_TURN, SMALL_BYTES};
-use crate::listener_state::{ListenerState, add};
+use crate::listener_state::ListenerState;
 use crate::pipeline::Concurrency;
 use bytes::Bytes;
 use outboard_wire::client::{Response, argument_bytes};
 use std::io;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Instant;
@@ -22,14 +21,15 @@ impl Connection {
     pub(super) fn start_blocking(&mut self, arguments: Vec<Bytes>, writes: bool, listener: &ListenerState) {
         // The engine may answer with a copy of the command, for the next attempt.
         let bytes = argument_bytes(&arguments);
-        if !listener.blocked_memory.allows(0, 2 * bytes) {
+        let Some(claim) = listener.shared.blocked_memory.claim(0, 2 * bytes) else {
             return self
                 .reply_error(b"ERR this node has no memory for another blocking command of this size", listener);
-        }
+        };
         self.blocked_bytes = (2 * bytes).saturating_sub(SMALL_BYTES);
-        listener.blocked_memory.change(0, self.blocked_bytes);
+        listener.shared.blocked_memory.change(0, self.blocked_bytes);
+        drop(claim);
         let ticket = self.expect(ReplyKind::Blocking { writes }, Concurrency::Blocking, bytes);
-        let signal = Rc::new(StopSignal::default());
+        let signal = Arc::new(StopSignal::default());
         self.blocking = Some(signal.clone());
         let (consistency, client) = (self.consistency(), Arc::downgrade(&self.alive));
         listener.blocking.start(BlockingCommand { ticket, arguments, writes, consistency, client, signal });
@@ -40,7 +40,7 @@ impl Connection {
     /// Reads what the client sends after its blocking command. More than one read is a backlog.
     pub(super) fn read_ahead(&mut self, cx: &mut Context<'_>, listener: &ListenerState) -> io::Result<()> {
         let Some(signal) = self.blocking.as_ref().filter(|signal| !signal.has_left()) else { return Ok(()) };
-        let has_memory = listener.request_memory.allows(self.info.request_bytes, READ_BYTES);
+        let has_memory = listener.shared.request_memory.allows(self.info.request_bytes, READ_BYTES);
         let held_max = if has_memory { READ_BYTES } else { SMALL_BYTES };
         for _ in 0..READS_PER_TURN {
             let room = held_max.saturating_sub(self.input.held_bytes());
@@ -56,7 +56,7 @@ impl Connection {
                 signal.send(Stop::Left);
                 return Ok(());
             }
-            add(&listener.counters.input_bytes, count);
+            listener.counters.input_bytes.add(count as u64);
         }
         cx.waker().wake_by_ref();
         Ok(())
@@ -99,8 +99,8 @@ impl Connection {
     pub(super) fn end_blocking(&mut self, listener: &ListenerState) {
         if let Some(signal) = self.blocking.take() {
             signal.send(Stop::Left);
-            listener.blocking.end(self.info.id);
-            listener.blocked_memory.change(std::mem::take(&mut self.blocked_bytes), 0);
+            listener.shared.blocked.end(self.info.id);
+            listener.shared.blocked_memory.change(std::mem::take(&mut self.blocked_bytes), 0);
         }
     }
 }

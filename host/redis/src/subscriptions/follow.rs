@@ -15,7 +15,7 @@ use std::time::Duration;
 /// Pause after the node could not tell the changes.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Follows the changes of the cluster while there are subscribers.
+/// Follows the changes of the cluster while this thread has subscribers.
 pub(crate) async fn follow(state: Rc<ListenerState>) -> Infallible {
     let subscriptions = &state.subscriptions;
     loop {
@@ -52,7 +52,7 @@ pub(crate) async fn follow(state: Rc<ListenerState>) -> Infallible {
 /// Subscribers notice only by this that they have missed messages.
 fn disconnect_subscribers(state: &ListenerState) {
     for connection in state.connections() {
-        let mut connection = connection.borrow_mut();
+        let mut connection = connection.lock();
         if connection.session().subscribed.count() > 0 {
             connection.disconnect(LogTopic::SlowReader, "this node does not know all messages for it", state);
         }
@@ -61,8 +61,8 @@ fn disconnect_subscribers(state: &ListenerState) {
 
 async fn send_messages(state: &ListenerState, sender: &mut Sender<'_>, change: &Change) {
     let subscriptions = &state.subscriptions;
-    let has_mask = subscriptions.mask.get().is_some();
-    let wants_keys = subscriptions.about_keys.get() > 0 || has_mask && subscriptions.count(Topic::Pattern) > 0;
+    let wants_keys =
+        subscriptions.about_keys.get() > 0 || subscriptions.has(Topic::Pattern) && subscriptions.mask().is_some();
     match &change.effect {
         Effect::Message { channel, text } => sender.publish(change.index, channel, text).await,
         Effect::Events { database, events } if wants_keys => {
@@ -88,8 +88,9 @@ async fn send_event(
     event: &[u8],
     key: &[u8],
 ) {
+    let mask = state.subscriptions.mask();
     for (kind, word, name, text) in [(b'K', "space", key, event), (b'E', "event", event, key)] {
-        let audience = match state.subscriptions.mask.get().map(|mask| mask.selects(kind, event)) {
+        let audience = match mask.map(|mask| mask.selects(kind, event)) {
             Some(true) => Audience::All,
             Some(false) if state.commands().is_redis() => continue,
             // The clients of other engines rely on getting the events that they subscribe to.
@@ -102,7 +103,7 @@ async fn send_event(
 
 /// As in Redis, a cached key belongs to no database.
 async fn send_invalidations(state: &ListenerState, sender: &mut Sender<'_>, change: &Change) {
-    if state.subscriptions.count(Topic::Flush) == 0 {
+    if !state.subscriptions.has(Topic::Flush) {
         return;
     }
     let mut keys: Vec<&Bytes> = match &change.effect {

@@ -5,8 +5,11 @@
 //! node applies, and turns each into messages (`follow`): those of PUBLISH, Redis' keyspace
 //! notifications, and invalidations for clients with a cache.
 //!
+//! The tables are those of all threads, so that counts and lists are complete. Each thread that has
+//! subscribers follows the changes itself and writes only to its own connections.
+//!
 //! Subscriptions last for any time, so they have a memory budget of their own. Every search
-//! continues from a name or a slot, so that it can pause while the tables change.
+//! continues from a name or an ID, so that it can pause while the tables change.
 
 mod events;
 mod follow;
@@ -17,12 +20,14 @@ pub(crate) use sender::{Message, Pushed, Sender};
 
 use crate::event_mask::EventMask;
 use crate::glob::{fits_exactly, literal_prefix};
+use crate::lock::Lock;
 use crate::memory_quota::MemoryQuota;
 use bytes::Bytes;
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::sync::Notify;
 
 /// Channels with this prefix get messages about keys: `__keyspace@N__:KEY` and
@@ -128,20 +133,46 @@ impl Subscribed {
     }
 }
 
-/// The slots of subscribed connections, each with the index of the first log entry that concerns it.
-type Slots = BTreeMap<usize, u64>;
+/// The threads and IDs of subscribed connections, each with the index of the first log entry that
+/// concerns it.
+type Subscribers = BTreeMap<(usize, u64), u64>;
+/// The subscribers by the keys of one topic.
+type Table = BTreeMap<Bytes, Subscribers>;
 
-/// The subscriptions of all connections of a listener.
+/// The subscriptions of all threads.
+pub(crate) struct SubscriptionTables {
+    by_topic: [RwLock<Table>; Topic::ALL.len()],
+    memory: MemoryQuota,
+    /// What CONFIG SET has chosen for `notify-keyspace-events`.
+    mask: Lock<Option<EventMask>>,
+}
+
+impl SubscriptionTables {
+    pub(crate) fn new(bytes_max: usize) -> SubscriptionTables {
+        SubscriptionTables { by_topic: Default::default(), memory: MemoryQuota::new(bytes_max), mask: Lock::default() }
+    }
+
+    // Like the other locks, these ignore poisoning.
+    fn read(&self, topic: Topic) -> RwLockReadGuard<'_, Table> {
+        self.by_topic[topic as usize].read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn write(&self, topic: Topic) -> RwLockWriteGuard<'_, Table> {
+        self.by_topic[topic as usize].write().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The subscriptions, as one thread uses them.
 pub(crate) struct Subscriptions {
-    tables: RefCell<[BTreeMap<Bytes, Slots>; Topic::ALL.len()]>,
-    pub(crate) memory: MemoryQuota,
-    /// Number of subscriptions whose names begin with [`KEY_CHANNELS`].
+    tables: Arc<SubscriptionTables>,
+    thread: usize,
+    /// Number of this thread's subscriptions, by topic.
+    own: [Cell<usize>; Topic::ALL.len()],
+    /// Number of those whose names begin with [`KEY_CHANNELS`].
     about_keys: Cell<usize>,
-    /// Index of the first log entry that concerns the current subscribers.
+    /// Index of the first log entry that concerns them.
     from: Cell<u64>,
     has_begun: Notify,
-    /// What CONFIG SET has chosen for `notify-keyspace-events`.
-    pub(crate) mask: Cell<Option<EventMask>>,
 }
 
 /// Where a search for the patterns or prefixes that fit a name continues.
@@ -172,70 +203,87 @@ impl Receivers {
 }
 
 impl Subscriptions {
-    pub(crate) fn new(bytes_max: usize) -> Subscriptions {
-        Subscriptions {
-            tables: RefCell::default(),
-            memory: MemoryQuota::new(bytes_max),
-            about_keys: Cell::new(0),
-            from: Cell::new(0),
-            has_begun: Notify::new(),
-            mask: Cell::new(None),
-        }
+    pub(crate) fn new(tables: Arc<SubscriptionTables>, thread: usize) -> Subscriptions {
+        let (about_keys, from) = (Cell::new(0), Cell::new(0));
+        Subscriptions { tables, thread, own: Default::default(), about_keys, from, has_begun: Notify::new() }
     }
 
-    /// Adds a subscription of the connection in this slot, unless it has it already. `applied` is
-    /// the last entry that the node has applied.
-    pub(crate) fn add(&self, subscribed: &mut Subscribed, slot: usize, topic: Topic, name: &[u8], applied: u64) {
+    pub(crate) fn memory(&self) -> &MemoryQuota {
+        &self.tables.memory
+    }
+
+    /// Returns what CONFIG SET has chosen for `notify-keyspace-events`.
+    pub(crate) fn mask(&self) -> Option<EventMask> {
+        *self.tables.mask.lock()
+    }
+
+    pub(crate) fn set_mask(&self, mask: EventMask) {
+        *self.tables.mask.lock() = Some(mask);
+    }
+
+    /// Adds a subscription of a connection of this thread, unless it has it already. `applied` is
+    /// the last entry that the node has applied. Returns the additional memory, in bytes.
+    pub(crate) fn add(&self, subscribed: &mut Subscribed, id: u64, topic: Topic, name: &[u8], applied: u64) -> usize {
         let key = topic.key(name);
         if !subscribed.keys.get_or_insert_default()[topic as usize].insert(key.clone()) {
-            return;
+            return 0;
         }
-        subscribed.bytes += key.len() + OVERHEAD;
-        self.memory.change(0, key.len() + OVERHEAD);
+        let bytes = key.len() + OVERHEAD;
+        subscribed.bytes += bytes;
+        self.memory().change(0, bytes);
         self.about_keys.update(|count| count + usize::from(name.starts_with(KEY_CHANNELS)));
         if self.is_empty() {
             self.from.set(applied + 1);
             self.has_begun.notify_one();
         }
-        self.tables.borrow_mut()[topic as usize].entry(key).or_default().insert(slot, applied + 1);
+        self.own[topic as usize].update(|count| count + 1);
+        self.tables.write(topic).entry(key).or_default().insert((self.thread, id), applied + 1);
+        bytes
     }
 
-    /// Removes a subscription of the connection in this slot, if it has it.
-    pub(crate) fn remove(&self, subscribed: &mut Subscribed, slot: usize, topic: Topic, name: &[u8]) {
+    /// Removes a subscription of a connection of this thread, if it has it.
+    pub(crate) fn remove(&self, subscribed: &mut Subscribed, id: u64, topic: Topic, name: &[u8]) {
         let key = topic.key(name);
         if !subscribed.keys.as_mut().is_some_and(|keys| keys[topic as usize].remove(&key)) {
             return;
         }
         subscribed.bytes -= key.len() + OVERHEAD;
-        self.memory.change(key.len() + OVERHEAD, 0);
+        self.memory().change(key.len() + OVERHEAD, 0);
         self.about_keys.update(|count| count - usize::from(name.starts_with(KEY_CHANNELS)));
-        let table = &mut self.tables.borrow_mut()[topic as usize];
-        let slots = table.get_mut(&key).expect("the subscription was added");
-        slots.remove(&slot);
-        if slots.is_empty() {
+        self.own[topic as usize].update(|count| count - 1);
+        let mut table = self.tables.write(topic);
+        let subscribers = table.get_mut(&key).expect("the subscription was added");
+        subscribers.remove(&(self.thread, id));
+        if subscribers.is_empty() {
             table.remove(&key);
         }
     }
 
     /// Removes the connection's subscriptions with one topic or, with `None`, with any.
-    pub(crate) fn remove_all(&self, subscribed: &mut Subscribed, slot: usize, only: Option<Topic>) {
+    pub(crate) fn remove_all(&self, subscribed: &mut Subscribed, id: u64, only: Option<Topic>) {
         for topic in Topic::ALL.into_iter().filter(|topic| only.is_none_or(|only| only == *topic)) {
-            subscribed.names(topic).iter().for_each(|name| self.remove(subscribed, slot, topic, name));
+            subscribed.names(topic).iter().for_each(|name| self.remove(subscribed, id, topic, name));
         }
     }
 
+    /// Returns whether this thread has a subscription with this topic.
+    fn has(&self, topic: Topic) -> bool {
+        self.own[topic as usize].get() > 0
+    }
+
+    /// Returns whether this thread has no subscription.
     fn is_empty(&self) -> bool {
-        self.tables.borrow().iter().all(BTreeMap::is_empty)
+        !Topic::ALL.into_iter().any(|topic| self.has(topic))
     }
 
     /// Returns the number of names with subscribers.
     pub(crate) fn count(&self, topic: Topic) -> usize {
-        self.tables.borrow()[topic as usize].len()
+        self.tables.read(topic).len()
     }
 
     /// Returns the number of connections that are subscribed to a channel by its name.
     pub(crate) fn subscribers(&self, topic: Topic, channel: &[u8]) -> usize {
-        self.tables.borrow()[topic as usize].get(channel).map_or(0, BTreeMap::len)
+        self.tables.read(topic).get(channel).map_or(0, BTreeMap::len)
     }
 
     /// Continues to count the receivers of PUBLISH. Returns `None` if that needs another turn.
@@ -244,7 +292,9 @@ impl Subscriptions {
             return Some(self.subscribers(Topic::Shard, channel));
         }
         let Receivers { search, count } = receivers;
-        self.search(Topic::Pattern, channel, Audience::of(channel), search, |_, slots| *count += slots.len());
+        self.search(Topic::Pattern, channel, Audience::of(channel), search, |_, subscribers| {
+            *count += subscribers.len()
+        });
         search.is_over().then(|| *count + self.subscribers(Topic::Channel, channel))
     }
 
@@ -258,7 +308,7 @@ impl Subscriptions {
         mut found: impl FnMut(&Bytes),
     ) -> Option<Bytes> {
         let prefix = literal_prefix(pattern);
-        let table = &self.tables.borrow()[topic as usize];
+        let table = self.tables.read(topic);
         let from_start = table.range::<[u8], _>((Bound::Included(start.max(prefix)), Bound::Unbounded));
         let mut bytes = 0;
         for (channel, _) in from_start.take_while(|(channel, _)| channel.starts_with(prefix)) {
@@ -280,12 +330,12 @@ impl Subscriptions {
         name: &[u8],
         audience: Audience,
         search: &mut Search,
-        mut found: impl FnMut(&Bytes, &Slots),
+        mut found: impl FnMut(&Bytes, &Subscribers),
     ) {
-        let table = &self.tables.borrow()[topic as usize];
+        let table = self.tables.read(topic);
         let mut bytes = 0;
         while let Some(start) = search.0.take() {
-            for (key, slots) in table.range::<[u8], _>((start.as_ref().map(Vec::as_slice), Bound::Unbounded)) {
+            for (key, subscribers) in table.range::<[u8], _>((start.as_ref().map(Vec::as_slice), Bound::Unbounded)) {
                 let (length, pattern) = (usize::from(u16::from_be_bytes([key[0], key[1]])), topic.name(key));
                 let Some(wanted) = name.get(..length) else { return };
                 let next = match pattern[..length].cmp(wanted) {
@@ -296,7 +346,7 @@ impl Subscriptions {
                         let is_meant = audience == Audience::All || pattern.starts_with(KEY_CHANNELS);
                         bytes += match_cost(pattern, name);
                         if is_meant && (topic == Topic::Prefix || fits_exactly(pattern, name)) {
-                            found(key, slots);
+                            found(key, subscribers);
                         }
                         continue;
                     }
@@ -307,10 +357,12 @@ impl Subscriptions {
         }
     }
 
-    /// Returns the first slot from `start` on whose subscription is older than the log entry.
-    fn next_slot(&self, topic: Topic, key: &[u8], start: usize, index: u64) -> Option<usize> {
-        let table = &self.tables.borrow()[topic as usize];
-        table.get(key)?.range(start..).find(|(_, from)| **from <= index).map(|(slot, _)| *slot)
+    /// Returns the first ID from `start` on of a connection of this thread whose subscription is
+    /// older than the log entry.
+    fn next_subscriber(&self, topic: Topic, key: &[u8], start: u64, index: u64) -> Option<u64> {
+        let table = self.has(topic).then(|| self.tables.read(topic))?;
+        let mut own = table.get(key)?.range((self.thread, start)..=(self.thread, u64::MAX));
+        own.find(|(_, from)| **from <= index).map(|((_, id), _)| *id)
     }
 }
 
@@ -326,8 +378,9 @@ mod tests {
     use proptest::prelude::*;
 
     fn with(topic: Topic, names: impl IntoIterator<Item = String>) -> (Subscriptions, Subscribed) {
-        let (subscriptions, mut subscribed) = (Subscriptions::new(usize::MAX), Subscribed::default());
-        names.into_iter().for_each(|name| subscriptions.add(&mut subscribed, 0, topic, name.as_bytes(), 0));
+        let (subscriptions, mut subscribed) =
+            (Subscriptions::new(Arc::new(SubscriptionTables::new(usize::MAX)), 0), Subscribed::default());
+        names.into_iter().for_each(|name| _ = subscriptions.add(&mut subscribed, 0, topic, name.as_bytes(), 0));
         (subscriptions, subscribed)
     }
 
@@ -359,9 +412,9 @@ mod tests {
         let request = Bytes::from(vec![b'x'; 1 << 20]);
         subscriptions.add(&mut subscribed, 3, Topic::Channel, &request.slice(..2), 5);
         assert!(request.is_unique());
-        assert_eq!([5, 6].map(|index| subscriptions.next_slot(Topic::Channel, b"xx", 0, index)), [None, Some(3)]);
+        assert_eq!([5, 6].map(|index| subscriptions.next_subscriber(Topic::Channel, b"xx", 0, index)), [None, Some(3)]);
         subscriptions.remove_all(&mut subscribed, 3, None);
-        assert!(subscriptions.is_empty() && subscriptions.memory.used() == 0 && subscribed.held_bytes() == 0);
+        assert!(subscriptions.is_empty() && subscriptions.memory().used() == 0 && subscribed.held_bytes() == 0);
     }
 
     proptest! {

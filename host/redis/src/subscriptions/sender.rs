@@ -1,13 +1,14 @@
-//! Hands messages to the connections that have subscribed to them, in short turns.
+//! Hands messages to the connections of one thread that have subscribed to them, in short turns.
 //!
-//! A long message is encoded once, and counts once towards the memory for replies. If that memory
-//! runs short, the sender waits until clients have read, or until those that do not read have been
-//! disconnected.
+//! A long message is encoded once for them, and counts once towards the memory for replies. If that
+//! memory runs short, the sender waits until clients have read, or until those that do not read have
+//! been disconnected.
 
 use super::{Audience, SHARD_PREFIX, Search, Topic};
-use crate::completions::CompletionQueue;
 use crate::limits::{MEMORY_WAIT_TIMEOUT, TURN_TIME};
 use crate::listener_state::ListenerState;
+use crate::memory_quota::MemoryQuota;
+use crate::reclaim::free_reply_memory;
 use bytes::Bytes;
 use outboard_resp::{Protocol, Writer};
 use std::cell::LazyCell;
@@ -30,7 +31,7 @@ pub(crate) struct Message(Bytes);
 /// Bytes that count towards the memory for replies until the last connection has written them.
 struct Counted {
     bytes: Vec<u8>,
-    queue: Arc<CompletionQueue>,
+    quota: Arc<MemoryQuota>,
 }
 
 impl AsRef<[u8]> for Counted {
@@ -41,7 +42,7 @@ impl AsRef<[u8]> for Counted {
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        self.queue.quota.change(self.bytes.len(), 0);
+        self.quota.change(self.bytes.len(), 0);
     }
 }
 
@@ -58,7 +59,7 @@ impl Message {
             return Message(bytes.into());
         }
         state.replies().change(0, bytes.len());
-        Message(Bytes::from_owner(Counted { bytes, queue: state.completions.clone() }))
+        Message(Bytes::from_owner(Counted { bytes, quota: state.completions.quota.clone() }))
     }
 
     pub(crate) fn bytes(&self) -> &Bytes {
@@ -103,16 +104,16 @@ impl<'a> Sender<'a> {
         };
         let state = self.state;
         let message = LazyCell::new(|| Message::new(state, &[channel, text], false));
-        self.push_each(Topic::Shard, channel, index, |slot| state.push_message(slot, &[b"smessage"], &message)).await;
+        self.push_each(Topic::Shard, channel, index, |id| state.push_message(id, &[b"smessage"], &message)).await;
     }
 
     pub(super) async fn send(&mut self, index: u64, channel: &[u8], text: &[u8], audience: Audience) {
         let state = self.state;
         let message = LazyCell::new(|| Message::new(state, &[channel, text], false));
-        self.push_each(Topic::Channel, channel, index, |slot| state.push_message(slot, &[b"message"], &message)).await;
+        self.push_each(Topic::Channel, channel, index, |id| state.push_message(id, &[b"message"], &message)).await;
         for key in self.search(Topic::Pattern, channel, audience).await {
             let head = [b"pmessage", Topic::Pattern.name(&key)];
-            self.push_each(Topic::Pattern, &key, index, |slot| state.push_message(slot, &head, &message)).await;
+            self.push_each(Topic::Pattern, &key, index, |id| state.push_message(id, &head, &message)).await;
         }
     }
 
@@ -124,8 +125,8 @@ impl<'a> Sender<'a> {
             let hash = state.tracking.hash(key);
             let message = LazyCell::new(|| Message::new(state, &[key], true));
             let mut start = 0;
-            while let Some((reader, slot)) = state.tracking.next_reader(hash, start, index) {
-                if self.push(|| state.push_invalidation(slot, Some(&message))) {
+            while let Some((reader, id)) = state.tracking.next_reader(hash, start, index) {
+                if self.push(|| state.push_invalidation(id, Some(&message))) {
                     state.tracking.remove(hash, reader);
                     start = reader + 1;
                     self.end_long_turn().await;
@@ -139,20 +140,20 @@ impl<'a> Sender<'a> {
         }
         for (prefix, keys) in by_prefix {
             let message = Message::new(state, &keys, true);
-            self.push_each(Topic::Prefix, &prefix, index, |slot| state.push_invalidation(slot, Some(&message))).await;
+            self.push_each(Topic::Prefix, &prefix, index, |id| state.push_invalidation(id, Some(&message))).await;
         }
     }
 
     /// Tells all clients with a cache to empty it.
     pub(crate) async fn invalidate_all(&mut self, index: u64) {
         let state = self.state;
-        self.push_each(Topic::Flush, b"", index, |slot| state.push_invalidation(slot, None)).await;
+        self.push_each(Topic::Flush, b"", index, |id| state.push_invalidation(id, None)).await;
     }
 
     /// Tells one client to empty its cache.
-    pub(crate) async fn invalidate_all_of(&mut self, slot: usize) {
+    pub(crate) async fn invalidate_all_of(&mut self, id: u64) {
         let state = self.state;
-        while !self.push(|| state.push_invalidation(slot, None)) {
+        while !self.push(|| state.push_invalidation(id, None)) {
             self.wait_for_room().await;
         }
     }
@@ -161,20 +162,20 @@ impl<'a> Sender<'a> {
     async fn search(&mut self, topic: Topic, name: &[u8], audience: Audience) -> Vec<Bytes> {
         let mut search = Search::new();
         let mut keys = Vec::new();
-        while !search.is_over() {
+        while self.state.subscriptions.has(topic) && !search.is_over() {
             self.state.subscriptions.search(topic, name, audience, &mut search, |key, _| keys.push(key.clone()));
             self.end_long_turn().await;
         }
         keys
     }
 
-    /// Calls `push` for each subscriber. After a pause, a slot may belong to another connection, so
-    /// each is looked up just before its use.
-    async fn push_each(&mut self, topic: Topic, key: &[u8], index: u64, push: impl Fn(usize) -> Pushed) {
+    /// Calls `push` for each subscriber. A subscription may end during a pause, so each is looked
+    /// up just before its use.
+    async fn push_each(&mut self, topic: Topic, key: &[u8], index: u64, push: impl Fn(u64) -> Pushed) {
         let mut start = 0;
-        while let Some(slot) = self.state.subscriptions.next_slot(topic, key, start, index) {
-            if self.push(|| push(slot)) {
-                start = slot + 1;
+        while let Some(id) = self.state.subscriptions.next_subscriber(topic, key, start, index) {
+            if self.push(|| push(id)) {
+                start = id + 1;
                 self.end_long_turn().await;
             } else {
                 self.wait_for_room().await;
@@ -213,7 +214,7 @@ impl<'a> Sender<'a> {
         let (began, freed) = self.waiting.get_or_insert((now, now));
         if now - *freed >= MEMORY_WAIT_TIMEOUT {
             *freed = now;
-            self.state.free_reply_memory(now, now - *began);
+            free_reply_memory(self.state, now, now - *began);
         }
     }
 

@@ -13,8 +13,12 @@ use std::time::{Duration, Instant};
 pub(crate) const RESP2: Context =
     Context { database: 0, is_resp2: true, keeps_going: false, may_wait: false, has_waited: false };
 
-/// Starts a listener whose engine has 16 databases, blocking commands and subcommands.
 pub(crate) fn server(options: Options) -> Server {
+    Server::start(fake(), options)
+}
+
+/// Starts a node whose engine has 16 databases, blocking commands and subcommands.
+pub(crate) fn fake() -> Fake {
     let command = |name: &str, writes, waits, arguments_min, arguments_max| CommandSpec {
         name: name.into(),
         summary: format!("{} key -- as in Redis.", name.replace('|', " ")),
@@ -33,7 +37,7 @@ pub(crate) fn server(options: Options) -> Server {
     ]);
     let fake = Fake::start(Order::ByHand);
     fake.set_manifest(manifest);
-    Server::start(fake, options)
+    fake
 }
 
 pub(crate) fn reply(value: &'static str) -> Response {

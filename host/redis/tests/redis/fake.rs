@@ -9,6 +9,7 @@ use outboard_sandbox::{CommandSpec, KeyPositions, Manifest};
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, TransactionRequest, UpdateRequest};
 use outboard_wire::command::Layout;
 use outboard_wire::gateway::{GatewayRequest, NodeSummary};
+use outboard_wire::listeners::Listeners;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -46,6 +47,7 @@ enum Job {
 #[derive(Default)]
 pub(crate) struct State {
     manifest: Mutex<Option<Arc<Manifest>>>,
+    listeners: Mutex<Arc<Listeners>>,
     /// Number of requests in each call of `submit`.
     pub(crate) batches: Mutex<Vec<usize>>,
     /// All requests, in order.
@@ -106,6 +108,11 @@ impl Fake {
         *self.state.manifest.lock().expect("no panics") = Some(Arc::new(manifest));
     }
 
+    /// Changes the listeners of the cluster.
+    pub(crate) fn set_listeners(&self, listeners: Listeners) {
+        *self.state.listeners.lock().expect("no panics") = Arc::new(listeners);
+    }
+
     /// Waits for the next request that the test has to answer.
     pub(crate) fn next(&self) -> GatewayRequest {
         let queue = self.state.by_hand.lock().expect("no panics");
@@ -148,6 +155,7 @@ impl Backend for Fake {
             role: "leader".into(),
             voters: 3,
             time_us: 1_234_567_890_000_012,
+            listeners: self.state.listeners.lock().expect("no panics").clone(),
             ..NodeSummary::default()
         }
     }

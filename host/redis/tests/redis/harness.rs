@@ -1,8 +1,8 @@
-//! A listener in its own thread, a client that returns replies unchanged, and a real `redis-server`
+//! A listener on its own threads, a client that returns replies unchanged, and a real `redis-server`
 //! for comparison.
 
 use crate::fake::Fake;
-use outboard_redis::{Options, serve};
+use outboard_redis::{Options, serve_on_threads};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
@@ -25,7 +25,13 @@ pub(crate) struct Server {
 }
 
 impl Server {
+    /// Starts a listener with three threads, or with `LISTENER_THREADS`.
     pub(crate) fn start(fake: Fake, options: Options) -> Server {
+        let threads = std::env::var("LISTENER_THREADS").map_or(3, |text| text.parse().expect("a number"));
+        Server::on_threads(fake, options, threads)
+    }
+
+    pub(crate) fn on_threads(fake: Fake, options: Options, threads: usize) -> Server {
         let (tell, told) = mpsc::channel();
         let (stop, stopped) = oneshot::channel();
         let backend = fake.clone();
@@ -35,7 +41,7 @@ impl Server {
                 let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
                 tell.send(listener.local_addr().expect("the listener is bound")).expect("the test is waiting");
                 tokio::select! {
-                    never = serve(listener, options, backend) => match never {},
+                    ended = serve_on_threads(listener, options, backend, threads) => panic!("{ended:?}"),
                     _ = stopped => {}
                 }
             });
@@ -61,7 +67,7 @@ impl Server {
         with_timeouts(TcpStream::connect(self.address).expect("the listener accepts connections"))
     }
 
-    /// Stops the listener and waits for its thread.
+    /// Stops the listener and waits for its threads.
     pub(crate) fn stop(&mut self) {
         drop(self.stop.take());
         if let Some(thread) = self.thread.take() {

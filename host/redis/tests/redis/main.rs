@@ -16,6 +16,7 @@ mod lasting;
 mod order;
 mod pipelines;
 mod security;
+mod threads;
 mod tools;
 mod transactions;
 mod versus;

@@ -10,7 +10,7 @@ use std::net::TcpStream;
 use std::sync::Arc;
 
 /// A hash of `secret` with the cheapest possible parameters.
-const HASH: &str = "$argon2id$v=19$m=8,t=1,p=1$c2FsdHNhbHQ$vk+JgWgZGbXHtEqPQPhzXbD+QxxkJR5Fq2AXLhDyYaY";
+pub(crate) const HASH: &str = "$argon2id$v=19$m=8,t=1,p=1$c2FsdHNhbHQ$vk+JgWgZGbXHtEqPQPhzXbD+QxxkJR5Fq2AXLhDyYaY";
 
 /// Returns two users with that password.
 fn users() -> Users {

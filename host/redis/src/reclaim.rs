@@ -1,0 +1,76 @@
+//! Takes memory from the connections that hold the most, on whichever thread, when others have
+//! waited too long for it.
+
+use crate::clients::ConnectionRef;
+use crate::connection::Connection;
+use crate::limits::MEMORY_WAIT_TIMEOUT;
+use crate::listener_state::ListenerState;
+use crate::log_throttle::LogTopic;
+use crate::memory_quota::Need;
+use std::cmp::Reverse;
+use std::convert::Infallible;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+/// Frees memory at intervals. One thread does this for all.
+pub(crate) async fn reclaim_memory(state: Rc<ListenerState>) -> Infallible {
+    let shared = &state.shared;
+    loop {
+        tokio::time::sleep(MEMORY_WAIT_TIMEOUT).await;
+        let now = Instant::now();
+        let is_overdue = |need: &Need| shared.requests_waiting.longest(*need, now) >= MEMORY_WAIT_TIMEOUT;
+        if let Some(need) = [Need::Small, Need::Large].into_iter().find(is_overdue) {
+            free_request_memory(&state, now, need);
+        }
+        free_reply_memory(&state, now, shared.replies_waiting.longest(Need::Large, now));
+        // Shared messages release their memory without waking anybody, and so does a thread just
+        // before a connection of another thread begins to wait.
+        shared.requests_waiting.wake_next();
+        shared.replies_waiting.wake_next();
+    }
+}
+
+fn free_request_memory(state: &ListenerState, now: Instant, need: Need) {
+    let memory = &state.shared.request_memory;
+    let mut freed = 0;
+    for connection in holders(state, |connection| connection.overdue_bytes(now, need)) {
+        if !memory.is_scarce_after(freed) {
+            break;
+        }
+        let mut connection = connection.lock();
+        // Its own thread may have completed the request in the meantime.
+        let bytes @ 1.. = connection.overdue_bytes(now, need) else { continue };
+        let before = connection.connection_info().request_bytes;
+        connection.discard_request(state);
+        // Refused commands are released in the connection's next turns.
+        freed += bytes.saturating_sub(before.saturating_sub(connection.connection_info().request_bytes));
+    }
+}
+
+/// Disconnects the clients with the most unread replies, if others have waited long for memory.
+pub(crate) fn free_reply_memory(state: &ListenerState, now: Instant, waited: Duration) {
+    if waited < MEMORY_WAIT_TIMEOUT {
+        return;
+    }
+    for connection in holders(state, |connection| connection.overdue_reply_bytes(now, waited)) {
+        let mut connection = connection.lock();
+        if !state.replies().is_scarce_after(0) {
+            break;
+        }
+        if connection.overdue_reply_bytes(now, waited) > 0 {
+            let why = "it has the most unread replies, and other clients need the memory";
+            connection.disconnect(LogTopic::SlowReader, why, state);
+        }
+    }
+}
+
+/// Returns the connections that hold any bytes, the largest first.
+fn holders(state: &ListenerState, held: impl Fn(&Connection) -> usize) -> impl Iterator<Item = ConnectionRef> {
+    let with_bytes = |connection: ConnectionRef| {
+        let bytes = held(&connection.lock());
+        (bytes > 0).then_some((bytes, connection))
+    };
+    let mut holders: Vec<_> = state.shared.clients.all().into_iter().filter_map(with_bytes).collect();
+    holders.sort_unstable_by_key(|(bytes, _)| Reverse(*bytes));
+    holders.into_iter().map(|(_, connection)| connection)
+}

@@ -1,0 +1,126 @@
+//! The state that all threads of a listener share, so that clients see one server.
+//!
+//! A command of the engine on a plain connection takes none of its locks, unless it is slow. It
+//! only reads the memory budgets, and changes them if its connection holds more than
+//! [`SMALL_BYTES`](crate::limits::SMALL_BYTES).
+
+use crate::blocking::BlockedClients;
+use crate::clients::Clients;
+use crate::command_stats::{CommandStats, Totals};
+use crate::commands::Commands;
+use crate::commands::config::Tuning;
+use crate::commands::slowlog::SlowLog;
+use crate::completions::CompletionQueue;
+use crate::counters::Counters;
+use crate::credentials::Credentials;
+use crate::discovery::AskedNames;
+use crate::key_counts::ExpiryCounts;
+use crate::lock::Lock;
+use crate::log_throttle::LogThrottle;
+use crate::logins::Logins;
+use crate::memory_quota::{MemoryQuota, WaitingList};
+use crate::newcomers::Newcomers;
+use crate::options::Options;
+use crate::subscriptions::SubscriptionTables;
+use crate::tracking::TrackingTables;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// The state of the whole listener.
+pub(crate) struct Shared {
+    pub(crate) options: Options,
+    /// The address of the listener.
+    pub(crate) address: SocketAddr,
+    pub(crate) threads: Box<[ThreadHandle]>,
+    pub(crate) clients: Clients,
+    pub(crate) newcomers: Lock<Newcomers>,
+    pub(crate) logins: Logins,
+    pub(crate) credentials: Credentials,
+    /// Memory budget for requests, from their first byte until they are answered.
+    pub(crate) request_memory: MemoryQuota,
+    /// The part of it for commands that wait for data, which may take any time.
+    pub(crate) blocked_memory: MemoryQuota,
+    /// Connections that wait for memory to read the rest of a request.
+    pub(crate) requests_waiting: WaitingList,
+    /// Connections that wait for memory to repeat a read whose reply was dropped.
+    pub(crate) replies_waiting: WaitingList,
+    pub(crate) subscriptions: Arc<SubscriptionTables>,
+    pub(crate) tracking: Arc<TrackingTables>,
+    pub(crate) blocked: BlockedClients,
+    pub(crate) asked_names: AskedNames,
+    pub(crate) expiry_counts: ExpiryCounts,
+    pub(crate) slow_log: SlowLog,
+    pub(crate) tuning: Tuning,
+    pub(crate) log_throttle: Lock<LogThrottle>,
+}
+
+/// What other threads use of one thread.
+pub(crate) struct ThreadHandle {
+    pub(crate) completions: Arc<CompletionQueue>,
+    pub(crate) counters: Arc<Counters>,
+    /// The counts of the thread's latest command table.
+    pub(crate) command_stats: Lock<Arc<CommandStats>>,
+}
+
+impl Shared {
+    /// `time_us` is the log's time.
+    pub(crate) fn new(options: Options, address: SocketAddr, threads: usize, time_us: u64) -> Shared {
+        let reply_memory = Arc::new(MemoryQuota::new(options.reply_bytes_max));
+        let queues: Vec<_> = (0..threads).map(|_| Arc::new(CompletionQueue::new(reply_memory.clone()))).collect();
+        let handle =
+            |completions| ThreadHandle { completions, counters: Arc::default(), command_stats: Lock::default() };
+        Shared {
+            address,
+            threads: queues.iter().cloned().map(handle).collect(),
+            clients: Clients::new(threads),
+            newcomers: Lock::default(),
+            logins: Logins::new(options.users.clone(), queues),
+            credentials: Credentials::new(&options),
+            request_memory: MemoryQuota::new(options.request_bytes_max),
+            blocked_memory: MemoryQuota::new(options.request_bytes_max / 2),
+            requests_waiting: WaitingList::default(),
+            replies_waiting: WaitingList::default(),
+            subscriptions: Arc::new(SubscriptionTables::new(options.subscription_bytes_max)),
+            tracking: Arc::new(TrackingTables::new(options.tracking_bytes_max, threads)),
+            blocked: BlockedClients::new(time_us),
+            asked_names: AskedNames::default(),
+            expiry_counts: ExpiryCounts::default(),
+            slow_log: SlowLog::default(),
+            tuning: Tuning::default(),
+            log_throttle: Lock::default(),
+            options,
+        }
+    }
+
+    /// Adds up a number of all threads.
+    pub(crate) fn sum(&self, number: impl Fn(&Counters) -> u64) -> u64 {
+        self.threads.iter().map(|thread| number(&thread.counters)).sum()
+    }
+
+    /// Returns the number of error replies by their codes.
+    pub(crate) fn errors_by_code(&self) -> BTreeMap<String, u64> {
+        let mut counts = BTreeMap::new();
+        self.threads.iter().for_each(|thread| thread.counters.add_errors_to(&mut counts));
+        counts
+    }
+
+    /// Returns the commands that were called since the engine of this table became active, by their
+    /// names in lower case.
+    pub(crate) fn called_commands(&self, commands: &Commands) -> BTreeMap<String, Totals> {
+        let mut all = BTreeMap::new();
+        let stats = self.threads.iter().map(|thread| thread.command_stats.lock().clone());
+        stats.filter(|stats| stats.is_for(commands.manifest())).for_each(|stats| stats.add_to(&mut all));
+        all.retain(|_, totals| totals.calls > 0);
+        all
+    }
+
+    /// Resets all counters, for CONFIG RESETSTAT.
+    pub(crate) fn reset_counters(&self) {
+        for thread in &self.threads {
+            thread.counters.reset();
+            let stats = thread.command_stats.lock().clone();
+            stats.reset();
+        }
+    }
+}
