@@ -17,9 +17,9 @@
 //!
 //! 1. `on_request` decodes the client's request, checks its permission and passes it to the core,
 //!    together with a `ReplyHandle`, the handle through which the client gets its response.
-//! 2. The core of a follower forwards the request to the leader (`core/forwarding.rs`). The core of
-//!    the leader appends it to its Raft log as an entry (`core/commands.rs`) and remembers the
-//!    reply under the entry's position.
+//! 2. The core of a follower forwards the request to the leader (`replica/src/core/forwarding.rs`).
+//!    The core of the leader appends it to its Raft log as an entry
+//!    (`replica/src/core/commands.rs`) and remembers the reply under the entry's position.
 //! 3. The next `flush` returns `Action::Send`, which replicates the entry, and `Action::Log`, which
 //!    hands it to the thread that writes the log. That thread reports `Event::Persisted` after the
 //!    sync.
@@ -37,33 +37,38 @@
 //! 3. The query thread runs the command on the tables and sends the response.
 
 use crate::assembly::Jobs;
-use crate::control::Control;
-use crate::core::{Action, Core, Event, OwnerAction, StopReason};
-use crate::damaged_tables::DamagedTables;
+use crate::clock::Clock;
+use crate::data_dir::damaged_tables::DamagedTables;
+use crate::data_dir::incoming::{Staged, staged_path};
 use crate::enrolment;
-use crate::error::Halt;
 use crate::gateway::GatewayReceiver;
-use crate::pacing::Pacer;
-use crate::peer_connections;
-use crate::peers::{self, PeerTransport};
-use crate::permission;
+use crate::loop_sender::LoopMessage;
+use crate::peers::connections;
 use crate::protocols;
-use crate::reply::{GatewayReply, ReplyHandle};
-use crate::settings::TICK;
+use crate::reply_sender::client_handle;
 use crate::task_context::TaskContext;
-use crate::transfer::snapshot::Staged;
 use crate::transfer::{self, component, snapshot};
-use crate::workers::append::AppendJob;
-use crate::workers::apply::ApplyJob;
-use crate::workers::{Clock, LoopMessage};
+use crate::transport;
+use crate::workers::apply::ApplyInput;
 use bytes::Bytes;
 use outboard_identity::Principal;
 use outboard_net::{Counters, NetEvent, Responder, RevocationList};
 use outboard_raft::{NodeId, SnapshotMeta};
+use outboard_replica::action::{Action, OwnerAction, StopReason};
+use outboard_replica::core::Core;
+use outboard_replica::event::Event;
+use outboard_replica::jobs::AppendJob;
+use outboard_replica::pacing::Pacer;
+use outboard_replica::permission;
+use outboard_replica::reply::{GatewayReply, ReplyHandle};
+use outboard_replica::settings::TICK;
+use outboard_state::Halt;
+use outboard_state::control::Control;
 use outboard_wire::client::{LocalRequest, Owner, Request, RequestBody, Response, UpdateRequest};
 use outboard_wire::gateway::GatewayRequest;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::Divergence;
+use outboard_wire::waiting::WaitRequest;
 use std::path::PathBuf;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -101,8 +106,6 @@ pub(crate) struct EventLoop<'a> {
     pub(crate) clock: Clock,
     /// The context for async tasks that the loop starts.
     pub(crate) context: TaskContext,
-    /// Sends messages to peers.
-    pub(crate) transport: Arc<dyn PeerTransport>,
     pub(crate) pacer: Pacer,
     pub(crate) jobs: Jobs,
     /// Input from the network.
@@ -167,7 +170,7 @@ impl EventLoop<'_> {
             self.pacer.configure(self.id, self.core.raft().term(), self.core.raft().membership());
             let ending = actions.drain(..).find_map(|action| self.execute(action));
             let due_us = if ending.is_some() { u64::MAX } else { self.clock.mono_us() };
-            self.pacer.send_due(due_us, |envelope| peers::send(&*self.transport, envelope));
+            self.pacer.send_due(due_us, |envelope| transport::send(&*self.jobs.replies.transport, envelope));
             if let Some(ending) = ending {
                 return ending;
             }
@@ -232,7 +235,7 @@ impl EventLoop<'_> {
         }
         let now = self.clock.now();
         for GatewayRequest { body, timeout_ms, client, reply } in requests.drain(..) {
-            let reply = ReplyHandle::Gateway(GatewayReply::new(client, reply, self.gateway.metrics().clone()));
+            let reply = ReplyHandle::Gateway(GatewayReply::new(client, reply));
             let request = Request { timeout_ms, body };
             let owner = Owner::Node(self.id.0);
             self.core.on_event(Event::Request { request, encoded: None, owner, reply }, now, actions);
@@ -271,7 +274,7 @@ impl EventLoop<'_> {
     /// Decodes a client's request, checks its permission, and passes it to the core with a reply
     /// handle.
     fn on_request(&mut self, principal: &Principal, frame: Bytes, mut responder: Responder, actions: &mut Vec<Action>) {
-        let reply = |responder| ReplyHandle::Client(responder, self.gateway.metrics().clone());
+        let answer = |responder, response| self.jobs.replies.send(client_handle(responder), response);
         match protocols::decode_request(frame, &mut responder) {
             Ok((mut request, encoded)) => {
                 let component = self.core.component().map(Arc::as_ref);
@@ -283,12 +286,12 @@ impl EventLoop<'_> {
                 if encoded.is_none()
                     && let Some(response) = protocols::pretend_session(&mut request.body, may_open_sessions)
                 {
-                    return reply(responder).send(response);
+                    return answer(responder, response);
                 }
                 if let Some(why) =
                     permission::denial_reason(&self.control.borrow(), component, principal, &request.body)
                 {
-                    return reply(responder).send(Response::Forbidden(why));
+                    return answer(responder, Response::Forbidden(why));
                 }
                 if let RequestBody::Local(LocalRequest::Renew { request }) = request.body {
                     let context = self.context.clone();
@@ -296,20 +299,23 @@ impl EventLoop<'_> {
                     return drop(tokio::spawn(enrolment::renew_client(context, principal, request, responder)));
                 }
                 if let RequestBody::Local(LocalRequest::CheckPermission { request }) = &request.body {
-                    let answer = match Request::decode(request) {
+                    let response = match Request::decode(request) {
                         Ok(asked) => {
                             permission::denial_reason(&self.control.borrow(), component, principal, &asked.body)
                                 .map_or(Response::Done, Response::Forbidden)
                         }
                         Err(error) => Response::Invalid(error.to_string()),
                     };
-                    return reply(responder).send(answer);
+                    return answer(responder, response);
+                }
+                if matches!(request.body, RequestBody::Wait(WaitRequest::Turn { .. })) {
+                    responder.expect_no_reply_soon();
                 }
                 let owner = Owner::from(principal.clone());
-                let event = Event::Request { request, encoded, owner, reply: reply(responder) };
+                let event = Event::Request { request, encoded, owner, reply: client_handle(responder) };
                 self.core.on_event(event, self.clock.now(), actions);
             }
-            Err(why) => reply(responder).send(Response::Invalid(why)),
+            Err(why) => answer(responder, Response::Invalid(why)),
         }
     }
 
@@ -351,7 +357,7 @@ impl EventLoop<'_> {
     /// Passes removed nodes and revoked clients to the network layer, which closes their
     /// connections at once.
     fn set_access(&mut self, control: &Control) {
-        let access = peer_connections::revocations(control);
+        let access = connections::revocations(control);
         if access != self.access {
             self.access = access.clone();
             self.context.net.set_access(access);
@@ -377,11 +383,11 @@ impl EventLoop<'_> {
     /// Replaces the tables with a staged snapshot. All earlier batches of the log are durable now.
     fn install(&self, meta: SnapshotMeta) {
         let staged = Staged::File(self.staged_path(&meta));
-        self.jobs.apply.send(ApplyJob::Install { meta, staged }).unwrap_or_default();
+        self.jobs.apply.send(ApplyInput::Install { meta, staged }).unwrap_or_default();
     }
 
     fn staged_path(&self, meta: &SnapshotMeta) -> PathBuf {
-        snapshot::staged_path(&self.context.incoming, meta.position)
+        staged_path(&self.context.incoming, meta.position)
     }
 
     /// Tells the core if the process of this peer has ended.
@@ -399,10 +405,12 @@ impl EventLoop<'_> {
     /// Carries out one action. Returns how the loop ends, if the action ends it.
     fn execute(&mut self, action: Action) -> Option<LoopExit> {
         if let Action::Send(envelope) = action {
-            self.pacer.send(envelope, self.clock.mono_us(), |envelope| peers::send(&*self.transport, envelope));
+            self.pacer.send(envelope, self.clock.mono_us(), |envelope| {
+                transport::send(&*self.jobs.replies.transport, envelope)
+            });
             return None;
         }
-        match self.jobs.execute(action, &*self.transport)? {
+        match self.jobs.execute(action)? {
             OwnerAction::SendSnapshot(request) => drop(tokio::spawn(snapshot::send(self.context.clone(), request))),
             OwnerAction::PrepareEngine(engine) => drop(tokio::spawn(component::prepare(self.context.clone(), engine))),
             OwnerAction::ProbePeer(peer) => self.probe(peer),

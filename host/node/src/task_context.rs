@@ -1,21 +1,23 @@
 //! The context of the async tasks that run beside the event loop, such as transfers and enrolment.
 //! Through it they send requests to the cluster, as clients do, and open streams to other nodes.
 
-use crate::component_store::ComponentStore;
-use crate::control::Control;
-use crate::core::Event;
-use crate::reply::ReplyHandle;
+use crate::clock::RealTime;
+use crate::loop_sender::LoopSender;
+use crate::published::PublishedState;
+use crate::reply_sender::task_handle;
 use crate::signer::Signer;
-use crate::workers::{LoopSender, PublishedState, RealTime};
 use outboard_identity::ClusterId;
 use outboard_net::{BulkStream, Net, NetError};
 use outboard_raft::NodeId;
+use outboard_replica::event::Event;
+use outboard_state::component_store::ComponentStore;
+use outboard_state::control::Control;
 use outboard_wire::bulk::{BulkHeader, BulkReply};
 use outboard_wire::client::{Owner, Request, RequestBody, Response};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep};
 
 /// Pause before a node asks for the read index again, for example because there is no leader.
@@ -30,6 +32,7 @@ pub(crate) struct TaskContext {
     pub(crate) incarnation: u64,
     pub(crate) net: Arc<Net>,
     pub(crate) component_store: ComponentStore,
+    pub(crate) component_turns: Arc<ComponentTurns>,
     /// Sends messages to the event loop.
     pub(crate) loop_sender: LoopSender,
     pub(crate) real_time: RealTime,
@@ -44,6 +47,20 @@ pub(crate) struct TaskContext {
     pub(crate) receiving: Arc<tokio::sync::Mutex<()>>,
     /// A permit for each backup that may be sent at the same time.
     pub(crate) backups: Arc<Semaphore>,
+}
+
+/// Permits that are held while a whole component is in memory, because it can be large: one that a
+/// client pushes, one that comes from another node, and one that goes to another node.
+pub(crate) struct ComponentTurns {
+    pub(crate) pushing: Semaphore,
+    pub(crate) fetching: Semaphore,
+    pub(crate) sending: Semaphore,
+}
+
+impl Default for ComponentTurns {
+    fn default() -> ComponentTurns {
+        ComponentTurns { pushing: Semaphore::new(1), fetching: Semaphore::new(1), sending: Semaphore::new(1) }
+    }
 }
 
 /// The event loop has ended and no longer answers requests.
@@ -65,10 +82,9 @@ impl TaskContext {
     /// Sends a request to the cluster through this node's event loop, and waits for the response.
     pub(crate) async fn request(&self, body: RequestBody, timeout: Duration) -> Result<Response, Stopping> {
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
-        let (waiting, answered) = oneshot::channel();
+        let (reply, answered) = task_handle();
         let request = Request { timeout_ms, body };
         let owner = Owner::Node(self.id.0);
-        let reply = ReplyHandle::Local(waiting);
         self.loop_sender.event(Event::Request { request, encoded: None, owner, reply });
         answered.await.map_err(|_| Stopping)
     }
@@ -80,8 +96,8 @@ impl TaskContext {
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let timeout_ms = u32::try_from(left.as_millis()).unwrap_or(u32::MAX);
-            let (waiting, answered) = oneshot::channel();
-            self.loop_sender.event(Event::ReadBarrier { timeout_ms, reply: ReplyHandle::Local(waiting) });
+            let (reply, answered) = task_handle();
+            self.loop_sender.event(Event::ReadBarrier { timeout_ms, reply });
             let why = match answered.await {
                 Ok(Response::Done) => return Ok(()),
                 Ok(Response::NotDone(why)) => why,
@@ -108,13 +124,5 @@ impl TaskContext {
         let frame = stream.read_frame().await.map_err(text)?.ok_or("the node closed the stream without a response")?;
         let reply = BulkReply::decode(&frame).map_err(|error| error.to_string())?;
         Ok((reply, stream))
-    }
-}
-
-/// Runs blocking work on a separate thread, and waits for the result.
-pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(done) => done,
-        Err(error) => std::panic::resume_unwind(error.into_panic()),
     }
 }

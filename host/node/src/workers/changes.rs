@@ -9,15 +9,17 @@
 //! Invariant: a response contains all selected changes from the requested index up to
 //! [`Changes::next`], or is [`Response::ChangesGone`].
 
-use crate::reply::ReplyHandle;
+use crate::reply_sender::{ReplySender, expect_no_reply_soon};
 use bytes::Bytes;
-use outboard_wire::changes::{Change, ChangeFilter, Changes, Effect, KeyFilter};
+use outboard_replica::jobs::{ChangesRequest, Selection};
+use outboard_replica::reply::ReplyHandle;
+use outboard_state::EncodedChanges;
+use outboard_wire::changes::{Change, Changes, Effect, KeyFilter};
 use outboard_wire::client::Response;
 use outboard_wire::limits::{CHANGES_REPLY_BYTES, CHANGES_WAIT_MAX, CHANGES_WAITING_MAX};
-use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// The latest changes. The event loop, the apply worker and the changes worker share it.
 pub(crate) struct ChangeHistory {
@@ -67,45 +69,6 @@ impl Batch {
     }
 }
 
-/// Changes in their encoded form, one after the other.
-#[derive(Default)]
-pub(crate) struct EncodedChanges {
-    encoded: Vec<u8>,
-    /// The memory that they occupy when they are decoded, in bytes.
-    bytes: usize,
-}
-
-impl EncodedChanges {
-    pub(crate) fn push<B: AsRef<[u8]> + Serialize>(&mut self, change: &Change<B>) {
-        self.bytes += change.bytes();
-        self.encoded = postcard::to_extend(change, std::mem::take(&mut self.encoded)).expect("a change can be encoded");
-    }
-}
-
-/// The changes that a client wants to see, and whether it knows events and databases.
-pub(crate) struct Selection {
-    pub(crate) filter: ChangeFilter,
-    pub(crate) has_events: bool,
-}
-
-impl Selection {
-    fn select(&self, change: &Change) -> Option<Change> {
-        let selected = self.filter.select(change)?;
-        if self.has_events { Some(selected) } else { selected.without_events() }
-    }
-}
-
-/// A client that wants to see changes.
-pub(crate) struct ChangesRequest {
-    pub(crate) from: Option<u64>,
-    /// The leader has confirmed that the log ends before `from`.
-    pub(crate) is_beyond_log: bool,
-    pub(crate) filter: Selection,
-    /// How long to wait if there are no changes yet.
-    pub(crate) wait: Duration,
-    pub(crate) reply: ReplyHandle,
-}
-
 impl ChangeHistory {
     /// Creates an empty history, which begins after the last applied entry.
     pub(crate) fn new(applied: u64, bytes_max: usize) -> ChangeHistory {
@@ -122,8 +85,8 @@ impl ChangeHistory {
     }
 
     /// Accepts a request.
-    pub(crate) fn request(&self, mut request: ChangesRequest) {
-        request.reply.expect_no_reply_soon();
+    pub(crate) fn request(&self, mut request: ChangesRequest, sender: &ReplySender) {
+        expect_no_reply_soon(&mut request.reply);
         let mut state = self.lock();
         // A listener on this node has one request for all of its clients.
         let is_full = state.waiting >= CHANGES_WAITING_MAX && !matches!(request.reply, ReplyHandle::Gateway(_));
@@ -131,7 +94,7 @@ impl ChangeHistory {
             let response =
                 if state.has_ended { Response::NotDone("the node is stopping".into()) } else { Response::Overloaded };
             drop(state);
-            return request.reply.send(response);
+            return sender.send(request.reply, response);
         }
         state.waiting += 1;
         state.requests.push(request);
@@ -191,15 +154,16 @@ impl ChangeHistory {
 /// Answers the clients that wait for changes.
 pub(crate) struct ChangesWorker {
     history: Arc<ChangeHistory>,
+    sender: ReplySender,
     waiting: Waiting,
     /// The waiting clients know all changes up to this index.
     seen: u64,
 }
 
 impl ChangesWorker {
-    pub(crate) fn new(history: Arc<ChangeHistory>) -> ChangesWorker {
+    pub(crate) fn new(history: Arc<ChangeHistory>, sender: ReplySender) -> ChangesWorker {
         let seen = history.lock().newest;
-        ChangesWorker { history, waiting: Waiting::default(), seen }
+        ChangesWorker { history, sender, waiting: Waiting::default(), seen }
     }
 
     /// Runs until the history has ended.
@@ -256,7 +220,7 @@ impl ChangesWorker {
         }
         self.seen = newest;
         history.lock().waiting -= replies.len();
-        replies.into_iter().for_each(|(reply, response)| reply.send(response));
+        self.sender.send_all(replies);
         !has_ended
     }
 
@@ -451,6 +415,8 @@ impl Waiting {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use outboard_wire::changes::ChangeFilter;
+    use std::time::Duration;
     use tokio::sync::oneshot;
 
     /// A node's history, with a worker that runs when the test says so.
@@ -462,7 +428,7 @@ mod tests {
     impl Node {
         fn new(applied: u64, bytes_max: usize) -> Node {
             let history = Arc::new(ChangeHistory::new(applied, bytes_max));
-            let worker = ChangesWorker::new(history.clone());
+            let worker = ChangesWorker::new(history.clone(), ReplySender::alone());
             Node { history, worker }
         }
 
@@ -475,16 +441,16 @@ mod tests {
         }
 
         fn ask_for(&mut self, from: Option<u64>, keys: KeyFilter, wait: Duration) -> oneshot::Receiver<Response> {
-            let (reply, response) = oneshot::channel();
+            let (reply, response) = crate::reply_sender::task_handle();
             let filter = ChangeFilter { keys, messages: false };
-            let reply = ReplyHandle::Local(reply);
-            self.history.request(ChangesRequest {
+            let request = ChangesRequest {
                 from,
                 is_beyond_log: false,
                 filter: Selection { filter, has_events: false },
                 wait,
                 reply,
-            });
+            };
+            self.history.request(request, &self.worker.sender);
             self.worker.step(false);
             response
         }
