@@ -14,7 +14,7 @@ use outboard_node::{Gateway, Node};
 use outboard_redis::limits::{MASTER_NAME_BYTES_MAX, MASTER_NAMES_MAX, THREADS_MAX};
 use outboard_redis::{Backend, Options, UpgradeHint};
 use outboard_sandbox::Manifest;
-use outboard_wire::gateway::{GatewayRequest, NodeSummary};
+use outboard_wire::gateway::{GatewayRequest, NodeSummary, Submission};
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::listeners::{Advertised, Endpoint};
 use std::sync::Arc;
@@ -205,6 +205,14 @@ struct NodeBackend(Gateway);
 impl Backend for NodeBackend {
     fn submit(&self, requests: Vec<GatewayRequest>) {
         self.0.submit(requests);
+    }
+
+    fn submit_all(&self, requests: Vec<Submission>) {
+        self.0.submit_all(requests);
+    }
+
+    fn manifest_version(&self) -> Option<u64> {
+        Some(self.0.manifest_version())
     }
 
     fn manifest(&self) -> Option<Arc<Manifest>> {

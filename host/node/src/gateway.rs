@@ -10,12 +10,12 @@ use crate::workers::changes::ChangeHistory;
 use outboard_net::Counters;
 use outboard_sandbox::Manifest;
 use outboard_wire::client::Response;
-use outboard_wire::gateway::{GatewayRequest, NodeSummary};
+use outboard_wire::gateway::{GatewayRequest, NodeSummary, Submission};
 use outboard_wire::limits::{GATEWAY_TURN_BYTES, GATEWAY_TURN_REQUESTS, PENDING_REQUESTS_MAX};
 use outboard_wire::listeners::Advertised;
 use outboard_wire::metrics::{Metrics, NodeReport};
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -27,7 +27,7 @@ const LISTENERS_AGE_MAX: Duration = Duration::from_secs(3);
 /// all requests are answered with [`Response::NotDone`].
 #[derive(Clone)]
 pub struct Gateway {
-    requests: UnboundedSender<Vec<GatewayRequest>>,
+    requests: UnboundedSender<Vec<Submission>>,
     shared: Arc<SharedState>,
 }
 
@@ -36,6 +36,8 @@ struct SharedState {
     /// Number of requests that were submitted and not yet taken by the event loop.
     queued: AtomicUsize,
     state: Mutex<GatewayState>,
+    /// Number of times that the manifest was set.
+    manifest_version: AtomicU64,
     started: Instant,
     metrics: Arc<Metrics>,
 }
@@ -59,15 +61,20 @@ struct GatewayState {
 impl Gateway {
     /// Submits requests. The event loop processes them in its next turn. This never blocks.
     pub fn submit(&self, requests: Vec<GatewayRequest>) {
+        self.submit_all(requests.into_iter().map(Submission::from).collect());
+    }
+
+    /// Like [`Gateway::submit`], for a listener with many requests.
+    pub fn submit_all(&self, requests: Vec<Submission>) {
         let count = requests.len();
         let queued = self.shared.queued.fetch_add(count, Ordering::Relaxed);
         if queued + count > PENDING_REQUESTS_MAX {
             self.shared.queued.fetch_sub(count, Ordering::Relaxed);
-            return requests.into_iter().for_each(|request| (request.reply)(Response::Overloaded));
+            return requests.into_iter().for_each(|request| request.reply.send(Response::Overloaded));
         }
         if let Err(refused) = self.requests.send(requests) {
             let ended = || Response::NotDone("the node has ended".into());
-            refused.0.into_iter().for_each(|request| (request.reply)(ended()));
+            refused.0.into_iter().for_each(|request| request.reply.send(ended()));
         }
     }
 
@@ -76,6 +83,11 @@ impl Gateway {
     /// engine, and while this node does not have its component.
     pub fn manifest(&self) -> Option<Arc<Manifest>> {
         self.shared.state().manifest.clone()
+    }
+
+    /// A number that changes after each change of [`Gateway::manifest`]. Reading it takes no lock.
+    pub fn manifest_version(&self) -> u64 {
+        self.shared.manifest_version.load(Ordering::Acquire)
     }
 
     /// A summary of the node's state. It may be a moment old, but not the applied index.
@@ -132,9 +144,9 @@ impl SharedState {
 
 /// The event loop's end of all gateways.
 pub(crate) struct GatewayReceiver {
-    requests: UnboundedReceiver<Vec<GatewayRequest>>,
+    requests: UnboundedReceiver<Vec<Submission>>,
     /// Requests that were received but left for a later turn.
-    deferred: VecDeque<GatewayRequest>,
+    deferred: VecDeque<Submission>,
     shared: Arc<SharedState>,
 }
 
@@ -144,6 +156,7 @@ pub(crate) fn open() -> (Gateway, GatewayReceiver) {
     let shared = Arc::new(SharedState {
         queued: AtomicUsize::new(0),
         state: Mutex::default(),
+        manifest_version: AtomicU64::new(0),
         started: Instant::now(),
         metrics: Arc::default(),
     });
@@ -159,7 +172,7 @@ impl GatewayReceiver {
     pub(crate) async fn wait(&mut self) -> bool {
         if self.deferred.is_empty() {
             match self.requests.recv().await {
-                Some(requests) => self.deferred.extend(requests),
+                Some(requests) => self.deferred = requests.into(),
                 None => return false,
             }
         }
@@ -168,13 +181,13 @@ impl GatewayReceiver {
 
     /// Takes the requests for one turn of the event loop: up to [`GATEWAY_TURN_REQUESTS`], and no
     /// more once their arguments exceed [`GATEWAY_TURN_BYTES`].
-    pub(crate) fn take(&mut self, into: &mut Vec<GatewayRequest>) {
+    pub(crate) fn take(&mut self, into: &mut Vec<Submission>) {
         let before = into.len();
         let mut bytes = 0;
         while into.len() - before < GATEWAY_TURN_REQUESTS && bytes < GATEWAY_TURN_BYTES {
             let Some(request) = self.deferred.pop_front() else {
                 match self.requests.try_recv() {
-                    Ok(requests) => self.deferred.extend(requests),
+                    Ok(requests) => self.deferred = requests.into(),
                     Err(_) => break,
                 }
                 continue;
@@ -194,6 +207,7 @@ impl GatewayReceiver {
 
     pub(crate) fn set_manifest(&self, manifest: Option<Arc<Manifest>>) {
         self.shared.state().manifest = manifest;
+        self.shared.manifest_version.fetch_add(1, Ordering::Release);
     }
 
     pub(crate) fn set_changes(&self, changes: Arc<ChangeHistory>) {
@@ -225,7 +239,7 @@ impl Drop for GatewayReceiver {
         while let Ok(requests) = self.requests.try_recv() {
             self.deferred.extend(requests);
         }
-        self.deferred.drain(..).for_each(|request| (request.reply)(Response::NotDone("the node has ended".into())));
+        self.deferred.drain(..).for_each(|request| request.reply.send(Response::NotDone("the node has ended".into())));
     }
 }
 

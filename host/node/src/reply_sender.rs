@@ -67,7 +67,7 @@ impl ReplySender {
             }
             ReplyHandle::Gateway(reply) => {
                 self.metrics.count_response(ResponseKind::from(&response));
-                (reply.answer)(response);
+                reply.answer.send(response);
             }
             ReplyHandle::Peer(peer) => self.send_to_peer(peer, response, leader),
             ReplyHandle::Local(answer) => answer(response),
@@ -108,7 +108,7 @@ impl ReplySender {
         };
         match to {
             ReplyHandle::Client(connection) => responder(connection).send(encoded),
-            ReplyHandle::Gateway(reply) => (reply.answer)(decode()),
+            ReplyHandle::Gateway(reply) => reply.answer.send(decode()),
             ReplyHandle::Peer(_) | ReplyHandle::Local(_) | ReplyHandle::Core(_) => self.send(to, decode()),
             ReplyHandle::Discard => {}
         }

@@ -65,7 +65,7 @@ use outboard_replica::settings::TICK;
 use outboard_state::Halt;
 use outboard_state::control::Control;
 use outboard_wire::client::{LocalRequest, Owner, Request, RequestBody, Response, UpdateRequest};
-use outboard_wire::gateway::GatewayRequest;
+use outboard_wire::gateway::Submission;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::Divergence;
 use outboard_wire::waiting::WaitRequest;
@@ -126,7 +126,7 @@ pub(crate) struct EventLoop<'a> {
 struct TurnInput {
     net: Vec<NetEvent>,
     messages: Vec<LoopMessage>,
-    gateway_requests: Vec<GatewayRequest>,
+    gateway_requests: Vec<Submission>,
 }
 
 impl EventLoop<'_> {
@@ -229,12 +229,12 @@ impl EventLoop<'_> {
     }
 
     /// Passes the requests of listeners on this node to the core.
-    fn on_gateway_requests(&mut self, requests: &mut Vec<GatewayRequest>, actions: &mut Vec<Action>) {
+    fn on_gateway_requests(&mut self, requests: &mut Vec<Submission>, actions: &mut Vec<Action>) {
         if requests.is_empty() {
             return;
         }
         let now = self.clock.now();
-        for GatewayRequest { body, timeout_ms, client, reply } in requests.drain(..) {
+        for Submission { body, timeout_ms, client, reply } in requests.drain(..) {
             let reply = ReplyHandle::Gateway(GatewayReply::new(client, reply));
             let request = Request { timeout_ms, body };
             let owner = Owner::Node(self.id.0);

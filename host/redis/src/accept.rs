@@ -2,13 +2,13 @@
 //! all, so the IDs and the limits on connections need no agreement between threads.
 
 use crate::clients::ConnectionRef;
-use crate::completions::ReplyRoute;
 use crate::connection::Connection;
 use crate::limits::{ACCEPT_PAUSE, FILES_RESERVED, KEEPALIVE, NEWCOMERS_PER_SOURCE_MAX};
 use crate::listener_state::ListenerState;
 use crate::lock::FairLock;
 use crate::log_throttle::LogTopic;
 use crate::newcomers::Newcomers;
+use crate::reply_route::ReplyRoute;
 use crate::source::Source;
 use crate::transport::Transport;
 use rustls::ServerConnection;
@@ -139,8 +139,8 @@ fn make_room(state: &ListenerState, source: Source) -> bool {
     state.shared.clients.count() < state.options.connections_max || close_newcomer(state, Newcomers::busiest)
 }
 
-/// Closes the newcomer from the chosen source that has been idle for the longest time. Returns false
-/// if there is none.
+/// Closes the newcomer from the chosen source that has been idle for the longest time. Returns
+/// false if there is none.
 fn close_newcomer(state: &ListenerState, choose: impl Fn(&Newcomers) -> Option<Source>) -> bool {
     loop {
         let mut newcomers = state.shared.newcomers.lock();

@@ -1,7 +1,7 @@
 //! The interface through which the listener uses the node.
 
 use outboard_sandbox::Manifest;
-use outboard_wire::gateway::{GatewayRequest, NodeSummary};
+use outboard_wire::gateway::{GatewayRequest, NodeSummary, Submission};
 use std::sync::Arc;
 
 /// The node, as the listener uses it. The methods are called on the listener's threads and must
@@ -10,6 +10,11 @@ pub trait Backend: Clone + 'static {
     /// Submits requests, in order. The node should put all requests of one call into the log
     /// together.
     fn submit(&self, requests: Vec<GatewayRequest>);
+    /// Like [`Backend::submit`], which it calls by default. A node that takes these requests as
+    /// they are saves an allocation for each.
+    fn submit_all(&self, requests: Vec<Submission>) {
+        self.submit(requests.into_iter().map(GatewayRequest::from).collect());
+    }
     /// Returns the manifest of the active engine, or `None` while the node is starting or does not
     /// have the engine. This is called often: return clones of one `Arc` until the engine changes.
     fn manifest(&self) -> Option<Arc<Manifest>>;
@@ -26,7 +31,7 @@ pub trait Backend: Clone + 'static {
 
 /// An object-safe version of [`Backend`].
 pub(crate) trait DynBackend {
-    fn submit(&self, requests: Vec<GatewayRequest>);
+    fn submit(&self, requests: Vec<Submission>);
     fn manifest(&self) -> Option<Arc<Manifest>>;
     fn manifest_version(&self) -> Option<u64>;
     fn summary(&self) -> NodeSummary;
@@ -37,8 +42,8 @@ pub(crate) trait DynBackend {
 pub(crate) struct Erased<B>(pub(crate) B);
 
 impl<B: Backend> DynBackend for Erased<B> {
-    fn submit(&self, requests: Vec<GatewayRequest>) {
-        self.0.submit(requests);
+    fn submit(&self, requests: Vec<Submission>) {
+        self.0.submit_all(requests);
     }
 
     fn manifest(&self) -> Option<Arc<Manifest>> {

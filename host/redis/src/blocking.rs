@@ -8,14 +8,14 @@
 //! - An attempt that may have written is sent again with the same id until it is decided. Neither
 //!   the client's timeout nor CLIENT UNBLOCK ends it, because it may have taken an element.
 
-use crate::completions::{Completion, ReplyHandle, Ticket};
+use crate::completions::{Completion, Ticket};
 use crate::listener_state::ListenerState;
 use crate::lock::Lock;
 use crate::request_ids::{HeldId, RequestIds};
 use bytes::Bytes;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, UpdateRequest};
 use outboard_wire::context::words;
-use outboard_wire::gateway::GatewayRequest;
+use outboard_wire::gateway::{ReplyTo, Submission};
 use outboard_wire::limits::REQUEST_TIMEOUT_MS_MAX;
 use outboard_wire::waiting::{Blocked, Waiter};
 use std::cell::RefCell;
@@ -326,7 +326,7 @@ impl Task {
         let (queue, ticket) = (self.listener.completions.clone(), self.command.ticket);
         self.submit(body, self.listener.options.timeout_ms, self.command.client.clone(), move |response| {
             let other = if matches!(response, Response::Reply(_)) {
-                ReplyHandle::send_once(&queue, ticket, response);
+                queue.answer_once(ticket, response);
                 None
             } else {
                 Some(response)
@@ -356,7 +356,7 @@ impl Task {
         client: Weak<()>,
         reply: impl FnOnce(Response) + Send + 'static,
     ) {
-        let request = GatewayRequest { body, timeout_ms, client, reply: Box::new(reply) };
+        let request = Submission { body, timeout_ms, client, reply: ReplyTo::callback(Box::new(reply)) };
         self.listener.submit(|requests| requests.push(request));
     }
 

@@ -1,6 +1,7 @@
-//! Delivers responses from any thread to a thread of the listener: one queue for all its connections,
-//! and one wake-up for all responses that arrive in the meantime. The responses that the node sends
-//! in one [`wakeups::after`] are collected on its thread, and enter the queue together.
+//! Delivers responses from any thread to a thread of the listener: one queue for all its
+//! connections, and one wake-up for all responses that arrive in the meantime. The responses that
+//! the node sends in one [`wakeups::after`] are collected on its thread, and enter the queue
+//! together.
 //!
 //! Long replies count towards the memory budget from here on, until the client has read them; short
 //! ones count from when they have reached their connection. A long reply that exceeds the budget is
@@ -114,6 +115,28 @@ impl CompletionQueue {
         self.extend([(ticket, completion)]);
     }
 
+    /// Like [`Self::answer`], for a response that cannot be computed again.
+    pub(crate) fn answer_once(self: &Arc<Self>, ticket: Ticket, response: Response) {
+        self.answer(ticket, response, false, 0);
+    }
+
+    /// Adds a response as far as there is memory for it. `is_read` tells whether the request can be
+    /// repeated, and `reserved` how many bytes of the budget it already has.
+    pub(crate) fn answer(self: &Arc<Self>, ticket: Ticket, response: Response, is_read: bool, reserved: usize) {
+        let quota = &self.quota;
+        let bytes = response_bytes(&response);
+        quota.change(reserved, 0);
+        let fits = bytes <= reserved.max(SMALL_BYTES) || quota.allows(0, bytes) || !is_read && quota.has(bytes);
+        let completion = if fits {
+            Completion::Answer(response)
+        } else if is_read {
+            Completion::NoMemory(bytes)
+        } else {
+            Completion::Answer(Response::Unknown("this node had no memory for the reply".into()))
+        };
+        self.push_with_others(ticket, completion);
+    }
+
     /// Like [`Self::push`], but inside [`wakeups::after`] the response is added at its end.
     fn push_with_others(self: &Arc<Self>, ticket: Ticket, completion: Completion) {
         self.quota.change(0, completion.counted_bytes());
@@ -193,92 +216,13 @@ impl Wake for HandOver {
     }
 }
 
-/// The way back to one connection. Its requests share it instead of the queue, whose reference
-/// count the listener and the node would otherwise both write all the time.
-pub(crate) struct ReplyRoute {
-    queue: Arc<CompletionQueue>,
-    thread: usize,
-    connection: u64,
-}
-
-impl ReplyRoute {
-    pub(crate) fn new(queue: &Arc<CompletionQueue>, thread: usize, connection: u64) -> Arc<ReplyRoute> {
-        Arc::new(ReplyRoute { queue: queue.clone(), thread, connection })
-    }
-
-    pub(crate) fn connection(&self) -> u64 {
-        self.connection
-    }
-
-    pub(crate) fn ticket(&self, sequence: u64) -> Ticket {
-        Ticket { thread: self.thread, connection: self.connection, sequence }
-    }
-}
-
-/// Sends the response to one request. If it is dropped without a response, it reports an unknown
-/// outcome, so that the client does not wait forever.
-pub(crate) struct ReplyHandle {
-    route: Arc<ReplyRoute>,
-    sequence: u64,
-    /// Whether the request changes nothing and can therefore be repeated.
-    is_read: bool,
-    /// Memory reserved for the response, in bytes.
-    reserved: usize,
-    used: bool,
-}
-
-impl ReplyHandle {
-    pub(crate) fn new(route: Arc<ReplyRoute>, sequence: u64, is_read: bool) -> ReplyHandle {
-        ReplyHandle { route, sequence, is_read, reserved: 0, used: false }
-    }
-
-    /// For the second attempt of a read whose reply has this many bytes. The budget must have room
-    /// for them.
-    pub(crate) fn with_reserved(route: Arc<ReplyRoute>, sequence: u64, bytes: usize) -> ReplyHandle {
-        route.queue.quota.change(0, bytes);
-        ReplyHandle { route, sequence, is_read: true, reserved: bytes, used: false }
-    }
-
-    /// Sends a response that a task of the listener has, and that cannot be computed again.
-    pub(crate) fn send_once(queue: &Arc<CompletionQueue>, ticket: Ticket, response: Response) {
-        let route = ReplyRoute::new(queue, ticket.thread, ticket.connection);
-        ReplyHandle::new(route, ticket.sequence, false).answer(response);
-    }
-
-    /// Converts this into the callback that the node gets.
-    pub(crate) fn into_reply(mut self) -> Box<dyn FnOnce(Response) + Send> {
-        Box::new(move |response| self.answer(response))
-    }
-
-    fn answer(&mut self, response: Response) {
-        self.used = true;
-        let quota = &self.route.queue.quota;
-        let bytes = response_bytes(&response);
-        let reserved = mem::take(&mut self.reserved);
-        quota.change(reserved, 0);
-        let completion =
-            if bytes <= reserved.max(SMALL_BYTES) || quota.allows(0, bytes) || !self.is_read && quota.has(bytes) {
-                Completion::Answer(response)
-            } else if self.is_read {
-                Completion::NoMemory(bytes)
-            } else {
-                Completion::Answer(Response::Unknown("this node had no memory for the reply".into()))
-            };
-        self.route.queue.push_with_others(self.route.ticket(self.sequence), completion);
-    }
-}
-
-impl Drop for ReplyHandle {
-    fn drop(&mut self) {
-        if !self.used {
-            self.answer(Response::Unknown("the node did not respond".into()));
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::reply_route::ReplyRoute;
+    use outboard_wire::client::{RequestBody, UpdateRequest};
+    use outboard_wire::gateway::{GatewayRequest, ReplyTo, Submission};
+    use std::sync::Weak;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     #[derive(Default)]
@@ -301,7 +245,7 @@ mod tests {
         let [(one, to_one), (other, to_other)] = [queue(), queue()];
         wakeups::after(|| {
             for (sequence, route) in (0..).zip([&to_one, &to_one, &to_other, &to_one]) {
-                ReplyHandle::new(route.clone(), sequence, false).into_reply()(Response::Done);
+                route.reply_to(sequence, false).send(Response::Done);
             }
             assert!(one.take().is_empty() && other.take().is_empty());
         });
@@ -319,7 +263,7 @@ mod tests {
         for round in 1..=3 {
             assert!(queue.poll_take(&mut cx, &mut completions).is_pending());
             for sequence in 0..10 {
-                ReplyHandle::new(route.clone(), sequence, false).into_reply()(Response::Done);
+                route.reply_to(sequence, false).send(Response::Done);
             }
             assert_eq!(count.0.load(Ordering::Relaxed), round);
             assert!(queue.poll_take(&mut cx, &mut completions).is_ready());
@@ -333,9 +277,15 @@ mod tests {
     #[test]
     fn a_dropped_reply_handle_answers_unknown_and_a_used_one_answers_once() {
         let (queue, route) = queue();
-        drop(ReplyHandle::new(route.clone(), 1, false));
-        drop(ReplyHandle::new(route.clone(), 2, false).into_reply());
-        ReplyHandle::new(route.clone(), 3, false).into_reply()(Response::Overloaded);
+        let body = RequestBody::Update(UpdateRequest::SessionOpen);
+        drop(route.reply_to(1, false));
+        drop(GatewayRequest::from(Submission {
+            body,
+            timeout_ms: 1,
+            client: Weak::new(),
+            reply: route.reply_to(2, false),
+        }));
+        route.reply_to(3, false).send(Response::Overloaded);
         let completions = queue.take();
         assert_eq!(completions.len(), 3);
         assert!(matches!(completions[0].1, Completion::Answer(Response::Unknown(_))));
@@ -347,20 +297,18 @@ mod tests {
     fn a_reply_over_the_memory_quota_is_dropped_and_only_a_read_can_be_repeated() {
         let (queue, route) = queue();
         let large = || Response::Reply(vec![b'x'; 700 << 10].into());
-        let completion = |handle: ReplyHandle| {
-            handle.into_reply()(large());
+        let completion = |handle: ReplyTo| {
+            handle.send(large());
             queue.take().remove(0).1
         };
         // Another client reads slowly.
         queue.quota.change(0, 512 << 10);
-        let Completion::NoMemory(bytes) = completion(ReplyHandle::new(route.clone(), 1, true)) else {
-            panic!("there is no room")
-        };
-        let Completion::Answer(Response::Unknown(_)) = completion(ReplyHandle::new(route.clone(), 2, false)) else {
+        let Completion::NoMemory(bytes) = completion(route.reply_to(1, true)) else { panic!("there is no room") };
+        let Completion::Answer(Response::Unknown(_)) = completion(route.reply_to(2, false)) else {
             panic!("a write cannot be repeated")
         };
         queue.quota.change(512 << 10, 0);
-        let handle = ReplyHandle::with_reserved(route.clone(), 1, bytes);
+        let handle = route.reply_to_retry(1, bytes);
         queue.quota.change(0, 300 << 10);
         assert!(
             matches!(completion(handle), Completion::Answer(Response::Reply(_))),

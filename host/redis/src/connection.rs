@@ -2,8 +2,8 @@
 //! sends the replies in order.
 //!
 //! Two tasks of one thread drive a connection. Its own task reads and writes when the socket is
-//! ready; the delivery task brings responses. Both call [`Connection::pump`], which executes as many
-//! commands as are allowed now.
+//! ready; the delivery task brings responses. Both call [`Connection::pump`], which executes as
+//! many commands as are allowed now.
 //!
 //! ```text
 //! Open ──▶ Ending ──▶ Lingering ──▶ Over
@@ -39,7 +39,7 @@ mod wait;
 use crate::blocking::StopSignal;
 use crate::commands::builtin::{Builtin, ConnectionCommand};
 use crate::commands::{Commands, ParsedCommand};
-use crate::completions::{Completion, ReplyRoute};
+use crate::completions::Completion;
 use crate::input::InputBuffer;
 use crate::limits::{READ_BYTES, READS_PER_TURN, TURN_TIME, WRITE_BYTES_PER_TURN};
 use crate::listener_state::ListenerState;
@@ -49,11 +49,12 @@ use crate::newcomers::Newcomer;
 use crate::output::Output;
 use crate::pending::Pending;
 use crate::pipeline::{Concurrency, Pipeline};
+use crate::reply_route::ReplyRoute;
 use crate::session::Session;
 use crate::subscriptions::Receivers;
 use crate::transport::Transport;
 use bytes::Bytes;
-use outboard_wire::gateway::GatewayRequest;
+use outboard_wire::gateway::Submission;
 use refuse::Refusal;
 use replies::{Expected, retryable_error};
 use std::io;
@@ -271,7 +272,7 @@ impl Connection {
         &mut self,
         cx: &mut Context<'_>,
         listener: &Rc<ListenerState>,
-        requests: &mut Vec<GatewayRequest>,
+        requests: &mut Vec<Submission>,
     ) -> io::Result<()> {
         for _ in 0..READS_PER_TURN {
             if self.stage != Stage::Open {
@@ -325,7 +326,7 @@ impl Connection {
         &mut self,
         cx: &mut Context<'_>,
         listener: &Rc<ListenerState>,
-        requests: &mut Vec<GatewayRequest>,
+        requests: &mut Vec<Submission>,
     ) -> io::Result<()> {
         if !self.flush(listener)? {
             // The socket can accept more: continue in the next turn.
@@ -360,7 +361,7 @@ impl Connection {
     }
 
     /// Continues with commands that had to wait until the client had read its replies.
-    fn resume(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<GatewayRequest>) -> io::Result<()> {
+    fn resume(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<Submission>) -> io::Result<()> {
         if self.needs_input {
             return Ok(());
         }
@@ -413,7 +414,7 @@ impl Connection {
 
     /// Sends the replies for all responses that have arrived, and starts the commands that waited
     /// for them.
-    pub(crate) fn process_completions(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<GatewayRequest>) {
+    pub(crate) fn process_completions(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<Submission>) {
         self.touched = false;
         if self.stage == Stage::Over {
             return;
@@ -436,13 +437,13 @@ impl Connection {
     // ---- Called by both
 
     /// Executes the commands that may start now, and writes as many replies as the socket accepts.
-    fn pump(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<GatewayRequest>) -> io::Result<()> {
+    fn pump(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<Submission>) -> io::Result<()> {
         self.now = Instant::now();
         self.pump_now(listener, requests)
     }
 
     /// Like [`Self::pump`], when the clock has just been read.
-    fn pump_now(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<GatewayRequest>) -> io::Result<()> {
+    fn pump_now(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<Submission>) -> io::Result<()> {
         let stop = self.advance(listener, requests);
         self.needs_input = stop == Stall::NeedsInput;
         let written = self.flush(listener)?;
@@ -455,7 +456,7 @@ impl Connection {
         Ok(())
     }
 
-    fn advance(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<GatewayRequest>) -> Stall {
+    fn advance(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<Submission>) -> Stall {
         let commands = listener.commands();
         let mut started = 0;
         loop {
@@ -510,7 +511,7 @@ impl Connection {
         call: &ParsedCommand,
         commands: &Commands,
         listener: &ListenerState,
-        requests: &mut Vec<GatewayRequest>,
+        requests: &mut Vec<Submission>,
     ) -> Option<Stall> {
         if !self.pipeline.admits(self.concurrency_of(call)) {
             return Some(Stall::Blocked);
@@ -538,7 +539,7 @@ impl Connection {
         call: ParsedCommand,
         commands: &Commands,
         listener: &Rc<ListenerState>,
-        requests: &mut Vec<GatewayRequest>,
+        requests: &mut Vec<Submission>,
     ) {
         listener.counters.commands.add(1);
         let had_exception = self.session.tracking.is_some_and(|options| options.is_exception);

@@ -10,11 +10,11 @@
 //! and returns the engine's reply. It implements only the commands about the connection and the
 //! server (`commands/`).
 //!
-//! The listener has threads of its own, so that no client can delay the event loop of the node. Each
-//! runs the whole path above for its connections. The task of a connection reads its commands, and
-//! the requests that all connections of a thread make in one turn are submitted together. Responses
-//! arrive in the thread's queue. They wake its delivery task once, and each connection is written
-//! to once. What makes the threads one server is in `shared`.
+//! The listener has threads of its own, so that no client can delay the event loop of the node.
+//! Each runs the whole path above for its connections. The task of a connection reads its commands,
+//! and the requests that all connections of a thread make in one turn are submitted together.
+//! Responses arrive in the thread's queue. They wake its delivery task once, and each connection is
+//! written to once. What makes the threads one server is in `shared`.
 //!
 //! | file | contents |
 //! | --- | --- |
@@ -22,7 +22,7 @@
 //! | `listener_state` `shared` `clients` `lock` | the state of one thread, that of all, their connections |
 //! | `connection/` | one connection, with MULTI and WATCH |
 //! | `input` `request` `inline` `http` | parsing commands from bytes |
-//! | `pipeline` `pending` `completions` | concurrency in a pipeline, order of replies, response queue |
+//! | `pipeline` `pending` `reply_route` `completions` | concurrency in a pipeline, order of replies, response queue |
 //! | `connection/backlog` `connection/refuse` | pipelines that are very long, or have failed |
 //! | `subscriptions/` `glob` `event_mask` `connection/subscribe` | publish and subscribe, messages about keys |
 //! | `tracking` `connection/track` | invalidations for clients with a cache |
@@ -75,6 +75,7 @@ mod output;
 mod pending;
 mod pipeline;
 mod reclaim;
+mod reply_route;
 mod request;
 mod request_ids;
 mod serve;

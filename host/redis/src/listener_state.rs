@@ -1,5 +1,5 @@
-//! The state of one thread of the listener: its connections, its command table, and the requests and
-//! responses on their way between these connections and the node.
+//! The state of one thread of the listener: its connections, its command table, and the requests
+//! and responses on their way between these connections and the node.
 
 use crate::backend::{Backend, DynBackend, Erased};
 use crate::blocking::Blocking;
@@ -19,7 +19,7 @@ use crate::subscriptions::{Message, Pushed, Subscriptions};
 use crate::tracking::Tracking;
 use bytes::BytesMut;
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
-use outboard_wire::gateway::GatewayRequest;
+use outboard_wire::gateway::{ReplyTo, Submission};
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -52,7 +52,7 @@ pub(crate) struct ListenerState {
     pub(crate) tracking: Tracking,
     pub(crate) blocking: Blocking,
     /// Requests of this turn, which are submitted together.
-    submitted: RefCell<Vec<GatewayRequest>>,
+    submitted: RefCell<Vec<Submission>>,
     has_submitted: Notify,
     commands: RefCell<Rc<Commands>>,
     /// The [`Backend::manifest_version`] for which the command table was last checked.
@@ -112,7 +112,7 @@ impl ListenerState {
 
     /// Lets `make` append requests to the queue. They are handed to the node after all connections
     /// that are ready now have had their turn. `make` must not queue requests in another way.
-    pub(crate) fn submit<T>(&self, make: impl FnOnce(&mut Vec<GatewayRequest>) -> T) -> T {
+    pub(crate) fn submit<T>(&self, make: impl FnOnce(&mut Vec<Submission>) -> T) -> T {
         let mut requests = self.submitted.borrow_mut();
         let was_empty = requests.is_empty();
         let result = make(&mut requests);
@@ -126,8 +126,8 @@ impl ListenerState {
     pub(crate) fn ask(&self, body: RequestBody, timeout_ms: u32) -> impl Future<Output = Response> + use<> {
         let (sender, response) = oneshot::channel();
         // An error means that the listener has ended.
-        let reply = Box::new(|response| drop(sender.send(response)));
-        self.submit(|requests| requests.push(GatewayRequest { body, timeout_ms, client: Weak::new(), reply }));
+        let reply = ReplyTo::callback(Box::new(|response| drop(sender.send(response))));
+        self.submit(|requests| requests.push(Submission { body, timeout_ms, client: Weak::new(), reply }));
         async { response.await.unwrap_or_else(|_| Response::Unknown("the node did not respond".into())) }
     }
 
@@ -148,13 +148,13 @@ impl ListenerState {
     }
 
     /// Ends a watch that is no longer needed. If this request is lost, the watch expires.
-    pub(crate) fn unwatch(&self, watcher: u64, requests: &mut Vec<GatewayRequest>) {
+    pub(crate) fn unwatch(&self, watcher: u64, requests: &mut Vec<Submission>) {
         let body = RequestBody::Update(UpdateRequest::Unwatch { watcher });
-        requests.push(GatewayRequest {
+        requests.push(Submission {
             body,
             timeout_ms: self.options.timeout_ms,
             client: Weak::new(),
-            reply: Box::new(|_| ()),
+            reply: ReplyTo::callback(Box::new(|_| ())),
         });
     }
 
@@ -215,8 +215,8 @@ impl ListenerState {
         self.served.borrow().get(&id).map_or(Pushed::Done(None), |it| it.lock().push_message(words, message, self))
     }
 
-    /// Tells a client of this thread that some keys have changed or, without a message, that all may
-    /// have. The connection to which it redirects may belong to any thread.
+    /// Tells a client of this thread that some keys have changed or, without a message, that all
+    /// may have. The connection to which it redirects may belong to any thread.
     pub(crate) fn push_invalidation(&self, id: u64, keys: Option<&Message>) -> Pushed {
         let Some(connection) = self.connection(id) else { return Pushed::Done(None) };
         let Some(options) = connection.lock().session().tracking else { return Pushed::Done(None) };

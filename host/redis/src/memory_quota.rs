@@ -20,8 +20,8 @@ pub(crate) struct MemoryQuota {
     used: AtomicUsize,
 }
 
-/// Memory that counts as used until this is dropped. It bridges the time between checking the budget
-/// and updating it, so that several threads cannot each take the same free memory.
+/// Memory that counts as used until this is dropped. It bridges the time between checking the
+/// budget and updating it, so that several threads cannot each take the same free memory.
 #[must_use]
 pub(crate) struct Claim<'a> {
     quota: &'a MemoryQuota,

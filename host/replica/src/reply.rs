@@ -7,6 +7,7 @@
 use bytes::Bytes;
 use outboard_raft::NodeId;
 use outboard_wire::client::{NodeAddress, Response};
+use outboard_wire::gateway::ReplyTo;
 use outboard_wire::peer::ForwardOutcome;
 use std::any::Any;
 use std::collections::BTreeSet;
@@ -57,14 +58,14 @@ pub struct GatewayReply {
     /// Can be upgraded until the client disconnects. It is `Weak::new()` for an unknown client.
     pub client: Weak<()>,
     /// Passes the response to the listener.
-    pub answer: Callback,
+    pub answer: ReplyTo,
     /// Marks the request id as in use, if this node has assigned one from its own session.
     id_guard: Option<RequestIdGuard>,
 }
 
 impl GatewayReply {
     /// Creates the handle of a request without an id from this node's session.
-    pub fn new(client: Weak<()>, answer: Callback) -> GatewayReply {
+    pub fn new(client: Weak<()>, answer: ReplyTo) -> GatewayReply {
         GatewayReply { client, answer, id_guard: None }
     }
 

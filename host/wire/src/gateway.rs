@@ -22,6 +22,80 @@ pub struct GatewayRequest {
     pub reply: Box<dyn FnOnce(Response) + Send>,
 }
 
+/// Like [`GatewayRequest`], but its way back needs no allocation.
+pub struct Submission {
+    /// See [`GatewayRequest::body`].
+    pub body: RequestBody,
+    /// See [`GatewayRequest::timeout_ms`].
+    pub timeout_ms: u32,
+    /// See [`GatewayRequest::client`].
+    pub client: Weak<()>,
+    /// Where the response goes.
+    pub reply: ReplyTo,
+}
+
+impl From<GatewayRequest> for Submission {
+    fn from(GatewayRequest { body, timeout_ms, client, reply }: GatewayRequest) -> Submission {
+        Submission { body, timeout_ms, client, reply: ReplyTo::callback(reply) }
+    }
+}
+
+impl From<Submission> for GatewayRequest {
+    fn from(Submission { body, timeout_ms, client, reply }: Submission) -> GatewayRequest {
+        GatewayRequest { body, timeout_ms, client, reply: Box::new(|response| reply.send(response)) }
+    }
+}
+
+/// Takes the responses to many requests, such as all those of one connection.
+pub trait ReplySink: Send + Sync {
+    /// Takes the response to the request with this tag, on one of the node's threads. It must not
+    /// block.
+    fn take(&self, tag: u64, response: Response);
+}
+
+/// Where the response to one request goes.
+pub struct ReplyTo(Target);
+
+enum Target {
+    Callback(Box<dyn FnOnce(Response) + Send>),
+    Sink(Tagged),
+}
+
+struct Tagged {
+    /// `None` once it has the response.
+    sink: Option<Arc<dyn ReplySink>>,
+    tag: u64,
+}
+
+impl ReplyTo {
+    /// The response goes to a function, as with [`GatewayRequest::reply`].
+    pub fn callback(callback: Box<dyn FnOnce(Response) + Send>) -> ReplyTo {
+        ReplyTo(Target::Callback(callback))
+    }
+
+    /// The response goes to a sink. If this is dropped without one, the sink gets
+    /// [`Response::Unknown`], so that its client does not wait forever.
+    pub fn sink(sink: Arc<dyn ReplySink>, tag: u64) -> ReplyTo {
+        ReplyTo(Target::Sink(Tagged { sink: Some(sink), tag }))
+    }
+
+    /// Sends the response.
+    pub fn send(self, response: Response) {
+        match self.0 {
+            Target::Callback(callback) => callback(response),
+            Target::Sink(mut tagged) => tagged.sink.take().expect("a response is sent once").take(tagged.tag, response),
+        }
+    }
+}
+
+impl Drop for Tagged {
+    fn drop(&mut self) {
+        if let Some(sink) = &self.sink {
+            sink.take(self.tag, Response::Unknown("the node did not respond".into()));
+        }
+    }
+}
+
 /// A summary of a node's state. It may be a moment old.
 #[derive(Clone, Eq, PartialEq, Debug, Default)]
 pub struct NodeSummary {

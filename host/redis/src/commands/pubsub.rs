@@ -1,7 +1,7 @@
 //! PUBSUB: the channels that have subscribers on this node.
 
 use super::wrong_number;
-use crate::completions::{ReplyHandle, Ticket};
+use crate::completions::Ticket;
 use crate::glob::check_pattern;
 use crate::listener_state::ListenerState;
 use crate::subscriptions::{Subscriptions, Topic};
@@ -112,7 +112,7 @@ pub(crate) async fn list_channels(listener: Rc<ListenerState>) -> Infallible {
             }
             let mut reply = Vec::new();
             list.write(&mut Writer::new(&mut reply, Protocol::Resp2));
-            ReplyHandle::send_once(&listener.completions, ticket, Response::Reply(reply.into()));
+            listener.completions.answer_once(ticket, Response::Reply(reply.into()));
             tokio::task::yield_now().await;
         }
     }

@@ -5,7 +5,7 @@ use crate::limits::{HALF_COMMAND_TIMEOUT, HANDSHAKE_TIMEOUT, LINGER, STUCK_READE
 use crate::listener_state::ListenerState;
 use crate::log_throttle::LogTopic;
 use crate::output::Output;
-use outboard_wire::gateway::GatewayRequest;
+use outboard_wire::gateway::Submission;
 use std::time::Instant;
 
 impl Connection {
@@ -16,7 +16,7 @@ impl Connection {
     }
 
     /// Releases everything that the connection holds when its task is dropped.
-    pub(crate) fn release(&mut self, listener: &ListenerState, requests: &mut Vec<GatewayRequest>) {
+    pub(crate) fn release(&mut self, listener: &ListenerState, requests: &mut Vec<Submission>) {
         self.clear_watch(listener, requests);
         self.end_subscriptions(listener);
         self.end_blocking(listener);

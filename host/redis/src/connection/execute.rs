@@ -11,7 +11,7 @@ use crate::commands::client;
 use crate::commands::hello::{self, Hello, Login};
 use crate::commands::info::{self, Sections};
 use crate::commands::{Commands, ParsedCommand};
-use crate::completions::{LoginOutcome, ReplyHandle, Ticket};
+use crate::completions::{LoginOutcome, Ticket};
 use crate::http;
 use crate::input::Request;
 use crate::limits::REPLY_BYTES_COPIED;
@@ -25,7 +25,7 @@ use bytes::Bytes;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, TransactionRequest};
 use outboard_wire::context::Context;
-use outboard_wire::gateway::GatewayRequest;
+use outboard_wire::gateway::Submission;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -138,7 +138,7 @@ impl Connection {
         call: ParsedCommand,
         commands: &Commands,
         listener: &Rc<ListenerState>,
-        requests: &mut Vec<GatewayRequest>,
+        requests: &mut Vec<Submission>,
     ) {
         let concurrency = self.concurrency_of(&call);
         if let Some(error) = self.refusal_while_subscribed(&call) {
@@ -215,7 +215,7 @@ impl Connection {
         arguments: Vec<Bytes>,
         commands: &Commands,
         listener: &Rc<ListenerState>,
-        requests: &mut Vec<GatewayRequest>,
+        requests: &mut Vec<Submission>,
     ) {
         let queues = self.session.transaction.is_some();
         match builtin {
@@ -273,7 +273,7 @@ impl Connection {
         arguments: Vec<Bytes>,
         commands: &Commands,
         listener: &Rc<ListenerState>,
-        requests: &mut Vec<GatewayRequest>,
+        requests: &mut Vec<Submission>,
     ) {
         match command {
             ConnectionCommand::Auth => match hello::auth(&arguments, !listener.options.users.is_empty()) {
@@ -401,7 +401,7 @@ impl Connection {
         kind: ReplyKind,
         concurrency: Concurrency,
         listener: &ListenerState,
-        requests: &mut Vec<GatewayRequest>,
+        requests: &mut Vec<Submission>,
     ) {
         let is_read = matches!(kind, ReplyKind::Read(..)) && !self.is_muted;
         // The client's command follows one whose reply is ignored.
@@ -411,9 +411,9 @@ impl Connection {
             began: self.now,
         });
         let ticket = self.add_pending(Expected { kind, timed }, concurrency, body.argument_bytes());
-        let reply = ReplyHandle::new(self.route.clone(), ticket.sequence, is_read).into_reply();
+        let reply = self.route.reply_to(ticket.sequence, is_read);
         let client = Arc::downgrade(&self.alive);
-        requests.push(GatewayRequest { body, timeout_ms: listener.options.timeout_ms, client, reply });
+        requests.push(Submission { body, timeout_ms: listener.options.timeout_ms, client, reply });
     }
 
     /// Records that a command is in progress, and returns the ticket for its response.
@@ -475,7 +475,7 @@ impl Connection {
         self.reply_now(|out, protocol| Writer::new(out, protocol).error(error));
     }
 
-    fn reply_not_logged_in(&mut self, exec: bool, listener: &ListenerState, requests: &mut Vec<GatewayRequest>) {
+    fn reply_not_logged_in(&mut self, exec: bool, listener: &ListenerState, requests: &mut Vec<Submission>) {
         if exec {
             self.abort(hello::NO_LOGIN.as_bytes(), listener, requests)
         } else {

@@ -9,7 +9,7 @@
 use super::replies::{Expected, ReplyKind};
 use super::{Connection, Stage};
 use crate::commands::ParsedCommand;
-use crate::completions::{Completion, ReplyHandle};
+use crate::completions::Completion;
 use crate::input;
 use crate::limits::{
     MEMORY_WAIT_TIMEOUT, READ_BYTES, SMALL_BYTES, UNFINISHED_MEMORY_WAIT_TIMEOUT, UNFINISHED_TIMEOUT, UNREAD_BYTES_MAX,
@@ -19,7 +19,7 @@ use crate::listener_state::ListenerState;
 use crate::log_throttle::LogTopic;
 use crate::memory_quota::Need;
 use outboard_wire::client::{CommandRequest, RequestBody};
-use outboard_wire::gateway::GatewayRequest;
+use outboard_wire::gateway::Submission;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -146,7 +146,7 @@ impl Connection {
     }
 
     /// Repeats reads whose replies were dropped, in order, as far as there is memory now.
-    pub(super) fn retry_reads(&mut self, listener: &ListenerState, requests: &mut Vec<GatewayRequest>) {
+    pub(super) fn retry_reads(&mut self, listener: &ListenerState, requests: &mut Vec<Submission>) {
         while let Some(again) = self.pending.next_retry() {
             let sequence = again.sequence;
             let bytes = again.reply_bytes;
@@ -165,9 +165,9 @@ impl Connection {
             let arguments = context.attach(input::parse(timed.command.clone()));
             let consistency = *consistency;
             let body = RequestBody::Command(CommandRequest { arguments, consistency, id: None });
-            let reply = ReplyHandle::with_reserved(self.route.clone(), sequence, bytes).into_reply();
+            let reply = self.route.reply_to_retry(sequence, bytes);
             let client = Arc::downgrade(&self.alive);
-            requests.push(GatewayRequest { body, timeout_ms: listener.options.timeout_ms, client, reply });
+            requests.push(Submission { body, timeout_ms: listener.options.timeout_ms, client, reply });
             self.pending.on_retried(sequence);
         }
         listener.shared.replies_waiting.leave(&mut self.waits_to_retry);

@@ -20,7 +20,7 @@ use crate::pipeline::Concurrency;
 use crate::session::{Queue, Replies, Watch};
 use outboard_resp::Writer;
 use outboard_wire::client::Response;
-use outboard_wire::gateway::GatewayRequest;
+use outboard_wire::gateway::Submission;
 use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -86,12 +86,7 @@ impl Connection {
     }
 
     /// Counts a command that gets the error, and keeps the session as the client expects it.
-    pub(super) fn refuse(
-        &mut self,
-        call: &ParsedCommand,
-        listener: &ListenerState,
-        requests: &mut Vec<GatewayRequest>,
-    ) {
+    pub(super) fn refuse(&mut self, call: &ParsedCommand, listener: &ListenerState, requests: &mut Vec<Submission>) {
         let mut has_reply = !self.session.replies.mutes_next();
         let mut is_in_multi = None;
         self.session.mark_aborted();
@@ -151,7 +146,7 @@ impl Connection {
         &mut self,
         cx: &mut Context<'_>,
         listener: &Rc<ListenerState>,
-        requests: &mut Vec<GatewayRequest>,
+        requests: &mut Vec<Submission>,
     ) -> io::Result<()> {
         if self.is_refusing() {
             if !self.has_stopped_sending(cx) {

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use outboard_resp::{Protocol, Writer, convert, is_resp2};
 use outboard_wire::client::{Consistency, Response, in_transaction};
 use outboard_wire::context::Context;
-use outboard_wire::gateway::GatewayRequest;
+use outboard_wire::gateway::Submission;
 use std::rc::Rc;
 use std::time::Instant;
 
@@ -69,7 +69,7 @@ pub(super) enum ReplyKind {
 }
 
 impl Connection {
-    pub(super) fn write_replies(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<GatewayRequest>) {
+    pub(super) fn write_replies(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<Submission>) {
         while let Some((Expected { kind, .. }, completion)) = self.pending.first_answered()
             && !(self.is_refusing() && retryable_error(kind, completion, listener).is_some())
             && let Some((Expected { kind, timed }, completion, after)) = self.pending.pop()
@@ -91,7 +91,7 @@ impl Connection {
         kind: ReplyKind,
         completion: Completion,
         listener: &Rc<ListenerState>,
-        requests: &mut Vec<GatewayRequest>,
+        requests: &mut Vec<Submission>,
     ) {
         match (kind, completion) {
             (

@@ -19,7 +19,7 @@ use crate::subscriptions::{Message, Pushed, Receivers, SHARD_PREFIX, Topic};
 use bytes::Bytes;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody};
-use outboard_wire::gateway::GatewayRequest;
+use outboard_wire::gateway::Submission;
 
 impl Connection {
     /// Subscribes to all of these names, or to none. The command's name begins each confirmation.
@@ -155,7 +155,7 @@ impl Connection {
         &mut self,
         arguments: &[Bytes],
         listener: &ListenerState,
-        requests: &mut Vec<GatewayRequest>,
+        requests: &mut Vec<Submission>,
     ) {
         self.receivers = listener.subscriptions.subscribers(Topic::Shard, &arguments[1]);
         let channel = [SHARD_PREFIX, &arguments[1]].concat().into();
@@ -163,12 +163,7 @@ impl Connection {
     }
 
     /// Answers PUBLISH, whose receivers have been counted.
-    pub(super) fn publish(
-        &mut self,
-        arguments: Vec<Bytes>,
-        listener: &ListenerState,
-        requests: &mut Vec<GatewayRequest>,
-    ) {
+    pub(super) fn publish(&mut self, arguments: Vec<Bytes>, listener: &ListenerState, requests: &mut Vec<Submission>) {
         if self.session.transaction.is_some() {
             return self.queue(QueuedCommand::Publish(arguments, self.receivers), listener);
         }

@@ -17,7 +17,7 @@ use crate::subscriptions::{Message, Pushed, Topic};
 use bytes::Bytes;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody};
-use outboard_wire::gateway::GatewayRequest;
+use outboard_wire::gateway::Submission;
 
 /// The channel on which a connection with RESP2 gets the invalidations for another one.
 const CHANNEL: &str = "__redis__:invalidate";
@@ -141,7 +141,7 @@ impl Connection {
         read: &[Bytes],
         commands: &Commands,
         listener: &ListenerState,
-        requests: &mut Vec<GatewayRequest>,
+        requests: &mut Vec<Submission>,
     ) {
         self.has_caught_up = true;
         let arguments = self.context(self.session.database, commands, listener).attach(read.to_vec());

@@ -19,7 +19,7 @@ use crate::session::{Queue, QueuedCommand, Watch};
 use bytes::Bytes;
 use outboard_resp::Writer;
 use outboard_wire::client::{RequestBody, Response, TransactionRequest, UpdateRequest};
-use outboard_wire::gateway::GatewayRequest;
+use outboard_wire::gateway::Submission;
 use std::rc::Rc;
 
 /// The commands of a transaction in progress, in order.
@@ -67,7 +67,7 @@ impl Connection {
         }
     }
 
-    pub(super) fn discard(&mut self, listener: &ListenerState, requests: &mut Vec<GatewayRequest>) {
+    pub(super) fn discard(&mut self, listener: &ListenerState, requests: &mut Vec<Submission>) {
         if self.session.transaction.take().is_none() {
             return self.reply_error(b"ERR DISCARD without MULTI", listener);
         }
@@ -76,7 +76,7 @@ impl Connection {
     }
 
     /// Aborts the transaction because EXEC itself was refused.
-    pub(super) fn abort(&mut self, error: &[u8], listener: &ListenerState, requests: &mut Vec<GatewayRequest>) {
+    pub(super) fn abort(&mut self, error: &[u8], listener: &ListenerState, requests: &mut Vec<Submission>) {
         if self.session.transaction.take().is_some() {
             self.clear_watch(listener, requests);
         }
@@ -84,12 +84,7 @@ impl Connection {
         self.reply_error(&[b"EXECABORT Transaction discarded because of: ", error].concat(), listener);
     }
 
-    pub(super) fn exec(
-        &mut self,
-        commands: &Commands,
-        listener: &Rc<ListenerState>,
-        requests: &mut Vec<GatewayRequest>,
-    ) {
+    pub(super) fn exec(&mut self, commands: &Commands, listener: &Rc<ListenerState>, requests: &mut Vec<Submission>) {
         let Some(queue) = self.session.transaction.take() else {
             return self.reply_error(b"ERR EXEC without MULTI", listener);
         };
@@ -230,12 +225,7 @@ impl Connection {
         }
     }
 
-    pub(super) fn watch(
-        &mut self,
-        arguments: Vec<Bytes>,
-        listener: &ListenerState,
-        requests: &mut Vec<GatewayRequest>,
-    ) {
+    pub(super) fn watch(&mut self, arguments: Vec<Bytes>, listener: &ListenerState, requests: &mut Vec<Submission>) {
         if self.session.transaction.is_some() {
             return self.reply_harmless_error(b"ERR WATCH inside MULTI is not allowed", listener);
         }
@@ -257,7 +247,7 @@ impl Connection {
         &mut self,
         response: &Response,
         listener: &ListenerState,
-        requests: &mut Vec<GatewayRequest>,
+        requests: &mut Vec<Submission>,
     ) {
         if let Response::Watching { watcher } = response {
             self.session.watch = Watch::By(*watcher);
@@ -270,7 +260,7 @@ impl Connection {
     }
 
     /// Ends the watch, if there is one.
-    pub(super) fn clear_watch(&mut self, listener: &ListenerState, requests: &mut Vec<GatewayRequest>) {
+    pub(super) fn clear_watch(&mut self, listener: &ListenerState, requests: &mut Vec<Submission>) {
         if let Watch::By(watcher) = std::mem::take(&mut self.session.watch) {
             listener.unwatch(watcher, requests);
         }

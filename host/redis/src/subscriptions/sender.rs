@@ -1,8 +1,8 @@
 //! Hands messages to the connections of one thread that have subscribed to them, in short turns.
 //!
 //! A long message is encoded once for them, and counts once towards the memory for replies. If that
-//! memory runs short, the sender waits until clients have read, or until those that do not read have
-//! been disconnected.
+//! memory runs short, the sender waits until clients have read, or until those that do not read
+//! have been disconnected.
 
 use super::{Audience, SHARD_PREFIX, Search, Topic};
 use crate::limits::{MEMORY_WAIT_TIMEOUT, TURN_TIME};

@@ -1,5 +1,5 @@
-//! A listener on its own threads, a client that returns replies unchanged, and a real `redis-server`
-//! for comparison.
+//! A listener on its own threads, a client that returns replies unchanged, and a real
+//! `redis-server` for comparison.
 
 use crate::fake::Fake;
 use outboard_redis::{Options, serve_on_threads};

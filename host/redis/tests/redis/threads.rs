@@ -27,7 +27,8 @@ fn by_hand(options: Options) -> Server {
     Server::on_threads(by_hand::fake(), options, THREADS)
 }
 
-/// Connects the first clients of a listener, which get one thread after the other and the IDs from 1.
+/// Connects the first clients of a listener, which get one thread after the other and the IDs from
+/// 1.
 fn spread<const N: usize>(server: &Server) -> [Client<TcpStream>; N] {
     let mut clients = [(); N].map(|()| server.client());
     for (id, client) in (1..).zip(&mut clients) {

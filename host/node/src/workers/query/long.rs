@@ -257,6 +257,7 @@ impl LongWorker {
 mod tests {
     use super::*;
     use outboard_replica::reply::{GatewayReply, ReplyHandle};
+    use outboard_wire::gateway::ReplyTo;
     use std::sync::mpsc::{Receiver, Sender, channel};
 
     /// Clients of a listener and the responses that they have received.
@@ -274,7 +275,8 @@ mod tests {
 
         fn query(&self, client: usize, argument: Vec<u8>) -> Query {
             let answers = self.answers.clone();
-            let answer = Box::new(move |response| answers.send((client, response)).expect("the test waits"));
+            let answer =
+                ReplyTo::callback(Box::new(move |response| answers.send((client, response)).expect("the test waits")));
             Query {
                 arguments: vec![argument.into()],
                 time_ms: None,
