@@ -13,7 +13,13 @@ use std::process::Command;
 const GUESTS: [&[&str]; 5] = [
     &["sdk/macros"],
     &["sdk"],
-    &["engines/kv-commands", "engines/kv-basic", "engines/chaos", "engines/chaos-2", "engines/chaos-cache"],
+    &[
+        "engines/kv-commands",
+        "engines/kv-basic",
+        "tests/engines/chaos",
+        "tests/engines/chaos-2",
+        "tests/engines/chaos-cache",
+    ],
     &["engines/redis-commands", "engines/examples/ledger", "engines/examples/ledger-2", "engines/examples/job-queue"],
     &["engines/kv", "engines/redb", "engines/redis", "engines/examples/rate-limiter"],
 ];
@@ -23,7 +29,7 @@ const GUESTS: [&[&str]; 5] = [
 const TOOLS: [&str; 2] = ["sdk/component", "engines/embedded"];
 
 /// Crates that only test the others.
-const TESTS: [&str; 4] = ["tests", "tests/model", "tests/sim", "tests/fuzz"];
+const TESTS: [&str; 5] = ["tests", "tests/engines", "tests/model", "tests/sim", "tests/fuzz"];
 
 /// Dependencies that only one crate may have.
 const EXCLUSIVE: [(&str, &str); 3] = [("wasmtime", "host/sandbox"), ("lsm-tree", "host/store"), ("quinn", "host/net")];
@@ -33,7 +39,10 @@ const NODE_CRATES: [&str; 3] = ["host/state", "host/replica", "host/node"];
 
 /// What the code of a crate must not name, outside its tests.
 const NEVER: [(&str, &[&str]); 2] = [
-    ("host/state", &["tokio", "outboard_net", "outboard_wal", "RoleKind", "thread::spawn", "std::net", "mpsc"]),
+    (
+        "host/state",
+        &["tokio", "outboard_net", "outboard_wal", "RoleKind", "thread::spawn", "Socket::", "TcpStream", "mpsc"],
+    ),
     (
         "host/replica",
         &[
@@ -41,7 +50,8 @@ const NEVER: [(&str, &[&str]); 2] = [
             "outboard_net",
             "outboard_wal",
             "std::thread",
-            "std::net",
+            "Socket::",
+            "TcpStream",
             "std::fs",
             "mpsc",
             "Instant",

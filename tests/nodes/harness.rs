@@ -217,11 +217,20 @@ impl TestCluster {
     }
 
     pub(crate) async fn restart_with(&mut self, number: u64, engine: &[u8]) {
+        self.add_compiled(self.dirs.get(&number), engine).await;
         let settings = self.settings(number, engine.into());
         // A start can take long. Meanwhile, this thread has to keep the test's connections alive.
         let started = tokio::task::spawn_blocking(|| Node::start(settings)).await.expect("a start does not panic");
         let node = started.unwrap_or_else(|error| panic!("n{number} does not start: {error}"));
         self.nodes.insert(number, node);
+    }
+
+    /// Spares nodes the compiling of an engine. A directory that a test has emptied stays empty.
+    async fn add_compiled(&self, dirs: impl IntoIterator<Item = &PathBuf>, engine: &[u8]) {
+        let dirs: Vec<PathBuf> = dirs.into_iter().filter(|dir| dir.join("node.toml").exists()).cloned().collect();
+        let engine = engine.to_vec();
+        let add = move || dirs.iter().for_each(|dir| outboard_test_engines::add_compiled(dir, &engine));
+        tokio::task::spawn_blocking(add).await.expect("compiling does not panic");
     }
 
     /// Deletes the components of a stopped node.
@@ -258,6 +267,8 @@ impl TestCluster {
             memory,
             log,
             disk_reserve,
+            // More than a small machine has by default.
+            read_threads: Some(3),
             compiles_apart: false,
             format_level: outboard_wire::FORMAT_LEVEL,
         }
@@ -486,6 +497,7 @@ impl TestCluster {
     /// Pushes a component and asserts that every node is ready. Returns its digest, or the reason
     /// for a refusal.
     pub(crate) async fn push(&mut self, number: u64, component: &[u8]) -> Result<String, String> {
+        self.add_compiled(self.dirs.values(), component).await;
         match self.push_within(number, component, 300_000).await {
             BulkReply::Pushed(pushed) => {
                 let ready = pushed.nodes.iter().all(|(_, readiness)| *readiness == Readiness::Ready);

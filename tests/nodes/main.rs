@@ -201,7 +201,7 @@ async fn limits_are_checked_before_the_log_and_say_what_they_are() {
 
 #[tokio::test]
 async fn no_engine_failure_stops_the_nodes_or_makes_them_diverge() {
-    let mut cluster = TestCluster::start(3, outboard_embedded::CHAOS).await;
+    let mut cluster = TestCluster::start(3, outboard_test_engines::CHAOS).await;
     assert_eq!(cluster.ask(1, &["SET", "k", "v"]).await, reply("+OK\r\n"));
     for mode in ["TRAP", "SPIN", "RECURSE", "EAT", "GARBAGE", "HUGE", "BIGVALUE", "REJECT"] {
         let response = cluster.ask(2, &[mode]).await;

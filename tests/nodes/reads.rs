@@ -13,7 +13,7 @@ fn read(arguments: &[&str]) -> RequestBody {
 
 #[tokio::test]
 async fn a_short_read_does_not_wait_for_long_ones() {
-    let mut cluster = TestCluster::start(3, outboard_embedded::CHAOS).await;
+    let mut cluster = TestCluster::start(3, outboard_test_engines::CHAOS).await;
     assert_eq!(cluster.ask(1, &["SET", "k", "v"]).await, reply("+OK\r\n"));
     for number in 1..=3 {
         let mut endless = Vec::new();

@@ -3,14 +3,13 @@
 use crate::harness::settings;
 use outboard_node::stepped::{Now, Settings, SteppedNode};
 use outboard_raft::{NodeId, RoleKind};
-use outboard_sandbox::{Limits, Sandbox};
 use outboard_store::MemoryStore;
 use outboard_wal::MemDisk;
 use std::sync::Arc;
 
 #[test]
 fn a_node_campaigns_at_once_if_it_is_the_only_voter() {
-    let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
+    let sandbox = outboard_test_engines::sandbox();
     let engine = sandbox.admit(outboard_embedded::KV_BASIC).expect("an engine");
     for (voters, role) in [(1, RoleKind::Candidate), (3, RoleKind::Follower)] {
         let settings = Settings { voters: (1..=voters).map(NodeId).collect(), ..settings(1, &sandbox, &engine) };

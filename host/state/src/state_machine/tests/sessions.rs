@@ -52,7 +52,7 @@ fn refusals_and_failures_are_kept_as_replies_are() {
     assert!(matches!(&refused, Response::Rejected(text) if text.contains("not an integer")), "{refused:?}");
     assert_eq!(machine.call(&["SET", "n", "1"]), reply("+OK\r\n"));
     assert_eq!(machine.apply(once(session, 0, 0, &["INCR", "n"])), refused, "it would succeed now");
-    let mut machine = TestMachine::with_engine(outboard_embedded::CHAOS);
+    let mut machine = TestMachine::with_engine(outboard_test_engines::CHAOS);
     let session = machine.session();
     let failed = machine.apply(once(session, 0, 0, &["TRAP", "k"]));
     assert!(matches!(failed, Response::Failed(_)));
@@ -152,7 +152,7 @@ fn machines_that_cut_their_batches_differently_or_restart_have_the_same_chain() 
 
 #[test]
 fn a_batch_ends_by_what_its_sessions_write_however_short_their_requests_are() {
-    let mut machine = TestMachine::with_engine(outboard_embedded::CHAOS);
+    let mut machine = TestMachine::with_engine(outboard_test_engines::CHAOS);
     let sessions: Vec<u64> = (0..6).map(|_| machine.session()).collect();
     for session in &sessions {
         assert!(matches!(machine.apply(once(*session, 0, 0, &["HUGE", "k", "900000"])), Response::Reply(_)));
