@@ -83,10 +83,9 @@ impl MemoryQuota {
         self.used() + bytes <= self.bytes_max
     }
 
-    /// Returns whether more than half of the budget will still be in use after `freed` bytes have
-    /// been released.
-    pub(crate) fn is_scarce_after(&self, freed: usize) -> bool {
-        self.used().saturating_sub(freed) > self.bytes_max / 2
+    /// Returns how many bytes are in use beyond half of the budget.
+    pub(crate) fn excess(&self) -> usize {
+        self.used().saturating_sub(self.bytes_max / 2)
     }
 
     /// Returns how much a connection should take that does not have to: so little that many of them

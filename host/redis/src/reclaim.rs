@@ -31,19 +31,17 @@ pub(crate) async fn reclaim_memory(state: Rc<ListenerState>) -> Infallible {
 }
 
 fn free_request_memory(state: &ListenerState, now: Instant, need: Need) {
-    let memory = &state.shared.request_memory;
-    let mut freed = 0;
+    // Other threads take the freed memory at once, which must not make more requests give way.
+    let mut excess = state.shared.request_memory.excess();
     for connection in holders(state, |connection| connection.overdue_bytes(now, need)) {
-        if !memory.is_scarce_after(freed) {
+        if excess == 0 {
             break;
         }
         let mut connection = connection.lock();
         // Its own thread may have completed the request in the meantime.
         let bytes @ 1.. = connection.overdue_bytes(now, need) else { continue };
-        let before = connection.connection_info().request_bytes;
         connection.discard_request(state);
-        // Refused commands are released in the connection's next turns.
-        freed += bytes.saturating_sub(before.saturating_sub(connection.connection_info().request_bytes));
+        excess = excess.saturating_sub(bytes);
     }
 }
 
@@ -54,7 +52,7 @@ pub(crate) fn free_reply_memory(state: &ListenerState, now: Instant, waited: Dur
     }
     for connection in holders(state, |connection| connection.overdue_reply_bytes(now, waited)) {
         let mut connection = connection.lock();
-        if !state.replies().is_scarce_after(0) {
+        if state.replies().excess() == 0 {
             break;
         }
         if connection.overdue_reply_bytes(now, waited) > 0 {
