@@ -45,7 +45,7 @@ pub(in crate::scripts) fn digest(bytecode: &[u8]) -> Option<Digest> {
 
 thread_local! {
     /// The script that has run last is at the end.
-    static CACHE: RefCell<Vec<Box<Loaded>>> = const { RefCell::new(Vec::new()) };
+    static CACHE: RefCell<Vec<Loaded>> = const { RefCell::new(Vec::new()) };
 }
 
 /// A decoded script.
@@ -63,10 +63,10 @@ pub(super) struct Loaded {
 }
 
 impl Loaded {
-    pub(super) fn decode(bytecode: &[u8], digest: Option<Digest>) -> Box<Loaded> {
+    pub(super) fn decode(bytecode: &[u8], digest: Option<Digest>) -> Loaded {
         let mut gc = Gc::default();
         let main = bytecode::decode(&mut gc, bytecode, CHUNK_NAME);
-        Box::new(Loaded {
+        Loaded {
             digest,
             bytecode_bytes: bytecode.len(),
             main,
@@ -74,11 +74,11 @@ impl Loaded {
             metamethod_names: gc.tm_names,
             allocated_bytes: gc.total_alloc(),
             strings: Some((gc.strings, gc.string_arena)),
-        })
+        }
     }
 
     /// Takes a script out of the cache.
-    pub(super) fn take(digest: Digest) -> Option<Box<Loaded>> {
+    pub(super) fn take(digest: Digest) -> Option<Loaded> {
         CACHE.with_borrow_mut(|cache| Some(cache.remove(cache.iter().rposition(|it| it.digest == Some(digest))?)))
     }
 
@@ -124,7 +124,7 @@ impl Loaded {
 
     /// Takes the strings back from an interpreter that has never collected garbage, and puts the
     /// script into the cache.
-    pub(super) fn keep(mut self: Box<Loaded>, lua: Lua) {
+    pub(super) fn keep(mut self, lua: Lua) {
         let Gc { mut strings, mut string_arena, .. } = lua.gc;
         if self.digest.is_none() || string_arena.len() - self.string_count > CALL_STRINGS_MAX {
             return;
