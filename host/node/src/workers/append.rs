@@ -220,8 +220,11 @@ mod tests {
 
     #[tokio::test]
     async fn all_batches_that_wait_share_one_sync_and_are_reported_in_order() {
-        let disk = MemDisk::new();
+        // Opening the log takes syncs too.
+        let (idle, disk) = (MemDisk::new(), MemDisk::new());
+        messages_after(&idle, Vec::new(), false).await;
         let loop_sender = messages_after(&disk, (1..=10).map(batch).collect(), false).await;
+        assert_eq!(disk.syncs() - idle.syncs(), 1);
         let persisted = loop_sender.iter().filter_map(|message| match message {
             LoopMessage::Event(Event::Persisted(id)) => Some(id.0),
             LoopMessage::Event(_)

@@ -13,7 +13,6 @@ use crate::control::Member;
 use crate::halt::HaltKind;
 use crate::inspect::record;
 use outboard_raft::{NodeId, Term};
-use outboard_sandbox::{Limits, Sandbox};
 use outboard_store::MemoryStore;
 use outboard_wire::command::{Digest, EngineReadiness, Owner, RequestId, Upgrade};
 use outboard_wire::{Blob, FORMAT_LEVEL};
@@ -122,7 +121,7 @@ impl TestMachine {
 }
 
 fn open(folder: &tempfile::TempDir, store: Arc<MemoryStore>) -> StateMachine {
-    let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
+    let sandbox = outboard_test_engines::sandbox();
     let library = ComponentStore::open(folder.path().join("engines"), sandbox).expect("a directory");
     let member = |node: u64| Member { name: format!("n{node}"), address: format!("h{node}:1") };
     let initial_members = (1..=3).map(|node| (NodeId(node), member(node))).collect();
@@ -352,7 +351,7 @@ fn a_batch_ends_by_what_its_entries_write_and_answer() {
 
 #[test]
 fn an_entry_that_takes_long_ends_its_batch() {
-    let mut machine = TestMachine::with_engine(outboard_embedded::CHAOS);
+    let mut machine = TestMachine::with_engine(outboard_test_engines::CHAOS);
     machine.push(1_000, engine_command(&["SET", "a", "1"]));
     machine.push(1_000, engine_command(&["SPIN", "k"]));
     let after = machine.push(1_000, engine_command(&["SET", "a", "2"]));
@@ -367,7 +366,7 @@ fn an_entry_that_takes_long_ends_its_batch() {
 fn an_engine_switch_waits_for_its_component_even_if_the_running_one_has_just_arrived() {
     let mut machine = TestMachine::with_engine(outboard_embedded::KV);
     let kv = machine.insert(outboard_embedded::KV);
-    let chaos = machine.insert(outboard_embedded::CHAOS);
+    let chaos = machine.insert(outboard_test_engines::CHAOS);
     assert_eq!(machine.apply(Command::EngineStage(chaos.clone())), Response::Done);
     machine.report_all_ready(&chaos);
     // This is the state after a snapshot: the tables are complete, but the components are missing.
@@ -380,7 +379,7 @@ fn an_engine_switch_waits_for_its_component_even_if_the_running_one_has_just_arr
     assert_eq!(applied.missing_engine, Some(chaos));
     assert!(applied.control.is_some(), "the control state is published because the running engine is available");
     assert!(switched.try_recv().is_err(), "it waits");
-    machine.insert(outboard_embedded::CHAOS);
+    machine.insert(outboard_test_engines::CHAOS);
     assert_eq!(machine.drain().missing_engine, None);
     assert!(matches!(switched.try_recv(), Ok(Response::Upgraded(_))));
 }

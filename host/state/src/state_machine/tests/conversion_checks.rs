@@ -4,7 +4,8 @@ use super::engine_changes::{begin, convert_all, current, end, switch};
 use super::*;
 use crate::conversion::census::{self, Unchecked};
 use crate::conversion::scratch::Scratch;
-use outboard_embedded::{CHAOS_2, KV, REDB, REDIS, misbehaving};
+use outboard_embedded::{KV, REDB, REDIS};
+use outboard_test_engines::{CHAOS_2, misbehaving};
 use outboard_wire::conversion_check::{ConversionChecks, LossKind, Losses, TableName};
 
 fn checks(machine: &TestMachine) -> ConversionChecks {

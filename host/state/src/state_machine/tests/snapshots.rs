@@ -24,7 +24,7 @@ fn token(machine: &mut TestMachine, id: u64, purpose: TokenPurpose, uses: u32) {
 
 #[test]
 fn the_largest_record_of_every_kind_goes_into_a_snapshot_and_out_of_it() {
-    let mut machine = TestMachine::with_engine(outboard_embedded::CHAOS);
+    let mut machine = TestMachine::with_engine(outboard_test_engines::CHAOS);
     let longest = Owner::Client("o".repeat(NAME_BYTES_MAX));
     let open = |machine: &mut TestMachine| {
         let opened = machine.apply(Command::SessionOpen { owner: longest.clone() });
@@ -102,7 +102,7 @@ fn the_largest_record_of_every_kind_goes_into_a_snapshot_and_out_of_it() {
     read_out(machine.store.view().records(), take).expect("no record is too large");
     assert_eq!(check(&frames), Ok(()));
     let mut other = TestMachine::new();
-    other.insert(outboard_embedded::CHAOS);
+    other.insert(outboard_test_engines::CHAOS);
     let meta = machine.machine.applied_state().snapshot_meta();
     other.machine.install(&meta, StagedFrames::records(frames.into_iter().map(Ok))).expect("a whole snapshot");
     other.next = machine.next;
