@@ -6,7 +6,7 @@ use outboard_tests::{Cluster, Redis, Reply, command as encode, free_addresses, w
 use std::collections::BTreeMap;
 
 pub(crate) fn cluster(nodes: usize) -> Cluster {
-    Cluster::create(OUTBOARD, nodes).with_redis().with_engine("redis").started()
+    Cluster::create(OUTBOARD, nodes).with_redis().with_engine("redis").with_arguments(super::THREADS).started()
 }
 
 pub(super) fn run(client: &mut Redis, line: &str) -> Reply {

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use outboard_resp::{Protocol, Writer, convert, is_resp2};
 use outboard_wire::client::{Consistency, Response, in_transaction};
 use outboard_wire::context::Context;
-use outboard_wire::gateway::GatewayRequest;
+use outboard_wire::gateway::Submission;
 use std::rc::Rc;
 use std::time::Instant;
 
@@ -69,18 +69,20 @@ pub(super) enum ReplyKind {
 }
 
 impl Connection {
-    pub(super) fn write_replies(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<GatewayRequest>) {
+    pub(super) fn write_replies(&mut self, listener: &Rc<ListenerState>, requests: &mut Vec<Submission>) {
         while let Some((Expected { kind, .. }, completion)) = self.pending.first_answered()
             && !(self.is_refusing() && retryable_error(kind, completion, listener).is_some())
             && let Some((Expected { kind, timed }, completion, after)) = self.pending.pop()
         {
             if let Some(Timed { command, name, began }) = timed {
-                let time = began.elapsed();
+                let time = self.now.saturating_duration_since(began);
                 listener.known_commands().stats.add(name, 0, time);
-                listener.slow_log.add(command, time, &self.info, &self.session.name);
+                listener.shared.slow_log.add(command, time, &self.info, &self.session.name);
             }
             self.write_completion(kind, completion, listener, requests);
-            self.output.small().extend_from_slice(&after);
+            if !after.is_empty() {
+                self.output.small().extend_from_slice(&after);
+            }
         }
     }
 
@@ -89,7 +91,7 @@ impl Connection {
         kind: ReplyKind,
         completion: Completion,
         listener: &Rc<ListenerState>,
-        requests: &mut Vec<GatewayRequest>,
+        requests: &mut Vec<Submission>,
     ) {
         match (kind, completion) {
             (
@@ -191,8 +193,9 @@ impl Connection {
         hello: Option<Hello>,
         listener: &ListenerState,
     ) {
-        match listener.credentials.confirm(&user, outcome) {
-            LoginOutcome::Right(_) => {
+        match listener.shared.credentials.confirm(&user, outcome) {
+            LoginOutcome::Right(revision) => {
+                self.session.revision = revision;
                 self.session.user = Some(String::from_utf8_lossy(&user).into_owned());
                 match hello {
                     None => self.write_reply(|writer| writer.ok()),
