@@ -1,7 +1,8 @@
 //! Test harness for whole processes: runs the program and clusters of real nodes, and injects
 //! faults. The tests are in `tests/processes/`, a test target of `host/cli`, so that cargo builds
-//! the program first. `tests/layers.rs` checks the dependencies between the crates, and
-//! `tests/versus/` compares the performance with etcd and Redis.
+//! the program first. `tests/nodes/` runs whole nodes in one process, `tests/layers.rs` checks the
+//! dependencies between crates and modules, and `tests/versus/` compares the performance with etcd,
+//! Redis, Valkey and Kvrocks.
 //!
 //! - `program.rs` runs command lines and checks how they end. `cluster.rs` runs nodes as processes,
 //!   `status.rs` reads their status, and `demo.rs` controls the shell of `outboard demo`.

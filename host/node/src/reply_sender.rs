@@ -1,5 +1,5 @@
-//! Delivers answers to those who wait for them: QUIC clients, listeners, other nodes, tasks, and the
-//! core itself. The event loop and the workers share this code.
+//! Delivers answers to those who wait for them: QUIC clients, listeners, other nodes, tasks, and
+//! the core itself. The event loop and the workers share this code.
 
 use crate::loop_sender::LoopSender;
 use crate::transport::{self, PeerTransport};

@@ -6,8 +6,8 @@
 //! 1. Take all waiting input: peer messages, client requests, results of the worker threads and
 //!    clock ticks.
 //! 2. Pass every input to the core as an [`Event`], then call [`Core::flush`] once for all of them.
-//! 3. Carry out each [`Action`] that the core returned: send a message, hand a job to a worker
-//!    thread, or end the loop.
+//! 3. Carry out each [`Action`] that the core returned: send a message, deliver replies, hand a job
+//!    to a worker thread, or end the loop.
 //!
 //! Requests that arrive together are thus replicated and written to the log together. The loop
 //! itself never waits for a disk. Long work runs in separate async tasks: snapshot and component
@@ -34,7 +34,7 @@
 //!    with a quorum that it still leads, and takes its commit index as the read index.
 //! 2. Once the tables have applied the entries up to the read index, the core returns
 //!    `Action::Query`.
-//! 3. The query thread runs the command on the tables and sends the response.
+//! 3. The client's query thread runs the command on the tables and sends the response.
 
 use crate::assembly::Jobs;
 use crate::clock::Clock;

@@ -29,7 +29,7 @@
 //! | `counters` `key_counts` `command_stats` | numbers for INFO |
 //! | `blocking` `request_ids` `connection/wait` | commands whose client waits for data |
 //! | `session` `commands/` | session state, commands that the listener implements |
-//! | `resp` `output` `transport` | encoding of replies, unsent replies, the socket and TLS |
+//! | `output` `transport` | unsent replies, which `outboard_resp` encodes; the socket and TLS |
 //! | `memory_quota` `reclaim` `connection/memory` | memory budgets, and what happens when they are used up |
 //! | `newcomers` `logins` `source` `users` | clients without a login, password checks, users file |
 //! | `credentials` `discovery` | reloading of certificate and users; leading clients to another node |

@@ -9,7 +9,8 @@
 //! - [`regressions`] lists known bugs of other systems, each with a test.
 //! - `tests/differential.rs` compares the core with another implementation on the same schedules.
 //!
-//! `cargo test -p outboard-model` searches small versions of the models and runs the last two.
+//! `cargo test -p outboard-model` searches small versions of the models, runs three mutations,
+//! checks `MUTATIONS.md` against the source, and runs the last two items.
 
 pub mod bounded_model;
 pub mod hashed;

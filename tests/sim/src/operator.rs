@@ -1,8 +1,8 @@
 //! Simulates an operator who pushes engines, upgrades to them, transfers leadership and requests
 //! the status. It retries an upgrade until it succeeds or the faults end; otherwise few upgrades
 //! would succeed. In some simulations, it also offers engines with faulty conversions and rolls
-//! upgrades back; the histories of the clients then show any record that is lost. This module also creates the commands that make an engine fail, which clients
-//! send.
+//! upgrades back; the histories of the clients then show any record that is lost. This module also
+//! creates the commands that make an engine fail, which clients send.
 
 use crate::checks::Checked;
 use crate::clients::Purpose;

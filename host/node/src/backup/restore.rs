@@ -1,8 +1,9 @@
 //! Creates a new one-node cluster from a backup.
 //!
 //! The tables get the records of the backup and a fresh control state, as if the node had installed
-//! a snapshot, and the log begins far beyond the index of the backup ([`crate::recovery::history`]). Members
-//! that join later get everything in a snapshot, because the log does not have it.
+//! a snapshot, and the log begins far beyond the index of the backup
+//! ([`crate::recovery::history`]). Members that join later get everything in a snapshot, because
+//! the log does not have it.
 //!
 //! Invariants: `node.toml` is written last, so the directory contains the whole data or no node.
 //! Dropping an unfinished [`Restore`] deletes everything that it has written. If the process was

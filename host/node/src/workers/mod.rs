@@ -1,6 +1,6 @@
-//! The worker threads, one for each kind of blocking work: appending to the log, applying entries,
-//! running queries, telling clients about changes, making the tables durable, hashing their content,
-//! checking conversions and the files of the log and the tables, and measuring disk space.
+//! The worker threads, for each kind of blocking work: appending to the log, applying entries,
+//! running queries, telling clients about changes, making the tables durable, hashing their
+//! content, checking conversions and the files of the log and the tables, and measuring disk space.
 //! Each thread takes jobs from a queue, reports results to the core, and ends when the sender of
 //! the queue is dropped.
 //!

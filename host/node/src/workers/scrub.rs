@@ -1,9 +1,9 @@
 //! The scrub workers. They slowly read the closed segments of the log and the files of the tables
 //! again and again, because a disk does not report a lost bit until it is read.
 //!
-//! A suspicious segment is reported to the append worker, which checks it, and damaged tables to the
-//! core. The workers limit their read rate. Tests are in
-//! `tests/nodes/damage.rs` and `tests/nodes/tables.rs`, and in the `tests/scrubbing.rs` of the log.
+//! A suspicious segment is reported to the append worker, which checks it, and damaged tables to
+//! the core. The workers limit their read rate. Tests are in `tests/nodes/damage.rs` and
+//! `tests/nodes/tables.rs`, and in the `tests/scrubbing.rs` of the log.
 
 use crate::loop_sender::LoopSender;
 use crate::settings::LogOptions;

@@ -1,10 +1,11 @@
-//! The leader's queues of waiting clients. `outboard_wire::waiting` describes the steps of a client.
+//! The leader's queues of waiting clients. `outboard_wire::waiting` describes the steps of a
+//! client.
 //!
 //! A queue belongs to a key and a class, and knows how many clients can find something there: from
 //! the engine's last wake, or from the last attempt that found nothing, whichever is later in the
 //! log. It gives turns in the order of first attempts, one after the other, and several at once
-//! only in a long run. Nothing here is replicated: after a change of the leader, the clients ask the
-//! new one, with their old places.
+//! only in a long run. Nothing here is replicated: after a change of the leader, the clients ask
+//! the new one, with their old places.
 //!
 //! A first attempt at a key whose clients have turns is held back until they are served, so that
 //! it does not take their elements. It is held for one [`TURN_TIME`] at most.

@@ -2,7 +2,7 @@
 //!
 //! | table | key | value |
 //! | --- | --- | --- |
-//! | 6 | token ID (8 bytes, big-endian) | a version byte and the `TokenRecord` of `outboard_net` |
+//! | 6 | token ID (8 bytes, big-endian) | a version byte and `outboard_identity::TokenRecord` |
 //! | 7 | name of the client | a version byte, the client's role, and whether it is revoked |
 //!
 //! Every request is checked when its entry is applied, with the timestamp of the log. If two

@@ -1,9 +1,9 @@
 //! The step of a recovery that creates the new cluster, in the data directory of its first leader.
 //!
 //! The new history must not use the indexes of entries that only the lost nodes had
-//! ([`crate::recovery::history`]), and a log has no gaps. So the tables first get all entries of the log, and
-//! then the new membership at a much higher index. From then on they are ahead of the log, as after
-//! a snapshot, and every start knows how to continue.
+//! ([`crate::recovery::history`]), and a log has no gaps. So the tables first get all entries of
+//! the log, and then the new membership at a much higher index. From then on they are ahead of the
+//! log, as after a snapshot, and every start knows how to continue.
 
 use super::{RecoveryPlan, open};
 use crate::data_dir::folder::DataFolder;
