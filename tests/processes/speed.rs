@@ -8,6 +8,7 @@
 
 mod collections;
 mod conversions;
+mod scan;
 
 use crate::OUTBOARD;
 use outboard_sim::random::Random;

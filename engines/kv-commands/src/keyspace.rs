@@ -14,6 +14,7 @@
 
 use outboard_sdk::{Error, ReadAccess, Result, Store, View};
 
+use crate::ExpiredKeys;
 use crate::record::{
     COUNT, EXPIRY, KEY_BYTES_MAX, ORDER, RECORDS, Record, SWEPT, VALUE_BYTES_MAX, expiry_key, order_key,
     split_expiry_key, split_order_key,
@@ -234,6 +235,11 @@ pub(crate) fn next_removal_ms(store: &impl ReadAccess) -> Option<u64> {
     let view = store.view();
     let start = swept_to(store).to_be_bytes();
     view.scan(EXPIRY, &start, None, 1).first().map(|(entry, _)| split_expiry_key(entry).0.saturating_add(1))
+}
+
+/// Returns the keys that have expired and are still stored, for a page of this many keys.
+pub(crate) fn expired_keys(view: &View, page_keys: usize) -> ExpiredKeys {
+    ExpiredKeys::read(view, EXPIRY, swept_to(view), page_keys)
 }
 
 /// Counts some expiries from the cursor on, and returns the next cursor.

@@ -43,6 +43,7 @@
 //! commands with a model and with Redis.
 
 mod copy_rename;
+mod expired;
 mod expiry;
 mod flush;
 mod functions;
@@ -57,6 +58,7 @@ mod set;
 mod strings;
 
 #[doc(hidden)]
+pub use expired::ExpiredKeys;
 pub use keyspace::count_records;
 
 outboard_sdk::engine! {

@@ -1,10 +1,12 @@
 //! SCAN: iterates over all keys, page by page.
 
+use std::cell::LazyCell;
+
 use outboard_sdk::args::parse_i64;
 use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Result, View, command, glob::Glob};
 
 use crate::keys::TYPE_OF_VALUES;
-use crate::keyspace::live;
+use crate::keyspace::{expired_keys, live};
 use crate::record::{ORDER, PLACE_MAX, place_bytes, split_order_key};
 
 /// SCAN cursor [MATCH pattern] [COUNT number] [TYPE type] -- a page of keys, and the cursor of the
@@ -19,13 +21,14 @@ use crate::record::{ORDER, PLACE_MAX, place_bytes, split_order_key};
 pub(crate) fn scan(store: &View, cursor: Cursor, options: ScanOptions) -> Result<(String, Vec<Vec<u8>>)> {
     let mut found = Vec::new();
     let mut last = None;
+    let expired = LazyCell::new(|| expired_keys(store, options.count));
     for (looked_at, (entry, _)) in store.pages(ORDER, &place_bytes(cursor.0), None).enumerate() {
         let (place, key) = split_order_key(&entry);
         if looked_at >= options.count && last != Some(place) {
             return Ok((place.to_string(), found));
         }
         last = Some(place);
-        if options.wants(key) && live(store, key).is_some() {
+        if options.wants(key) && (!expired.may_contain(key) || live(store, key).is_some()) {
             found.push(key.to_vec());
         }
     }

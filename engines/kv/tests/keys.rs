@@ -84,6 +84,20 @@ fn a_scan_brings_every_key_once_in_pages() {
 }
 
 #[test]
+fn a_scan_leaves_out_expired_keys_however_many_are_still_stored() {
+    for expired in [1, 39, 40, 41, 1_100] {
+        let mut engine = TestEngine::new(&ENGINE);
+        (0..50).for_each(|key| drop(engine.run(&format!("SET stays/{key} v PX 6"))));
+        (0..expired).for_each(|key| drop(engine.run(&format!("SET goes/{key} v PX {}", 1 + key % 5))));
+        engine.advance_ms(6);
+        for options in ["", "COUNT 1", "COUNT 1000"] {
+            let (seen, _) = walk(&mut engine, options, |_, _| ());
+            assert!(seen.len() == 50 && seen.keys().all(|key| key.starts_with("stays/")), "{expired} {options}");
+        }
+    }
+}
+
+#[test]
 fn a_scan_misses_nothing_while_other_keys_come_and_go() {
     let mut engine = TestEngine::new(&ENGINE);
     for key in 0..300 {

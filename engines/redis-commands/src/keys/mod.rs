@@ -4,6 +4,8 @@ mod copy;
 mod databases;
 mod object;
 
+use std::cell::LazyCell;
+
 use outboard_sdk::glob::Glob;
 use outboard_sdk::reply::LongArray;
 use outboard_sdk::{
@@ -111,7 +113,9 @@ fn scan(store: &View, cursor: Cursor, options: Rest<0>) -> Result<(String, LongA
     let fits =
         |record: Record| kind.as_ref().is_none_or(|kind| kind.eq_ignore_ascii_case(record.kind.name().as_bytes()));
     let matching = keys.iter().filter(|key| pattern.as_ref().is_none_or(|pattern| pattern.matches(key)));
-    let found = matching.filter(|key| keyspace::live(store, key).is_some_and(fits));
+    let expired = LazyCell::new(|| keyspace::sweep::expired_keys(store, keys.len()));
+    let needs_record = |key: &[u8]| kind.is_some() || expired.may_contain(key);
+    let found = matching.filter(|key| !needs_record(key) || keyspace::live(store, key).is_some_and(fits));
     Ok((next.unwrap_or(0).to_string(), found.collect()))
 }
 

@@ -173,6 +173,12 @@ pub(crate) fn due_ms(store: &impl ReadAccess) -> Option<u64> {
     next.first().map(|(entry, _)| split_expiry_key(entry).0.saturating_add(1))
 }
 
+/// Returns the keys of the selected database that have expired and are still stored, for a page of
+/// this many keys.
+pub(crate) fn expired_keys(view: &View, page_keys: usize) -> kv_commands::ExpiredKeys {
+    kv_commands::ExpiredKeys::read(view, tables(view).expiries, State::load(view).swept_ms, page_keys)
+}
+
 /// Counts some expiries of the selected database from the cursor on, and returns the next cursor.
 pub(crate) fn count_expiries(view: &View, cursor: Option<&[u8]>) -> (u64, Option<Vec<u8>>) {
     let first = State::load(view).swept_ms.to_be_bytes();

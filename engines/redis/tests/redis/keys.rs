@@ -111,6 +111,28 @@ fn scan_returns_each_lasting_key_once() {
 }
 
 #[test]
+fn scan_leaves_out_expired_keys_however_many_are_still_stored() {
+    for expired in [1, 30, 1_100] {
+        let mut engine = harness::engine();
+        (0..50).for_each(|number| drop(engine.run(&format!("SET lasting{number} 1 PX 6"))));
+        (0..expired).for_each(|number| drop(engine.run(&format!("SET brief{number} 1 PX {}", 1 + number % 5))));
+        engine.advance_ms(6);
+        for options in [&[][..], &["COUNT", "2000"], &["TYPE", "string"]] {
+            let (mut cursor, mut found) = ("0".to_owned(), Vec::new());
+            loop {
+                let reply = reply(&mut engine, &[&["SCAN", &cursor], options].concat());
+                found.extend(reply.elements()[1].elements().iter().map(|key| key.bytes().to_vec()));
+                cursor = String::from_utf8_lossy(reply.elements()[0].bytes()).into_owned();
+                if cursor == "0" {
+                    break;
+                }
+            }
+            assert!(found.len() == 50 && found.iter().all(|key| key.starts_with(b"lasting")), "{expired} {options:?}");
+        }
+    }
+}
+
+#[test]
 fn randomkey_finds_every_live_key_and_no_other() {
     let mut engine = run_script(&ENGINE, "RANDOMKEY => (nil)");
     (0..40).for_each(|number| drop(engine.run(&format!("SET brief{number} 1 PX 1"))));
