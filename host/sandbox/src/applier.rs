@@ -20,11 +20,11 @@
 //! the node is never stored as an outcome. The tests are in `tests/outcomes.rs`,
 //! `tests/determinism.rs` and `tests/transactions.rs`.
 
-use crate::component::Component;
+use crate::component::{CommandSpec, Component};
 use crate::host::Tables;
 use crate::instance::{CallBudget, Instance};
 use crate::level_zero;
-use crate::limits::{Limits, WARM_FUEL_PART, WARM_MEMORY_BYTES_MAX};
+use crate::limits::{Limits, REUSED_BYTES_MAX, WARM_FUEL_PART, WARM_MEMORY_BYTES_MAX};
 use crate::outcome::{CallError, Done, Failure, Moment, NodeFault, Outcome, TransactionOutcome};
 use crate::sandbox::Sandbox;
 use crate::spares::{Spare, Spares};
@@ -41,13 +41,17 @@ pub struct Applier {
     limits: Limits,
     /// The limits to return to, while those of format level 0 apply.
     usual_limits: Option<Limits>,
-    warm: Option<Instance>,
+    warm: Option<Box<Instance>>,
     spares: Arc<Spares>,
     /// Takes the place of the caller's transaction while the instance uses that one.
     placeholder: Option<Transaction>,
     fuel_spent: u64,
     /// Fuel that each command of the last transaction has used.
     fuel_by_command: Vec<u64>,
+    /// The index in the manifest of each command of the last transaction.
+    places: Vec<Option<usize>>,
+    /// An empty list for the results of the next transaction.
+    done: Vec<Done>,
     /// The changes that the last transaction has reported; `None` if they are too large.
     reported: Option<Vec<Change>>,
     /// More about the last failure: the message of the engine's panic, or why it could not open.
@@ -76,6 +80,8 @@ impl Applier {
             placeholder: None,
             fuel_spent: 0,
             fuel_by_command: Vec::new(),
+            places: Vec::new(),
+            done: Vec::new(),
             reported: Some(Vec::new()),
             detail: None,
         }
@@ -107,6 +113,21 @@ impl Applier {
         &self.fuel_by_command
     }
 
+    /// The description of the last transaction's command with this number, if the engine has it.
+    pub fn spec_of(&self, number: usize) -> Option<&CommandSpec> {
+        self.component.manifest.commands.get((*self.places.get(number)?)?)
+    }
+
+    /// Takes back the results of a transaction, to use their memory for the next one.
+    pub fn reuse(&mut self, mut done: Vec<Done>) {
+        if let (Some(last), Some(warm)) = (done.pop(), &mut self.warm) {
+            warm.reuse(last.effects);
+        }
+        done.clear();
+        done.shrink_to(REUSED_BYTES_MAX / size_of::<Done>());
+        self.done = done;
+    }
+
     /// Describes the last failure on one line, with the message of the engine's panic if there was
     /// one, which can contain keys and values. The text is the same on every node.
     pub fn describe(&self, failure: Failure) -> String {
@@ -117,6 +138,14 @@ impl Applier {
     pub fn describe_open(&self, failure: Failure) -> String {
         let limit = crate::exceeded::limit(failure, &self.limits, self.limits.open_fuel);
         limit.map_or_else(|| self.describe(failure), |limit| format!("{}: {limit}", self.describe(failure)))
+    }
+
+    /// Makes the next commands faster, given their first arguments. It uses up to
+    /// [`outboard_store::PREFETCHED_KEYS_MAX`] of them.
+    pub fn prefetch<'a>(&self, view: &dyn View, first_arguments: impl Iterator<Item = &'a [u8]>) {
+        if let Some(warm) = &self.warm {
+            warm.first_lookups().prefetch(view, first_arguments);
+        }
     }
 
     /// Runs one command. If it returns [`Outcome::Reply`], its writes are in `txn` and have to be
@@ -192,7 +221,7 @@ impl Applier {
 
     fn list(
         &mut self,
-        mut instance: Instance,
+        mut instance: Box<Instance>,
         txn: &mut Transaction,
         fuel: u64,
         after: Option<(u32, &[u8])>,
@@ -240,6 +269,9 @@ impl Applier {
         assert!(txn.command_bytes() == 0, "the writes of the last command are kept or discarded before the next one");
         self.fuel_spent = 0;
         self.fuel_by_command.clear();
+        self.places.clear();
+        self.places.shrink_to(REUSED_BYTES_MAX / size_of::<Option<usize>>());
+        self.places.extend(calls.iter().map(|call| self.component.place_of(words(call.command))));
         self.reported = Some(Vec::new());
         if let Some(warm) = self.warm.take() {
             let run = self.run(warm, txn, self.limits.apply_fuel / WARM_FUEL_PART, calls)?;
@@ -261,7 +293,7 @@ impl Applier {
     }
 
     /// Creates a fresh instance and lets it fill its caches from the current tables.
-    fn open(&mut self, txn: &mut Transaction, spare: Option<Spare>) -> Result<Instance, CallError> {
+    fn open(&mut self, txn: &mut Transaction, spare: Option<Spare>) -> Result<Box<Instance>, CallError> {
         self.detail = None;
         let mut instance = match spare {
             Some(Spare { instance, is_open: true }) => return Ok(instance.with_generation(self.generation)),
@@ -280,13 +312,14 @@ impl Applier {
     /// Runs the commands until one does not reply. Keeps the instance if it can run the next entry.
     fn run(
         &mut self,
-        mut instance: Instance,
+        mut instance: Box<Instance>,
         txn: &mut Transaction,
         fuel: u64,
         calls: &[Call<'_>],
     ) -> Result<Run, NodeFault> {
         let mut run = Run { outcome: TransactionOutcome::Done(Vec::new()), refused_memory: false };
-        let mut done = Vec::with_capacity(calls.len());
+        let mut done = std::mem::take(&mut self.done);
+        done.reserve_exact(calls.len());
         let mut reply_bytes = 0;
         let mut fuel_left = fuel;
         let is_level_zero = self.usual_limits.is_some();
@@ -297,7 +330,7 @@ impl Applier {
             if keeps_going {
                 txn.set_savepoint();
             }
-            let ended = self.call(&mut instance, txn, CallBudget::fuel(fuel_left), call);
+            let ended = self.call(&mut instance, txn, CallBudget::fuel(fuel_left), place, call);
             let used = fuel_left - instance.fuel_left();
             self.fuel_spent += used;
             match self.fuel_by_command.get_mut(place) {
@@ -358,11 +391,11 @@ impl Applier {
         instance: &mut Instance,
         txn: &mut Transaction,
         budget: CallBudget,
+        place: usize,
         call: &Call<'_>,
     ) -> Result<Outcome, CallError> {
         let Call { at, command } = *call;
-        let spec = self.component.find(words(command));
-        let reads = spec.is_some_and(|spec| !spec.writes);
+        let reads = self.spec_of(place).is_some_and(|spec| !spec.writes);
         // A failed command may have left some.
         drop(instance.take_changed());
         let tables = take_tables(&mut self.placeholder, txn);
@@ -377,7 +410,7 @@ impl Applier {
 
     /// Keeps an instance for the next entry, unless it has grown too large. The memory of an
     /// instance never shrinks.
-    fn retain_instance(&mut self, instance: Instance) {
+    fn retain_instance(&mut self, instance: Box<Instance>) {
         if self.component.manifest.caches || instance.memory_bytes() <= WARM_MEMORY_BYTES_MAX {
             self.warm = Some(instance);
         }

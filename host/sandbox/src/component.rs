@@ -1,6 +1,6 @@
 //! An admitted component: its digest, its manifest, and its compiled code.
 
-use hashbrown::HashMap;
+use hashbrown::HashTable;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, LazyLock};
@@ -128,8 +128,8 @@ pub struct Component {
     exceptions: Exceptions,
     /// Name of the engine, which every instance uses for its log lines.
     pub(crate) name: Arc<str>,
-    /// Index of each command in the manifest, by its name in uppercase.
-    pub(crate) places: HashMap<Vec<u8>, usize>,
+    /// Index of each command in the manifest, by the [`name_hash`] of its name.
+    places: HashTable<usize>,
     pub(crate) code: Code,
 }
 
@@ -171,8 +171,11 @@ impl Component {
         code: Code,
     ) -> Component {
         let name = Arc::from(manifest.name.as_str());
-        let place = |(place, spec): (usize, &CommandSpec)| (spec.name.clone().into_bytes(), place);
-        let places = manifest.commands.iter().enumerate().map(place).collect();
+        let hash = |place: &usize| name_hash(manifest.commands[*place].name.bytes());
+        let mut places = HashTable::with_capacity(manifest.commands.len());
+        for place in 0..manifest.commands.len() {
+            places.insert_unique(hash(&place), place, hash);
+        }
         Component { digest, bytes_len, manifest, exceptions, name, places, code }
     }
 
@@ -209,11 +212,13 @@ impl Component {
 
     /// Finds the command or subcommand of the engine that these words call.
     pub fn find_in_engine<A: AsRef<[u8]>>(&self, words: &[A]) -> Option<&CommandSpec> {
+        self.place_of(words).map(|place| &self.manifest.commands[place])
+    }
+
+    /// The index in the manifest of the command or subcommand that these words call.
+    pub fn place_of<A: AsRef<[u8]>>(&self, words: &[A]) -> Option<usize> {
         let name = words.first()?.as_ref();
-        self.engine_command(name).or_else(|| {
-            let second = words.get(1)?.as_ref();
-            (name.len() + second.len() < COMMAND_NAME_BYTES_MAX).then(|| self.named(&[name, b"|", second].concat()))?
-        })
+        self.place_of_command(name).or_else(|| self.place_of_subcommand(name, words.get(1)?.as_ref()))
     }
 
     /// Whether this name is the first word of subcommands, ignoring case.
@@ -224,16 +229,31 @@ impl Component {
 
     /// Finds a command of the engine by its name, ignoring case.
     pub fn engine_command(&self, name: &[u8]) -> Option<&CommandSpec> {
-        self.named(name).filter(|_| !name.contains(&b'|'))
+        self.place_of_command(name).map(|place| &self.manifest.commands[place])
     }
 
-    fn named(&self, name: &[u8]) -> Option<&CommandSpec> {
-        let mut capitals = [0; COMMAND_NAME_BYTES_MAX];
-        let capitals = capitals.get_mut(..name.len())?;
-        capitals.copy_from_slice(name);
-        capitals.make_ascii_uppercase();
-        self.places.get(&*capitals).map(|place| &self.manifest.commands[*place])
+    fn place_of_command(&self, name: &[u8]) -> Option<usize> {
+        let is_it = |known: &[u8]| known.eq_ignore_ascii_case(name) && name.iter().all(|byte| *byte != b'|');
+        self.place(name.iter().copied(), is_it)
     }
+
+    fn place_of_subcommand(&self, first: &[u8], second: &[u8]) -> Option<usize> {
+        let is_it = |known: &[u8]| match known.split_at_checked(first.len()) {
+            Some((one, [b'|', other @ ..])) => one.eq_ignore_ascii_case(first) && other.eq_ignore_ascii_case(second),
+            Some(_) | None => false,
+        };
+        self.place(first.iter().chain(b"|").chain(second).copied(), is_it)
+    }
+
+    fn place(&self, name: impl Iterator<Item = u8>, is_it: impl Fn(&[u8]) -> bool) -> Option<usize> {
+        self.places.find(name_hash(name), |place| is_it(self.manifest.commands[*place].name.as_bytes())).copied()
+    }
+}
+
+/// A hash of a command's name that ignores case, so that a lookup does not have to copy the name.
+fn name_hash(name: impl Iterator<Item = u8>) -> u64 {
+    let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte | 0x20)).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29);
+    name.take(COMMAND_NAME_BYTES_MAX).fold(0, mix)
 }
 
 impl fmt::Debug for Component {

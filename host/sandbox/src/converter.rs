@@ -25,7 +25,7 @@ pub struct Converter {
     component: Option<Arc<Component>>,
     generation: u32,
     limits: Limits,
-    warm: Option<Instance>,
+    warm: Option<Box<Instance>>,
     spares: Arc<Spares>,
     placeholder: Option<Transaction>,
     fuel_spent: u64,
@@ -90,7 +90,7 @@ impl Converter {
     fn run(
         &mut self,
         component: &Component,
-        mut instance: Instance,
+        mut instance: Box<Instance>,
         txn: &mut Transaction,
         fuel: u64,
         conversion: &Conversion,

@@ -47,6 +47,13 @@ impl Effects {
         }
     }
 
+    /// Removes all reports, and keeps a small buffer for the next ones.
+    pub(crate) fn clear(&mut self) {
+        self.encoded.clear();
+        self.encoded.shrink_to(crate::limits::REUSED_BYTES_MAX);
+        self.lacks_events = false;
+    }
+
     /// Whether the command has reported nothing.
     pub fn is_empty(&self) -> bool {
         self.encoded.is_empty() && !self.lacks_events

@@ -12,6 +12,7 @@ use wasmtime::ResourceLimiter;
 use crate::effects::Effects;
 use crate::limits::{CORE_INSTANCES_MAX, FUNCTION_TABLES_MAX, MEMORIES_MAX, TABLE_ELEMENTS_MAX};
 use crate::outcome::{CallError, Failure, NodeFault};
+use crate::prefetch::FirstLookups;
 use crate::table_map::TableMap;
 
 /// The data of a wasmtime store. Each instance has its own.
@@ -40,9 +41,14 @@ pub(crate) struct Host {
     /// The changes of records that the current transaction has reported in the layout that the
     /// engine publishes. `None` if it publishes none.
     pub(crate) reported: Option<Reported>,
-    /// The last key that the running command has looked up in an indexed table, and whether it
-    /// exists.
-    pub(crate) looked_up: Option<(Table, Vec<u8>, bool)>,
+    /// The indexed table in which the running command has last looked up a key, and whether that
+    /// key exists.
+    pub(crate) looked_up: Option<(Table, bool)>,
+    /// That key. The buffer is reused.
+    pub(crate) looked_up_key: Vec<u8>,
+    /// The buffer in which the last value or page went to the guest, for the next one.
+    pub(crate) transfer: Option<Arc<Vec<u8>>>,
+    pub(crate) first_lookups: FirstLookups,
     /// The reason why a host function has ended the guest. The caller of the guest takes it.
     pub(crate) error: Option<CallError>,
 }
@@ -122,6 +128,18 @@ impl Tables {
         found.map_err(CallError::from)
     }
 
+    /// Lends the value of a key to `read`, if there is one. Returns whether the current entry has
+    /// written or removed the key.
+    #[inline]
+    pub(crate) fn read(&self, table: Table, key: &[u8], read: &mut dyn FnMut(&[u8])) -> Result<bool, CallError> {
+        let found = match self {
+            Tables::Closed => return Err(Failure::Trapped.into()),
+            Tables::View(view) => view.read(table, key, read).map(|()| false),
+            Tables::Transaction(transaction) => transaction.read(table, key, read),
+        };
+        found.map_err(CallError::from)
+    }
+
     /// The records of a range, and the number of removed records that were skipped.
     pub(crate) fn scan(
         &self,
@@ -192,6 +210,9 @@ impl Host {
             changed: ChangedKeys::default(),
             reported: None,
             looked_up: None,
+            looked_up_key: Vec::new(),
+            transfer: None,
+            first_lookups: FirstLookups::default(),
             error: None,
         }
     }

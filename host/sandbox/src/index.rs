@@ -35,7 +35,7 @@ pub fn is_index(table: Table) -> bool {
 
 /// Adds a new key.
 pub(crate) fn add(transaction: &mut Transaction, index: Table, key: &[u8]) -> Result<(), StoreError> {
-    transaction.put(index, &entry(key), Vec::new())?;
+    transaction.write(index, &entry(key), Some(b""))?;
     set_count(transaction, index, |count| count.saturating_add(1))
 }
 
@@ -47,7 +47,7 @@ pub(crate) fn remove(transaction: &mut Transaction, index: Table, key: &[u8]) ->
 
 fn set_count(transaction: &mut Transaction, index: Table, change: impl Fn(u64) -> u64) -> Result<(), StoreError> {
     let count = to_count(transaction.get(index, b"")?.as_deref());
-    transaction.put(index, b"", change(count).to_le_bytes().to_vec())
+    transaction.write(index, b"", Some(&change(count).to_le_bytes())).map(drop)
 }
 
 /// The number of records of the indexed table.
@@ -87,13 +87,13 @@ pub(crate) fn list_keys(tables: &Tables, index: Table, position: u64, limit: usi
         start = [&end[..], &[0]].concat();
         for (entry, _) in &page {
             // An engine for version 0.1 of the contract could write any record here.
-            let Some((position, key)) = entry.split_at_checked(POSITION_BYTES) else { continue };
+            let Some((position, key)) = entry.split_first_chunk::<POSITION_BYTES>() else { continue };
             let is_full = keys >= limit || listing.packed.len() >= SCAN_PAGE_BYTES_MAX;
-            if is_full && last.as_deref() != Some(position) {
+            if is_full && last != Some(*position) {
                 listing.next = Some(position.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)));
                 return Ok(listing);
             }
-            last = Some(position.to_vec());
+            last = Some(*position);
             pack(key, &mut listing.packed);
             keys += 1;
         }

@@ -14,13 +14,15 @@ use crate::contract::{
 };
 use crate::effects::Effects;
 use crate::host::{CHANGED_BYTES_MAX, EntryUsage, Host, Phase, REPORTED_BYTES_MAX, Tables};
-use crate::limits::{Limits, REJECTION_BYTES_MAX};
+use crate::limits::{Limits, REJECTION_BYTES_MAX, REUSED_BYTES_MAX};
 use crate::outcome::{CallError, Done, Failure, Moment, NodeFault, Outcome};
+use crate::prefetch::FirstLookups;
 use bytes::Bytes;
 use outboard_store::Change;
 use outboard_wire::command::Conversion;
 use outboard_wire::context::Context;
 
+/// It is boxed, because its owners move it for every command.
 pub(crate) struct Instance {
     store: Store<Host>,
     open: TypedFunc<OpenParams, OpenResults>,
@@ -42,9 +44,6 @@ enum CommandFunction {
     V0_2(TypedFunc<CommandParamsV2<'static>, CommandResults>),
     V0_3(TypedFunc<CommandParams<'static>, CommandResults>),
 }
-
-/// The buffer for arguments is released after a command that needed more than this, in bytes.
-const PACKED_BYTES_MAX: usize = 64 << 10;
 
 /// The limits of a call.
 #[derive(Copy, Clone)]
@@ -73,7 +72,7 @@ pub(crate) type ContinueCheck = Box<dyn Fn() -> bool + Send + Sync>;
 impl Instance {
     /// Creates a fresh instance that is not opened yet. `Limits::open_fuel` pays for the start
     /// functions of the component.
-    pub(crate) fn start(component: &Component, generation: u32, limits: &Limits) -> Result<Instance, CallError> {
+    pub(crate) fn start(component: &Component, generation: u32, limits: &Limits) -> Result<Box<Instance>, CallError> {
         let code = &component.code;
         let mut store = store(code.pre.engine(), component.name.clone(), generation, limits);
         store.set_fuel(limits.open_fuel).expect("fuel is configured");
@@ -94,7 +93,7 @@ impl Instance {
         let query = command(code.query);
         let reply_bytes_max = limits.reply_bytes_max;
         let log_lines_max = limits.log_lines_max;
-        Ok(Instance {
+        Ok(Box::new(Instance {
             store,
             open,
             apply,
@@ -104,11 +103,11 @@ impl Instance {
             packed: Vec::new(),
             reply_bytes_max,
             log_lines_max,
-        })
+        }))
     }
 
     /// Selects the tables of an instance that has not accessed any yet.
-    pub(crate) fn with_generation(mut self, generation: u32) -> Instance {
+    pub(crate) fn with_generation(mut self: Box<Self>, generation: u32) -> Box<Instance> {
         self.store.data_mut().generation = generation;
         self
     }
@@ -210,6 +209,17 @@ impl Instance {
         Done { reply, wrote, changed: self.take_changed(), effects, blocked: None }
     }
 
+    /// Takes the buffer of earlier effects for those of the next command.
+    pub(crate) fn reuse(&mut self, mut effects: Effects) {
+        effects.clear();
+        self.store.data_mut().effects = effects;
+    }
+
+    /// What the commands have looked up first.
+    pub(crate) fn first_lookups(&self) -> &FirstLookups {
+        &self.store.data().first_lookups
+    }
+
     /// Renews the limits that the commands of an entry share.
     pub(crate) fn begin_entry(&mut self) {
         self.store.data_mut().entry = EntryUsage::default();
@@ -260,6 +270,7 @@ impl Instance {
             return (std::mem::take(&mut self.store.data_mut().tables), Ok(rejected));
         }
         self.store.data_mut().context = context;
+        self.store.data_mut().first_lookups.on_command(command);
         if !matches!(function, CommandFunction::V0_1(_)) {
             command.iter().for_each(|part| pack(part, &mut self.packed));
         }
@@ -278,7 +289,7 @@ impl Instance {
             }
         };
         self.packed.clear();
-        self.packed.shrink_to(PACKED_BYTES_MAX);
+        self.packed.shrink_to(REUSED_BYTES_MAX);
         let (tables, ended) = self.end(called);
         let blocked = self.store.data_mut().blocked.take().filter(|_| context.may_wait);
         let outcome = ended.and_then(|(answer,)| match (answer, blocked) {
@@ -298,7 +309,7 @@ impl Instance {
         let host = self.store.data_mut();
         host.phase = phase;
         host.set_tables(tables);
-        host.effects = Effects::default();
+        host.effects.clear();
         host.blocked = None;
         host.memory.refused = false;
         host.looked_up = None;
@@ -323,6 +334,9 @@ impl Instance {
         if called.is_ok() {
             host.log.last_line = None;
         }
+        host.looked_up_key.clear();
+        host.looked_up_key.shrink_to(REUSED_BYTES_MAX);
+        host.transfer.take_if(|buffer| buffer.capacity() > REUSED_BYTES_MAX);
         let tables = std::mem::take(&mut host.tables);
         (tables, called.map_err(|error| stopped(host, &error)))
     }

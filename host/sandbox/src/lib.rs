@@ -17,6 +17,7 @@
 //! | `compile` `container` `cache` | runs the compiler within the free memory, saves compiled components |
 //! | `config` `limits` | settings, limits, deadlines |
 //! | `contract` `index` `host` `instance` `spares` | the guest interface, and instances |
+//! | `prefetch` | guesses the records that the next commands look up |
 //! | `table_map` | where cleared and swapped tables are stored |
 //! | `applier` `querier` `converter` `outcome` `effects` | commands, conversions and their outcomes |
 //!
@@ -45,6 +46,7 @@ mod level_zero;
 mod limits;
 mod manifest;
 mod outcome;
+mod prefetch;
 mod querier;
 mod sandbox;
 mod spares;

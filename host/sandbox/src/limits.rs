@@ -75,6 +75,9 @@ pub(crate) const WARM_FUEL_PART: u64 = 16;
 /// A warm instance that uses more memory than this, in bytes, is replaced, unless the engine has
 /// caches.
 pub(crate) const WARM_MEMORY_BYTES_MAX: usize = 16 << 20;
+/// A buffer that an instance reuses shrinks to this size after a command that needed more, in
+/// bytes.
+pub(crate) const REUSED_BYTES_MAX: usize = 64 << 10;
 
 /// Maximum number of elements in each function table of a component.
 pub(crate) const TABLE_ELEMENTS_MAX: usize = 100_000;

@@ -38,7 +38,7 @@ pub struct Querier {
 }
 
 struct Warm {
-    instance: Instance,
+    instance: Box<Instance>,
     /// The applied index of the view with which it was opened.
     opened_at: u64,
 }
@@ -69,6 +69,14 @@ impl Querier {
     /// one.
     pub fn describe(&self, failure: Failure) -> String {
         failure.with(self.detail.as_deref())
+    }
+
+    /// Makes the next commands faster, given their first arguments. It uses up to
+    /// [`outboard_store::PREFETCHED_KEYS_MAX`] of them.
+    pub fn prefetch<'a>(&self, view: &dyn View, first_arguments: impl Iterator<Item = &'a [u8]>) {
+        if let Some(warm) = &self.warm {
+            warm.instance.first_lookups().prefetch(view, first_arguments);
+        }
     }
 
     /// Runs one command on `view`. It can use [`Limits::query_timeout`] of processor time.

@@ -30,12 +30,12 @@ pub(crate) struct Spares(Mutex<State>);
 struct State {
     wanted: Option<Arc<Component>>,
     ready: VecDeque<(Arc<Component>, Spare)>,
-    retired: Vec<Instance>,
+    retired: Vec<Box<Instance>>,
 }
 
 /// An instance that has not run a command yet.
 pub(crate) struct Spare {
-    pub(crate) instance: Instance,
+    pub(crate) instance: Box<Instance>,
     /// Whether `open` has been called.
     pub(crate) is_open: bool,
 }
@@ -45,7 +45,7 @@ impl Spare {
         // If this fails, it fails again when the instance is needed, and is reported then.
         let start = || Instance::start(component, 1, limits).ok();
         let is_small = |instance: &Instance| instance.memory_bytes() <= WARM_MEMORY_BYTES_MAX;
-        let mut instance = start().filter(is_small)?;
+        let mut instance = start().filter(|instance| is_small(instance))?;
         let (_, opened) = instance.open(Tables::Closed, CallBudget::fuel(limits.open_fuel / WARM_FUEL_PART));
         let is_open = opened.is_ok() && is_small(&instance);
         Some(Spare { instance: if is_open { instance } else { start()? }, is_open })
@@ -66,7 +66,7 @@ impl Spares {
     }
 
     /// Takes an instance that is no longer needed.
-    pub(crate) fn retire(&self, instance: Instance) {
+    pub(crate) fn retire(&self, instance: Box<Instance>) {
         let mut state = self.lock();
         if state.retired.len() < RETIRED_MAX {
             state.retired.push(instance);

@@ -23,6 +23,7 @@
 //! | [`snapshot`] | the format of snapshots |
 //! | [`command_costs`] | the fuel that commands have used on this node |
 //! | [`usage`] | when each command was last called on this node |
+//! | [`reuse`] | keeps the memory of lists from one command to the next |
 //! | `changes` | what the commands of a batch have changed |
 //! | `keys` | which arguments of a command are keys |
 //! | `halt` | errors that halt a node |
@@ -40,6 +41,7 @@ mod halt;
 pub mod inspect;
 mod keys;
 pub mod rehearsal;
+pub mod reuse;
 pub mod snapshot;
 pub mod state_machine;
 pub mod trial;

@@ -46,6 +46,7 @@ use crate::control::content::{RecordPosition, Slice};
 use crate::control::level_zero::LevelZero;
 use crate::control::{AppliedState, Chain, Control, InitialMembers, Sessions, Watchers};
 use crate::halt::Halt;
+use crate::reuse::emptied;
 use crate::trial::{Trial, TrialTime};
 use crate::usage::Usage;
 use batch::{Batch, chained, outcome};
@@ -54,7 +55,7 @@ use engine_change::Standby;
 use garbage::FIRST_GARBAGE;
 use outboard_raft::{Entry, Index, Membership, Payload, Position, SnapshotMeta, SplitMix64};
 use outboard_sandbox::{Applier, Component, Moment};
-use outboard_store::{RecordIter, Store, StoreError, Table, View};
+use outboard_store::{PREFETCHED_KEYS_MAX, RecordIter, Store, StoreError, Table, View};
 use outboard_wire::client::Response;
 use outboard_wire::command::{Command, EngineRecord, TimestampedCommand};
 use outboard_wire::engine_change::LogMoment;
@@ -281,6 +282,9 @@ impl StateMachine {
                 // The entries before it are committed first. The next call returns the error.
                 break;
             }
+            if batch.responses.len().is_multiple_of(PREFETCHED_KEYS_MAX) {
+                self.prefetch(entries, &batch);
+            }
             let Some(entry) = entries.pop_front() else { break };
             self.apply_entry(entry, &mut chain, &mut batch)?;
         }
@@ -321,12 +325,25 @@ impl StateMachine {
     }
 
     fn command(&mut self, index: Index, bytes: &[u8], batch: &mut Batch) -> Result<(u8, Response), Halt> {
-        let stamped = match TimestampedCommand::decode(bytes) {
+        let stamped = match TimestampedCommand::decode_reusing(bytes, std::mem::take(&mut batch.spare.blobs)) {
             Ok(stamped) => stamped,
             // No release writes such an entry. All nodes treat it in the same way.
             Err(error) => return Ok((outcome::CONTROL, Response::Invalid(error.to_string()))),
         };
-        let level = TimestampedCommand::level_of(bytes);
+        let decided = self.decoded(index, TimestampedCommand::level_of(bytes), &stamped, batch);
+        if let Command::Engine(arguments) = stamped.command {
+            batch.spare.blobs = emptied(arguments);
+        }
+        decided
+    }
+
+    fn decoded(
+        &mut self,
+        index: Index,
+        level: u8,
+        stamped: &TimestampedCommand<'_>,
+        batch: &mut Batch,
+    ) -> Result<(u8, Response), Halt> {
         if level > self.applied_state.format_level {
             self.applied_state.format_level = level;
             self.control.format_level = level;

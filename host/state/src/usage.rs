@@ -39,7 +39,8 @@ impl Usage {
         }
     }
 
-    fn record_name(&self, name: &str, time_ms: u64) {
+    /// Records a call of the command with this name in a manifest.
+    pub(crate) fn record_name(&self, name: &str, time_ms: u64) {
         let (hash, slots) = self.slots(name);
         let slot = slots.iter().find(|slot| slot.name.load(Relaxed) == hash).unwrap_or_else(|| {
             let oldest = slots.iter().min_by_key(|slot| slot.time_ms.load(Relaxed)).expect("there are choices");

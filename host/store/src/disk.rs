@@ -25,6 +25,7 @@ mod garbage;
 mod pass;
 mod reclaim;
 mod runs;
+mod slots;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -216,7 +217,7 @@ impl Store for DiskStore {
         self.check_halted()?;
         let latest = self.latest();
         let applied = batch.applied;
-        let bytes = batch.writes.bytes() as u64;
+        let bytes = batch.bytes();
         assert!(applied >= latest.applied(), "the applied index goes back");
         let tables = latest.tables().clone();
         // Release the old view, because it keeps write buffers in memory that are already on disk.

@@ -2,9 +2,10 @@
 //! unchanged. The encoded keys therefore sort by (table, key), and the records of different tables
 //! never mix.
 
-use std::ops::Bound;
+use std::{hash::BuildHasher, ops::Bound, sync::LazyLock};
 
 use bytes::{BufMut, Bytes, BytesMut};
+use hashbrown::DefaultHashBuilder;
 
 use crate::{StoreError, Table};
 
@@ -19,6 +20,34 @@ pub(crate) const PREFIX_BYTES: usize = size_of::<u64>();
 /// Maximum length of a key that is encoded on the stack for a lookup, in bytes. Longer keys are
 /// encoded on the heap.
 const STACK_KEY_BYTES: usize = 256;
+
+/// A table and a key with their hash, which finds them in transactions and in write buffers. The
+/// hash differs between processes.
+#[derive(Copy, Clone)]
+pub(crate) struct Hashed<'a> {
+    pub(crate) table: Table,
+    pub(crate) key: &'a [u8],
+    pub(crate) hash: u64,
+}
+
+impl Hashed<'_> {
+    #[inline]
+    pub(crate) fn new(table: Table, key: &[u8]) -> Hashed<'_> {
+        static HASHER: LazyLock<DefaultHashBuilder> = LazyLock::new(DefaultHashBuilder::default);
+        Hashed { table, key, hash: HASHER.hash_one((table.0, key)) }
+    }
+
+    /// Returns what precedes the key in its encoding.
+    pub(crate) fn prefix(self) -> [u8; PREFIX_BYTES] {
+        self.table.0.to_be_bytes()
+    }
+
+    /// Returns whether this is its encoding.
+    #[inline]
+    pub(crate) fn is(self, encoded: &[u8]) -> bool {
+        encoded.split_first_chunk() == Some((&self.prefix(), self.key))
+    }
+}
 
 /// Returns the encoded key.
 pub(crate) fn encode(table: Table, key: &[u8]) -> Bytes {
@@ -142,8 +171,8 @@ impl Span {
 }
 
 /// Returns the smallest key after this one.
-pub(crate) fn successor(key: &Bytes) -> Bytes {
-    Bytes::from([&key[..], &[0]].concat())
+pub(crate) fn successor(key: &[u8]) -> Bytes {
+    Bytes::from([key, &[0]].concat())
 }
 
 /// Returns an error if the key is too long to be stored.

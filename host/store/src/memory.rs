@@ -48,9 +48,10 @@ impl Store for MemoryStore {
         assert!(batch.applied >= self.applied(), "the applied index goes back");
         let mut latest = self.latest();
         let mut map = latest.map.clone();
-        for (encoded, write) in batch.writes.into_writes() {
+        for (key, write) in batch.writes.kept() {
+            let encoded = key::encode(key.table, key.key);
             match write {
-                Some(value) => map.insert(encoded, value),
+                Some(value) => map.insert(encoded, value.to_bytes()),
                 None => map.remove(&encoded),
             };
         }

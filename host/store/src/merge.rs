@@ -5,7 +5,7 @@ use std::{cmp::Ordering, iter::Peekable};
 
 use bytes::Bytes;
 
-use crate::{StoreError, overlay::Write};
+use crate::{StoreError, writes::Write};
 
 /// A record of one layer: a key, and its value or deletion.
 pub(crate) type Step = Result<(Bytes, Write), StoreError>;

@@ -13,7 +13,7 @@ use std::{collections::BTreeMap, ops::Bound};
 
 use bytes::Bytes;
 
-use crate::{KEY_BYTES_MAX, StoreError, Table, key, overlay::Write};
+use crate::{KEY_BYTES_MAX, StoreError, Table, key};
 
 /// Number of skipped deletions, beyond one for each returned record, from which scans are cached.
 const SKIPPED_MAX: u64 = 1_024;
@@ -75,7 +75,7 @@ impl ScanCache {
     }
 
     /// Applies a change of the source.
-    pub(crate) fn on_write(&mut self, encoded: &[u8], write: &Write) {
+    pub(crate) fn on_write(&mut self, encoded: &[u8], write: Option<&[u8]>) {
         let (table, key) = key::split(encoded);
         let Some(known) = self.tables.get_mut(&table) else { return };
         match write {

@@ -1,8 +1,9 @@
 //! What both implementations share: the traits of a store and of a view, table numbers, batches,
 //! and the check of an incoming snapshot.
 
-use crate::overlay::BatchWrites;
-use crate::{StoreError, key};
+use crate::StoreError;
+use crate::key::{self, Hashed};
+use crate::writes::{Layer, Lent, Writes};
 use bytes::Bytes;
 use std::fmt;
 use std::sync::Arc;
@@ -13,6 +14,9 @@ pub type RangeIter = Box<dyn Iterator<Item = Result<(Bytes, Bytes), StoreError>>
 /// Iterates over records of all tables, in order.
 pub type RecordIter = Box<dyn Iterator<Item = Result<(Table, Bytes, Bytes), StoreError>> + Send>;
 
+/// Number of keys that [`View::prefetch`] uses at most.
+pub const PREFETCHED_KEYS_MAX: usize = 32;
+
 /// The state of all tables after one commit. Later commits and installs do not change it.
 ///
 /// Creating a view and cloning its `Arc` are cheap. However, a view prevents the store from freeing
@@ -22,6 +26,19 @@ pub type RecordIter = Box<dyn Iterator<Item = Result<(Table, Bytes, Bytes), Stor
 pub trait View: Send + Sync {
     /// Returns the value of `key`, if there is one.
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
+
+    /// Works like [`View::get`], but lends the value to `read`, which can save a copy. `read` must
+    /// not use the store.
+    fn read(&self, table: Table, key: &[u8], read: &mut dyn FnMut(&[u8])) -> Result<(), StoreError> {
+        if let Some(value) = self.get(table, key)? {
+            read(&value);
+        }
+        Ok(())
+    }
+
+    /// Prepares for lookups of these keys, by loading their records into the processor's cache if
+    /// they are in write buffers. That is faster for several keys together than for each alone.
+    fn prefetch(&self, _table: Table, _keys: &mut dyn Iterator<Item = &[u8]>) {}
 
     /// Returns the records with `start <= key < end`, in the order of their keys, or in reverse
     /// order beginning at the end of the range. Returns at most `limit` records and at most one
@@ -182,43 +199,46 @@ impl fmt::Display for Table {
 pub struct Batch {
     /// Index of the last log entry whose writes are in this batch or in an earlier one.
     pub applied: u64,
-    pub(crate) writes: BatchWrites,
+    pub(crate) writes: Writes,
 }
 
 impl Batch {
     /// Creates a batch without writes.
     pub fn new(applied: u64) -> Batch {
-        Batch { applied, writes: BatchWrites::default() }
+        Batch { applied, writes: Writes::default() }
     }
 
     /// Sets `key` to `value`. Fails only if the key is longer than [`crate::KEY_BYTES_MAX`].
     pub fn put(&mut self, table: Table, key: &[u8], value: impl Into<Bytes>) -> Result<(), StoreError> {
-        key::check(key)?;
-        self.writes.set(key::encode(table, key), Some(value.into()));
-        Ok(())
+        self.set(table, key, Some(Lent::Shared(&value.into())))
     }
 
     /// Removes `key`, whether or not it exists. Fails only if the key is longer than
     /// [`crate::KEY_BYTES_MAX`].
     pub fn delete(&mut self, table: Table, key: &[u8]) -> Result<(), StoreError> {
+        self.set(table, key, None)
+    }
+
+    fn set(&mut self, table: Table, key: &[u8], value: Option<Lent<'_>>) -> Result<(), StoreError> {
         key::check(key)?;
-        self.writes.set(key::encode(table, key), None);
+        self.writes.set(Hashed::new(table, key), value);
+        self.writes.keep();
         Ok(())
     }
 
     /// Returns the writes, sorted by (table, key). `None` stands for a deletion.
     pub fn writes(&self) -> impl Iterator<Item = (Table, &[u8], Option<&[u8]>)> {
-        let mut writes: Vec<_> = self.writes.iter().collect();
-        writes.sort_unstable();
-        writes.into_iter().map(|(encoded, write)| {
-            let (table, key) = key::split(encoded);
-            (table, key, write.as_deref())
-        })
+        self.writes.records(Layer::Kept)
     }
 
     /// Returns the number of written keys.
     pub fn len(&self) -> usize {
-        self.writes.len()
+        self.writes.len(Layer::Kept)
+    }
+
+    /// Returns the accounting size of the writes, in bytes.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.writes.bytes(Layer::Kept) as u64
     }
 
     /// Returns whether the batch has no writes and changes only the applied index.

@@ -12,7 +12,6 @@
 use std::{
     cell::{Cell, RefCell},
     cmp::Ordering,
-    collections::btree_map,
     sync::Arc,
 };
 
@@ -20,11 +19,12 @@ use bytes::Bytes;
 
 use crate::{
     Batch, StoreError, Table, View,
-    key::{self, Span},
+    key::{self, Hashed, Span},
     merge::{Merge, Step, live, stored},
-    overlay::{BatchWrites, Overlay, Write},
+    order::Order,
     page,
     scan_cache::{Records, ScanCache, Source},
+    writes::{Layer, Lent, Write, Writes},
 };
 
 /// Number of bytes that [`Transaction::command_growth`] counts for each record in addition to its
@@ -35,12 +35,22 @@ pub const RECORD_BYTES: usize = 32;
 /// until they are kept or discarded.
 pub struct Transaction {
     base: Arc<dyn View>,
-    /// A scan sorts these writes. They are boxed because the sandbox often moves a transaction.
-    batch: Box<RefCell<BatchWrites>>,
-    /// Caches scans of the batch and the view together.
-    scans: RefCell<ScanCache>,
-    command: Overlay,
+    /// Boxed, because the sandbox moves a transaction for each write.
+    state: Box<State>,
+}
+
+struct State {
+    writes: Writes,
+    scans: RefCell<Scans>,
     changes: u64,
+}
+
+/// What scans have found out.
+struct Scans {
+    kept: Order,
+    command: Order,
+    /// Caches scans of the batch and the view together.
+    cache: ScanCache,
 }
 
 /// A change of one record.
@@ -59,23 +69,51 @@ pub struct Change {
 impl Transaction {
     /// Creates a transaction without writes on top of this view.
     pub fn new(base: Arc<dyn View>) -> Self {
-        Transaction { base, batch: Box::default(), scans: RefCell::default(), command: Overlay::default(), changes: 0 }
+        Transaction::with_capacity(base, 0)
+    }
+
+    /// Works like [`Transaction::new`], and reserves memory for this many short writes.
+    pub fn with_capacity(base: Arc<dyn View>, writes: usize) -> Self {
+        let (kept, command) = (Order::new(Layer::Kept), Order::new(Layer::Command));
+        let scans = RefCell::new(Scans { kept, command, cache: ScanCache::default() });
+        Transaction { base, state: Box::new(State { writes: Writes::with_capacity(writes), scans, changes: 0 }) }
     }
 
     /// Returns the value of `key`, including the writes of this transaction.
     pub fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        match key::with_encoded(table, key, |encoded| self.written(encoded)) {
-            Some(write) => Ok(write),
+        match self.state.writes.get(Hashed::new(table, key)) {
+            Some((value, _)) => Ok(value.map(Lent::to_bytes)),
             None => self.base.get(table, key),
         }
     }
 
+    /// Works like [`View::read`] and includes the writes of this transaction. Returns the same as
+    /// [`Transaction::is_written`].
+    pub fn read(&self, table: Table, key: &[u8], read: &mut dyn FnMut(&[u8])) -> Result<bool, StoreError> {
+        let Some((value, layer)) = self.state.writes.get(Hashed::new(table, key)) else {
+            return self.base.read(table, key, read).map(|()| false);
+        };
+        if let Some(value) = value {
+            read(&value);
+        }
+        Ok(layer == Layer::Command)
+    }
+
     /// Sets `key` to `value`. Fails only if the key is longer than [`crate::KEY_BYTES_MAX`].
     pub fn put(&mut self, table: Table, key: &[u8], value: impl Into<Bytes>) -> Result<(), StoreError> {
+        self.set(table, key, Some(Lent::Shared(&value.into()))).map(drop)
+    }
+
+    /// Works like [`Transaction::put`] with a borrowed value, or like [`Transaction::remove`]
+    /// without one. Returns whether the current command had written the key before.
+    pub fn write(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) -> Result<bool, StoreError> {
+        self.set(table, key, value.map(Lent::Slice))
+    }
+
+    fn set(&mut self, table: Table, key: &[u8], value: Option<Lent<'_>>) -> Result<bool, StoreError> {
         key::check(key)?;
-        self.command.set(key::encode(table, key), Some(value.into()));
-        self.changes += 1;
-        Ok(())
+        self.state.changes += 1;
+        Ok(self.state.writes.set(Hashed::new(table, key), value))
     }
 
     /// Removes `key` and returns whether it existed. If it did not exist, this does not count as a
@@ -91,15 +129,12 @@ impl Transaction {
     /// Removes `key` without checking whether it exists. This always counts as a write. Fails only
     /// if the key is longer than [`crate::KEY_BYTES_MAX`].
     pub fn remove(&mut self, table: Table, key: &[u8]) -> Result<(), StoreError> {
-        key::check(key)?;
-        self.command.set(key::encode(table, key), None);
-        self.changes += 1;
-        Ok(())
+        self.set(table, key, None).map(drop)
     }
 
     /// Returns whether the current command has put or removed `key`.
     pub fn is_written(&self, table: Table, key: &[u8]) -> bool {
-        self.command.len() > 0 && key::with_encoded(table, key, |encoded| self.command.get(encoded).is_some())
+        matches!(self.state.writes.get(Hashed::new(table, key)), Some((_, Layer::Command)))
     }
 
     /// Works like [`View::scan`] and includes the writes of this transaction. Also returns how many
@@ -114,15 +149,16 @@ impl Transaction {
         reverse: bool,
     ) -> Result<(Vec<(Bytes, Bytes)>, usize), StoreError> {
         let Some(span) = Span::of(table, start, end) else { return Ok((Vec::new(), 0)) };
-        let (mut batch, mut cache) = (self.batch.borrow_mut(), self.scans.borrow_mut());
-        let is_in_batch = batch.range(&span).next().is_some();
-        let command = self.command.range(&span);
-        let kept = Kept { base: &self.base, batch: &batch, table, hidden: Cell::new(0) };
+        let writes = &self.state.writes;
+        let Scans { kept, command, cache } = &mut *self.state.scans.borrow_mut();
+        let has_writes = kept.sort(writes, &span) | command.sort(writes, &span);
+        let command = command.range(writes, &span);
+        let kept = Kept { base: &self.base, writes, order: kept, table, hidden: Cell::new(0) };
         if cache.is_active() {
             return overlaid(command, cache.scan((table, &kept), start, end, reverse), limit, reverse);
         }
         let skipped = self.base.skipped();
-        let (page, passed) = if is_in_batch || command.clone().next().is_some() {
+        let (page, passed) = if has_writes {
             overlaid(command, kept.range(start, end, reverse), limit, reverse)?
         } else {
             (self.base.scan(table, start, end, limit, reverse)?, 0)
@@ -142,19 +178,19 @@ impl Transaction {
         bytes_max: usize,
     ) -> Result<Vec<(Table, Bytes, Bytes)>, StoreError> {
         let span = Span::between(start, end);
-        let written = |layer: btree_map::Range<'_, Bytes, Write>| {
-            let steps = layer.map(|(encoded, write)| Ok((encoded.clone(), write.clone())));
-            steps.collect::<Vec<Step>>().into_iter()
-        };
+        let writes = &self.state.writes;
+        let Scans { kept, command, .. } = &mut *self.state.scans.borrow_mut();
+        kept.sort(writes, &span);
+        command.sort(writes, &span);
         let base = self.base.clone().records_between(start, end);
         let base = base.map(|record| record.map(|(table, key, value)| (key::encode(table, &key), Some(value))));
         let mut hidden = 0;
         let mut removed = 0;
-        let batch = written(self.batch.borrow_mut().range(&span));
+        let batch = kept.range(writes, &span).map(Ok);
         let kept = live(Merge::new(batch, base, Ordering::Less), &mut hidden).map(stored);
         let mut records = Vec::new();
         let mut bytes = 0;
-        for record in live(Merge::new(written(self.command.range(&span)), kept, Ordering::Less), &mut removed) {
+        for record in live(Merge::new(command.range(writes, &span).map(Ok), kept, Ordering::Less), &mut removed) {
             let (encoded, value) = record?;
             bytes += encoded.len() + value.len();
             let (table, key) = key::decode(&encoded).expect("this crate has encoded the key");
@@ -169,21 +205,21 @@ impl Transaction {
     /// Returns the accounting size of the current command's writes in bytes: keys, values and a
     /// constant for each write.
     pub fn command_bytes(&self) -> usize {
-        self.command.bytes()
+        self.state.writes.bytes(Layer::Command)
     }
 
     /// Returns by how many bytes the current command's writes enlarge the tables, or 0 if they do
     /// not. A record counts with its key including the table, its value, and [`RECORD_BYTES`].
     pub fn command_growth(&self) -> Result<u64, StoreError> {
-        let size = |encoded: &Bytes, write: &Write| {
-            write.as_ref().map_or(0, |value| (RECORD_BYTES + encoded.len() + value.len()) as u64)
+        let size = |key: &[u8], value: Option<&[u8]>| {
+            value.map_or(0, |value| (RECORD_BYTES + key::PREFIX_BYTES + key.len() + value.len()) as u64)
         };
-        let mut added: u64 = self.command.iter().map(|(encoded, write)| size(encoded, write)).sum();
-        for (encoded, _) in self.command.iter() {
+        let mut added: u64 = self.command_writes().map(|(_, key, value)| size(key, value)).sum();
+        for (table, key, _) in self.command_writes() {
             if added == 0 {
                 break;
             }
-            added = added.saturating_sub(size(encoded, &self.before_command(encoded)?));
+            added = added.saturating_sub(size(key, self.before_command(table, key)?.as_deref()));
         }
         Ok(added)
     }
@@ -191,10 +227,7 @@ impl Transaction {
     /// Returns the current command's writes, sorted by (table, key), with the last write of each
     /// key. `None` stands for a deletion.
     pub fn command_writes(&self) -> impl Iterator<Item = (Table, &[u8], Option<&[u8]>)> {
-        self.command.iter().map(|(encoded, write)| {
-            let (table, key) = key::split(encoded);
-            (table, key, write.as_deref())
-        })
+        self.state.writes.records(Layer::Command)
     }
 
     /// Returns the current command's writes like [`Transaction::command_writes`], each with the
@@ -205,75 +238,74 @@ impl Transaction {
         is_wanted: impl Fn(Table, &[u8]) -> bool,
         bytes_max: usize,
     ) -> Result<Option<Vec<Change>>, StoreError> {
-        let size = |write: &Write| write.as_ref().map_or(0, Bytes::len);
         let mut changes = Vec::new();
         let mut bytes = 0;
-        for (encoded, after) in self.command.iter() {
-            let (table, key) = key::decode(encoded).expect("this crate has encoded the key");
-            if !is_wanted(table, &key) {
+        for (encoded, after) in self.state.writes.sorted(Layer::Command) {
+            let (table, key) = key::split(&encoded);
+            if !is_wanted(table, key) {
                 continue;
             }
-            let before = self.before_command(encoded)?;
-            if before != *after {
-                bytes += encoded.len() + size(&before) + size(after);
+            let before = self.before_command(table, key)?;
+            if before.as_deref() != after.as_deref() {
+                bytes += encoded.len() + before.as_ref().map_or(0, Bytes::len) + after.map_or(0, |after| after.len());
                 if bytes > bytes_max {
                     return Ok(None);
                 }
-                changes.push(Change { table, key, before, after: after.clone() });
+                let key = encoded.to_bytes().slice(key::PREFIX_BYTES..);
+                changes.push(Change { table, key, before, after: after.map(Lent::to_bytes) });
             }
         }
         Ok(Some(changes))
     }
 
-    fn before_command(&self, encoded: &Bytes) -> Result<Write, StoreError> {
-        match self.batch.borrow().get(encoded) {
-            Some(write) => Ok(write.clone()),
-            None => {
-                let (table, key) = key::split(encoded);
-                self.base.get(table, key)
-            }
-        }
+    fn before_command(&self, table: Table, key: &[u8]) -> Result<Write, StoreError> {
+        kept_value(&*self.base, &self.state.writes, table, key)
     }
 
     /// Returns the number of puts and removals in this transaction so far. It increases whenever a
     /// command writes, even if a value stays the same.
     pub fn changes(&self) -> u64 {
-        self.changes
+        self.state.changes
     }
 
     /// Adds the current command's writes to the batch, and starts the next command.
     pub fn commit_command(&mut self) {
-        let cache = self.scans.get_mut();
+        let State { writes, scans, .. } = &mut *self.state;
+        let Scans { command, cache, .. } = scans.get_mut();
         if cache.is_active() {
-            self.command.iter().for_each(|(encoded, write)| cache.on_write(encoded, write));
+            writes.sorted(Layer::Command).for_each(|(encoded, value)| cache.on_write(&encoded, value.as_deref()));
         }
-        self.batch.get_mut().absorb(&mut self.command);
+        command.clear();
+        writes.keep();
     }
 
     /// Discards the current command's writes, and starts the next command.
     pub fn rollback_command(&mut self) {
-        self.command.clear();
+        self.state.scans.get_mut().command.clear();
+        self.state.writes.rollback();
     }
 
     /// Marks the current command's writes so far, in place of an earlier mark.
     pub fn set_savepoint(&mut self) {
-        self.command.set_savepoint();
+        self.state.writes.set_savepoint();
     }
 
     /// Discards the current command's writes after the mark, and the mark.
     pub fn rollback_to_savepoint(&mut self) {
-        self.command.rollback_to_savepoint();
+        let State { writes, scans, .. } = &mut *self.state;
+        scans.get_mut().command.truncate(writes, writes.len_at_savepoint());
+        writes.rollback_to_savepoint();
     }
 
     /// Returns the accounting size of the kept writes in bytes, computed as in
     /// [`Transaction::command_bytes`].
     pub fn batch_bytes(&self) -> usize {
-        self.batch.borrow().bytes()
+        self.state.writes.bytes(Layer::Kept)
     }
 
     /// Returns the number of keys in the kept writes.
     pub fn batch_len(&self) -> usize {
-        self.batch.borrow().len()
+        self.state.writes.len(Layer::Kept)
     }
 
     /// Returns the view that this transaction is based on.
@@ -284,20 +316,25 @@ impl Transaction {
     /// Returns all kept writes as a batch. Panics if the current command has writes that were
     /// neither kept nor discarded.
     pub fn into_batch(self, applied: u64) -> Batch {
-        assert!(self.command.len() == 0, "a command's writes must be kept or discarded before the batch is complete");
-        Batch { applied, writes: self.batch.into_inner() }
+        assert!(self.command_bytes() == 0, "a command's writes must be kept or discarded before the batch is complete");
+        Batch { applied, writes: self.state.writes }
     }
+}
 
-    fn written(&self, encoded: &[u8]) -> Option<Write> {
-        self.command.get(encoded).cloned().or_else(|| self.batch.borrow().get(encoded).cloned())
+/// Returns the value of a key without the writes of the current command.
+fn kept_value(base: &dyn View, writes: &Writes, table: Table, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+    match writes.get_kept(Hashed::new(table, key)) {
+        Some(value) => Ok(value.map(Lent::to_bytes)),
+        None => base.get(table, key),
     }
 }
 
 /// The records of a table without the writes of the current command.
 struct Kept<'a> {
     base: &'a Arc<dyn View>,
+    writes: &'a Writes,
     /// The writes in the scanned range must be sorted.
-    batch: &'a BatchWrites,
+    order: &'a Order,
     table: Table,
     /// Number of deletions in the batch that scans have skipped.
     hidden: Cell<u64>,
@@ -307,7 +344,7 @@ impl Source for Kept<'_> {
     fn range(&self, start: &[u8], end: Option<&[u8]>, reverse: bool) -> Records<'_> {
         let Some(span) = Span::of(self.table, start, end) else { return Box::new(std::iter::empty()) };
         let base = self.base.clone().range(self.table, start, end, reverse).map(stored);
-        let steps = on_top(self.batch.sorted_range(&span), base, reverse);
+        let steps = on_top(self.order.range(self.writes, &span), base, reverse);
         Box::new(steps.filter_map(|step| match step {
             Ok((key, Some(value))) => Some(Ok((key, value))),
             Ok((_, None)) => {
@@ -319,17 +356,14 @@ impl Source for Kept<'_> {
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        match key::with_encoded(self.table, key, |encoded| self.batch.get(encoded)) {
-            Some(write) => Ok(write.clone()),
-            None => self.base.get(self.table, key),
-        }
+        kept_value(&**self.base, self.writes, self.table, key)
     }
 }
 
 /// Returns a page of the records with the writes of a command on top, and how many of its removals
 /// were skipped.
 fn overlaid(
-    command: btree_map::Range<'_, Bytes, Write>,
+    command: impl DoubleEndedIterator<Item = (Bytes, Write)>,
     kept: impl Iterator<Item = Result<(Bytes, Bytes), StoreError>>,
     limit: usize,
     reverse: bool,
@@ -339,16 +373,13 @@ fn overlaid(
     Ok((page, passed))
 }
 
-/// Merges writes with the steps of the layer below them.
+/// Merges writes that have encoded keys with the steps of the layer below them.
 fn on_top(
-    mut writes: btree_map::Range<'_, Bytes, Write>,
+    mut writes: impl DoubleEndedIterator<Item = (Bytes, Write)>,
     lower: impl Iterator<Item = Step>,
     reverse: bool,
 ) -> impl Iterator<Item = Step> {
-    let upper = std::iter::from_fn(move || if reverse { writes.next_back() } else { writes.next() }).map(own);
+    let upper = std::iter::from_fn(move || if reverse { writes.next_back() } else { writes.next() });
+    let upper = upper.map(|(encoded, write)| Ok((encoded.slice(key::PREFIX_BYTES..), write)));
     Merge::new(upper, lower, if reverse { Ordering::Greater } else { Ordering::Less })
-}
-
-fn own((encoded, write): (&Bytes, &Write)) -> Step {
-    Ok((encoded.slice(key::PREFIX_BYTES..), write.clone()))
 }

@@ -222,7 +222,8 @@ numbered!(Command<'a> {
 });
 
 /// Command numbers that are recognized in an entry without decoding it.
-mod number {
+pub(crate) mod number {
+    pub(crate) const ENGINE: u8 = 0;
     pub(super) const INIT_ENGINE: u8 = 1;
     pub(super) const ENGINE_STAGE: u8 = 2;
     pub(super) const UPGRADE: u8 = 4;

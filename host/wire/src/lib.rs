@@ -17,6 +17,7 @@ pub mod changes;
 pub mod client;
 mod codec;
 pub mod command;
+mod command_arguments;
 pub mod context;
 pub mod conversion_check;
 mod deprecated;

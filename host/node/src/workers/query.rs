@@ -34,6 +34,7 @@ use outboard_replica::reply::{ClientId, ReplyHandle};
 use outboard_sandbox::Sandbox;
 use outboard_state::Halt;
 use outboard_state::state_machine::Published;
+use outboard_store::PREFETCHED_KEYS_MAX;
 use outboard_wire::client::Response;
 use outboard_wire::context::{self};
 use outboard_wire::limits::reads::FORWARDED_REPLY_BYTES_MAX;
@@ -127,6 +128,9 @@ impl QueryWorker {
         let mut sent_us = started_us;
         let mut queries = queries.into_iter();
         while let Some(query) = queries.next() {
+            if (count - queries.len() - 1).is_multiple_of(PREFETCHED_KEYS_MAX) {
+                self.reader.prefetch(&published, std::iter::once(&query).chain(queries.as_slice()));
+            }
             let received_us = query.received_us;
             let is_measured = query.reply.is_for_client();
             let is_answered = self.answer(&published, query, started_us).inspect_err(|_| {

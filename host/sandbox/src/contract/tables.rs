@@ -9,6 +9,7 @@ use crate::{index, level_zero};
 use bytes::Bytes;
 use outboard_store::{StoreError, Table, Transaction};
 use outboard_wire::limits::ENTRY_WRITE_BYTES_MAX;
+use std::sync::Arc;
 use wasmtime::AsContextMut;
 use wasmtime::component::{Linker, LinkerInstance, WasmList};
 
@@ -26,7 +27,7 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
 fn link_v0_1(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
     tables.func_wrap("get", |mut guest: Guest<'_>, (table, key): (u32, WasmList<u8>)| {
         let table = stored(&mut guest, table)?.table;
-        Ok((find(&mut guest, table, &key)?.map(|value| value.to_vec()),))
+        Ok((get(&mut guest, table, &key)?,))
     })?;
     tables.func_wrap("put", |mut guest: Guest<'_>, (table, key, value): (u32, WasmList<u8>, WasmList<u8>)| {
         let table = stored(&mut guest, table)?.table;
@@ -50,12 +51,11 @@ fn link_v0_1(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
 fn link_v0_2(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
     tables.func_wrap("get", |mut guest: Guest<'_>, (number, key): (u32, WasmList<u8>)| {
         let Stored { table, index } = valid_table(&mut guest, number)?;
-        let found = find(&mut guest, table, &key)?;
+        let found = get(&mut guest, table, &key)?;
         if index.is_some() {
-            let looked_up = (table, key.as_le_slice(&guest).to_vec(), found.is_some());
-            guest.data_mut().looked_up = Some(looked_up);
+            remember(&mut guest, table, &key, found.is_some());
         }
-        Ok((found.map(Vec::from),))
+        Ok((found,))
     })?;
     tables.func_wrap("put", |mut guest: Guest<'_>, (number, key, value): (u32, WasmList<u8>, WasmList<u8>)| {
         let Stored { table, index } = valid_table(&mut guest, number)?;
@@ -88,12 +88,14 @@ fn link_v0_2(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
     tables.func_wrap("scan", |mut guest: Guest<'_>, params: ScanParams| {
         let table = valid_table(&mut guest, params.0)?.table;
         let page = scan(&mut guest, table, &params)?;
-        let bytes = page.iter().map(|(key, value)| 8 + key.len() + value.len()).sum();
-        let mut packed = Vec::with_capacity(bytes);
-        for (key, value) in &page {
-            pack(key, &mut packed);
-            pack(value, &mut packed);
-        }
+        let ((), packed) = transfer(&mut guest, |_, packed| {
+            packed.reserve(page.iter().map(|(key, value)| 8 + key.len() + value.len()).sum());
+            for (key, value) in &page {
+                pack(key, packed);
+                pack(value, packed);
+            }
+            Ok(())
+        })?;
         Ok((packed,))
     })?;
     tables.func_wrap("count", |guest: Guest<'_>, (number,): (u32,)| count(guest, number))?;
@@ -116,12 +118,20 @@ pub(super) fn valid_table(guest: &mut Guest<'_>, number: u32) -> Called<Stored> 
     if index::is_index(Table::engine(1, number)) { stop(guest, Failure::Trapped) } else { stored(guest, number) }
 }
 
+/// Notes the result of a lookup for [`exists`].
+fn remember(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>, exists: bool) {
+    let mut bytes = std::mem::take(&mut guest.data_mut().looked_up_key);
+    bytes.clear();
+    bytes.extend_from_slice(key.as_le_slice(&*guest));
+    let host = guest.data_mut();
+    (host.looked_up, host.looked_up_key) = (Some((table, exists)), bytes);
+}
+
 /// Whether a key exists. This costs nothing if the guest has just looked it up.
 fn exists(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<bool> {
-    let looked_up = guest.data_mut().looked_up.take();
-    match looked_up {
-        Some((known, bytes, found)) if known == table && bytes == key.as_le_slice(&*guest) => Ok(found),
-        Some(_) | None => Ok(find(guest, table, key)?.is_some()),
+    match guest.data_mut().looked_up.take() {
+        Some((known, found)) if known == table && guest.data().looked_up_key == key.as_le_slice(&*guest) => Ok(found),
+        Some(_) | None => find(guest, table, key, |_| ()),
     }
 }
 
@@ -153,36 +163,51 @@ fn list_keys(mut guest: Guest<'_>, number: u32, position: u64, limit: u32) -> Ca
     Ok(((listing.packed, listing.next),))
 }
 
-/// Looks up a key and charges fuel for it.
-fn find(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<Option<Bytes>> {
-    let key_bytes = key.as_le_slice(&*guest);
-    if key_bytes.len() > KEY_BYTES_MAX {
-        // No such key can exist, and the store need not support it.
-        charge(guest, price::ABSENT, key.len())?;
-        return Ok(None);
-    }
-    let found = match guest.data().tables.get(table, key_bytes) {
-        Ok(found) => found,
-        Err(error) => return stop(guest, error),
-    };
-    let price = match &found {
-        _ if is_written(guest, table, key) => price::WRITTEN,
-        Some(_) => price::FOUND,
-        None => price::ABSENT,
-    };
-    charge(guest, price, key.len() + found.as_ref().map_or(0, Bytes::len))?;
-    Ok(found)
+/// Returns the answer of `fill` and the bytes that it has appended, for the guest. Wasmtime needs
+/// an owned value, and drops it after copying it, so the next call can reuse its memory.
+fn transfer<T>(
+    guest: &mut Guest<'_>,
+    fill: impl FnOnce(&mut Guest<'_>, &mut Vec<u8>) -> Called<T>,
+) -> Called<(T, Arc<Vec<u8>>)> {
+    let mut buffer = guest.data_mut().transfer.take().unwrap_or_default();
+    let bytes = Arc::make_mut(&mut buffer);
+    bytes.clear();
+    let answer = fill(guest, bytes)?;
+    guest.data_mut().transfer = Some(buffer.clone());
+    Ok((answer, buffer))
 }
 
-fn put(mut guest: Guest<'_>, table: Table, key: &WasmList<u8>, value: &WasmList<u8>) -> Called<()> {
-    if key.len() > KEY_BYTES_MAX || value.len() > VALUE_BYTES_MAX {
-        return stop(guest, Failure::TooLarge);
+/// Returns the value of a key, and charges fuel for it.
+fn get(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<Option<Arc<Vec<u8>>>> {
+    let copy = |guest: &mut Guest<'_>, out: &mut Vec<u8>| find(guest, table, key, |value| out.extend_from_slice(value));
+    transfer(guest, copy).map(|(exists, value)| exists.then_some(value))
+}
+
+/// Looks up a key, lends its value to `read`, and charges fuel for it. Returns whether it exists.
+fn find(guest: &mut Guest<'_>, table: Table, key: &WasmList<u8>, mut read: impl FnMut(&[u8])) -> Called<bool> {
+    if key.len() > KEY_BYTES_MAX {
+        // No such key can exist, and the store need not support it.
+        charge(guest, price::ABSENT, key.len())?;
+        return Ok(false);
     }
-    let price = if is_written(&guest, table, key) { price::WRITTEN } else { price::WRITE };
-    charge(&mut guest, price, key.len() + value.len())?;
-    writing(guest, |guest, transaction| {
-        transaction.put(table, key.as_le_slice(guest), Bytes::copy_from_slice(value.as_le_slice(guest)))
-    })
+    guest.data_mut().first_lookups.on_lookup(table, key.len());
+    let mut value_bytes = None;
+    let is_written = guest.data().tables.read(table, key.as_le_slice(&*guest), &mut |value| {
+        value_bytes = Some(value.len());
+        read(value);
+    });
+    let price = match (is_written, value_bytes) {
+        (Ok(true), _) => price::WRITTEN,
+        (Ok(false), Some(_)) => price::FOUND,
+        (Ok(false), None) => price::ABSENT,
+        (Err(error), _) => return stop(guest, error),
+    };
+    charge(guest, price, key.len() + value_bytes.unwrap_or(0))?;
+    Ok(value_bytes.is_some())
+}
+
+fn put(guest: Guest<'_>, table: Table, key: &WasmList<u8>, value: &WasmList<u8>) -> Called<()> {
+    write(guest, table, key, Some(value))
 }
 
 fn delete(mut guest: Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<(bool,)> {
@@ -193,28 +218,39 @@ fn delete(mut guest: Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<(boo
         charge(&mut guest, price::WRITE, key.len())?;
         return writing(guest, |guest, transaction| Ok((transaction.delete(table, key.as_le_slice(guest))?,)));
     }
-    let found = find(&mut guest, table, key)?.is_some();
+    let found = find(&mut guest, table, key, |_| ())?;
     if found {
         remove(guest, table, key)?;
     }
     Ok((found,))
 }
 
-fn remove(mut guest: Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<()> {
-    if key.len() > KEY_BYTES_MAX {
-        return stop(guest, Failure::TooLarge);
-    }
-    let price = if is_written(&guest, table, key) { price::WRITTEN } else { price::WRITE };
-    charge(&mut guest, price, key.len())?;
-    writing(guest, |guest, transaction| transaction.remove(table, key.as_le_slice(guest)))
+fn remove(guest: Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<()> {
+    write(guest, table, key, None)
 }
 
-/// Whether the current entry has written or removed this key.
-fn is_written(guest: &Guest<'_>, table: Table, key: &WasmList<u8>) -> bool {
-    match &guest.data().tables {
-        Tables::Transaction(transaction) => transaction.is_written(table, key.as_le_slice(guest)),
-        Tables::Closed | Tables::View(_) => false,
+/// Puts or removes a record, and charges fuel for it. A lack of fuel takes precedence over the
+/// failures of [`writing`].
+fn write(mut guest: Guest<'_>, table: Table, key: &WasmList<u8>, value: Option<&WasmList<u8>>) -> Called<()> {
+    let value_bytes = value.map_or(0, WasmList::len);
+    if key.len() > KEY_BYTES_MAX || value_bytes > VALUE_BYTES_MAX {
+        return stop(guest, Failure::TooLarge);
     }
+    let price = |is_written| if is_written { price::WRITTEN } else { price::WRITE };
+    if guest.data().phase != Phase::Apply {
+        let is_written = match &guest.data().tables {
+            Tables::Transaction(transaction) => transaction.is_written(table, key.as_le_slice(&guest)),
+            Tables::Closed | Tables::View(_) => false,
+        };
+        charge(&mut guest, price(is_written), key.len() + value_bytes)?;
+        return stop(guest, Failure::ReadOnly);
+    }
+    // The write tells its price. If the guest cannot pay, all its writes are discarded.
+    let (was_written, is_too_large) = lend_transaction(&mut guest, |guest, transaction| {
+        transaction.write(table, key.as_le_slice(guest), value.map(|value| value.as_le_slice(guest)))
+    })?;
+    charge(&mut guest, price(was_written), key.len() + value_bytes)?;
+    if is_too_large { stop(guest, Failure::TooLarge) } else { Ok(()) }
 }
 
 /// Calls `write` with the transaction and the guest's memory, if the current call is allowed to
@@ -227,18 +263,26 @@ pub(super) fn writing<T>(
         Phase::Apply => {}
         Phase::Describe | Phase::Open | Phase::Query => return stop(guest, Failure::ReadOnly),
     }
+    let (answer, is_too_large) = lend_transaction(&mut guest, write)?;
+    if is_too_large { stop(guest, Failure::TooLarge) } else { Ok(answer) }
+}
+
+/// Returns the answer of `write`, and whether the writes of the entry now exceed their limit.
+fn lend_transaction<T>(
+    guest: &mut Guest<'_>,
+    write: impl FnOnce(&Guest<'_>, &mut Transaction) -> Result<T, StoreError>,
+) -> Called<(T, bool)> {
     // The transaction is moved out temporarily, because keys and values are read from the memory of
     // the same store.
     let Tables::Transaction(mut transaction) = std::mem::take(&mut guest.data_mut().tables) else {
         panic!("an apply runs on a transaction");
     };
-    let written = write(&guest, &mut transaction);
+    let written = write(guest, &mut transaction);
     let command_bytes = transaction.command_bytes();
     guest.data_mut().tables = Tables::Transaction(transaction);
     let bytes_max = if guest.data().is_level_zero { level_zero::WRITE_BYTES_MAX } else { ENTRY_WRITE_BYTES_MAX };
     match written {
-        Ok(_) if command_bytes > bytes_max => stop(guest, Failure::TooLarge),
-        Ok(answer) => Ok(answer),
+        Ok(answer) => Ok((answer, command_bytes > bytes_max)),
         Err(error) => stop(guest, error),
     }
 }

@@ -10,11 +10,16 @@ use outboard_store::Transaction;
 const PIECE_BYTES: usize = 16 << 10;
 
 /// The hash of one entry while it is being computed. It has 2 KB, so it is not moved.
-#[derive(Default)]
 pub(crate) struct Chain {
     hasher: blake3::Hasher,
     /// What follows the hasher's input. It is less than a piece.
     rest: Vec<u8>,
+}
+
+impl Default for Chain {
+    fn default() -> Chain {
+        Chain { hasher: blake3::Hasher::new(), rest: Vec::with_capacity(blake3::CHUNK_LEN) }
+    }
 }
 
 impl Chain {

@@ -4,10 +4,11 @@
 use super::Wake;
 use crate::changes::EncodedChanges;
 use crate::control::content::RecordPosition;
+use crate::reuse::emptied;
 use outboard_store::{Transaction, View};
 use outboard_wire::Blob;
 use outboard_wire::access::{EnrolRejection, Enrolled};
-use outboard_wire::changes::{Change, Effect};
+use outboard_wire::changes::{Change, Effect, KeyEvent};
 use outboard_wire::client::Response;
 use outboard_wire::command::EngineRecord;
 use outboard_wire::limits::ENTRY_FUEL_MAX;
@@ -40,6 +41,17 @@ const BATCH_KEYS_MAX: usize = 512;
 /// that any key may have changed. The messages of an entry are limited by its own size.
 const ENTRY_CHANGES_BYTES_MAX: usize = 4 << 20;
 
+/// Memory that a batch reserves for the changes of each entry, in bytes.
+const USUAL_CHANGE_BYTES: usize = 64;
+
+/// Empty lists, whose memory one entry after another uses.
+#[derive(Default)]
+pub(super) struct Spare {
+    pub(super) blobs: Vec<Blob<'static>>,
+    pub(super) slices: Vec<&'static [u8]>,
+    pub(super) events: Vec<KeyEvent<Blob<'static>>>,
+}
+
 /// The results of the entries that were applied since the last commit.
 pub(super) struct Batch {
     pub(super) txn: Transaction,
@@ -63,18 +75,20 @@ pub(super) struct Batch {
     /// The start of the slice whose hash the last entry asks for. The batch ends with that entry,
     /// so that all nodes hash the same state.
     pub(super) slice_start: Option<RecordPosition>,
+    pub(super) spare: Spare,
 }
 
 impl Batch {
     /// Creates a batch for up to this many entries.
     pub(super) fn new(view: Arc<dyn View>, entries: usize) -> Batch {
         let entries = entries.min(BATCH_KEYS_MAX);
-        let txn = Transaction::new(view);
+        // The commit adds a few records of the control state.
+        let txn = Transaction::with_capacity(view, entries + 4);
         Batch {
             txn,
             state_hashes: Vec::with_capacity(entries),
             responses: Vec::with_capacity(entries),
-            changes: EncodedChanges::default(),
+            changes: EncodedChanges { encoded: Vec::with_capacity(entries * USUAL_CHANGE_BYTES), bytes: 0 },
             entry_changes: (0, 0),
             wakes: Vec::new(),
             announced: Vec::new(),
@@ -84,6 +98,7 @@ impl Batch {
             bytes: 0,
             fuel: 0,
             slice_start: None,
+            spare: Spare::default(),
         }
     }
 
@@ -102,6 +117,9 @@ impl Batch {
             self.bytes += bytes;
         }
         self.changes.push(&change);
+        if let Effect::Events { events, .. } = change.effect {
+            self.spare.events = emptied(events);
+        }
     }
 
     /// Adds the parts of a message or a wake to the hash of the current entry.

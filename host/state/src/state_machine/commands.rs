@@ -8,15 +8,18 @@ use super::StateMachine;
 use super::batch::{Batch, outcome};
 use crate::control::Lookup;
 use crate::halt::Halt;
+use crate::reuse::emptied;
 use bytes::Bytes;
-use outboard_raft::SplitMix64;
+use outboard_raft::{Entry, Payload, SplitMix64};
 use outboard_sandbox::{Call, Done, Moment, TransactionOutcome};
+use outboard_store::PREFETCHED_KEYS_MAX;
 use outboard_wire::Blob;
 use outboard_wire::changes::{Change, Effect};
 use outboard_wire::client::{Response, in_transaction};
-use outboard_wire::command::{CONTEXT_LEVEL, Owner, RequestId};
+use outboard_wire::command::{CONTEXT_LEVEL, Owner, RequestId, TimestampedCommand};
 use outboard_wire::context::{Context, has_context, words};
 use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_COMMANDS_MAX};
+use std::collections::VecDeque;
 
 /// The kind of outcome for the hash chain, and the response.
 pub(super) type Decided = (u8, Response);
@@ -28,28 +31,52 @@ impl StateMachine {
         arguments: &[Blob<'_>],
         batch: &mut Batch,
     ) -> Result<Decided, Halt> {
-        let arguments = slices(arguments);
-        if has_context(&arguments) && !self.has_contexts() {
+        let mut slices: Vec<&[u8]> = std::mem::take(&mut batch.spare.slices);
+        slices.extend(arguments.iter().map(|blob| blob.0));
+        let decided = self.single_command(at, &slices, batch);
+        batch.spare.slices = emptied(slices);
+        decided
+    }
+
+    fn single_command(&mut self, at: Moment, command: &[&[u8]], batch: &mut Batch) -> Result<Decided, Halt> {
+        if has_context(command) && !self.has_contexts() {
             return Ok(unknown_command());
         }
-        if self.is_message(&arguments) {
-            self.command_costs.record(&arguments, 0);
-            batch.add_change(message(at, &arguments));
+        if self.is_message(command) {
+            self.command_costs.record(command, 0);
+            batch.add_change(message(at, command));
             return Ok((outcome::REPLY, Response::Reply(NO_SUBSCRIBERS)));
         }
-        let Some(ended) = self.run(&[Call { at, command: &arguments }], batch)? else { return Ok(no_engine()) };
+        let Some(ended) = self.run(&[Call { at, command }], batch)? else { return Ok(no_engine()) };
         Ok(match ended {
-            TransactionOutcome::Done(done) => {
+            TransactionOutcome::Done(mut all) => {
                 if let Some(refused) = self.refuse_growth(batch)? {
                     return Ok(refused);
                 }
-                let done = done.into_iter().next().expect("one command has one reply");
-                self.on_done(at, &arguments, &done, batch);
-                (outcome::REPLY, done.blocked.map_or_else(|| Response::Reply(done.reply.into()), Response::Blocked))
+                let done = all.first_mut().expect("one command has one reply");
+                self.on_done(at, (0, command), done, batch);
+                let reply = || Response::Reply(std::mem::take(&mut done.reply).into());
+                let response = done.blocked.take().map_or_else(reply, Response::Blocked);
+                self.applier.as_mut().expect("an engine ran the command").reuse(all);
+                (outcome::REPLY, response)
             }
             TransactionOutcome::Rejected(_, text) => (outcome::REJECTED, Response::Rejected(text)),
             TransactionOutcome::Failed(_, failure) => (outcome::FAILED, Response::Failed(failure.to_string())),
         })
+    }
+
+    /// Prepares the lookups of the single commands among the next entries.
+    pub(super) fn prefetch(&self, entries: &VecDeque<Entry>, batch: &Batch) {
+        let Some(applier) = self.applier.as_ref().filter(|_| entries.len() > 1) else { return };
+        let first_arguments = entries.iter().take(PREFETCHED_KEYS_MAX).filter_map(|entry| {
+            let Payload::Command(bytes) = &entry.payload else { return None };
+            let mut arguments = TimestampedCommand::engine_arguments(bytes);
+            if has_context(&[arguments.next()?]) {
+                arguments.next();
+            }
+            arguments.next().map(|argument| argument.0)
+        });
+        applier.prefetch(&**batch.txn.base(), first_arguments);
     }
 
     /// Executes a request if its session does not know it yet, and stores the outcome in the
@@ -114,7 +141,7 @@ impl StateMachine {
                 if let Some(refused) = self.refuse_growth(batch)? {
                     return Ok(refused);
                 }
-                let mut done = done.into_iter();
+                let mut done = done.into_iter().enumerate();
                 let mut replies = Vec::with_capacity(commands.len());
                 for (command, is_message) in commands.iter().zip(are_messages) {
                     if is_message {
@@ -123,8 +150,8 @@ impl StateMachine {
                         replies.push(NO_SUBSCRIBERS);
                         continue;
                     }
-                    let done = done.next().expect("each command of the engine has a reply");
-                    self.on_done(at, command, &done, batch);
+                    let (number, done) = done.next().expect("each command of the engine has a reply");
+                    self.on_done(at, (number, command), &done, batch);
                     replies.push(done.reply.into());
                 }
                 (outcome::REPLIES, Response::Replies(replies))

@@ -60,7 +60,7 @@ impl StateMachine {
             if let Some(TransactionOutcome::Done(done)) = self.run(&[Call { at, command: &command }], batch)? {
                 let reply = str::from_utf8(&done[0].reply).ok().and_then(|reply| reply.strip_prefix(':'));
                 until_ms = Some(reply.and_then(|number| number.trim_end().parse().ok()).unwrap_or(u64::MAX));
-                self.on_done(at, &command, &done[0], batch);
+                self.on_done(at, (0, &command), &done[0], batch);
             }
         }
         let hashes = keys.iter().map(|key| queue_key(database, key.0));
@@ -73,14 +73,14 @@ impl StateMachine {
 
     /// Passes on what a command has reported. Unless its engine reports all keys, a command that has
     /// written is also assumed to have changed the keys among its arguments; if it has none and has
-    /// reported none, any key.
-    pub(super) fn on_done(&mut self, at: Moment, command: &[&[u8]], done: &Done, batch: &mut Batch) {
+    /// reported none, any key. `number` counts the commands that the engine has run for the entry.
+    pub(super) fn on_done(&mut self, at: Moment, (number, command): (usize, &[&[u8]]), done: &Done, batch: &mut Batch) {
         if !done.wrote && done.effects.is_empty() {
             return;
         }
         let (Context { database, .. }, words) = Context::split(command);
-        let component = self.applier.as_ref().expect("an engine ran the command").component();
-        let spec = component.find_in_engine(words);
+        let applier = self.applier.as_ref().expect("an engine ran the command");
+        let (component, spec) = (applier.component(), applier.spec_of(number));
         let name = spec.map_or(&b""[..], |spec| spec.name.as_bytes());
         let watchers = &mut self.watchers;
         let mut announce = |effect: Effect<Blob<'_>>, batch: &mut Batch| {
@@ -115,7 +115,9 @@ impl StateMachine {
                         events.push(event);
                         continue;
                     }
-                    Effect::Events { database, events: vec![event] }
+                    let mut events: Vec<KeyEvent<Blob<'_>>> = std::mem::take(&mut batch.spare.events);
+                    events.push(event);
+                    Effect::Events { database, events }
                 }
                 Report::Database(database) => {
                     has_keys = true;

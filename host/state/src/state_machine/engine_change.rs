@@ -260,9 +260,11 @@ impl StateMachine {
         let Some(applier) = &mut self.applier else { return Ok(None) };
         let outcome = applier.transaction(&mut batch.txn, calls)?;
         batch.fuel += applier.fuel_spent();
-        for (call, fuel) in calls.iter().zip(applier.fuel_by_command()) {
+        for (number, (call, fuel)) in calls.iter().zip(applier.fuel_by_command()).enumerate() {
             self.command_costs.record(call.command, *fuel);
-            self.usage.record(applier.component(), call.command, call.at.time_ms);
+            if let Some(spec) = applier.spec_of(number) {
+                self.usage.record_name(&spec.name, call.at.time_ms);
+            }
         }
         if let Some(tried) = tried {
             self.conclude_trial(tried, calls, &outcome, &mut batch.txn);

@@ -134,13 +134,15 @@ impl StateMachine {
         }
         batch.bytes += reply_bytes;
         let component = applier.component().clone();
-        for (command, done) in commands.iter().zip(&done).filter(|(_, done)| done.wrote) {
+        for ((number, command), done) in
+            commands.iter().map(Vec::as_slice).enumerate().zip(&done).filter(|(_, done)| done.wrote)
+        {
             let watchers = &mut self.level_zero.watchers;
             match command.first().and_then(|name| component.engine_command(name)).filter(|spec| spec.keys.first != 0) {
                 Some(spec) => keys(&spec.keys, command).for_each(|key| watchers.on_write(key)),
                 None => watchers.on_write_anywhere(),
             }
-            self.on_done(at, command, &Done { changed: None, ..done.clone() }, batch);
+            self.on_done(at, (number, command), &Done { changed: None, ..done.clone() }, batch);
         }
         let mut replies: Vec<_> = done.into_iter().map(|done| done.reply.into()).collect();
         Ok(if is_transaction { Response::Replies(replies) } else { Response::Reply(replies.remove(0)) })

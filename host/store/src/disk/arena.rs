@@ -1,4 +1,4 @@
-//! The records of a write buffer, packed into large blocks, and a hash table that finds them.
+//! The records of a write buffer, packed into large blocks, and the hash table that finds them.
 //!
 //! A lookup is limited by the latency of memory, so a key and its value lie next to each other, and
 //! a new value replaces the old one in place if it fits. The blocks are freed together.
@@ -9,29 +9,36 @@
 
 use std::collections::VecDeque;
 
-use bytes::{Buf, BufMut, Bytes};
-use hashbrown::{HashMap, HashTable};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use hashbrown::HashMap;
 use lsm_tree::SeqNo;
 
-use crate::overlay::{WRITE_BYTES, Write};
+use crate::{
+    disk::slots::Slots,
+    key::{Hashed, PREFIX_BYTES},
+    writes::{Lent, SHARED_BYTES, WRITE_BYTES, Write},
+};
 
 /// Size of a block, in bytes.
 const BLOCK_BYTES: usize = 256 << 10;
-/// A value of at least this size is not copied into a block, but shared with its readers, in bytes.
-const SHARED_BYTES: usize = 2 << 10;
-/// Number of hash tables. A hash table moves all its entries when it grows, which must not take
-/// long.
-const SHARDS: usize = 32;
+/// A record begins at a multiple of this number of bytes, so that 32 bits can address 32 GiB.
+const UNIT_BYTES: usize = 8;
+/// Size of a block for the values of replaced writes, in bytes.
+const REPLACED_BLOCK_BYTES: usize = 16 << 10;
+/// Size of the processor's cache lines, in bytes.
+const LINE_BYTES: usize = 64;
 
 /// The writes of a buffer.
 #[derive(Default)]
 pub(super) struct Arena {
-    shards: [HashTable<Slot>; SHARDS],
+    slots: Slots,
     blocks: Blocks,
     /// The large values, by their records.
     shared: HashMap<Place, Bytes>,
     /// Replaced writes, in the order in which they were replaced. They are numbered from 1.
     replaced: VecDeque<Replaced>,
+    /// The rest of the block that has the values of the latest of them.
+    replaced_block: BytesMut,
     /// Number of writes that have left `replaced`.
     forgotten: u64,
     /// Accounting size of all of these, in bytes.
@@ -40,16 +47,20 @@ pub(super) struct Arena {
     deletions: u64,
 }
 
-/// The position of a record. It keeps its key even if the value moves to a larger record.
+/// The position of a record, in units from the start of the first block. It keeps its key even if
+/// the value moves to a larger record.
 #[derive(Copy, Clone, Eq, PartialEq, Hash)]
-pub(super) struct Place {
-    block: u32,
-    offset: u32,
-}
+pub(super) struct Place(u32);
 
-struct Slot {
-    hash: u32,
-    place: Place,
+impl Place {
+    fn block(self) -> usize {
+        self.0 as usize / (BLOCK_BYTES / UNIT_BYTES)
+    }
+
+    /// Returns the offset in the block, in bytes.
+    fn offset(self) -> usize {
+        self.0 as usize % (BLOCK_BYTES / UNIT_BYTES) * UNIT_BYTES
+    }
 }
 
 struct Replaced {
@@ -63,15 +74,22 @@ struct Replaced {
 
 impl Arena {
     /// Stores a write of the commit `number`. Returns the place of the record if the key is new.
-    pub(super) fn put(&mut self, key: &[u8], hash: u64, write: Write, number: SeqNo, views: &[SeqNo]) -> Option<Place> {
-        let (value, value_bytes) = match &write {
+    pub(super) fn put(
+        &mut self,
+        key: Hashed<'_>,
+        write: Option<Lent<'_>>,
+        number: SeqNo,
+        views: &[SeqNo],
+    ) -> Option<Place> {
+        let (value, value_bytes) = match write {
             None => (&[][..], DELETED),
             Some(value) if value.len() >= SHARED_BYTES => (&[][..], SHARED),
-            Some(value) => (&value[..], value.len() as u32),
+            Some(value) => (value.slice(), value.len() as u16),
         };
-        let length = value.len() as u32;
-        let mut header = Header { number, older: 0, key_bytes: key.len() as u32, value_bytes, capacity: length };
-        let found = self.find(key, hash);
+        let length = value.len() as u16;
+        let key_bytes = u16::try_from(PREFIX_BYTES + key.key.len()).expect("the length of a key was checked");
+        let mut header = Header { number, older: 0, key_bytes, value_bytes, capacity: length };
+        let found = self.find(key);
         let mut reused = None;
         self.deletions += u64::from(value_bytes == DELETED);
         if let Some(place) = found {
@@ -82,22 +100,20 @@ impl Arena {
             // A value that has grown is likely to grow again.
             header.capacity = if reused.is_some() { old.capacity } else { length.max(old.capacity + old.capacity / 4) };
         }
-        let place = reused.unwrap_or_else(|| self.allocate(key, hash, header.capacity, found));
+        let place = reused.unwrap_or_else(|| self.allocate(key, header.capacity, found));
         self.blocks.write(place, &header, value);
         if let Some(value) = write.filter(|_| value_bytes == SHARED) {
             self.bytes += value.len();
-            self.shared.insert(place, value);
+            self.shared.insert(place, value.to_bytes());
         }
         found.is_none().then_some(place)
     }
 
     /// Adds a record for this key, instead of the one at `before`.
-    fn allocate(&mut self, key: &[u8], hash: u64, capacity: u32, before: Option<Place>) -> Place {
+    fn allocate(&mut self, key: Hashed<'_>, capacity: u16, before: Option<Place>) -> Place {
         let place = self.blocks.push(key, capacity);
-        self.bytes += WRITE_BYTES + key.len() + capacity as usize;
-        let (shard, hash) = split(hash);
-        let slot = self.shards[shard].entry(spread(hash), |slot| Some(slot.place) == before, |slot| spread(slot.hash));
-        slot.insert(Slot { hash, place });
+        self.bytes += WRITE_BYTES + PREFIX_BYTES + key.key.len() + capacity as usize;
+        self.slots.set(key.hash, before.map(|before| before.0), place.0);
         place
     }
 
@@ -109,7 +125,17 @@ impl Arena {
             older = unseen.older;
         }
         if is_seen(old.number, until, views) {
-            let replaced = Replaced { number: old.number, until, write: self.newest(place), older };
+            let write = newest(&self.blocks, &self.shared, place).map(|value| match value {
+                Lent::Shared(value) => value.clone(),
+                Lent::Slice(value) => {
+                    if self.replaced_block.capacity() < value.len() {
+                        self.replaced_block = BytesMut::with_capacity(REPLACED_BLOCK_BYTES);
+                    }
+                    self.replaced_block.extend_from_slice(value);
+                    self.replaced_block.split().freeze()
+                }
+            });
+            let replaced = Replaced { number: old.number, until, write, older };
             self.bytes += replaced.bytes();
             self.replaced.push_back(replaced);
             older = self.forgotten + self.replaced.len() as u64;
@@ -120,19 +146,9 @@ impl Arena {
         older
     }
 
-    fn find(&self, key: &[u8], hash: u64) -> Option<Place> {
-        let (shard, hash) = split(hash);
-        let slot = self.shards[shard].find(spread(hash), |slot| slot.hash == hash && self.key(slot.place) == key)?;
-        Some(slot.place)
-    }
-
-    fn newest(&self, place: Place) -> Write {
-        let (header, _, space) = self.blocks.read(place);
-        match header.value_bytes {
-            DELETED => None,
-            SHARED => Some(self.shared[&place].clone()),
-            length => Some(Bytes::copy_from_slice(&space[..length as usize])),
-        }
+    #[inline]
+    fn find(&self, key: Hashed<'_>) -> Option<Place> {
+        self.slots.find(key.hash, |place| key.is(self.key(Place(place))).then_some(Place(place)))
     }
 
     /// Returns the replaced write with this number, unless it was freed.
@@ -149,14 +165,33 @@ impl Arena {
     }
 
     /// Returns the write of a key that a view with the number `view` sees.
-    pub(super) fn get(&self, key: &[u8], hash: u64, view: SeqNo) -> Option<Write> {
-        let place = self.find(key, hash)?;
+    pub(super) fn get(&self, key: Hashed<'_>, view: SeqNo) -> Option<Option<Lent<'_>>> {
+        let place = self.find(key)?;
         let (header, _, _) = self.blocks.read(place);
         if header.number < view {
-            return Some(self.newest(place));
+            return Some(newest(&self.blocks, &self.shared, place));
         }
         let mut versions = std::iter::successors(self.replaced(header.older), |newer| self.replaced(newer.older));
-        versions.find(|version| version.number < view).map(|version| version.write.clone())
+        versions.find(|version| version.number < view).map(|version| version.write.as_ref().map(Lent::Shared))
+    }
+
+    /// Loads the records with these hashes into the processor's cache, and returns the hashes that
+    /// have none.
+    pub(super) fn prefetch<'a>(&self, hashes: &'a mut [u64]) -> &'a mut [u64] {
+        // In each loop, no read from main memory depends on another, so they overlap.
+        let mut loaded = hashes.iter().fold(0, |loaded, hash| loaded ^ self.slots.first(*hash));
+        let mut missing = 0;
+        for at in 0..hashes.len() {
+            if let Some(place) = self.slots.find(hashes[at], |place| Some(Place(place))) {
+                let record = &self.blocks.0[place.block()][place.offset()..];
+                loaded ^= u64::from(record[0] ^ record[LINE_BYTES.min(record.len() - 1)]);
+            } else {
+                hashes[missing] = hashes[at];
+                missing += 1;
+            }
+        }
+        std::hint::black_box(loaded);
+        &mut hashes[..missing]
     }
 
     pub(super) fn key(&self, place: Place) -> &[u8] {
@@ -166,7 +201,7 @@ impl Arena {
     /// Returns the key of a record, and its newest write with the number of the commit.
     pub(super) fn record(&self, place: Place) -> (Bytes, SeqNo, Write) {
         let (header, key, _) = self.blocks.read(place);
-        (Bytes::copy_from_slice(key), header.number, self.newest(place))
+        (Bytes::copy_from_slice(key), header.number, newest(&self.blocks, &self.shared, place).map(Lent::to_bytes))
     }
 
     /// Returns the places of all records, in the order of their keys.
@@ -180,14 +215,14 @@ impl Arena {
             (padded.get_u64(), padded.get_u64(), padded.get_u64())
         };
         let mut places = Vec::with_capacity(self.len());
-        places.extend(self.shards.iter().flatten().map(|slot| (beginning(self.key(slot.place)), slot.place)));
+        places.extend(self.slots.places().map(Place).map(|place| (beginning(self.key(place)), place)));
         places.sort_unstable_by(|one, other| one.0.cmp(&other.0).then_with(|| self.key(one.1).cmp(self.key(other.1))));
         places.iter().map(|(_, place)| *place).collect()
     }
 
     /// Returns the number of keys.
     pub(super) fn len(&self) -> usize {
-        self.shards.iter().map(HashTable::len).sum()
+        self.slots.len()
     }
 
     /// Returns the number of keys whose newest write is a deletion.
@@ -207,19 +242,20 @@ impl Replaced {
     }
 }
 
+/// Returns the newest write of a record.
+#[inline]
+fn newest<'a>(blocks: &'a Blocks, shared: &'a HashMap<Place, Bytes>, place: Place) -> Option<Lent<'a>> {
+    let (header, _, space) = blocks.read(place);
+    match header.value_bytes {
+        DELETED => None,
+        SHARED => Some(Lent::Shared(&shared[&place])),
+        length => Some(Lent::Slice(&space[..length as usize])),
+    }
+}
+
 /// Returns whether a view sees the write of the commit `number`, which the commit `until` replaces.
 fn is_seen(number: SeqNo, until: SeqNo, views: &[SeqNo]) -> bool {
     views.iter().any(|view| number < *view && *view <= until)
-}
-
-/// Divides the hash of a key into the number of its hash table and the part that a slot keeps.
-fn split(hash: u64) -> (usize, u32) {
-    ((hash >> 32) as usize % SHARDS, hash as u32)
-}
-
-/// A hash table uses both the highest and the lowest bits of a hash.
-fn spread(hash: u32) -> u64 {
-    u64::from(hash) << 32 | u64::from(hash)
 }
 
 /// The beginning of a record. The key follows, and then the space for the value.
@@ -228,16 +264,16 @@ struct Header {
     number: SeqNo,
     /// Number of the last replaced write of this key that a view has seen, or 0.
     older: u64,
-    key_bytes: u32,
+    key_bytes: u16,
     /// Length of the value, or [`DELETED`] or [`SHARED`].
-    value_bytes: u32,
+    value_bytes: u16,
     /// Space for the value, in bytes.
-    capacity: u32,
+    capacity: u16,
 }
 
-const HEADER_BYTES: usize = 28;
-const DELETED: u32 = u32::MAX;
-const SHARED: u32 = u32::MAX - 1;
+const HEADER_BYTES: usize = 22;
+const DELETED: u16 = u16::MAX;
+const SHARED: u16 = u16::MAX - 1;
 
 impl Header {
     fn encode(&self) -> [u8; HEADER_BYTES] {
@@ -245,9 +281,9 @@ impl Header {
         let mut out = &mut bytes[..];
         out.put_u64_ne(self.number);
         out.put_u64_ne(self.older);
-        out.put_u32_ne(self.key_bytes);
-        out.put_u32_ne(self.value_bytes);
-        out.put_u32_ne(self.capacity);
+        out.put_u16_ne(self.key_bytes);
+        out.put_u16_ne(self.value_bytes);
+        out.put_u16_ne(self.capacity);
         bytes
     }
 
@@ -256,9 +292,9 @@ impl Header {
         Header {
             number: bytes.get_u64_ne(),
             older: bytes.get_u64_ne(),
-            key_bytes: bytes.get_u32_ne(),
-            value_bytes: bytes.get_u32_ne(),
-            capacity: bytes.get_u32_ne(),
+            key_bytes: bytes.get_u16_ne(),
+            value_bytes: bytes.get_u16_ne(),
+            capacity: bytes.get_u16_ne(),
         }
     }
 }
@@ -268,21 +304,24 @@ struct Blocks(Vec<Vec<u8>>);
 
 impl Blocks {
     /// Adds a record with this key. The caller writes its header and its value.
-    fn push(&mut self, key: &[u8], capacity: u32) -> Place {
-        let bytes = HEADER_BYTES + key.len() + capacity as usize;
+    fn push(&mut self, key: Hashed<'_>, capacity: u16) -> Place {
+        let bytes = (HEADER_BYTES + PREFIX_BYTES + key.key.len() + capacity as usize).next_multiple_of(UNIT_BYTES);
         if self.0.last().is_none_or(|last| last.len() + bytes > BLOCK_BYTES) {
             self.0.push(Vec::with_capacity(BLOCK_BYTES));
         }
         let number = self.0.len() - 1;
         let block = &mut self.0[number];
         let offset = block.len();
+        block.extend_from_slice(&[0; HEADER_BYTES]);
+        block.extend_from_slice(&key.prefix());
+        block.extend_from_slice(key.key);
         block.resize(offset + bytes, 0);
-        block[offset + HEADER_BYTES..][..key.len()].copy_from_slice(key);
-        Place { block: number as u32, offset: offset as u32 }
+        let units = (number as u64 * BLOCK_BYTES as u64 + offset as u64) / UNIT_BYTES as u64;
+        Place(units.try_into().expect("a write buffer is smaller than 32 GiB"))
     }
 
     fn write(&mut self, place: Place, header: &Header, value: &[u8]) {
-        let record = &mut self.0[place.block as usize][place.offset as usize..];
+        let record = &mut self.0[place.block()][place.offset()..];
         record[..HEADER_BYTES].copy_from_slice(&header.encode());
         record[HEADER_BYTES + header.key_bytes as usize..][..value.len()].copy_from_slice(value);
     }
@@ -290,7 +329,7 @@ impl Blocks {
     /// Returns the header and the key of a record, and the bytes that begin with its value.
     #[inline]
     fn read(&self, place: Place) -> (Header, &[u8], &[u8]) {
-        let record = &self.0[place.block as usize][place.offset as usize..];
+        let record = &self.0[place.block()][place.offset()..];
         let (header, rest) = record.split_first_chunk().expect("a record begins with its header");
         let header = Header::decode(header);
         let (key, rest) = rest.split_at(header.key_bytes as usize);
@@ -304,13 +343,37 @@ mod tests {
     use proptest::prelude::*;
     use std::collections::BTreeMap;
 
+    fn hashed(key: &[u8], hash: u64) -> Hashed<'_> {
+        Hashed { table: crate::Table(0), key, hash }
+    }
+
+    /// The hashes differ in few bits, so the keys share slots, also the last ones of their table.
+    #[test]
+    fn all_keys_are_found_while_the_hash_table_grows_and_records_move() {
+        let mut arena = Arena::default();
+        let hash = |name: u32| u64::from(u32::MAX - name % 300 * 2);
+        for value in [&[1; 10][..], &[2; 700]] {
+            for name in 0..1_000_u32 {
+                let key = name.to_be_bytes();
+                let new = arena.put(hashed(&key, hash(name)), Some(Lent::Slice(value)), 1, &[]);
+                assert_eq!(new.is_some(), value[0] == 1);
+            }
+            for name in 0..1_100_u32 {
+                let found = arena.get(hashed(&name.to_be_bytes(), hash(name)), 2);
+                assert_eq!(found.flatten().as_deref(), (name < 1_000).then_some(value));
+            }
+            assert_eq!(arena.prefetch(&mut [hash(1), 5, hash(2), 1 << 32]), [5, 1 << 32]);
+            assert_eq!((arena.len(), arena.sorted().len()), (1_000, 1_000));
+        }
+    }
+
     proptest! {
         /// The keys have a long common beginning and only two hashes.
         #[test]
         fn every_view_sees_its_own_state_while_values_grow_shrink_and_are_deleted(
             steps in prop::collection::vec((0..6_u8, prop::option::of(0..14_u32), 0..6_usize), 1..60),
         ) {
-            let key = |name: u8| vec![0; 22 + usize::from(name)];
+            let key = |name: u8| vec![0; 14 + usize::from(name)];
             let mut arena = Arena::default();
             let mut state = BTreeMap::new();
             let mut views = Vec::new();
@@ -323,17 +386,18 @@ mod tests {
                 let numbers: Vec<SeqNo> = views.iter().map(|(number, _)| *number).collect();
                 let write = size.map(|size| Bytes::from(vec![number as u8; (1 << size) - 1]));
                 arena.forget_unseen(&numbers);
-                let new = arena.put(&key(name), u64::from(name % 2), write.clone(), number, &numbers);
+                let value = write.as_ref().map(Lent::Shared);
+                let new = arena.put(hashed(&key(name), u64::from(name % 2) << 1), value, number, &numbers);
                 prop_assert_eq!(new.is_some(), state.insert(name, write).is_none());
                 for (view, seen) in views.iter().chain([&(number + 1, state.clone())]) {
                     for name in 0..6 {
-                        let found = arena.get(&key(name), u64::from(name % 2), *view);
-                        prop_assert_eq!(found.as_ref(), seen.get(&name));
+                        let found = arena.get(hashed(&key(name), u64::from(name % 2) << 1), *view);
+                        prop_assert_eq!(found.map(|write| write.map(Lent::to_bytes)), seen.get(&name).cloned());
                     }
                 }
             }
             let sorted = arena.sorted().into_iter().map(|place| arena.record(place));
-            let expected = state.into_iter().map(|(name, write)| (Bytes::from(key(name)), write));
+            let expected = state.into_iter().map(|(name, write)| (crate::key::encode(crate::Table(0), &key(name)), write));
             prop_assert!(sorted.map(|(key, _, write)| (key, write)).eq(expected));
         }
     }

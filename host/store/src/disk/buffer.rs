@@ -10,22 +10,20 @@
 
 use std::{
     collections::BTreeMap,
-    hash::BuildHasher,
     ops::Bound,
     sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
     vec,
 };
 
 use bytes::Bytes;
-use hashbrown::DefaultHashBuilder;
 use lsm_tree::SeqNo;
 
 use crate::{
     Table,
     disk::arena::{Arena, Place},
-    key::{self, Span},
+    key::{self, Hashed, Span},
     merge::Step,
-    overlay::{BatchWrites, Write},
+    writes::{Lent, Write, Writes},
 };
 
 /// Number of writes after which a commit lets readers continue.
@@ -34,19 +32,9 @@ const WRITES_PER_LOCK: usize = 256;
 const PAGE_KEYS_MIN: usize = 16;
 const PAGE_KEYS_MAX: usize = 256;
 
-/// Computes the hash of an encoded key. All buffers of a store share it.
-#[derive(Clone, Default)]
-pub(crate) struct Hasher(DefaultHashBuilder);
-
-impl Hasher {
-    pub(crate) fn hash(&self, encoded: &[u8]) -> u64 {
-        self.0.hash_one(encoded)
-    }
-}
-
 /// A write buffer.
+#[derive(Default)]
 pub(crate) struct Buffer {
-    hasher: Hasher,
     arena: RwLock<Arena>,
     /// The keys of each table. No thread holds both locks.
     keys: RwLock<BTreeMap<Table, Keys>>,
@@ -63,23 +51,18 @@ struct Keys {
 }
 
 impl Buffer {
-    pub(crate) fn new(hasher: Hasher) -> Buffer {
-        Buffer { hasher, arena: RwLock::default(), keys: RwLock::default() }
-    }
-
     /// Adds the writes of the commit `number`. `views` has the numbers of all views.
-    pub(crate) fn write(&self, writes: BatchWrites, number: SeqNo, views: &[SeqNo]) {
+    pub(crate) fn write(&self, writes: &Writes, number: SeqNo, views: &[SeqNo]) {
         let mut arena = write_lock(&self.arena);
         arena.forget_unseen(views);
         let mut new = Vec::new();
-        for (count, (encoded, write)) in writes.into_writes().enumerate() {
+        for (count, (key, write)) in writes.kept().enumerate() {
             if count % WRITES_PER_LOCK == WRITES_PER_LOCK - 1 {
                 // Let readers continue. No view sees a part of the commit, because of its number.
                 drop(arena);
                 arena = write_lock(&self.arena);
             }
-            let place = arena.put(&encoded, self.hasher.hash(&encoded), write, number, views);
-            new.extend(place.map(|place| (key::split(&encoded).0, place)));
+            new.extend(arena.put(key, write, number, views).map(|place| (key.table, place)));
         }
         drop(arena);
         new.sort_unstable_by_key(|(table, _)| *table);
@@ -88,9 +71,16 @@ impl Buffer {
         }
     }
 
-    /// Returns the write of a key that a view with the number `view` sees.
-    pub(crate) fn get(&self, encoded: &[u8], hash: u64, view: SeqNo) -> Option<Write> {
-        read_lock(&self.arena).get(encoded, hash, view)
+    /// Passes the write of a key that a view with the number `view` sees to `read`, if there is
+    /// one.
+    pub(crate) fn get<T>(&self, key: Hashed<'_>, view: SeqNo, read: impl FnOnce(Option<Lent<'_>>) -> T) -> Option<T> {
+        read_lock(&self.arena).get(key, view).map(read)
+    }
+
+    /// Loads the records with these hashes into the processor's cache, and returns the hashes that
+    /// have none.
+    pub(crate) fn prefetch<'a>(&self, hashes: &'a mut [u64]) -> &'a mut [u64] {
+        read_lock(&self.arena).prefetch(hashes)
     }
 
     /// Returns the number of keys in the buffer.
@@ -167,8 +157,8 @@ impl Buffer {
                 };
                 return (writes, Some(rest).filter(|rest| !rest.is_empty()));
             };
-            if let Some(write) = arena.get(encoded, self.hasher.hash(encoded), view) {
-                writes.push((encoded.clone(), write));
+            if let Some(write) = arena.get(Hashed::new(table, key::split(encoded).1), view) {
+                writes.push((encoded.clone(), write.map(Lent::to_bytes)));
             }
             last = Some(encoded);
         }
@@ -283,16 +273,19 @@ mod tests {
     const TWO: Table = Table::engine(1, 1);
 
     fn commit(buffer: &Buffer, number: SeqNo, views: &[SeqNo], records: &[(Table, &str, Option<&'static str>)]) {
-        let mut writes = BatchWrites::default();
+        let mut batch = crate::Batch::new(number);
         for (table, key, value) in records {
-            writes.set(key::encode(*table, key.as_bytes()), value.map(|value| Bytes::from_static(value.as_bytes())));
+            let written = match value {
+                Some(value) => batch.put(*table, key.as_bytes(), *value),
+                None => batch.delete(*table, key.as_bytes()),
+            };
+            written.expect("a short key");
         }
-        buffer.write(writes, number, views);
+        buffer.write(&batch.writes, number, views);
     }
 
     fn get(buffer: &Buffer, key: &str, view: SeqNo) -> Option<Write> {
-        let encoded = key::encode(ONE, key.as_bytes());
-        buffer.get(&encoded, buffer.hasher.hash(&encoded), view)
+        buffer.get(Hashed::new(ONE, key.as_bytes()), view, |write| write.map(Lent::to_bytes))
     }
 
     fn scan(buffer: &Arc<Buffer>, span: &Span, reverse: bool, view: SeqNo) -> Vec<String> {
@@ -302,7 +295,7 @@ mod tests {
 
     #[test]
     fn a_view_sees_the_writes_before_it_as_long_as_it_exists_and_no_longer() {
-        let buffer = Buffer::new(Hasher::default());
+        let buffer = Buffer::default();
         commit(&buffer, 1, &[1], &[(ONE, "a", Some("1"))]);
         commit(&buffer, 2, &[2], &[(ONE, "a", Some("2"))]);
         commit(&buffer, 3, &[2, 3], &[(ONE, "a", None)]);
@@ -319,7 +312,7 @@ mod tests {
 
     #[test]
     fn a_scan_returns_the_keys_of_all_tables_in_order_whenever_they_were_written() {
-        let buffer = Arc::new(Buffer::new(Hasher::default()));
+        let buffer = Arc::new(Buffer::default());
         let mut expected = Vec::new();
         for number in 1..=600_u64 {
             let name = format!("{:04}", number * 7_919 % 10_007);
@@ -345,7 +338,7 @@ mod tests {
 
     #[test]
     fn a_scan_continues_in_its_view_while_the_buffer_changes() {
-        let buffer = Arc::new(Buffer::new(Hasher::default()));
+        let buffer = Arc::new(Buffer::default());
         let names: Vec<String> = (0..1_000).map(|number| format!("{number:04}")).collect();
         let records: Vec<_> = names.iter().map(|name| (ONE, &name[..], Some("old"))).collect();
         commit(&buffer, 1, &[1], &records);

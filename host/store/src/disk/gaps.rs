@@ -11,6 +11,7 @@
 
 use std::{
     collections::BTreeMap,
+    ops::Bound,
     sync::{
         Mutex, MutexGuard,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -21,7 +22,7 @@ use bytes::Bytes;
 
 use crate::{
     key::{self, Span},
-    overlay::BatchWrites,
+    writes::{Layer, Writes},
 };
 
 /// Maximum size of all gaps, in bytes: about 15,000 of them. At this size all are discarded, because
@@ -65,15 +66,16 @@ impl Gaps {
 
     /// Processes the writes of a commit, before any view shows them. The caller runs one commit at
     /// a time.
-    pub(crate) fn on_commit(&self, writes: &BatchWrites) {
+    pub(crate) fn on_commit(&self, writes: &Writes) {
         let mut known = self.lock();
         known.commits += 1;
         self.commits.store(known.commits, Ordering::Release);
         if known.gaps.is_empty() {
             return;
         }
-        for (encoded, _) in writes.iter().filter(|(_, write)| write.is_some()) {
-            known.cut(encoded);
+        let kept = (0..writes.len(Layer::Kept)).map(|number| writes.at(Layer::Kept, number));
+        for (encoded, _) in kept.filter(|(_, write)| write.is_some()) {
+            known.cut(&encoded);
         }
         self.any.store(!known.gaps.is_empty(), Ordering::Release);
     }
@@ -120,9 +122,10 @@ impl Gaps {
 
 impl Known {
     /// Splits the gap that contains this key, because there is a record now.
-    fn cut(&mut self, key: &Bytes) {
-        let Some((start, gap)) = self.gaps.range::<Bytes, _>(..=key).next_back() else { return };
-        if gap.end <= *key {
+    fn cut(&mut self, key: &[u8]) {
+        let until = (Bound::Unbounded, Bound::Included(key));
+        let Some((start, gap)) = self.gaps.range::<[u8], _>(until).next_back() else { return };
+        if gap.end[..] <= *key {
             return;
         }
         let start = start.clone();
@@ -170,7 +173,7 @@ impl Known {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Table, key::encode as encoded};
+    use crate::{Batch, Table, key::encode as encoded};
 
     const TABLE: Table = Table::engine(1, 0);
 
@@ -179,9 +182,9 @@ mod tests {
     }
 
     fn put(gaps: &Gaps, keys: &[&str]) {
-        let mut writes = BatchWrites::default();
-        keys.iter().for_each(|text| writes.set(key(text), Some(Bytes::new())));
-        gaps.on_commit(&writes);
+        let mut batch = Batch::new(1);
+        keys.iter().for_each(|text| batch.put(TABLE, text.as_bytes(), "").expect("a short key"));
+        gaps.on_commit(&batch.writes);
     }
 
     /// Returns where a forward scan from this key begins, if it skips a gap.

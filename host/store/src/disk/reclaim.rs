@@ -127,7 +127,7 @@ impl Reclaimer {
         let file_bytes = buffers.runs().bytes(..);
         if self.estimate.1 != Some(number) {
             let is_small = file_bytes < GARBAGE_BYTES_MIN;
-            let is_buffered = |encoded: &[u8]| tree.is_buffered(&buffers, encoded);
+            let is_buffered = |encoded: &[u8]| buffers.has_unwritten(encoded);
             let garbage = if is_small { Garbage::default() } else { Garbage::estimate(buffers.runs(), is_buffered)? };
             self.estimate = (garbage, Some(number));
             self.check_after = now + (CHECK_PAUSE_FACTOR * now.elapsed()).clamp(CHECK_PAUSE, CHECK_PAUSE_MAX);

@@ -36,15 +36,16 @@ use lsm_tree::{
 };
 
 use crate::{
-    Batch, StoreError,
-    disk::buffer::{Buffer, Hasher},
+    Batch, StoreError, Table,
+    disk::buffer::Buffer,
     disk::error::{self, OPENING, READING},
     disk::gaps::Gaps,
     disk::pass::Shadows,
     disk::runs::Runs,
     disk::worker::Worker,
-    key::Span,
+    key::{self, Hashed, Span},
     merge::{Merge, Step},
+    writes::Lent,
 };
 
 /// Key of the record with the format and the applied index. It is shorter than a table number, so
@@ -154,7 +155,6 @@ impl Tables {
 pub(crate) struct Tree {
     pub(crate) inner: AnyTree,
     pub(crate) folder: PathBuf,
-    hasher: Hasher,
     /// Maximum size of the buffers that stay in memory although they are on disk, in bytes.
     written_bytes_max: u64,
     /// Sequence number of the next commit, or of the next change of the sorted files.
@@ -211,6 +211,18 @@ impl Buffers {
         std::iter::once(&self.open).chain(&self.closed)
     }
 
+    /// Returns the buffers that a lookup searches, newest first.
+    fn in_memory(&self) -> impl Iterator<Item = &Arc<Buffer>> {
+        self.unwritten().chain(&self.written)
+    }
+
+    /// Returns whether there is a write of a key from a sorted file that is not on disk yet.
+    pub(crate) fn has_unwritten(&self, encoded: &[u8]) -> bool {
+        let Some((table, key)) = encoded.split_first_chunk() else { return false };
+        let key = Hashed::new(Table(u64::from_be_bytes(*table)), key);
+        self.unwritten().any(|buffer| buffer.get(key, SeqNo::MAX, |_| ()).is_some())
+    }
+
     pub(crate) fn runs(&self) -> &Runs {
         &self.runs
     }
@@ -255,6 +267,18 @@ impl ClosedBuffer {
 pub(crate) struct Snapshot {
     number: SeqNo,
     buffers: Arc<Buffers>,
+}
+
+impl Snapshot {
+    /// Loads the buffered records with these hashes into the processor's cache.
+    pub(crate) fn prefetch(&self, mut hashes: &mut [u64]) {
+        for buffer in self.buffers.in_memory() {
+            hashes = buffer.prefetch(hashes);
+            if hashes.is_empty() {
+                break;
+            }
+        }
+    }
 }
 
 /// Keeps the snapshot of a view available.
@@ -308,8 +332,7 @@ impl Tree {
         let after = inner.get_highest_seqno().map_or(1, |highest| highest + 1);
         next.fetch_max(after);
         visible.fetch_max(after);
-        let hasher = Hasher::default();
-        let open = Arc::new(Buffer::new(hasher.clone()));
+        let open = Arc::new(Buffer::default());
         let writing = Mutex::new(Writing {
             applied: 0,
             has_commits: false,
@@ -327,7 +350,6 @@ impl Tree {
         let tree = Tree {
             inner,
             folder: folder.to_owned(),
-            hasher,
             written_bytes_max: options.write_buffer_bytes * 3 / 2,
             next,
             visible,
@@ -361,28 +383,26 @@ impl Tree {
         writing.newest = None;
         writing.applied = batch.applied;
         writing.has_commits = true;
-        writing.committed_bytes += batch.writes.bytes() as u64;
+        writing.committed_bytes += batch.bytes();
         let number = self.next.next();
-        writing.buffers.open.write(batch.writes, number, &self.pinned());
+        writing.buffers.open.write(&batch.writes, number, &self.pinned());
         self.visible.fetch_max(number + 1);
     }
 
-    /// Returns the value of an encoded key.
-    pub(crate) fn get(&self, snapshot: &Snapshot, encoded: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let hash = self.hasher.hash(encoded);
-        let buffers = &snapshot.buffers;
-        let mut newest_first = buffers.unwritten().chain(&buffers.written);
-        if let Some(write) = newest_first.find_map(|buffer| buffer.get(encoded, hash, snapshot.number)) {
-            return Ok(write);
+    /// Passes the value of a key to `read`, if there is one.
+    pub(crate) fn get<T>(
+        &self,
+        snapshot: &Snapshot,
+        key: Hashed<'_>,
+        mut read: impl FnMut(Lent<'_>) -> T,
+    ) -> Result<Option<T>, StoreError> {
+        let found = |buffer: &Arc<Buffer>| buffer.get(key, snapshot.number, |write| write.map(&mut read));
+        if let Some(found) = snapshot.buffers.in_memory().find_map(found) {
+            return Ok(found);
         }
-        let record = buffers.runs.get(encoded).map_err(|error| self.read_error(error))?;
-        Ok(record.filter(|record| !record.is_tombstone()).map(|record| Bytes::from(record.value)))
-    }
-
-    /// Returns whether these buffers have a write of an encoded key that is not on disk yet.
-    pub(crate) fn is_buffered(&self, buffers: &Buffers, encoded: &[u8]) -> bool {
-        let hash = self.hasher.hash(encoded);
-        buffers.unwritten().any(|buffer| buffer.get(encoded, hash, SeqNo::MAX).is_some())
+        let record = key::with_encoded(key.table, key.key, |encoded| snapshot.buffers.runs.get(encoded));
+        let record = record.map_err(|error| self.read_error(error))?.filter(|record| !record.is_tombstone());
+        Ok(record.map(|record| read(Lent::Shared(&Bytes::from(record.value)))))
     }
 
     /// Iterates over the records and deletions of a range, forward or in reverse.
@@ -433,7 +453,7 @@ impl Tree {
         let Buffers { open, closed, written, runs } = &*writing.buffers;
         let records = open.clone();
         let closed = std::iter::once(&records).chain(closed).cloned().collect();
-        let open = Arc::new(Buffer::new(self.hasher.clone()));
+        let open = Arc::new(Buffer::default());
         #[cfg(test)]
         self.all_buffers.lock().expect("no holder of this lock panics").push(Arc::downgrade(&open));
         let buffers = Buffers { open, closed, written: written.clone(), runs: runs.clone() };
@@ -713,7 +733,7 @@ mod tests {
     fn a_key_that_is_written_and_deleted_many_times_counts_as_one_deletion() {
         let folder = tempfile::tempdir().expect("a directory");
         let tree = Tree::open(folder.path(), &Options::default()).expect("a new tree");
-        let table = crate::Table::engine(1, 0);
+        let table = Table::engine(1, 0);
         for applied in 1..10 {
             let mut batch = Batch::new(applied);
             let written =
@@ -730,14 +750,14 @@ mod tests {
         let folder = tempfile::tempdir().expect("a directory");
         let options = Options { write_buffer_bytes: 10_000, ..Options::default() };
         let tree = Tree::open(folder.path(), &options).expect("a new tree");
-        let table = crate::Table::engine(1, 0);
+        let table = Table::engine(1, 0);
         for (key, bytes, has_first) in [(1, 10_000, true), (2, 10, true), (3, 10_000, false)] {
             let mut batch = Batch::new(key.into());
             batch.put(table, &[key], vec![0; bytes]).expect("the key is short");
             tree.write(batch);
             tree.close_buffer();
             tree.on_written();
-            let first = tree.horizon().read(|snapshot| tree.get(snapshot, &crate::key::encode(table, &[1])));
+            let first = tree.horizon().read(|snapshot| tree.get(snapshot, Hashed::new(table, &[1]), |_| ()));
             assert_eq!(first.expect("reads").is_some(), has_first);
         }
     }

@@ -8,9 +8,11 @@ use bytes::Bytes;
 use crate::{
     RangeIter, RecordIter, StoreError, Table, View,
     disk::tables::{Horizon, Pin, Steps, Tables},
-    key::{self, Span},
+    key::{self, Hashed, Span},
     merge::live,
     page,
+    store::PREFETCHED_KEYS_MAX,
+    writes::Lent,
 };
 
 /// A scan looks for a known gap each time it has skipped this many deletions in a row.
@@ -40,6 +42,14 @@ impl DiskView {
         &self.tables
     }
 
+    fn find<T>(&self, table: Table, key: &[u8], read: impl FnMut(Lent<'_>) -> T) -> Result<Option<T>, StoreError> {
+        if key::check(key).is_err() {
+            // Such a key cannot exist, and `lsm-tree` panics on it.
+            return Ok(None);
+        }
+        self.horizon.read(|snapshot| self.tables.tree().get(snapshot, Hashed::new(table, key), read))
+    }
+
     fn scan_records(&self, span: &Span, reverse: bool) -> Option<Steps> {
         let scan = || self.horizon.read(|snapshot| self.tables.tree().scan(snapshot, span, reverse));
         (!span.is_empty()).then(scan)
@@ -48,11 +58,23 @@ impl DiskView {
 
 impl View for DiskView {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        if key::check(key).is_err() {
-            // Such a key cannot exist, and `lsm-tree` panics on it.
-            return Ok(None);
+        self.find(table, key, |value| value.to_bytes())
+    }
+
+    fn read(&self, table: Table, key: &[u8], read: &mut dyn FnMut(&[u8])) -> Result<(), StoreError> {
+        self.find(table, key, |value| read(&value)).map(drop)
+    }
+
+    fn prefetch(&self, table: Table, keys: &mut dyn Iterator<Item = &[u8]>) {
+        let mut hashes = [0; PREFETCHED_KEYS_MAX];
+        let mut count = 0;
+        for key in keys.take(PREFETCHED_KEYS_MAX) {
+            hashes[count] = Hashed::new(table, key).hash;
+            count += 1;
         }
-        key::with_encoded(table, key, |encoded| self.horizon.read(|snapshot| self.tables.tree().get(snapshot, encoded)))
+        if count > 1 {
+            self.horizon.read(|snapshot| snapshot.prefetch(&mut hashes[..count]));
+        }
     }
 
     fn scan(

@@ -115,6 +115,62 @@ let found = found.map(|(table, key, value)| ((table, key.to_vec()), value.to_vec
         prop_assert_eq!(contents(store.view()), map);
     }
 
+    /// The values have all sizes, and there are enough scans to sort all writes.
+    #[test]
+    fn both_layers_follow_any_sequence_of_writes_scans_savepoints_and_rollbacks(
+        steps in vec((0..24u8, key(), option::weighted(0.7, 0..13u32)), 0..400),
+    ) {
+        type Layer = std::collections::BTreeMap<Vec<u8>, Option<Vec<u8>>>;
+        let mut transaction = Transaction::new(MemoryStore::new().view());
+        let (mut kept, mut command, mut saved) = (Layer::new(), Layer::new(), None);
+        let ends_commands = steps.len() % 2 == 0;
+        for (action, key, size) in steps {
+            match action {
+                0 if ends_commands => {
+                    transaction.commit_command();
+                    kept.append(&mut command);
+                    saved = None;
+                }
+                1 if ends_commands => {
+                    transaction.rollback_command();
+                    (command, saved) = (Layer::new(), None);
+                }
+                2 | 3 => {
+                    transaction.set_savepoint();
+                    saved = Some(command.clone());
+                }
+                4 | 5 if saved.is_some() => {
+                    transaction.rollback_to_savepoint();
+                    command = saved.take().expect("there is one");
+                }
+                6..12 => {
+                    let all: Layer = kept.clone().into_iter().chain(command.clone()).collect();
+                    let map: Map = all.into_iter().filter_map(|(key, value)| Some(((TABLE, key), value?))).collect();
+                    let reverse = action % 2 == 0;
+                    let (found, passed) = transaction.scan(TABLE, &key, None, usize::MAX, reverse).expect("scans");
+                    prop_assert_eq!(found, expected_scan(&map, TABLE, &key, None, usize::MAX, reverse));
+                    prop_assert_eq!(passed, command.range(key.clone()..).filter(|(_, value)| value.is_none()).count());
+                }
+                _ => {
+                    let value = size.map(|size| vec![action; (1 << size) - 1]);
+                    let was_written = transaction.write(TABLE, &key, value.as_deref()).expect("a short key");
+                    prop_assert_eq!(was_written, command.insert(key.clone(), value).is_some());
+                }
+            }
+            let mut found = None;
+            let is_written = transaction.read(TABLE, &key, &mut |value| found = Some(value.to_vec())).expect("reads");
+            prop_assert_eq!(found.as_deref(), command.get(&key).or(kept.get(&key)).and_then(Option::as_deref));
+            prop_assert_eq!(is_written, command.contains_key(&key));
+            let writes = command.iter().map(|(key, value)| (TABLE, &key[..], value.as_deref()));
+            prop_assert!(transaction.command_writes().eq(writes));
+            let bytes = |layer: &Layer| -> usize {
+                layer.iter().map(|(key, value)| 72 + key.len() + value.as_ref().map_or(0, Vec::len)).sum()
+            };
+            prop_assert_eq!(transaction.command_bytes(), bytes(&command));
+            prop_assert_eq!((transaction.batch_bytes(), transaction.batch_len()), (bytes(&kept), kept.len()));
+        }
+    }
+
     #[test]
     fn a_command_s_writes_do_not_depend_on_how_batches_are_cut(earlier in vec(writes(), 1..4), command in writes()) {
         let run = |commit_each: bool| {

@@ -6,8 +6,10 @@ use outboard_replica::event::Event;
 use outboard_replica::jobs::Query;
 use outboard_sandbox::{Component, Failure, Moment, NodeFault, Outcome, Querier, Sandbox};
 use outboard_state::Halt;
+use outboard_state::reuse::emptied;
 use outboard_state::state_machine::Published;
 use outboard_state::trial::{Comparison, FreshRuns};
+use outboard_store::PREFETCHED_KEYS_MAX;
 use outboard_wire::client::Response;
 use outboard_wire::context::{self, words};
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
@@ -41,11 +43,21 @@ pub(super) struct Reader {
     candidate: Option<Candidate>,
     /// Gives each read its own seed.
     random: SplitMix64,
+    /// An empty list, whose memory the arguments of each read use.
+    spare: Vec<&'static [u8]>,
 }
 
 impl Reader {
     pub(super) fn new(sandbox: Sandbox, loop_sender: LoopSender) -> Reader {
-        Reader { sandbox, loop_sender, querier: None, candidate: None, random: SplitMix64::new(0) }
+        Reader { sandbox, loop_sender, querier: None, candidate: None, random: SplitMix64::new(0), spare: Vec::new() }
+    }
+
+    /// Prepares the lookups of the next reads.
+    pub(super) fn prefetch<'a>(&self, published: &Published, queries: impl Iterator<Item = &'a Query>) {
+        let first_arguments = queries.take(PREFETCHED_KEYS_MAX).filter_map(|query| words(&query.arguments).get(1));
+        if let Some(querier) = &self.querier {
+            querier.prefetch(&*published.view, first_arguments.map(|argument| &argument[..]));
+        }
     }
 
     /// Calls `run` with the querier of the published engine. If the engine fails, and the cluster
@@ -68,7 +80,8 @@ impl Reader {
             None => Querier::new(&self.sandbox, component.clone(), generation),
         };
         let querier = self.querier.insert(querier);
-        let (at, arguments) = moment_and_arguments(published, query, self.random.number());
+        let spare = std::mem::take(&mut self.spare);
+        let (at, arguments) = moment_and_arguments(published, query, self.random.number(), spare);
         published.usage.record(component, &arguments, at.time_ms);
         let mut outcome = run(querier, at, &arguments)?;
         if let Some(Outcome::Failed(failure)) = &outcome
@@ -89,6 +102,7 @@ impl Reader {
         if let (Some(outcome), Some(candidate)) = (&outcome, &published.candidate) {
             self.try_new_engine(published, candidate, outcome, (at, &arguments), run);
         }
+        self.spare = emptied(arguments);
         Ok(outcome.map(response_to))
     }
 
@@ -97,7 +111,7 @@ impl Reader {
     /// for example in a loop without end. Returns `None` if the read is long for both.
     pub(super) fn read_watched(&mut self, published: &Published, query: &Query) -> Result<Option<Response>, Halt> {
         let Some((change, component, generation)) = &published.fallback else { return Ok(None) };
-        let (at, arguments) = moment_and_arguments(published, query, self.random.number());
+        let (at, arguments) = moment_and_arguments(published, query, self.random.number(), Vec::new());
         if component.find(words(&arguments)).is_none() {
             return Ok(None);
         }
@@ -170,10 +184,16 @@ impl Reader {
     }
 }
 
-fn moment_and_arguments<'a>(published: &Published, query: &'a Query, random: u64) -> (Moment, Vec<&'a [u8]>) {
+fn moment_and_arguments<'a>(
+    published: &Published,
+    query: &'a Query,
+    random: u64,
+    mut arguments: Vec<&'a [u8]>,
+) -> (Moment, Vec<&'a [u8]>) {
     let index = published.state.position.index.0;
     let at = Moment { index, time_ms: time_ms(published, query), seed: index ^ random };
-    (at, query.arguments.iter().map(|argument| &argument[..]).collect())
+    arguments.extend(query.arguments.iter().map(|argument| &argument[..]));
+    (at, arguments)
 }
 
 fn response_to(outcome: Outcome) -> Response {

@@ -1,0 +1,76 @@
+//! Reads the most frequent entry, a [`Command::Engine`], without an allocation.
+
+use crate::codec::{Blob, CodecError};
+use crate::command::{Command, TimestampedCommand, number};
+
+impl<'a> TimestampedCommand<'a> {
+    /// Works like [`TimestampedCommand::decode`]. A [`Command::Engine`] takes the memory of `spare`
+    /// for its arguments.
+    pub fn decode_reusing(payload: &'a [u8], mut spare: Vec<Blob<'a>>) -> Result<Self, CodecError> {
+        if let Some(mut arguments) = Arguments::of(payload) {
+            spare.clear();
+            spare.extend(&mut arguments);
+            if let (0, Ok(((time_ms, behind_ms), []))) = (arguments.left, postcard::take_from_bytes(arguments.rest)) {
+                return Ok(TimestampedCommand { command: Command::Engine(spare), time_ms, behind_ms });
+            }
+        }
+        TimestampedCommand::decode(payload)
+    }
+
+    /// The arguments of an entry with a [`Command::Engine`], as far as they are intact. Other
+    /// entries have none.
+    pub fn engine_arguments(payload: &'a [u8]) -> impl Iterator<Item = Blob<'a>> {
+        Arguments::of(payload).unwrap_or(Arguments { left: 0, rest: &[] })
+    }
+}
+
+/// The arguments that have not been read yet, and all bytes from the first of them on.
+struct Arguments<'a> {
+    left: usize,
+    rest: &'a [u8],
+}
+
+impl Arguments<'_> {
+    fn of(payload: &[u8]) -> Option<Arguments<'_>> {
+        let [_level, number::ENGINE, body @ ..] = payload else { return None };
+        let (left, rest) = postcard::take_from_bytes(body).ok()?;
+        Some(Arguments { left, rest })
+    }
+}
+
+impl<'a> Iterator for Arguments<'a> {
+    type Item = Blob<'a>;
+
+    #[inline]
+    fn next(&mut self) -> Option<Blob<'a>> {
+        let left = self.left.checked_sub(1)?;
+        let (argument, rest) = postcard::take_from_bytes(self.rest).ok()?;
+        *self = Arguments { left, rest };
+        Some(argument)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_decoders_agree_on_intact_shortened_extended_and_altered_entries() {
+        let long = [7; 200];
+        for command in [vec![], vec![Blob(b"SET"), Blob(b""), Blob(&long)], vec![Blob(b"x"); 130]] {
+            let stamped =
+                TimestampedCommand { command: Command::Engine(command.clone()), time_ms: 1 << 40, behind_ms: 5 };
+            let entry = [&[4][..], &postcard::to_stdvec(&stamped).expect("it can be encoded")].concat();
+            assert!(TimestampedCommand::engine_arguments(&entry).eq(command));
+            let mut variants = vec![entry.clone(), [&entry[..], &[0]].concat()];
+            for at in 0..entry.len() {
+                variants.push(entry[..at].to_vec());
+                variants.extend([0, 1, 0x80, 0xff].map(|byte| [&entry[..at], &[byte], &entry[at + 1..]].concat()));
+            }
+            for variant in &variants {
+                let reusing = TimestampedCommand::decode_reusing(variant, vec![Blob(b"left over")]);
+                assert_eq!(reusing.ok(), TimestampedCommand::decode(variant).ok(), "{variant:?}");
+            }
+        }
+    }
+}
