@@ -1,8 +1,9 @@
 //! How clients find a node: the replies of SENTINEL, ROLE and CLUSTER while members fail, move and
 //! leave, and the keys of commands.
 
-use super::engine::{self, fields, run};
+use super::engine::{fields, run};
 use super::installation;
+use super::on_threads;
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, LinkConditions, Program, Redis, Reply, free_addresses, wait_for};
 use std::collections::{BTreeMap, BTreeSet};
@@ -105,7 +106,7 @@ fn every_node_names_the_leader_and_reports_its_successor() {
 
 #[test]
 fn the_addresses_follow_restarts_with_other_settings_and_removals() {
-    let mut cluster = Cluster::start_with_redis(OUTBOARD, 3);
+    let mut cluster = on_threads(3);
     let restart = |cluster: &mut Cluster, redis, environment: &[(&str, &str)]| {
         cluster.kill(1);
         cluster.set_redis(1, redis);
@@ -212,7 +213,6 @@ fn in_cluster_mode_the_members_are_one_shard() {
 #[test]
 fn cluster_clients_learn_the_keys_of_every_command() {
     let cluster = Cluster::create(OUTBOARD, 1).with_redis().with_engine("redis").with_arguments(["--redis-cluster"]);
-    engine::add_compiled_engine(&cluster);
     let cluster = cluster.started();
     let mut client = cluster.redis_client(1);
     for (line, keys) in [

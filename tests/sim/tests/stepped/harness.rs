@@ -4,7 +4,7 @@ use bytes::Bytes;
 use outboard_node::Durability;
 use outboard_node::stepped::{Now, Settings, SteppedNode, Waiting, record};
 use outboard_raft::{Config, NodeId, RoleKind, SnapshotMeta, SnapshotRequest};
-use outboard_sandbox::{Component, Limits, Sandbox};
+use outboard_sandbox::{Component, Sandbox};
 use outboard_store::{Batch, MemoryStore, Store, Table};
 use outboard_wal::{MemDisk, Options};
 use outboard_wire::client::{CommandRequest, Consistency, Owner, Request, RequestBody, Response, UpdateRequest};
@@ -71,10 +71,14 @@ impl SteppedCluster {
 
     /// A cluster with the engine at this index of `engines`.
     pub(crate) fn with_engine(first: usize) -> SteppedCluster {
-        let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
+        let sandbox = outboard_test_engines::sandbox();
         let admit = |component| sandbox.admit(component).expect("an engine");
-        let engines =
-            [outboard_embedded::KV_BASIC, outboard_embedded::KV, outboard_embedded::CHAOS, outboard_embedded::CHAOS_2];
+        let engines = [
+            outboard_embedded::KV_BASIC,
+            outboard_embedded::KV,
+            outboard_test_engines::CHAOS,
+            outboard_test_engines::CHAOS_2,
+        ];
         let engines = engines.map(admit);
         let mut cluster = SteppedCluster {
             nodes: Vec::new(),

@@ -4,7 +4,6 @@ use crate::harness::{SteppedCluster, ok, settings};
 use bytes::Bytes;
 use outboard_node::stepped::{Now, Settings, SteppedNode, Waiting, record};
 use outboard_raft::{Config, NodeId};
-use outboard_sandbox::{Limits, Sandbox};
 use outboard_store::MemoryStore;
 use outboard_wal::MemDisk;
 use outboard_wire::access::{AccessCommand, Enrolment, MemberChange, NodeRole, TokenPurpose, TokenSpec};
@@ -275,7 +274,7 @@ fn a_leader_asks_a_reconnected_peer_whether_its_snapshot_is_installed() {
 /// 759742.)
 #[test]
 fn a_data_loss_gets_a_higher_id_than_the_last_one_even_if_the_clock_went_back() {
-    let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
+    let sandbox = outboard_test_engines::sandbox();
     let engine = sandbox.admit(outboard_embedded::KV_BASIC).expect("an engine");
     for (last_loss, wall_ms, named) in [(0, 1_000, 1_000), (5_000, 1_000, 5_001), (5_000, 9_000, 9_000)] {
         let settings = Settings { begun: true, last_loss, ..settings(1, &sandbox, &engine) };

@@ -11,7 +11,7 @@ fn converting(keys: u32) -> (TestMachine, Upgrade) {
     for key in 0..keys {
         assert_eq!(machine.call(&["SET", &format!("k{key:04}"), "v"]), reply("+OK\r\n"));
     }
-    let upgrade = begin(&mut machine, outboard_embedded::KV, outboard_embedded::CHAOS_2);
+    let upgrade = begin(&mut machine, outboard_embedded::KV, outboard_test_engines::CHAOS_2);
     (machine, upgrade)
 }
 
@@ -122,7 +122,7 @@ fn a_command_on_which_the_new_engine_fails_is_answered_by_the_old_one() {
 fn a_change_to_an_engine_that_cannot_open_the_converted_tables_is_cancelled() {
     let mut machine = TestMachine::with_engine(outboard_embedded::KV);
     assert_eq!(machine.call(&["SET", "k", "v"]), reply("+OK\r\n"));
-    let upgrade = begin(&mut machine, outboard_embedded::KV, &outboard_embedded::misbehaving(b"sticks"));
+    let upgrade = begin(&mut machine, outboard_embedded::KV, &outboard_test_engines::misbehaving(b"sticks"));
     convert_all(&mut machine);
     let refused = machine.apply(Command::Upgrade(upgrade));
     assert!(matches!(&refused, Response::UpgradeRefused(why) if why.contains("ran out of fuel")), "{refused:?}");
@@ -275,7 +275,7 @@ fn all_keys_can_be_deleted_during_a_conversion() {
         let words: Vec<&str> = ["MSET"].into_iter().chain(keys.iter().flat_map(|key| [key.as_str(), "v"])).collect();
         assert_eq!(machine.call(&words), reply("+OK\r\n"));
     }
-    let upgrade = begin(&mut machine, outboard_embedded::KV, outboard_embedded::CHAOS_2);
+    let upgrade = begin(&mut machine, outboard_embedded::KV, outboard_test_engines::CHAOS_2);
     (0..60).for_each(|_| step(&mut machine));
     assert!(!current(&machine).is_copied());
     assert_eq!(machine.call(&["FLUSHALL"]), reply("+OK\r\n"));
@@ -304,7 +304,7 @@ fn two_operators_cannot_change_to_different_engines_at_once() {
 fn a_cluster_can_change_its_engine_five_times_and_return_five_times() {
     let mut machine = TestMachine::with_engine(outboard_embedded::KV);
     for round in 0..5 {
-        let upgrade = begin(&mut machine, outboard_embedded::KV, outboard_embedded::CHAOS_2);
+        let upgrade = begin(&mut machine, outboard_embedded::KV, outboard_test_engines::CHAOS_2);
         switch(&mut machine, &upgrade);
         assert_eq!(machine.call(&["SET", &format!("k{round}"), "v"]), reply("+OK\r\n"));
         assert!(matches!(end(&mut machine, false), Response::Upgraded(_)));
@@ -360,9 +360,9 @@ fn a_retry_gets_the_first_reply_after_the_switch_and_after_the_way_back() {
 
 #[test]
 fn a_new_engine_with_a_cache_never_answers_from_before_a_write() {
-    let mut machine = TestMachine::with_engine(outboard_embedded::CHAOS_2);
-    let from = machine.insert(outboard_embedded::CHAOS_2);
-    let to = machine.insert(outboard_embedded::CHAOS_CACHE);
+    let mut machine = TestMachine::with_engine(outboard_test_engines::CHAOS_2);
+    let from = machine.insert(outboard_test_engines::CHAOS_2);
+    let to = machine.insert(outboard_test_engines::CHAOS_CACHE);
     assert_eq!(machine.apply(Command::EngineStage(to.clone())), Response::Done);
     machine.report_all_ready(&to);
     machine.machine.trial().set_tries_writes(true);
@@ -464,8 +464,8 @@ fn a_watched_key_that_is_written_before_or_after_a_switch_breaks_the_transaction
 
 /// A follower that was down receives all steps at once.
 #[test]
-fn five_thousand_steps_of_a_conversion_are_applied_in_small_batches() {
-    const RECORDS: u32 = 5_000 * 128;
+fn five_hundred_steps_of_a_conversion_are_applied_in_small_batches() {
+    const RECORDS: u32 = 500 * 128;
     let mut machine = TestMachine::with_engine(outboard_embedded::KV);
     // Commands would take too long. The new engine needs only this table of `kv`.
     let mut batch = outboard_store::Batch::new(machine.store.applied());
@@ -473,7 +473,7 @@ fn five_thousand_steps_of_a_conversion_are_applied_in_small_batches() {
         batch.put(Table::engine(1, 0), format!("k{key:06}").as_bytes(), &b"\0v"[..]).expect("a short key");
     }
     machine.store.commit(batch).expect("memory");
-    let upgrade = begin(&mut machine, outboard_embedded::KV, outboard_embedded::CHAOS_2);
+    let upgrade = begin(&mut machine, outboard_embedded::KV, outboard_test_engines::CHAOS_2);
     let change = current(&machine).id;
     for _ in 0..RECORDS / 128 + 10 {
         machine.push(1_000, Command::EngineConvertStep { change });

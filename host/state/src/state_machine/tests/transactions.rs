@@ -35,7 +35,7 @@ fn a_rejected_command_rolls_back_its_transaction_and_is_named_in_the_error() {
 
 #[test]
 fn a_trap_in_the_third_command_leaves_nothing() {
-    let mut machine = TestMachine::with_engine(outboard_embedded::CHAOS);
+    let mut machine = TestMachine::with_engine(outboard_test_engines::CHAOS);
     for harm in ["TRAP k", "SPIN k", "EAT k", "RECURSE k", "HUGE k 20000000", "BIGKEY 70000", "GARBAGE k cut"] {
         let failed = machine.exec(&format!("SET a 1;SET b 1;{harm};SET c 1"), None);
         assert!(matches!(&failed, Response::Failed(text) if text.contains("command 3 of")), "{harm}: {failed:?}");
@@ -46,8 +46,8 @@ fn a_trap_in_the_third_command_leaves_nothing() {
 
 #[test]
 fn a_transaction_is_the_same_on_a_warm_instance_and_on_a_fresh_one() {
-    let mut warm = TestMachine::with_engine(outboard_embedded::CHAOS);
-    let mut cold = TestMachine::with_engine(outboard_embedded::CHAOS);
+    let mut warm = TestMachine::with_engine(outboard_test_engines::CHAOS);
+    let mut cold = TestMachine::with_engine(outboard_test_engines::CHAOS);
     for machine in [&mut warm, &mut cold] {
         assert_eq!(machine.call(&["SET", "a", "0"]), reply("+OK\r\n"));
     }
@@ -62,7 +62,7 @@ fn a_transaction_is_the_same_on_a_warm_instance_and_on_a_fresh_one() {
 
 #[test]
 fn a_query_that_writes_fails_the_whole_transaction() {
-    let mut machine = TestMachine::with_engine(outboard_embedded::CHAOS);
+    let mut machine = TestMachine::with_engine(outboard_test_engines::CHAOS);
     let failed = machine.exec("SET a 1;WRITEQ a 2", None);
     assert!(matches!(&failed, Response::Failed(text) if text.contains("may only read")), "{failed:?}");
     assert_eq!(machine.exec("GET a", None), replies(&["_\r\n"]));
@@ -70,7 +70,7 @@ fn a_query_that_writes_fails_the_whole_transaction() {
 
 #[test]
 fn what_a_transaction_writes_and_answers_together_is_bounded() {
-    let mut machine = TestMachine::with_engine(outboard_embedded::CHAOS);
+    let mut machine = TestMachine::with_engine(outboard_test_engines::CHAOS);
     let many: Vec<String> = (0..70).map(|n| format!("BIGVALUE k{n} 1000000")).collect();
     let failed = machine.exec(&many.join(";"), None);
     assert!(matches!(&failed, Response::Failed(text) if text.contains("over the limit")), "{failed:?}");
@@ -168,7 +168,7 @@ fn a_rolled_back_flush_does_not_invalidate_a_watcher() {
 
 #[test]
 fn a_write_without_known_keys_aborts_every_transaction_with_a_watcher() {
-    let mut machine = TestMachine::with_engine(outboard_embedded::CHAOS);
+    let mut machine = TestMachine::with_engine(outboard_test_engines::CHAOS);
     let watcher = machine.watch(&["a"], None);
     let other = machine.watch(&["b"], None);
     assert_eq!(machine.call(&["WRITEMANY", "1", "1"]), reply(":1\r\n"));
