@@ -17,7 +17,7 @@ use outboard_wire::client::{
     UpdateRequest,
 };
 use outboard_wire::command::Digest;
-use outboard_wire::conversion_check::TableName;
+use outboard_wire::conversion_check::{CONVERSION_CHECK_LEVEL, TableName};
 
 /// The operator's pause before the next attempt, at least and at most, in microseconds.
 const PAUSE_US: (u64, u64) = (200 * MILLI, 900 * MILLI);
@@ -32,7 +32,11 @@ impl Simulation<'_> {
         // Most upgrades keep the commands of the queues.
         let keeps_queues = self.plan.queues && self.fault_random(Fault::Upgrade).percent(80);
         let engines = self.engines.all().into_iter().skip(if keeps_queues { QUEUE_ENGINE } else { 0 });
-        let engines = engines.chain(self.engines.faulty.iter().filter(|_| self.plan.faulty_conversions));
+        // Below this level, the cluster checks no conversion, and a real node refuses these engines
+        // when they are pushed. The level rises only while all members are connected.
+        let level = self.nodes[node].live.as_ref().map_or(0, |live| live.status().format_level);
+        let offers_faulty = self.plan.faulty_conversions && level >= CONVERSION_CHECK_LEVEL;
+        let engines = engines.chain(self.engines.faulty.iter().filter(|_| offers_faulty));
         let others: Vec<Digest> =
             engines.map(|engine| Digest(engine.digest().0)).filter(|digest| Some(*digest) != running).collect();
         let digest = *self.fault_random(Fault::Upgrade).pick(&others);
