@@ -125,9 +125,16 @@ impl CompletionQueue {
     pub(crate) fn answer(self: &Arc<Self>, ticket: Ticket, response: Response, is_read: bool, reserved: usize) {
         let quota = &self.quota;
         let bytes = response_bytes(&response);
-        quota.change(reserved, 0);
-        let fits = bytes <= reserved.max(SMALL_BYTES) || quota.allows(0, bytes) || !is_read && quota.has(bytes);
-        let completion = if fits {
+        let is_covered = bytes <= reserved.max(SMALL_BYTES);
+        // The reservation or the claim holds the memory until the response counts, so that no other
+        // thread takes it.
+        let (kept, claim) = if is_covered {
+            (reserved, None)
+        } else {
+            quota.change(reserved, 0);
+            (0, quota.claim(0, bytes).or_else(|| if is_read { None } else { quota.claim_free(bytes) }))
+        };
+        let completion = if is_covered || claim.is_some() {
             Completion::Answer(response)
         } else if is_read {
             Completion::NoMemory(bytes)
@@ -135,6 +142,7 @@ impl CompletionQueue {
             Completion::Answer(Response::Unknown("this node had no memory for the reply".into()))
         };
         self.push_with_others(ticket, completion);
+        quota.change(kept, 0);
     }
 
     /// Like [`Self::push`], but inside [`wakeups::after`] the response is added at its end.

@@ -199,13 +199,15 @@ impl Connection {
             self.disconnect(LogTopic::SlowReader, "it reads its messages too slowly", listener);
             return Pushed::Done(None);
         }
-        let bytes = end.map_or(0, |end| end.bytes().len());
-        if listener.replies().is_nearly_full() && (unread > 0 || !listener.replies().has(bytes)) {
+        let shared = end.filter(|end| end.is_shared() && self.is_next_in_order());
+        // A shared message counts already. Each thread has its own, and these would otherwise wait
+        // for each other's memory forever.
+        let fits = || shared.is_some() || listener.replies().has(end.map_or(0, |end| end.bytes().len()));
+        if listener.replies().is_nearly_full() && (unread > 0 || !fits()) {
             return Pushed::Later;
         }
         // Otherwise the task is already writing, or about to.
         let task = if self.output.is_empty() && self.is_next_in_order() { self.task.clone() } else { None };
-        let shared = end.filter(|end| end.is_shared() && self.is_next_in_order());
         self.push_now(|out, protocol| {
             start(&mut Writer::new(out, protocol));
             end.filter(|_| shared.is_none()).into_iter().for_each(|end| out.extend_from_slice(end.bytes()));

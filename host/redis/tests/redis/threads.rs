@@ -154,6 +154,20 @@ fn publish_counts_the_subscribers_of_all_threads_and_each_gets_every_message_onc
 }
 
 #[test]
+fn the_copies_of_a_long_message_on_several_threads_do_not_wait_for_each_other() {
+    let server = by_hand(Options { reply_bytes_max: 1 << 20, ..Options::default() });
+    let mut subscribers: [_; THREADS] = spread(&server);
+    for subscriber in &mut subscribers {
+        assert!(subscriber.ask("SUBSCRIBE news").ends_with(":1\r\n"));
+    }
+    let text = Bytes::from(vec![b'x'; 900 << 10]);
+    apply(followers(&server, THREADS), &[Effect::Message { channel: "news".into(), text: text.clone() }]);
+    for subscriber in &mut subscribers {
+        assert_eq!(subscriber.reply(), array(&[b"message", b"news", &text]));
+    }
+}
+
+#[test]
 fn a_mask_for_events_applies_to_the_subscribers_of_other_threads() {
     let server = by_hand(Options::default());
     let [mut admin, mut subscriber] = spread(&server);
