@@ -161,8 +161,8 @@ impl EventLoop<'_> {
                 match message {
                     LoopMessage::Event(event) => self.on_message(event, &mut actions),
                     LoopMessage::Install(meta) => self.install(meta),
-                    LoopMessage::Halt(halt) => return LoopExit::Halted(halt),
-                    LoopMessage::Removed(reason) => return LoopExit::Removed(reason),
+                    LoopMessage::Halt(halt) => return self.end_at_once(LoopExit::Halted(halt)),
+                    LoopMessage::Removed(reason) => return self.end_at_once(LoopExit::Removed(reason)),
                     LoopMessage::Kill => return LoopExit::Killed,
                 }
             }
@@ -175,6 +175,12 @@ impl EventLoop<'_> {
                 return ending;
             }
         }
+    }
+
+    /// Ends in the middle of a turn. Only the answers that are already known still leave.
+    fn end_at_once(&mut self, exit: LoopExit) -> LoopExit {
+        self.jobs.replies.send_answers(self.core.take_replies());
+        exit
     }
 
     /// Waits for the first input, then takes everything else that is already waiting.

@@ -43,8 +43,9 @@ impl Threads {
         threads.spawn("append", move || append.run(&append_jobs));
         let persist = jobs.persist.clone();
         threads.spawn("apply", move || apply.run(&apply_jobs, &persist));
-        for (worker, queue) in short_reads {
-            threads.spawn("query", move || worker.run(&queue, clock));
+        for (number, (worker, queue)) in (1..).zip(short_reads) {
+            let purpose = if number == 1 { "query".to_owned() } else { format!("query{number}") };
+            threads.spawn(&purpose, move || worker.run(&queue, clock));
         }
         threads.spawn("changes", move || changes.run());
         threads.spawn("content", move || content.run());

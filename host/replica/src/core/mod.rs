@@ -279,8 +279,13 @@ impl Core {
         if !self.replies.is_empty() {
             // The owner carries out nothing after the end.
             let end = out.iter().position(|action| matches!(action, Action::Owner(OwnerAction::End(_))));
-            out.insert(end.unwrap_or(out.len()), Action::Replies(std::mem::take(&mut self.replies)));
+            out.insert(end.unwrap_or(out.len()), Action::Replies(self.take_replies()));
         }
+    }
+
+    /// Returns the answers since the last flush, for an owner that ends without another one.
+    pub fn take_replies(&mut self) -> Replies {
+        std::mem::take(&mut self.replies)
     }
 
     /// Continues everything that the latest events may have made possible.

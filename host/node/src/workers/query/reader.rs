@@ -52,6 +52,11 @@ impl Reader {
         Reader { sandbox, loop_sender, querier: None, candidate: None, random: SplitMix64::new(0), spare: Vec::new() }
     }
 
+    /// A number that differs between reads, also between those of different threads.
+    fn seed(&mut self, query: &Query) -> u64 {
+        self.random.number() ^ SplitMix64::mix(query.reply.client().number())
+    }
+
     /// Prepares the lookups of the next reads.
     pub(super) fn prefetch<'a>(&self, published: &Published, queries: impl Iterator<Item = &'a Query>) {
         let first_arguments = queries.take(PREFETCHED_KEYS_MAX).filter_map(|query| words(&query.arguments).get(1));
@@ -71,6 +76,10 @@ impl Reader {
         let Some(component) = &published.component else {
             return Ok(Some(Response::NotDone("this node does not have its engine yet".into())));
         };
+        if published.candidate.is_none() {
+            // The trial has ended.
+            self.candidate = None;
+        }
         let generation = published.state.generation;
         let fits = |querier: &Querier| {
             (querier.component().digest(), querier.generation()) == (component.digest(), generation)
@@ -79,9 +88,10 @@ impl Reader {
             Some(querier) => querier,
             None => Querier::new(&self.sandbox, component.clone(), generation),
         };
+        let seed = self.seed(query);
         let querier = self.querier.insert(querier);
         let spare = std::mem::take(&mut self.spare);
-        let (at, arguments) = moment_and_arguments(published, query, self.random.number(), spare);
+        let (at, arguments) = moment_and_arguments(published, query, seed, spare);
         published.usage.record(component, &arguments, at.time_ms);
         let mut outcome = run(querier, at, &arguments)?;
         if let Some(Outcome::Failed(failure)) = &outcome
@@ -111,7 +121,7 @@ impl Reader {
     /// for example in a loop without end. Returns `None` if the read is long for both.
     pub(super) fn read_watched(&mut self, published: &Published, query: &Query) -> Result<Option<Response>, Halt> {
         let Some((change, component, generation)) = &published.fallback else { return Ok(None) };
-        let (at, arguments) = moment_and_arguments(published, query, self.random.number(), Vec::new());
+        let (at, arguments) = moment_and_arguments(published, query, self.seed(query), Vec::new());
         if component.find(words(&arguments)).is_none() {
             return Ok(None);
         }
