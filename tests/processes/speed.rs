@@ -119,20 +119,21 @@ fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
 }
 
-/// `SPEED_REDIS_THREADS` has the numbers of listener threads to compare, such as `1,2,4`.
+/// `SPEED_THREADS` has the numbers of threads for the listener and for reads, such as `1,2,4`.
 #[test]
 #[ignore = "a measurement: which thread of the leader is the limit if each has a core of its own"]
 fn threads() {
-    let counts = std::env::var("SPEED_REDIS_THREADS").unwrap_or_else(|_| "1,4".into());
+    let counts = std::env::var("SPEED_THREADS").unwrap_or_else(|_| "1,4".into());
     let operations = setting("SPEED_OPERATIONS", 100_000);
     for count in counts.split(',') {
         let mut cluster = Cluster::create(&program(), 3).with_redis().with_arguments(["--memory", "1GiB"]);
-        // Releases without this setting ignore the variable, and have one thread.
-        (1..=3).for_each(|n| cluster.set_environment(n, vec![("OUTBOARD_REDIS_THREADS".into(), count.into())]));
+        // Releases without these settings ignore the variables, and have one thread of each kind.
+        let settings = ["OUTBOARD_REDIS_THREADS", "OUTBOARD_READ_THREADS"].map(|name| (name.into(), count.into()));
+        (1..=3).for_each(|n| cluster.set_environment(n, settings.to_vec()));
         let cluster = cluster.started();
         let leader = cluster.leader();
         Load { from_key: Some(0), ..SETS }.run(&cluster, leader, SETS.keys);
-        println!("listener threads: {count}");
+        println!("threads for the listener and for reads: {count} each");
         for (name, write_percent) in [("SET", 100), ("GET", 0)] {
             for (pipeline, operations) in [(1, operations), (16, 5 * operations)] {
                 let load = Load { clients: 50, pipeline, write_percent, ..SETS };

@@ -122,3 +122,33 @@ fn waiters() {
     let resident = resident_kib(clusters[1].pid(follower), "VmRSS") >> 10;
     println!("{waiting:.2} % of a core with {WAITERS} waiters, {idle:.2} % without; the follower has {resident} MiB");
 }
+
+/// The workers wait, and one client pushes the next element when a worker has got the last one.
+#[test]
+#[ignore = "a measurement: the time from a push until a waiting worker has the element"]
+fn handover() {
+    const WORKERS: usize = 10;
+    const ELEMENTS: usize = 2_000;
+    let cluster = cluster(3);
+    let leader = cluster.leader();
+    let (taken, arrivals) = std::sync::mpsc::channel();
+    for _ in 0..WORKERS {
+        let (mut worker, taken) = (cluster.redis_client(leader), taken.clone());
+        // It ends with its connection.
+        std::thread::spawn(move || {
+            while worker.send(&command(["BLPOP", "jobs", "0"])).is_ok() && worker.reply().is_ok() {
+                taken.send(Instant::now()).unwrap_or_default();
+            }
+        });
+    }
+    let mut producer = cluster.redis_client(leader);
+    let mut push = |key, wait: &dyn Fn() -> Instant| {
+        let began = Instant::now();
+        assert!(!producer.call(["RPUSH", key, "job"]).is_error());
+        wait().duration_since(began).as_secs_f64() * 1e6
+    };
+    let round = |_| [push("unwatched", &Instant::now), push("jobs", &|| arrivals.recv().expect("a worker takes it"))];
+    let times: Vec<[f64; 2]> = (0..ELEMENTS).map(round).collect();
+    let [alone, handed] = [0, 1].map(|kind| median(times.iter().map(|round| round[kind]).collect()));
+    println!("a worker has the element after {handed:.0} µs, {:.1} times the {alone:.0} µs of a push", handed / alone);
+}
