@@ -3,7 +3,6 @@
 
 use super::engine::{fields, run};
 use super::installation;
-use super::on_threads;
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, LinkConditions, Program, Redis, Reply, free_addresses, wait_for};
 use std::collections::{BTreeMap, BTreeSet};
@@ -106,7 +105,7 @@ fn every_node_names_the_leader_and_reports_its_successor() {
 
 #[test]
 fn the_addresses_follow_restarts_with_other_settings_and_removals() {
-    let mut cluster = on_threads(3);
+    let mut cluster = Cluster::start_with_redis(OUTBOARD, 3);
     let restart = |cluster: &mut Cluster, redis, environment: &[(&str, &str)]| {
         cluster.kill(1);
         cluster.set_redis(1, redis);
