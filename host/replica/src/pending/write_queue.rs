@@ -157,7 +157,8 @@ impl WriteQueue {
     fn insert(&mut self, number: u64, waiting: Waiting) {
         let turns = self.clients.entry(waiting.client).or_default();
         let (last_us, _) = turns.last().copied().unwrap_or_default();
-        let patience_us = waiting.write.estimate.unwrap_or(0) / FUEL_PER_US * PATIENCE;
+        let expensive = waiting.write.estimate.filter(|fuel| *fuel > CHEAP_FUEL_MAX);
+        let patience_us = expensive.map_or(0, |fuel| fuel / FUEL_PER_US * PATIENCE);
         let turn = (last_us.max(waiting.entered_us + patience_us), number);
         turns.insert(turn);
         self.waiting.insert(turn, waiting);
