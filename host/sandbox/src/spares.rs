@@ -30,6 +30,7 @@ pub(crate) struct Spares(Mutex<State>);
 struct State {
     wanted: Option<Arc<Component>>,
     ready: VecDeque<(Arc<Component>, Spare)>,
+    #[expect(clippy::vec_box, reason = "instances arrive in boxes, which this thread frees too")]
     retired: Vec<Box<Instance>>,
 }
 
