@@ -78,6 +78,8 @@ async fn a_node_that_was_removed_while_it_was_down_stops_after_its_restart() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
     cluster.ask(1, &["SET", "k", "v"]).await;
     cluster.kill(3);
+    // If it has led, a request that is still forwarded to it has an unknown outcome.
+    cluster.ask(1, &["GET", "k"]).await;
     assert_eq!(cluster.change(MemberChange::Remove { node: 3 }, false).await, Response::Done);
     cluster.restart(3).await;
     let halt = cluster.until_ended(3).await;
@@ -307,6 +309,8 @@ async fn certificates_are_renewed_under_load_without_new_connections() {
     cluster.stop(3);
     let home = cluster.dir(3).join("identity");
     due_in(&authority, Principal::Node(outboard_raft::NodeId(3)), SOON).save(&home).expect("writable");
+    // On a slow machine, the renewal can come before the load.
+    let old = serial(&home);
     cluster.restart(3).await;
     let shown = due_in(&authority, Principal::Client { name: "admin".to_owned() }, SOON);
     let endpoints = cluster.running().into_iter().map(|node| cluster.node(node).address().to_string()).collect();
@@ -316,7 +320,6 @@ async fn certificates_are_renewed_under_load_without_new_connections() {
     cluster.assert_equal_states().await;
     load.wait_for_more(100).await;
     let before = connections(&cluster);
-    let old = serial(&home);
     until("a client's certificate that is due", || client.renewal_due()).await;
     let renewed = client.renew().await.expect("somebody signs");
     assert_ne!(renewed.serial(), shown.serial());
