@@ -8,14 +8,17 @@
 //! DIR/admin.toml   the administrator's context with its key (0600), on the node that created the
 //!                  cluster
 //! DIR/removed      why this node was removed from the cluster; it then refuses to start
+//! DIR/restoring    exists until the restore of a backup is complete (`backup/restore.rs`)
 //! DIR/listen       the address on which the node has last listened, if it was given one
 //! DIR/moving       exists until the cluster has confirmed a new address
 //! DIR/log/         the log                        (host/wal/FORMAT.md)
 //! DIR/tables/      the tables                     (host/store/FORMAT.md)
 //! DIR/damaged/     damaged tables, until a snapshot has replaced them (`damaged_tables.rs`)
+//! DIR/damaged.old/ the same, while they are deleted
 //! DIR/voters       the voters, for a start with damaged tables (`last_voters.rs`)
 //! DIR/repairs.toml when the tables were discarded because they had diverged (`repairs.rs`)
-//! DIR/engines/     engine components, named by digest
+//! DIR/engines/     engine components, `DIGEST.wasm`; `DIGEST.removed` has the index of the entry
+//!                  that has removed one
 //! DIR/compiled/    compiled engine components: a cache, which may be deleted
 //! DIR/incoming/    incomplete snapshots: chunks survive a restart (`incoming.rs`)
 //! DIR/scratch/     temporary tables while a conversion is checked; a start deletes them
@@ -30,7 +33,8 @@
 //!
 //! These values in `node.toml` change:
 //!
-//! - `format` rises when the directory of the first release is migrated.
+//! - `format` is 2, or 1 in an older directory. It rises to 3 when the directory of the first
+//!   release is migrated.
 //! - `address` is the address that this node has last told the cluster (`addresses.rs`).
 //! - `incarnation` counts how often the cluster was recovered by hand.
 //! - `begun` is set at the first start, once the log exists. If the log is missing later, it was

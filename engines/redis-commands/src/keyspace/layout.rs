@@ -1,6 +1,7 @@
 //! The layout `redis/1`.
 //!
-//! Database `d` has four tables from number `4 * d` on:
+//! Database `d` has four tables from number `4 * d` on. The first is [`indexed`], which adds 2^31
+//! to its number.
 //!
 //! | Table            | Key                          | Value                                      |
 //! |------------------|------------------------------|--------------------------------------------|
@@ -10,8 +11,9 @@
 //! | state            | see `sweep.rs`               | counters, and the queue of garbage         |
 //!
 //! An expiry is the last millisecond in which the key exists, since 1970. It has 8 bytes, which are
-//! big-endian in keys and little-endian in values. The tables from [`FIRST_SHARED_TABLE`] on belong
-//! to no database.
+//! big-endian in keys and little-endian in a [`Record`]. Other numbers are those of `codec.rs`,
+//! unless a width is given. The tables from [`FIRST_SHARED_TABLE`] on belong to no database
+//! (`scripts/catalog.rs`).
 
 use outboard_sdk::{Error, Result, indexed};
 

@@ -1,8 +1,9 @@
 //! The further records of a value that does not fit into the record of its key.
 //!
 //! Their keys begin with a number that the value gets with its first part, so renaming a key moves
-//! one record, and deleting it only queues that number as garbage. After that number comes a byte:
-//! 0 for parts that are numbered themselves, and any other for those that a type names.
+//! one record, and deleting it only queues that number as garbage. It has 8 bytes, big-endian. Then
+//! comes a byte: 0 for parts that are numbered themselves, followed by their number (7 bytes,
+//! big-endian), and any other for those that a type names.
 
 use outboard_sdk::store::Records;
 use outboard_sdk::{Pair, ReadAccess, Store, View};

@@ -8,6 +8,9 @@
 //! | ring     | position, 2 bytes           | the SHA-1 of a script that EVAL has stored     |
 //! | ring     | empty                       | the next position                              |
 //!
+//! These are the tables 64, 65 and 66. Origin, access and version have one byte each, and the
+//! digest is the SHA-256 of the bytecode.
+//!
 //! A call reads the bytecode only if no script with its digest is loaded. Bytecode that is too
 //! large to stay loaded has an empty digest. The source is compiled again if the bytecode has
 //! another version. Version 0 means that it was too large for a record. Positions are big-endian.

@@ -9,7 +9,8 @@
 //! | 1    | a few of any kind  | [`Packed`] names with empty values                       |
 //! | 2    | any                | a [`Tree`] whose keys are a [`position`] and the member  |
 //!
-//! The position has 8 bytes, big-endian.
+//! The lowest integer is stored as its 64 bits in two's complement, like an unsigned number. The
+//! position has 8 bytes, big-endian.
 
 use std::collections::BTreeSet;
 use std::iter::Peekable;

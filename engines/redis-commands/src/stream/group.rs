@@ -3,8 +3,8 @@
 //! | Part                       | Contents                                                      |
 //! |----------------------------|---------------------------------------------------------------|
 //! | `g`, while there are groups| a tree from the name of each group to the number of its part  |
-//! | a number for each group    | the fields of a [`Group`]                                     |
-//! | a number for each consumer | the fields of a [`Consumer`]                                  |
+//! | a number for each group    | the fields of a [`Group`], except `part`                      |
+//! | a number for each consumer | the fields of a [`Consumer`], except `part`                   |
 //!
 //! A number that may be absent is stored as 0 or as itself plus 1.
 //!

@@ -1,9 +1,10 @@
 //! Streams and their consumer groups.
 //!
-//! The body of a stream's record has the fields of [`Stream`] in their order. Its entries are a
-//! [`Deque`]. The key of an entry is its id in 16 bytes, big-endian. Its value is the number of its
-//! fields and values, and then each of them after its length. `group.rs` describes the parts that
-//! hold groups, so the record does not grow with them.
+//! The body of a stream's record has the fields of [`Stream`] in their order. There, an id is two
+//! numbers: milliseconds and sequence. The entries are a [`Deque`]. The key of an entry is its id
+//! in 16 bytes, big-endian. Its value is the number of its fields and values, and then each of them
+//! after its length. `group.rs` describes the parts that hold groups, so the record does not grow
+//! with them.
 
 mod claim;
 mod entries;

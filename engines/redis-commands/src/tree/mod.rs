@@ -5,6 +5,9 @@
 //! and nothing is scanned, so a queue does not slow down over the records that it has removed. The
 //! root is part of the tree's owner: a small tree has no records of its own.
 //!
+//! The owner stores the number of elements, the number of levels below the root, and the root page
+//! after its length. Every other page is a numbered part (`page.rs` describes their bytes).
+//!
 //! A tree is either ordered by its keys, which are unique, or all its keys are empty.
 
 mod balance;

@@ -2,10 +2,10 @@
 //! BLAKE3 hash of its content. A manifest lists the chunks of a snapshot in order.
 //!
 //! ```text
-//! DIR/<hash>.chunk      a frame of records
-//! DIR/<n>.part          a file that is being written
-//! DIR/<i>-<t>.snapshot  the manifest of a complete snapshot that can be installed: OUTBSNAP,
-//!                       number of chunks (4 bytes), their hashes, the last frame
+//! incoming/<hash>.chunk      a frame of records
+//! incoming/<n>.part          a file that is being written
+//! incoming/<i>-<t>.snapshot  the manifest of a complete snapshot that can be installed: OUTBSNAP,
+//!                            number of chunks (4 bytes, little-endian), their hashes, last frame
 //! ```
 //!
 //! Chunks are kept after an interrupted transfer and after a crash, and also if their snapshot is

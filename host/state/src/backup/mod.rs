@@ -24,8 +24,11 @@
 //! ```
 //!
 //! Numbers are little-endian. The content hash is the BLAKE3 hash of all records, one after the
-//! other. It depends only on the engine's data, and neither on the cluster nor on where pieces end.
-//! Two clusters with the same data have the same content hash.
+//! other. It depends only on the stored records, and neither on the cluster nor on where pieces
+//! end. The same keys and values can have other records after other commands.
+//!
+//! A complete backup has the tables under their stored numbers, without the generation. It includes
+//! their indexes and the map of cleared and swapped tables (`host/store/FORMAT.md`).
 //!
 //! The current version is 1. A program refuses later versions, and reads all earlier ones.
 

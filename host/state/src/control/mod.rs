@@ -5,10 +5,10 @@
 //! | table | key | value |
 //! | --- | --- | --- |
 //! | 0 | `head` | [`AppliedState`]: position, time, chain, membership, engine, and so on |
-//! | 0 | `copied-from` | the source of the last snapshot, on this node only ([`origin`]) |
+//! | 0 | `copied-from` | the node whose state this is a copy of; not from the log ([`origin`]) |
 //! | 1 | digest | `EngineRecord` of a staged engine |
 //! | 2 | digest, node (8 bytes, big-endian) | `EngineReadiness` |
-//! | 3 | session (8 bytes, big-endian) | session: owner, last use, settled sequence, replies |
+//! | 3 | session (8 bytes, big-endian) | session: owner, last use, settled sequence, replies, size |
 //! | 4 | watcher (8 bytes, big-endian) | watcher: owner, last use, hashes of its keys |
 //! | 5 | node (8 bytes, big-endian) | node: name, address, intended role ([`Directory`]) |
 //! | 5 | `next` | the next node number (8 bytes, big-endian) |
@@ -27,9 +27,9 @@
 //! the founding nodes.
 //!
 //! Head, sessions and watchers are written once per batch. Batches differ between nodes, so these
-//! writes are not part of the hash chain; those of the other tables are. [`Control`] is published
-//! to the core whenever it changes. [`Sessions`] and [`Watchers`] change with nearly every entry
-//! and are used by the state machine only.
+//! writes are not part of the hash chain. Neither is table 8, which has texts of errors; the writes
+//! to the other tables are. [`Control`] is published to the core whenever it changes. [`Sessions`]
+//! and [`Watchers`] change with nearly every entry and are used by the state machine only.
 //!
 //! This module does no I/O and reads no clocks. `state_machine/tests` has more tests.
 
