@@ -195,7 +195,8 @@ impl Core {
     fn reroute_reads(&mut self, queries: Vec<Query>, out: &mut Vec<Action>) {
         for Query { arguments, reply, received_us, deadline_us, .. } in queries {
             if arguments.is_empty() {
-                // It concerns the tables of this node, and the task tries self.replies.push(again.reply, Response::NotDone("the leader has changed".into()));
+                // It concerns the tables of this node, and the task tries again.
+                self.replies.push(reply, Response::NotDone("the leader has changed".into()));
                 continue;
             }
             let command = CommandRequest { arguments, consistency: Consistency::Linearizable, id: None };
