@@ -73,9 +73,19 @@ impl MemoryQuota {
         self.claim_if(bytes, |used| used + bytes <= self.bytes_max)
     }
 
+    /// Counts this many bytes as used, unless they are not free and the budget is nearly full.
+    /// Returns whether they count.
+    pub(crate) fn take_unless_short(&self, bytes: usize) -> bool {
+        let fits = |used| !self.is_nearly_full_at(used) || used + bytes <= self.bytes_max;
+        self.take_if(bytes, fits)
+    }
+
     fn claim_if(&self, bytes: usize, fits: impl Fn(usize) -> bool) -> Option<Claim<'_>> {
-        self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, |used| fits(used).then_some(used + bytes)).ok()?;
-        Some(Claim { quota: self, bytes })
+        self.take_if(bytes, fits).then(|| Claim { quota: self, bytes })
+    }
+
+    fn take_if(&self, bytes: usize, fits: impl Fn(usize) -> bool) -> bool {
+        self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, |used| fits(used).then_some(used + bytes)).is_ok()
     }
 
     /// Returns whether this many bytes are free.
@@ -96,7 +106,11 @@ impl MemoryQuota {
 
     /// Returns whether less than a quarter of the budget is free.
     pub(crate) fn is_nearly_full(&self) -> bool {
-        self.used() > self.bytes_max / 4 * 3
+        self.is_nearly_full_at(self.used())
+    }
+
+    fn is_nearly_full_at(&self, used: usize) -> bool {
+        used > self.bytes_max / 4 * 3
     }
 
     /// Updates the memory in use when a connection that held `before` bytes now holds `now`.

@@ -21,7 +21,7 @@ use crate::logins::Logins;
 use crate::memory_quota::{MemoryQuota, WaitingList};
 use crate::newcomers::Newcomers;
 use crate::options::Options;
-use crate::subscriptions::SubscriptionTables;
+use crate::subscriptions::{LongMessages, SubscriptionTables};
 use crate::tracking::TrackingTables;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -46,6 +46,7 @@ pub(crate) struct Shared {
     /// Connections that wait for memory to repeat a read whose reply was dropped.
     pub(crate) replies_waiting: WaitingList,
     pub(crate) subscriptions: Arc<SubscriptionTables>,
+    pub(crate) long_messages: Arc<LongMessages>,
     pub(crate) tracking: Arc<TrackingTables>,
     pub(crate) blocked: BlockedClients,
     pub(crate) asked_names: AskedNames,
@@ -82,6 +83,7 @@ impl Shared {
             requests_waiting: WaitingList::default(),
             replies_waiting: WaitingList::default(),
             subscriptions: Arc::new(SubscriptionTables::new(options.subscription_bytes_max)),
+            long_messages: Arc::new(LongMessages::new(reply_memory)),
             tracking: Arc::new(TrackingTables::new(options.tracking_bytes_max, threads)),
             blocked: BlockedClients::new(time_us),
             asked_names: AskedNames::default(),

@@ -199,20 +199,27 @@ impl Connection {
             self.disconnect(LogTopic::SlowReader, "it reads its messages too slowly", listener);
             return Pushed::Done(None);
         }
-        let shared = end.filter(|end| end.is_shared() && self.is_next_in_order());
-        // A shared message counts already. Each thread has its own, and these would otherwise wait
-        // for each other's memory forever.
-        let fits = || shared.is_some() || listener.replies().has(end.map_or(0, |end| end.bytes().len()));
-        if listener.replies().is_nearly_full() && (unread > 0 || !fits()) {
+        let is_short = listener.replies().is_nearly_full();
+        if is_short && unread > 0 {
+            return Pushed::Later;
+        }
+        let (copied, shared) = match end {
+            Some(Message::Long(message)) if self.is_next_in_order() => {
+                let Some(bytes) = message.share() else { return Pushed::Later };
+                (&[][..], Some(bytes))
+            }
+            _ => (end.map_or(&[][..], Message::bytes), None),
+        };
+        if is_short && shared.is_none() && !listener.replies().has(copied.len()) {
             return Pushed::Later;
         }
         // Otherwise the task is already writing, or about to.
         let task = if self.output.is_empty() && self.is_next_in_order() { self.task.clone() } else { None };
         self.push_now(|out, protocol| {
             start(&mut Writer::new(out, protocol));
-            end.filter(|_| shared.is_none()).into_iter().for_each(|end| out.extend_from_slice(end.bytes()));
+            out.extend_from_slice(copied);
         });
-        shared.into_iter().for_each(|end| self.output.shared(end.bytes().clone()));
+        shared.into_iter().for_each(|bytes| self.output.shared(bytes));
         self.message_bytes += self.unread_bytes() - unread;
         self.account(listener);
         Pushed::Done(task)

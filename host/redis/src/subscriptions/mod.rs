@@ -13,10 +13,12 @@
 
 mod events;
 mod follow;
+mod message;
 mod sender;
 
 pub(crate) use follow::follow;
-pub(crate) use sender::{Message, Pushed, Sender};
+pub(crate) use message::{LongMessages, Message};
+pub(crate) use sender::{Pushed, Sender};
 
 use crate::event_mask::EventMask;
 use crate::glob::{fits_exactly, literal_prefix};

@@ -1,76 +1,23 @@
 //! Hands messages to the connections of one thread that have subscribed to them, in short turns.
 //!
-//! A long message is encoded once for them, and counts once towards the memory for replies. If that
-//! memory runs short, the sender waits until clients have read, or until those that do not read
-//! have been disconnected.
+//! If the memory for replies runs short, the sender waits until clients have read, or until those
+//! that do not read have been disconnected.
 
-use super::{Audience, SHARD_PREFIX, Search, Topic};
+use super::{Audience, Message, SHARD_PREFIX, Search, Topic};
 use crate::limits::{MEMORY_WAIT_TIMEOUT, TURN_TIME};
 use crate::listener_state::ListenerState;
-use crate::memory_quota::MemoryQuota;
 use crate::reclaim::free_reply_memory;
 use bytes::Bytes;
-use outboard_resp::{Protocol, Writer};
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
-/// Size from which connections share the end of a message instead of copying it, in bytes.
-const SHARED_BYTES_MIN: usize = 2 << 10;
 /// Maximum time for which messages are collected before they are written. Writing each one at once
 /// would take a system call for every message and subscriber.
 const COLLECT_TIME_MAX: Duration = Duration::from_millis(10);
 /// Pause before the sender looks again whether there is room.
 const ROOM_PAUSE: Duration = Duration::from_millis(1);
-
-/// The encoded end of a message, which is the same for all connections.
-pub(crate) struct Message(Bytes);
-
-/// Bytes that count towards the memory for replies until the last connection has written them.
-struct Counted {
-    bytes: Vec<u8>,
-    quota: Arc<MemoryQuota>,
-}
-
-impl AsRef<[u8]> for Counted {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
-impl Drop for Counted {
-    fn drop(&mut self) {
-        self.quota.change(self.bytes.len(), 0);
-    }
-}
-
-impl Message {
-    /// Encodes these strings, as the elements of an array or on their own.
-    fn new(state: &ListenerState, strings: &[&[u8]], is_array: bool) -> Message {
-        let mut bytes = Vec::with_capacity(strings.iter().map(|string| string.len() + 12).sum::<usize>() + 12);
-        let mut writer = Writer::new(&mut bytes, Protocol::Resp2);
-        if is_array {
-            writer.array(strings.len());
-        }
-        strings.iter().for_each(|string| writer.bulk(string));
-        if bytes.len() < SHARED_BYTES_MIN {
-            return Message(bytes.into());
-        }
-        state.replies().change(0, bytes.len());
-        Message(Bytes::from_owner(Counted { bytes, quota: state.completions.quota.clone() }))
-    }
-
-    pub(crate) fn bytes(&self) -> &Bytes {
-        &self.0
-    }
-
-    /// Returns whether the bytes count towards the budget by themselves.
-    pub(crate) fn is_shared(&self) -> bool {
-        self.0.len() >= SHARED_BYTES_MIN
-    }
-}
 
 /// What a connection has done with a message.
 pub(crate) enum Pushed {
@@ -103,13 +50,13 @@ impl<'a> Sender<'a> {
             return self.send(index, channel, text, Audience::of(channel)).await;
         };
         let state = self.state;
-        let message = LazyCell::new(|| Message::new(state, &[channel, text], false));
+        let message = LazyCell::new(|| Message::new(&state.shared.long_messages, &[channel, text], false));
         self.push_each(Topic::Shard, channel, index, |id| state.push_message(id, &[b"smessage"], &message)).await;
     }
 
     pub(super) async fn send(&mut self, index: u64, channel: &[u8], text: &[u8], audience: Audience) {
         let state = self.state;
-        let message = LazyCell::new(|| Message::new(state, &[channel, text], false));
+        let message = LazyCell::new(|| Message::new(&state.shared.long_messages, &[channel, text], false));
         self.push_each(Topic::Channel, channel, index, |id| state.push_message(id, &[b"message"], &message)).await;
         for key in self.search(Topic::Pattern, channel, audience).await {
             let head = [b"pmessage", Topic::Pattern.name(&key)];
@@ -123,7 +70,7 @@ impl<'a> Sender<'a> {
         let mut by_prefix: BTreeMap<Bytes, Vec<&[u8]>> = BTreeMap::new();
         for key in keys {
             let hash = state.tracking.hash(key);
-            let message = LazyCell::new(|| Message::new(state, &[key], true));
+            let message = LazyCell::new(|| Message::new(&state.shared.long_messages, &[key], true));
             let mut start = 0;
             while let Some((reader, id)) = state.tracking.next_reader(hash, start, index) {
                 if self.push(|| state.push_invalidation(id, Some(&message))) {
@@ -139,7 +86,7 @@ impl<'a> Sender<'a> {
             }
         }
         for (prefix, keys) in by_prefix {
-            let message = Message::new(state, &keys, true);
+            let message = Message::new(&state.shared.long_messages, &keys, true);
             self.push_each(Topic::Prefix, &prefix, index, |id| state.push_invalidation(id, Some(&message))).await;
         }
     }

@@ -154,7 +154,7 @@ fn publish_counts_the_subscribers_of_all_threads_and_each_gets_every_message_onc
 }
 
 #[test]
-fn the_copies_of_a_long_message_on_several_threads_do_not_wait_for_each_other() {
+fn a_message_that_nearly_fills_the_memory_reaches_the_subscribers_of_all_threads() {
     let server = by_hand(Options { reply_bytes_max: 1 << 20, ..Options::default() });
     let mut subscribers: [_; THREADS] = spread(&server);
     for subscriber in &mut subscribers {
@@ -165,6 +165,22 @@ fn the_copies_of_a_long_message_on_several_threads_do_not_wait_for_each_other() 
     for subscriber in &mut subscribers {
         assert_eq!(subscriber.reply(), array(&[b"message", b"news", &text]));
     }
+}
+
+#[test]
+fn subscribers_that_do_not_read_cannot_each_keep_a_long_message_beyond_the_budget() {
+    // No socket takes a whole message, and the budget has room for two.
+    let server = by_hand(Options { reply_bytes_max: 40 << 20, ..Options::default() });
+    let text = Bytes::from(vec![b'x'; 16 << 20]);
+    let mut subscribers: [_; 2 * THREADS] = spread(&server);
+    let mut messages = Vec::new();
+    for (channel, subscriber) in subscribers.iter_mut().enumerate() {
+        assert!(subscriber.ask(&format!("SUBSCRIBE {channel}")).ends_with(":1\r\n"));
+        messages.push(Effect::Message { channel: channel.to_string().into(), text: text.clone() });
+    }
+    apply(followers(&server, THREADS), &messages);
+    let mut other = server.client();
+    until(|| number(&mut other, "stats", "cut_off_connections") >= subscribers.len() - 2);
 }
 
 #[test]
