@@ -115,6 +115,18 @@ async fn a_listener_that_blocks_its_thread_does_not_delay_the_node_and_ends_with
     assert_eq!(tells.recv().await, None, "it ended with its node");
 }
 
+#[tokio::test]
+async fn a_leader_whose_listener_panics_halts_and_the_others_go_on() {
+    let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
+    let leader = cluster.leader().await;
+    assert_eq!(numbers(ask(&cluster.node(leader).gateway(), &[&["INCR", "n"]])).await, [1]);
+    cluster.node(leader).spawn("faulty", || async { panic!("a fault") }).expect("a runtime");
+    let halt = cluster.until_ended(leader).await;
+    assert!(halt.reason.starts_with("the faulty listener panicked"), "{halt}");
+    let leader = cluster.leader().await;
+    assert_eq!(numbers(ask(&cluster.node(leader).gateway(), &[&["INCR", "n"]])).await, [2]);
+}
+
 /// A large request is the only one of its turn, so while many of them wait the event loop always
 /// has something to do.
 #[tokio::test]

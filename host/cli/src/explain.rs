@@ -42,9 +42,9 @@ pub(crate) fn text(code: Code) -> (&'static str, &'static str) {
         ),
         Code::Halted => (
             "the node halted",
-            "A disk write or a sync failed, or the machine ran out of a resource such as memory. The node stopped \
-             because it could have lost or corrupted data. The other nodes continue without it. Fix the cause and \
-             start the node again.",
+            "A disk write or a sync failed, the machine ran out of a resource such as memory, or a bug in Outboard \
+             made a thread panic. The node stopped because it could have lost or corrupted data. The other nodes \
+             continue without it. Fix the cause and start the node again.",
         ),
         Code::Protocol => (
             "the node sent a response that this version cannot read",

@@ -48,9 +48,31 @@ impl LoopSender {
         }))
     }
 
+    /// Returns a guard for a thread or task that the node cannot do without. If that panics, the
+    /// node halts. Otherwise it could go on leading the cluster while it answers nothing.
+    pub(crate) fn halt_on_panic(&self, part: &str) -> PanicGuard {
+        PanicGuard { sender: self.clone(), part: part.to_owned() }
+    }
+
     pub(crate) fn send(&self, message: LoopMessage) {
         // An error means that the loop has ended. The queue of the sending worker is closed then,
         // too.
         self.0.send(message).unwrap_or_default();
+    }
+}
+
+/// Halts the node if it is dropped by a panic.
+#[must_use]
+pub(crate) struct PanicGuard {
+    sender: LoopSender,
+    part: String,
+}
+
+impl Drop for PanicGuard {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let reason = format!("{} panicked; the reason is in the log above", self.part);
+            self.sender.fail(Halt { kind: HaltKind::Machine, reason });
+        }
     }
 }

@@ -115,14 +115,16 @@ impl Node {
     /// cannot delay the node's event loop.
     ///
     /// The future is dropped when the node has ended and has answered all requests. [`Node::stop`]
-    /// and [`Node::kill`] wait for that.
+    /// and [`Node::kill`] wait for that. If the listener panics, the node halts.
     pub fn spawn<F>(&self, listener: &str, make: impl FnOnce() -> F + Send + 'static) -> std::io::Result<()>
     where
         F: Future<Output = ()>,
     {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let mut ended = self.ended.clone();
+        let guard = self.loop_sender.halt_on_panic(&format!("the {listener} listener"));
         let thread = thread(&format!("{}-{listener}", self.name), move || {
+            let _guard = guard;
             runtime.block_on(async {
                 tokio::select! {
                     () = make() => {}

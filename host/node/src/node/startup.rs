@@ -83,7 +83,7 @@ impl NodeParts {
         };
         let (core, workers, jobs, published) =
             assemble(self.node, core_settings, worker_sizes(settings), self.scratch, &transport, &loop_sender);
-        let (mut threads, persist_jobs) = Threads::start(&folder.own.name, workers, &jobs, clock);
+        let (mut threads, persist_jobs) = Threads::start(&folder.own.name, workers, &jobs, &loop_sender, clock);
         start_maintenance(&mut threads, folder, settings, &jobs, self.disk, self.store.clone(), loop_sender.clone());
         let store = self.store;
         let to_loop = loop_sender.clone();
@@ -202,11 +202,19 @@ fn start_maintenance(
 
 /// Starts the async tasks that run beside the event loop until the node ends.
 fn begin_tasks(context: &TaskContext, folder: &DataFolder, joins: mpsc::Receiver<JoinRequest>) {
-    tokio::spawn(connections::maintain_connections(context.clone(), folder.known.clone()));
-    tokio::spawn(connections::watch_for_removal(context.clone()));
-    tokio::spawn(last_voters::maintain(folder.dir.clone(), context.control.clone()));
-    tokio::spawn(enrolment::maintain_identity(context.clone(), folder.dir.clone()));
-    tokio::spawn(enrolment::serve_joins(context.clone(), folder.initial_members.clone(), joins));
+    begin_task(context, "connections", connections::maintain_connections(context.clone(), folder.known.clone()));
+    begin_task(context, "removal", connections::watch_for_removal(context.clone()));
+    begin_task(context, "voters", last_voters::maintain(folder.dir.clone(), context.control.clone()));
+    begin_task(context, "identity", enrolment::maintain_identity(context.clone(), folder.dir.clone()));
+    begin_task(context, "joins", enrolment::serve_joins(context.clone(), folder.initial_members.clone(), joins));
+}
+
+fn begin_task(context: &TaskContext, purpose: &str, task: impl Future<Output = ()> + Send + 'static) {
+    let guard = context.loop_sender.halt_on_panic(&format!("the {purpose} task"));
+    tokio::spawn(async move {
+        let _guard = guard;
+        task.await;
+    });
 }
 
 /// The channels on which the network delivers events and join requests.

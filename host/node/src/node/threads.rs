@@ -1,9 +1,10 @@
 //! Starts the threads of the workers, and ends them after the event loop has ended.
 //!
-//! Invariant: if a worker panicked, the node does not stop without an error.
+//! Invariant: if a worker panics, the node halts at once, with an error.
 
 use crate::assembly::{Jobs, Workers};
 use crate::clock::Clock;
+use crate::loop_sender::LoopSender;
 use crate::run::LoopExit;
 use crate::threads::thread;
 use crate::workers::persist::PersistJob;
@@ -15,6 +16,7 @@ use std::thread::JoinHandle;
 /// consumed by [`Threads::end`].
 pub(crate) struct Threads {
     node: String,
+    loop_sender: LoopSender,
     persist: Sender<PersistJob>,
     /// Dropping them ends the threads that have no queue.
     running: Vec<Sender<()>>,
@@ -22,9 +24,19 @@ pub(crate) struct Threads {
 }
 
 impl Threads {
+    fn new(node: &str, loop_sender: LoopSender, persist: Sender<PersistJob>) -> Threads {
+        Threads { node: node.to_owned(), loop_sender, persist, running: Vec::new(), threads: Vec::new() }
+    }
+
     /// Starts the threads that read and write the log and the tables for the event loop. Returns
     /// the queue of the persist worker, for which the caller starts a thread.
-    pub(crate) fn start(node: &str, workers: Workers, jobs: &Jobs, clock: Clock) -> (Threads, Receiver<PersistJob>) {
+    pub(crate) fn start(
+        node: &str,
+        workers: Workers,
+        jobs: &Jobs,
+        loop_sender: &LoopSender,
+        clock: Clock,
+    ) -> (Threads, Receiver<PersistJob>) {
         let Workers {
             append,
             append_jobs,
@@ -38,8 +50,7 @@ impl Threads {
             long_reads,
             persist_jobs,
         } = workers;
-        let mut threads =
-            Threads { node: node.to_owned(), persist: jobs.persist.clone(), running: Vec::new(), threads: Vec::new() };
+        let mut threads = Threads::new(node, loop_sender.clone(), jobs.persist.clone());
         threads.spawn("append", move || append.run(&append_jobs));
         let persist = jobs.persist.clone();
         threads.spawn("apply", move || apply.run(&apply_jobs, &persist));
@@ -58,7 +69,11 @@ impl Threads {
 
     /// Starts a thread that ends by itself when the node stops.
     pub(crate) fn spawn(&mut self, purpose: &str, work: impl FnOnce() + Send + 'static) {
-        self.threads.push(thread(&format!("{}-{purpose}", self.node), work));
+        let guard = self.loop_sender.halt_on_panic(&format!("the {purpose} thread"));
+        self.threads.push(thread(&format!("{}-{purpose}", self.node), move || {
+            let _guard = guard;
+            work();
+        }));
     }
 
     /// Starts a thread for a regular task. It has to end when the sender of its receiver is
@@ -92,5 +107,23 @@ impl Threads {
             }
             LoopExit::Stopped | LoopExit::Killed | LoopExit::Diverged(_) | LoopExit::Damaged(_) => Ok(()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::loop_sender::LoopMessage;
+
+    #[test]
+    fn a_worker_that_panics_halts_the_event_loop_and_one_that_ends_does_not() {
+        let (sender, mut messages) = tokio::sync::mpsc::unbounded_channel();
+        let mut threads = Threads::new("n1", LoopSender(sender), channel().0);
+        threads.spawn("append", || ());
+        threads.spawn("apply", || panic!("a fault"));
+        assert!(threads.end(LoopExit::Stopped).is_err());
+        let Ok(LoopMessage::Halt(halt)) = messages.try_recv() else { panic!("the loop was not told") };
+        assert!(halt.reason.starts_with("the apply thread panicked"), "{halt}");
+        assert!(messages.try_recv().is_err());
     }
 }
