@@ -79,13 +79,13 @@ impl NodeSelector {
         self.nodes.iter().position(|node| node.address == address)
     }
 
-    /// Returns the node to ask now. If all are being avoided, it is the one that can be asked
-    /// first, and of several the one whose time ends first.
+    /// Returns the node to ask now. If all are being avoided, it is the one that is worth
+    /// asking first, and of several the one whose time ends first.
     pub(crate) fn pick(&mut self, now: Instant) -> Pick {
         let nodes = &self.nodes;
         let mut in_turn = (0..nodes.len()).map(|step| (self.current + step) % nodes.len());
         let next = in_turn.find(|&at| !nodes[at].is_avoided(now));
-        let soonest = || (0..nodes.len()).min_by_key(|&at| (nodes[at].not_before(now), nodes[at].avoid_until()));
+        let soonest = || (0..nodes.len()).min_by_key(|&at| (nodes[at].hopeless_until(now), nodes[at].avoid_until()));
         let node = next.or_else(soonest).expect("a route has an endpoint");
         self.current = node;
         Pick { node, is_avoided: next.is_none(), not_before: nodes[node].not_before(now) }
@@ -166,6 +166,12 @@ impl Node {
         self.avoid_until().is_some_and(|until| until > now)
     }
 
+    /// A node that let an attempt to connect time out may be dialled at once, but it would keep the
+    /// client from the others for as long again.
+    fn hopeless_until(&self, now: Instant) -> Option<Instant> {
+        self.dial_at.max(self.lost_until).filter(|time| *time > now)
+    }
+
     fn not_before(&self, now: Instant) -> Option<Instant> {
         self.dial_at.filter(|time| *time > now)
     }
@@ -217,6 +223,19 @@ mod tests {
         selector.on_unresponsive(0, now);
         selector.on_lost(0, now);
         assert_eq!(selector.pick(now).not_before, Some(now + AVOID_MIN));
+    }
+
+    #[test]
+    fn a_node_that_has_just_been_lost_comes_before_one_that_never_answers() {
+        let (mut selector, mut now) = route(false);
+        for _ in 0..3 {
+            let began = now;
+            now += 2 * AVOID_MAX;
+            selector.on_unreachable(0, began, now);
+        }
+        selector.on_lost(1, now);
+        selector.on_lost(2, now);
+        assert_eq!(selector.pick(now), Pick { node: 1, is_avoided: true, not_before: Some(now + AVOID_MIN) });
     }
 
     #[test]
