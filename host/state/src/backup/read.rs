@@ -45,7 +45,7 @@ pub struct BackupSummary {
     pub records: u64,
     /// Size of the backup, in bytes.
     pub bytes: u64,
-    /// The content hash, in hexadecimal digits. Backups of the same data have the same.
+    /// The content hash, in hexadecimal digits. Backups of the same stored records have the same.
     pub content_hash: String,
 }
 

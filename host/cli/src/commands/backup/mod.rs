@@ -41,7 +41,7 @@ Examples:
   outboard backup verify nightly.obk
   zstd -dc nightly.obk.zst | outboard backup verify -
 
-Two backups of the same data have the same content hash, even if they come from different clusters.")]
+Two backups of the same stored records have the same content hash, even if they come from different clusters.")]
     Verify(VerifyArgs),
     /// Create a new one-node cluster from a backup
     #[command(after_help = "\
