@@ -127,6 +127,23 @@ async fn a_leader_whose_listener_panics_halts_and_the_others_go_on() {
     assert_eq!(numbers(ask(&cluster.node(leader).gateway(), &[&["INCR", "n"]])).await, [2]);
 }
 
+#[tokio::test]
+async fn a_node_ends_if_a_thread_that_reads_or_writes_panics() {
+    for words in [["GET", "k"], ["INCR", "k"]] {
+        let mut cluster = TestCluster::start(1, outboard_embedded::KV).await;
+        let leader = cluster.leader().await;
+        assert_eq!(numbers(ask(&cluster.node(leader).gateway(), &[&["INCR", "k"]])).await, [1]);
+        let arguments = words.map(Bytes::from).into();
+        let body = RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
+        // The worker that has run the command calls this.
+        let reply = Box::new(|_| panic!("a fault"));
+        let request = GatewayRequest { body, timeout_ms: 60_000, client: Weak::new(), reply };
+        cluster.node(leader).gateway().submit(vec![request]);
+        let halt = cluster.until_ended(leader).await;
+        assert!(halt.reason.contains("thread panicked"), "{halt}");
+    }
+}
+
 /// A large request is the only one of its turn, so while many of them wait the event loop always
 /// has something to do.
 #[tokio::test]

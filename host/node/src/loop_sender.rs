@@ -13,6 +13,8 @@ pub(crate) enum LoopMessage {
     Install(SnapshotMeta),
     /// An error that halts this node.
     Halt(Halt),
+    /// A panic. It halts this node also if that is about to restart, which a listener outlives.
+    Panicked(Halt),
     /// This node was removed from the cluster, for this reason.
     Removed(String),
     /// Stop immediately without any cleanup, as `kill -9` does.
@@ -72,7 +74,7 @@ impl Drop for PanicGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let reason = format!("{} panicked; the reason is in the log above", self.part);
-            self.sender.fail(Halt { kind: HaltKind::Machine, reason });
+            self.sender.send(LoopMessage::Panicked(Halt { kind: HaltKind::Machine, reason }));
         }
     }
 }

@@ -280,12 +280,14 @@ impl NodeRunner {
         }
     }
 
-    /// Discards messages from the workers of the previous run. Requests of the owner to stop or
-    /// kill the node are kept.
+    /// Discards messages from the workers of the previous run. Panics, and requests of the owner to
+    /// stop or kill the node, are kept.
     fn discard_stale_messages(&mut self) {
         let loop_sender = std::iter::from_fn(|| self.inlets.from_workers.try_recv().ok());
         let kept: Vec<LoopMessage> = loop_sender
-            .filter(|message| matches!(message, LoopMessage::Kill | LoopMessage::Event(Event::Stop)))
+            .filter(|message| {
+                matches!(message, LoopMessage::Panicked(_) | LoopMessage::Kill | LoopMessage::Event(Event::Stop))
+            })
             .collect();
         kept.into_iter().for_each(|message| self.inlets.loop_sender.send(message));
     }

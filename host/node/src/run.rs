@@ -161,7 +161,9 @@ impl EventLoop<'_> {
                 match message {
                     LoopMessage::Event(event) => self.on_message(event, &mut actions),
                     LoopMessage::Install(meta) => self.install(meta),
-                    LoopMessage::Halt(halt) => return self.end_at_once(LoopExit::Halted(halt)),
+                    LoopMessage::Halt(halt) | LoopMessage::Panicked(halt) => {
+                        return self.end_at_once(LoopExit::Halted(halt));
+                    }
                     LoopMessage::Removed(reason) => return self.end_at_once(LoopExit::Removed(reason)),
                     LoopMessage::Kill => return LoopExit::Killed,
                 }
@@ -334,6 +336,7 @@ impl EventLoop<'_> {
             LoopMessage::Event(_)
             | LoopMessage::Install(_)
             | LoopMessage::Halt(_)
+            | LoopMessage::Panicked(_)
             | LoopMessage::Removed(_)
             | LoopMessage::Kill => None,
         });

@@ -405,7 +405,7 @@ impl SteppedNode {
                     self.on_event(event, now);
                 }
                 LoopMessage::Install(meta) => self.install(meta),
-                LoopMessage::Halt(halt) => return Err(halt),
+                LoopMessage::Halt(halt) | LoopMessage::Panicked(halt) => return Err(halt),
                 LoopMessage::Removed(_) | LoopMessage::Kill => {
                     unreachable!("these messages come from tasks that a stepped node does not have")
                 }

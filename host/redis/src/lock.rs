@@ -1,7 +1,7 @@
 //! The locks that the listener's threads share.
 //!
-//! They ignore poisoning: a panic on any thread ends the whole listener, and what is dropped on the
-//! way must not panic again.
+//! They ignore poisoning: a panic ends its connection or the whole listener, and what is dropped on
+//! the way must not panic again.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -122,7 +122,7 @@ mod tests {
         threads.spawn("append", || ());
         threads.spawn("apply", || panic!("a fault"));
         assert!(threads.end(LoopExit::Stopped).is_err());
-        let Ok(LoopMessage::Halt(halt)) = messages.try_recv() else { panic!("the loop was not told") };
+        let Ok(LoopMessage::Panicked(halt)) = messages.try_recv() else { panic!("the loop was not told") };
         assert!(halt.reason.starts_with("the apply thread panicked"), "{halt}");
         assert!(messages.try_recv().is_err());
     }

@@ -230,6 +230,7 @@ mod tests {
             LoopMessage::Event(_)
             | LoopMessage::Install(_)
             | LoopMessage::Halt(_)
+            | LoopMessage::Panicked(_)
             | LoopMessage::Removed(_)
             | LoopMessage::Kill => None,
         });

@@ -52,6 +52,15 @@ const EXPIRE_EVERY: Duration = Duration::from_millis(100);
 /// also limits their size.
 const REPLY_DELAY_US: u64 = 500;
 
+/// Ends the threads for long reads with the worker, also if it panics: the node waits for them.
+struct CloseOnDrop(Arc<LongReads>);
+
+impl Drop for CloseOnDrop {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
 /// Runs short reads and passes on long ones.
 pub(crate) struct QueryWorker {
     reader: Reader,
@@ -93,12 +102,13 @@ impl QueryWorker {
 
     /// Runs until the queue is closed. An error of the sandbox halts the node.
     pub(crate) fn run(mut self, jobs: &Receiver<Vec<Query>>, clock: Clock) {
+        let _long = CloseOnDrop(self.long.clone());
         let mut expired_us = 0;
         loop {
             let mut queries = match jobs.recv_timeout(EXPIRE_EVERY) {
                 Ok(queries) => queries,
                 Err(RecvTimeoutError::Timeout) => Vec::new(),
-                Err(RecvTimeoutError::Disconnected) => return self.long.close(),
+                Err(RecvTimeoutError::Disconnected) => return,
             };
             while queries.len() < QUERY_BATCH
                 && let Ok(more) = jobs.try_recv()
@@ -106,8 +116,7 @@ impl QueryWorker {
                 queries.extend(more);
             }
             if let Err(halt) = self.answer_all(queries, || clock.mono_us()) {
-                self.sender.loop_sender.fail(halt);
-                return self.long.close();
+                return self.sender.loop_sender.fail(halt);
             }
             let now_us = clock.mono_us();
             if now_us - expired_us >= EXPIRE_EVERY.as_micros() as u64 {
