@@ -3,7 +3,7 @@
 
 use crate::clients::ConnectionRef;
 use crate::connection::Connection;
-use crate::limits::MEMORY_WAIT_TIMEOUT;
+use crate::limits::{MEMORY_WAIT_TIMEOUT, UNFINISHED_TIMEOUT};
 use crate::listener_state::ListenerState;
 use crate::log_throttle::LogTopic;
 use crate::memory_quota::Need;
@@ -33,6 +33,10 @@ pub(crate) async fn reclaim_memory(state: Rc<ListenerState>) -> Infallible {
 fn free_request_memory(state: &ListenerState, now: Instant, need: Need) {
     // Other threads take the freed memory at once, which must not make more requests give way.
     let mut excess = state.shared.request_memory.excess();
+    // Half of a small budget may not be enough for the next request, which then holds up all others.
+    if state.shared.requests_waiting.longest(need, now) >= UNFINISHED_TIMEOUT {
+        excess = excess.max(1);
+    }
     for connection in holders(state, |connection| connection.overdue_bytes(now, need)) {
         if excess == 0 {
             break;

@@ -116,10 +116,28 @@ fn a_complete_command_is_served_before_a_crowd_of_half_sent_ones() {
         let mut client = server.client();
         for bytes in [20_000, 300_000] {
             let began = std::time::Instant::now();
-            client.send(array(&[b"SET", b"k", &vec![b'x'; bytes]]));
-            assert_eq!(client.text(), "+OK\r\n", "{announced:?} {bytes}");
+            let attempt = |_| {
+                client.send(array(&[b"SET", b"k", &vec![b'x'; bytes]]));
+                client.text()
+            };
+            // On a slow machine, a long command waits so long that it has to give way to short ones.
+            let attempts = if bytes > READ_BYTES { 5 } else { 1 };
+            let answer = (0..attempts).map(attempt).find(|answer| !answer.starts_with("-TRYAGAIN "));
+            assert_eq!(answer.as_deref(), Some("+OK\r\n"), "{announced:?} {bytes}");
             let has_waited_for_crowd = began.elapsed() >= UNFINISHED_MEMORY_WAIT_TIMEOUT;
             assert!(bytes > READ_BYTES || !has_waited_for_crowd, "{announced:?}");
         }
     }
+}
+
+#[test]
+fn half_sent_commands_give_way_to_one_that_needs_more_than_half_of_the_memory() {
+    let server = server(Options { request_bytes_max: 2 << 20, ..Options::default() });
+    let half = &array(&[b"DEL", &[b'x'; 61_000]])[..60_000];
+    let mut crowd: Vec<_> = (0..12).map(|_| server.client()).collect();
+    crowd.iter_mut().for_each(|client| client.send(half));
+    let mut client = server.client();
+    until(|| field(&mut client, "memory", "used_memory_clients") > 700_000);
+    client.send(array(&[b"SET", b"k", &vec![b'x'; 1 << 20]]));
+    assert_eq!(client.text(), "+OK\r\n");
 }
