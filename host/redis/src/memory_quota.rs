@@ -34,6 +34,11 @@ impl Claim<'_> {
         self.bytes -= bytes;
         self.quota.change(bytes, 0);
     }
+
+    /// Leaves a part of the memory to the caller. It stays used, and never counts twice.
+    pub(crate) fn hand_over(&mut self, bytes: usize) {
+        self.bytes -= bytes;
+    }
 }
 
 impl Drop for Claim<'_> {

@@ -39,9 +39,11 @@ impl Connection {
         } else if more == 0 && memory.allows(held, READ_BYTES) {
             missing.max(READ_BYTES)
         } else if more > 0
-            && let Some(_claim) = memory.claim(held, more.max(READ_BYTES))
+            && let Some(mut claim) = memory.claim(held, more.max(READ_BYTES))
         {
             self.reserved_bytes += more;
+            self.info.request_bytes += more;
+            claim.hand_over(charged(held + more) - charged(held));
             self.account(listener);
             missing.max(READ_BYTES)
         } else if (1..=self.reserved_bytes).contains(&missing) {

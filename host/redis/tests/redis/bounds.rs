@@ -1,9 +1,10 @@
 //! Tests the limits on everything that a client can make grow.
 
+use crate::by_hand::until;
 use crate::fake::{Fake, Order};
 use crate::harness::{Client, Server, array};
 use outboard_redis::Options;
-use outboard_redis::limits::{PIPELINE_BYTES_MAX, PIPELINE_MAX, UNREAD_BYTES_MAX};
+use outboard_redis::limits::{PIPELINE_BYTES_MAX, PIPELINE_MAX, READ_BYTES, UNREAD_BYTES_MAX};
 use std::io::Write;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
@@ -113,23 +114,38 @@ fn clients_that_do_not_read_give_way_to_those_that_do() {
     let mut client = server.client();
     client.send(array(&[b"SET", b"k", &vec![b'x'; 1 << 20]]));
     assert_eq!(client.text(), "+OK\r\n");
-    let mut stuck: Vec<_> = (0..40).map(|_| server.client()).collect();
-    stuck.iter_mut().for_each(|client| client.send("GET k\r\n".repeat(40)));
-    for _ in 0..5 {
+    let stuck_client = |_| {
+        let mut client = server.client();
+        client.send("GET k\r\n".repeat(40));
+        client
+    };
+    let mut stuck: Vec<_> = (0..40).map(stuck_client).collect();
+    let mut rounds = 0;
+    until(|| {
         client.send("GET k\r\n".repeat(20));
         for _ in 0..20 {
             assert_eq!(client.reply().len(), (1 << 20) + 12);
         }
-        let held = memory_of_clients(&mut client);
+        // Short replies may always find memory, but this one needs that of the others.
+        client.send(format!("MGET{}\r\n", " k".repeat(15)));
+        assert_eq!(client.reply().len(), 5 + 15 * ((1 << 20) + 12));
+        // Replies count twice for a moment while another thread hands them to its connections.
+        let held = (0..3).map(|_| memory_of_clients(&mut client)).min().expect("there are three");
         assert!(held <= reply_bytes_max + (1 << 20), "{held} bytes are held");
-    }
-    assert!(!client.ask("INFO stats").contains("cut_off_connections:0\r\n"), "some clients were disconnected");
+        // How much of a reply a socket leaves to the listener depends on the system.
+        if held < 20 << 20 {
+            stuck.extend((0..10).map(stuck_client));
+        }
+        rounds += 1;
+        rounds >= 5 && !client.ask("INFO stats").contains("cut_off_connections:0\r\n")
+    });
 }
 
 #[test]
 fn incomplete_commands_do_not_use_up_the_memory_for_complete_ones() {
-    let request_bytes_max = 8 << 20;
-    let server = Server::start(Fake::start(Order::AsTheyCome), Options { request_bytes_max, ..Options::default() });
+    let (request_bytes_max, threads) = (8 << 20, 3);
+    let options = Options { request_bytes_max, ..Options::default() };
+    let server = Server::on_threads(Fake::start(Order::AsTheyCome), options, threads);
     let value = vec![b'x'; 1 << 20];
     let command = array(&[b"SET", b"k", &value]);
     let (first_half, second_half) = command.split_at(command.len() / 2);
@@ -147,7 +163,8 @@ fn incomplete_commands_do_not_use_up_the_memory_for_complete_ones() {
         assert_eq!(client.ask(&format!("SET small {n}")), "+OK\r\n");
         assert_eq!(client.ask("STRLEN small"), format!(":{}\r\n", n.to_string().len()));
         let held = memory_of_clients(&mut client);
-        assert!(held <= request_bytes_max + 100 * (1 << 10), "{held} bytes are held");
+        // One read of each thread counts only when it is done.
+        assert!(held <= request_bytes_max + threads * READ_BYTES + (100 << 10), "{held} bytes are held");
     }
     client.send(&command);
     assert_eq!(client.text(), "+OK\r\n", "there is memory for a complete command");
