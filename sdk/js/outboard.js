@@ -5,9 +5,9 @@
 // the log, `Math.random` is seeded anew for each command, and `console` writes to the node's log.
 
 /// <reference path="./contract.d.ts" />
-import * as changes from "outboard:engine/changes@0.3.0";
-import * as log from "outboard:engine/log@0.3.0";
-import * as tables from "outboard:engine/tables@0.3.0";
+import * as changes from "outboard:engine/changes@0.4.0";
+import * as log from "outboard:engine/log@0.4.0";
+import * as tables from "outboard:engine/tables@0.4.0";
 
 /**
  * What a command returns. `null` and `undefined` are nil, and a boolean is 0 or 1.
@@ -129,6 +129,7 @@ export function engine({ name, version, layout, reads = [], commands }) {
     caches: false,
     databases: 1,
     reportsKeys: false,
+    longArguments: false,
     commands: described.map(({ spec }) => spec),
   };
 

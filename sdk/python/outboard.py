@@ -98,7 +98,7 @@ class Engine:
     def __init__(self, name: str, version: str, layout: str, reads: Sequence[str] = ()) -> None:
         self.commands: dict[bytes, _Command] = {}
         layouts = [_layout(other) for other in reads]
-        self.manifest = types.Manifest(name, version, _layout(layout), layouts, [], None, False, 1, False, [])
+        self.manifest = types.Manifest(name, version, _layout(layout), layouts, [], None, False, 1, False, False, [])
         Engine.current = self
 
     def read[F: Callable[..., Reply]](self, function: F) -> F:

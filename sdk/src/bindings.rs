@@ -191,7 +191,8 @@ pub mod outboard {
                 /// The layout of the records that this engine writes.
                 pub layout: Layout,
                 /// Other layouts that this engine can read. It can take over tables with such records, and may
-                /// replace them with records of its own layout one at a time.
+                /// replace them with records of its own layout one at a time. The list may also have later
+                /// layouts, which the engine writes only when it needs them: see `changes.report-layout`.
                 pub reads: _rt::Vec<Layout>,
                 /// The conversions that `convert` supports.
                 pub converts: _rt::Vec<Conversion>,
@@ -208,6 +209,9 @@ pub mod outboard {
                 /// True if the engine reports every change of a key through `changes`. The host then assumes
                 /// nothing about the keys among a command's arguments.
                 pub reports_keys: bool,
+                /// True if the commands accept arguments of up to 17 MiB instead of 1 MiB. The engine has to
+                /// divide such a value among several records.
+                pub long_arguments: bool,
                 /// All commands: at most 1,024, each name once.
                 ///
                 /// The host itself runs three optional commands. `HOUSEKEEPING-DUE` (a read) returns when the
@@ -230,6 +234,7 @@ pub mod outboard {
                         .field("caches", &self.caches)
                         .field("databases", &self.databases)
                         .field("reports-keys", &self.reports_keys)
+                        .field("long-arguments", &self.long_arguments)
                         .field("commands", &self.commands)
                         .finish()
                 }
@@ -265,7 +270,7 @@ pub mod outboard {
                     let len0 = vec0.len();
                     let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.4.0")]
                     unsafe extern "C" {
                         #[link_name = "get"]
                         fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
@@ -296,7 +301,7 @@ pub mod outboard {
             /// Sets `key` to `value`. Traps if the key is longer than 65,527 bytes (65,520 in an indexed
             /// table), or the value longer than 1 MiB and 256 bytes: the longest value of a client, plus room
             /// for the engine's own header. Also traps if the command, or the transaction that contains it,
-            /// writes more than 32 MiB in total.
+            /// writes more than the cluster's limit `writes`, which is at least 32 MiB.
             #[allow(async_fn_in_trait)]
             pub fn put(table: u32, key: &[u8], value: &[u8]) -> () {
                 unsafe {
@@ -307,7 +312,7 @@ pub mod outboard {
                     let ptr1 = vec1.as_ptr().cast::<u8>();
                     let len1 = vec1.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.4.0")]
                     unsafe extern "C" {
                         #[link_name = "put"]
                         fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8, _: usize);
@@ -328,7 +333,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.4.0")]
                     unsafe extern "C" {
                         #[link_name = "delete"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize) -> i32;
@@ -351,7 +356,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.4.0")]
                     unsafe extern "C" {
                         #[link_name = "remove"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -371,7 +376,7 @@ pub mod outboard {
             pub fn clear(table: u32) -> () {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.4.0")]
                     unsafe extern "C" {
                         #[link_name = "clear"]
                         fn wit_import0(_: i32);
@@ -390,7 +395,7 @@ pub mod outboard {
             pub fn swap(one: u32, other: u32) -> () {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.4.0")]
                     unsafe extern "C" {
                         #[link_name = "swap"]
                         fn wit_import0(_: i32, _: i32);
@@ -431,7 +436,7 @@ pub mod outboard {
                     };
                     let ptr3 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.4.0")]
                     unsafe extern "C" {
                         #[link_name = "scan"]
                         fn wit_import4(
@@ -487,7 +492,7 @@ pub mod outboard {
             pub fn count(table: u32) -> u64 {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.4.0")]
                     unsafe extern "C" {
                         #[link_name = "count"]
                         fn wit_import0(_: i32) -> i64;
@@ -515,7 +520,7 @@ pub mod outboard {
                         RetArea([::core::mem::MaybeUninit::uninit(); 16 + 2 * ::core::mem::size_of::<*const u8>()]);
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/tables@0.3.0")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.4.0")]
                     unsafe extern "C" {
                         #[link_name = "list-keys"]
                         fn wit_import1(_: i32, _: i64, _: i32, _: *mut u8);
@@ -557,6 +562,7 @@ pub mod outboard {
             use super::super::super::_rt;
             pub type Bytes = super::super::super::outboard::engine::types::Bytes;
             pub type Change = super::super::super::outboard::engine::types::Change;
+            pub type Layout = super::super::super::outboard::engine::types::Layout;
             #[allow(unused_unsafe, clippy::all)]
             /// Reports that something has happened to a key, for clients that watch it or follow the changes.
             /// `event` has up to 64 bytes, such as `set` or `expired`. With an empty event, only transactions
@@ -572,7 +578,7 @@ pub mod outboard {
                     let ptr1 = vec1.as_ptr().cast::<u8>();
                     let len1 = vec1.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.3.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.4.0")]
                     unsafe extern "C" {
                         #[link_name = "report"]
                         fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8, _: usize);
@@ -590,7 +596,7 @@ pub mod outboard {
             pub fn report_all(database: u32) -> () {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.3.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.4.0")]
                     unsafe extern "C" {
                         #[link_name = "report-all"]
                         fn wit_import0(_: i32);
@@ -613,7 +619,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.3.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.4.0")]
                     unsafe extern "C" {
                         #[link_name = "report-key"]
                         fn wit_import1(_: *mut u8, _: usize);
@@ -627,7 +633,7 @@ pub mod outboard {
             }
             #[allow(unused_unsafe, clippy::all)]
             /// Sends a message to the subscribers of a channel. Traps if the messages and the wakes of a log
-            /// entry exceed 8 MiB.
+            /// entry exceed the cluster's limit `replies`, which is at least 8 MiB.
             #[allow(async_fn_in_trait)]
             pub fn publish(channel: &[u8], text: &[u8]) -> () {
                 unsafe {
@@ -638,7 +644,7 @@ pub mod outboard {
                     let ptr1 = vec1.as_ptr().cast::<u8>();
                     let len1 = vec1.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.3.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.4.0")]
                     unsafe extern "C" {
                         #[link_name = "publish"]
                         fn wit_import2(_: *mut u8, _: usize, _: *mut u8, _: usize);
@@ -648,6 +654,31 @@ pub mod outboard {
                         unreachable!()
                     }
                     wit_import2(ptr0.cast_mut(), len0, ptr1.cast_mut(), len1);
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Reports that the command stores a record which only engines that know `layout` can read. From
+            /// then on, no other engine takes over the tables, and the cluster does not return to one. So an
+            /// upgrade keeps its way back until the data needs the new layout. Traps unless the manifest
+            /// `reads` the layout, and it has the name of the engine's own (or its base's) and a higher number.
+            #[allow(async_fn_in_trait)]
+            pub fn report_layout(layout: &Layout) -> () {
+                unsafe {
+                    let super::super::super::outboard::engine::types::Layout { name: name0, number: number0 } = layout;
+                    let vec1 = name0;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.4.0")]
+                    unsafe extern "C" {
+                        #[link_name = "report-layout"]
+                        fn wit_import2(_: *mut u8, _: usize, _: i32);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(_: *mut u8, _: usize, _: i32) {
+                        unreachable!()
+                    }
+                    wit_import2(ptr1.cast_mut(), len1, _rt::as_i32(number0));
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
@@ -685,7 +716,7 @@ pub mod outboard {
                         None => (0i32, ::core::ptr::null_mut(), 0usize),
                     };
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/changes@0.3.0")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.4.0")]
                     unsafe extern "C" {
                         #[link_name = "report-record"]
                         fn wit_import6(
@@ -760,7 +791,7 @@ pub mod outboard {
                     let ptr2 = vec2.as_ptr().cast::<u8>();
                     let len2 = vec2.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/waiting@0.3.0")]
+                    #[link(wasm_import_module = "outboard:engine/waiting@0.4.0")]
                     unsafe extern "C" {
                         #[link_name = "wait"]
                         fn wit_import3(_: *mut u8, _: usize, _: *mut u8, _: usize, _: i64, _: *mut u8, _: usize);
@@ -799,7 +830,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/waiting@0.3.0")]
+                    #[link(wasm_import_module = "outboard:engine/waiting@0.4.0")]
                     unsafe extern "C" {
                         #[link_name = "wake"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize, _: i32);
@@ -863,7 +894,7 @@ pub mod outboard {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "outboard:engine/log@0.3.0")]
+                    #[link(wasm_import_module = "outboard:engine/log@0.4.0")]
                     unsafe extern "C" {
                         #[link_name = "write"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -912,6 +943,7 @@ pub mod exports {
                             caches: caches2,
                             databases: databases2,
                             reports_keys: reports_keys2,
+                            long_arguments: long_arguments2,
                             commands: commands2,
                         } = result0;
                         let vec3 = (name2.into_bytes()).into_boxed_slice();
@@ -1040,6 +1072,11 @@ pub mod exports {
                             as u8;
                         *ptr1.add(4 + 15 * ::core::mem::size_of::<*const u8>()).cast::<i32>() = _rt::as_i32(databases2);
                         *ptr1.add(8 + 15 * ::core::mem::size_of::<*const u8>()).cast::<u8>() = (match reports_keys2 {
+                            true => 1,
+                            false => 0,
+                        })
+                            as u8;
+                        *ptr1.add(9 + 15 * ::core::mem::size_of::<*const u8>()).cast::<u8>() = (match long_arguments2 {
                             true => 1,
                             false => 0,
                         })
@@ -1397,41 +1434,41 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_commands_0_3_0_cabi {
+                macro_rules! __export_outboard_engine_commands_0_4_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/commands@0.3.0#describe")] unsafe extern "C" fn
+                        "outboard:engine/commands@0.4.0#describe")] unsafe extern "C" fn
                         export_describe() -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_describe_cabi::<$ty > () } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/commands@0.3.0#describe")] unsafe
+                        "cabi_post_outboard:engine/commands@0.4.0#describe")] unsafe
                         extern "C" fn _post_return_describe(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_describe::<$ty > (arg0) } }
-                        #[unsafe (export_name = "outboard:engine/commands@0.3.0#open")]
+                        #[unsafe (export_name = "outboard:engine/commands@0.4.0#open")]
                         unsafe extern "C" fn export_open() { unsafe {
                         $($path_to_types)*:: _export_open_cabi::<$ty > () } } #[unsafe
-                        (export_name = "outboard:engine/commands@0.3.0#apply")] unsafe
+                        (export_name = "outboard:engine/commands@0.4.0#apply")] unsafe
                         extern "C" fn export_apply(arg0 : i64, arg1 : i64, arg2 : i64,
                         arg3 : i32, arg4 : i32, arg5 : i32, arg6 : i32, arg7 : i32, arg8
                         : * mut u8, arg9 : usize,) -> * mut u8 { unsafe {
                         $($path_to_types)*:: _export_apply_cabi::<$ty > (arg0, arg1,
                         arg2, arg3, arg4, arg5, arg6, arg7, arg8, arg9) } } #[unsafe
-                        (export_name = "cabi_post_outboard:engine/commands@0.3.0#apply")]
+                        (export_name = "cabi_post_outboard:engine/commands@0.4.0#apply")]
                         unsafe extern "C" fn _post_return_apply(arg0 : * mut u8,) {
                         unsafe { $($path_to_types)*:: __post_return_apply::<$ty > (arg0)
                         } } #[unsafe (export_name =
-                        "outboard:engine/commands@0.3.0#query")] unsafe extern "C" fn
+                        "outboard:engine/commands@0.4.0#query")] unsafe extern "C" fn
                         export_query(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4
                         : i32, arg5 : i32, arg6 : i32, arg7 : i32, arg8 : * mut u8, arg9
                         : usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_query_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7, arg8, arg9) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/commands@0.3.0#query")] unsafe extern
+                        "cabi_post_outboard:engine/commands@0.4.0#query")] unsafe extern
                         "C" fn _post_return_query(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_query::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_commands_0_3_0_cabi;
+                pub use __export_outboard_engine_commands_0_4_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea([::core::mem::MaybeUninit<u8>; 8 + 18 * ::core::mem::size_of::<*const u8>()]);
@@ -1865,41 +1902,41 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_outboard_engine_conversion_0_3_0_cabi {
+                macro_rules! __export_outboard_engine_conversion_0_4_0_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "outboard:engine/conversion@0.3.0#convert")] unsafe extern "C" fn
+                        "outboard:engine/conversion@0.4.0#convert")] unsafe extern "C" fn
                         export_convert(arg0 : * mut u8, arg1 : usize, arg2 : i32, arg3 :
                         * mut u8, arg4 : usize, arg5 : i32, arg6 : * mut u8, arg7 :
                         usize,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_convert_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/conversion@0.3.0#convert")] unsafe
+                        "cabi_post_outboard:engine/conversion@0.4.0#convert")] unsafe
                         extern "C" fn _post_return_convert(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_convert::<$ty > (arg0) } }
                         #[unsafe (export_name =
-                        "outboard:engine/conversion@0.3.0#records")] unsafe extern "C" fn
+                        "outboard:engine/conversion@0.4.0#records")] unsafe extern "C" fn
                         export_records(arg0 : i32, arg1 : i32, arg2 : * mut u8, arg3 :
                         usize, arg4 : i32,) -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_records_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4) } }
                         #[unsafe (export_name =
-                        "cabi_post_outboard:engine/conversion@0.3.0#records")] unsafe
+                        "cabi_post_outboard:engine/conversion@0.4.0#records")] unsafe
                         extern "C" fn _post_return_records(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_records::<$ty > (arg0) } }
                         #[unsafe (export_name =
-                        "outboard:engine/conversion@0.3.0#exceptions")] unsafe extern "C"
+                        "outboard:engine/conversion@0.4.0#exceptions")] unsafe extern "C"
                         fn export_exceptions(arg0 : * mut u8, arg1 : usize, arg2 : i32,
                         arg3 : * mut u8, arg4 : usize, arg5 : i32,) -> * mut u8 { unsafe
                         { $($path_to_types)*:: _export_exceptions_cabi::<$ty > (arg0,
                         arg1, arg2, arg3, arg4, arg5) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/conversion@0.3.0#exceptions")] unsafe
+                        "cabi_post_outboard:engine/conversion@0.4.0#exceptions")] unsafe
                         extern "C" fn _post_return_exceptions(arg0 : * mut u8,) { unsafe
                         { $($path_to_types)*:: __post_return_exceptions::<$ty > (arg0) }
                         } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_outboard_engine_conversion_0_3_0_cabi;
+                pub use __export_outboard_engine_conversion_0_4_0_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea([::core::mem::MaybeUninit<u8>; 3 * ::core::mem::size_of::<*const u8>()]);
@@ -2062,17 +2099,17 @@ macro_rules! __export_engine_impl {
     };
     ($ty:ident with_types_in $($path_to_types_root:tt)*) => {
         $($path_to_types_root)*::
-        exports::outboard::engine::commands::__export_outboard_engine_commands_0_3_0_cabi!($ty
+        exports::outboard::engine::commands::__export_outboard_engine_commands_0_4_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::commands);
         $($path_to_types_root)*::
-        exports::outboard::engine::conversion::__export_outboard_engine_conversion_0_3_0_cabi!($ty
+        exports::outboard::engine::conversion::__export_outboard_engine_conversion_0_4_0_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::outboard::engine::conversion);
         const _ : () = { #[cfg(target_arch = "wasm32")] #[unsafe (link_section =
-        "component-type:wit-bindgen:0.60.0:outboard:engine@0.3.0:engine:imports and exports")]
+        "component-type:wit-bindgen:0.60.0:outboard:engine@0.4.0:engine:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2113] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2177] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xc4\x0f\x01A\x02\x01\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x84\x10\x01A\x02\x01\
 A\x15\x01B\x1a\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\
 \x03\x05indexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databa\
 sey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07c\
@@ -2082,59 +2119,61 @@ ts-miny\x0darguments-max\x0a\x04keys\x09\x04\0\x0ccommand-spec\x03\0\x0b\x01r\x0
 \x04names\x06numbery\x04\0\x06layout\x03\0\x0d\x01r\x02\x06source\x0e\x06target\x0e\
 \x04\0\x0aconversion\x03\0\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06before\x11\
 \x05after\x11\x04\0\x06change\x03\0\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\
-\x0a\x04names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\x09publishe\
-s\x16\x06caches\x7f\x09databasesy\x0creports-keys\x7f\x08commands\x17\x04\0\x08m\
-anifest\x03\0\x18\x03\0\x1boutboard:engine/types@0.3.0\x05\0\x02\x03\0\0\x05byte\
-s\x02\x03\0\0\x06packed\x01B\x19\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\
-\x02\x01\x02\x04\0\x06packed\x03\0\x02\x01k\x01\x01@\x02\x05tabley\x03key\x01\0\x04\
-\x04\0\x03get\x01\x05\x01@\x03\x05tabley\x03key\x01\x05value\x01\x01\0\x04\0\x03\
-put\x01\x06\x01@\x02\x05tabley\x03key\x01\0\x7f\x04\0\x06delete\x01\x07\x01@\x02\
-\x05tabley\x03key\x01\x01\0\x04\0\x06remove\x01\x08\x01@\x01\x05tabley\x01\0\x04\
-\0\x05clear\x01\x09\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04swap\x01\x0a\x01@\x05\
-\x05tabley\x05start\x01\x03end\x04\x05limity\x07reverse\x7f\0\x03\x04\0\x04scan\x01\
-\x0b\x01@\x01\x05tabley\0w\x04\0\x05count\x01\x0c\x01kw\x01o\x02\x03\x0d\x01@\x03\
-\x05tabley\x08positionw\x05limity\0\x0e\x04\0\x09list-keys\x01\x0f\x03\0\x1coutb\
-oard:engine/tables@0.3.0\x05\x03\x02\x03\0\0\x06change\x01B\x0e\x02\x03\x02\x01\x01\
-\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x04\x04\0\x06change\x03\0\x02\x01@\x03\x08\
-databasey\x03key\x01\x05events\x01\0\x04\0\x06report\x01\x04\x01@\x01\x08databas\
-ey\x01\0\x04\0\x0areport-all\x01\x05\x01@\x01\x03key\x01\x01\0\x04\0\x0areport-k\
-ey\x01\x06\x01@\x02\x07channel\x01\x04text\x01\x01\0\x04\0\x07publish\x01\x07\x01\
-@\x01\x06change\x03\x01\0\x04\0\x0dreport-record\x01\x08\x03\0\x1doutboard:engin\
-e/changes@0.3.0\x05\x05\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\
-\x02\x01\x02\x04\0\x06packed\x03\0\x02\x01@\x04\x04keys\x03\x05class\x01\x0atime\
-out-msw\x05retry\x03\x01\0\x04\0\x04wait\x01\x04\x01@\x03\x08databasey\x03key\x01\
-\x05county\x01\0\x04\0\x04wake\x01\x05\x03\0\x1doutboard:engine/waiting@0.3.0\x05\
-\x06\x01B\x04\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05level\
-\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x19\
-outboard:engine/log@0.3.0\x05\x07\x02\x03\0\0\x06moment\x02\x03\0\0\x07context\x02\
-\x03\0\0\x08manifest\x01B\x12\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\
-\x02\x01\x02\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\x08\x04\0\x06moment\x03\0\
-\x04\x02\x03\x02\x01\x09\x04\0\x07context\x03\0\x06\x02\x03\x02\x01\x0a\x04\0\x08\
-manifest\x03\0\x08\x01@\0\0\x09\x04\0\x08describe\x01\x0a\x01@\0\x01\0\x04\0\x04\
-open\x01\x0b\x01j\x01\x01\x01s\x01@\x03\x02at\x05\x07context\x07\x07command\x03\0\
-\x0c\x04\0\x05apply\x01\x0d\x04\0\x05query\x01\x0d\x04\0\x1eoutboard:engine/comm\
-ands@0.3.0\x05\x0b\x02\x03\0\0\x06layout\x01B\x15\x02\x03\x02\x01\x01\x04\0\x05b\
-ytes\x03\0\0\x02\x03\x02\x01\x0c\x04\0\x06layout\x03\0\x02\x02\x03\x02\x01\x04\x04\
-\0\x06change\x03\0\x04\x01m\x03\x07rebuilt\x07altered\x07dropped\x04\0\x04fate\x03\
-\0\x06\x01r\x02\x05tabley\x04fate\x07\x04\0\x09exception\x03\0\x08\x01p\x05\x01j\
-\0\x01s\x01@\x03\x06source\x03\x06target\x03\x07changes\x0a\0\x0b\x04\0\x07conve\
-rt\x01\x0c\x01o\x02y\x01\x01k\x0d\x01@\x02\x05after\x0e\x05limity\0\x0a\x04\0\x07\
-records\x01\x0f\x01p\x09\x01@\x02\x06source\x03\x06target\x03\0\x10\x04\0\x0aexc\
-eptions\x01\x11\x04\0\x20outboard:engine/conversion@0.3.0\x05\x0d\x04\0\x1coutbo\
-ard:engine/engine@0.3.0\x04\0\x0b\x0c\x01\0\x06engine\x03\0\0\0G\x09producers\x01\
-\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+\x0b\x04names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\x09publishe\
+s\x16\x06caches\x7f\x09databasesy\x0creports-keys\x7f\x0elong-arguments\x7f\x08c\
+ommands\x17\x04\0\x08manifest\x03\0\x18\x03\0\x1boutboard:engine/types@0.4.0\x05\
+\0\x02\x03\0\0\x05bytes\x02\x03\0\0\x06packed\x01B\x19\x02\x03\x02\x01\x01\x04\0\
+\x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\x02\x01k\x01\x01@\x02\
+\x05tabley\x03key\x01\0\x04\x04\0\x03get\x01\x05\x01@\x03\x05tabley\x03key\x01\x05\
+value\x01\x01\0\x04\0\x03put\x01\x06\x01@\x02\x05tabley\x03key\x01\0\x7f\x04\0\x06\
+delete\x01\x07\x01@\x02\x05tabley\x03key\x01\x01\0\x04\0\x06remove\x01\x08\x01@\x01\
+\x05tabley\x01\0\x04\0\x05clear\x01\x09\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04\
+swap\x01\x0a\x01@\x05\x05tabley\x05start\x01\x03end\x04\x05limity\x07reverse\x7f\
+\0\x03\x04\0\x04scan\x01\x0b\x01@\x01\x05tabley\0w\x04\0\x05count\x01\x0c\x01kw\x01\
+o\x02\x03\x0d\x01@\x03\x05tabley\x08positionw\x05limity\0\x0e\x04\0\x09list-keys\
+\x01\x0f\x03\0\x1coutboard:engine/tables@0.4.0\x05\x03\x02\x03\0\0\x06change\x02\
+\x03\0\0\x06layout\x01B\x12\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\
+\x01\x04\x04\0\x06change\x03\0\x02\x02\x03\x02\x01\x05\x04\0\x06layout\x03\0\x04\
+\x01@\x03\x08databasey\x03key\x01\x05events\x01\0\x04\0\x06report\x01\x06\x01@\x01\
+\x08databasey\x01\0\x04\0\x0areport-all\x01\x07\x01@\x01\x03key\x01\x01\0\x04\0\x0a\
+report-key\x01\x08\x01@\x02\x07channel\x01\x04text\x01\x01\0\x04\0\x07publish\x01\
+\x09\x01@\x01\x06layout\x05\x01\0\x04\0\x0dreport-layout\x01\x0a\x01@\x01\x06cha\
+nge\x03\x01\0\x04\0\x0dreport-record\x01\x0b\x03\0\x1doutboard:engine/changes@0.\
+4.0\x05\x06\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\
+\x04\0\x06packed\x03\0\x02\x01@\x04\x04keys\x03\x05class\x01\x0atimeout-msw\x05r\
+etry\x03\x01\0\x04\0\x04wait\x01\x04\x01@\x03\x08databasey\x03key\x01\x05county\x01\
+\0\x04\0\x04wake\x01\x05\x03\0\x1doutboard:engine/waiting@0.4.0\x05\x07\x01B\x04\
+\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05level\x03\0\0\x01@\
+\x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x19outboard:eng\
+ine/log@0.4.0\x05\x08\x02\x03\0\0\x06moment\x02\x03\0\0\x07context\x02\x03\0\0\x08\
+manifest\x01B\x12\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\
+\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\x09\x04\0\x06moment\x03\0\x04\x02\x03\
+\x02\x01\x0a\x04\0\x07context\x03\0\x06\x02\x03\x02\x01\x0b\x04\0\x08manifest\x03\
+\0\x08\x01@\0\0\x09\x04\0\x08describe\x01\x0a\x01@\0\x01\0\x04\0\x04open\x01\x0b\
+\x01j\x01\x01\x01s\x01@\x03\x02at\x05\x07context\x07\x07command\x03\0\x0c\x04\0\x05\
+apply\x01\x0d\x04\0\x05query\x01\x0d\x04\0\x1eoutboard:engine/commands@0.4.0\x05\
+\x0c\x01B\x15\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x05\x04\
+\0\x06layout\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x06change\x03\0\x04\x01m\x03\x07\
+rebuilt\x07altered\x07dropped\x04\0\x04fate\x03\0\x06\x01r\x02\x05tabley\x04fate\
+\x07\x04\0\x09exception\x03\0\x08\x01p\x05\x01j\0\x01s\x01@\x03\x06source\x03\x06\
+target\x03\x07changes\x0a\0\x0b\x04\0\x07convert\x01\x0c\x01o\x02y\x01\x01k\x0d\x01\
+@\x02\x05after\x0e\x05limity\0\x0a\x04\0\x07records\x01\x0f\x01p\x09\x01@\x02\x06\
+source\x03\x06target\x03\0\x10\x04\0\x0aexceptions\x01\x11\x04\0\x20outboard:eng\
+ine/conversion@0.4.0\x05\x0d\x04\0\x1coutboard:engine/engine@0.4.0\x04\0\x0b\x0c\
+\x01\0\x06engine\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-componen\
+t\x070.254.2\x10wit-bindgen-rust\x060.60.0";
         };
     };
 }
 #[doc(inline)]
 pub use __export_engine_impl as export_component;
 #[cfg(target_arch = "wasm32")]
-#[unsafe(link_section = "component-type:wit-bindgen:0.60.0:outboard:engine@0.3.0:engine-with-all-of-its-exports-removed:encoded world")]
+#[unsafe(link_section = "component-type:wit-bindgen:0.60.0:outboard:engine@0.4.0:engine-with-all-of-its-exports-removed:encoded world")]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 1634] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xc5\x0b\x01A\x02\x01\
-A\x0d\x01B\x1a\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 1709] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x90\x0c\x01A\x02\x01\
+A\x0e\x01B\x1a\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\
 \x03\x05indexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databa\
 sey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07c\
 ontext\x03\0\x06\x01r\x03\x05firsty\x04lastz\x04stepy\x04\0\x0dkey-positions\x03\
@@ -2143,34 +2182,36 @@ ts-miny\x0darguments-max\x0a\x04keys\x09\x04\0\x0ccommand-spec\x03\0\x0b\x01r\x0
 \x04names\x06numbery\x04\0\x06layout\x03\0\x0d\x01r\x02\x06source\x0e\x06target\x0e\
 \x04\0\x0aconversion\x03\0\x0f\x01k\x01\x01r\x04\x05tabley\x03key\x01\x06before\x11\
 \x05after\x11\x04\0\x06change\x03\0\x12\x01p\x0e\x01p\x10\x01k\x0e\x01p\x0c\x01r\
-\x0a\x04names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\x09publishe\
-s\x16\x06caches\x7f\x09databasesy\x0creports-keys\x7f\x08commands\x17\x04\0\x08m\
-anifest\x03\0\x18\x03\0\x1boutboard:engine/types@0.3.0\x05\0\x02\x03\0\0\x05byte\
-s\x02\x03\0\0\x06packed\x01B\x19\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\
-\x02\x01\x02\x04\0\x06packed\x03\0\x02\x01k\x01\x01@\x02\x05tabley\x03key\x01\0\x04\
-\x04\0\x03get\x01\x05\x01@\x03\x05tabley\x03key\x01\x05value\x01\x01\0\x04\0\x03\
-put\x01\x06\x01@\x02\x05tabley\x03key\x01\0\x7f\x04\0\x06delete\x01\x07\x01@\x02\
-\x05tabley\x03key\x01\x01\0\x04\0\x06remove\x01\x08\x01@\x01\x05tabley\x01\0\x04\
-\0\x05clear\x01\x09\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04swap\x01\x0a\x01@\x05\
-\x05tabley\x05start\x01\x03end\x04\x05limity\x07reverse\x7f\0\x03\x04\0\x04scan\x01\
-\x0b\x01@\x01\x05tabley\0w\x04\0\x05count\x01\x0c\x01kw\x01o\x02\x03\x0d\x01@\x03\
-\x05tabley\x08positionw\x05limity\0\x0e\x04\0\x09list-keys\x01\x0f\x03\0\x1coutb\
-oard:engine/tables@0.3.0\x05\x03\x02\x03\0\0\x06change\x01B\x0e\x02\x03\x02\x01\x01\
-\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x04\x04\0\x06change\x03\0\x02\x01@\x03\x08\
-databasey\x03key\x01\x05events\x01\0\x04\0\x06report\x01\x04\x01@\x01\x08databas\
-ey\x01\0\x04\0\x0areport-all\x01\x05\x01@\x01\x03key\x01\x01\0\x04\0\x0areport-k\
-ey\x01\x06\x01@\x02\x07channel\x01\x04text\x01\x01\0\x04\0\x07publish\x01\x07\x01\
-@\x01\x06change\x03\x01\0\x04\0\x0dreport-record\x01\x08\x03\0\x1doutboard:engin\
-e/changes@0.3.0\x05\x05\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\
-\x02\x01\x02\x04\0\x06packed\x03\0\x02\x01@\x04\x04keys\x03\x05class\x01\x0atime\
-out-msw\x05retry\x03\x01\0\x04\0\x04wait\x01\x04\x01@\x03\x08databasey\x03key\x01\
-\x05county\x01\0\x04\0\x04wake\x01\x05\x03\0\x1doutboard:engine/waiting@0.3.0\x05\
-\x06\x01B\x04\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05level\
-\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x19\
-outboard:engine/log@0.3.0\x05\x07\x04\0<outboard:engine/engine-with-all-of-its-e\
-xports-removed@0.3.0\x04\0\x0b,\x01\0&engine-with-all-of-its-exports-removed\x03\
-\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-\
-bindgen-rust\x060.60.0";
+\x0b\x04names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\x09publishe\
+s\x16\x06caches\x7f\x09databasesy\x0creports-keys\x7f\x0elong-arguments\x7f\x08c\
+ommands\x17\x04\0\x08manifest\x03\0\x18\x03\0\x1boutboard:engine/types@0.4.0\x05\
+\0\x02\x03\0\0\x05bytes\x02\x03\0\0\x06packed\x01B\x19\x02\x03\x02\x01\x01\x04\0\
+\x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\x02\x01k\x01\x01@\x02\
+\x05tabley\x03key\x01\0\x04\x04\0\x03get\x01\x05\x01@\x03\x05tabley\x03key\x01\x05\
+value\x01\x01\0\x04\0\x03put\x01\x06\x01@\x02\x05tabley\x03key\x01\0\x7f\x04\0\x06\
+delete\x01\x07\x01@\x02\x05tabley\x03key\x01\x01\0\x04\0\x06remove\x01\x08\x01@\x01\
+\x05tabley\x01\0\x04\0\x05clear\x01\x09\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04\
+swap\x01\x0a\x01@\x05\x05tabley\x05start\x01\x03end\x04\x05limity\x07reverse\x7f\
+\0\x03\x04\0\x04scan\x01\x0b\x01@\x01\x05tabley\0w\x04\0\x05count\x01\x0c\x01kw\x01\
+o\x02\x03\x0d\x01@\x03\x05tabley\x08positionw\x05limity\0\x0e\x04\0\x09list-keys\
+\x01\x0f\x03\0\x1coutboard:engine/tables@0.4.0\x05\x03\x02\x03\0\0\x06change\x02\
+\x03\0\0\x06layout\x01B\x12\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\
+\x01\x04\x04\0\x06change\x03\0\x02\x02\x03\x02\x01\x05\x04\0\x06layout\x03\0\x04\
+\x01@\x03\x08databasey\x03key\x01\x05events\x01\0\x04\0\x06report\x01\x06\x01@\x01\
+\x08databasey\x01\0\x04\0\x0areport-all\x01\x07\x01@\x01\x03key\x01\x01\0\x04\0\x0a\
+report-key\x01\x08\x01@\x02\x07channel\x01\x04text\x01\x01\0\x04\0\x07publish\x01\
+\x09\x01@\x01\x06layout\x05\x01\0\x04\0\x0dreport-layout\x01\x0a\x01@\x01\x06cha\
+nge\x03\x01\0\x04\0\x0dreport-record\x01\x0b\x03\0\x1doutboard:engine/changes@0.\
+4.0\x05\x06\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\
+\x04\0\x06packed\x03\0\x02\x01@\x04\x04keys\x03\x05class\x01\x0atimeout-msw\x05r\
+etry\x03\x01\0\x04\0\x04wait\x01\x04\x01@\x03\x08databasey\x03key\x01\x05county\x01\
+\0\x04\0\x04wake\x01\x05\x03\0\x1doutboard:engine/waiting@0.4.0\x05\x07\x01B\x04\
+\x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05level\x03\0\0\x01@\
+\x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x19outboard:eng\
+ine/log@0.4.0\x05\x08\x04\0<outboard:engine/engine-with-all-of-its-exports-remov\
+ed@0.4.0\x04\0\x0b,\x01\0&engine-with-all-of-its-exports-removed\x03\0\0\0G\x09p\
+roducers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\
+\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {

@@ -25,6 +25,8 @@ pub trait ExportedEngine {
     const DATABASES: u32 = 1;
     /// Whether the commands report every change of a key.
     const REPORTS_KEYS: bool = false;
+    /// Whether the commands accept arguments of more than 1 MiB.
+    const LONG_ARGUMENTS: bool = false;
     /// Whether the engine's crate leaves it to another one to export a component.
     const IS_LIBRARY: bool = false;
     /// The plans of the engine's conversions, in the same order.
@@ -146,7 +148,7 @@ fn context(chosen: types::Context) -> Context {
     Context { database, protocol, keeps_going, may_wait, has_waited }
 }
 
-fn layout(layout: Layout) -> types::Layout {
+pub(crate) fn layout(layout: Layout) -> types::Layout {
     types::Layout { name: layout.name.to_owned(), number: layout.number }
 }
 
@@ -169,6 +171,7 @@ fn manifest<T: ExportedEngine>() -> types::Manifest {
         caches: engine.caches,
         databases: T::DATABASES,
         reports_keys: T::REPORTS_KEYS,
+        long_arguments: T::LONG_ARGUMENTS,
         commands: engine.commands.iter().map(command_spec).collect(),
     }
 }

@@ -1,6 +1,7 @@
 //! The tables that the node stores for an engine.
 
 use crate::conversion::Change;
+use crate::engine::Layout;
 use crate::store::{Pair, ReadTables, Tables};
 use crate::waiting::Wait;
 
@@ -85,6 +86,10 @@ mod node {
             waiting::wake(database, key, count);
         }
 
+        fn report_layout(&mut self, layout: Layout) {
+            changes::report_layout(&crate::guest::layout(layout));
+        }
+
         fn record_changed(&mut self, change: Change) {
             let Change { table, key, before, after } = change;
             changes::report_record(&types::Change { table, key, before, after });
@@ -155,6 +160,10 @@ impl Tables for HostTables {
 
     fn wake(&mut self, database: u32, key: &[u8], count: u32) {
         lent(|tables| tables.wake(database, key, count));
+    }
+
+    fn report_layout(&mut self, layout: Layout) {
+        lent(|tables| tables.report_layout(layout));
     }
 
     fn record_changed(&mut self, change: Change) {

@@ -172,4 +172,8 @@ impl Tables for Watched<'_> {
     fn wake(&mut self, database: u32, key: &[u8], count: u32) {
         self.node.wake(database, key, count);
     }
+
+    fn report_layout(&mut self, layout: Layout) {
+        self.node.report_layout(layout);
+    }
 }

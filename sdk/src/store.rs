@@ -264,6 +264,14 @@ impl<'a> Store<'a> {
         self.tables.publish(channel.as_ref(), text.as_ref());
     }
 
+    /// Reports that the command stores a record which only engines that know `layout` can read.
+    /// The engine lists that layout in `reads`; it has the name of its own and a higher number.
+    ///
+    /// An upgrade to such an engine copies no data, and keeps its way back until the first report.
+    pub fn report_layout(&mut self, layout: crate::Layout) {
+        self.tables.report_layout(layout);
+    }
+
     /// Declares that the reply means "nothing yet": see [`Wait`].
     pub fn wait(&self, wait: Wait) {
         self.view().wait(wait);

@@ -44,6 +44,7 @@
 //! | `.wait 500` | the same without `HOUSEKEEPING`, as on a node that has not got to it yet |
 //! | `.select 3` | selects a database for the following commands |
 //! | `.repeat 99 SET k{n} 1 => OK` | `{n}` goes from 1 to 99; without `=>`, only an error fails |
+//! | `.limits full` | the following commands have a cluster's default [limits](#limits); `tight` ends that |
 //! | `@ana TAKE jobs 500 => (waits)` | a command of the client `ana`, which can wait |
 //! | `@ana => "job"` | the reply that has ended its wait; or `(waits)`, or `(none)` |
 //! | `MULTI`, `EXEC`, `DISCARD` | a transaction of the line's client, with Redis' replies |
@@ -60,6 +61,11 @@
 //! fails the test. So does one whose accesses to the tables alone use up the fuel of a log entry.
 //! **The fuel of the engine's own instructions, its memory, its stack and the time of a read are
 //! not limited here.** `outboard engine test` checks these too.
+//!
+//! A test begins with *tight* limits, within which a command holds up no other: about a tenth of a
+//! second of work, arguments of 1 MiB and 32 MiB of writes. After `.limits full` it has the defaults
+//! of a cluster, for commands that work through a backlog or take long arguments. The errors of a
+//! test lack the advice that a node adds to them.
 
 #[doc(hidden)]
 pub mod backend;
@@ -92,7 +98,7 @@ use crate::engine::{Engine, Layout};
 use backend::Backend;
 use checks::RoundTrip;
 use driver::{Driver, Problem};
-use limits::Replies;
+use limits::{Replies, Sizes};
 use std::path::Path;
 
 /// An engine with its own tables and clock.
@@ -101,6 +107,7 @@ pub struct TestEngine {
     tables: MemoryTables,
     driver: Driver,
     least_fuel: u64,
+    sizes: Sizes,
     /// The previous engine, or the reason why a rollback is not possible.
     previous: Result<Previous, String>,
     /// Whether each write runs twice, to find a result that depends on the engine's memory.
@@ -122,6 +129,7 @@ impl TestEngine {
             tables: MemoryTables::default(),
             driver: Driver::default(),
             least_fuel: 0,
+            sizes: Sizes::TIGHT,
             previous: no_way_back(),
             repeats_writes: false,
         }
@@ -264,6 +272,11 @@ impl TestEngine {
         let previous = std::mem::replace(&mut self.previous, no_way_back());
         let Previous { engine, converted } =
             previous.unwrap_or_else(|reason| panic!("a rollback is not possible: {reason}"));
+        if let Some(later) =
+            self.tables.reported_layouts().iter().find(|it| converted.is_none() && !engine.can_use(**it))
+        {
+            panic!("a rollback is not possible: {} cannot use tables of the layout {later}", engine.name);
+        }
         if let Some((tables, trip)) = converted {
             trip.assert_new_comes_back(&self.tables);
             self.tables = tables;

@@ -39,10 +39,10 @@ fn surface(component: &[u8]) -> (BTreeSet<String>, BTreeSet<String>) {
 
 #[test]
 fn engines_import_only_what_the_contract_offers() {
-    let offered = ["types", "tables", "changes", "waiting", "log"].map(|name| format!("outboard:engine/{name}@0.3.0"));
+    let offered = ["types", "tables", "changes", "waiting", "log"].map(|name| format!("outboard:engine/{name}@0.4.0"));
     for (name, component) in ALL {
         let (imports, _) = surface(component);
-        assert!(imports.contains("outboard:engine/tables@0.3.0"), "{name} imports {imports:?}");
+        assert!(imports.contains("outboard:engine/tables@0.4.0"), "{name} imports {imports:?}");
         let foreign: Vec<_> = imports.iter().filter(|import| !offered.contains(import)).collect();
         assert!(foreign.is_empty(), "{name} imports {foreign:?}");
     }
@@ -52,7 +52,7 @@ fn engines_import_only_what_the_contract_offers() {
 fn engines_export_all_that_the_contract_asks() {
     for (name, component) in ALL {
         let (_, exports) = surface(component);
-        let asked = ["outboard:engine/commands@0.3.0", "outboard:engine/conversion@0.3.0"];
+        let asked = ["outboard:engine/commands@0.4.0", "outboard:engine/conversion@0.4.0"];
         assert_eq!(exports, asked.map(str::to_owned).into(), "{name}");
     }
 }

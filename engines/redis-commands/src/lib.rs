@@ -69,8 +69,9 @@ pub use keyspace::DATABASES;
 
 outboard_sdk::engine! {
     name: "redis",
-    version: "0.1.0",
+    version: "0.2.0",
     layout: "redis/1",
+    reads: ["redis/2"],
     converts: [
         "kv/1" => {
             forward: { _ => from_kv },
@@ -83,6 +84,7 @@ outboard_sdk::engine! {
     ],
     databases: DATABASES,
     reports_keys: true,
+    long_arguments: true,
     commands: COMMANDS,
     library: true,
 }

@@ -2,8 +2,8 @@
 //! `global.rs`.
 
 use crate::commands::{
-    backup, bench, client, cluster, config, data, debug, demo, engine, explain, export, import, join, leader, manual,
-    member, recover, redis, scan, shell, start, time, token, top, watch,
+    backup, bench, client, cluster, config, data, debug, demo, engine, explain, export, import, join, leader, limits,
+    manual, member, recover, redis, scan, shell, start, time, token, top, watch,
 };
 use crate::global::Global;
 use crate::home;
@@ -83,6 +83,8 @@ pub(crate) enum Command {
     /// Compare the log's time with the voters' clocks, or step it back
     #[command(subcommand)]
     Time(time::TimeCommand),
+    /// Show or change the limits of one command: its fuel, its sizes and the engine's memory
+    Limits(limits::LimitsArgs),
     /// Create a cluster offline, renew a certificate, or replace the certificate authority
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),

@@ -154,6 +154,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
         | Command::Engine(_)
         | Command::Leader(_)
         | Command::Time(_)
+        | Command::Limits(_)
         | Command::Member(_)
         | Command::Token(_)
         | Command::Client(_)
@@ -199,6 +200,7 @@ async fn dispatch(global: &Global, command: Command, out: &mut Output) -> Result
         Command::Client(command) => commands::client::run(global, command, out).await.map_err(shown_by("client list")),
         Command::Leader(command) => commands::leader::run(global, command, out).await.map_err(shown_by("status")),
         Command::Time(command) => commands::time::run(global, command, out).await.map_err(shown_by("time show")),
+        Command::Limits(args) => commands::limits::run(global, args, out).await.map_err(shown_by("limits show")),
         Command::Cluster(command) => commands::cluster::run(command, out),
         Command::Config(command) => commands::config::run(command, out),
         Command::Redis(command) => commands::redis::run(command, out),

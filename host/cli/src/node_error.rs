@@ -9,6 +9,7 @@ use outboard_node::{Halt, HaltKind, StartError};
 const REJOIN_HELP: &str = "to join again, delete the data directory and run: outboard join HOST:PORT TOKEN";
 const NEWER: &str = "start the node with the version that the other nodes run, or with the one that wrote the data";
 const FREE_SPACE_HELP: &str = "free some disk space and start the node again";
+const MORE_MEMORY: &str = "start the node with that --memory; to use less, first run: outboard limits fit SIZE";
 const DELETE_NOTHING: &str = "do not delete anything; see outboard explain OB8001";
 const RESTORE_BACKUP: &str = "do not delete anything; check your newest backup with outboard backup verify FILE, and \
                               restore it with outboard backup restore FILE --data-dir NEW_DIR";
@@ -46,6 +47,7 @@ pub(crate) fn not_started(error: StartError) -> CliError {
         StartError::Corrupt(_) => CliError::new(Code::Corrupt, message).help(DELETE_NOTHING),
         StartError::DamagedTables(_) => CliError::new(Code::Corrupt, message).help(RESTORE_BACKUP),
         StartError::NewerFormat(_) => unknown_format(message, NEWER),
+        StartError::TooLittleMemory(_) => CliError::new(Code::Usage, message).help(MORE_MEMORY),
         StartError::Full(_) => CliError::new(Code::DiskFull, message).help(FREE_SPACE_HELP),
         StartError::Folder { .. } => CliError::new(Code::Folder, message),
         StartError::AddressInUse(_) => {
@@ -68,6 +70,7 @@ pub(crate) fn halted(halt: Halt) -> CliError {
         HaltKind::DamagedTables => CliError::new(Code::Corrupt, message).help(RESTORE_BACKUP),
         HaltKind::Removed => CliError::new(Code::Removed, message).help(REJOIN_HELP),
         HaltKind::NewerFormat => unknown_format(message, NEWER),
+        HaltKind::TooLittleMemory => CliError::new(Code::Usage, message).help(MORE_MEMORY),
         HaltKind::Full => CliError::new(Code::DiskFull, message).help(FREE_SPACE_HELP),
         HaltKind::Disk | HaltKind::Machine => CliError::new(Code::Halted, message).help("outboard explain OB1009"),
     }

@@ -14,6 +14,7 @@ use outboard_node::{Gateway, Node};
 use outboard_redis::limits::{MASTER_NAME_BYTES_MAX, MASTER_NAMES_MAX, THREADS_MAX};
 use outboard_redis::{Backend, Options, UpgradeHint};
 use outboard_sandbox::Manifest;
+use outboard_wire::entry_limits::Limit;
 use outboard_wire::gateway::{GatewayRequest, NodeSummary, Submission};
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::listeners::{Advertised, Endpoint};
@@ -225,6 +226,14 @@ impl Backend for NodeBackend {
 
     fn on_lookup(&self) {
         self.0.on_lookup();
+    }
+
+    fn on_refusal(&self, limit: Limit) {
+        self.0.metrics().count_refusal(limit, "a command of a Redis client".to_owned());
+    }
+
+    fn watch_unread_replies(&self, excess: Box<dyn Fn() -> usize + Send + Sync>) {
+        self.0.watch_unread_replies(excess);
     }
 }
 

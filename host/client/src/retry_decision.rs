@@ -123,6 +123,7 @@ fn decide_on_response(response: Response, perhaps_done: impl FnOnce(String) -> N
         | Response::Blocked(_)
         | Response::Turn(_)
         | Response::Reports(_)
+        | Response::Limits(_)
         | Response::LogTime(_)
         | Response::ChangesGone { .. }
         | Response::Certificate { .. }) => NextStep::Done(done),

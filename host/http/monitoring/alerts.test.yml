@@ -196,6 +196,18 @@ tests:
               description: 'Requests arrive faster than the cluster carries them out.'
   - interval: 1m
     input_series:
+      - series: 'outboard_limit_refusals_total{job="outboard", instance="n1", limit="fuel"}'
+        values: '0x24 1x35'
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: OutboardLimitExceeded
+        exp_alerts:
+          - exp_labels: { severity: warning, job: outboard, instance: n1, limit: fuel }
+            exp_annotations:
+              summary: 'n1 has refused a command at the limit fuel'
+              description: 'A queue may be stuck. `outboard status` names the command and the way out.'
+  - interval: 1m
+    input_series:
       - series: 'outboard_clock_skew_seconds{job="outboard", instance="n1"}'
         values: '-3x60'
     alert_rule_test:

@@ -126,6 +126,14 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is about to refuse requests'
           description: 'Requests arrive faster than the cluster carries them out.'
+      - alert: OutboardLimitExceeded
+        expr: >-
+          increase(outboard_limit_refusals_total[15m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} has refused a command at the limit {{ $labels.limit }}'
+          description: 'A queue may be stuck. `outboard status` names the command and the way out.'
       - alert: OutboardClockWrong
         expr: >-
           abs(outboard_clock_skew_seconds) > 1

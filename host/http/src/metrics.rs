@@ -6,7 +6,7 @@ use crate::exposition::Exposition;
 use crate::process::Process;
 use crate::status::differs;
 use outboard_net::Counters;
-use outboard_wire::limits::writes::WAITING_BYTES_MAX;
+use outboard_wire::entry_limits::Limit;
 use outboard_wire::limits::{MemoryBudget, PENDING_REQUESTS_MAX};
 use outboard_wire::metrics::{Metrics, NodeReport, ResponseKind};
 
@@ -16,6 +16,7 @@ pub(crate) fn page(state: &NodeState, metrics: &Metrics, memory: MemoryBudget) -
     node(&mut page, &state.report, metrics);
     log(&mut page, &state.report);
     requests(&mut page, &state.report, metrics);
+    limits(&mut page, &state.report, metrics);
     disk(&mut page, &state.report, metrics);
     engine(&mut page, &state.report);
     network(&mut page, &state.counters);
@@ -136,7 +137,18 @@ fn requests(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {
     page.gauge("outboard_write_queue_bytes", "Size of the writes that wait until expensive ones are applied.")
         .value(report.write_queue_bytes as f64);
     page.gauge("outboard_write_queue_limit_bytes", "Size of these writes from which on new ones are refused.")
-        .value(WAITING_BYTES_MAX as f64);
+        .value(report.limits.waiting_bytes_max() as f64);
+}
+
+fn limits(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {
+    let mut values = page.gauge("outboard_limit", "Limits of one command: units of fuel, arguments, or bytes.");
+    for limit in Limit::ALL {
+        values = values.with(&[("limit", limit.name())], report.limits.get(limit) as f64);
+    }
+    let mut refusals = page.counter("outboard_limit_refusals_total", "Commands that have exceeded a limit.");
+    for limit in Limit::ALL {
+        refusals = refusals.with(&[("limit", limit.name())], metrics.refusals(limit).0 as f64);
+    }
 }
 
 fn disk(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {

@@ -61,6 +61,7 @@ pub(crate) fn report() -> NodeReport {
         voters: 3,
         learners: 0,
         connected_peers: 2,
+        limits: outboard_wire::entry_limits::EntryLimits::default(),
         pending: PendingCounts::default(),
         write_queue_bytes: 0,
         entries_bytes: 1 << 20,

@@ -32,6 +32,7 @@ use quinn::{Connection, VarInt};
 use tokio::sync::Notify;
 
 use crate::counters::{AtomicCounters, add};
+use crate::frame::CLIENT_FRAME_BYTES_MAX;
 use crate::options::Limits;
 use crate::refusal::{CloseCode, RejectReason};
 use crate::transport::{CLIENT_WINDOW_BYTES, CLIENT_WINDOW_BYTES_MAX};
@@ -42,6 +43,8 @@ const OVERHEAD_BYTES: usize = 512;
 /// the client has reached its limit. If the reply then exceeds the budget, the connection that uses
 /// the most is closed.
 const SMALL_REQUEST_BYTES: usize = 64 << 10;
+/// Length of the requests that every node reads, in bytes.
+const REQUEST_FRAME_BYTES_MIN: usize = 16 << 20;
 /// Charge for a client with the larger receive window, in bytes.
 const WIDE_BYTES: usize = (CLIENT_WINDOW_BYTES_MAX - CLIENT_WINDOW_BYTES) as usize;
 /// Bytes received between two checks from which a connection is busy.
@@ -413,6 +416,8 @@ impl Account {
         let client = &*self.client;
         let expected_reply = client.expected_reply.load(Ordering::Relaxed);
         let request = bytes + OVERHEAD_BYTES;
+        // The longest request must fit, whatever the client has read or written before.
+        let expected_reply = expected_reply.min(self.memory.max / 4);
         let charged = if self.has_room(request + expected_reply) {
             request + expected_reply
         } else if self.is_free() && bytes <= SMALL_REQUEST_BYTES {
@@ -429,6 +434,11 @@ impl Account {
         self.touch();
         self.hold(charged);
         Some(Charge { account: self.clone(), bytes: charged, has_reply: false, is_set_aside: false })
+    }
+
+    /// Maximum length of a request for which there can ever be memory, in bytes.
+    pub(crate) fn request_bytes_max(&self) -> usize {
+        (self.memory.max / 2).clamp(REQUEST_FRAME_BYTES_MIN, CLIENT_FRAME_BYTES_MAX)
     }
 
     /// Whether the connection has reached its limit of requests in flight.
@@ -472,7 +482,9 @@ impl Account {
     /// memory.
     pub(crate) fn try_charge(self: &Arc<Self>, bytes: usize) -> Option<Charge> {
         let bytes = bytes + OVERHEAD_BYTES;
-        if !self.has_room(bytes) {
+        // A listener's long commands are within its own budget, and nothing would repeat them.
+        let fits = if bytes > 2 * VALUE_BYTES_MAX { bytes <= self.memory.free() } else { self.has_room(bytes) };
+        if !fits {
             return None;
         }
         self.hold(bytes);

@@ -17,7 +17,7 @@ use crate::error::NetError;
 /// Maximum length of a frame between nodes, in bytes.
 pub const PEER_FRAME_BYTES_MAX: usize = 80 << 20;
 /// Maximum length of a request or response with its id, in bytes.
-pub const CLIENT_FRAME_BYTES_MAX: usize = 16 << 20;
+pub const CLIENT_FRAME_BYTES_MAX: usize = 80 << 20;
 
 /// Length of the request id before each body on a request stream, in bytes.
 pub(crate) const ID_BYTES: usize = 8;

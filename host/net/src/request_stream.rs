@@ -14,7 +14,7 @@ use crate::clients::Charge;
 use crate::counters::add;
 use crate::error::NetError;
 use crate::event::{NetEvent, QueuePermits};
-use crate::frame::{CLIENT_FRAME_BYTES_MAX, FrameReader, FrameWriter, ID_BYTES, Malformed, ReadEnd};
+use crate::frame::{FrameReader, FrameWriter, ID_BYTES, Malformed, ReadEnd};
 use crate::lane::{StreamKind, greet};
 use crate::refusal::CloseCode;
 use crate::responder::{ClientInfo, Exchange, Responder};
@@ -55,7 +55,7 @@ async fn read(
     receive: RecvStream,
 ) -> Result<(), Malformed> {
     let account = &exchange.account;
-    let mut reader = FrameReader::new(receive, CLIENT_FRAME_BYTES_MAX).copying();
+    let mut reader = FrameReader::new(receive, exchange.account.request_bytes_max()).copying();
     let mut frames = Vec::new();
     // The charge for a request that has only arrived in part.
     let mut paid: Option<Charge> = None;

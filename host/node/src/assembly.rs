@@ -9,16 +9,20 @@ use crate::reply_sender::ReplySender;
 use crate::transport::{self, PeerTransport};
 use crate::workers::append::AppendWorker;
 use crate::workers::apply::{ApplyInput, ApplyWorker};
+use crate::workers::backlog::ReplyBacklog;
 use crate::workers::census::CensusWorker;
 use crate::workers::changes::{ChangeHistory, ChangesWorker};
 use crate::workers::content::{self, ContentWorker};
+use crate::workers::dry_run::DryRunWorker;
 use crate::workers::persist::PersistJob;
 use crate::workers::query::{LongReads, LongWorker, QueryQueues, QueryWorker};
 use outboard_replica::action::{Action, OwnerAction};
 use outboard_replica::core::Core;
+use outboard_replica::jobs::DryRunJob;
 use outboard_replica::jobs::{AppendJob, Query};
 use outboard_replica::settings::CoreSettings;
 use outboard_state::conversion::scratch::Scratch;
+use outboard_state::dry_run::DryRunner;
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::limits::reads::LONG_READ_THREADS;
 use std::sync::Arc;
@@ -36,6 +40,8 @@ pub(crate) struct Workers {
     pub(crate) content: ContentWorker,
     pub(crate) census: CensusWorker,
     pub(crate) census_jobs: Receiver<Arc<EngineChange>>,
+    /// The worker that screens writes, and the one that gives a write the whole fuel.
+    pub(crate) dry_runs: [DryRunWorker; 2],
     /// Workers for long reads. They take their jobs from the query worker.
     pub(crate) long_reads: Vec<LongWorker>,
     pub(crate) persist_jobs: Receiver<PersistJob>,
@@ -48,6 +54,7 @@ pub(crate) struct Jobs {
     pub(crate) queries: QueryQueues,
     pub(crate) persist: Sender<PersistJob>,
     census: Sender<Arc<EngineChange>>,
+    dry_runs: [Sender<Box<DryRunJob>>; 2],
     pub(crate) changes: Arc<ChangeHistory>,
     pub(crate) replies: ReplySender,
 }
@@ -67,6 +74,7 @@ impl Jobs {
             Action::Log(job) => self.append.send(job).unwrap_or_default(),
             Action::Tables(job) => self.apply.send(ApplyInput::Job(job)).unwrap_or_default(),
             Action::Query(queries) => self.queries.send(queries),
+            Action::DryRun(job) => self.dry_runs[usize::from(job.write.fuel.is_none())].send(job).unwrap_or_default(),
             Action::Changes(request) => self.changes.request(request, &self.replies),
             Action::Census(change) => self.census.send(change).unwrap_or_default(),
             Action::PersistTables => self.persist.send(PersistJob::Now).unwrap_or_default(),
@@ -84,6 +92,8 @@ pub(crate) struct WorkerSizes {
     pub(crate) short_read_threads: usize,
     /// Memory for the latest changes of the data, in bytes.
     pub(crate) change_bytes: usize,
+    /// Says when the replies to writes need too much memory.
+    pub(crate) backlog: Arc<ReplyBacklog>,
 }
 
 /// Creates the core and the workers of a node that was opened from its disks.
@@ -118,10 +128,24 @@ pub(crate) fn assemble(
         QueryWorker::new(sandbox.clone(), published.clone(), replies.clone(), fuel, long.clone(), running)
     };
     let (slices, content) = content::new(loop_sender.clone());
+    let [(screening, screening_jobs), (whole, whole_jobs)] = [channel(), channel()];
+    let dry_run_worker = |jobs| {
+        let runner = DryRunner::new(sandbox.clone());
+        DryRunWorker { runner, published: published.clone(), loop_sender: loop_sender.clone(), jobs }
+    };
     let workers = Workers {
         append: AppendWorker::new(wal, durability, transport.clone(), loop_sender.clone(), metrics.clone()),
         append_jobs,
-        apply: ApplyWorker::new(machine, published.clone(), replies.clone(), append.clone(), changes.clone(), slices),
+        apply: ApplyWorker::new(
+            machine,
+            published.clone(),
+            replies.clone(),
+            append.clone(),
+            changes.clone(),
+            slices,
+            sizes.backlog,
+        ),
+        dry_runs: [screening_jobs, whole_jobs].map(dry_run_worker),
         apply_jobs,
         long_reads: std::iter::repeat_with(long_worker).take(LONG_READ_THREADS).collect(),
         short_reads: query_jobs.into_iter().map(|queue| (query_worker(), queue)).collect(),
@@ -131,5 +155,10 @@ pub(crate) fn assemble(
         census_jobs,
         persist_jobs,
     };
-    (core, workers, Jobs { append, apply, queries, persist, census, changes, replies }, published)
+    (
+        core,
+        workers,
+        Jobs { append, apply, queries, persist, census, dry_runs: [screening, whole], changes, replies },
+        published,
+    )
 }

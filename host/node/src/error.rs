@@ -50,6 +50,9 @@ pub enum StartError {
     /// one.
     #[error("{0}")]
     NewerFormat(String),
+    /// The memory budget is too small for the cluster's limits. What to do: give the node more.
+    #[error("{0}")]
+    TooLittleMemory(String),
     /// Durable data is damaged. What to do: do not delete anything. The other nodes still have the
     /// data.
     #[error("{0}")]

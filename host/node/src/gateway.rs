@@ -6,10 +6,12 @@
 //! are answered with [`Response::Overloaded`] at once. One turn of the loop takes only a limited
 //! number of requests, so that heartbeats are never late.
 
+use crate::workers::backlog::ReplyBacklog;
 use crate::workers::changes::ChangeHistory;
 use outboard_net::Counters;
-use outboard_sandbox::Manifest;
+use outboard_sandbox::{Component, Digest, Manifest};
 use outboard_wire::client::Response;
+use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::gateway::{GatewayRequest, NodeSummary, Submission};
 use outboard_wire::limits::{GATEWAY_TURN_BYTES, GATEWAY_TURN_REQUESTS, PENDING_REQUESTS_MAX};
 use outboard_wire::listeners::Advertised;
@@ -40,12 +42,15 @@ struct SharedState {
     manifest_version: AtomicU64,
     started: Instant,
     metrics: Arc<Metrics>,
+    backlog: Arc<ReplyBacklog>,
 }
 
 /// The state that the event loop and the gateways publish to each other.
 #[derive(Default)]
 struct GatewayState {
     manifest: Option<Arc<Manifest>>,
+    /// The component and the limits for which `manifest` was published.
+    engine: (Option<Digest>, Option<EntryLimits>),
     summary: Arc<NodeSummary>,
     /// When the event loop last updated `summary`.
     summary_at: Option<Instant>,
@@ -85,7 +90,8 @@ impl Gateway {
         self.shared.state().manifest.clone()
     }
 
-    /// A number that changes after each change of [`Gateway::manifest`]. Reading it takes no lock.
+    /// A number that changes after each change of [`Gateway::manifest`], which is also replaced when
+    /// the limits in [`Gateway::summary`] change. Reading it takes no lock.
     pub fn manifest_version(&self) -> u64 {
         self.shared.manifest_version.load(Ordering::Acquire)
     }
@@ -113,6 +119,12 @@ impl Gateway {
     /// Tells all members that a Redis client has asked which node to use.
     pub fn on_lookup(&self) {
         self.shared.state().has_lookups = true;
+    }
+
+    /// Tells the node how to learn by how many bytes the unread replies of a listener exceed their
+    /// budget. It then applies further writes with long replies only as fast as clients read.
+    pub fn watch_unread_replies(&self, excess: Box<dyn Fn() -> usize + Send + Sync>) {
+        self.shared.backlog.watch(excess);
     }
 
     /// What the node measures about its requests and its disk.
@@ -159,6 +171,7 @@ pub(crate) fn open() -> (Gateway, GatewayReceiver) {
         manifest_version: AtomicU64::new(0),
         started: Instant::now(),
         metrics: Arc::default(),
+        backlog: Arc::default(),
     });
     (
         Gateway { requests: sender, shared: shared.clone() },
@@ -205,13 +218,24 @@ impl GatewayReceiver {
         (state.advertised.clone(), state.has_lookups)
     }
 
-    pub(crate) fn set_manifest(&self, manifest: Option<Arc<Manifest>>) {
-        self.shared.state().manifest = manifest;
+    /// Publishes the manifest and the limits, if one of them has changed.
+    pub(crate) fn set_engine(&self, component: Option<&Arc<Component>>, limits: Option<EntryLimits>) {
+        let engine = (component.map(|component| component.digest()), limits);
+        let mut state = self.shared.state();
+        if state.engine == engine {
+            return;
+        }
+        (state.engine, state.manifest) = (engine, component.map(|component| Arc::new(component.manifest().clone())));
+        drop(state);
         self.shared.manifest_version.fetch_add(1, Ordering::Release);
     }
 
     pub(crate) fn set_changes(&self, changes: Arc<ChangeHistory>) {
         self.shared.state().changes = Some(changes);
+    }
+
+    pub(crate) fn backlog(&self) -> Arc<ReplyBacklog> {
+        self.shared.backlog.clone()
     }
 
     pub(crate) fn metrics(&self) -> &Arc<Metrics> {

@@ -309,6 +309,7 @@ fn not_restarted(error: StartError) -> Halt {
         | StartError::Identity(_)
         | StartError::Engine(_)
         | StartError::Sandbox(_)
+        | StartError::TooLittleMemory(_)
         | StartError::Unresolved(_)
         | StartError::Net(_)
         | StartError::Storage(_) => HaltKind::Machine,

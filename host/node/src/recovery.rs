@@ -94,7 +94,8 @@ pub(crate) fn raft_config(seed: u64, memory: MemoryBudget) -> Config {
     Config {
         election_timeout_ticks: ELECTION_TIMEOUT_TICKS,
         heartbeat_ticks: HEARTBEAT_TICKS,
-        uncommitted_bytes_max: entries / 4,
+        // The longest command fits beside a few others.
+        uncommitted_bytes_max: entries / 2,
         cache_bytes_max: (entries / 4).min(APPLIED_ENTRIES_BYTES_MAX),
         // Up to four batches of this size wait to be applied, and one more is read from the disk.
         apply_bytes_max: entries / 64,

@@ -373,10 +373,10 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Publishes the active engine's manifest to the listeners on this node.
+    /// Publishes the active engine's manifest and the limits to the listeners on this node.
     fn publish_engine(&self) {
-        self.gateway.set_manifest(self.core.component().map(|component| Arc::new(component.manifest().clone())));
         self.gateway.set_summary(self.core.node_summary());
+        self.gateway.set_engine(self.core.component(), self.core.control().allowance.limits());
     }
 
     /// Deletes a staged snapshot unless the core installs it. The core decides this in the next
@@ -440,6 +440,7 @@ impl From<StopReason> for LoopExit {
             StopReason::Removed(at) => LoopExit::Removed(format!("it is no longer a member, as of log entry {at}")),
             StopReason::Diverged(found) => LoopExit::Diverged(found),
             StopReason::Damaged(what) => LoopExit::Damaged(what),
+            StopReason::TooLittleMemory(needed) => LoopExit::Halted(Halt::too_little_memory(needed)),
             StopReason::LastCopyDamaged(what) => LoopExit::Halted(Halt::last_copy_damaged(&what)),
         }
     }

@@ -88,6 +88,8 @@ pub struct Settings {
     pub durability: Durability,
     /// Fuel limit of short reads. Reads that need more are long ones.
     pub short_read_fuel: u64,
+    /// The fuel of an entry, from format level 5 on.
+    pub entry_fuel: u64,
     /// Runs the engines. It must have admitted all components.
     pub sandbox: Sandbox,
     /// The first engine of a new cluster.
@@ -184,6 +186,7 @@ pub struct SteppedNode {
     /// The change whose records the census worker is to check.
     census: Option<Arc<EngineChange>>,
     queries: Vec<outboard_replica::jobs::Query>,
+    has_dry_runs: bool,
     /// Staged snapshots that the core has decided to install.
     staged: Vec<(Position, Vec<Bytes>)>,
 }
@@ -239,6 +242,8 @@ impl SteppedNode {
             compare_pause: settings.compare_pause,
             log_keep_bytes: settings.log_keep_bytes,
             log_unpersisted_bytes: u64::MAX,
+            memory: MemoryBudget::default(),
+            default_fuel: settings.entry_fuel,
             metrics: Arc::default(),
             now,
         };
@@ -249,6 +254,7 @@ impl SteppedNode {
                 short_read_fuel: settings.short_read_fuel,
                 short_read_threads: 1,
                 change_bytes: CHANGE_BYTES,
+                backlog: Arc::default(),
             },
             Scratch::Memory,
             &transport,
@@ -274,6 +280,7 @@ impl SteppedNode {
             tables_ended: false,
             census: None,
             queries: Vec::new(),
+            has_dry_runs: false,
             staged: Vec::new(),
         })
     }
@@ -430,6 +437,7 @@ impl SteppedNode {
         if let Action::Tables(ApplyJob::Entries { entries, .. }) = &action {
             output.committed.extend_from_slice(entries);
         }
+        self.has_dry_runs |= matches!(action, Action::DryRun(_));
         match self.jobs.execute(action) {
             None | Some(OwnerAction::DeleteDamagedTables) => {}
             Some(OwnerAction::SendSnapshot(request)) => output.snapshots.push(request),
@@ -439,6 +447,7 @@ impl SteppedNode {
             Some(OwnerAction::End(StopReason::Removed(at))) => output.removed_at = Some(at),
             Some(OwnerAction::End(StopReason::Diverged(found))) => output.diverged = Some(found),
             Some(OwnerAction::End(StopReason::Damaged(what))) => output.damaged = Some(what),
+            Some(OwnerAction::End(StopReason::TooLittleMemory(needed))) => return Err(Halt::too_little_memory(needed)),
             Some(OwnerAction::End(StopReason::LastCopyDamaged(what))) => return Err(Halt::last_copy_damaged(&what)),
         }
         Ok(())
@@ -510,14 +519,16 @@ impl SteppedNode {
         Ok(())
     }
 
-    /// Whether reads are waiting.
+    /// Whether reads or dry runs are waiting.
     pub fn has_queries(&self) -> bool {
-        !self.queries.is_empty()
+        !self.queries.is_empty() || self.has_dry_runs
     }
 
-    /// Runs all waiting reads on the latest state.
+    /// Runs all waiting reads and dry runs on the latest state.
     pub fn queries_step(&mut self, now: Now) -> Result<(), Halt> {
-        let Workers { short_reads, long_reads, .. } = &mut self.workers;
+        let Workers { short_reads, long_reads, dry_runs, .. } = &mut self.workers;
+        self.has_dry_runs = false;
+        dry_runs.iter_mut().for_each(|worker| worker.work(None));
         let (query, _) = &mut short_reads[0];
         let short = query.answer_all(std::mem::take(&mut self.queries), || now.mono_us);
         let all = short.and_then(|()| long_reads.iter_mut().try_for_each(|worker| worker.step(now.mono_us)));

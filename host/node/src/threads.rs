@@ -9,19 +9,26 @@ pub(crate) fn thread<T: Send + 'static>(name: &str, work: impl FnOnce() -> T + S
 }
 
 /// Lowers the priority of this thread, so that other threads and other nodes on the same machine
-/// run first.
-#[cfg(target_os = "linux")]
+/// run first. It gets a tenth of a processor that another thread also uses.
 pub(crate) fn lower_priority() {
-    /// With this value, a thread gets a tenth of a processor that another thread also uses.
-    const NICE: i32 = 10;
-    if let Err(error) = rustix::process::setpriority_process(Some(rustix::thread::gettid()), NICE) {
+    set_nice(10);
+}
+
+/// The same for work that a client waits for: it gets a quarter.
+pub(crate) fn yield_to_others() {
+    set_nice(5);
+}
+
+#[cfg(target_os = "linux")]
+fn set_nice(nice: i32) {
+    if let Err(error) = rustix::process::setpriority_process(Some(rustix::thread::gettid()), nice) {
         tracing::warn!(%error, "background work runs with normal priority: it can't be lowered");
     }
 }
 
 /// Other systems only support priorities for whole processes.
 #[cfg(not(target_os = "linux"))]
-pub(crate) fn lower_priority() {}
+fn set_nice(_: i32) {}
 
 /// Runs blocking work on a separate thread, and waits for the result.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {

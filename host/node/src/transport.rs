@@ -51,14 +51,17 @@ pub(crate) fn send(transport: &dyn PeerTransport, envelope: Envelope) {
 /// the message was dropped.
 pub(crate) fn send_other(transport: &dyn PeerTransport, to: NodeId, message: &PeerMessage) -> bool {
     let lane = match message {
-        PeerMessage::Forward { .. } | PeerMessage::ForwardReply { .. } | PeerMessage::ReadLocally { .. } => {
-            Lane::Forward
-        }
+        PeerMessage::Forward { .. }
+        | PeerMessage::ForwardReply { .. }
+        | PeerMessage::ReadLocally { .. }
+        | PeerMessage::StillWorking { .. } => Lane::Forward,
         PeerMessage::Raft(_)
         | PeerMessage::StateHashes(_)
         | PeerMessage::StateReport(_)
         | PeerMessage::DiskSpace(_) => Lane::Append,
-        PeerMessage::Clock(_) | PeerMessage::Program(_) | PeerMessage::Listener(_) => Lane::Control,
+        PeerMessage::Clock(_) | PeerMessage::Program(_) | PeerMessage::Listener(_) | PeerMessage::Capacity(_) => {
+            Lane::Control
+        }
     };
     transport.send(to, lane, message.encode_in_parts())
 }

@@ -1,6 +1,7 @@
 //! The interface through which the listener uses the node.
 
 use outboard_sandbox::Manifest;
+use outboard_wire::entry_limits::Limit;
 use outboard_wire::gateway::{GatewayRequest, NodeSummary, Submission};
 use std::sync::Arc;
 
@@ -16,7 +17,8 @@ pub trait Backend: Clone + 'static {
         self.submit(requests.into_iter().map(GatewayRequest::from).collect());
     }
     /// Returns the manifest of the active engine, or `None` while the node is starting or does not
-    /// have the engine. This is called often: return clones of one `Arc` until the engine changes.
+    /// have the engine. This is called often: return clones of one `Arc` until the engine or
+    /// the limits in [`Backend::summary`] change.
     fn manifest(&self) -> Option<Arc<Manifest>>;
     /// Returns a number that changes after each change of the manifest. The listener then asks for
     /// the manifest only when it has changed. With `None`, it asks in every turn of a connection.
@@ -27,6 +29,11 @@ pub trait Backend: Clone + 'static {
     fn summary(&self) -> NodeSummary;
     /// Reports that a client has asked which node to use.
     fn on_lookup(&self) {}
+    /// Reports that the listener has refused a command because it exceeds this limit.
+    fn on_refusal(&self, _limit: Limit) {}
+    /// Gives the node a function that tells by how many bytes the unread replies exceed their
+    /// budget. The node should then produce long replies only as fast as clients read them.
+    fn watch_unread_replies(&self, _excess: Box<dyn Fn() -> usize + Send + Sync>) {}
 }
 
 /// An object-safe version of [`Backend`].
@@ -36,6 +43,7 @@ pub(crate) trait DynBackend {
     fn manifest_version(&self) -> Option<u64>;
     fn summary(&self) -> NodeSummary;
     fn on_lookup(&self);
+    fn on_refusal(&self, limit: Limit);
 }
 
 /// Hides the type of a backend.
@@ -60,5 +68,9 @@ impl<B: Backend> DynBackend for Erased<B> {
 
     fn on_lookup(&self) {
         self.0.on_lookup();
+    }
+
+    fn on_refusal(&self, limit: Limit) {
+        self.0.on_refusal(limit);
     }
 }

@@ -4,9 +4,10 @@
 //! together.
 //!
 //! Long replies count towards the memory budget from here on, until the client has read them; short
-//! ones count from when they have reached their connection. A long reply that exceeds the budget is
-//! dropped here, before it can make the queue grow. If it was the reply to a read, the read is
-//! repeated later; if it was the reply to a write, the client gets an `UNKNOWN` error.
+//! ones count from when they have reached their connection. The long reply to a read that exceeds the
+//! budget is dropped here, and the read is repeated later. The reply to a write may hold the only
+//! copy of a job, so it is kept: the node slows down, and clients that do not read are disconnected.
+//! Only if such clients hold three times the budget before that, the reply becomes an `UNKNOWN` error.
 //! No method blocks for longer than a push takes.
 
 use crate::key_counts::KeyCount;
@@ -132,7 +133,7 @@ impl CompletionQueue {
             (reserved, None)
         } else {
             quota.change(reserved, 0);
-            (0, quota.claim(0, bytes).or_else(|| if is_read { None } else { quota.claim_free(bytes) }))
+            (0, quota.claim(0, bytes).or_else(|| if is_read { None } else { quota.claim_beyond(bytes) }))
         };
         let completion = if is_covered || claim.is_some() {
             Completion::Answer(response)
@@ -302,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reply_over_the_memory_quota_is_dropped_and_only_a_read_can_be_repeated() {
+    fn over_the_memory_quota_a_read_is_repeated_and_the_reply_to_a_write_is_kept() {
         let (queue, route) = queue();
         let large = || Response::Reply(vec![b'x'; 700 << 10].into());
         let completion = |handle: ReplyTo| {
@@ -312,10 +313,10 @@ mod tests {
         // Another client reads slowly.
         queue.quota.change(0, 512 << 10);
         let Completion::NoMemory(bytes) = completion(route.reply_to(1, true)) else { panic!("there is no room") };
-        let Completion::Answer(Response::Unknown(_)) = completion(route.reply_to(2, false)) else {
-            panic!("a write cannot be repeated")
-        };
-        queue.quota.change(512 << 10, 0);
+        let kept = (2..10).map(|sequence| completion(route.reply_to(sequence, false)));
+        let kept = kept.take_while(|it| matches!(it, Completion::Answer(Response::Reply(_)))).count();
+        assert_eq!(kept, 4, "a write cannot be repeated, but the memory has an end");
+        queue.quota.change(queue.quota.used(), 0);
         let handle = route.reply_to_retry(1, bytes);
         queue.quota.change(0, 300 << 10);
         assert!(

@@ -6,15 +6,15 @@
 //! memory. Arguments are slices of these buffers. A small command in a large buffer is copied
 //! first, so that it never keeps much more memory alive than it has bytes.
 //!
-//! A connection holds at most one read, or one command of
-//! [`COMMAND_BYTES_MAX`](outboard_wire::limits::COMMAND_BYTES_MAX), whose buffer grows only as
-//! bytes arrive. Only a client that does not read its replies also has a backlog.
+//! A connection holds at most one read, or one command within its [`Bounds`], whose buffer grows
+//! only as bytes arrive. Only a client that does not read its replies also has a backlog.
 
 use crate::inline;
 use crate::limits::{READ_BYTES, SMALL_BYTES};
-use crate::request::{Parser, ProtocolError, Step, TooLarge};
+use crate::request::{Bounds, Parser, ProtocolError, Step, TooLarge};
 use crate::transport::Transport;
 use bytes::{Bytes, BytesMut};
+use outboard_wire::entry_limits::RequestLimits;
 use std::collections::VecDeque;
 use std::io;
 use std::task::{Context, Poll};
@@ -130,14 +130,14 @@ impl InputBuffer {
     }
 
     /// Returns the next request, or `None` if it is not complete yet.
-    pub(crate) fn next(&mut self, logged_in: bool) -> Result<Option<Request>, ProtocolError> {
+    pub(crate) fn next(&mut self, bounds: &Bounds) -> Result<Option<Request>, ProtocolError> {
         loop {
             let bytes: &[u8] = if self.large.is_empty() { &self.rest } else { &self.large };
             if bytes.is_empty() {
                 self.rest = Bytes::new();
                 return Ok(None);
             }
-            match self.parser.step(bytes, logged_in)? {
+            match self.parser.step(bytes, bounds)? {
                 Step::Incomplete { missing } => {
                     self.wait_for(missing);
                     return Ok(None);
@@ -199,7 +199,7 @@ impl InputBuffer {
     /// Drops the received part of an incomplete request, which is refused once its end has arrived.
     /// Returns false if its end cannot be determined.
     pub(crate) fn discard_request(&mut self) -> bool {
-        self.is_half() && self.parser.give_up() && matches!(self.next(true), Ok(None))
+        self.is_half() && self.parser.give_up() && matches!(self.next(&Bounds::NONE), Ok(None))
     }
 
     /// Drops all received bytes.
@@ -234,7 +234,7 @@ impl InputBuffer {
 /// Returns the arguments of a command that was parsed before.
 pub(crate) fn parse(command: Bytes) -> Vec<Bytes> {
     let mut input = InputBuffer { buffer_bytes: command.len(), rest: command, ..InputBuffer::default() };
-    match input.next(true) {
+    match input.next(&Bounds::NONE) {
         Ok(Some(Request::Command(arguments))) => arguments,
         other => unreachable!("the bytes of a command parse as a command again, not as {other:?}"),
     }
@@ -269,16 +269,18 @@ fn read(stream: &[u8], piece: usize, logged_in: bool, gives_up: bool) -> Result<
     let mut input = InputBuffer::default();
     let mut shared = BytesMut::new();
     let mut all = Vec::new();
+    let limits = RequestLimits::default();
     for piece in stream.chunks(piece) {
         input.feed(piece, &mut shared);
-        while let Some(request) = input.next(logged_in)? {
+        while let Some(request) = input.next(&Bounds::new(&limits, logged_in))? {
             all.push(match request {
                 Request::Command(arguments) => {
                     assert_eq!(parse(input.last_command()), arguments, "a command can be parsed again");
                     arguments
                 }
                 Request::Http => vec![Bytes::from_static(b"http")],
-                Request::Refused(why) => vec![Bytes::from_static(b"refused"), why.to_string().into()],
+                Request::Refused(TooLarge::Limit(how)) => vec!["refused".into(), limits.refusal(how).into()],
+                Request::Refused(TooLarge::NoMemory) => vec!["given up".into()],
             });
         }
         if gives_up {
@@ -349,7 +351,7 @@ mod tests {
             let mut all = Vec::new();
             for part in [&stream[..at], &stream[at..]] {
                 input.feed(part, &mut shared);
-                while let Some(request) = input.next(true).expect("well-formed") {
+                while let Some(request) = input.next(&Bounds::NONE).expect("well-formed") {
                     all.push(request);
                 }
             }
@@ -434,7 +436,7 @@ mod tests {
         for announced in ["*65536\r\n$1048576\r\n", "*1048576\r\n$1\r\na\r\n$1048576\r\n", "*2\r\n$536870912\r\n"] {
             let mut input = InputBuffer::default();
             input.feed(announced.as_bytes(), &mut shared);
-            assert!(matches!(input.next(true), Ok(None)));
+            assert!(matches!(input.next(&Bounds::NONE), Ok(None)));
             assert!(input.held_bytes() < 100, "{announced:?} holds {}", input.held_bytes());
         }
         // Skipped bytes are not kept either.
@@ -442,7 +444,7 @@ mod tests {
         input.feed(b"*2\r\n$536870912\r\n", &mut shared);
         for _ in 0..100 {
             input.feed(&[b'x'; 60_000], &mut shared);
-            assert!(matches!(input.next(true), Ok(None)));
+            assert!(matches!(input.next(&Bounds::NONE), Ok(None)));
             assert!(input.held_bytes() < 100, "{}", input.held_bytes());
         }
     }
@@ -453,7 +455,7 @@ mod tests {
         let mut input = InputBuffer::default();
         let many = array(&[b"GET", b"k"]).repeat(2_000);
         input.feed(&[&many[..], b"*2\r\n$3\r\nGE"].concat(), &mut shared);
-        while let Ok(Some(_)) = input.next(true) {}
+        while let Ok(Some(_)) = input.next(&Bounds::NONE) {}
         assert!(input.is_half());
         assert_eq!(input.held_bytes(), 10);
         assert!(input.rest.is_unique(), "the large buffer is free");
@@ -465,11 +467,11 @@ mod tests {
         let mut input = InputBuffer::default();
         input.feed(&array(&[b"GET", b"k"]), &mut shared);
         let address = shared.as_ptr();
-        assert!(matches!(input.next(true), Ok(Some(Request::Command(_)))));
+        assert!(matches!(input.next(&Bounds::NONE), Ok(Some(Request::Command(_)))));
         assert_eq!(shared.as_ptr(), address, "a small read leaves the shared buffer where it is");
         let value = vec![b'x'; READ_BYTES / 2];
         input.feed(&array(&[b"SET", b"k", &value]), &mut shared);
-        let Ok(Some(Request::Command(arguments))) = input.next(true) else { panic!("a whole command") };
+        let Ok(Some(Request::Command(arguments))) = input.next(&Bounds::NONE) else { panic!("a whole command") };
         let range = address..address.wrapping_add(READ_BYTES);
         assert!(range.contains(&arguments[2].as_ptr()), "a large read stays where it was read to");
     }

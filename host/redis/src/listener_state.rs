@@ -18,7 +18,9 @@ use crate::shared::Shared;
 use crate::subscriptions::{Message, Pushed, Subscriptions};
 use crate::tracking::Tracking;
 use bytes::BytesMut;
+use outboard_sandbox::Manifest;
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
+use outboard_wire::entry_limits::{Oversize, RequestLimits};
 use outboard_wire::gateway::{ReplyTo, Submission};
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::BTreeMap;
@@ -61,14 +63,23 @@ pub(crate) struct ListenerState {
     served: RefCell<BTreeMap<u64, ConnectionRef>>,
 }
 
+/// Builds the command table for the active engine, with the cluster's limits.
+fn command_table(manifest: Option<Arc<Manifest>>, backend: &dyn DynBackend, options: &Options) -> Commands {
+    let long_arguments = manifest.as_ref().is_some_and(|manifest| manifest.long_arguments);
+    let mut commands = Commands::new(manifest, options.upgrade_hint);
+    commands.limits = RequestLimits { entry: backend.summary().limits, long_arguments };
+    commands
+}
+
 impl ListenerState {
     pub(crate) fn new(shared: Arc<Shared>, thread: usize, backend: impl Backend) -> ListenerState {
         let handle = &shared.threads[thread];
-        let commands = Commands::new(backend.manifest(), shared.options.upgrade_hint);
+        let backend = Erased(backend);
+        let commands = command_table(backend.manifest(), &backend, &shared.options);
         *handle.command_stats.lock() = commands.stats.clone();
         ListenerState {
             thread,
-            backend: Box::new(Erased(backend)),
+            backend: Box::new(backend),
             options: shared.options.clone(),
             completions: handle.completions.clone(),
             counters: handle.counters.clone(),
@@ -96,7 +107,7 @@ impl ListenerState {
         if version.is_none() || self.manifest_version.replace(version) != version {
             let manifest = self.backend.manifest();
             if !commands.stats.is_for(manifest.as_ref()) {
-                *commands = Rc::new(Commands::new(manifest, self.options.upgrade_hint));
+                *commands = Rc::new(command_table(manifest, &*self.backend, &self.options));
                 *self.shared.threads[self.thread].command_stats.lock() = commands.stats.clone();
             }
         }
@@ -106,6 +117,12 @@ impl ListenerState {
     /// Returns the command table that was last used, without asking the node for its engine.
     pub(crate) fn known_commands(&self) -> Ref<'_, Rc<Commands>> {
         self.commands.borrow()
+    }
+
+    /// Returns the error for a command that exceeds a limit, and reports it to the node.
+    pub(crate) fn refusal(&self, how: Oversize) -> String {
+        how.limit().into_iter().for_each(|limit| self.backend.on_refusal(limit));
+        self.known_commands().limits.refusal(how)
     }
 
     // ---- Requests

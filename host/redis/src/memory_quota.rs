@@ -12,6 +12,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
+/// How many times its budget may be in use before even [`MemoryQuota::claim_beyond`] fails.
+const OVERDRAFT_FACTOR: usize = 3;
+
 /// The memory budget for one purpose. It can be used from any thread.
 #[derive(Debug)]
 #[repr(align(128))]
@@ -73,9 +76,20 @@ impl MemoryQuota {
         self.claim_if(more, |used| self.allows_at(used, held, more))
     }
 
-    /// Claims this many bytes if they are free.
+    /// Claims this many bytes if they are free. Half of the budget is enough for any size, because
+    /// no more is ever taken from other connections.
     pub(crate) fn claim_free(&self, bytes: usize) -> Option<Claim<'_>> {
-        self.claim_if(bytes, |used| used + bytes <= self.bytes_max)
+        self.claim_if(bytes, |used| used + bytes.min(self.bytes_max / 2) <= self.bytes_max)
+    }
+
+    /// Claims this many bytes for something that must not be lost, even beyond the budget.
+    pub(crate) fn claim_beyond(&self, bytes: usize) -> Option<Claim<'_>> {
+        self.claim_if(bytes, |used| used <= self.bytes_max.saturating_mul(OVERDRAFT_FACTOR))
+    }
+
+    /// Returns how many bytes are in use beyond the budget.
+    pub(crate) fn overdraft(&self) -> usize {
+        self.used().saturating_sub(self.bytes_max)
     }
 
     /// Counts this many bytes as used, unless they are not free and the budget is nearly full.

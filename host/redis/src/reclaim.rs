@@ -22,7 +22,9 @@ pub(crate) async fn reclaim_memory(state: Rc<ListenerState>) -> Infallible {
         if let Some(need) = [Need::Small, Need::Large].into_iter().find(is_overdue) {
             free_request_memory(&state, now, need);
         }
-        free_reply_memory(&state, now, shared.replies_waiting.longest(Need::Large, now));
+        // The node itself waits while the replies exceed their budget.
+        let node_waits = if state.replies().overdraft() > 0 { MEMORY_WAIT_TIMEOUT } else { Duration::ZERO };
+        free_reply_memory(&state, now, shared.replies_waiting.longest(Need::Large, now).max(node_waits));
         // Shared messages release their memory without waking anybody, and so does a thread just
         // before a connection of another thread begins to wait.
         shared.requests_waiting.wake_next();

@@ -14,13 +14,18 @@
 //! `fuzz_requests` is the entry point for a fuzzer.
 
 use crate::limits::{
-    INLINE_BYTES_MAX, LOGIN_ARGUMENTS_MAX, LOGIN_REQUEST_BYTES_MAX, SKIPPED_ARGUMENT_BYTES_MAX, SKIPPED_ARGUMENTS_MAX,
+    INLINE_BYTES_MAX, LOGIN_ARGUMENTS_MAX, LOGIN_REQUEST_BYTES_MAX, READ_BYTES, SKIPPED_ARGUMENT_BYTES_MAX,
+    SKIPPED_ARGUMENTS_MAX,
 };
-use outboard_wire::limits::{ARGUMENTS_MAX, COMMAND_BYTES_MAX, VALUE_BYTES_MAX};
+use outboard_wire::entry_limits::{Oversize, RequestLimits};
+use outboard_wire::limits::ARGUMENTS_MAX;
 use std::ops::Range;
 
 /// Maximum capacity for argument ranges that a parser keeps between two commands.
 const RANGES_KEPT: usize = 16;
+/// What an argument's length line and range take, in bytes. It counts as a part of a command with
+/// very many arguments, so that every accepted command fits into the memory for requests.
+const ARGUMENT_OVERHEAD: usize = 24;
 
 /// The result of one parser step.
 #[derive(Clone, Eq, PartialEq, Debug)]
@@ -40,16 +45,45 @@ pub(crate) enum Step {
 }
 
 /// Why a well-formed request is refused.
-#[derive(Copy, Clone, Eq, PartialEq, Debug, thiserror::Error)]
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub(crate) enum TooLarge {
-    #[error("ERR a command has at most {ARGUMENTS_MAX} arguments")]
-    Arguments,
-    #[error("ERR a value is longer than {VALUE_BYTES_MAX} bytes")]
-    Value,
-    #[error("ERR a command is longer than {COMMAND_BYTES_MAX} bytes")]
-    Command,
-    #[error("TRYAGAIN this node currently has no memory for such a large command; nothing was changed")]
+    /// It exceeds a limit of the cluster.
+    Limit(Oversize),
+    /// This node has no memory for it now.
     NoMemory,
+}
+
+/// How large the next request of a connection may be.
+#[derive(Copy, Clone, Debug)]
+pub(crate) struct Bounds {
+    pub(crate) logged_in: bool,
+    pub(crate) value_bytes: usize,
+    pub(crate) arguments: usize,
+    pub(crate) command_bytes: usize,
+    /// Size of the transaction that the request may become a part of, in bytes.
+    pub(crate) queued_bytes: usize,
+}
+
+impl Bounds {
+    /// For a request that has been accepted before.
+    pub(crate) const NONE: Bounds = Bounds {
+        logged_in: true,
+        value_bytes: usize::MAX,
+        arguments: usize::MAX,
+        command_bytes: usize::MAX,
+        queued_bytes: 0,
+    };
+
+    /// For a connection without a transaction.
+    pub(crate) fn new(limits: &RequestLimits, logged_in: bool) -> Bounds {
+        Bounds {
+            logged_in,
+            value_bytes: limits.value_bytes(),
+            arguments: limits.arguments(),
+            command_bytes: limits.command_bytes(),
+            queued_bytes: 0,
+        }
+    }
 }
 
 /// Why the rest of the stream cannot be parsed.
@@ -131,14 +165,15 @@ impl Parser {
     }
 
     /// Continues to parse. After a step that consumes bytes, `bytes` must begin after them.
-    pub(crate) fn step(&mut self, bytes: &[u8], logged_in: bool) -> Result<Step, ProtocolError> {
+    pub(crate) fn step(&mut self, bytes: &[u8], bounds: &Bounds) -> Result<Step, ProtocolError> {
+        let logged_in = bounds.logged_in;
         loop {
             match self.stage {
                 Stage::Start => {
                     self.begin();
                     match bytes.first() {
                         None => return Ok(Step::Incomplete { missing: 1 }),
-                        Some(b'*') => match self.count(bytes, logged_in)? {
+                        Some(b'*') => match self.count(bytes, bounds)? {
                             Some(0) => return Ok(self.done(|consumed| Step::Nothing { consumed })),
                             Some(count) => self.stage = Stage::Header { arguments_left: count },
                             None => return Ok(Step::Incomplete { missing: 1 }),
@@ -154,7 +189,7 @@ impl Parser {
                 }
                 Stage::Header { arguments_left } => match self.length(bytes, logged_in)? {
                     Some(length) => {
-                        self.announce(length);
+                        self.announce(length, bounds);
                         self.stage = Stage::Argument { arguments_left, bytes_left: length + 2 };
                     }
                     None => return Ok(self.skipped().unwrap_or(Step::Incomplete { missing: 1 })),
@@ -216,7 +251,8 @@ impl Parser {
     }
 
     /// Parses `*count`. Negative counts are treated as 0.
-    fn count(&mut self, bytes: &[u8], logged_in: bool) -> Result<Option<usize>, ProtocolError> {
+    fn count(&mut self, bytes: &[u8], bounds: &Bounds) -> Result<Option<usize>, ProtocolError> {
+        let logged_in = bounds.logged_in;
         let Some(line) = self.line(bytes, logged_in, ProtocolError::CountLineTooLong)? else { return Ok(None) };
         let count = integer(&bytes[line.start + 1..line.end]).ok_or(ProtocolError::Count)?;
         let count = usize::try_from(count).unwrap_or(0);
@@ -226,9 +262,10 @@ impl Parser {
         if !logged_in && count > LOGIN_ARGUMENTS_MAX {
             return Err(ProtocolError::CountBeforeLogin);
         }
-        if count > ARGUMENTS_MAX {
-            self.refuse(TooLarge::Arguments);
+        if count > bounds.arguments {
+            self.refuse(TooLarge::Limit(Oversize::Arguments));
         }
+        self.argument_bytes = count.saturating_sub(ARGUMENTS_MAX) * ARGUMENT_OVERHEAD;
         Ok(Some(count))
     }
 
@@ -255,12 +292,15 @@ impl Parser {
     }
 
     /// Records that an argument of this length follows.
-    fn announce(&mut self, length: usize) {
+    fn announce(&mut self, length: usize, bounds: &Bounds) {
         self.argument_bytes += length;
-        if length > VALUE_BYTES_MAX {
-            self.refuse(TooLarge::Value);
-        } else if self.argument_bytes > COMMAND_BYTES_MAX {
-            self.refuse(TooLarge::Command);
+        if length > bounds.value_bytes {
+            self.refuse(TooLarge::Limit(Oversize::Value));
+        } else if self.argument_bytes > bounds.command_bytes {
+            self.refuse(TooLarge::Limit(Oversize::Command));
+        } else if length > READ_BYTES && self.argument_bytes + bounds.queued_bytes > bounds.command_bytes {
+            // It would wait for memory in vain.
+            self.refuse(TooLarge::Limit(Oversize::Transaction));
         }
     }
 

@@ -64,7 +64,10 @@ pub fn default_threads(cores: usize) -> usize {
 fn share(listener: &TcpListener, mut options: Options, backend: &impl Backend, threads: usize) -> Arc<Shared> {
     let address = listener.local_addr().unwrap_or_else(|_| SocketAddr::from(([0, 0, 0, 0], 0)));
     options.connections_max = allow_files(options.connections_max);
-    Arc::new(Shared::new(options, address, threads, backend.summary().time_us))
+    let shared = Arc::new(Shared::new(options, address, threads, backend.summary().time_us));
+    let replies = shared.threads[0].completions.quota.clone();
+    backend.watch_unread_replies(Box::new(move || replies.overdraft()));
+    shared
 }
 
 /// Runs the first thread, given the entrances of the others.

@@ -8,7 +8,8 @@ use crate::users::Revision;
 use bytes::{Bytes, BytesMut};
 use outboard_resp::Protocol;
 use outboard_wire::client::argument_bytes;
-use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_BYTES_MAX, TRANSACTION_COMMANDS_MAX};
+use outboard_wire::entry_limits::{Oversize, RequestLimits};
+use outboard_wire::limits::TRANSACTION_COMMANDS_MAX;
 use std::time::Instant;
 
 /// The session state of one connection.
@@ -142,12 +143,10 @@ pub(crate) enum QueuedCommand {
 /// Why a command cannot be added to a transaction.
 #[derive(Copy, Clone, Eq, PartialEq, Debug, thiserror::Error)]
 pub(crate) enum QueueError {
-    #[error("ERR a transaction has at most {LONG_TRANSACTION_COMMANDS_MAX} commands")]
-    Commands,
+    #[error("ERR the transaction exceeds a limit of the cluster")]
+    Limit(Oversize),
     #[error("ERR a transaction has at most {TRANSACTION_COMMANDS_MAX} commands that describe the client")]
     AboutClient,
-    #[error("ERR a transaction is longer than {TRANSACTION_BYTES_MAX} bytes")]
-    Bytes,
     #[error("ERR a transaction has at most {TRANSACTION_DESCRIPTIONS_MAX} commands that describe the server")]
     Descriptions,
 }
@@ -215,7 +214,7 @@ impl Queue {
     }
 
     /// Adds a command.
-    pub(crate) fn push(&mut self, command: QueuedCommand) -> Result<(), QueueError> {
+    pub(crate) fn push(&mut self, command: QueuedCommand, limits: &RequestLimits) -> Result<(), QueueError> {
         if self.is_aborted {
             return Ok(());
         }
@@ -223,11 +222,11 @@ impl Queue {
         | QueuedCommand::Engine(arguments)
         | QueuedCommand::Publish(arguments, _)) = &command;
         let bytes = argument_bytes(arguments);
-        if self.commands.len() >= LONG_TRANSACTION_COMMANDS_MAX {
-            return Err(QueueError::Commands);
+        if self.commands.len() >= limits.arguments() {
+            return Err(QueueError::Limit(Oversize::Commands));
         }
-        if self.bytes + bytes > TRANSACTION_BYTES_MAX {
-            return Err(QueueError::Bytes);
+        if self.bytes + bytes > limits.command_bytes() {
+            return Err(QueueError::Limit(Oversize::Transaction));
         }
         if matches!(&command, QueuedCommand::Builtin(builtin, _) if !builtin.is_short()) {
             if self.long >= TRANSACTION_DESCRIPTIONS_MAX {
@@ -265,29 +264,38 @@ fn detached(arguments: &[Bytes]) -> Vec<Bytes> {
 mod tests {
     use super::*;
     use crate::testing::words;
+    use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_BYTES_MAX};
+
+    const FIXED: &RequestLimits = &RequestLimits { entry: None, long_arguments: false };
 
     #[test]
     fn a_queued_transaction_is_limited_and_copies_its_arguments() {
         let mut queue = Queue::new();
         let large = Bytes::from(vec![b'x'; 1 << 20]);
         queue
-            .push(QueuedCommand::Engine(vec![large.slice(..3), large.slice(5..5), large.slice(7..8)]))
+            .push(QueuedCommand::Engine(vec![large.slice(..3), large.slice(5..5), large.slice(7..8)]), FIXED)
             .expect("it fits");
         let QueuedCommand::Engine(arguments) = &queue.commands[0] else { panic!("an engine's command") };
         assert_eq!(arguments, &["xxx", "", "x"]);
         assert!(large.is_unique(), "the queue does not keep the large buffer alive");
         for _ in 1..LONG_TRANSACTION_COMMANDS_MAX {
-            queue.push(QueuedCommand::Engine(words("get k"))).expect("it fits");
+            queue.push(QueuedCommand::Engine(words("get k")), FIXED).expect("it fits");
         }
-        assert_eq!(queue.push(QueuedCommand::Engine(words("get k"))), Err(QueueError::Commands));
+        assert_eq!(
+            queue.push(QueuedCommand::Engine(words("get k")), FIXED),
+            Err(QueueError::Limit(Oversize::Commands))
+        );
         let mut queue = Queue::new();
         for _ in 1..TRANSACTION_BYTES_MAX / large.len() {
-            queue.push(QueuedCommand::Engine(vec![large.clone()])).expect("it fits");
+            queue.push(QueuedCommand::Engine(vec![large.clone()]), FIXED).expect("it fits");
         }
-        assert_eq!(queue.push(QueuedCommand::Engine(vec![large])), Err(QueueError::Bytes));
         assert_eq!(
-            queue.push(QueuedCommand::Engine(vec![Bytes::new(); 1 << 16])),
-            Err(QueueError::Bytes),
+            queue.push(QueuedCommand::Engine(vec![large]), FIXED),
+            Err(QueueError::Limit(Oversize::Transaction))
+        );
+        assert_eq!(
+            queue.push(QueuedCommand::Engine(vec![Bytes::new(); 1 << 16]), FIXED),
+            Err(QueueError::Limit(Oversize::Transaction)),
             "empty arguments count too"
         );
     }
@@ -296,10 +304,15 @@ mod tests {
     fn an_aborted_transaction_drops_its_commands() {
         let mut session = Session::new(true);
         session.transaction = Some(Queue::new());
-        session.transaction.as_mut().expect("just set").push(QueuedCommand::Engine(words("get k"))).expect("it fits");
+        session
+            .transaction
+            .as_mut()
+            .expect("just set")
+            .push(QueuedCommand::Engine(words("get k")), FIXED)
+            .expect("it fits");
         session.mark_aborted();
         let queue = session.transaction.as_mut().expect("the transaction is still there");
-        queue.push(QueuedCommand::Engine(words("get k"))).expect("the command is accepted and dropped");
+        queue.push(QueuedCommand::Engine(words("get k")), FIXED).expect("the command is accepted and dropped");
         assert!(queue.is_aborted && queue.commands.is_empty());
     }
 }

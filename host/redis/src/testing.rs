@@ -32,6 +32,7 @@ pub(crate) fn manifest() -> Arc<Manifest> {
         databases: 1,
         reports_keys: false,
         has_context: false,
+        long_arguments: false,
         commands: vec![
             command("GET", "GET key -- the value, or nil.", false, 1, Some(1), 1),
             command("SET", "SET key value [NX|XX] -- stores the value.", true, 2, None, 1),

@@ -1,6 +1,6 @@
 //! The output of the core: actions that its owner carries out.
 
-use crate::jobs::{AppendJob, ApplyJob, ChangesRequest, Query};
+use crate::jobs::{AppendJob, ApplyJob, ChangesRequest, DryRunJob, Query};
 use crate::reply::Replies;
 use outboard_raft::{Envelope, Index, NodeId, SnapshotRequest};
 use outboard_wire::command::EngineRecord;
@@ -28,6 +28,8 @@ pub enum Action {
     Tables(ApplyJob),
     /// Run reads. The tables are recent enough for them.
     Query(Vec<Query>),
+    /// Try a write on a view.
+    DryRun(Box<DryRunJob>),
     /// Send changes of the data to a client, when there are any.
     Changes(ChangesRequest),
     /// Check all records of this change, and report `Event::ConversionChecked`.
@@ -67,4 +69,6 @@ pub enum StopReason {
     Damaged(String),
     /// Its tables are damaged, and it is the only voter.
     LastCopyDamaged(String),
+    /// It has no vote yet, and the cluster's limits need this memory budget, in bytes.
+    TooLittleMemory(u64),
 }

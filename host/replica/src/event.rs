@@ -1,13 +1,15 @@
 //! The input of the core: events, and the time at which they happen.
 
-use crate::reply::{OwnRequest, ReplyHandle};
+use crate::proposer::Proposer;
+use crate::reply::{ClientId, OwnRequest, ReplyHandle};
 use bytes::Bytes;
 use outboard_raft::{Index, LogAnswer, NodeId, PersistId, Position, SnapshotMeta, Term};
 use outboard_sandbox::Component;
 use outboard_state::control::Control;
 use outboard_state::control::content::HashedSlice;
 use outboard_state::conversion::census::Checked;
-use outboard_state::state_machine::Wake;
+use outboard_state::dry_run::Verdict;
+use outboard_state::state_machine::{Deferred, Refused, Wake};
 use outboard_wire::client::{Request, Response};
 use outboard_wire::command::{Digest, EngineRecord, Owner};
 use outboard_wire::peer::PeerMessage;
@@ -76,6 +78,8 @@ pub enum Event {
     ReadFailed { change: u64, reason: String },
     /// The census worker has ended its check of this change.
     ConversionChecked { change: u64, result: Box<Checked> },
+    /// A worker has tried a write on a view.
+    DryRunEnded { ticket: (ClientId, u64), verdict: Box<Verdict> },
     /// The response to a request that the core has made itself.
     Answered { request: OwnRequest, response: Response },
     /// The operator asked the node to stop.
@@ -111,4 +115,10 @@ pub struct ApplyReport {
     pub may_have_stepped_back: bool,
     /// The engine whose missing component stops this node from applying more entries.
     pub missing_engine: Option<Box<EngineRecord>>,
+    /// The deferred writes for which somebody waits on this node, in order.
+    pub deferred: Vec<(Deferred, Proposer)>,
+    /// The writes that have failed at a limit.
+    pub refused: Vec<Refused>,
+    /// Whether the batch has left replies that the core awaits.
+    pub has_awaited: bool,
 }

@@ -1,9 +1,11 @@
 //! The jobs that the core hands to the workers of a node.
 
 use crate::event::Event;
-use crate::reply::ReplyHandle;
+use crate::proposer::Proposer;
+use crate::reply::{ClientId, ReplyHandle};
 use bytes::Bytes;
 use outboard_raft::{Entry, Index, LogRequest, Persist, Position, SnapshotMeta};
+use outboard_state::dry_run::DryRun;
 use outboard_wire::changes::{Change, ChangeFilter};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -47,12 +49,22 @@ pub enum ApplyJob {
         /// The entries, in order.
         entries: Vec<Entry>,
         /// The handles of those for which somebody waits on this node, by ascending index.
-        replies: Vec<(Index, ReplyHandle)>,
+        replies: Vec<(Index, Proposer)>,
     },
     /// Continue, because the missing component has arrived.
     Resume,
     /// All members had the same content as this node at this index.
     ConfirmCopy(Index),
+}
+
+/// A write that the leader tries on a view. The result comes back as `Event::DryRunEnded`.
+pub struct DryRunJob {
+    /// Identifies the job.
+    pub ticket: (ClientId, u64),
+    /// Whether it goes before the jobs that wait.
+    pub is_urgent: bool,
+    /// The write. A job with the whole fuel has a thread of its own.
+    pub write: DryRun,
 }
 
 /// A read that the query worker runs on the tables.

@@ -22,6 +22,7 @@
 //! | [`action`] | the output of the core |
 //! | [`jobs`] | what the core hands to the workers |
 //! | [`event`] | the input of the core |
+//! | [`proposer`] | who waits for the outcome of an entry |
 //! | [`reply`] | who waits for a response, and the answers that are not sent yet |
 
 pub mod action;
@@ -34,6 +35,7 @@ mod node_session;
 pub mod pacing;
 mod pending;
 pub mod permission;
+pub mod proposer;
 pub mod reply;
 mod rules;
 pub mod settings;

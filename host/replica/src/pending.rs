@@ -5,11 +5,13 @@
 //! - A forwarded request waits for the leader's answer.
 //! - A parked request waits for a leader, or for the component of the engine.
 
+pub(crate) mod long_writes;
 mod positions;
 mod proposals;
 mod reads;
 mod request;
 mod waiters;
+pub(crate) mod write;
 pub(crate) mod write_queue;
 
 pub(crate) use request::{PendingRequest, RequestContext, outcome_unknown};
@@ -18,6 +20,7 @@ use crate::event::Now;
 use crate::reply::{Replies, ReplyHandle};
 use crate::rules::RetryPolicy;
 use bytes::Bytes;
+use long_writes::LongWrites;
 use outboard_raft::NodeId;
 use outboard_wire::client::Response;
 use outboard_wire::metrics::PendingCounts;
@@ -26,6 +29,7 @@ use proposals::Proposals;
 use reads::Reads;
 use std::collections::{BTreeMap, VecDeque};
 use waiters::Waiters;
+use write::Write;
 use write_queue::WriteQueue;
 
 /// All pending requests of this node.
@@ -45,6 +49,10 @@ pub(crate) struct PendingRequests {
     pub(crate) waiters: Waiters,
     /// On the leader: writes that wait until expensive ones are applied.
     pub(crate) writes: WriteQueue,
+    /// On the leader: writes that may be long.
+    pub(crate) long_writes: LongWrites,
+    /// On the leader: writes whose entries were deferred, in the order of the log.
+    pub(crate) deferred: Vec<Write>,
     /// Requests that wait for a leader, or for the component of the engine.
     pub(crate) awaiting_leader: VecDeque<PendingRequest>,
     /// Requests that are routed again at the next tick or leader change.
@@ -87,7 +95,7 @@ impl PendingRequests {
     pub(crate) fn len(&self) -> usize {
         let pending =
             self.awaiting_leader.len() + self.postponed.len() + self.writes.len() + self.forwarded_waits.len();
-        let pending = pending + self.waiters.held;
+        let pending = pending + self.waiters.held + self.long_writes.len() + self.deferred.len();
         self.proposals.len() + self.reads.len() + self.positions.len() + self.forwarded.len() + pending
     }
 
@@ -95,7 +103,7 @@ impl PendingRequests {
     pub(crate) fn counts(&self) -> PendingCounts {
         PendingCounts {
             commit: self.proposals.len(),
-            write_queue: self.writes.len(),
+            write_queue: self.writes.len() + self.long_writes.len() + self.deferred.len(),
             reads: self.reads.len() + self.positions.len(),
             forwarded: self.forwarded.len(),
             leader: self.awaiting_leader.len() + self.postponed.len(),
@@ -116,10 +124,12 @@ impl PendingRequests {
         for query in self.reads.take_expired(now) {
             replies.push(query.reply, Response::NotDone("no majority confirmed the read before the timeout".into()));
         }
+        for query in self.reads.take_blocked(now) {
+            replies.push(query.reply, Response::Overloaded);
+        }
         self.positions.end_due(now.mono_us, "no majority confirmed the index before the timeout", replies);
         for (_, forwarded) in self.forwarded.extract_if(.., |_, forwarded| late(forwarded.context.deadline_us)) {
-            replies
-                .push(forwarded.context.reply, lost(forwarded.retry, "the leader did not respond before the timeout"));
+            forwarded.context.answer(lost(forwarded.retry, "the leader did not respond before the timeout"), replies);
         }
         self.waiters.expire(now.mono_us, replies);
         if late(self.waits_checked_us) {
@@ -151,6 +161,20 @@ impl PendingRequests {
         }
     }
 
+    /// Removes the writes that wait at a node that no longer leads, each client's in order.
+    pub(crate) fn drain_writes(&mut self) -> impl Iterator<Item = PendingRequest> + use<> {
+        let deferred = std::mem::take(&mut self.deferred).into_iter().map(Write::into_request);
+        deferred.chain(self.long_writes.drain()).chain(self.writes.drain())
+    }
+
+    /// Lets the requests that were passed on, or wait to be, wait at least until this time if
+    /// `applies` says so.
+    pub(crate) fn extend(&mut self, until_us: u64, applies: impl Fn(&RequestContext) -> bool) {
+        let parked = self.awaiting_leader.iter_mut().chain(&mut self.postponed).map(|request| &mut request.context);
+        let all = self.forwarded.values_mut().map(|forwarded| &mut forwarded.context).chain(parked);
+        all.filter(|context| applies(context)).for_each(|context| context.extend(until_us));
+    }
+
     /// The connection to this peer was lost, and with it all answers that were under way. Answers
     /// the requests that may not be sent again. The caller retries the others.
     pub(crate) fn on_peer_lost(&mut self, peer: NodeId, replies: &mut Replies) {
@@ -176,7 +200,8 @@ impl PendingRequests {
         }
         std::mem::take(&mut self.forwarded_waits).into_values().for_each(|wait| wait.context.end(why, replies));
         self.waiters.drain().for_each(|request| request.context.end(why, replies));
-        for request in self.awaiting_leader.drain(..).chain(self.postponed.drain(..)).chain(self.writes.drain()) {
+        let writes = self.drain_writes();
+        for request in self.awaiting_leader.drain(..).chain(self.postponed.drain(..)).chain(writes) {
             request.context.end(why, replies);
         }
     }

@@ -152,6 +152,14 @@ mod tests {
             (RequestBody::Admin(AdminRequest::MemberList), "RWODA"),
             (RequestBody::Admin(AdminRequest::LogTime), "RWODA"),
             (RequestBody::Admin(AdminRequest::StepTimeBack), "A"),
+            (
+                RequestBody::Admin(AdminRequest::SetLimit {
+                    limit: outboard_wire::entry_limits::Limit::Fuel,
+                    value: None,
+                    dry_run: false,
+                }),
+                "A",
+            ),
             (RequestBody::Local(LocalRequest::Renew { request: Bytes::new() }), "RWODA"),
             (
                 RequestBody::Admin(AdminRequest::EngineUpgrade { digest: String::new(), change: None, switches: true }),

@@ -89,7 +89,7 @@ pub enum OwnRequest {
 }
 
 /// Identifies a client among those that exist at the same time.
-#[derive(Copy, Clone, Eq, PartialEq, Hash, Debug)]
+#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Hash, Debug)]
 pub enum ClientId {
     /// A client that is connected to this node.
     Connection(usize),

@@ -136,6 +136,7 @@ fn admin_rule(request: &AdminRequest) -> Rule {
         AdminRequest::EngineAllowLoss { .. } => Rule::new(DEPLOY, "give up records", RetryPolicy::Idempotent),
         AdminRequest::EngineRemove { .. } => Rule::new(DEPLOY, "remove an engine", RetryPolicy::IfNotDone),
         AdminRequest::LogTime => Rule::new(ANY, "see the log's time", RetryPolicy::Idempotent),
+        AdminRequest::SetLimit { .. } => Rule::new(ADMINISTER, "change the limits", RetryPolicy::Idempotent),
         AdminRequest::StepTimeBack => Rule::new(ADMINISTER, "step the time back", RetryPolicy::IfNotDone),
         AdminRequest::EngineFailed { .. } => Rule::new(NODE, "report failures of the engine", RetryPolicy::Idempotent),
         AdminRequest::EngineReadiness(_) => Rule::new(NODE, "report whether engines can run", RetryPolicy::Never),
@@ -155,7 +156,7 @@ fn local_rule(request: &LocalRequest) -> Rule {
         LocalRequest::Reports(request) | LocalRequest::NodeReport(request) if request.with_keys => {
             return Rule::new(DATA, "see changes of the engine", RetryPolicy::Idempotent);
         }
-        LocalRequest::Reports(_) | LocalRequest::NodeReport(_) => "see the cluster's status",
+        LocalRequest::Reports(_) | LocalRequest::NodeReport(_) | LocalRequest::Limits => "see the cluster's status",
         LocalRequest::Changes { .. } | LocalRequest::Events { .. } => {
             return Rule::new(READ, "follow changes of the data", RetryPolicy::Idempotent);
         }

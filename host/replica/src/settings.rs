@@ -3,6 +3,7 @@
 use crate::event::Now;
 use outboard_state::control::Member;
 use outboard_wire::command::EngineRecord;
+use outboard_wire::limits::MemoryBudget;
 use outboard_wire::metrics::Metrics;
 use outboard_wire::report::Repair;
 use outboard_wire::status::Divergence;
@@ -33,6 +34,10 @@ pub struct CoreSettings {
     pub log_keep_bytes: u64,
     /// Size of the entries that may be applied before the tables must be made durable, in bytes.
     pub log_unpersisted_bytes: u64,
+    /// The memory budget of the node.
+    pub memory: MemoryBudget,
+    /// The fuel that this node proposes for an entry unless an admin has chosen it.
+    pub default_fuel: u64,
     /// What the node measures. It outlives the core.
     pub metrics: Arc<Metrics>,
     /// The time at which the core starts.

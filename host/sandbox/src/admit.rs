@@ -20,8 +20,8 @@ use crate::compile::{NotCompiled, compile_apart, compile_here};
 use crate::component::{Code, Component, Digest, Exceptions, Fate, Manifest};
 use crate::contract::{
     CommandParams, CommandParamsV1, CommandParamsV2, CommandResults, Contract, ConvertParams, ConvertResults,
-    DescribeParams, DescribeResults, DescribeResultsV1, DescribeResultsV2, ExceptionsParams, ExceptionsResults,
-    OpenParams, OpenResults, PACKAGE, RecordsParams, RecordsResults, WitManifest,
+    DescribeParams, DescribeResults, DescribeResultsV1, DescribeResultsV2, DescribeResultsV3, ExceptionsParams,
+    ExceptionsResults, OpenParams, OpenResults, PACKAGE, RecordsParams, RecordsResults, WitManifest,
 };
 use crate::exceeded;
 use crate::host::Host;
@@ -145,7 +145,7 @@ pub enum AdmissionError {
 
 /// The interfaces that an engine of the current contract can import, for messages.
 fn allowed_imports() -> String {
-    let contract = Contract::V0_3;
+    let contract = Contract::V0_4;
     let mut names: Vec<String> = contract.imports().iter().map(|name| contract.interface(name)).collect();
     let last = names.pop().unwrap_or_default();
     format!("{} and {last}", names.join(", "))
@@ -239,13 +239,13 @@ fn check(
         query: exported("commands", "query")?,
         conversion: match contract {
             Contract::V0_1 => None,
-            Contract::V0_2 | Contract::V0_3 => {
+            Contract::V0_2 | Contract::V0_3 | Contract::V0_4 => {
                 Some([exported("conversion", "convert")?, exported("conversion", "records")?])
             }
         },
         exceptions: match contract {
             Contract::V0_1 | Contract::V0_2 => None,
-            Contract::V0_3 => exported("conversion", "exceptions").ok(),
+            Contract::V0_3 | Contract::V0_4 => exported("conversion", "exceptions").ok(),
         },
         contract,
         pre,
@@ -292,7 +292,7 @@ fn check_foreign_imports(bytes: &[u8]) -> Result<(), AdmissionError> {
 /// reported for the newest version.
 fn contract(compiled: &component::Component) -> Contract {
     let fits = |contract: &Contract| compiled.get_export_index(None, contract.interface("commands")).is_some();
-    Contract::ALL.into_iter().find(fits).unwrap_or(Contract::V0_3)
+    Contract::ALL.into_iter().find(fits).unwrap_or(Contract::V0_4)
 }
 
 fn check_imports(engine: &Engine, compiled: &component::Component) -> Result<(), AdmissionError> {
@@ -355,7 +355,9 @@ fn describe(code: &Code, limits: &Limits) -> Result<(Manifest, Exceptions), Admi
         match code.contract {
             Contract::V0_1 => check_type::<CommandParamsV1<'_>, CommandResults>(&mut store, instance, export, name)?,
             Contract::V0_2 => check_type::<CommandParamsV2<'_>, CommandResults>(&mut store, instance, export, name)?,
-            Contract::V0_3 => check_type::<CommandParams<'_>, CommandResults>(&mut store, instance, export, name)?,
+            Contract::V0_3 | Contract::V0_4 => {
+                check_type::<CommandParams<'_>, CommandResults>(&mut store, instance, export, name)?
+            }
         }
     }
     match code.contract {
@@ -366,6 +368,9 @@ fn describe(code: &Code, limits: &Limits) -> Result<(Manifest, Exceptions), Admi
             check_type::<DescribeParams, DescribeResultsV2>(&mut store, instance, code.describe, "describe")?;
         }
         Contract::V0_3 => {
+            check_type::<DescribeParams, DescribeResultsV3>(&mut store, instance, code.describe, "describe")?;
+        }
+        Contract::V0_4 => {
             check_type::<DescribeParams, DescribeResults>(&mut store, instance, code.describe, "describe")?;
         }
     }
@@ -426,6 +431,12 @@ fn call_describe(
             describe.call(&mut *store, ()).map(|(manifest,)| manifest.into())
         }
         Contract::V0_3 => {
+            let describe = instance
+                .get_typed_func::<DescribeParams, DescribeResultsV3>(&mut *store, code.describe)
+                .expect(checked);
+            describe.call(&mut *store, ()).map(|(manifest,)| manifest.into())
+        }
+        Contract::V0_4 => {
             let describe =
                 instance.get_typed_func::<DescribeParams, DescribeResults>(&mut *store, code.describe).expect(checked);
             describe.call(&mut *store, ()).map(|(manifest,)| manifest)

@@ -24,23 +24,29 @@ use crate::component::{CommandSpec, Component};
 use crate::host::Tables;
 use crate::instance::{CallBudget, Instance};
 use crate::level_zero;
-use crate::limits::{Limits, REUSED_BYTES_MAX, WARM_FUEL_PART, WARM_MEMORY_BYTES_MAX};
-use crate::outcome::{CallError, Done, Failure, Moment, NodeFault, Outcome, TransactionOutcome};
+use crate::limits::{Limits, REUSED_BYTES_MAX, VALUE_BYTES_MAX, WARM_FUEL_MAX, WARM_FUEL_PART, WARM_MEMORY_BYTES_MAX};
+use crate::outcome::{CallError, Done, Failure, Moment, NodeFault, Outcome, Part, TransactionOutcome};
 use crate::sandbox::Sandbox;
 use crate::spares::{Spare, Spares};
 use bytes::Bytes;
 use outboard_store::{Change, RangeIter, RecordIter, StoreError, Table, Transaction, View};
 use outboard_wire::context::{Context, words};
-use outboard_wire::limits::ENTRY_REPLY_BYTES_MAX;
+use outboard_wire::entry_limits::{EntryLimits, Limit};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Applies commands with one engine. It owns the engine's instance.
 pub struct Applier {
     component: Arc<Component>,
     generation: u32,
     limits: Limits,
-    /// The limits to return to, while those of format level 0 apply.
-    usual_limits: Option<Limits>,
+    /// The limits of the sandbox, from which `limits` are derived.
+    base_limits: Limits,
+    /// What the cluster has set.
+    entry_limits: Option<EntryLimits>,
+    is_level_zero: bool,
+    /// Ends the running command when it is set.
+    cancel: Option<Arc<AtomicBool>>,
     warm: Option<Box<Instance>>,
     spares: Arc<Spares>,
     /// Takes the place of the caller's transaction while the instance uses that one.
@@ -74,7 +80,10 @@ impl Applier {
             component,
             generation,
             limits: sandbox.limits().clone(),
-            usual_limits: None,
+            base_limits: sandbox.limits().clone(),
+            entry_limits: None,
+            is_level_zero: false,
+            cancel: None,
             warm: None,
             spares: sandbox.spares().clone(),
             placeholder: None,
@@ -90,11 +99,40 @@ impl Applier {
     /// Selects the prices and limits for the next entries: those of format level 0, or the current
     /// ones.
     pub fn set_level_zero(&mut self, is_level_zero: bool) {
-        if is_level_zero != self.usual_limits.is_some() {
-            let limits = self.usual_limits.take().unwrap_or_else(|| level_zero::limits(&self.limits));
-            self.usual_limits = Some(std::mem::replace(&mut self.limits, limits)).filter(|_| is_level_zero);
-            self.warm = None;
+        if is_level_zero != self.is_level_zero {
+            self.is_level_zero = is_level_zero;
+            self.limits = if is_level_zero { level_zero::limits(&self.base_limits) } else { self.base_limits.clone() };
+            (self.entry_limits, self.warm) = (None, None);
         }
+    }
+
+    /// Selects the limits for the next entries: those that the cluster has set, with the prices of
+    /// format level 5, or else those of the sandbox.
+    #[inline]
+    pub fn set_limits(&mut self, limits: Option<EntryLimits>) {
+        if limits != self.entry_limits {
+            let without_fuel = |limits: Option<EntryLimits>| limits.map(|limits| limits.with(Limit::Fuel, 0));
+            if without_fuel(limits) != without_fuel(self.entry_limits) {
+                self.warm = None;
+            }
+            (self.entry_limits, self.limits) = (limits, self.base_limits.for_entries(limits));
+        }
+    }
+
+    /// Returns the applier with these limits: see [`Applier::set_limits`].
+    pub fn with_limits(mut self, limits: Option<EntryLimits>) -> Applier {
+        self.set_limits(limits);
+        self
+    }
+
+    /// Lets the next commands end with [`Failure::TimedOut`] once the flag is set. That outcome
+    /// depends on time, so this is only for commands whose writes are discarded.
+    pub fn cancel_on(&mut self, flag: Arc<AtomicBool>) {
+        self.cancel = Some(flag);
+    }
+
+    fn warm_fuel(&self) -> u64 {
+        (self.limits.apply_fuel / WARM_FUEL_PART).min(WARM_FUEL_MAX)
     }
 
     /// The component of the engine.
@@ -208,7 +246,7 @@ impl Applier {
         assert!(txn.command_bytes() == 0, "the writes of the last command are kept or discarded before a listing");
         self.fuel_spent = 0;
         if let Some(warm) = self.warm.take()
-            && let Ok(records) = self.list(warm, txn, self.limits.apply_fuel / WARM_FUEL_PART, after, limit)?
+            && let Ok(records) = self.list(warm, txn, self.warm_fuel(), after, limit)?
         {
             return Ok(Ok(records));
         }
@@ -273,8 +311,10 @@ impl Applier {
         self.places.shrink_to(REUSED_BYTES_MAX / size_of::<Option<usize>>());
         self.places.extend(calls.iter().map(|call| self.component.place_of(words(call.command))));
         self.reported = Some(Vec::new());
-        if let Some(warm) = self.warm.take() {
-            let run = self.run(warm, txn, self.limits.apply_fuel / WARM_FUEL_PART, calls)?;
+        // Copying a long value uses up the fuel of a warm instance.
+        let is_short = |call: &Call<'_>| call.command.iter().all(|word| word.len() <= 2 * VALUE_BYTES_MAX);
+        if let Some(warm) = self.warm.take().filter(|_| calls.iter().all(is_short)) {
+            let run = self.run(warm, txn, self.warm_fuel(), calls)?;
             if run.is_conclusive() {
                 return Ok(run.outcome);
             }
@@ -296,11 +336,11 @@ impl Applier {
     fn open(&mut self, txn: &mut Transaction, spare: Option<Spare>) -> Result<Box<Instance>, CallError> {
         self.detail = None;
         let mut instance = match spare {
-            Some(Spare { instance, is_open: true }) => return Ok(instance.with_generation(self.generation)),
-            Some(Spare { instance, is_open: false }) => instance.with_generation(self.generation),
+            Some(Spare { instance, is_open: true }) => return Ok(instance.adopted(self.generation, &self.limits)),
+            Some(Spare { instance, is_open: false }) => instance.adopted(self.generation, &self.limits),
             None => Instance::start(&self.component, self.generation, &self.limits)?,
         };
-        instance.set_level_zero(self.usual_limits.is_some());
+        instance.set_level_zero(self.is_level_zero);
         let tables = take_tables(&mut self.placeholder, txn);
         let (tables, opened) = instance.open(tables, CallBudget::fuel(self.limits.open_fuel));
         restore_tables(&mut self.placeholder, txn, tables);
@@ -322,7 +362,12 @@ impl Applier {
         done.reserve_exact(calls.len());
         let mut reply_bytes = 0;
         let mut fuel_left = fuel;
-        let is_level_zero = self.usual_limits.is_some();
+        let mut deadline_ticks = CallBudget::fuel(fuel).deadline_ticks;
+        if let Some(flag) = self.cancel.clone() {
+            instance.check_every_tick(Box::new(move || !flag.load(Ordering::Relaxed)));
+            deadline_ticks = 1;
+        }
+        let is_level_zero = self.is_level_zero;
         instance.begin_entry();
         for (place, call) in calls.iter().enumerate() {
             let changes = txn.changes();
@@ -330,7 +375,7 @@ impl Applier {
             if keeps_going {
                 txn.set_savepoint();
             }
-            let ended = self.call(&mut instance, txn, CallBudget::fuel(fuel_left), place, call);
+            let ended = self.call(&mut instance, txn, CallBudget { fuel: fuel_left, deadline_ticks }, place, call);
             let used = fuel_left - instance.fuel_left();
             self.fuel_spent += used;
             match self.fuel_by_command.get_mut(place) {
@@ -362,13 +407,12 @@ impl Applier {
             run.outcome = match replied {
                 Ok(command) => {
                     reply_bytes += command.reply.len();
-                    if reply_bytes <= if is_level_zero { level_zero::REPLIES_BYTES_MAX } else { ENTRY_REPLY_BYTES_MAX }
-                    {
+                    if reply_bytes <= self.limits.entry_reply_bytes_max {
                         done.push(command);
                         continue;
                     }
                     self.detail = None;
-                    TransactionOutcome::Failed(place, Failure::TooLarge)
+                    TransactionOutcome::Failed(place, Failure::TooLarge(Part::Replies))
                 }
                 Err(outcome) => outcome,
             };

@@ -62,6 +62,8 @@ pub struct Manifest {
     pub reports_keys: bool,
     /// Whether the engine is of contract 0.3 or later, and so receives the context of a command.
     pub has_context: bool,
+    /// Whether the commands accept arguments of more than 1 MiB.
+    pub long_arguments: bool,
     /// The commands, each with a unique name.
     pub commands: Vec<CommandSpec>,
 }
@@ -187,6 +189,11 @@ impl Component {
     /// Size of the component, in bytes.
     pub fn bytes_len(&self) -> usize {
         self.bytes_len
+    }
+
+    /// The format level from which all members of a cluster can run the component.
+    pub fn format_level(&self) -> u8 {
+        self.code.contract.format_level()
     }
 
     /// The engine's description of itself.

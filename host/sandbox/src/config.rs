@@ -28,6 +28,11 @@ pub(crate) fn environment(limits: &Limits) -> u32 {
         open_fuel,
         memory_bytes_max,
         reply_bytes_max,
+        // `ENVIRONMENT_REVISION` stands for these.
+        entry_reply_bytes_max: _,
+        write_bytes_max: _,
+        message_bytes_max: _,
+        price_factor: _,
         // These may differ between nodes: they limit what is admitted, answered or logged, but
         // don't affect the outcome of a command.
         component_bytes_max: _,

@@ -1,6 +1,7 @@
 //! What a command has reported besides its writes and its reply: events, messages and wakes.
 
 use crate::host::key_hash;
+use outboard_wire::command::Layout;
 
 /// The reports of a command, in their order. They share one buffer, because nearly every write has
 /// one.
@@ -9,6 +10,8 @@ pub struct Effects {
     encoded: Vec<u8>,
     /// Whether events are missing because there were too many. Any key may then have changed.
     pub lacks_events: bool,
+    /// The later layouts of which the command has stored records.
+    pub layouts: Vec<Layout>,
 }
 
 /// One report. `wit/engine.wit` explains them.
@@ -52,11 +55,12 @@ impl Effects {
         self.encoded.clear();
         self.encoded.shrink_to(crate::limits::REUSED_BYTES_MAX);
         self.lacks_events = false;
+        self.layouts.clear();
     }
 
     /// Whether the command has reported nothing.
     pub fn is_empty(&self) -> bool {
-        self.encoded.is_empty() && !self.lacks_events
+        self.encoded.is_empty() && !self.lacks_events && self.layouts.is_empty()
     }
 
     /// The reports.

@@ -1,15 +1,68 @@
-//! Names the limit that an engine has hit, for its author.
+//! Names the limit that an engine has hit: for clients, and for the author of a refused engine.
 //!
-//! The text of a [`Failure`] is part of the replicated history, and never changes. These texts are
-//! only for refusals. The tests are in `tests/admission.rs`.
+//! Sessions keep the errors of clients and count their bytes. So another wording of
+//! [`Failure::error`] needs a new format level. The tests are in `tests/admission.rs` and
+//! `tests/entry_limits.rs`.
 
+use outboard_wire::entry_limits::{EntryLimits, Limit};
+use outboard_wire::limits::WAIT_KEYS_MAX;
 use wasmtime::Trap;
 
 use crate::host::Host;
 use crate::limits::{
-    CORE_INSTANCES_MAX, FUNCTION_TABLES_MAX, GUEST_STACK_BYTES, Limits, MEMORIES_MAX, TABLE_ELEMENTS_MAX,
+    CORE_INSTANCES_MAX, FUNCTION_TABLES_MAX, GUEST_STACK_BYTES, KEY_BYTES_MAX, Limits, MEMORIES_MAX,
+    REJECTION_BYTES_MAX, TABLE_ELEMENTS_MAX, VALUE_BYTES_MAX, WAIT_BYTES_MAX,
 };
-use crate::outcome::Failure;
+use crate::outcome::{Failure, Part};
+
+impl Failure {
+    /// The limit behind this failure, if an admin can raise it.
+    pub fn limit(self) -> Option<Limit> {
+        match self {
+            Failure::OutOfFuel | Failure::TimedOut => Some(Limit::Fuel),
+            Failure::OutOfMemory => Some(Limit::Memory),
+            Failure::TooLarge(Part::Writes) => Some(Limit::Writes),
+            Failure::TooLarge(Part::Replies) => Some(Limit::Replies),
+            Failure::TooLarge(Part::Messages) => Some(Limit::Command),
+            Failure::TooLarge(Part::Key | Part::Value | Part::Wait | Part::Rejection | Part::Tables)
+            | Failure::Trapped
+            | Failure::MalformedReply
+            | Failure::ReadOnly
+            | Failure::Open => None,
+        }
+    }
+
+    /// The error for a client of a cluster that has set these limits.
+    pub fn error(self, limits: Option<EntryLimits>) -> String {
+        let Some(limits) = limits else { return self.to_string() };
+        let what = if let Failure::TooLarge(part) = self { part.error() } else { self.short().to_owned() };
+        match self.limit() {
+            Some(limit) => format!("ENGINE {what} and changed nothing: {}", limit.explain(limits.get(limit))),
+            None => format!("ENGINE {what}"),
+        }
+    }
+}
+
+impl Part {
+    fn error(self) -> String {
+        match self {
+            Part::Key => format!("wrote a key of more than {KEY_BYTES_MAX} bytes, a fixed limit; use a shorter one"),
+            Part::Value => format!(
+                "wrote a record of more than {VALUE_BYTES_MAX} bytes, a fixed limit; use a shorter value, or an \
+                 engine that divides it"
+            ),
+            Part::Wait => format!(
+                "waited at more than {WAIT_KEYS_MAX} keys or with more than {WAIT_BYTES_MAX} bytes, a fixed limit; \
+                 wait at fewer keys"
+            ),
+            Part::Rejection => format!("returned an error of more than {REJECTION_BYTES_MAX} bytes, a fixed limit"),
+            Part::Tables => "has cleared or swapped too many different tables, a fixed limit".to_owned(),
+            Part::Writes => "wrote too much".to_owned(),
+            Part::Replies => "gave too long a reply".to_owned(),
+            Part::Messages => "published too much".to_owned(),
+        }
+    }
+}
 
 /// What wasmtime counts, with its limit and our name for it. Wasmtime has no error type for these
 /// limits, so a test checks its texts.
@@ -38,7 +91,7 @@ pub(crate) fn limit(failure: Failure, limits: &Limits, fuel: u64) -> Option<Stri
     match failure {
         Failure::OutOfFuel => Some(format!("it may use {fuel} units of fuel")),
         Failure::OutOfMemory => Some(format!("an instance may use {} MiB of memory", limits.memory_bytes_max >> 20)),
-        Failure::TooLarge => Some(format!("a call may return {} bytes", limits.transfer_bytes_max())),
+        Failure::TooLarge(_) => Some(format!("a call may return {} bytes", limits.transfer_bytes_max())),
         Failure::Trapped | Failure::MalformedReply | Failure::ReadOnly | Failure::Open | Failure::TimedOut => None,
     }
 }

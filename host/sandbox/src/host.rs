@@ -5,13 +5,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use outboard_store::{Change, StoreError, Table, Transaction, View};
+use outboard_wire::command::Layout;
 use outboard_wire::context::Context;
+use outboard_wire::limits::ENGINE_MEMORY_BYTES_MAX;
 use outboard_wire::waiting::Blocked;
 use wasmtime::ResourceLimiter;
 
 use crate::effects::Effects;
-use crate::limits::{CORE_INSTANCES_MAX, FUNCTION_TABLES_MAX, MEMORIES_MAX, TABLE_ELEMENTS_MAX};
-use crate::outcome::{CallError, Failure, NodeFault};
+use crate::large_reads::LargeTurn;
+use crate::limits::{CORE_INSTANCES_MAX, FUNCTION_TABLES_MAX, Limits, MEMORIES_MAX, TABLE_ELEMENTS_MAX};
+use crate::outcome::{CallError, Failure, NodeFault, Part};
 use crate::prefetch::FirstLookups;
 use crate::table_map::TableMap;
 
@@ -22,11 +25,14 @@ pub(crate) struct Host {
     pub(crate) generation: u32,
     /// Whether the prices and limits of format level 0 apply (`level_zero.rs`).
     pub(crate) is_level_zero: bool,
+    pub(crate) limits: Limits,
     pub(crate) phase: Phase,
     pub(crate) tables: Tables,
     map: CachedMap,
     /// The number of databases of the engine.
     pub(crate) databases: u32,
+    /// The layouts that the engine may report.
+    pub(crate) later_layouts: Vec<Layout>,
     /// The context of the current command.
     pub(crate) context: Context,
     /// What the current command has reported.
@@ -164,7 +170,7 @@ impl From<StoreError> for CallError {
     /// node.
     fn from(error: StoreError) -> CallError {
         if matches!(error, StoreError::KeyTooLong { .. }) {
-            Failure::TooLarge.into()
+            Failure::TooLarge(Part::Key).into()
         } else {
             NodeFault::Store(error).into()
         }
@@ -174,12 +180,13 @@ impl From<StoreError> for CallError {
 /// The linear memory of an instance, all memories together.
 pub(crate) struct Memory {
     pub(crate) bytes: usize,
-    pub(crate) bytes_max: usize,
     /// Whether an allocation over the limit was refused in this call. The guest can observe this,
     /// and on a warm instance it depends on earlier commands.
     pub(crate) refused: bool,
     /// Whether the last refusal was that of a function table with too many elements.
     pub(crate) refused_elements: bool,
+    /// For a read: it waits for this before it uses much memory.
+    pub(crate) turn: Option<LargeTurn>,
 }
 
 /// The log lines that the current call can still write.
@@ -192,20 +199,22 @@ pub(crate) struct Log {
 }
 
 impl Host {
-    pub(crate) fn new(engine: Arc<str>, generation: u32, memory_bytes_max: usize) -> Host {
+    pub(crate) fn new(engine: Arc<str>, generation: u32, limits: &Limits) -> Host {
         Host {
             engine,
             generation,
             is_level_zero: false,
+            limits: limits.clone(),
             phase: Phase::Describe,
             tables: Tables::Closed,
             map: CachedMap::default(),
             databases: 1,
+            later_layouts: Vec::new(),
             context: Context::default(),
             effects: Effects::default(),
             blocked: None,
             entry: EntryUsage::default(),
-            memory: Memory { bytes: 0, bytes_max: memory_bytes_max, refused: false, refused_elements: false },
+            memory: Memory { bytes: 0, refused: false, refused_elements: false, turn: None },
             log: Log { lines_left: 1, lines_dropped: 0, last_line: None },
             changed: ChangedKeys::default(),
             reported: None,
@@ -279,9 +288,12 @@ const TYPE_LIMIT: &str = "memory growth exceeds memory type's limits";
 impl ResourceLimiter for Host {
     fn memory_growing(&mut self, current: usize, desired: usize, maximum: Option<usize>) -> wasmtime::Result<bool> {
         let bytes = (self.memory.bytes - current).saturating_add(desired);
-        if bytes > self.memory.bytes_max || maximum.is_some_and(|maximum| desired > maximum) {
+        if bytes > self.limits.memory_bytes_max || maximum.is_some_and(|maximum| desired > maximum) {
             (self.memory.refused, self.memory.refused_elements) = (true, false);
             return Ok(false);
+        }
+        if let Some(turn) = self.memory.turn.as_mut().filter(|_| bytes > ENGINE_MEMORY_BYTES_MAX) {
+            turn.take();
         }
         self.memory.bytes = bytes;
         Ok(true)

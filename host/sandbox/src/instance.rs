@@ -14,8 +14,9 @@ use crate::contract::{
 };
 use crate::effects::Effects;
 use crate::host::{CHANGED_BYTES_MAX, EntryUsage, Host, Phase, REPORTED_BYTES_MAX, Tables};
+use crate::large_reads::LargeTurn;
 use crate::limits::{Limits, REJECTION_BYTES_MAX, REUSED_BYTES_MAX};
-use crate::outcome::{CallError, Done, Failure, Moment, NodeFault, Outcome};
+use crate::outcome::{CallError, Done, Failure, Moment, NodeFault, Outcome, Part};
 use crate::prefetch::FirstLookups;
 use bytes::Bytes;
 use outboard_store::Change;
@@ -33,8 +34,6 @@ pub(crate) struct Instance {
     convert: Option<TypedFunc<ConvertParams<'static>, ConvertResults>>,
     /// Space for the arguments of a command, which is reused.
     packed: Vec<u8>,
-    reply_bytes_max: usize,
-    log_lines_max: u32,
 }
 
 /// An export that runs a command.
@@ -78,6 +77,8 @@ impl Instance {
         store.set_fuel(limits.open_fuel).expect("fuel is configured");
         store.data_mut().reported = component.manifest.publishes.is_some().then(Default::default);
         store.data_mut().databases = component.manifest.databases;
+        let later = component.manifest.reads.iter().filter(|layout| layout.is_later_than(&component.manifest.layout));
+        store.data_mut().later_layouts = later.cloned().collect();
         let instance = match code.pre.instantiate(&mut store) {
             Ok(instance) => instance,
             Err(error) => return Err(not_started(&mut store, &error)),
@@ -87,29 +88,26 @@ impl Instance {
         let mut command = |export| match code.contract {
             Contract::V0_1 => CommandFunction::V0_1(instance.get_typed_func(&mut store, export).expect(checked)),
             Contract::V0_2 => CommandFunction::V0_2(instance.get_typed_func(&mut store, export).expect(checked)),
-            Contract::V0_3 => CommandFunction::V0_3(instance.get_typed_func(&mut store, export).expect(checked)),
+            Contract::V0_3 | Contract::V0_4 => {
+                CommandFunction::V0_3(instance.get_typed_func(&mut store, export).expect(checked))
+            }
         };
         let apply = command(code.apply);
         let query = command(code.query);
-        let reply_bytes_max = limits.reply_bytes_max;
-        let log_lines_max = limits.log_lines_max;
-        Ok(Box::new(Instance {
-            store,
-            open,
-            apply,
-            query,
-            instance,
-            convert: None,
-            packed: Vec::new(),
-            reply_bytes_max,
-            log_lines_max,
-        }))
+        Ok(Box::new(Instance { store, open, apply, query, instance, convert: None, packed: Vec::new() }))
     }
 
-    /// Selects the tables of an instance that has not accessed any yet.
-    pub(crate) fn with_generation(mut self: Box<Self>, generation: u32) -> Box<Instance> {
+    /// Selects the tables and the limits of an instance that has not accessed any tables yet.
+    pub(crate) fn adopted(mut self: Box<Self>, generation: u32, limits: &Limits) -> Box<Instance> {
         self.store.data_mut().generation = generation;
+        self.store.data_mut().limits = limits.clone();
+        self.store.set_hostcall_fuel(limits.transfer_bytes_max());
         self
+    }
+
+    /// Lets the instance wait for this turn before it uses much memory.
+    pub(crate) fn set_large_turn(&mut self, turn: LargeTurn) {
+        self.store.data_mut().memory.turn = Some(turn);
     }
 
     /// Selects the prices and limits of format level 0, or the current ones.
@@ -272,6 +270,7 @@ impl Instance {
         self.store.data_mut().context = context;
         self.store.data_mut().first_lookups.on_command(command);
         if !matches!(function, CommandFunction::V0_1(_)) {
+            self.packed.reserve(command.iter().map(|part| 4 + part.len()).sum());
             command.iter().for_each(|part| pack(part, &mut self.packed));
         }
         let called = match function {
@@ -313,7 +312,7 @@ impl Instance {
         host.blocked = None;
         host.memory.refused = false;
         host.looked_up = None;
-        host.log.lines_left = self.log_lines_max;
+        host.log.lines_left = host.limits.log_lines_max;
         host.log.lines_dropped = 0;
         host.log.last_line = None;
     }
@@ -342,8 +341,8 @@ impl Instance {
     }
 
     fn checked_reply(&self, reply: Vec<u8>) -> Result<Vec<u8>, CallError> {
-        if reply.len() > self.reply_bytes_max {
-            return Err(Failure::TooLarge.into());
+        if reply.len() > self.store.data().limits.reply_bytes_max {
+            return Err(Failure::TooLarge(Part::Replies).into());
         }
         let is_valid = match self.apply {
             CommandFunction::V0_1(_) | CommandFunction::V0_2(_) => outboard_resp::is_one_value(&reply),
@@ -365,7 +364,7 @@ pub(crate) fn one_line(text: &str) -> String {
 /// Checks that a rejection is a single line, which can be sent after a minus sign.
 fn checked_rejection(text: String) -> Result<Outcome, CallError> {
     if text.len() > REJECTION_BYTES_MAX {
-        return Err(Failure::TooLarge.into());
+        return Err(Failure::TooLarge(Part::Rejection).into());
     }
     if text.is_empty() || text.contains(['\r', '\n']) {
         return Err(Failure::MalformedReply.into());
@@ -380,7 +379,7 @@ pub(crate) fn store(
     generation: u32,
     limits: &Limits,
 ) -> Store<Host> {
-    let mut store = Store::new(engine, Host::new(name, generation, limits.memory_bytes_max));
+    let mut store = Store::new(engine, Host::new(name, generation, limits));
     store.limiter(|host| host);
     store.set_epoch_deadline(CallBudget::fuel(0).deadline_ticks);
     // Limits how much the host copies out of the guest at once, which is a reply. (Keys and values
@@ -420,7 +419,9 @@ fn unexplained(error: &wasmtime::Error, refused_memory: bool) -> CallError {
         Some(_) | None if refused_memory => Failure::OutOfMemory.into(),
         // Wasmtime has no error type for data over the limit of `set_hostcall_fuel`. A test checks
         // this text.
-        None if error.root_cause().to_string().contains("fuel allocated for hostcalls") => Failure::TooLarge.into(),
+        None if error.root_cause().to_string().contains("fuel allocated for hostcalls") => {
+            Failure::TooLarge(Part::Replies).into()
+        }
         // All kinds of traps are reported in the same way, including a stack overflow. A string or
         // list that breaks the rules of the component model is not a trap, but it is also caused by
         // the guest and the same on every node.

@@ -7,10 +7,10 @@
 use crate::limits::Limits;
 
 /// Maximum size of the writes of an entry, in bytes.
-pub(crate) const WRITE_BYTES_MAX: usize = 64 << 20;
+const WRITE_BYTES_MAX: usize = 64 << 20;
 /// Size of the replies of an entry at which it ends, in bytes. The caller has a lower limit for
 /// transactions.
-pub(crate) const REPLIES_BYTES_MAX: usize = 16 << 20;
+const REPLIES_BYTES_MAX: usize = 16 << 20;
 /// The price of every host call, and of each record that a scan returns.
 const CALL_FUEL: u64 = 50;
 /// Number of bytes that are copied for one unit of fuel.
@@ -30,6 +30,8 @@ pub(crate) fn limits(usual: &Limits) -> Limits {
         open_fuel: 20_000_000_000,
         memory_bytes_max: 256 << 20,
         reply_bytes_max: 16 << 20,
+        write_bytes_max: WRITE_BYTES_MAX,
+        entry_reply_bytes_max: REPLIES_BYTES_MAX,
         ..usual.clone()
     }
 }

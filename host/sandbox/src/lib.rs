@@ -17,6 +17,8 @@
 //! | `compile` `container` `cache` | runs the compiler within the free memory, saves compiled components |
 //! | `config` `limits` | settings, limits, deadlines |
 //! | `contract` `index` `host` `instance` `spares` | the guest interface, and instances |
+//! | `large_reads` | lets one read at a time use much memory |
+//! | `exceeded` | names the limit that an engine has hit |
 //! | `prefetch` | guesses the records that the next commands look up |
 //! | `table_map` | where cleared and swapped tables are stored |
 //! | `applier` `querier` `converter` `outcome` `effects` | commands, conversions and their outcomes |
@@ -42,6 +44,7 @@ mod exceeded;
 mod host;
 mod index;
 mod instance;
+mod large_reads;
 mod level_zero;
 mod limits;
 mod manifest;
@@ -65,7 +68,7 @@ pub use limits::{
     GUEST_STACK_BYTES, INDEXED_KEY_BYTES_MAX, KEY_BYTES_MAX, LOG_LINE_BYTES_MAX, Limits, REJECTION_BYTES_MAX,
     THREAD_STACK_BYTES_MIN, VALUE_BYTES_MAX,
 };
-pub use outcome::{Done, Failure, Moment, NodeFault, Outcome, TransactionOutcome};
+pub use outcome::{Done, Failure, Moment, NodeFault, Outcome, Part, TransactionOutcome};
 pub use querier::{Querier, processor_time};
 pub use sandbox::{Sandbox, SandboxError};
 pub use table_map::TableMap;

@@ -2,15 +2,17 @@
 //! are in [`Limits`], whose defaults come from `outboard_wire::limits`.
 //!
 //! Limits that affect outcomes (fuel, memory, size of replies) must be the same on every node of a
-//! cluster, so [`Sandbox::environment`] includes them. The others can differ between nodes.
+//! cluster, so [`Sandbox::environment`] includes them. The others can differ between nodes. From
+//! format level 5 on, the log sets most of the former ([`Limits::for_entries`]).
 //!
 //! [`Sandbox::environment`]: crate::Sandbox::environment
 
 use std::time::Duration;
 
+use outboard_wire::entry_limits::{EntryLimits, Limit};
 use outboard_wire::limits::{
-    COMPONENT_BYTES_MAX, ENGINE_MEMORY_BYTES_MAX, ENGINE_OPEN_FUEL_MAX, ENTRY_FUEL_MAX, MemoryBudget,
-    QUERY_REPLY_BYTES_MAX,
+    COMPONENT_BYTES_MAX, ENGINE_MEMORY_BYTES_MAX, ENGINE_OPEN_FUEL_MAX, ENTRY_FUEL_MAX, ENTRY_MESSAGE_BYTES_MAX,
+    ENTRY_REPLY_BYTES_MAX, ENTRY_WRITE_BYTES_MAX, FUEL_PER_SECOND, MemoryBudget, PRICE_FACTOR, QUERY_REPLY_BYTES_MAX,
 };
 
 /// Maximum length of a key that an engine writes, in bytes: 64 KiB minus the prefix that the table
@@ -72,6 +74,8 @@ pub(crate) mod price {
 /// A warm instance gets this fraction of an entry's fuel. If an entry needs more, it runs again on
 /// a fresh instance. A warm instance must never succeed where a fresh one would run out of fuel.
 pub(crate) const WARM_FUEL_PART: u64 = 16;
+/// Maximum fuel of a warm instance, which bounds the work that is done twice.
+pub(crate) const WARM_FUEL_MAX: u64 = outboard_wire::limits::SHORT_ENTRY_FUEL_MAX / WARM_FUEL_PART;
 /// A warm instance that uses more memory than this, in bytes, is replaced, unless the engine has
 /// caches.
 pub(crate) const WARM_MEMORY_BYTES_MAX: usize = 16 << 20;
@@ -93,7 +97,7 @@ pub(crate) const MEMORIES_MAX: usize = 32;
 pub(crate) const FUNCTION_TABLES_MAX: usize = 32;
 
 /// The configurable limits of a sandbox.
-#[derive(Clone, Debug)]
+#[derive(Clone, Eq, PartialEq, Debug)]
 pub struct Limits {
     /// Fuel for all commands of an entry: one unit for each Wasm instruction, plus the prices of
     /// host calls.
@@ -104,6 +108,14 @@ pub struct Limits {
     pub memory_bytes_max: usize,
     /// Maximum length of a reply, in bytes.
     pub reply_bytes_max: usize,
+    /// Maximum total size of the replies of an entry, in bytes.
+    pub entry_reply_bytes_max: usize,
+    /// Maximum size of the writes of an entry, in bytes.
+    pub write_bytes_max: usize,
+    /// Maximum size of the messages and wakes of an entry, in bytes.
+    pub message_bytes_max: usize,
+    /// Factor for the prices of host calls.
+    pub price_factor: u64,
     /// Maximum size of a component, in bytes.
     pub component_bytes_max: usize,
     /// Maximum size of the machine code of a component, in bytes.
@@ -115,6 +127,29 @@ pub struct Limits {
 }
 
 impl Limits {
+    /// Returns these limits with the values that a cluster has set, and the prices that go with them.
+    pub(crate) fn for_entries(&self, set: Option<EntryLimits>) -> Limits {
+        let Some(set) = set else { return self.clone() };
+        Limits {
+            apply_fuel: set.get(Limit::Fuel),
+            open_fuel: self.open_fuel.saturating_mul(PRICE_FACTOR),
+            memory_bytes_max: set.size(Limit::Memory),
+            reply_bytes_max: set.size(Limit::Replies),
+            entry_reply_bytes_max: set.size(Limit::Replies),
+            write_bytes_max: set.size(Limit::Writes),
+            message_bytes_max: set.size(Limit::Command),
+            price_factor: PRICE_FACTOR,
+            ..self.clone()
+        }
+    }
+
+    /// The same for reads, which get as much time as the fuel lasts. Their fuel only tells short
+    /// reads from long ones, so its prices stay.
+    pub(crate) fn for_reads(&self, set: Option<EntryLimits>) -> Limits {
+        let time = set.map_or(Duration::ZERO, |set| Duration::from_secs(set.get(Limit::Fuel) / FUEL_PER_SECOND));
+        Limits { price_factor: self.price_factor, query_timeout: time.max(self.query_timeout), ..self.for_entries(set) }
+    }
+
     /// Maximum size of the data that the host copies from the guest at once, in bytes: a reply, or
     /// a key with its value.
     pub(crate) fn transfer_bytes_max(&self) -> usize {
@@ -129,6 +164,10 @@ impl Default for Limits {
             open_fuel: ENGINE_OPEN_FUEL_MAX,
             memory_bytes_max: ENGINE_MEMORY_BYTES_MAX,
             reply_bytes_max: QUERY_REPLY_BYTES_MAX,
+            entry_reply_bytes_max: ENTRY_REPLY_BYTES_MAX,
+            write_bytes_max: ENTRY_WRITE_BYTES_MAX,
+            message_bytes_max: ENTRY_MESSAGE_BYTES_MAX,
+            price_factor: 1,
             component_bytes_max: COMPONENT_BYTES_MAX,
             machine_code_bytes_max: MemoryBudget::default().machine_code(),
             query_timeout: Duration::from_secs(2),

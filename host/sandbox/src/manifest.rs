@@ -15,9 +15,20 @@ const EXCEPTIONS_MAX: usize = 4096;
 
 /// Returns the converted manifest, or a description of the first error.
 pub(crate) fn checked(manifest: WitManifest, contract: Contract) -> Result<Manifest, String> {
-    let WitManifest { name, version, layout, reads, converts, publishes, caches, databases, reports_keys, commands } =
-        manifest;
-    let has_context = contract == Contract::V0_3;
+    let WitManifest {
+        name,
+        version,
+        layout,
+        reads,
+        converts,
+        publishes,
+        caches,
+        databases,
+        reports_keys,
+        long_arguments,
+        commands,
+    } = manifest;
+    let has_context = matches!(contract, Contract::V0_3 | Contract::V0_4);
     let layout = Layout::from(layout);
     let reads: Vec<Layout> = reads.into_iter().map(Layout::from).collect();
     let converts: Vec<Conversion> = converts.into_iter().map(Conversion::from).collect();
@@ -62,6 +73,7 @@ pub(crate) fn checked(manifest: WitManifest, contract: Contract) -> Result<Manif
         databases,
         reports_keys,
         has_context,
+        long_arguments,
         commands,
     })
 }

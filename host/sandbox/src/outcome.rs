@@ -72,7 +72,8 @@ impl Done {
 /// never change, and never contain details that can differ between machines, such as an address,
 /// the depth of a stack or a message of the compiler. Such details go to the node's log.
 ///
-/// It is displayed as the text of a Redis error: `ENGINE ran out of fuel`.
+/// It is displayed as the text of a Redis error before format level 5: `ENGINE ran out of fuel`.
+/// [`Failure::error`] has the text from then on.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Hash, Debug, thiserror::Error)]
 #[error("ENGINE {}", self.short())]
 pub enum Failure {
@@ -83,9 +84,8 @@ pub enum Failure {
     OutOfFuel,
     /// The guest needed more memory than an instance can have.
     OutOfMemory,
-    /// A key, a value or a reply exceeds its limit, or all writes or replies of the transaction
-    /// together do.
-    TooLarge,
+    /// Something that the guest has passed to the host exceeds its limit.
+    TooLarge(Part),
     /// The reply is not exactly one RESP3 value, or the rejection is not one line of text.
     MalformedReply,
     /// The guest tried to write in `open`, `query` or `describe`.
@@ -96,6 +96,27 @@ pub enum Failure {
     TimedOut,
 }
 
+/// What was too large.
+#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Hash, Debug)]
+pub enum Part {
+    /// The key of a record.
+    Key,
+    /// The value of a record.
+    Value,
+    /// The keys, the class or the next command of a waiting client.
+    Wait,
+    /// The text of a rejection.
+    Rejection,
+    /// The number of tables that were cleared or swapped.
+    Tables,
+    /// All writes of the entry.
+    Writes,
+    /// One reply, or all of the entry.
+    Replies,
+    /// All messages and wakes of the entry.
+    Messages,
+}
+
 impl Failure {
     /// The text without the prefix `ENGINE`.
     pub fn short(self) -> &'static str {
@@ -103,7 +124,7 @@ impl Failure {
             Failure::Trapped => "trapped",
             Failure::OutOfFuel => "ran out of fuel",
             Failure::OutOfMemory => "ran out of memory",
-            Failure::TooLarge => "wrote a key, a value, a transaction or a reply over the limit",
+            Failure::TooLarge(_) => "wrote a key, a value, a transaction or a reply over the limit",
             Failure::MalformedReply => "gave a malformed reply",
             Failure::ReadOnly => "tried to write where it may only read",
             Failure::Open => "could not open",

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use outboard_store::View;
+use outboard_wire::entry_limits::EntryLimits;
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::component::Component;
@@ -26,11 +27,13 @@ use crate::sandbox::Sandbox;
 
 /// Runs queries on its own instance. A node has one for each thread that runs queries.
 pub struct Querier {
-    /// Keeps the ticker running, which enforces the time limits.
-    _sandbox: Sandbox,
+    /// Also keeps the ticker running, which enforces the time limits.
+    sandbox: Sandbox,
     component: Arc<Component>,
     generation: u32,
     limits: Limits,
+    /// What the cluster has set.
+    entry_limits: Option<EntryLimits>,
     warm: Option<Warm>,
     /// More about the last failure: the message of the engine's panic, or why it could not open.
     detail: Option<String>,
@@ -47,7 +50,31 @@ impl Querier {
     /// Creates a querier for the tables of `generation`.
     pub fn new(sandbox: &Sandbox, component: Arc<Component>, generation: u32) -> Querier {
         let limits = sandbox.limits().clone();
-        Querier { _sandbox: sandbox.clone(), component, generation, limits, warm: None, detail: None, fuel_spent: 0 }
+        Querier {
+            sandbox: sandbox.clone(),
+            component,
+            generation,
+            limits,
+            entry_limits: None,
+            warm: None,
+            detail: None,
+            fuel_spent: 0,
+        }
+    }
+
+    /// Selects the limits for the next reads: those that the cluster has set, or else those of the
+    /// sandbox.
+    #[inline]
+    pub fn set_limits(&mut self, limits: Option<EntryLimits>) {
+        if limits != self.entry_limits {
+            (self.entry_limits, self.limits, self.warm) = (limits, self.sandbox.limits().for_reads(limits), None);
+        }
+    }
+
+    /// Returns the querier with these limits: see [`Querier::set_limits`].
+    pub fn with_limits(mut self, limits: Option<EntryLimits>) -> Querier {
+        self.set_limits(limits);
+        self
     }
 
     /// The component of the engine.
@@ -176,6 +203,10 @@ impl Querier {
 
     fn fresh(&mut self, view: &Arc<dyn View>, cost: Cost) -> Result<Warm, CallError> {
         let mut instance = Instance::start(&self.component, self.generation, &self.limits)?;
+        // A short read has too little fuel to fill much memory, and its thread must not wait.
+        if let Cost::Time(_) = cost {
+            instance.set_large_turn(self.sandbox.large_turn());
+        }
         // `open` has no time limit: otherwise, a cache that takes longer to fill than a query may
         // take would never be filled.
         let fuel = if let Cost::Fuel(fuel) = cost { fuel } else { self.limits.open_fuel };

@@ -5,6 +5,7 @@ use crate::admit::{self, AdmissionError};
 use crate::cache::Cache;
 use crate::component::{Component, Digest};
 use crate::host::Host;
+use crate::large_reads::{LargeReads, LargeTurn};
 use crate::limits::{Limits, VALUE_BYTES_MAX};
 use crate::spares::Spares;
 use crate::{config, contract};
@@ -30,6 +31,7 @@ struct Inner {
     /// Whether another process compiles components.
     compiles_apart: bool,
     spares: Arc<Spares>,
+    large_reads: Arc<LargeReads>,
     /// These stop when the last clone is dropped.
     _tickers: [Ticker; 2],
 }
@@ -67,7 +69,16 @@ impl Sandbox {
         })?;
         let _tickers = [epochs, maintenance];
         Ok(Sandbox {
-            inner: Arc::new(Inner { limits, engine, linker, cache, compiles_apart: false, spares, _tickers }),
+            inner: Arc::new(Inner {
+                limits,
+                engine,
+                linker,
+                cache,
+                compiles_apart: false,
+                spares,
+                large_reads: Arc::default(),
+                _tickers,
+            }),
         })
     }
 
@@ -103,6 +114,10 @@ impl Sandbox {
     /// [`Applier::open_now`](crate::Applier::open_now) does not wait for it.
     pub fn prepare(&self, component: &Arc<Component>) {
         self.inner.spares.request(component);
+    }
+
+    pub(crate) fn large_turn(&self) -> LargeTurn {
+        LargeTurn::new(self.inner.large_reads.clone())
     }
 
     pub(crate) fn spares(&self) -> &Arc<Spares> {

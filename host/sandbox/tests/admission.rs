@@ -131,7 +131,7 @@ fn our_interfaces_with_other_functions_are_refused() {
 #[test]
 fn the_error_for_a_component_without_exports_names_the_first_missing_one() {
     let error = admission_error(&wat::parse_str("(component)").unwrap());
-    assert_eq!(error, AdmissionError::MissingExport { name: "outboard:engine/commands@0.3.0.describe".into() });
+    assert_eq!(error, AdmissionError::MissingExport { name: "outboard:engine/commands@0.4.0.describe".into() });
 }
 
 /// The component was built with the SDK of the first contract. Engines that are in use must keep

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::{admitted, at, limits, reply, transaction, words, writes};
-use outboard_sandbox::{Applier, Component, Failure, Limits, Outcome, Querier, Sandbox};
+use outboard_sandbox::{Applier, Component, Failure, Limits, Outcome, Part, Querier, Sandbox};
 use outboard_store::{MemoryStore, Store, Transaction};
 
 fn chaos() -> (Sandbox, Arc<Component>) {
@@ -31,11 +31,11 @@ fn misbehaviours() -> Vec<(&'static str, Outcome)> {
         ("GARBAGE key two", Outcome::Failed(MalformedReply)),
         ("GARBAGE key deep", Outcome::Failed(MalformedReply)),
         ("GARBAGE key lie", Outcome::Failed(MalformedReply)),
-        ("HUGE key 2100000", Outcome::Failed(TooLarge)),
-        ("HUGE key 5000000", Outcome::Failed(TooLarge)),
-        ("BIGKEY 65537", Outcome::Failed(TooLarge)),
-        ("BIGVALUE key 1048833", Outcome::Failed(TooLarge)),
-        ("WRITEMANY 100 1000000", Outcome::Failed(TooLarge)),
+        ("HUGE key 2100000", Outcome::Failed(TooLarge(Part::Replies))),
+        ("HUGE key 5000000", Outcome::Failed(TooLarge(Part::Replies))),
+        ("BIGKEY 65537", Outcome::Failed(TooLarge(Part::Key))),
+        ("BIGVALUE key 1048833", Outcome::Failed(TooLarge(Part::Value))),
+        ("WRITEMANY 100 1000000", Outcome::Failed(TooLarge(Part::Writes))),
         ("REJECT key ERR", Outcome::Rejected("ERR".into())),
         ("LOGSPAM key 2000000000 5000", Outcome::Failed(OutOfFuel)),
     ]
@@ -89,7 +89,7 @@ fn a_misbehaving_query_fails_and_the_next_query_runs() {
         ("EATQ", Failure::OutOfMemory),
         ("GARBAGEQ deep", Failure::MalformedReply),
         ("GARBAGEQ lie", Failure::MalformedReply),
-        ("HUGEQ 3000000", Failure::TooLarge),
+        ("HUGEQ 3000000", Failure::TooLarge(Part::Replies)),
         ("WRITEQ key other", Failure::ReadOnly),
     ];
     for (line, failure) in cases {

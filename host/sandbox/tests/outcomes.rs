@@ -8,7 +8,8 @@ use bytes::Bytes;
 use common::component_builder::{ANSWER, ComponentBuilder};
 use common::{admitted, at, limits, reply, sandbox, transaction, words, writes};
 use outboard_sandbox::{
-    Applier, Call, Failure, KEY_BYTES_MAX, Limits, NodeFault, Outcome, Sandbox, TransactionOutcome, VALUE_BYTES_MAX,
+    Applier, Call, Failure, KEY_BYTES_MAX, Limits, NodeFault, Outcome, Part, Sandbox, TransactionOutcome,
+    VALUE_BYTES_MAX,
 };
 use outboard_store::{RangeIter, RecordIter, StoreError, Table, Transaction, View};
 use outboard_wire::limits::ENTRY_WRITE_BYTES_MAX;
@@ -127,7 +128,7 @@ fn every_kind_of_engine_failure_rolls_back_the_writes() {
         ("(call $err (i32.const 64) (i32.const 0))", Failure::MalformedReply),
         ("(call $err (i32.const 64) (i32.const 5))", Failure::MalformedReply),
         ("(i32.store8 (i32.const 300) (i32.const 0xff)) (call $err (i32.const 300) (i32.const 1))", Failure::Trapped),
-        ("(call $err (i32.const 70000) (i32.const 4097))", Failure::TooLarge),
+        ("(call $err (i32.const 70000) (i32.const 4097))", Failure::TooLarge(Part::Rejection)),
     ];
     let deeper = "(func $deeper (param i32) (result i32)
         (i32.add (i32.const 1) (call $deeper (i32.add (local.get 0) (i32.const 1)))))";
@@ -146,10 +147,10 @@ fn keys_values_and_transactions_over_their_limits_are_failures() {
         outcome_of(&ComponentBuilder { memory: memory.clone(), ..with_apply(&apply) })
     };
     assert_eq!(put(KEY_BYTES_MAX, VALUE_BYTES_MAX), reply("+OK\r\n"));
-    assert_eq!(put(KEY_BYTES_MAX + 1, 0), Outcome::Failed(Failure::TooLarge));
-    assert_eq!(put(1, VALUE_BYTES_MAX + 1), Outcome::Failed(Failure::TooLarge));
+    assert_eq!(put(KEY_BYTES_MAX + 1, 0), Outcome::Failed(Failure::TooLarge(Part::Key)));
+    assert_eq!(put(1, VALUE_BYTES_MAX + 1), Outcome::Failed(Failure::TooLarge(Part::Value)));
     // This is more than can be copied from the guest at once.
-    assert_eq!(put(1, 5 << 20), Outcome::Failed(Failure::TooLarge));
+    assert_eq!(put(1, 5 << 20), Outcome::Failed(Failure::TooLarge(Part::Replies)));
     // Writes a value of 1 MiB to one key after another.
     let many = |count: usize| {
         let apply = format!(
@@ -161,7 +162,7 @@ fn keys_values_and_transactions_over_their_limits_are_failures() {
     };
     let fitting = ENTRY_WRITE_BYTES_MAX / (VALUE_BYTES_MAX + 100);
     assert_eq!(many(fitting), reply("+OK\r\n"));
-    assert_eq!(many(fitting + 1), Outcome::Failed(Failure::TooLarge));
+    assert_eq!(many(fitting + 1), Outcome::Failed(Failure::TooLarge(Part::Writes)));
 }
 
 #[test]
@@ -178,8 +179,8 @@ fn a_reply_at_the_limit_passes_and_one_over_it_does_not() {
     };
     assert_eq!(max - 12, 2_097_140, "the length has seven digits");
     assert!(matches!(blob(max), Outcome::Reply(reply) if reply.len() == max));
-    assert_eq!(blob(max + 1), Outcome::Failed(Failure::TooLarge));
-    assert_eq!(blob(5 << 20), Outcome::Failed(Failure::TooLarge));
+    assert_eq!(blob(max + 1), Outcome::Failed(Failure::TooLarge(Part::Replies)));
+    assert_eq!(blob(5 << 20), Outcome::Failed(Failure::TooLarge(Part::Replies)));
 }
 
 #[test]
@@ -392,7 +393,7 @@ fn texts_of_failures_never_change() {
         (Failure::Trapped, "ENGINE trapped"),
         (Failure::OutOfFuel, "ENGINE ran out of fuel"),
         (Failure::OutOfMemory, "ENGINE ran out of memory"),
-        (Failure::TooLarge, "ENGINE wrote a key, a value, a transaction or a reply over the limit"),
+        (Failure::TooLarge(Part::Writes), "ENGINE wrote a key, a value, a transaction or a reply over the limit"),
         (Failure::MalformedReply, "ENGINE gave a malformed reply"),
         (Failure::ReadOnly, "ENGINE tried to write where it may only read"),
         (Failure::Open, "ENGINE could not open"),

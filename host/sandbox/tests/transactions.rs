@@ -4,7 +4,7 @@ mod common;
 
 use common::component_builder::{ANSWER, ComponentBuilder};
 use common::{admitted, at, limits, reply, sandbox, transaction, words, writes};
-use outboard_sandbox::{Applier, Call, Failure, Limits, Sandbox, TransactionOutcome};
+use outboard_sandbox::{Applier, Call, Failure, Limits, Part, Sandbox, TransactionOutcome};
 use outboard_store::Transaction;
 use outboard_wire::limits::ENTRY_REPLY_BYTES_MAX;
 
@@ -130,7 +130,10 @@ fn what_a_transaction_writes_and_answers_together_is_bounded() {
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
     assert_eq!(replies(run(&mut applier, &mut txn, &lines[..fitting])).len(), fitting);
     txn.rollback_command();
-    assert_eq!(run(&mut applier, &mut txn, &lines), TransactionOutcome::Failed(fitting, Failure::TooLarge));
+    assert_eq!(
+        run(&mut applier, &mut txn, &lines),
+        TransactionOutcome::Failed(fitting, Failure::TooLarge(Part::Replies))
+    );
     assert!(writes(&txn).is_empty());
 }
 

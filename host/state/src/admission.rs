@@ -6,24 +6,53 @@ use bytes::Bytes;
 use outboard_sandbox::{CommandSpec, Component};
 use outboard_wire::client::{RequestId, Response, TransactionRequest, in_transaction};
 use outboard_wire::context::words;
-use outboard_wire::limits::{
-    ARGUMENTS_MAX, COMMAND_BYTES_MAX, KEY_BYTES_MAX, LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_BYTES_MAX,
-    VALUE_BYTES_MAX, WATCHER_KEYS_MAX,
-};
+use outboard_wire::entry_limits::{EntryLimits, Oversize, RequestLimits};
+use outboard_wire::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX, WATCHER_KEYS_MAX};
 
-/// Checks one command. Returns whether it writes, or the error to answer it with.
-pub fn admit(component: &Component, arguments: &[Bytes], id: Option<RequestId>) -> Result<bool, Response> {
+/// Why a request does not reach the log.
+#[derive(Debug)]
+pub struct NotAdmitted {
+    /// The answer to it.
+    pub response: Response,
+    /// How it is too large, if it is.
+    pub oversize: Option<Oversize>,
+}
+
+impl From<Response> for NotAdmitted {
+    fn from(response: Response) -> NotAdmitted {
+        NotAdmitted { response, oversize: None }
+    }
+}
+
+/// The limits of a request for this engine, in a cluster with these limits.
+pub fn request_limits(component: &Component, entry: Option<EntryLimits>) -> RequestLimits {
+    RequestLimits { entry, long_arguments: component.manifest().long_arguments }
+}
+
+/// Whether an engine has a command, and accepts the length of its arguments.
+pub fn can_run<A: AsRef<[u8]>>(component: &Component, command: &[A]) -> bool {
+    let fits = || command.iter().all(|word| word.as_ref().len() <= VALUE_BYTES_MAX);
+    component.find_in_engine(words(command)).is_some() && (component.manifest().long_arguments || fits())
+}
+
+/// Checks one command, in a cluster with these limits. Returns whether it writes.
+pub fn admit(
+    component: &Component,
+    limits: Option<EntryLimits>,
+    arguments: &[Bytes],
+    id: Option<RequestId>,
+) -> Result<bool, NotAdmitted> {
     let arguments = words(arguments);
-    let Some(name) = arguments.first() else { return Err(Response::Invalid("the command is empty".into())) };
-    within_limits(arguments)?;
+    let Some(name) = arguments.first() else { return Err(Response::Invalid("the command is empty".into()).into()) };
+    within_limits(&request_limits(component, limits), arguments)?;
     let Some(spec) = component.find(arguments) else {
         let text = if component.has_subcommands(name) { unknown_subcommand } else { unknown };
-        return reject_without_id(id, || text(arguments));
+        return Ok(reject_without_id(id, || text(arguments))?);
     };
     let count = u32::try_from(arguments.len() - 1).expect("bounded above");
     if count < spec.arguments_min || spec.arguments_max.is_some_and(|max| count > max) {
         let name = spec.name.to_ascii_lowercase();
-        return reject_without_id(id, || format!("ERR wrong number of arguments for '{name}' command"));
+        return Ok(reject_without_id(id, || format!("ERR wrong number of arguments for '{name}' command"))?);
     }
     keys_within_limits(spec, arguments)?;
     Ok(spec.writes)
@@ -31,20 +60,32 @@ pub fn admit(component: &Component, arguments: &[Bytes], id: Option<RequestId>) 
 
 /// Checks all commands of a transaction. The error says which command is wrong. A transaction
 /// without commands is valid if it has a watcher to check.
-pub fn admit_all(component: &Component, transaction: &TransactionRequest) -> Result<(), Response> {
+pub fn admit_all(
+    component: &Component,
+    limits: Option<EntryLimits>,
+    transaction: &TransactionRequest,
+) -> Result<(), NotAdmitted> {
     let TransactionRequest { commands, watcher, id } = transaction;
-    if commands.len() > LONG_TRANSACTION_COMMANDS_MAX || commands.is_empty() && watcher.is_none() {
-        let text =
-            format!("ERR a transaction has 1 to {LONG_TRANSACTION_COMMANDS_MAX} commands, or a watcher to check");
-        return Err(Response::Rejected(text));
+    let request = request_limits(component, limits);
+    if commands.is_empty() && watcher.is_none() {
+        let text = format!("ERR a transaction has 1 to {} commands, or a watcher to check", request.arguments());
+        return Err(Response::Rejected(text).into());
     }
-    if commands.iter().flatten().map(Bytes::len).sum::<usize>() > TRANSACTION_BYTES_MAX {
-        return Err(Response::Rejected(format!("ERR a transaction is longer than {TRANSACTION_BYTES_MAX} bytes")));
+    if commands.len() > request.arguments() {
+        return Err(too_large(&request, Oversize::Commands));
+    }
+    // An entry also has a length for each argument.
+    let words = commands.iter().map(Vec::len).sum::<usize>();
+    let lengths = limits.map_or(0, |_| words.saturating_sub(request.arguments()));
+    if commands.iter().flatten().map(Bytes::len).sum::<usize>() + lengths > request.command_bytes() {
+        return Err(too_large(&request, Oversize::Transaction));
     }
     for (place, command) in commands.iter().enumerate() {
-        admit(component, command, *id).map_err(|answer| {
-            let Response::Rejected(text) = answer else { return answer };
-            Response::Rejected(format!("{text}{}", in_transaction(place)))
+        admit(component, limits, command, *id).map_err(|mut refusal| {
+            if let Response::Rejected(text) = &mut refusal.response {
+                text.push_str(&in_transaction(place));
+            }
+            refusal
         })?;
     }
     Ok(())
@@ -71,17 +112,21 @@ fn reject_without_id(id: Option<RequestId>, text: impl FnOnce() -> String) -> Re
     if was_never_done { Err(Response::Rejected(text())) } else { Ok(true) }
 }
 
-fn within_limits(arguments: &[Bytes]) -> Result<(), Response> {
-    if arguments.len() > ARGUMENTS_MAX {
-        return Err(Response::Rejected(format!("ERR a command has at most {ARGUMENTS_MAX} arguments")));
-    }
-    if arguments.iter().any(|argument| argument.len() > VALUE_BYTES_MAX) {
-        return Err(Response::Rejected(format!("ERR a value is longer than {VALUE_BYTES_MAX} bytes")));
-    }
-    if arguments.iter().map(Bytes::len).sum::<usize>() > COMMAND_BYTES_MAX {
-        return Err(Response::Rejected(format!("ERR a command is longer than {COMMAND_BYTES_MAX} bytes")));
-    }
-    Ok(())
+fn within_limits(limits: &RequestLimits, arguments: &[Bytes]) -> Result<(), NotAdmitted> {
+    let oversize = if arguments.len() > limits.arguments() {
+        Oversize::Arguments
+    } else if arguments.iter().any(|argument| argument.len() > limits.value_bytes()) {
+        Oversize::Value
+    } else if arguments.iter().map(Bytes::len).sum::<usize>() > limits.command_bytes() {
+        Oversize::Command
+    } else {
+        return Ok(());
+    };
+    Err(too_large(limits, oversize))
+}
+
+fn too_large(limits: &RequestLimits, oversize: Oversize) -> NotAdmitted {
+    NotAdmitted { response: Response::Rejected(limits.refusal(oversize)), oversize: Some(oversize) }
 }
 
 fn keys_within_limits(spec: &CommandSpec, arguments: &[Bytes]) -> Result<(), Response> {

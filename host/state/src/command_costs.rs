@@ -5,22 +5,59 @@
 //! proposed, but never its result.
 
 use bytes::Bytes;
+use outboard_raft::SplitMix64;
+use outboard_wire::context::{name, words};
 use outboard_wire::limits::ENTRY_FUEL_MAX;
 use outboard_wire::limits::writes::FUEL_PER_ARGUMENT_BYTE;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Number of slots for costs. Two commands whose names have the same hash share a slot.
+/// Number of slots for the costs of commands. Two whose names have the same hash share a slot.
 const SLOTS: usize = 1 << 10;
+/// Number of slots for the costs of scripts. Of two with the same slot, only the later is known.
+const SCRIPT_SLOTS: usize = 1 << 12;
 /// Value of a slot without an estimate.
 const UNKNOWN: u64 = 0;
+/// A title has at most this many bytes of a name or a SHA.
+const TITLE_WORD_BYTES: usize = 64;
 
-/// Estimated fuel for each command name, without the fuel that depends on the length of the
-/// arguments.
-pub struct CommandCosts(Box<[AtomicU64]>);
+/// What an estimate belongs to.
+#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Hash, Debug)]
+pub enum CostKey {
+    /// The hash of a command's name.
+    Command(u64),
+    /// The hash of a script's source or SHA.
+    Script(u64),
+}
+
+impl CostKey {
+    /// The key of a command.
+    pub fn of<A: AsRef<[u8]>>(command: &[A]) -> CostKey {
+        script(command).map_or_else(|| CostKey::Command(hash(name(command))), |script| CostKey::Script(hash(script)))
+    }
+
+    /// The key of a transaction: that of its last script, because a script that may never end
+    /// matters most.
+    pub fn of_transaction<A: AsRef<[u8]>>(commands: &[Vec<A>]) -> CostKey {
+        let last = commands.iter().rev().find_map(|command| script(command));
+        last.map_or(CostKey::Command(hash(b"EXEC")), |script| CostKey::Script(hash(script)))
+    }
+}
+
+/// Estimated fuel for each command name and each script, without the fuel that depends on the length
+/// of the arguments.
+pub struct CommandCosts {
+    /// The slot of `EVAL` or `EVALSHA` has the costs of scripts that ran for the first time.
+    commands: Box<[AtomicU64]>,
+    /// The hash of a script, and its costs.
+    scripts: Box<[[AtomicU64; 2]]>,
+}
 
 impl Default for CommandCosts {
     fn default() -> CommandCosts {
-        CommandCosts((0..SLOTS).map(|_| AtomicU64::new(UNKNOWN)).collect())
+        CommandCosts {
+            commands: (0..SLOTS).map(|_| AtomicU64::new(UNKNOWN)).collect(),
+            scripts: (0..SCRIPT_SLOTS).map(|_| Default::default()).collect(),
+        }
     }
 }
 
@@ -29,27 +66,72 @@ impl CommandCosts {
     /// falls to a lower one over a few dozen commands.
     pub fn record(&self, command: &[&[u8]], fuel: u64) {
         let fuel = fuel.saturating_sub(argument_fuel(command)).max(UNKNOWN + 1);
-        let slot = self.slot(command);
         // Only the apply thread writes to the slots.
-        let before = slot.load(Ordering::Relaxed);
-        slot.store(fuel.max(before - before / 16), Ordering::Relaxed);
+        let learn = |slot: &AtomicU64| {
+            let before = slot.load(Ordering::Relaxed);
+            slot.store(fuel.max(before - before / 16), Ordering::Relaxed);
+        };
+        if let Some(hash) = script(command).map(hash) {
+            let [owner, cost] = &self.scripts[slot(hash, SCRIPT_SLOTS)];
+            if owner.load(Ordering::Relaxed) == hash {
+                return learn(cost);
+            }
+            cost.store(fuel, Ordering::Relaxed);
+            owner.store(hash, Ordering::Relaxed);
+        }
+        learn(&self.commands[slot(hash(name(command)), SLOTS)]);
     }
 
-    /// Estimates the fuel that a command will use. Returns `None` for a command that was never
-    /// applied here.
+    /// Estimates the fuel that a command will use. A new script counts as much as other new ones.
+    /// Returns `None` for a command that was never applied here.
     pub fn expected(&self, command: &[Bytes]) -> Option<u64> {
-        let learned = self.slot(command).load(Ordering::Relaxed);
-        (learned != UNKNOWN).then(|| learned.saturating_add(argument_fuel(command)).min(ENTRY_FUEL_MAX))
+        let of_script = script(command).and_then(|script| self.learned(CostKey::Script(hash(script))));
+        let learned = of_script.or_else(|| self.learned(CostKey::Command(hash(name(command)))))?;
+        Some(learned.saturating_add(argument_fuel(command)).min(ENTRY_FUEL_MAX))
     }
 
-    fn slot<A: AsRef<[u8]>>(&self, command: &[A]) -> &AtomicU64 {
-        let name = outboard_wire::context::name(command);
-        // FNV-1a. Upper and lower case are equal.
-        let hash = name.iter().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
-            (hash ^ u64::from(byte.to_ascii_uppercase())).wrapping_mul(0x0100_0000_01b3)
-        });
-        &self.0[(hash >> 32) as usize % SLOTS]
+    /// The fuel that a command or script has used recently, if this node has applied it.
+    pub fn learned(&self, key: CostKey) -> Option<u64> {
+        let cost = match key {
+            CostKey::Command(hash) => &self.commands[slot(hash, SLOTS)],
+            CostKey::Script(hash) => {
+                let [owner, cost] = &self.scripts[slot(hash, SCRIPT_SLOTS)];
+                (owner.load(Ordering::Relaxed) == hash).then_some(cost)?
+            }
+        };
+        Some(cost.load(Ordering::Relaxed)).filter(|fuel| *fuel != UNKNOWN)
     }
+}
+
+/// Names a command for an operator, with the SHA of its script but without any of its data.
+pub fn title<A: AsRef<[u8]>>(command: &[A]) -> String {
+    let shown = |word: &[u8]| word[..word.len().min(TITLE_WORD_BYTES)].escape_ascii().to_string();
+    let name = shown(&name(command).to_ascii_uppercase());
+    match (name.strip_suffix("_RO").unwrap_or(&name), words(command).get(1)) {
+        ("EVAL", Some(source)) => format!("{name} {}", sha1_smol::Sha1::from(source).digest()),
+        ("EVALSHA", Some(sha)) => format!("{name} {}", shown(sha.as_ref())),
+        _ => name,
+    }
+}
+
+/// The source or the SHA of the script that a write runs.
+fn script<A: AsRef<[u8]>>(command: &[A]) -> Option<&[u8]> {
+    let [name, script, ..] = words(command) else { return None };
+    let is = |wanted: &[u8]| name.as_ref().eq_ignore_ascii_case(wanted);
+    (is(b"EVALSHA") || is(b"EVAL")).then(|| script.as_ref())
+}
+
+/// A hash that ignores the case of letters, and takes eight bytes at a time.
+fn hash(bytes: &[u8]) -> u64 {
+    bytes.chunks(8).fold(bytes.len() as u64, |hash, chunk| {
+        let mut word = [0; 8];
+        word[..chunk.len()].copy_from_slice(chunk);
+        SplitMix64::mix(hash ^ (u64::from_le_bytes(word) | 0x2020_2020_2020_2020))
+    })
+}
+
+fn slot(hash: u64, slots: usize) -> usize {
+    (hash >> 32) as usize % slots
 }
 
 fn argument_fuel<A: AsRef<[u8]>>(command: &[A]) -> u64 {
@@ -76,5 +158,24 @@ mod tests {
         let long = vec![b'x'; 1 << 20];
         costs.record(&[b"SET", b"k", &long], 4_000_000);
         assert!(expected(&[b"SET", b"k", b"x"]) < 1_000, "a long value makes only itself expensive");
+    }
+
+    #[test]
+    fn each_script_has_its_own_estimate() {
+        let costs = CommandCosts::default();
+        let expected = |sha: &'static str| costs.expected(&["EVALSHA".into(), sha.into()]).expect("an estimate");
+        costs.record(&[b"EVALSHA", b"cheap"], 1_000);
+        costs.record(&[b"evalsha", b"heavy"], 2_000);
+        costs.record(&[b"EVALSHA", b"heavy"], 50_000_000);
+        assert!(expected("cheap") < 2_000 && expected("heavy") > 40_000_000);
+        assert!(expected("new") < 3_000, "like other scripts at their first run");
+        assert_eq!(costs.learned(CostKey::of(&["EVALSHA", "new"])), None);
+    }
+
+    #[test]
+    fn a_title_has_the_sha_of_a_script_and_no_data() {
+        assert_eq!(title(&["eval", "return 1", "1", "secret"]), "EVAL e0e1f9fabfc9d4800c877a703b823ac0578ff8db");
+        assert_eq!(title(&["EVALSHA_RO", "ab\n", "0"]), "EVALSHA_RO ab\\n");
+        assert_eq!(title(&["del", "secret"]), "DEL");
     }
 }

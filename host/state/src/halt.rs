@@ -29,6 +29,8 @@ pub enum HaltKind {
     Machine,
     /// The cluster has written data that requires a newer version of Outboard.
     NewerFormat,
+    /// The node's memory budget is too small for the cluster's limits.
+    TooLittleMemory,
     /// The node was removed from the cluster permanently.
     Removed,
 }
@@ -37,6 +39,12 @@ impl Halt {
     /// The only voter has found this damage in its tables.
     pub fn last_copy_damaged(what: &str) -> Halt {
         Halt { kind: HaltKind::DamagedTables, reason: format!("{what}; no other voter has the data") }
+    }
+
+    /// The cluster's limits need a memory budget of this many bytes, which the node does not have.
+    pub fn too_little_memory(needed: u64) -> Halt {
+        let flag = outboard_wire::entry_limits::memory_flag(needed);
+        Halt { kind: HaltKind::TooLittleMemory, reason: format!("the limits of the cluster need {flag} or more") }
     }
 
     /// This node has received data of a higher format level than it supports.

@@ -12,6 +12,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | [`rehearsal`] | runs commands as a node does, but without a cluster, for the tests of engines |
+//! | [`dry_run`] | runs a write on a view, to learn whether it stays within the limits |
 //! | [`state_machine`] | applies committed entries in batches |
 //! | [`inspect`] | checks a component without a node |
 //! | [`conversion`] | checks that a conversion of the tables loses no record |
@@ -22,6 +23,7 @@
 //! | [`backup`] | the format of backups |
 //! | [`snapshot`] | the format of snapshots |
 //! | [`command_costs`] | the fuel that commands have used on this node |
+//! | [`awaited`] | the replies that this node keeps for its own clients |
 //! | [`usage`] | when each command was last called on this node |
 //! | [`reuse`] | keeps the memory of lists from one command to the next |
 //! | `changes` | what the commands of a batch have changed |
@@ -31,12 +33,14 @@
 //! Invariant: the effect of an entry depends only on the entry, the tables and the control state.
 
 pub mod admission;
+pub mod awaited;
 pub mod backup;
 mod changes;
 pub mod command_costs;
 pub mod component_store;
 pub mod control;
 pub mod conversion;
+pub mod dry_run;
 mod halt;
 pub mod inspect;
 mod keys;

@@ -12,8 +12,9 @@ use bytes::Bytes;
 use outboard_sandbox::{Applier, Call, Component, Moment, NodeFault, Outcome, Querier, Sandbox, TransactionOutcome};
 use outboard_store::{MemoryStore, Store, Transaction};
 use outboard_wire::client::{Response, TransactionRequest};
+use outboard_wire::entry_limits::EntryLimits;
 
-use crate::admission;
+use crate::admission::{self, NotAdmitted};
 use crate::inspect::{AdmittedEngine, FIRST_GENERATION};
 use crate::state_machine::rejection_by_reply;
 pub use log::LogLine;
@@ -27,6 +28,7 @@ pub struct Rehearsal {
     used_applier: Applier,
     used_querier: Querier,
     recorder: Recorder,
+    limits: Option<EntryLimits>,
 }
 
 /// The run of a read or of a log entry on a fresh instance.
@@ -59,7 +61,7 @@ pub enum Difference<T> {
 }
 
 impl Rehearsal {
-    /// Creates empty tables for an engine.
+    /// Creates empty tables for an engine. It has the limits of format level 4 until others are set.
     pub fn new(engine: &AdmittedEngine) -> Rehearsal {
         let (sandbox, component) = (engine.sandbox.clone(), engine.component.clone());
         Rehearsal {
@@ -67,6 +69,7 @@ impl Rehearsal {
             used_applier: Applier::new(&sandbox, component.clone(), FIRST_GENERATION),
             used_querier: Querier::new(&sandbox, component.clone(), FIRST_GENERATION),
             recorder: Recorder::new(),
+            limits: None,
             sandbox,
             component,
         }
@@ -77,21 +80,33 @@ impl Rehearsal {
         &self.component
     }
 
+    /// Runs the next commands as in a cluster that has set these limits.
+    pub fn set_limits(&mut self, limits: Option<EntryLimits>) {
+        self.limits = limits;
+        self.used_applier.set_limits(limits);
+        self.used_querier.set_limits(limits);
+    }
+
+    /// The limits that were set.
+    pub fn limits(&self) -> Option<EntryLimits> {
+        self.limits
+    }
+
     /// Checks a command as a leader does. The error is the client's.
     pub fn admit(&self, command: &[Bytes]) -> Result<(), String> {
-        admission::admit(&self.component, command, None).map(drop).map_err(refusal)
+        admission::admit(&self.component, self.limits, command, None).map(drop).map_err(refusal)
     }
 
     /// The same for the commands of a transaction.
     pub fn admit_all(&self, commands: Vec<Vec<Bytes>>) -> Result<(), String> {
-        admission::admit_all(&self.component, &TransactionRequest { commands, watcher: None, id: None })
+        admission::admit_all(&self.component, self.limits, &TransactionRequest { commands, watcher: None, id: None })
             .map_err(refusal)
     }
 
     /// Runs a command that reads.
     pub fn read(&mut self, at: Moment, command: &[&[u8]]) -> Result<Run<Outcome>, NodeFault> {
         let view = self.store.view();
-        let mut fresh = Querier::new(&self.sandbox, self.component.clone(), FIRST_GENERATION);
+        let mut fresh = Querier::new(&self.sandbox, self.component.clone(), FIRST_GENERATION).with_limits(self.limits);
         let (outcome, log, trap) = self.recorder.record(|| fresh.query(view.clone(), at, command));
         let outcome = outcome?;
         let mut difference = None;
@@ -120,7 +135,7 @@ impl Rehearsal {
             }
             Ok::<_, NodeFault>((outcome, txn))
         };
-        let mut fresh = Applier::new(&self.sandbox, self.component.clone(), FIRST_GENERATION);
+        let mut fresh = Applier::new(&self.sandbox, self.component.clone(), FIRST_GENERATION).with_limits(self.limits);
         let (ran, log, trap) = self.recorder.record(|| run(&mut fresh));
         let (outcome, mut txn) = ran?;
         let (used, used_txn) = self.recorder.record(|| run(&mut self.used_applier)).0?;
@@ -139,6 +154,8 @@ fn other_write<T>(one: &Transaction, other: &Transaction) -> Option<Difference<T
     Some(Difference::Record { table: table.number(), key: key.to_vec() })
 }
 
-fn refusal(response: Response) -> String {
-    if let Response::Rejected(text) | Response::Invalid(text) = response { text } else { format!("{response:?}") }
+/// The error of a client, without the advice for an admin.
+fn refusal(NotAdmitted { response, oversize }: NotAdmitted) -> String {
+    let (Response::Rejected(text) | Response::Invalid(text)) = response else { return format!("{response:?}") };
+    text.split_once("; ").filter(|_| oversize.is_some()).map_or(text.as_str(), |(what, _)| what).to_owned()
 }

@@ -12,6 +12,9 @@
 //! | file | content |
 //! | --- | --- |
 //! | `commands` | engine commands: single, in a session, in a transaction |
+//! | `running` | runs commands on the active engine, and on the old one if that fails |
+//! | `deferral` | the limits of entries, and writes that exceed them |
+//! | `layouts` | records of a later layout, which end the way back |
 //! | `effects` | watched keys, events, messages and wakes |
 //! | `garbage` | the tables that are in use, and the deletion of all others |
 //! | `engines` | the active engine: activation of the first one, missing components |
@@ -29,16 +32,20 @@ mod access;
 mod batch;
 mod commands;
 mod copies;
+mod deferral;
 mod effects;
 mod engine_change;
 mod engines;
 mod full_disks;
 mod garbage;
+mod layouts;
 mod level_zero;
 mod mirror;
+mod running;
 mod time_step;
 mod trial;
 
+use crate::awaited::AwaitedReplies;
 use crate::changes::EncodedChanges;
 use crate::command_costs::CommandCosts;
 use crate::component_store::ComponentStore;
@@ -59,12 +66,14 @@ use outboard_store::{PREFETCHED_KEYS_MAX, RecordIter, Store, StoreError, Table, 
 use outboard_wire::client::Response;
 use outboard_wire::command::{Command, EngineRecord, TimestampedCommand};
 use outboard_wire::engine_change::LogMoment;
+use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::status::StateHash;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use trial::TrialInstance;
 
 pub(crate) use commands::rejection_by_reply;
+pub use deferral::{Deferred, Refused};
 pub use effects::Wake;
 
 #[cfg(test)]
@@ -93,6 +102,13 @@ pub struct Published {
     generations: Vec<u32>,
 }
 
+impl Published {
+    /// The limits of entries and reads; `None` until an entry has set them.
+    pub fn limits(&self) -> Option<EntryLimits> {
+        self.state.allowance.limits()
+    }
+}
+
 /// The result of applying a batch.
 pub struct Applied {
     /// Index of the last applied entry.
@@ -117,6 +133,12 @@ pub struct Applied {
     pub wakes: Vec<(u64, Wake)>,
     /// The slice of the tables whose hash the last entry asks for.
     pub slice: Option<Slice>,
+    /// The writes that were deferred, in order.
+    pub deferred: Vec<Deferred>,
+    /// The writes that have failed at a limit.
+    pub refused: Vec<Refused>,
+    /// The size of the replies that were left in [`AwaitedReplies`], in bytes, if any were.
+    pub awaited_bytes: Option<usize>,
 }
 
 /// A monotonic clock in microseconds, to measure how long an upgrade takes. A simulator provides
@@ -142,6 +164,7 @@ pub struct StateMachine {
     /// What commands cost on this node, for the core.
     command_costs: Arc<CommandCosts>,
     usage: Arc<Usage>,
+    awaited: Arc<AwaitedReplies>,
     /// The running instance of the engine; `None` while its component is missing, and before the
     /// first engine is activated.
     applier: Option<Applier>,
@@ -190,6 +213,7 @@ impl StateMachine {
             level_zero: LevelZero::load(&*view)?,
             command_costs: Arc::default(),
             usage: Arc::default(),
+            awaited: Arc::default(),
             applier: None,
             standby: None,
             engine_failure: None,
@@ -238,6 +262,11 @@ impl StateMachine {
         self.usage.clone()
     }
 
+    /// Where the core registers the requests whose replies it needs.
+    pub fn awaited_replies(&self) -> Arc<AwaitedReplies> {
+        self.awaited.clone()
+    }
+
     /// The fuel that commands have used on this node.
     pub fn command_costs(&self) -> Arc<CommandCosts> {
         self.command_costs.clone()
@@ -282,6 +311,10 @@ impl StateMachine {
                 // The entries before it are committed first. The next call returns the error.
                 break;
             }
+            // The replies before a long entry do not wait for it.
+            if next.index.0 == self.applied_state.allowance.granted && !batch.responses.is_empty() {
+                break;
+            }
             if batch.responses.len().is_multiple_of(PREFETCHED_KEYS_MAX) {
                 self.prefetch(entries, &batch);
             }
@@ -303,6 +336,10 @@ impl StateMachine {
             }
             Payload::Command(bytes) => self.command(index, bytes, batch)?,
         };
+        if let (outcome::DEFERRED | outcome::SKIPPED, Payload::Command(payload)) = (outcome, &entry.payload) {
+            let is_cause = outcome == outcome::DEFERRED;
+            batch.deferred.push(Deferred { index: index.0, payload: payload.clone(), is_cause });
+        }
         let text = chained(&response);
         batch.bytes += entry.bytes() + text.len();
         chain.begin(&self.applied_state.chain, index.0, outcome, &text);
@@ -362,13 +399,28 @@ impl StateMachine {
         match &stamped.command {
             Command::Engine(arguments) => self.engine_command(at, arguments, batch),
             Command::SessionCommand { id, owner, arguments } => {
-                self.once(*id, owner, |machine| machine.engine_command(at, arguments, batch))
+                self.once(*id, owner, batch, |machine, batch| machine.engine_command(at, arguments, batch))
             }
             Command::Transaction { commands, watcher, id: None, owner } => {
                 self.transaction(at, commands, *watcher, owner, batch)
             }
             Command::Transaction { commands, watcher, id: Some(id), owner } => {
-                self.once(*id, owner, |machine| machine.transaction(at, commands, *watcher, owner, batch))
+                self.once(*id, owner, batch, |machine, batch| machine.transaction(at, commands, *watcher, owner, batch))
+            }
+            Command::Limits(change) => self.change_allowance(batch, |allowance| {
+                allowance.setting = Some(change.applied_to(allowance.setting.as_ref()));
+            }),
+            Command::Grant => self.change_allowance(batch, |allowance| allowance.granted = index.0 + 1),
+            Command::Resume => self.change_allowance(batch, |allowance| allowance.is_deferring = false),
+            Command::Refusal { id, watcher, owner, exceeded } => {
+                let refuse = |machine: &mut StateMachine, batch: &mut Batch| {
+                    watcher.inspect(|watcher| _ = machine.watchers.consume(*watcher, owner, at.time_ms));
+                    Ok(deferral::refusal(at, exceeded, batch))
+                };
+                match id {
+                    Some(id) => self.once(*id, owner, batch, refuse),
+                    None => refuse(self, batch),
+                }
             }
             Command::Watch { watcher, owner, keys } => self.watch(at, (*watcher, owner), 0, keys, batch),
             Command::WatchIn { database, watcher, owner, keys } => {
@@ -450,6 +502,9 @@ impl StateMachine {
             self.applied_state.save(&mut batch.txn)?;
             self.store.commit(batch.txn.into_batch(index.0))?;
         }
+        let awaited_bytes =
+            batch.awaited.iter().map(|(_, response)| response.reply_bytes()).reduce(usize::saturating_add);
+        batch.awaited.into_iter().for_each(|(awaited, response)| awaited.set(response));
         let chain = StateHash { index: index.0, hash: self.applied_state.chain };
         let slice = match batch.slice_start {
             Some(start) => {
@@ -470,6 +525,9 @@ impl StateMachine {
             changes: Some(batch.changes),
             wakes: batch.wakes,
             slice,
+            deferred: batch.deferred,
+            refused: batch.refused,
+            awaited_bytes,
         })
     }
 
@@ -526,6 +584,9 @@ impl StateMachine {
             changes: None,
             wakes: vec![(meta.position.index.0, Wake::All(None))],
             slice: None,
+            deferred: Vec::new(),
+            refused: Vec::new(),
+            awaited_bytes: None,
         })
     }
 }

@@ -10,6 +10,7 @@ use crate::command::{Digest, EngineReadiness, EngineRecord};
 pub use crate::command::{Owner, RequestId};
 use crate::conversion_check::TableName;
 use crate::engine_change::{ConversionProgress, EngineChange};
+use crate::entry_limits::{Limit, LimitsReport};
 use crate::report::{NodeReport, ReportRequest};
 use crate::status::{ClusterStatus, LogTime, NodeStatus};
 use crate::waiting::{Blocked, WaitRequest};
@@ -61,7 +62,7 @@ pub struct CommandRequest {
 /// error, or [`Response::WatchFailed`].
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
 pub struct TransactionRequest {
-    /// At most [`crate::limits::LONG_TRANSACTION_COMMANDS_MAX`] commands, each as in a
+    /// At most [`crate::entry_limits::RequestLimits::arguments`] commands, each as in a
     /// [`CommandRequest`]. The list may be empty if there is a watcher; the response then only tells
     /// whether a watched key was written.
     pub commands: Vec<Vec<Bytes>>,
@@ -187,6 +188,15 @@ pub enum AdminRequest {
         /// The tables.
         tables: Vec<TableName>,
     },
+    /// Sets a limit of log entries. Safe to retry.
+    SetLimit {
+        /// The limit.
+        limit: Limit,
+        /// Its value; `None` for the default.
+        value: Option<u64>,
+        /// Only checks whether the value would be accepted.
+        dry_run: bool,
+    },
 }
 
 /// A request that any node can process.
@@ -238,6 +248,8 @@ pub enum LocalRequest {
     Reports(ReportRequest),
     /// Returns the report of the node that is asked.
     NodeReport(ReportRequest),
+    /// Returns the limits of log entries, as the node that is asked knows them.
+    Limits,
 }
 
 impl LocalRequest {
@@ -391,6 +403,8 @@ pub enum Response {
     Turn(bool),
     /// The reports of nodes.
     Reports(Vec<NodeReport>),
+    /// The limits of log entries.
+    Limits(Box<LimitsReport>),
 }
 
 /// The first variant of [`Response`], borrowing its bytes. Decoding any other variant fails.
@@ -457,6 +471,15 @@ impl ResponseFrame {
         codec::decode_owned(bytes)
     }
 
+    /// Whether an encoded response is [`Response::ReplyEvicted`]. Others are rarely decoded for this.
+    pub fn is_reply_evicted(bytes: &[u8]) -> bool {
+        /// The position of the variant, which is all of its encoding.
+        const REPLY_EVICTED: u8 = 21;
+        bytes.last() == Some(&REPLY_EVICTED)
+            && bytes.len() <= 2 * crate::limits::ADDRESS_BYTES_MAX
+            && ResponseFrame::decode(bytes).is_ok_and(|frame| frame.response == Response::ReplyEvicted)
+    }
+
     /// Decodes a response without copying a long reply. The reply shares the frame's memory and
     /// keeps it alive.
     pub fn decode_shared(frame: &Bytes) -> Result<ResponseFrame, CodecError> {
@@ -477,6 +500,11 @@ impl RequestBody {
             RequestBody::Transaction(transaction) => transaction.id,
             RequestBody::Update(_) | RequestBody::Admin(_) | RequestBody::Local(_) | RequestBody::Wait(_) => None,
         }
+    }
+
+    /// Whether the request is a command or a transaction.
+    pub fn can_have_id(&self) -> bool {
+        matches!(self, RequestBody::Command(_) | RequestBody::Transaction(_))
     }
 
     /// Sets or removes the request's id within a session. Has no effect on a request that cannot
@@ -517,6 +545,17 @@ pub fn argument_bytes(arguments: &[Bytes]) -> usize {
 }
 
 impl Response {
+    /// Total size of the engine's replies in this response, in bytes.
+    pub fn reply_bytes(&self) -> usize {
+        if let Response::Reply(reply) = self {
+            reply.len()
+        } else if let Response::Replies(replies) = self {
+            argument_bytes(replies)
+        } else {
+            0
+        }
+    }
+
     /// Whether the request was certainly not executed, so that a retry cannot execute it twice.
     pub fn is_safe_to_retry(&self) -> bool {
         matches!(self, Response::NotDone(_) | Response::Overloaded)
@@ -548,6 +587,14 @@ mod tests {
             response: Response::Reply(Bytes::from_static(b"+OK\r\n")),
         };
         assert_eq!(ResponseFrame::decode(&answer.encode()), Ok(answer));
+    }
+
+    #[test]
+    fn an_evicted_reply_is_recognized_and_a_reply_with_the_same_end_is_not() {
+        let encoded = |response| ResponseFrame { leader: None, response }.encode();
+        let evicted = encoded(Response::ReplyEvicted);
+        assert!(ResponseFrame::is_reply_evicted(&evicted));
+        assert!(!ResponseFrame::is_reply_evicted(&encoded(Response::Reply(evicted.into()))));
     }
 
     #[test]

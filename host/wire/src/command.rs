@@ -9,6 +9,7 @@
 use crate::access::AccessCommand;
 use crate::codec::{self, Blob, CodecError};
 use crate::conversion_check::{CONVERSION_CHECK_LEVEL, Census, Losses, TableName};
+use crate::entry_limits::{Limit, LimitChange};
 use crate::{level_zero, numbered};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -32,7 +33,13 @@ pub struct Digest(pub [u8; 32]);
 /// - Level 4: nodes compare the content of their tables, and an admin can step the log's time back.
 ///   Commands have a [`crate::context`], transactions can be longer, and a watcher ends when one of
 ///   its keys expires. Conversions are checked ([`crate::conversion_check`]).
-pub const FORMAT_LEVEL: u8 = 4;
+/// - Level 5: the limits of an entry are a replicated setting ([`crate::entry_limits`]), and engines
+///   can have contract 0.4.
+pub const FORMAT_LEVEL: u8 = 5;
+
+/// The format level from which the limits of an entry can be set, and which engines of contract 0.4
+/// need.
+pub const ENTRY_LIMITS_LEVEL: u8 = 5;
 
 /// The format level from which nodes compare the content of their tables.
 pub const CONTENT_CHECK_LEVEL: u8 = 4;
@@ -193,6 +200,37 @@ pub enum Command<'a> {
         /// The tables.
         tables: Vec<TableName>,
     },
+    /// Changes the limits of the following entries.
+    Limits(LimitChange),
+    /// Grants the next entry the whole fuel. Other writes get a small part of it. One that exceeds
+    /// that or another limit is *deferred*: it has no effect, and neither has any write behind it,
+    /// until a `Resume`. The leader proposes them again.
+    Grant,
+    /// Lets writes take effect again after a deferred one.
+    Resume,
+    /// Takes the place of a write that has exceeded a limit on the leader's view of the tables. It
+    /// fails without running, unless its session already has a reply.
+    Refusal {
+        /// Identifies the request, if it must be applied only once.
+        id: Option<RequestId>,
+        /// The watcher of a transaction, which is consumed.
+        watcher: Option<u64>,
+        /// The owner that the watcher and the session must have.
+        owner: Owner,
+        /// The limit, and what the client is told.
+        exceeded: Exceeded,
+    },
+}
+
+/// A command has exceeded a limit that an admin can raise.
+#[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Exceeded {
+    /// The limit.
+    pub limit: Limit,
+    /// The name of the command, with the SHA of its script.
+    pub command: String,
+    /// The error for the client.
+    pub error: String,
 }
 
 numbered!(Command<'a> {
@@ -219,6 +257,10 @@ numbered!(Command<'a> {
     20 => WatchIn { database, watcher, owner, keys },
     21 => EngineChecked { change, census, losses },
     22 => EngineAllowLoss { change, is_rollback, tables },
+    23 => Limits(change),
+    24 => Grant,
+    25 => Resume,
+    26 => Refusal { id, watcher, owner, exceeded },
 });
 
 /// Command numbers that are recognized in an entry without decoding it.
@@ -229,6 +271,7 @@ pub(crate) mod number {
     pub(super) const UPGRADE: u8 = 4;
     pub(super) const FORMAT_LEVEL: u8 = 13;
     pub(super) const ENGINE_CONVERT: u8 = 14;
+    pub(super) const GRANT: u8 = 24;
 }
 
 impl Command<'_> {
@@ -237,7 +280,7 @@ impl Command<'_> {
     pub fn request_id(&self) -> Option<(RequestId, &Owner)> {
         match self {
             Command::SessionCommand { id, owner, .. } => Some((*id, owner)),
-            Command::Transaction { id, owner, .. } => id.map(|id| (id, owner)),
+            Command::Transaction { id, owner, .. } | Command::Refusal { id, owner, .. } => id.map(|id| (id, owner)),
             Command::Engine(_)
             | Command::InitEngine(_)
             | Command::EngineStage(_)
@@ -258,6 +301,9 @@ impl Command<'_> {
             | Command::WatchIn { .. }
             | Command::EngineChecked { .. }
             | Command::EngineAllowLoss { .. }
+            | Command::Limits(_)
+            | Command::Grant
+            | Command::Resume
             | Command::StepTimeBack { .. } => None,
         }
     }
@@ -273,6 +319,7 @@ impl Command<'_> {
             Command::Access(AccessCommand::MemberAddress { .. }) => 3,
             Command::CheckContent { .. } => CONTENT_CHECK_LEVEL,
             Command::StepTimeBack { .. } => 4,
+            Command::Limits(_) | Command::Grant | Command::Resume | Command::Refusal { .. } => ENTRY_LIMITS_LEVEL,
             Command::WatchIn { .. } => CONTEXT_LEVEL,
             Command::EngineChecked { .. } | Command::EngineAllowLoss { .. } => CONVERSION_CHECK_LEVEL,
             Command::Engine(_)
@@ -294,7 +341,7 @@ impl Command<'_> {
 }
 
 /// The owner of a session or watcher. No one else can use, change or delete it.
-#[derive(Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
+#[derive(Clone, Eq, PartialEq, Ord, PartialOrd, Hash, Debug)]
 pub enum Owner {
     /// A client, identified by the name in its certificate.
     Client(String),
@@ -468,6 +515,11 @@ impl TimestampedCommand<'_> {
         matches!(payload, [_, number::INIT_ENGINE | number::UPGRADE | number::ENGINE_CONVERT, ..])
     }
 
+    /// Whether an entry is a [`Command::Grant`].
+    pub fn is_grant(payload: &[u8]) -> bool {
+        matches!(payload, [level, number::GRANT, ..] if *level >= ENTRY_LIMITS_LEVEL) && !level_zero::is_entry(payload)
+    }
+
     /// Estimates the encoded size, in bytes.
     fn size_hint(&self) -> usize {
         let bytes = |blobs: &[Blob<'_>]| blobs.iter().map(|blob| blob.0.len() + 4).sum::<usize>();
@@ -491,6 +543,10 @@ impl TimestampedCommand<'_> {
             | Command::StepTimeBack { .. }
             | Command::EngineChecked { .. }
             | Command::EngineAllowLoss { .. }
+            | Command::Limits(_)
+            | Command::Grant
+            | Command::Resume
+            | Command::Refusal { .. }
             | Command::EngineRemove(_) => 128,
         }
     }

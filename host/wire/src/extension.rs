@@ -28,6 +28,13 @@ impl Layout {
         names.map(parse).chain(last).collect::<Option<Vec<Layout>>>().into_iter().flatten()
     }
 
+    /// Whether this is a later version of the base of `own`. An engine with the layout `own` that
+    /// reads it writes such records only when it needs them, and reports that.
+    pub fn is_later_than(&self, own: &Layout) -> bool {
+        let base = own.base();
+        self.name == base.name && self.number > base.number
+    }
+
     fn extensions(&self) -> impl Iterator<Item = Layout> + use<> {
         self.parts().skip(1)
     }

@@ -3,6 +3,7 @@
 
 use crate::client::{NodeAddress, RequestBody, Response};
 use crate::command::EngineRecord;
+use crate::entry_limits::EntryLimits;
 use crate::listeners::Listeners;
 use std::sync::{Arc, Weak};
 
@@ -130,4 +131,6 @@ pub struct NodeSummary {
     pub engine: Option<EngineRecord>,
     /// The Redis listeners of the cluster.
     pub listeners: Arc<Listeners>,
+    /// The limits of entries; `None` until an entry has set them.
+    pub limits: Option<EntryLimits>,
 }

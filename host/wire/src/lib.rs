@@ -22,6 +22,7 @@ pub mod context;
 pub mod conversion_check;
 mod deprecated;
 pub mod engine_change;
+pub mod entry_limits;
 mod extension;
 pub mod gateway;
 pub mod level_zero;

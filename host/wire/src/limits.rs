@@ -2,6 +2,7 @@
 //!
 //! - Limits on requests and on log entries. They affect the outcome of an entry, so they are the
 //!   same on all nodes of a cluster and count bytes, fuel and entries, never time or free memory.
+//!   From format level 5 on, a setting replaces some of them ([`crate::entry_limits`]).
 //! - Limits on what one node uses: memory, connections, time. [`MemoryBudget`] divides the memory.
 //!   A node that reaches one of these limits rejects new work or disconnects a client; the log is
 //!   not affected.
@@ -11,11 +12,15 @@ use std::time::Duration;
 /// Maximum length of a key, in bytes: 64 KiB minus the prefix that the tables add. It equals
 /// `outboard_store::KEY_BYTES_MAX`, which a test in the node crate checks.
 pub const KEY_BYTES_MAX: usize = (64 << 10) - 9;
-/// Maximum length of a value, and therefore of one command argument, in bytes.
+/// Maximum length of a value, and therefore of one command argument, in bytes, unless the engine
+/// accepts long arguments.
 pub const VALUE_BYTES_MAX: usize = 1 << 20;
-/// Maximum number of arguments of a command, including its name.
+/// Maximum length of an argument for an engine that accepts long ones, in bytes: 16 MiB, and room
+/// for what a library wraps around such a value.
+pub const LONG_VALUE_BYTES_MAX: usize = 17 << 20;
+/// Maximum number of arguments of a command, including its name, before format level 5.
 pub const ARGUMENTS_MAX: usize = 1 << 16;
-/// Maximum total size of the arguments of one command, in bytes.
+/// Maximum total size of the arguments of one command, in bytes, before format level 5.
 pub const COMMAND_BYTES_MAX: usize = 8 << 20;
 /// Maximum size of an engine component, in bytes.
 pub const COMPONENT_BYTES_MAX: usize = 64 << 20;
@@ -84,29 +89,37 @@ pub const WATCHER_AGE_MS_MAX: u64 = 600_000;
 
 /// Maximum number of commands in a transaction before format level 4.
 pub const TRANSACTION_COMMANDS_MAX: usize = 1_024;
-/// Maximum number of commands in a transaction. The fuel of its entry usually ends before that.
+/// Maximum number of commands in a transaction at format level 4.
 pub const LONG_TRANSACTION_COMMANDS_MAX: usize = 65_536;
-/// Maximum total size of the arguments of all commands in a transaction, in bytes.
+/// Maximum total size of the arguments of all commands in a transaction, in bytes, before format
+/// level 5.
 pub const TRANSACTION_BYTES_MAX: usize = 8 << 20;
 
-/// Maximum fuel for all commands of one log entry together. Fuel counts the instructions of the
-/// engine and the work that the host does for it. When it is used up, the whole entry fails.
-/// Calibrated so that the most expensive entry takes at most 250 ms on one core.
+/// Maximum fuel for all commands of one log entry together before format level 5, and for one step
+/// of a conversion. Fuel counts the instructions of the engine and the work that the host does for
+/// it. When it is used up, the whole entry fails.
 pub const ENTRY_FUEL_MAX: u64 = 200_000_000;
-/// Maximum number of bytes that all commands of one log entry may write together: keys, values and
-/// 64 bytes per record. Beyond it, the whole entry fails.
+/// Factor by which the host's work costs more fuel from format level 5 on. A unit then takes about
+/// as long in the host as in the engine.
+pub const PRICE_FACTOR: u64 = 3;
+/// Fuel that lasts for about a second on a free core, from format level 5 on.
+pub const FUEL_PER_SECOND: u64 = 5_000_000_000;
+/// Maximum fuel of an entry that was not granted the whole limit, and never more than an eighth of
+/// that. A write that needs more is deferred, and then runs alone.
+pub const SHORT_ENTRY_FUEL_MAX: u64 = PRICE_FACTOR * ENTRY_FUEL_MAX;
+/// Maximum number of bytes that all commands of one log entry may write together before format
+/// level 5: keys, values and 64 bytes per record.
 pub const ENTRY_WRITE_BYTES_MAX: usize = 32 << 20;
-/// Maximum total size of the replies to all commands of one log entry, in bytes. Beyond it, the
-/// whole entry fails.
+/// Maximum total size of the replies to all commands of one log entry before format level 5, in
+/// bytes.
 pub const ENTRY_REPLY_BYTES_MAX: usize = 8 << 20;
-/// Maximum size of the reply to a read command, in bytes. Beyond it, the command fails.
+/// Maximum size of the reply to a read command before format level 5, in bytes.
 pub const QUERY_REPLY_BYTES_MAX: usize = 16 << 20;
-/// Maximum fuel for an engine's `open` function, which fills its caches when an instance starts. An
-/// engine that needs more cannot run.
+/// Maximum fuel for an engine's `open` function, which fills its caches when an instance starts, at
+/// the prices before format level 5. An engine that needs more cannot run.
 pub const ENGINE_OPEN_FUEL_MAX: u64 = 50_000_000;
-/// Maximum linear memory of one engine instance, in bytes. Beyond it, the engine's allocations
-/// fail, and a command that needs them fails too. A node has one instance that applies entries and
-/// one for each thread that answers reads.
+/// Maximum linear memory of one engine instance before format level 5, in bytes. From then on, only
+/// one read at a time may use more.
 pub const ENGINE_MEMORY_BYTES_MAX: usize = 64 << 20;
 
 /// Maximum number of state hashes that a node keeps for the newest entries, 40 bytes each. A
@@ -187,7 +200,7 @@ pub const WAITED_KEYS_MAX: usize = 200_000;
 /// Time within which a blocked command must use its turn. After that, the next one gets a turn too.
 pub const TURN_TIME: Duration = Duration::from_millis(100);
 /// Maximum total size of the messages that the commands of one log entry publish and of the keys
-/// that they wake, in bytes. Beyond it, the whole entry fails.
+/// that they wake, in bytes, before format level 5.
 pub const ENTRY_MESSAGE_BYTES_MAX: usize = 8 << 20;
 
 /// Maximum number of connections from QUIC clients to one node. When it is exceeded, the client
@@ -304,7 +317,7 @@ impl MemoryBudget {
     /// Memory for requests that are incomplete or have no outcome yet, over all clients and
     /// protocols, in bytes.
     pub fn requests(self) -> u64 {
-        self.total / 16
+        self.total / 8
     }
 
     /// Memory for the subscriptions of Redis clients, in bytes. Beyond it, new ones are refused.
@@ -347,8 +360,15 @@ pub mod writes {
     /// costs more than running the command on it.
     pub const FUEL_PER_ARGUMENT_BYTE: u64 = 10;
     /// Maximum total size of the arguments of all writes that wait at the leader, in bytes. Beyond
-    /// it, the newest write is answered with `Overloaded`.
+    /// it, and beyond twice the limit `command`, the newest write is answered with `Overloaded`.
     pub const WAITING_BYTES_MAX: usize = 32 << 20;
+    /// Fuel with which the leader first tries a suspect write on a view, about 2 ms, unless its
+    /// command usually needs more. If that is enough, it is proposed like any other.
+    pub const SCREENING_FUEL: u64 = 12_500_000;
+    /// Time for which a command or script is suspect after it has exhausted a limit.
+    pub const SUSPECT_TIME: std::time::Duration = std::time::Duration::from_secs(60);
+    /// Maximum number of suspect commands and scripts. A further one replaces the oldest.
+    pub const SUSPECTS_MAX: usize = 4_096;
 }
 
 /// Limits on the reads of a node.
@@ -404,7 +424,7 @@ pub mod redis {
     pub const SKIPPED_ARGUMENT_BYTES_MAX: usize = 512 << 20;
     /// Maximum number of arguments of a command that has too many but can be skipped. The command
     /// is rejected. More arguments close the connection.
-    pub const SKIPPED_ARGUMENTS_MAX: usize = 1 << 20;
+    pub const SKIPPED_ARGUMENTS_MAX: usize = 1 << 24;
     /// Maximum number of arguments of a command before login. More arguments close the connection.
     pub const LOGIN_ARGUMENTS_MAX: usize = 10;
     /// Maximum size of a request before login, in bytes. A longer one closes the connection.
@@ -551,7 +571,7 @@ mod tests {
             let buffers = 5 * budget.table_write_buffer() * 3 / 2;
             let parts = budget.table_cache() + buffers + budget.entries() + budget.replies() + budget.requests();
             let parts = parts + budget.changes() + budget.subscriptions() + budget.tracked_keys();
-            assert!(parts + 192 * MIB <= budget.total(), "{total}: {parts} of {}", budget.total());
+            assert!(parts + 160 * MIB <= budget.total(), "{total}: {parts} of {}", budget.total());
         }
     }
 }

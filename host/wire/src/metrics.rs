@@ -5,6 +5,7 @@
 //! relaxed atomic additions: it takes no lock, allocates nothing and reads no clock.
 
 use crate::client::Response;
+use crate::entry_limits::{EntryLimits, Limit};
 use crate::peer::ForwardOutcome;
 use crate::status::{LogTime, NodeStatus};
 use std::collections::VecDeque;
@@ -139,6 +140,8 @@ pub struct Metrics {
     pub log_syncs: Histogram,
     outcomes: [AtomicU64; ResponseKind::ALL.len()],
     repairs: AtomicU64,
+    /// For each [`Limit`], the number of commands that it has refused, and the name of the last.
+    refusals: Mutex<[(u64, String); Limit::ALL.len()]>,
     events: Mutex<VecDeque<NodeEvent>>,
 }
 
@@ -161,6 +164,17 @@ impl ReadDurations {
 }
 
 impl Metrics {
+    /// Counts a command that has exceeded a limit.
+    pub fn count_refusal(&self, limit: Limit, command: String) {
+        let (count, last) = &mut self.refusals.lock().unwrap_or_else(PoisonError::into_inner)[limit as usize];
+        (*count, *last) = (*count + 1, command);
+    }
+
+    /// The number of commands that have exceeded a limit, and the name of the last one.
+    pub fn refusals(&self, limit: Limit) -> (u64, String) {
+        self.refusals.lock().unwrap_or_else(PoisonError::into_inner)[limit as usize].clone()
+    }
+
     /// Adds a read that has run, given three times on the same monotonic clock.
     pub fn observe_read(&self, received_us: u64, started_us: u64, ended_us: u64) {
         let mut read = ReadDurations::default();
@@ -305,6 +319,7 @@ impl From<&Response> for ResponseKind {
             | Response::Blocked(_)
             | Response::Turn(_)
             | Response::Reports(_)
+            | Response::Limits(_)
             | Response::ChangesGone { .. } => ResponseKind::Ok,
         }
     }
@@ -349,6 +364,8 @@ pub struct NodeReport {
     pub learners: usize,
     /// Number of other nodes that this node is connected to.
     pub connected_peers: usize,
+    /// The limits of an entry.
+    pub limits: EntryLimits,
     /// The requests that wait.
     pub pending: PendingCounts,
     /// Size of the arguments of the writes that wait for expensive ones, in bytes.

@@ -4,6 +4,7 @@
 use crate::client::Response;
 use crate::codec::{self, Blob, CodecError, Parts};
 use crate::command::Owner;
+use crate::entry_limits::Capacity;
 use crate::listeners::Announcement;
 use crate::status::{DiskSpace, StateHash};
 use bytes::Bytes;
@@ -61,6 +62,14 @@ pub enum PeerMessage {
     StateReport(StateReport),
     /// The sender's Redis listener. Sent only to programs that support format level 4.
     Listener(Announcement),
+    /// The sender's memory budget and refusals. Sent only to programs that support format level 5.
+    Capacity(Capacity),
+    /// The leader still works on a long write of this client, whose requests therefore keep waiting.
+    /// Sent every second, from format level 5 on.
+    StillWorking {
+        /// The receiver's number for the client.
+        client: u64,
+    },
 }
 
 /// What a node tells its peers about its state, so that they can compare theirs with it.
@@ -158,6 +167,8 @@ impl PeerMessage {
             | PeerMessage::DiskSpace(_)
             | PeerMessage::Clock(_)
             | PeerMessage::Program(_)
+            | PeerMessage::Capacity(_)
+            | PeerMessage::StillWorking { .. }
             | PeerMessage::Listener(_) => Vec::new(),
         };
         codec::encode_in_parts(&Frame::from(self), self.size_hint(), long)
@@ -173,7 +184,7 @@ impl PeerMessage {
             PeerMessage::ReadLocally { .. } => 32,
             PeerMessage::StateHashes(marks) => marks.len() * 40 + 8,
             PeerMessage::StateReport(report) => (report.chain.len() + report.content.len()) * 40 + 16,
-            PeerMessage::DiskSpace(_) => 32,
+            PeerMessage::DiskSpace(_) | PeerMessage::Capacity(_) | PeerMessage::StillWorking { .. } => 32,
             PeerMessage::Clock(_) | PeerMessage::Program(_) | PeerMessage::Listener(_) => 40,
         }
     }
@@ -209,6 +220,8 @@ impl PeerMessage {
             Frame::Program(program) => PeerMessage::Program(program),
             Frame::StateReport(report) => PeerMessage::StateReport(report),
             Frame::Listener(announcement) => PeerMessage::Listener(announcement),
+            Frame::Capacity(capacity) => PeerMessage::Capacity(capacity),
+            Frame::StillWorking { client } => PeerMessage::StillWorking { client },
         })
     }
 }
@@ -245,6 +258,10 @@ enum Frame<'a> {
     Program(Program),
     StateReport(StateReport),
     Listener(Announcement),
+    Capacity(Capacity),
+    StillWorking {
+        client: u64,
+    },
 }
 
 impl<'a> From<&'a PeerMessage> for Frame<'a> {
@@ -268,6 +285,8 @@ impl<'a> From<&'a PeerMessage> for Frame<'a> {
             PeerMessage::Program(program) => Frame::Program(program.clone()),
             PeerMessage::StateReport(report) => Frame::StateReport(report.clone()),
             PeerMessage::Listener(announcement) => Frame::Listener(announcement.clone()),
+            PeerMessage::Capacity(capacity) => Frame::Capacity(capacity.clone()),
+            PeerMessage::StillWorking { client } => Frame::StillWorking { client: *client },
         }
     }
 }

@@ -23,6 +23,7 @@ pub(crate) struct Engine {
     pub(crate) caches: Option<Expr>,
     pub(crate) databases: Option<Expr>,
     pub(crate) reports_keys: Option<Expr>,
+    pub(crate) long_arguments: Option<Expr>,
     pub(crate) open: Option<Path>,
     pub(crate) storage: Option<Path>,
     pub(crate) commands: Option<Commands>,
@@ -69,6 +70,7 @@ impl Parse for Engine {
                 "caches" => once(&field, &mut engine.caches, input.parse()?)?,
                 "databases" => once(&field, &mut engine.databases, input.parse()?)?,
                 "reports_keys" => once(&field, &mut engine.reports_keys, input.parse()?)?,
+                "long_arguments" => once(&field, &mut engine.long_arguments, input.parse()?)?,
                 "open" => once(&field, &mut engine.open, input.parse()?)?,
                 "storage" => once(&field, &mut engine.storage, input.parse()?)?,
                 "commands" => once(&field, &mut engine.commands, input.parse()?)?,
@@ -77,8 +79,8 @@ impl Parse for Engine {
                 "schema" | "reads_schemas" | "migrate" => engine.schemas.parse_field(&field, input)?,
                 _ => {
                     let known = "unknown field: an engine has name, version, layout and commands, and optionally \
-                                 extends, tables, reads, converts, databases, reports_keys, caches, open, storage \
-                                 and library";
+                                 extends, tables, reads, converts, databases, reports_keys, long_arguments, caches, \
+                                 open, storage and library";
                     return Err(Error::new(field.span(), known));
                 }
             }
@@ -139,6 +141,7 @@ impl Engine {
         };
         let databases = self.databases.map_or_else(|| quote!(1), |databases| quote!(#databases));
         let reports_keys = self.reports_keys.map_or_else(|| quote!(false), |reports| quote!(#reports));
+        let long_arguments = self.long_arguments.map_or_else(|| quote!(false), |long| quote!(#long));
         let open = optional(self.open);
         let storage = optional(self.storage);
         let is_library = self.library.is_some_and(|library| library.value);
@@ -178,6 +181,7 @@ impl Engine {
                 const ENGINE: &'static ::outboard_sdk::Engine = &ENGINE;
                 const DATABASES: u32 = OUTBOARD_DATABASES;
                 const REPORTS_KEYS: bool = OUTBOARD_REPORTS_KEYS;
+                const LONG_ARGUMENTS: bool = #long_arguments;
                 const PLANS: &'static [::outboard_sdk::plan::Plan] = &OUTBOARD_PLANS;
             }
 

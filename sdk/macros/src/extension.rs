@@ -38,6 +38,7 @@ pub(crate) fn expand(engine: &mut Engine) -> TokenStream {
     let reports_keys = reports_keys.unwrap_or_else(|| parse_quote!(false));
     let caches = engine.caches.iter();
     engine.caches = Some(parse_quote!(#exported::ENGINE.caches #(|| #caches)*));
+    engine.long_arguments.get_or_insert_with(|| parse_quote!(#exported::LONG_ARGUMENTS));
     engine.databases = Some(parse_quote!(#exported::DATABASES));
     let items = quote! {
         struct OutboardExtension;

@@ -3,6 +3,7 @@
 
 use super::{PAGE_RECORDS_MAX, Pair};
 use crate::conversion::Change;
+use crate::engine::Layout;
 use crate::hash::stable_hash;
 use crate::waiting::Wait;
 
@@ -95,6 +96,8 @@ pub trait Tables: ReadTables {
     fn publish(&mut self, _channel: &[u8], _text: &[u8]) {}
     /// Gives turns to clients that wait at a key.
     fn wake(&mut self, _database: u32, _key: &[u8], _count: u32) {}
+    /// Reports that the command stores a record of a later layout.
+    fn report_layout(&mut self, _: Layout) {}
     /// Reports a change of a record in a [`Storage`](crate::Storage).
     fn record_changed(&mut self, _: Change) {}
 }

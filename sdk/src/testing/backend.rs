@@ -28,6 +28,9 @@ pub trait Backend {
     /// that has ended it; nothing is kept then.
     fn transaction(&mut self, calls: Vec<Call>) -> Result<Vec<Done>, (usize, Stop)>;
 
+    /// The commands that follow have the default limits of a cluster, or else the tight ones.
+    fn set_limits(&mut self, _are_full: bool) {}
+
     /// The commands that follow belong to this line of a script.
     fn on_line(&mut self, _number: usize) {}
 }

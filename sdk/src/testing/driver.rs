@@ -19,7 +19,7 @@ const TURNS_MAX: usize = 10_000;
 /// Number of the latest messages, and of the latest events, that are kept for a script.
 const REPORTS_MAX: usize = 1_024;
 /// The first words of lines that have no reply.
-pub(super) const DIRECTIVES: [&str; 4] = [".sleep", ".wait", ".select", ".repeat"];
+pub(super) const DIRECTIVES: [&str; 5] = [".sleep", ".wait", ".select", ".repeat", ".limits"];
 const WAITS: &str = "(waits)";
 const NONE: &str = "(none)";
 
@@ -88,6 +88,8 @@ impl Driver {
             }
             ".select" => self.context.database = number(first, rest)?,
             ".repeat" => self.repeat(backend, rest)?,
+            ".limits" if rest == "full" || rest == "tight" => backend.set_limits(rest == "full"),
+            ".limits" => return Err(Problem::Syntax(".limits needs the word full or tight".to_owned())),
             ".messages" if rest.is_empty() => return Ok(list(&mut self.clients.messages)),
             ".events" if rest.is_empty() => return Ok(list(&mut self.clients.events)),
             _ if !first.starts_with('@') => return self.command(backend, "", line),

@@ -15,15 +15,8 @@ use crate::shape::KeyPositions;
 use crate::store::{Pair, ReadTables, Tables};
 use crate::waiting::Wait;
 
-const ARGUMENTS_MAX: usize = 1 << 16;
-const ARGUMENT_BYTES_MAX: usize = 1 << 20;
-const COMMAND_BYTES_MAX: usize = 8 << 20;
+const RETRY_WORDS_MAX: usize = 1 << 16;
 const INDEXED_KEY_BYTES_MAX: usize = KEY_BYTES_MAX - 7;
-const ENTRY_FUEL_MAX: u64 = 200_000_000;
-const ENTRY_WRITE_BYTES_MAX: usize = 32 << 20;
-const ENTRY_REPLY_BYTES_MAX: usize = 8 << 20;
-const ENTRY_MESSAGE_BYTES_MAX: usize = 8 << 20;
-const READ_REPLY_BYTES_MAX: usize = 16 << 20;
 const ERROR_BYTES_MAX: usize = 4 << 10;
 const EVENT_BYTES_MAX: usize = 64;
 const WAIT_CLASS_BYTES_MAX: usize = 64 << 10;
@@ -53,29 +46,75 @@ const TOO_LARGE: &str = "ERR ENGINE wrote a key, a value, a transaction or a rep
 const OUT_OF_FUEL: &str = "ERR ENGINE ran out of fuel";
 const MALFORMED: &str = "ERR ENGINE gave a malformed reply";
 
-/// Checks the size of a command, as a node does before the engine sees it.
-pub(super) fn admit(words: &[Vec<u8>], keys: Option<KeyPositions>) -> Result<(), String> {
-    if words.len() > ARGUMENTS_MAX {
-        return Err(format!("ERR a command has at most {ARGUMENTS_MAX} arguments"));
+/// The limits that a cluster can change.
+#[derive(Copy, Clone)]
+pub(super) struct Sizes {
+    fuel: u64,
+    /// Factor of the host's prices.
+    price_factor: u64,
+    arguments: usize,
+    /// The length of an argument in bytes. A node allows more than 1 MiB only with `long_arguments`.
+    argument_bytes: usize,
+    /// The bytes of a command's arguments, and also of its messages.
+    command_bytes: usize,
+    write_bytes: usize,
+    reply_bytes: usize,
+    read_reply_bytes: usize,
+}
+
+impl Default for Sizes {
+    fn default() -> Sizes {
+        Sizes::TIGHT
     }
-    if words.iter().any(|word| word.len() > ARGUMENT_BYTES_MAX) {
-        return Err(format!("ERR a value is longer than {ARGUMENT_BYTES_MAX} bytes"));
+}
+
+impl Sizes {
+    pub(super) const TIGHT: Sizes = Sizes {
+        fuel: 200_000_000,
+        price_factor: 1,
+        arguments: 1 << 16,
+        argument_bytes: 1 << 20,
+        command_bytes: 8 << 20,
+        write_bytes: 32 << 20,
+        reply_bytes: 8 << 20,
+        read_reply_bytes: 16 << 20,
+    };
+    pub(super) const FULL: Sizes = Sizes {
+        fuel: 25_000_000_000,
+        price_factor: 3,
+        arguments: 1 << 20,
+        argument_bytes: 17 << 20,
+        command_bytes: 36 << 20,
+        write_bytes: 128 << 20,
+        reply_bytes: 64 << 20,
+        read_reply_bytes: 64 << 20,
+    };
+
+    /// Checks the size of a command, as a node does before the engine sees it.
+    pub(super) fn admit(&self, words: &[Vec<u8>], keys: Option<KeyPositions>) -> Result<(), String> {
+        let argument_bytes = self.argument_bytes;
+        if words.len() > self.arguments {
+            return Err(format!("ERR a command has at most {} arguments", self.arguments));
+        }
+        if words.iter().any(|word| word.len() > argument_bytes) {
+            return Err(format!("ERR a value is longer than {argument_bytes} bytes"));
+        }
+        if words.iter().map(Vec::len).sum::<usize>() > self.command_bytes {
+            return Err(format!("ERR a command is longer than {} bytes", self.command_bytes));
+        }
+        let Some(KeyPositions { first, last, step }) = keys.filter(|keys| keys.first != 0) else { return Ok(()) };
+        let last = usize::try_from(last).unwrap_or_else(|_| words.len().saturating_add_signed(last as isize));
+        if words
+            .iter()
+            .take(last + 1)
+            .skip(first as usize)
+            .step_by(step.max(1) as usize)
+            .any(|key| key.len() > KEY_BYTES_MAX)
+        {
+            return Err(format!("ERR a key is longer than {KEY_BYTES_MAX} bytes"));
+        }
+        Ok(())
     }
-    if words.iter().map(Vec::len).sum::<usize>() > COMMAND_BYTES_MAX {
-        return Err(format!("ERR a command is longer than {COMMAND_BYTES_MAX} bytes"));
-    }
-    let Some(KeyPositions { first, last, step }) = keys.filter(|keys| keys.first != 0) else { return Ok(()) };
-    let last = usize::try_from(last).unwrap_or_else(|_| words.len().saturating_add_signed(last as isize));
-    if words
-        .iter()
-        .take(last + 1)
-        .skip(first as usize)
-        .step_by(step.max(1) as usize)
-        .any(|key| key.len() > KEY_BYTES_MAX)
-    {
-        return Err(format!("ERR a key is longer than {KEY_BYTES_MAX} bytes"));
-    }
-    Ok(())
 }
 
 /// Which replies a test accepts.
@@ -94,6 +133,7 @@ pub(super) struct Usage {
     /// A read outside of a transaction is limited by time instead of fuel.
     is_read: bool,
     replies: Replies,
+    sizes: Sizes,
     pub(super) fuel: u64,
     /// Hashes of the written records, which cost less.
     written: HashSet<u64>,
@@ -107,8 +147,8 @@ pub(super) struct Usage {
 }
 
 impl Usage {
-    pub(super) fn new(writes: bool, replies: Replies) -> Usage {
-        Usage { is_read: !writes, replies, ..Usage::default() }
+    pub(super) fn new(writes: bool, replies: Replies, sizes: Sizes) -> Usage {
+        Usage { is_read: !writes, replies, sizes, ..Usage::default() }
     }
 
     fn ensure(&mut self, holds: bool, error: &'static str, what: Arguments<'_>) {
@@ -123,12 +163,13 @@ impl Usage {
     }
 
     fn charge(&mut self, price: u64, bytes: usize) {
-        self.fuel += price + (bytes / price::BYTES_PER_FUEL) as u64;
+        self.fuel += (price + (bytes / price::BYTES_PER_FUEL) as u64) * self.sizes.price_factor;
+        let limit = self.sizes.fuel;
         let what = format_args!(
-            "the accesses to the tables alone use more than the {ENTRY_FUEL_MAX} units of fuel of a log entry; \
-             `outboard engine test` shows all fuel of a command"
+            "the accesses to the tables alone use more than the {limit} units of fuel of a log entry; \
+             `outboard engine test` shows all fuel of a command, and `.limits full` gives a cluster's default"
         );
-        self.ensure(self.is_read || self.fuel <= ENTRY_FUEL_MAX, OUT_OF_FUEL, what);
+        self.ensure(self.is_read || self.fuel <= limit, OUT_OF_FUEL, what);
     }
 
     fn check_table(&mut self, table: u32) {
@@ -152,7 +193,7 @@ impl Usage {
         let (is_first, bytes) = (self.written.insert(hash(table, key)), key.len() + value.len());
         self.charge(if is_first && !self.has_moved { price::WRITE } else { price::WRITTEN }, bytes);
         self.write_bytes += bytes + if is_first { OVERHEAD_BYTES } else { 0 };
-        let (bytes, limit) = (self.write_bytes, ENTRY_WRITE_BYTES_MAX);
+        let (bytes, limit) = (self.write_bytes, self.sizes.write_bytes);
         self.ensure(
             bytes <= limit,
             TOO_LARGE,
@@ -163,7 +204,7 @@ impl Usage {
     fn report(&mut self, bytes: usize, message_bytes: usize) {
         self.charge(price::REPORT, 4 * bytes);
         self.message_bytes += message_bytes;
-        self.at_most("messages and wakes", self.message_bytes, ENTRY_MESSAGE_BYTES_MAX);
+        self.at_most("messages and wakes", self.message_bytes, self.sizes.command_bytes);
     }
 
     /// Checks what a command has returned.
@@ -171,7 +212,7 @@ impl Usage {
         match answer {
             Ok(reply) => {
                 self.reply_bytes += reply.len();
-                let limit = if self.is_read { READ_REPLY_BYTES_MAX } else { ENTRY_REPLY_BYTES_MAX };
+                let limit = if self.is_read { self.sizes.read_reply_bytes } else { self.sizes.reply_bytes };
                 self.at_most("a reply", self.reply_bytes, limit);
                 let is_valid = self.replies == Replies::Raw || is_one_value(reply);
                 self.ensure(is_valid, MALFORMED, format_args!("a reply must be one value of RESP3"));
@@ -233,7 +274,7 @@ impl Limited {
     pub(crate) fn wait(&mut self, wait: Wait) {
         let (keys, words) = (wait.keys.len(), wait.retry.len());
         self.usage.ensure(keys <= WAIT_KEYS_MAX, TOO_LARGE, format_args!("a wait for {keys} keys"));
-        self.usage.ensure(words <= ARGUMENTS_MAX, TOO_LARGE, format_args!("a retry of {words} words"));
+        self.usage.ensure(words <= RETRY_WORDS_MAX, TOO_LARGE, format_args!("a retry of {words} words"));
         self.usage.at_most("a class", wait.class.len(), WAIT_CLASS_BYTES_MAX);
         let packed_bytes: usize = wait.keys.iter().chain(&wait.retry).map(|word| 4 + word.len()).sum();
         self.usage.at_most("a wait", packed_bytes + wait.class.len(), WAIT_BYTES_MAX);
@@ -303,6 +344,11 @@ impl Limited {
     pub(crate) fn wake(&mut self, database: u32, key: &[u8], count: u32) {
         self.usage.report(key.len(), OVERHEAD_BYTES);
         self.tables.wake(database, key, count);
+    }
+
+    pub(crate) fn report_layout(&mut self, layout: crate::Layout) {
+        self.usage.report(0, 0);
+        self.tables.report_layout(layout);
     }
 
     pub(crate) fn record_changed(&mut self, change: Change) {

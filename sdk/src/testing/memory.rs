@@ -5,6 +5,7 @@ use std::ops::Bound;
 
 use super::Effects;
 use crate::conversion::Change;
+use crate::engine::Layout;
 use crate::store::{Pair, ReadTables, Tables, keys_by_position};
 use crate::waiting::Wait;
 
@@ -25,6 +26,7 @@ pub struct MemoryTables {
     /// The keys that the running command, or the last one, has reported as changed.
     changed: Vec<Vec<u8>>,
     pub(super) effects: Effects,
+    reported_layouts: Vec<Layout>,
 }
 
 impl MemoryTables {
@@ -37,6 +39,11 @@ impl MemoryTables {
     /// The events, messages, wakes and the wait of the last command.
     pub fn effects(&self) -> &Effects {
         &self.effects
+    }
+
+    /// The layouts that any command has reported with [`crate::Store::report_layout`].
+    pub fn reported_layouts(&self) -> &[Layout] {
+        &self.reported_layouts
     }
 
     /// The keys that the last command reported with [`crate::Store::changed`], in that order.
@@ -219,6 +226,12 @@ impl Tables for MemoryTables {
 
     fn wake(&mut self, database: u32, key: &[u8], count: u32) {
         self.effects.wakes.push((database, key.to_vec(), count));
+    }
+
+    fn report_layout(&mut self, layout: Layout) {
+        if !self.reported_layouts.contains(&layout) {
+            self.reported_layouts.push(layout);
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::mem::take;
 
 use super::backend::{Backend, Blocked, Call, Done, Failure, Kind, Stop, Wake};
-use super::limits::{self, Limited, Replies, TRAPPED, Usage, hash};
+use super::limits::{Limited, Replies, Sizes, TRAPPED, Usage, hash};
 use super::{Effects, TestEngine, checks, panics};
 use crate::engine::{Command, Open};
 use crate::host::HostTables;
@@ -38,7 +38,7 @@ impl TestEngine {
             self.tables.begin();
         }
         self.tables.effects = Effects::default();
-        let admitted = limits::admit(&words, command.map(|command| command.arguments.keys));
+        let admitted = self.sizes.admit(&words, command.map(|command| command.arguments.keys));
         let answer = self.lend(usage, || {
             let answer = match writes {
                 true => engine.apply_in(&mut HostTables, at, context, words),
@@ -55,7 +55,9 @@ impl TestEngine {
 
     /// Runs an engine's `open` on the tables.
     pub(super) fn open(&mut self, open: Open) -> Result<(), Failure> {
-        self.lend(&mut Usage::new(false, Replies::Valid), || open(&View::new(&HostTables, Moment::default())))
+        self.lend(&mut Usage::new(false, Replies::Valid, Sizes::TIGHT), || {
+            open(&View::new(&HostTables, Moment::default()))
+        })
     }
 
     /// Makes the tables accessible as [`HostTables`] while a function runs. If it panics, the
@@ -75,7 +77,8 @@ impl TestEngine {
 
     /// Runs a command on its own, and keeps its writes if it replies.
     pub(super) fn single(&mut self, writes: bool, call: Call, replies: Replies) -> Result<Answer, Failure> {
-        let usage = || Usage::new(writes, replies);
+        let sizes = self.sizes;
+        let usage = || Usage::new(writes, replies, sizes);
         if !writes {
             return self.attempt(call, &mut usage());
         }
@@ -151,13 +154,17 @@ impl TestEngine {
 }
 
 impl Backend for TestEngine {
+    fn set_limits(&mut self, are_full: bool) {
+        self.sizes = if are_full { Sizes::FULL } else { Sizes::TIGHT };
+    }
+
     fn kind(&self, words: &[Vec<u8>]) -> Option<Kind> {
         self.command(words).map(|command| Kind { writes: command.writes(), waits: command.waits() })
     }
 
     fn admit(&self, words: &[Vec<u8>]) -> Result<(), String> {
         let command = crate::find_command(self.engine.commands, words).map_err(crate::Error::into_text)?;
-        limits::admit(words, Some(command.arguments.keys))
+        self.sizes.admit(words, Some(command.arguments.keys))
     }
 
     fn read(&mut self, call: Call) -> Result<Done, Stop> {
@@ -169,7 +176,7 @@ impl Backend for TestEngine {
     }
 
     fn transaction(&mut self, calls: Vec<Call>) -> Result<Vec<Done>, (usize, Stop)> {
-        let mut usage = Usage::default();
+        let mut usage = Usage::new(true, Replies::Valid, self.sizes);
         let run = |(place, call)| self.within(call, &mut usage).map_err(|stop| (place, stop));
         let done: Result<Vec<Done>, _> = calls.into_iter().enumerate().map(run).collect();
         match done {

@@ -136,6 +136,7 @@ fn node() -> SteppedNode {
         wal: Options { segment_bytes: 4096, sync: true },
         log_keep_bytes: 1 << 20,
         format_level: outboard_wire::FORMAT_LEVEL,
+        entry_fuel: 16_000_000,
         durability: Durability::Sync,
         short_read_fuel: SHORT_READ_FUEL_MAX,
         sandbox,

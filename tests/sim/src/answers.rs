@@ -161,6 +161,7 @@ impl Simulation<'_> {
             | Response::Blocked(_)
             | Response::Turn(_)
             | Response::Reports(_)
+            | Response::Limits(_)
             | Response::LogTime(_)
             | Response::ChangesGone { .. }
             | Response::Certificate { .. } => {

@@ -92,6 +92,7 @@ impl Simulation<'_> {
             wal: Options { segment_bytes: self.plan.segment_bytes, sync: true },
             log_keep_bytes: self.plan.log_keep_bytes,
             format_level: outboard_wire::FORMAT_LEVEL,
+            entry_fuel: 16_000_000,
             durability: Durability::Sync,
             // Some seeds treat every read as a long one.
             short_read_fuel: if self.plan.seed.is_multiple_of(4) { 1 } else { SHORT_READ_FUEL_MAX },
@@ -199,7 +200,11 @@ impl Simulation<'_> {
                 [Fault::FailedSync, Fault::FailedPersist].iter().any(|fault| self.plan.rate(*fault).is_some())
             }
             HaltKind::Corruption => node.damage.is_some() || node.misdirecting == Misdirecting::Landed,
-            HaltKind::DamagedTables | HaltKind::Machine | HaltKind::NewerFormat | HaltKind::Removed => false,
+            HaltKind::DamagedTables
+            | HaltKind::Machine
+            | HaltKind::NewerFormat
+            | HaltKind::Removed
+            | HaltKind::TooLittleMemory => false,
         };
         if !explained {
             return violation("halts", format!("{} halts although no fault explains it: {}", node.id, halt.reason));

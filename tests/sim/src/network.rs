@@ -125,6 +125,8 @@ impl Simulation<'_> {
             | PeerMessage::DiskSpace(_)
             | PeerMessage::Clock(_)
             | PeerMessage::Program(_)
+            | PeerMessage::Capacity(_)
+            | PeerMessage::StillWorking { .. }
             | PeerMessage::Listener(_) => Ok(()),
         }
     }

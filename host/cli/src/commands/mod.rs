@@ -14,6 +14,7 @@ pub(crate) mod export;
 pub(crate) mod import;
 pub(crate) mod join;
 pub(crate) mod leader;
+pub(crate) mod limits;
 pub(crate) mod manual;
 pub(crate) mod member;
 mod mixed_versions;

@@ -3,9 +3,9 @@
 
 use crate::code::Code;
 use crate::commands::engine::changes;
-use crate::commands::mixed_versions;
 use crate::commands::repairs::{self, Repairs, Repeated};
 use crate::commands::time;
+use crate::commands::{limits, mixed_versions};
 use crate::error::CliError;
 use crate::global::Global;
 use crate::output::Output;
@@ -13,6 +13,7 @@ use crate::table::{Align, columns};
 use crate::{json, session, units};
 use outboard_client::Client;
 use outboard_wire::command::EngineRecord;
+use outboard_wire::entry_limits::LimitsReport;
 use outboard_wire::status::{
     ClusterStatus, DiskSpace, Divergence, DivergenceStage, LogTime, MemberStatus, NodeStatus, StateComparison,
 };
@@ -37,12 +38,19 @@ pub(crate) async fn run(global: &Global, out: &mut Output) -> Result<(), CliErro
 pub(crate) struct Details {
     time: Option<LogTime>,
     repairs: Repairs,
+    limits: Option<LimitsReport>,
 }
 
 impl Details {
     pub(crate) async fn of(client: &Client, status: &ClusterStatus) -> Details {
-        let (time, repairs) = tokio::join!(time::of(client, status), Repairs::of(client, status));
-        Details { time, repairs }
+        let (time, repairs, limits) =
+            tokio::join!(time::of(client, status), Repairs::of(client, status), limits::of(client, status));
+        Details { time, repairs, limits }
+    }
+
+    /// The findings that leave a cluster healthy.
+    fn warnings(&self, status: &ClusterStatus) -> impl Iterator<Item = String> {
+        warnings(status).into_iter().chain(self.limits.iter().flat_map(limits::warnings))
     }
 
     fn repeated_repairs<'a>(&'a self, status: &'a ClusterStatus) -> Option<Repeated<'a>> {
@@ -163,7 +171,7 @@ pub(crate) fn text(status: &ClusterStatus, details: &Details) -> Vec<String> {
     lines.extend(problems(status, &details.repairs));
     lines.extend(details.alarms(status));
     lines.extend(details.repeated_repairs(status).map(|_| repairs::ADVICE.to_owned()));
-    lines.extend(warnings(status));
+    lines.extend(details.warnings(status));
     lines.extend(table(status));
     lines
 }
@@ -351,7 +359,8 @@ pub(crate) fn document(status: &ClusterStatus, details: &Details) -> Value {
         "refuses_writes_that_add_data": refused_writes(status).is_some(),
         "log_time_ahead_ms": details.time.map(|time| time.ahead_ms()),
         "repeated_repairs": details.repeated_repairs(status).map(|repeated| repeated.document()),
-        "warnings": details.alarms(status).into_iter().chain(warnings(status)).collect::<Vec<_>>(),
+        "warnings": details.alarms(status).into_iter().chain(details.warnings(status)).collect::<Vec<_>>(),
+        "limits": details.limits.as_ref().map(|report| limits::document(report)["limits"].take()),
         "nodes": status.members.iter().map(|member| node(member, &details.repairs)).collect::<Vec<_>>(),
     })
 }

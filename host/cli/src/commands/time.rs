@@ -14,8 +14,8 @@ use outboard_wire::status::ClusterStatus;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// How long `status` waits for the log's time of a cluster that has other problems.
-const UNHEALTHY_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long `status` waits for a detail of a cluster that has other problems.
+pub(super) const UNHEALTHY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Subcommands of `time`.
 #[derive(Subcommand, Debug)]
@@ -73,7 +73,7 @@ pub(crate) fn warning(time: Option<LogTime>) -> Option<String> {
 }
 
 /// Explains that a node of an earlier version cannot decode the request.
-fn not_known(error: ClientError) -> CliError {
+pub(super) fn not_known(error: ClientError) -> CliError {
     if let ClientError::Invalid(_) = error {
         CliError::new(Code::NewerFormat, "a node runs a version that does not know this command")
             .help("upgrade all nodes; outboard status shows their versions")

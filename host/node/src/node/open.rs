@@ -93,6 +93,10 @@ impl NodeParts {
         let repairs = repairs::update(folder, &log, &component_store, Clock::start().now().wall_ms);
         let node = recovery.open_node(log, store.clone(), component_store)?;
         check_last_component(&node, dir)?;
+        let needed = node.machine.applied_state().allowance.limits().map(|limits| limits.memory_needed());
+        if let Some(needed) = needed.filter(|needed| *needed > settings.memory.total()) {
+            return Err(StartError::TooLittleMemory(outboard_state::Halt::too_little_memory(needed).reason));
+        }
         delete_unused_engines(&node, &own_engine);
         folder.mark_log_created(node.wal.data_loss().map(|loss| loss.loss_id))?;
         let restoring = folder.diverged.clone().filter(|_| node.raft.is_suspended());

@@ -19,6 +19,7 @@ use crate::settings::NodeSettings;
 use crate::signer::Signer;
 use crate::task_context::TaskContext;
 use crate::transport::PeerTransport;
+use crate::workers::backlog::ReplyBacklog;
 use crate::workers::query::short_read_threads;
 use crate::workers::{persist, scrub, space};
 use outboard_net::{JoinRequest, Net, NetError, NetEvent, TimeSource};
@@ -27,6 +28,7 @@ use outboard_state::control::Member;
 use outboard_state::{Halt, HaltKind};
 use outboard_store::Store;
 use outboard_wal::{FileDisk, Scrubber};
+use outboard_wire::entry_limits::{EntryLimits, Limit};
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use outboard_wire::limits::{BACKUPS_MAX, MemoryBudget, REQUESTS_BEFORE_LOOP_MAX};
 use std::collections::BTreeMap;
@@ -78,11 +80,19 @@ impl NodeParts {
             compare_pause: settings.log.compare_pause,
             log_keep_bytes: self.layout.log_keep,
             log_unpersisted_bytes: self.layout.log_unpersisted,
+            memory: settings.memory,
+            default_fuel: EntryLimits::default().get(Limit::Fuel),
             metrics: inputs.gateway.metrics().clone(),
             now: clock.now(),
         };
-        let (core, workers, jobs, published) =
-            assemble(self.node, core_settings, worker_sizes(settings), self.scratch, &transport, &loop_sender);
+        let (core, workers, jobs, published) = assemble(
+            self.node,
+            core_settings,
+            worker_sizes(settings, inputs.gateway.backlog()),
+            self.scratch,
+            &transport,
+            &loop_sender,
+        );
         let (mut threads, persist_jobs) = Threads::start(&folder.own.name, workers, &jobs, &loop_sender, clock);
         start_maintenance(&mut threads, folder, settings, &jobs, self.disk, self.store.clone(), loop_sender.clone());
         let store = self.store;
@@ -172,9 +182,10 @@ impl NodeParts {
     }
 }
 
-fn worker_sizes(settings: &NodeSettings) -> WorkerSizes {
+fn worker_sizes(settings: &NodeSettings, backlog: Arc<ReplyBacklog>) -> WorkerSizes {
     let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
     WorkerSizes {
+        backlog,
         short_read_fuel: SHORT_READ_FUEL_MAX,
         short_read_threads: settings.read_threads.unwrap_or_else(|| short_read_threads(cores, settings.memory)),
         change_bytes: usize::try_from(settings.memory.changes()).unwrap_or(usize::MAX),

@@ -6,7 +6,7 @@ use crate::assembly::{Jobs, Workers};
 use crate::clock::Clock;
 use crate::loop_sender::LoopSender;
 use crate::run::LoopExit;
-use crate::threads::thread;
+use crate::threads::{thread, yield_to_others};
 use crate::workers::persist::PersistJob;
 use outboard_state::{Halt, HaltKind};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -47,6 +47,7 @@ impl Threads {
             content,
             census,
             census_jobs,
+            dry_runs: [screening, whole],
             long_reads,
             persist_jobs,
         } = workers;
@@ -61,6 +62,11 @@ impl Threads {
         threads.spawn("changes", move || changes.run());
         threads.spawn("content", move || content.run());
         threads.spawn("census", move || census.run(&census_jobs));
+        threads.spawn("screen", move || screening.run());
+        threads.spawn("dryrun", move || {
+            yield_to_others();
+            whole.run();
+        });
         for worker in long_reads {
             threads.spawn("read", move || worker.run(clock));
         }

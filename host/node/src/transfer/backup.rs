@@ -118,7 +118,7 @@ fn read(context: &TaskContext, published: Published, wanted: Wanted) -> Result<F
         (Wanted::Records(only), Some(layout)) => {
             info.layouts = [layout.clone()].into();
             let component = published.component.clone().ok_or("the node does not have the engine")?;
-            let applier = Applier::new(sandbox, component, state.generation);
+            let applier = Applier::new(sandbox, component, state.generation).with_limits(published.limits());
             Box::new(Listing::new(applier, Transaction::new(published.view), only))
         }
         // Release 654df0a exports the first table of `kv/1`.

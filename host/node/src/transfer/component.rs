@@ -13,7 +13,7 @@ use outboard_state::state_machine::Published;
 use outboard_store::Transaction;
 use outboard_wire::bulk::{BulkHeader, BulkReply, Pushed, Readiness};
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
-use outboard_wire::command::{CONTEXT_LEVEL, Digest, EngineRecord};
+use outboard_wire::command::{Digest, EngineRecord};
 use outboard_wire::limits::{COMPONENT_BYTES_MAX, REQUEST_TIMEOUT_MS_MAX};
 use std::time::Duration;
 use tokio::sync::SemaphorePermit;
@@ -75,32 +75,30 @@ async fn push(
     let inserted = blocking(move || store.insert(&component)).await;
     drop(turn);
     let component = inserted.map_err(|error| error.to_string())?;
-    if component.manifest().has_context {
-        await_context_level(context, deadline).await?;
-    }
+    await_level(context, component.format_level(), deadline).await?;
     let engine = record(&component);
     stage(context, &engine, deadline).await?;
     let nodes = wait_for_readiness(context, engine.digest, deadline).await?;
     Ok(Pushed { engine, nodes })
 }
 
-/// Waits briefly for the format level that an engine of contract 0.3 needs. Below it, a member may
+/// Waits briefly for the format level that the contract of an engine needs. Below it, a member may
 /// run a release that can't load the engine, or may go back to one. A new cluster can have such an
 /// engine before it has the level; then another one changes nothing.
-async fn await_context_level(context: &TaskContext, deadline: Instant) -> Result<(), String> {
+async fn await_level(context: &TaskContext, needed: u8, deadline: Instant) -> Result<(), String> {
     let mut control = context.control.clone();
-    let raised = control.wait_for(|control| control.format_level >= CONTEXT_LEVEL);
+    let raised = control.wait_for(|control| control.format_level >= needed);
     if timeout_at(deadline.min(Instant::now() + LEVEL_TIMEOUT), raised).await.is_ok_and(|raised| raised.is_ok()) {
         return Ok(());
     }
     let (control, store) = (context.control.borrow().clone(), context.component_store.clone());
     let level = control.format_level;
     let active = blocking(move || store.load(&control.active.as_ref()?.engine.digest)).await;
-    if active.is_some_and(|active| active.manifest().has_context) {
+    if active.is_some_and(|active| active.format_level() >= needed) {
         return Ok(());
     }
     Err(format!(
-        "the engine uses contract 0.3, which needs format level {CONTEXT_LEVEL}, but the cluster has level {level}; \
+        "the engine's contract needs format level {needed}, but the cluster has level {level}; \
          upgrade all members to this version of outboard, make sure that they are connected, then push the engine again"
     ))
 }
@@ -196,7 +194,8 @@ fn try_open(published: &Published, store: &ComponentStore, engine: &EngineRecord
     if active.engine.digest == engine.digest || !active.layouts.iter().all(|layout| engine.can_use(layout)) {
         return EngineCheck::Ready;
     }
-    let mut applier = Applier::new(store.sandbox(), component.clone(), published.state.generation);
+    let mut applier =
+        Applier::new(store.sandbox(), component.clone(), published.state.generation).with_limits(published.limits());
     match applier.open_now(&mut Transaction::new(published.view.clone())) {
         Ok(Ok(())) => {
             store.sandbox().prepare(&component);

@@ -42,7 +42,7 @@ impl Pages {
         let (state, scope) = (&published.state, if database.is_some() { "DATABASE" } else { "ALL" });
         let context = Context { database: database.unwrap_or(0), ..Context::default() };
         Some(Pages {
-            querier: Querier::new(sandbox, component, state.generation),
+            querier: Querier::new(sandbox, component, state.generation).with_limits(published.limits()),
             view: published.view.clone(),
             at: Moment { index: state.position.index.0, time_ms: state.time_ms, seed: 0 },
             command: context.attach(vec![EXPORT_COMMAND.into(), scope.into(), Bytes::copy_from_slice(prefix)]),

@@ -4,6 +4,7 @@
 //! Invariants: a reply is sent only after its batch is committed to the tables. While an engine
 //! component is missing, no entries are applied and none are discarded.
 
+use super::backlog::{LONG_REPLIES_BYTES, ReplyBacklog};
 use super::changes::ChangeHistory;
 use super::content::SliceSender;
 use super::persist::{PersistJob, ReplayTime};
@@ -14,7 +15,7 @@ use crate::settings::APPLY_BATCH_BYTES;
 use outboard_raft::{Entry, Index, SnapshotMeta};
 use outboard_replica::event::{ApplyReport, Event};
 use outboard_replica::jobs::{AppendJob, ApplyJob};
-use outboard_replica::reply::ReplyHandle;
+use outboard_replica::proposer::Proposer;
 use outboard_sandbox::processor_time;
 use outboard_state::Halt;
 use outboard_state::state_machine::{Applied, StateMachine};
@@ -40,8 +41,9 @@ pub(crate) struct ApplyWorker {
     slices: SliceSender,
     queue: VecDeque<Entry>,
     /// The handles that wait for entries in `queue`, by ascending index.
-    waiting: VecDeque<(Index, ReplyHandle)>,
+    waiting: VecDeque<(Index, Proposer)>,
     stalled: bool,
+    backlog: Arc<ReplyBacklog>,
 }
 
 impl Drop for ApplyWorker {
@@ -58,6 +60,7 @@ impl ApplyWorker {
         log: Sender<AppendJob>,
         changes: Arc<ChangeHistory>,
         slices: SliceSender,
+        backlog: Arc<ReplyBacklog>,
     ) -> ApplyWorker {
         ApplyWorker {
             machine,
@@ -69,6 +72,7 @@ impl ApplyWorker {
             queue: VecDeque::new(),
             waiting: VecDeque::new(),
             stalled: false,
+            backlog,
         }
     }
 
@@ -148,11 +152,22 @@ impl ApplyWorker {
         // Before the replies, so that a client that subscribes after it has received one does not
         // get the changes that the reply confirms.
         self.changes.add(applied.index.0, changes);
-        let note = self.report(applied);
-        let first = note.index.0 + 1 - responses.len() as u64;
-        let replies = (first..).zip(responses).filter_map(|(index, response)| {
-            self.waiting.pop_front_if(|(waited, _)| waited.0 == index).map(|(_, reply)| (reply, response))
-        });
+        let mut deferred = std::mem::take(&mut applied.deferred).into_iter().peekable();
+        let mut reply_bytes = applied.awaited_bytes.unwrap_or(0);
+        let mut note = self.report(applied);
+        let peers_keep_replies = self.machine.applied_state().allowance.setting.is_some();
+        let mut replies = Vec::with_capacity(responses.len().min(self.waiting.len()));
+        for (index, response) in (note.index.0 + 1 - responses.len() as u64..).zip(responses) {
+            let proposer = self.waiting.pop_front_if(|(waited, _)| waited.0 == index).map(|(_, proposer)| proposer);
+            match (deferred.next_if(|deferred| deferred.index == index), proposer) {
+                (Some(deferred), Some(proposer)) => note.deferred.push((deferred, proposer)),
+                (None, Some(proposer)) => {
+                    reply_bytes += response.reply_bytes();
+                    replies.push(proposer.answer(response, peers_keep_replies));
+                }
+                (_, None) => {}
+            }
+        }
         // The loop must receive a change of permissions before the client does, so that it already
         // applies to the client's next request. The same holds for wakes, when it passes its turn on.
         if note.control.is_some() || !note.wakes.is_empty() {
@@ -161,6 +176,9 @@ impl ApplyWorker {
         } else {
             self.sender.send_all(replies);
             self.sender.loop_sender.event(Event::Applied(note));
+        }
+        if reply_bytes >= LONG_REPLIES_BYTES {
+            self.backlog.wait();
         }
     }
 
@@ -177,6 +195,9 @@ impl ApplyWorker {
             behind_ms: applied.behind_ms,
             may_have_stepped_back: applied.may_have_stepped_back,
             missing_engine: applied.missing_engine.map(Box::new),
+            deferred: Vec::new(),
+            refused: applied.refused,
+            has_awaited: applied.awaited_bytes.is_some(),
         }
     }
 
@@ -191,8 +212,8 @@ impl ApplyWorker {
                 entry.index <= meta.position.index,
                 "the snapshot contains all entries that are committed on this node"
             );
-            if let Some((_, reply)) = self.waiting.pop_front_if(|(index, _)| *index == entry.index) {
-                self.sender.send(reply, self.machine.answer_skipped(&entry));
+            if let Some((_, proposer)) = self.waiting.pop_front_if(|(index, _)| *index == entry.index) {
+                self.sender.send(proposer.reply, self.machine.answer_skipped(&entry));
             }
         }
         self.changes.add(applied.index.0, None);
@@ -226,7 +247,7 @@ mod tests {
         let sender = ReplySender::alone();
         let changes = Arc::new(ChangeHistory::new(0, 0));
         let (slices, _) = crate::workers::content::new(sender.loop_sender.clone());
-        let mut worker = ApplyWorker::new(machine, published, sender, channel().0, changes, slices);
+        let mut worker = ApplyWorker::new(machine, published, sender, channel().0, changes, slices, Arc::default());
         let job = |index| {
             let entry = Entry { index: Index(index), term: Term(1), payload: Payload::Noop };
             ApplyInput::Job(ApplyJob::Entries { entries: vec![entry], replies: Vec::new() })

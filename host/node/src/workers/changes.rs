@@ -21,6 +21,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+/// One long message may be larger than the whole history. So this many long batches are kept beside
+/// the others, and subscribers can take one while the next is applied.
+const LONG_BATCHES_MAX: usize = 2;
+/// Size from which a batch can count as long, in bytes.
+const LONG_BATCH_BYTES_MIN: usize = 4 << 20;
+
 /// The latest changes. The event loop, the apply worker and the changes worker share it.
 pub(crate) struct ChangeHistory {
     state: Mutex<State>,
@@ -30,7 +36,10 @@ pub(crate) struct ChangeHistory {
 
 struct State {
     batches: VecDeque<Arc<Batch>>,
+    /// Size of the batches that are not long, in bytes.
     bytes: usize,
+    /// Number of long batches.
+    long: usize,
     /// All changes from this index on are known.
     oldest: u64,
     /// Index of the last applied entry.
@@ -75,6 +84,7 @@ impl ChangeHistory {
         let state = State {
             batches: VecDeque::new(),
             bytes: 0,
+            long: 0,
             oldest: applied + 1,
             newest: applied,
             requests: Vec::new(),
@@ -110,20 +120,28 @@ impl ChangeHistory {
         match batch {
             None => {
                 state.batches.clear();
-                state.bytes = 0;
+                (state.bytes, state.long) = (0, 0);
                 state.oldest = index + 1;
             }
             Some(batch) if batch.bytes == 0 => return,
             Some(batch) => {
-                state.bytes += batch.bytes;
+                if self.is_long(&batch) {
+                    state.long += 1
+                } else {
+                    state.bytes += batch.bytes
+                }
                 state.batches.push_back(Arc::new(batch));
             }
         }
         let mut forgotten = Vec::new();
-        while state.bytes > self.bytes_max
+        while (state.bytes > self.bytes_max || state.long > LONG_BATCHES_MAX)
             && let Some(batch) = state.batches.pop_front()
         {
-            state.bytes -= batch.bytes;
+            if self.is_long(&batch) {
+                state.long -= 1
+            } else {
+                state.bytes -= batch.bytes
+            }
             state.oldest = batch.newest + 1;
             forgotten.push(batch);
         }
@@ -132,6 +150,10 @@ impl ChangeHistory {
         if is_awaited {
             self.woken.notify_one();
         }
+    }
+
+    fn is_long(&self, batch: &Batch) -> bool {
+        batch.bytes > LONG_BATCH_BYTES_MIN.max(self.bytes_max / 4)
     }
 
     /// Index of the last applied entry.

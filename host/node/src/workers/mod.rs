@@ -10,9 +10,11 @@
 
 pub(crate) mod append;
 pub(crate) mod apply;
+pub(crate) mod backlog;
 pub(crate) mod census;
 pub(crate) mod changes;
 pub(crate) mod content;
+pub(crate) mod dry_run;
 pub(crate) mod persist;
 pub(crate) mod query;
 pub(crate) mod scrub;

@@ -88,7 +88,7 @@ impl QueryWorker {
         running: RunningReads,
     ) -> QueryWorker {
         QueryWorker {
-            reader: Reader::new(sandbox, sender.loop_sender.clone()),
+            reader: Reader::new(sandbox, sender.clone()),
             published: published_state,
             sender,
             fuel,

@@ -11,7 +11,6 @@ use crate::lock::Lock;
 use crate::request::integer;
 use bytes::Bytes;
 use outboard_resp::Writer;
-use outboard_wire::limits::VALUE_BYTES_MAX;
 use std::collections::BTreeMap;
 
 pub(crate) const HELP: &[(&str, &str)] = &[
@@ -105,7 +104,7 @@ fn value(name: &str, context: &CommandContext<'_>) -> String {
         "maxclients" => number(context.listener.options.connections_max),
         "maxmemory" | "timeout" => of("0"),
         "maxmemory-policy" => of("noeviction"),
-        "proto-max-bulk-len" => number(VALUE_BYTES_MAX),
+        "proto-max-bulk-len" => number(context.commands.limits.value_bytes()),
         "slowlog-log-slower-than" => context.listener.shared.slow_log.threshold_us().to_string(),
         "slowlog-max-len" => number(context.listener.shared.slow_log.length_max()),
         "tcp-keepalive" => KEEPALIVE.as_secs().to_string(),

@@ -25,6 +25,7 @@ use hashbrown::HashMap;
 use outboard_resp::{Protocol, Writer};
 use outboard_sandbox::{CommandSpec, Manifest};
 use outboard_wire::client::argument_bytes;
+use outboard_wire::entry_limits::RequestLimits;
 use std::cell::OnceCell;
 use std::sync::Arc;
 
@@ -42,6 +43,8 @@ pub(crate) struct Commands {
     /// same until the engine changes, so they are cached.
     listings: [[OnceCell<Vec<u8>>; 2]; 2],
     pub(crate) stats: Arc<CommandStats>,
+    /// How large a command may be.
+    pub(crate) limits: RequestLimits,
 }
 
 /// The subcommands of the engine that have the same first word.
@@ -136,7 +139,15 @@ impl Commands {
             }
         }
         let stats = Arc::new(CommandStats::new(manifest.clone()));
-        Commands { manifest, by_name, containers, hint, listings: Default::default(), stats }
+        Commands {
+            manifest,
+            by_name,
+            containers,
+            hint,
+            listings: Default::default(),
+            stats,
+            limits: RequestLimits::default(),
+        }
     }
 
     /// Returns the number of databases of the engine.

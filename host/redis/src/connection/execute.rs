@@ -18,7 +18,7 @@ use crate::limits::REPLY_BYTES_COPIED;
 use crate::listener_state::ListenerState;
 use crate::log_throttle::LogTopic;
 use crate::pipeline::Concurrency;
-use crate::request::{ProtocolError, TooLarge};
+use crate::request::{Bounds, ProtocolError, TooLarge};
 use crate::session::{Last, QueuedCommand, Replies, Session, Watch};
 use crate::subscriptions::Topic;
 use bytes::Bytes;
@@ -35,6 +35,7 @@ use std::time::Duration;
 const TLS_HANDSHAKE: u8 = 0x16;
 /// The error while the node has no engine.
 pub(super) const LOADING: &str = "LOADING the node is starting or does not have its engine yet";
+const NO_MEMORY: &str = "TRYAGAIN this node currently has no memory for such a large command; nothing was changed";
 
 impl Connection {
     /// Returns the next received command, or `None` if there is none or if the connection ends
@@ -45,7 +46,8 @@ impl Connection {
             self.stage = Stage::Over;
             return None;
         }
-        let next = self.input.next(self.session.is_logged_in());
+        let bounds = Bounds::new(&commands.limits, self.session.is_logged_in());
+        let next = self.input.next(&Bounds { queued_bytes: self.session.held_bytes(), ..bounds });
         if !matches!(next, Ok(None)) {
             self.unfinished_since = None;
         }
@@ -55,8 +57,12 @@ impl Connection {
                 Some(commands.parse_command(arguments))
             }
             Ok(Some(Request::Refused(TooLarge::NoMemory))) => Some(ParsedCommand::NoMemory),
-            Ok(Some(Request::Refused(why))) => {
-                Some(ParsedCommand::Rejected { error: why.to_string().into_bytes(), exec: false })
+            // The node does not know the limits yet.
+            Ok(Some(Request::Refused(TooLarge::Limit(_)))) if commands.manifest().is_none() => {
+                Some(ParsedCommand::NoEngineYet)
+            }
+            Ok(Some(Request::Refused(TooLarge::Limit(how)))) => {
+                Some(ParsedCommand::Rejected { error: listener.refusal(how).into_bytes(), exec: false })
             }
             Ok(Some(Request::Http)) => {
                 listener.log_event(
@@ -148,7 +154,7 @@ impl Connection {
             return self.reply_error(error.as_bytes(), listener);
         }
         match call {
-            ParsedCommand::NoMemory => self.reply_retryable_error(TooLarge::NoMemory.to_string(), listener),
+            ParsedCommand::NoMemory => self.reply_retryable_error(NO_MEMORY.to_owned(), listener),
             ParsedCommand::Rejected { error, exec: false } => self.reply_error(&error, listener),
             ParsedCommand::Rejected { error, exec: true } => self.abort(&error, listener, requests),
             ParsedCommand::NoEngineYet if !self.session.is_logged_in() => {

@@ -266,7 +266,10 @@ pub(super) fn failure(response: &Response, listener: &ListenerState) -> String {
         Response::Failed(text) | Response::Invalid(text) => format!("ERR {text}"),
         Response::NotDone(_) if listener.backend.manifest().is_none() => LOADING.to_owned(),
         Response::NotDone(text) => format!("CLUSTERDOWN {text}"),
-        Response::Overloaded => "TRYAGAIN this node has too many pending requests; nothing was changed".to_owned(),
+        Response::Overloaded => {
+            "TRYAGAIN this node has too many pending requests, or waits for a long command; nothing was changed"
+                .to_owned()
+        }
         Response::Unknown(text) => {
             format!("UNKNOWN the write may have been applied; read the key before you retry: {text}")
         }
@@ -299,6 +302,7 @@ pub(super) fn failure(response: &Response, listener: &ListenerState) -> String {
         | Response::Blocked(_)
         | Response::Turn(_)
         | Response::Reports(_)
+        | Response::Limits(_)
         | Response::Certificate { .. } => {
             tracing::error!("the node sent a response that does not fit the request");
             "ERR the node sent a response that does not fit the request".to_owned()

@@ -20,6 +20,7 @@ use bytes::Bytes;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody};
 use outboard_wire::gateway::Submission;
+use outboard_wire::limits::VALUE_BYTES_MAX;
 
 impl Connection {
     /// Subscribes to all of these names, or to none. The command's name begins each confirmation.
@@ -220,7 +221,8 @@ impl Connection {
             out.extend_from_slice(copied);
         });
         shared.into_iter().for_each(|bytes| self.output.shared(bytes));
-        self.message_bytes += self.unread_bytes() - unread;
+        // No client reads a very long message at once, so a few of them may follow each other.
+        self.message_bytes += (self.unread_bytes() - unread).min(VALUE_BYTES_MAX);
         self.account(listener);
         Pushed::Done(task)
     }

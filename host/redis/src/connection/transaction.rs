@@ -15,7 +15,7 @@ use crate::commands::builtin::LocalCommand;
 use crate::commands::{Commands, ParsedCommand};
 use crate::listener_state::ListenerState;
 use crate::pipeline::Concurrency;
-use crate::session::{Queue, QueuedCommand, Watch};
+use crate::session::{Queue, QueueError, QueuedCommand, Watch};
 use bytes::Bytes;
 use outboard_resp::Writer;
 use outboard_wire::client::{RequestBody, Response, TransactionRequest, UpdateRequest};
@@ -61,8 +61,10 @@ impl Connection {
     /// Adds a command between MULTI and EXEC.
     pub(super) fn queue(&mut self, command: QueuedCommand, listener: &ListenerState) {
         let queue = self.session.transaction.as_mut().expect("commands are queued only in a transaction");
-        match queue.push(command) {
+        let limits = listener.known_commands().limits;
+        match queue.push(command, &limits) {
             Ok(()) => self.reply_now(|out, protocol| Writer::new(out, protocol).simple("QUEUED")),
+            Err(QueueError::Limit(how)) => self.reply_error(listener.refusal(how).as_bytes(), listener),
             Err(error) => self.reply_error(error.to_string().as_bytes(), listener),
         }
     }
@@ -184,6 +186,7 @@ impl Connection {
             | Response::Blocked(_)
             | Response::Turn(_)
             | Response::Reports(_)
+            | Response::Limits(_)
             | Response::Certificate { .. }) => self.write_failure(&response, listener),
         }
     }

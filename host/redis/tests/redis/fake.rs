@@ -425,6 +425,7 @@ pub(crate) fn manifest() -> Arc<Manifest> {
         databases: 1,
         reports_keys: false,
         has_context: false,
+        long_arguments: false,
         commands,
     })
 }

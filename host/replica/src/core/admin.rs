@@ -42,6 +42,7 @@ impl Core {
             AdminRequest::EngineRemove { digest } => self.remove_engine(digest, context),
             AdminRequest::EngineFailed { change, reason } => self.on_engine_failure_reported(change, reason, context),
             AdminRequest::EngineReadiness(readiness) => self.propose_readiness(readiness, context),
+            AdminRequest::SetLimit { limit, value, dry_run } => self.set_limit(limit, value, dry_run, context),
             AdminRequest::LogTime => self.report_log_time(context),
             AdminRequest::StepTimeBack => self.step_time_back(context),
         }

@@ -1,20 +1,22 @@
 //! Engine commands: writes, which become log entries, and reads.
 //!
-//! The leader proposes a log entry for a write. The apply worker answers the client when it has
+//! The leader proposes a log entry for a write (`writes.rs`). The apply worker answers the client when it has
 //! applied the entry. For a linearizable read, the leader confirms with a quorum that it still
 //! leads. The read then runs once the tables have applied the log up to the read index.
 
 use super::Core;
 use crate::action::Action;
 use crate::jobs::Query;
-use crate::pending::write_queue::{Write, WriteCommands};
+use crate::pending::write::WriteCommands;
 use crate::pending::{PendingRequest, RequestContext};
 use crate::reply::ReplyHandle;
 use outboard_raft::{Barrier, Index, ReadId};
 use outboard_sandbox::Component;
-use outboard_state::admission;
+use outboard_state::admission::{self, NotAdmitted};
+use outboard_state::command_costs::title;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, RequestId, Response, TransactionRequest};
 use outboard_wire::context::words;
+use outboard_wire::entry_limits::Oversize;
 
 impl Core {
     /// On the leader: checks a command, and then proposes a write or starts a read.
@@ -22,8 +24,8 @@ impl Core {
         let Some(component) = &self.component else {
             return self.queue_until_leader(PendingRequest { body: RequestBody::Command(command), context });
         };
-        match admission::admit(component, &command.arguments, command.id) {
-            Err(answer) => self.replies.push(context.reply, answer),
+        match admission::admit(component, self.control.allowance.limits(), &command.arguments, command.id) {
+            Err(refusal) => self.refuse(refusal, || title(&command.arguments), context),
             Ok(true) if command.id == Some(RequestId::READ_ONLY) => {
                 self.replies.push(context.reply, Response::SessionExpired)
             }
@@ -37,43 +39,18 @@ impl Core {
         let Some(component) = &self.component else {
             return self.queue_until_leader(PendingRequest { body: RequestBody::Transaction(transaction), context });
         };
-        if let Err(answer) = admission::admit_all(component, &transaction) {
-            return self.replies.push(context.reply, answer);
+        if let Err(refusal) = admission::admit_all(component, self.control.allowance.limits(), &transaction) {
+            return self.refuse(refusal, || "EXEC".to_owned(), context);
         }
         self.start_write(WriteCommands::Transaction(transaction), context);
     }
 
-    /// Proposes a write, or queues it behind expensive ones.
-    fn start_write(&mut self, commands: WriteCommands, context: RequestContext) {
-        let write = Write { estimate: commands.estimate(&self.command_costs), commands, context };
-        if let Some(write) = self.pending.writes.enter(write, self.now.mono_us) {
-            self.propose_write(write);
+    /// Answers a request that does not reach the log, and counts it if a limit is the reason.
+    fn refuse(&mut self, refusal: NotAdmitted, command: impl FnOnce() -> String, context: RequestContext) {
+        if let Some(limit) = refusal.oversize.and_then(Oversize::limit) {
+            self.measurements.metrics.count_refusal(limit, command());
         }
-    }
-
-    /// Proposes the queued writes whose turn has come, and rejects those beyond the limit of the
-    /// queue. A node that no longer leads routes them again, to the new leader.
-    pub(super) fn release_writes(&mut self, out: &mut Vec<Action>) {
-        if !self.is_leader() {
-            for request in self.pending.writes.drain() {
-                self.route(request, out);
-            }
-        }
-        while let Some(write) = self.pending.writes.next(&self.command_costs) {
-            self.propose_write(write);
-        }
-        while let Some(excess) = self.pending.writes.pop_excess() {
-            excess.end_overloaded(&mut self.replies);
-        }
-    }
-
-    fn propose_write(&mut self, write: Write) {
-        let fuel = write.fuel();
-        let Write { commands, context, .. } = write;
-        match self.propose(commands.to_entry(&context.owner), context) {
-            Ok(position) => self.pending.writes.on_proposed(position.index, fuel),
-            Err((error, context)) => self.on_refused(error, PendingRequest { body: commands.into(), context }),
-        }
+        self.replies.push(context.reply, refusal.response);
     }
 
     /// On the leader: adds a linearizable read to the next group.
@@ -120,7 +97,10 @@ impl Core {
             let spec = component.find(words(&command.arguments));
             // A request with an id may have been applied by an earlier engine, in which the command
             // wrote. Only the leader can tell.
-            let may_be_answered = matches!(admission::admit(component, &command.arguments, command.id), Ok(true));
+            let may_be_answered = matches!(
+                admission::admit(component, self.control.allowance.limits(), &command.arguments, command.id),
+                Ok(true)
+            );
             spec.is_some_and(|spec| !spec.writes) && !may_be_answered
         };
         is_permitted && !self.is_leader() && self.component.as_deref().is_some_and(reads)
@@ -134,9 +114,10 @@ impl Core {
     /// that was acknowledged before it began (Ongaro's dissertation, section 6.4).
     pub(super) fn read_here(&mut self, command: CommandRequest, context: RequestContext, out: &mut Vec<Action>) {
         if let Some(component) = &self.component
-            && let Err(answer) = admission::admit(component, &command.arguments, command.id)
+            && let Err(refusal) =
+                admission::admit(component, self.control.allowance.limits(), &command.arguments, command.id)
         {
-            return self.replies.push(context.reply, answer);
+            return self.refuse(refusal, || title(&command.arguments), context);
         }
         if command.consistency == Consistency::Stale {
             let time_ms = self.clock.is_synchronized().then(|| self.log_time_ms());
@@ -202,8 +183,7 @@ impl Core {
             let command = CommandRequest { arguments, consistency: Consistency::Linearizable, id: None };
             // The owner does not matter: a read uses no session.
             let owner = self.as_owner();
-            let context =
-                RequestContext { encoded: None, owner, reply, received_us, deadline_us, maybe_applied: false };
+            let context = RequestContext::new(owner, reply, received_us, deadline_us);
             self.route(PendingRequest { body: RequestBody::Command(command), context }, out);
         }
     }

@@ -50,6 +50,11 @@ impl FormatLevels {
         Some(format!("this node runs {own} and {peer} runs {other}, which may be the cause"))
     }
 
+    /// Whether a peer is connected and supports this level.
+    pub(super) fn supports(&self, peer: NodeId, level: u8) -> bool {
+        self.peers.get(&peer).is_some_and(|supported| *supported >= level) && self.own >= level
+    }
+
     pub(super) fn on_peer_down(&mut self, peer: NodeId) {
         self.peers.remove(&peer);
     }

@@ -8,9 +8,12 @@
 //! - After such a retry, no response says that the request was not applied, because the
 //!   earlier attempt may have succeeded.
 //! - A retry keeps the deadline of the first attempt.
+//! - A request with an id gets its reply even if the leader cannot give it: this node applies the
+//!   entry too, and keeps the reply (`state/src/awaited.rs`).
 
 use super::Core;
 use super::commands::query;
+use super::writes::FORWARDER_PATIENCE_US;
 use crate::action::Action;
 use crate::node_session::{OPEN_TIMEOUT_MS, OpenResult};
 use crate::pending::{ForwardedRequest, PendingRequest, RequestContext, outcome_unknown};
@@ -20,10 +23,16 @@ use crate::rules::RetryPolicy;
 use bytes::Bytes;
 use outboard_raft::{Index, NodeId};
 use outboard_wire::access::AccessCommand;
-use outboard_wire::client::{LocalRequest, Owner, Request, RequestBody, Response, ResponseFrame, UpdateRequest};
-use outboard_wire::limits::REQUEST_TIMEOUT_MS_MAX;
+use outboard_wire::client::{
+    LocalRequest, Owner, Request, RequestBody, RequestId, Response, ResponseFrame, UpdateRequest,
+};
+use outboard_wire::limits::{REQUEST_TIMEOUT_MS_MAX, SESSION_REPLY_BYTES_MAX};
 use outboard_wire::peer::{ForwardOutcome, PeerMessage};
 use outboard_wire::waiting::WaitRequest;
+
+/// How long a node waits to apply a request whose reply the leader has not sent, in microseconds.
+/// It never does if a snapshot replaces the entry.
+const OWN_REPLY_PATIENCE_US: u64 = 30_000_000;
 
 /// Whether a node tells its own new address.
 fn is_own_address(body: &RequestBody, owner: &Owner) -> bool {
@@ -78,7 +87,10 @@ impl Core {
         mut context: RequestContext,
         out: &mut Vec<Action>,
     ) {
-        self.assign_request_id(to, &mut body, &mut context, out);
+        if !self.assign_request_id(to, &mut body, &mut context, out) {
+            return self.queue_until_leader(PendingRequest { body, context });
+        }
+        self.await_reply(body.id(), &mut context);
         let retry = self.retry_policy(&body);
         let is_wait = matches!(body, RequestBody::Wait(WaitRequest::Turn { .. }));
         let left_ms = context.deadline_us.saturating_sub(self.now.mono_us) / 1_000;
@@ -88,6 +100,32 @@ impl Core {
         let ticket = self.send_forward(to, context.owner.clone(), client, encoded.clone(), out);
         let forwarded = if is_wait { &mut self.pending.forwarded_waits } else { &mut self.pending.forwarded };
         forwarded.insert(ticket, ForwardedRequest { to, retry, encoded, context });
+    }
+
+    /// Lets this node keep the outcome of a request with this id when it applies its entry.
+    pub(super) fn await_reply(&self, id: Option<RequestId>, context: &mut RequestContext) {
+        if let Some(id) = id.filter(|id| *id != RequestId::READ_ONLY && context.awaited.is_none()) {
+            context.awaited = Some(self.awaited.expect(id, &context.owner));
+        }
+    }
+
+    /// Answers the forwarded requests that this node has applied, unless the leader's answer is
+    /// about to come.
+    pub(super) fn answer_awaited(&mut self) {
+        let is_due = |context: &RequestContext| {
+            let outcome = context.outcome();
+            outcome.is_some_and(|outcome| context.maybe_applied || outcome.reply_bytes() > SESSION_REPLY_BYTES_MAX)
+        };
+        for (_, ForwardedRequest { context, .. }) in self.pending.forwarded.extract_if(.., |_, it| is_due(&it.context))
+        {
+            self.measurements.metrics.forwards.observe_us(self.now.mono_us.saturating_sub(context.received_us));
+            context.answer(Response::ReplyEvicted, &mut self.replies);
+        }
+    }
+
+    /// The leader works on a long write of the client with this number.
+    pub(super) fn on_still_working(&mut self, client: u64) {
+        self.pending.extend(self.now.mono_us + FORWARDER_PATIENCE_US, |it| it.reply.client().number() == client);
     }
 
     fn retry_policy(&self, body: &RequestBody) -> RetryPolicy {
@@ -103,17 +141,20 @@ impl Core {
     }
 
     /// Assigns a request id to a write from this node's own listeners, so that it can be retried if
-    /// the leader is lost.
+    /// the leader is lost. Returns false if the request has to wait until a session is open.
     fn assign_request_id(
         &mut self,
         leader: NodeId,
         body: &mut RequestBody,
         context: &mut RequestContext,
         out: &mut Vec<Action>,
-    ) {
-        let ReplyHandle::Gateway(reply) = &mut context.reply else { return };
-        if context.maybe_applied || self.retry_policy(body) != RetryPolicy::IfNotDone {
-            return;
+    ) -> bool {
+        let ReplyHandle::Gateway(reply) = &mut context.reply else { return true };
+        match self.retry_policy(body) {
+            RetryPolicy::IfNotDone if !context.maybe_applied && body.can_have_id() => {}
+            // An earlier write of the client may be waiting.
+            RetryPolicy::Deduplicated => return !self.node_session.is_awaited(self.now),
+            RetryPolicy::IfNotDone | RetryPolicy::Never | RetryPolicy::Idempotent => return true,
         }
         if self.node_session.wants_to_open(self.now) {
             let body = RequestBody::Update(UpdateRequest::SessionOpen);
@@ -121,11 +162,12 @@ impl Core {
             let ticket = self.send_forward(leader, self.as_owner(), 0, request.encode().into(), out);
             self.node_session.on_opening(leader, ticket, self.now);
         }
-        if let Some((id, guard)) = self.node_session.next_request_id() {
+        if let Some((id, guard)) = self.node_session.next_request_id(self.now) {
             body.set_id(Some(id));
             context.encoded = None;
             reply.attach_id(guard);
         }
+        body.id().is_some() || !self.node_session.is_awaited(self.now)
     }
 
     /// The leader has answered a forwarded request. Passes the answer to the client, or retries the
@@ -146,7 +188,7 @@ impl Core {
                 Ok(ResponseFrame { response: Response::SessionOpened { session }, .. }) => OpenResult::Yes(session),
                 Ok(_) | Err(_) => OpenResult::No,
             };
-            return self.node_session.on_opened(opened);
+            return self.node_session.on_opened(opened, self.now);
         }
         if let Some(wait) = self.pending.forwarded_waits.remove(&ticket) {
             return match outcome {
@@ -159,6 +201,17 @@ impl Core {
         // If the request is unknown, its deadline has passed and it was already answered.
         let Some(mut forwarded) = self.pending.forwarded.remove(&ticket) else { return };
         match outcome {
+            ForwardOutcome::Decided
+                if forwarded.context.awaited.is_some() && ResponseFrame::is_reply_evicted(&answer) =>
+            {
+                if forwarded.context.outcome().is_some() {
+                    return forwarded.context.answer(Response::ReplyEvicted, &mut self.replies);
+                }
+                // The request is committed, so this node is about to apply it.
+                forwarded.context.maybe_applied = true;
+                forwarded.context.extend(self.now.mono_us + OWN_REPLY_PATIENCE_US);
+                self.pending.forwarded.insert(ticket, forwarded);
+            }
             ForwardOutcome::NotDone if forwarded.retry != RetryPolicy::Never => self.retry_later(forwarded),
             ForwardOutcome::Overloaded if forwarded.context.maybe_applied => self.retry_later(forwarded),
             ForwardOutcome::Unknown if forwarded.retry.always() => {
@@ -194,13 +247,11 @@ impl Core {
             self.node_session.on_expired(id.session);
         }
         if context.maybe_applied {
-            self.replies
-                .push(context.reply, outcome_unknown("the session expired after an attempt that may have succeeded"));
+            context.end("the session expired after an attempt that may have succeeded", &mut self.replies);
         } else if context.reply.has_node_request_id() {
-            // The client did not use a session itself, so the request can be sent without a request
-            // id.
+            // The client did not use a session itself, so the request can get another id.
             body.set_id(None);
-            context.encoded = None;
+            (context.encoded, context.awaited) = (None, None);
             self.route(PendingRequest { body, context }, out);
         } else {
             self.replies.push_answer(context.reply, Answer::Forwarded(answer, ForwardOutcome::SessionGone));

@@ -9,6 +9,7 @@ use crate::reply::ReplyHandle;
 use outboard_raft::{Index, NodeId, PersistId, Position};
 use outboard_state::control::Control;
 use outboard_wire::client::engine_title;
+use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::metrics::{Metrics, NodeReport};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -194,8 +195,9 @@ impl Core {
             voters: membership.voters.len(),
             learners: membership.learners.len(),
             connected_peers: self.connected_peers.len(),
+            limits: self.control.allowance.limits().unwrap_or(EntryLimits::FIXED),
             pending: self.pending.counts(),
-            write_queue_bytes: self.pending.writes.bytes(),
+            write_queue_bytes: self.pending.writes.bytes() + self.pending.long_writes.bytes(),
             entries_bytes: self.raft.cached_bytes(),
             log_bytes: self.disks.log_bytes,
             tables_bytes: self.disks.tables_bytes,

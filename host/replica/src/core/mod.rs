@@ -20,7 +20,8 @@
 //! | file | content |
 //! | --- | --- |
 //! | `requests` | routing: process here, forward to the leader, or park until there is one |
-//! | `commands` | engine commands: proposes writes, starts reads |
+//! | `commands` | engine commands: checks them, starts reads |
+//! | `writes` | queues writes, takes deferred ones back, grants long ones the whole fuel |
 //! | `updates` | requests that become one log entry, such as opening a session |
 //! | `admin`, `members` | requests to manage the cluster; membership changes |
 //! | `status` | requests that any node answers; gathers `status` from all nodes |
@@ -29,6 +30,7 @@
 //! | `engines` | tests staged engines on this node, and reports the results |
 //! | `engine_change` | upgrades, conversions of tables, returns to the old engine |
 //! | `format_levels` | raises the cluster's format level when all members support a higher one |
+//! | `limits` | fits the limits of entries to the members' memory, and reports what they refuse |
 //! | `listeners` | which members serve Redis clients, and which of them clients should use |
 //! | `disks` | tracks which voters' disks are full |
 //! | `measurements` | durations, lag and events, for metrics and the status page |
@@ -59,6 +61,7 @@ mod engines;
 mod format_levels;
 mod forwarding;
 mod housekeeping;
+mod limits;
 mod listeners;
 mod log_retention;
 mod measurements;
@@ -71,6 +74,7 @@ mod status;
 mod time_step;
 mod updates;
 mod waiting;
+mod writes;
 
 use crate::action::{Action, OwnerAction, StopReason};
 use crate::clock::LogClock;
@@ -87,11 +91,13 @@ use engine_change::ChangeProgress;
 use engines::Engines;
 use format_levels::FormatLevels;
 use housekeeping::Housekeeping;
+use limits::Capacities;
 use listeners::Announcements;
 use log_retention::LogRetention;
 use measurements::Measurements;
 use outboard_raft::{Envelope, Index, NodeId, Position, Raft, Ready, RoleKind, Term};
 use outboard_sandbox::Component;
+use outboard_state::awaited::AwaitedReplies;
 use outboard_state::command_costs::CommandCosts;
 use outboard_state::component_store::ComponentStore;
 use outboard_state::control::Control;
@@ -105,6 +111,7 @@ use state_check::StateCheck;
 use status::Status;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use writes::Gate;
 
 /// The decision-making part of one node. See the [module documentation](self).
 pub struct Core {
@@ -122,6 +129,9 @@ pub struct Core {
     command_costs: Arc<CommandCosts>,
     /// All pending requests.
     pending: PendingRequests,
+    gate: Gate,
+    capacities: Capacities,
+    awaited: Arc<AwaitedReplies>,
     node_session: NodeSession,
     /// The last entry proposed by this node that may change which nodes are enrolled.
     access_proposed: Position,
@@ -171,6 +181,9 @@ impl Core {
             component: machine.publish().component,
             command_costs: machine.command_costs(),
             pending: PendingRequests::for_epoch(epoch),
+            gate: Gate::new(Index(applied.allowance.granted)),
+            capacities: Capacities::new(settings.memory.total(), settings.default_fuel),
+            awaited: machine.awaited_replies(),
             node_session: NodeSession::default(),
             access_proposed: Position::new(0, 0),
             step_proposed: Position::new(0, 0),
@@ -260,6 +273,7 @@ impl Core {
             Event::ReadFailed { change, reason } => self.on_read_failed(change, reason, out),
             Event::EnginePrepared { digest, check } => self.on_engine_prepared(digest, check, out),
             Event::ConversionChecked { change, result } => self.on_conversion_checked(change, result),
+            Event::DryRunEnded { ticket, verdict } => self.on_dry_run_ended(ticket, *verdict),
             Event::Answered { request: OwnRequest::Housekeeping, response } => self.housekeeping.on_answer(response),
             Event::Answered { request: OwnRequest::ChangeStep(step), .. } => {
                 self.change_progress.on_step_ended(step, now)
@@ -297,6 +311,9 @@ impl Core {
             self.clock.on_follower()
         }
         self.hand_over();
+        if self.control.allowance.setting.is_none() {
+            self.fit_limits();
+        }
         self.propose_first_engine();
         self.continue_engine_change(out);
         self.retry_parked(out);
@@ -335,6 +352,7 @@ impl Core {
             let mut replies = Vec::new();
             for entry in &ready.apply {
                 self.log.on_committed(entry.bytes());
+                self.gate.on_committed(entry);
                 self.measurements.on_committed(entry.position(), self.now);
                 let reply = self.pending.proposals.take_reply(entry.position(), &mut self.replies);
                 replies.extend(reply.map(|reply| (entry.index, reply)));
@@ -373,6 +391,8 @@ impl Core {
         out.extend(self.raft.silent_leader().map(|leader| Action::Owner(OwnerAction::ProbePeer(leader))));
         self.clock.on_tick(&self.raft.membership().voters, self.now);
         self.check_log_readable();
+        let pulse = self.ticks.is_multiple_of(STATE_HASH_TICKS);
+        self.tend_long_writes(pulse, out);
         self.pending.expire(self.now, self.raft.leader().is_some(), &mut self.replies);
         self.expire_status_queries();
         self.resume_postponed(out);
@@ -382,7 +402,7 @@ impl Core {
         self.run_housekeeping(out);
         self.raise_format_level();
         self.propose_content_check();
-        let pulse = self.ticks.is_multiple_of(STATE_HASH_TICKS);
+        self.tend_limits(pulse, out);
         self.ticks = self.ticks.wrapping_add(1);
         if pulse {
             self.send_state_hashes(out);
@@ -424,7 +444,10 @@ impl Core {
             PeerMessage::Program(program) => {
                 self.format_levels.on_program(from, &program);
                 self.announcements.on_program(from, &program);
+                self.send_capacity(from, out);
             }
+            PeerMessage::Capacity(capacity) => self.on_capacity(from, capacity, out),
+            PeerMessage::StillWorking { client } => self.on_still_working(client),
             PeerMessage::Listener(announcement) => {
                 self.announcements.on_announcement(from, announcement, self.now.mono_us)
             }
@@ -483,6 +506,7 @@ impl Core {
             self.add_event(format!("lost the connection to {}", self.name_of(peer)));
         }
         self.format_levels.on_peer_down(peer);
+        self.capacities.on_peer_down(peer);
         self.raft.on_unreachable(peer);
         self.pending.on_peer_lost(peer, &mut self.replies);
         self.pending.waiters.on_peer_lost(peer, self.now.mono_us, &mut self.replies);
@@ -491,10 +515,13 @@ impl Core {
 
     /// Entries were applied. Updates everything that depends on the tables, and releases the reads
     /// that were waiting for these entries.
-    fn on_applied(&mut self, report: ApplyReport, out: &mut Vec<Action>) {
+    fn on_applied(&mut self, mut report: ApplyReport, out: &mut Vec<Action>) {
         self.raft.on_applied(report.index);
         self.measurements.on_applied(report.index, self.now);
-        self.pending.writes.on_applied(report.index);
+        self.on_writes_applied(&mut report);
+        if report.has_awaited {
+            self.answer_awaited();
+        }
         self.clock.on_applied(report.time_ms, report.behind_ms, self.now);
         if report.may_have_stepped_back {
             self.on_time_step(out);
@@ -510,6 +537,7 @@ impl Core {
             }
             self.log_own_role(&control);
             self.note_control_change(&control);
+            self.note_limits_change(&control);
             self.control = control;
             self.component = component;
             self.update_own_address();
@@ -677,6 +705,7 @@ impl Core {
                 StopReason::Stopped
                 | StopReason::Diverged(_)
                 | StopReason::Damaged(_)
+                | StopReason::TooLittleMemory(_)
                 | StopReason::LastCopyDamaged(_) => "the node is stopping",
             },
             &mut self.replies,

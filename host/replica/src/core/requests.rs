@@ -47,8 +47,7 @@ impl Core {
             return self.replies.push(reply, Response::NotDone(ISOLATED.into()));
         }
         let deadline_us = self.now.mono_us + u64::from(timeout_ms.min(REQUEST_TIMEOUT_MS_MAX)) * 1_000;
-        let received_us = self.now.mono_us;
-        let context = RequestContext { encoded, owner, reply, received_us, deadline_us, maybe_applied: false };
+        let context = RequestContext { encoded, ..RequestContext::new(owner, reply, self.now.mono_us, deadline_us) };
         // Earlier requests of the same client may be waiting for the leader that is known now.
         self.on_leader_change(out);
         self.retry_parked(out);
@@ -58,6 +57,9 @@ impl Core {
     /// Processes a request on this node, forwards it to the leader, or parks it until there is one.
     pub(super) fn route(&mut self, request: PendingRequest, out: &mut Vec<Action>) {
         let PendingRequest { body, context } = request;
+        if context.outcome().is_some() {
+            return context.answer(Response::ReplyEvicted, &mut self.replies);
+        }
         match (body, self.locate_leader()) {
             (RequestBody::Local(request), _) => self.process_local(request, context, out),
             (RequestBody::Command(command), _) if self.can_read_here(&command) => {
@@ -91,7 +93,8 @@ impl Core {
     }
 
     /// Queues a request until there is a leader that can process it.
-    pub(super) fn queue_until_leader(&mut self, request: PendingRequest) {
+    pub(super) fn queue_until_leader(&mut self, mut request: PendingRequest) {
+        self.await_reply(request.body.id(), &mut request.context);
         if self.pending.awaiting_leader.len() >= PARKED_REQUESTS_MAX {
             return request.context.end_overloaded(&mut self.replies);
         }
@@ -103,7 +106,7 @@ impl Core {
     pub(super) fn retry_parked(&mut self, out: &mut Vec<Action>) {
         let is_possible = match self.locate_leader() {
             Leader::Here => !self.raft.is_transferring() && self.component.is_some(),
-            Leader::Peer(_) => true,
+            Leader::Peer(_) => !self.node_session.is_awaited(self.now),
             Leader::Unavailable => false,
         };
         if is_possible && !self.pending.awaiting_leader.is_empty() {
@@ -118,7 +121,7 @@ impl Core {
         match error {
             RaftError::NotLeader { .. } | RaftError::Transferring => self.queue_until_leader(request),
             RaftError::Overloaded if request.context.maybe_applied => self.postpone(request),
-            RaftError::Overloaded => self.replies.push(request.context.reply, Response::Overloaded),
+            RaftError::Overloaded => request.context.end_overloaded(&mut self.replies),
             RaftError::MembershipBusy | RaftError::AtRisk(_) | RaftError::Rejected(_) => {
                 request.context.end(&error.to_string(), &mut self.replies);
             }

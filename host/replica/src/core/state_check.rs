@@ -303,8 +303,8 @@ impl Core {
     /// another node can lead. Requests that wait for the state are answered with an error.
     pub(super) fn without_state(&mut self, ready: Ready) -> Ready {
         for entry in ready.apply {
-            if let Some(reply) = self.pending.proposals.take_reply(entry.position(), &mut self.replies) {
-                self.replies.push(reply, Response::Unknown(ISOLATED.into()));
+            if let Some(proposer) = self.pending.proposals.take_reply(entry.position(), &mut self.replies) {
+                self.replies.push(proposer.reply, Response::Unknown(ISOLATED.into()));
             }
         }
         for id in ready.barriers.into_iter().flat_map(|barrier| barrier.ids).chain(ready.barriers_lost) {

@@ -77,6 +77,10 @@ impl Core {
             LocalRequest::NodeReport(request) => {
                 self.replies.push(reply, Response::Reports(vec![self.engine_report(request)]))
             }
+            LocalRequest::Limits => {
+                let report = self.limits_report();
+                self.replies.push(reply, Response::Limits(Box::new(report)));
+            }
             LocalRequest::EngineList => self.replies.push(reply, Response::Engines(self.control.infos())),
             LocalRequest::EngineChanges => {
                 self.replies.push(reply, Response::EngineChanges(self.control.changes.list()))
@@ -304,6 +308,7 @@ impl Core {
             time_us: self.clock.shown_us(self.now),
             engine: self.control.active.as_ref().filter(|_| self.component.is_some()).map(|a| a.engine.clone()),
             listeners: Arc::new(self.listeners()),
+            limits: self.control.allowance.limits(),
         }
     }
 

@@ -2,7 +2,7 @@
 //! sessions, watchers, tokens, clients and staged engines.
 
 use super::Core;
-use crate::pending::write_queue::blobs;
+use crate::pending::write::blobs;
 use crate::pending::{PendingRequest, RequestContext};
 use crate::reply::ReplyHandle;
 use outboard_raft::{Position, RaftError};
@@ -119,6 +119,7 @@ impl Core {
             Ok(position) => position,
             Err(error) => return Err((error, context)),
         };
+        let has_id = stamped.command.request_id().is_some();
         if let Command::Access(_) = stamped.command {
             self.access_proposed = position;
         }
@@ -129,20 +130,13 @@ impl Core {
             self.engines.on_proposed(position, readiness);
         }
         self.measurements.on_proposed(position, context.received_us, &context.reply, self.now);
-        self.pending.proposals.push(position, context.reply, context.deadline_us, &mut self.replies);
+        self.pending.proposals.push(position, context.into_proposer(has_id), &mut self.replies);
         Ok(position)
     }
 
     /// Appends a command of this node itself to the log. Returns whether Raft has accepted it.
     pub(super) fn propose_own(&mut self, command: Command<'_>, reply: ReplyHandle) -> bool {
-        let context = RequestContext {
-            encoded: None,
-            owner: self.as_owner(),
-            reply,
-            received_us: self.now.mono_us,
-            deadline_us: u64::MAX,
-            maybe_applied: false,
-        };
+        let context = RequestContext::new(self.as_owner(), reply, self.now.mono_us, u64::MAX);
         self.propose(command, context).is_ok()
     }
 }

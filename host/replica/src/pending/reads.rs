@@ -1,5 +1,6 @@
 //! Reads, from their arrival until they may run.
 
+use super::request::is_due;
 use crate::event::Now;
 use crate::jobs::{Query, RunningReads};
 use outboard_raft::{Index, ReadId};
@@ -98,9 +99,13 @@ impl Reads {
             taken.extend(queries.extract_if(.., late));
             self.waiting_count -= taken.len() - before;
         }
-        for queries in self.released.values_mut() {
-            taken.extend(queries.extract_if(.., late));
-        }
+        taken
+    }
+
+    /// Removes and returns the confirmed reads for which the tables have not caught up in time.
+    pub(crate) fn take_blocked(&mut self, now: Now) -> Vec<Query> {
+        let late = |query: &mut Query| is_due(query.received_us, query.deadline_us, now.mono_us);
+        let taken = self.released.values_mut().flat_map(|queries| queries.extract_if(.., late)).collect();
         self.released.retain(|_, queries| !queries.is_empty());
         taken
     }

@@ -16,8 +16,7 @@ fn query(ticket: u64, deadline_us: u64) -> Query {
 }
 
 fn context(ticket: u64, deadline_us: u64) -> RequestContext {
-    let reply = handle(ticket);
-    RequestContext { encoded: None, owner: Owner::Node(1), reply, received_us: 0, deadline_us, maybe_applied: false }
+    RequestContext::new(Owner::Node(1), handle(ticket), 0, deadline_us)
 }
 
 fn forward(all: &mut PendingRequests, ticket: u64, to: u64, retry: RetryPolicy, deadline_us: u64) {
@@ -29,14 +28,14 @@ fn forward(all: &mut PendingRequests, ticket: u64, to: u64, retry: RetryPolicy, 
 fn proposed(positions: &[(u64, u64)], replies: &mut Replies) -> Proposals {
     let mut proposals = Proposals::default();
     for (ticket, (index, term)) in (1..).zip(positions) {
-        proposals.push(Position::new(*index, *term), handle(ticket), NEVER, replies);
+        proposals.push(Position::new(*index, *term), context(ticket, NEVER).into_proposer(false), replies);
     }
     proposals
 }
 
 /// The ticket of the request that gets the outcome of this committed entry.
 fn claimed(proposals: &mut Proposals, (index, term): (u64, u64), replies: &mut Replies) -> Option<u64> {
-    proposals.take_reply(Position::new(index, term), replies).map(|reply| reply.ticket())
+    proposals.take_reply(Position::new(index, term), replies).map(|proposer| proposer.reply.ticket())
 }
 
 /// The answers since the last call, as text: `1 unknown, 2 not done`.
@@ -89,7 +88,7 @@ fn tickets_are_not_reused_after_a_restart() {
 fn d6_after_a_timeout_the_outcome_is_unknown_only_if_the_request_may_have_been_applied() {
     let replies = &mut Replies::default();
     let mut all = PendingRequests::default();
-    all.proposals.push(Position::new(1, 1), handle(1), 10, replies);
+    all.proposals.push(Position::new(1, 1), context(1, 10).into_proposer(false), replies);
     let id = all.reads.next_id();
     all.reads.wait(id, vec![query(2, 10)]);
     forward(&mut all, 3, 2, RetryPolicy::Deduplicated, 10);
@@ -104,7 +103,7 @@ fn d6_after_a_timeout_the_outcome_is_unknown_only_if_the_request_may_have_been_a
     all.expire(Now { wall_ms: 0, mono_us: 10 }, false, replies);
     assert_eq!(answers(replies), "1 unknown, 2 not done, 3 unknown, 4 not done, 5 not done, 6 unknown");
     let late = all.proposals.take_reply(Position::new(1, 1), replies);
-    assert!(matches!(late, Some(ReplyHandle::Discard)), "every request is answered only once");
+    assert!(matches!(late.map(|it| it.reply), Some(ReplyHandle::Discard)), "every request is answered only once");
 }
 
 #[test]

@@ -11,15 +11,12 @@
 //!
 //! Invariant: the writes of one client are proposed in the order in which they arrived.
 
-use super::request::{PendingRequest, RequestContext};
+use super::request::{PendingRequest, RequestContext, is_due};
+use super::write::Write;
 use crate::reply::ClientId;
 use outboard_raft::Index;
 use outboard_state::command_costs::CommandCosts;
-use outboard_wire::Blob;
-use outboard_wire::client::{CommandRequest, Owner, RequestBody, TransactionRequest, argument_bytes};
-use outboard_wire::command::Command;
-use outboard_wire::limits::ENTRY_FUEL_MAX;
-use outboard_wire::limits::writes::{CHEAP_FUEL_MAX, UNAPPLIED_FUEL_MAX, WAITING_BYTES_MAX};
+use outboard_wire::limits::writes::{CHEAP_FUEL_MAX, UNAPPLIED_FUEL_MAX};
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
 /// An expensive write lets cheaper ones overtake it if they arrive within its estimated run time
@@ -56,75 +53,6 @@ struct Waiting {
     entered_us: u64,
 }
 
-/// A write of the engine's data, with its estimated cost.
-pub(crate) struct Write {
-    pub(crate) commands: WriteCommands,
-    pub(crate) context: RequestContext,
-    /// Estimated fuel; `None` if this node has never applied one of the commands.
-    pub(crate) estimate: Option<u64>,
-}
-
-impl Write {
-    /// The fuel that the write counts for. Without an estimate, that is the limit for an entry.
-    pub(crate) fn fuel(&self) -> u64 {
-        self.estimate.unwrap_or(ENTRY_FUEL_MAX)
-    }
-}
-
-/// The commands of a write, which become one log entry.
-pub(crate) enum WriteCommands {
-    One(CommandRequest),
-    Transaction(TransactionRequest),
-}
-
-impl WriteCommands {
-    /// Estimates the fuel, if this node has applied each of the commands before.
-    pub(crate) fn estimate(&self, costs: &CommandCosts) -> Option<u64> {
-        match self {
-            WriteCommands::One(command) => costs.expected(&command.arguments),
-            WriteCommands::Transaction(transaction) => {
-                let fuel: Option<u64> = transaction.commands.iter().map(|command| costs.expected(command)).sum();
-                Some(fuel?.min(ENTRY_FUEL_MAX))
-            }
-        }
-    }
-
-    /// The content of the log entry.
-    pub(crate) fn to_entry(&self, owner: &Owner) -> Command<'_> {
-        match self {
-            WriteCommands::One(CommandRequest { arguments, id: None, .. }) => Command::Engine(blobs(arguments)),
-            WriteCommands::One(CommandRequest { arguments, id: Some(id), .. }) => {
-                Command::SessionCommand { id: *id, owner: owner.clone(), arguments: blobs(arguments) }
-            }
-            WriteCommands::Transaction(TransactionRequest { commands, watcher, id }) => {
-                let commands = commands.iter().map(|command| blobs(command)).collect();
-                Command::Transaction { commands, watcher: *watcher, id: *id, owner: owner.clone() }
-            }
-        }
-    }
-
-    fn argument_bytes(&self) -> usize {
-        match self {
-            WriteCommands::One(command) => argument_bytes(&command.arguments),
-            WriteCommands::Transaction(transaction) => transaction.argument_bytes(),
-        }
-    }
-}
-
-impl From<WriteCommands> for RequestBody {
-    fn from(commands: WriteCommands) -> RequestBody {
-        match commands {
-            WriteCommands::One(command) => RequestBody::Command(command),
-            WriteCommands::Transaction(transaction) => RequestBody::Transaction(transaction),
-        }
-    }
-}
-
-/// Borrows arguments for a log entry.
-pub(crate) fn blobs(arguments: &[bytes::Bytes]) -> Vec<Blob<'_>> {
-    arguments.iter().map(|argument| Blob(argument)).collect()
-}
-
 impl WriteQueue {
     pub(crate) fn len(&self) -> usize {
         self.waiting.len()
@@ -146,11 +74,40 @@ impl WriteQueue {
         if may_pass && !self.clients.contains_key(&client) {
             return Some(write);
         }
+        self.push(write, now_us);
+        None
+    }
+
+    /// Queues a write.
+    pub(crate) fn push(&mut self, write: Write, now_us: u64) {
         self.count += 1;
-        let bytes = write.commands.argument_bytes();
+        let (client, bytes) = (write.context.reply.client(), write.commands.argument_bytes());
         self.bytes += bytes;
         self.insert(self.count, Waiting { write, client, bytes, entered_us: now_us });
-        None
+    }
+
+    /// Queues writes that have left the queue before, ahead of the others of their clients.
+    pub(crate) fn put_back(&mut self, writes: Vec<Write>, now_us: u64) {
+        let clients: BTreeSet<ClientId> = writes.iter().map(|write| write.context.reply.client()).collect();
+        let turns: Vec<Turn> =
+            clients.iter().filter_map(|client| self.clients.get(client)).flatten().copied().collect();
+        let later: Vec<Write> = turns.into_iter().filter_map(|turn| self.remove(turn)).collect();
+        for write in writes.into_iter().chain(later) {
+            let entered_us = write.context.received_us.min(now_us);
+            self.push(write, entered_us);
+        }
+    }
+
+    /// Lets the writes of a client wait at least until this time.
+    pub(crate) fn extend(&mut self, client: ClientId, until_us: u64) {
+        for turn in self.clients.get(&client).into_iter().flatten() {
+            self.waiting
+                .get_mut(turn)
+                .expect("every turn of a client belongs to a write")
+                .write
+                .context
+                .extend(until_us);
+        }
     }
 
     /// Gives the write with this number its turn, after all others of its client.
@@ -190,10 +147,10 @@ impl WriteQueue {
         self.remove(turn)
     }
 
-    /// Removes and returns the last write if the queue holds too many bytes. The caller has to
+    /// Removes and returns the last write if the queue holds more bytes than this. The caller has to
     /// reject it.
-    pub(crate) fn pop_excess(&mut self) -> Option<RequestContext> {
-        if self.bytes <= WAITING_BYTES_MAX {
+    pub(crate) fn pop_excess(&mut self, bytes_max: usize) -> Option<RequestContext> {
+        if self.bytes <= bytes_max {
             return None;
         }
         let turn = *self.waiting.last_key_value()?.0;
@@ -206,15 +163,13 @@ impl WriteQueue {
         self.unapplied_fuel = 0;
         self.clients.clear();
         self.bytes = 0;
-        std::mem::take(&mut self.waiting).into_values().map(|waiting| {
-            let Write { commands, context, .. } = waiting.write;
-            PendingRequest { body: commands.into(), context }
-        })
+        std::mem::take(&mut self.waiting).into_values().map(|waiting| waiting.write.into_request())
     }
 
     /// Removes and returns the writes whose deadline has passed or whose client has disconnected.
     pub(crate) fn take_late(&mut self, now_us: u64) -> Vec<RequestContext> {
-        let is_late = |it: &RequestContext| now_us >= it.deadline_us || it.reply.is_disconnected();
+        let is_late =
+            |it: &RequestContext| is_due(it.received_us, it.deadline_us, now_us) || it.reply.is_disconnected();
         let late = self.waiting.iter().filter(|(_, waiting)| is_late(&waiting.write.context));
         let late: Vec<Turn> = late.map(|(turn, _)| *turn).collect();
         late.into_iter().filter_map(|turn| self.remove(turn)).map(|write| write.context).collect()

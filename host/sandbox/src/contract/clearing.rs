@@ -6,7 +6,7 @@
 use super::tables::{valid_table, writing};
 use super::{Called, Guest, charge, stop};
 use crate::limits::price;
-use crate::outcome::Failure;
+use crate::outcome::{Failure, Part};
 use crate::table_map::{Stored, TableMap};
 use crate::{INDEXED_KEY_BYTES_MAX, index};
 use bytes::Bytes;
@@ -83,7 +83,7 @@ fn change_map(mut guest: Guest<'_>, change: impl FnOnce(&mut TableMap) -> bool) 
         Err(error) => return stop(guest, error),
     };
     if !change(&mut map) {
-        return stop(guest, Failure::TooLarge);
+        return stop(guest, Failure::TooLarge(Part::Tables));
     }
     charge(&mut guest, price::WRITE + map.len() as u64 * price::MAPPED_TABLE, 0)?;
     writing(guest.as_context_mut(), |_, transaction| map.save(transaction))?;

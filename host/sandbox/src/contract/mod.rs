@@ -17,6 +17,7 @@ use crate::host::{Host, Phase};
 use crate::level_zero;
 use crate::limits::price;
 use crate::outcome::{CallError, Failure};
+use outboard_wire::command::{CONTEXT_LEVEL, ENTRY_LIMITS_LEVEL};
 use wasmtime::component::{Linker, WasmStr};
 use wasmtime::{AsContextMut, Engine, StoreContextMut};
 
@@ -32,13 +33,15 @@ pub(crate) enum Contract {
     V0_1,
     /// Commands had no context and could not wait, and changes of keys had no events.
     V0_2,
-    /// The version in `wit/engine.wit`.
+    /// Arguments had 1 MiB, and an engine could not report a later layout.
     V0_3,
+    /// The version in `wit/engine.wit`.
+    V0_4,
 }
 
 impl Contract {
     /// All versions, beginning with the newest.
-    pub(crate) const ALL: [Contract; 3] = [Contract::V0_3, Contract::V0_2, Contract::V0_1];
+    pub(crate) const ALL: [Contract; 4] = [Contract::V0_4, Contract::V0_3, Contract::V0_2, Contract::V0_1];
 
     /// The full name of an interface.
     pub(crate) fn interface(self, name: &str) -> String {
@@ -46,8 +49,18 @@ impl Contract {
             Contract::V0_1 => "0.1.0",
             Contract::V0_2 => "0.2.0",
             Contract::V0_3 => "0.3.0",
+            Contract::V0_4 => "0.4.0",
         };
         format!("{PACKAGE}{name}@{version}")
+    }
+
+    /// The format level from which all members of a cluster can run such an engine.
+    pub(crate) fn format_level(self) -> u8 {
+        match self {
+            Contract::V0_1 | Contract::V0_2 => 0,
+            Contract::V0_3 => CONTEXT_LEVEL,
+            Contract::V0_4 => ENTRY_LIMITS_LEVEL,
+        }
     }
 
     /// The interfaces with functions that a component can import.
@@ -55,7 +68,7 @@ impl Contract {
         match self {
             Contract::V0_1 => &["tables", "watch", "log"],
             Contract::V0_2 => &["tables", "changes", "log"],
-            Contract::V0_3 => &["tables", "changes", "waiting", "log"],
+            Contract::V0_3 | Contract::V0_4 => &["tables", "changes", "waiting", "log"],
         }
     }
 }
@@ -134,6 +147,7 @@ fn cut(text: &str) -> &str {
 /// ends.
 fn charge(guest: &mut Guest<'_>, price: u64, bytes: usize) -> Called<()> {
     let price = price + u64::try_from(bytes).unwrap_or(u64::MAX) / price::BYTES_PER_FUEL;
+    let price = price.saturating_mul(guest.data().limits.price_factor);
     let price = if guest.data().is_level_zero { level_zero::price(bytes) } else { price };
     match guest.get_fuel()?.checked_sub(price) {
         Some(left) => guest.set_fuel(left),

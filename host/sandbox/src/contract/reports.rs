@@ -1,13 +1,14 @@
 //! The host functions of the interfaces `changes` and `waiting`.
 
-use super::{Called, Contract, Guest, WitChange, charge, stop, unpack};
+use super::{Called, Contract, Guest, WitChange, WitLayout, charge, stop, unpack};
 use crate::effects::{Report, queue_key};
 use crate::host::{CHANGED_BYTES_MAX, Host, KEY_OVERHEAD, Phase, REPORTED_BYTES_MAX, key_hash};
 use crate::limits::{EVENT_BYTES_MAX, WAIT_BYTES_MAX, WAIT_CLASS_BYTES_MAX, price};
-use crate::outcome::Failure;
+use crate::outcome::{Failure, Part};
 use bytes::Bytes;
 use outboard_store::Change;
-use outboard_wire::limits::{ARGUMENTS_MAX, ENTRY_MESSAGE_BYTES_MAX, WAIT_KEYS_MAX};
+use outboard_wire::command::Layout;
+use outboard_wire::limits::{ARGUMENTS_MAX, WAIT_KEYS_MAX};
 use outboard_wire::waiting::{Blocked, Queues};
 use wasmtime::component::{Linker, WasmList, WasmStr};
 
@@ -16,11 +17,11 @@ type List = WasmList<u8>;
 pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
     let mut watch = linker.instance(&Contract::V0_1.interface("watch"))?;
     watch.func_wrap("changed", |guest: Guest<'_>, (key,): (List,)| report_key(guest, &key))?;
-    for contract in [Contract::V0_2, Contract::V0_3] {
+    for contract in [Contract::V0_2, Contract::V0_3, Contract::V0_4] {
         let mut changes = linker.instance(&contract.interface("changes"))?;
         changes.func_wrap("report-key", |guest: Guest<'_>, (key,): (List,)| report_key(guest, &key))?;
         changes.func_wrap("report-record", |guest: Guest<'_>, (change,): (WitChange,)| report_record(guest, change))?;
-        if contract == Contract::V0_3 {
+        if contract != Contract::V0_2 {
             changes.func_wrap("report", |guest: Guest<'_>, (database, key, event): (u32, List, WasmStr)| {
                 report(guest, database, &key, &event)
             })?;
@@ -29,14 +30,22 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
                 publish(guest, &channel, &text)
             })?;
         }
+        if contract == Contract::V0_4 {
+            changes.func_wrap("report-layout", |guest: Guest<'_>, (layout,): (WitLayout,)| {
+                report_layout(guest, layout.into())
+            })?;
+        }
     }
-    let mut waiting = linker.instance(&Contract::V0_3.interface("waiting"))?;
-    waiting.func_wrap("wait", |guest: Guest<'_>, (keys, class, timeout_ms, retry): (List, List, u64, List)| {
-        wait(guest, &keys, &class, timeout_ms, &retry)
-    })?;
-    waiting.func_wrap("wake", |guest: Guest<'_>, (database, key, count): (u32, List, u32)| {
-        wake(guest, database, &key, count)
-    })
+    for contract in [Contract::V0_3, Contract::V0_4] {
+        let mut waiting = linker.instance(&contract.interface("waiting"))?;
+        waiting.func_wrap("wait", |guest: Guest<'_>, (keys, class, timeout_ms, retry): (List, List, u64, List)| {
+            wait(guest, &keys, &class, timeout_ms, &retry)
+        })?;
+        waiting.func_wrap("wake", |guest: Guest<'_>, (database, key, count): (u32, List, u32)| {
+            wake(guest, database, &key, count)
+        })?;
+    }
+    Ok(())
 }
 
 /// Charges for a report of this size, and returns the database if the guest may report there.
@@ -82,6 +91,18 @@ fn report_all(mut guest: Guest<'_>, database: u32) -> Called<()> {
     Ok(())
 }
 
+fn report_layout(mut guest: Guest<'_>, layout: Layout) -> Called<()> {
+    admit(&mut guest, 0, layout.name.len())?;
+    let host = guest.data_mut();
+    if !host.later_layouts.contains(&layout) {
+        return stop(guest, Failure::Trapped);
+    }
+    if !host.effects.layouts.contains(&layout) {
+        host.effects.layouts.push(layout);
+    }
+    Ok(())
+}
+
 /// Returns whether the entry can report another event of this size.
 fn count_event(guest: &mut Guest<'_>, bytes: usize) -> bool {
     let host = guest.data_mut();
@@ -92,7 +113,11 @@ fn count_event(guest: &mut Guest<'_>, bytes: usize) -> bool {
 
 fn count_message(guest: &mut Guest<'_>, bytes: usize) -> Called<()> {
     guest.data_mut().entry.message_bytes += bytes + KEY_OVERHEAD;
-    if guest.data().entry.message_bytes > ENTRY_MESSAGE_BYTES_MAX { stop(guest, Failure::TooLarge) } else { Ok(()) }
+    if guest.data().entry.message_bytes > guest.data().limits.message_bytes_max {
+        stop(guest, Failure::TooLarge(Part::Messages))
+    } else {
+        Ok(())
+    }
 }
 
 fn publish(mut guest: Guest<'_>, channel: &List, text: &List) -> Called<()> {
@@ -115,13 +140,13 @@ fn wake(mut guest: Guest<'_>, database: u32, key: &List, count: u32) -> Called<(
 fn wait(mut guest: Guest<'_>, keys: &List, class: &List, timeout_ms: u64, retry: &List) -> Called<()> {
     let bytes = keys.len() + class.len() + retry.len();
     if class.len() > WAIT_CLASS_BYTES_MAX || bytes > WAIT_BYTES_MAX {
-        return stop(guest, Failure::TooLarge);
+        return stop(guest, Failure::TooLarge(Part::Wait));
     }
     let (Some(keys), Some(retry)) = (unpack(keys.as_le_slice(&guest)), unpack(retry.as_le_slice(&guest))) else {
         return stop(guest, Failure::Trapped);
     };
     if keys.len() > WAIT_KEYS_MAX || retry.len() > ARGUMENTS_MAX {
-        return stop(guest, Failure::TooLarge);
+        return stop(guest, Failure::TooLarge(Part::Wait));
     }
     let words = (1 + keys.len() + retry.len()) as u64;
     let database = guest.data().context.database;

@@ -3,12 +3,11 @@
 use super::{Called, Contract, Guest, WitPair, charge, clearing, pack, stop};
 use crate::host::{Host, Phase, Tables};
 use crate::limits::{INDEXED_KEY_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX, price};
-use crate::outcome::Failure;
+use crate::outcome::{Failure, Part};
 use crate::table_map::Stored;
 use crate::{index, level_zero};
 use bytes::Bytes;
 use outboard_store::{StoreError, Table, Transaction};
-use outboard_wire::limits::ENTRY_WRITE_BYTES_MAX;
 use std::sync::Arc;
 use wasmtime::AsContextMut;
 use wasmtime::component::{Linker, LinkerInstance, WasmList};
@@ -18,8 +17,12 @@ type ScanParams = (u32, WasmList<u8>, Option<WasmList<u8>>, u32, bool);
 pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
     link_v0_1(&mut linker.instance(&Contract::V0_1.interface("tables"))?)?;
     link_v0_2(&mut linker.instance(&Contract::V0_2.interface("tables"))?)?;
-    let mut tables = linker.instance(&Contract::V0_3.interface("tables"))?;
-    link_v0_2(&mut tables)?;
+    link_v0_3(&mut linker.instance(&Contract::V0_3.interface("tables"))?)?;
+    link_v0_3(&mut linker.instance(&Contract::V0_4.interface("tables"))?)
+}
+
+fn link_v0_3(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
+    link_v0_2(tables)?;
     tables.func_wrap("clear", |guest: Guest<'_>, (number,): (u32,)| clearing::clear(guest, number))?;
     tables.func_wrap("swap", |guest: Guest<'_>, (one, other): (u32, u32)| clearing::swap(guest, one, other))
 }
@@ -61,7 +64,7 @@ fn link_v0_2(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
         let Stored { table, index } = valid_table(&mut guest, number)?;
         let Some(index) = index else { return put(guest, table, &key, &value) };
         if key.len() > INDEXED_KEY_BYTES_MAX {
-            return stop(guest, Failure::TooLarge);
+            return stop(guest, Failure::TooLarge(Part::Key));
         }
         let is_new = !exists(&mut guest, table, &key)?;
         put(guest.as_context_mut(), table, &key, &value)?;
@@ -234,7 +237,7 @@ fn remove(guest: Guest<'_>, table: Table, key: &WasmList<u8>) -> Called<()> {
 fn write(mut guest: Guest<'_>, table: Table, key: &WasmList<u8>, value: Option<&WasmList<u8>>) -> Called<()> {
     let value_bytes = value.map_or(0, WasmList::len);
     if key.len() > KEY_BYTES_MAX || value_bytes > VALUE_BYTES_MAX {
-        return stop(guest, Failure::TooLarge);
+        return stop(guest, Failure::TooLarge(if value_bytes > VALUE_BYTES_MAX { Part::Value } else { Part::Key }));
     }
     let price = |is_written| if is_written { price::WRITTEN } else { price::WRITE };
     if guest.data().phase != Phase::Apply {
@@ -250,7 +253,7 @@ fn write(mut guest: Guest<'_>, table: Table, key: &WasmList<u8>, value: Option<&
         transaction.write(table, key.as_le_slice(guest), value.map(|value| value.as_le_slice(guest)))
     })?;
     charge(&mut guest, price(was_written), key.len() + value_bytes)?;
-    if is_too_large { stop(guest, Failure::TooLarge) } else { Ok(()) }
+    if is_too_large { stop(guest, Failure::TooLarge(Part::Writes)) } else { Ok(()) }
 }
 
 /// Calls `write` with the transaction and the guest's memory, if the current call is allowed to
@@ -264,7 +267,7 @@ pub(super) fn writing<T>(
         Phase::Describe | Phase::Open | Phase::Query => return stop(guest, Failure::ReadOnly),
     }
     let (answer, is_too_large) = lend_transaction(&mut guest, write)?;
-    if is_too_large { stop(guest, Failure::TooLarge) } else { Ok(answer) }
+    if is_too_large { stop(guest, Failure::TooLarge(Part::Writes)) } else { Ok(answer) }
 }
 
 /// Returns the answer of `write`, and whether the writes of the entry now exceed their limit.
@@ -280,7 +283,7 @@ fn lend_transaction<T>(
     let written = write(guest, &mut transaction);
     let command_bytes = transaction.command_bytes();
     guest.data_mut().tables = Tables::Transaction(transaction);
-    let bytes_max = if guest.data().is_level_zero { level_zero::WRITE_BYTES_MAX } else { ENTRY_WRITE_BYTES_MAX };
+    let bytes_max = guest.data().limits.write_bytes_max;
     match written {
         Ok(answer) => Ok((answer, command_bytes > bytes_max)),
         Err(error) => stop(guest, error),
@@ -312,6 +315,6 @@ fn scan(
 /// Limits the number of records to read: if there are more than the fuel can pay for, one of them
 /// is enough to end the guest.
 fn affordable(guest: &Guest<'_>, limit: u32) -> Called<usize> {
-    let affordable = guest.get_fuel()? / price::RECORD + 1;
+    let affordable = guest.get_fuel()? / (price::RECORD * guest.data().limits.price_factor) + 1;
     Ok(usize::try_from(affordable.min(limit.into())).unwrap_or(usize::MAX))
 }

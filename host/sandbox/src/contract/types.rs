@@ -12,6 +12,7 @@ use wasmtime::component::{ComponentType, Lift, Lower};
 
 pub(crate) type DescribeParams = ();
 pub(crate) type DescribeResults = (WitManifest,);
+pub(crate) type DescribeResultsV3 = (WitManifestV3,);
 pub(crate) type DescribeResultsV2 = (WitManifestV2,);
 pub(crate) type DescribeResultsV1 = (WitManifestV1,);
 pub(crate) type OpenParams = ();
@@ -137,7 +138,43 @@ pub(crate) struct WitManifest {
     pub(crate) databases: u32,
     #[component(name = "reports-keys")]
     pub(crate) reports_keys: bool,
+    #[component(name = "long-arguments")]
+    pub(crate) long_arguments: bool,
     pub(crate) commands: Vec<WitCommandSpec>,
+}
+
+#[derive(Clone, Eq, PartialEq, ComponentType, Lift)]
+#[component(record)]
+pub(crate) struct WitManifestV3 {
+    name: String,
+    version: String,
+    layout: WitLayout,
+    reads: Vec<WitLayout>,
+    converts: Vec<WitConversion>,
+    publishes: Option<WitLayout>,
+    caches: bool,
+    databases: u32,
+    #[component(name = "reports-keys")]
+    reports_keys: bool,
+    commands: Vec<WitCommandSpec>,
+}
+
+impl From<WitManifestV3> for WitManifest {
+    fn from(old: WitManifestV3) -> WitManifest {
+        WitManifest {
+            name: old.name,
+            version: old.version,
+            layout: old.layout,
+            reads: old.reads,
+            converts: old.converts,
+            publishes: old.publishes,
+            caches: old.caches,
+            databases: old.databases,
+            reports_keys: old.reports_keys,
+            long_arguments: false,
+            commands: old.commands,
+        }
+    }
 }
 
 /// A command before contract 0.3.
@@ -181,7 +218,8 @@ impl From<WitManifestV2> for WitManifest {
         };
         let commands = commands.into_iter().map(command).collect();
         let (databases, reports_keys) = (1, false);
-        WitManifest { name, version, layout, reads, converts, publishes, caches, databases, reports_keys, commands }
+        WitManifestV3 { name, version, layout, reads, converts, publishes, caches, databases, reports_keys, commands }
+            .into()
     }
 }
 

@@ -1,7 +1,7 @@
 //! The state of the tables after the last applied entry. It is a single record that is written with
 //! every batch, so a restart or a snapshot always finds a consistent one.
 
-use super::{FullDisks, HEAD, decode_versions, encode_record, encode_version, put_record};
+use super::{Allowance, FullDisks, HEAD, decode_versions, encode_record, encode_version, put_record};
 use outboard_raft::{Membership, NodeId, Position, SnapshotMeta};
 use outboard_store::{StoreError, Transaction, View};
 use outboard_wire::command::{EngineRecord, EngineRecordV1, Layout};
@@ -32,6 +32,8 @@ pub struct AppliedState {
     pub full_disks: FullDisks,
     /// The format level of the cluster.
     pub format_level: u8,
+    /// What entries may use. It has a record of its own, which is written when it changes.
+    pub allowance: Allowance,
 }
 
 /// The active engine, and since when it is active.
@@ -129,6 +131,7 @@ impl AppliedState {
             generation: 1,
             full_disks: FullDisks::default(),
             format_level: 1,
+            allowance: Allowance::default(),
         }
     }
 
@@ -147,6 +150,7 @@ impl AppliedState {
             generation: stored.generation,
             full_disks: stored.full_disks,
             format_level: stored.format_level,
+            allowance: Allowance::load(view)?,
         };
         if applied_state.position.index.0 != view.applied() {
             let applied_state = applied_state.position.index;

@@ -5,6 +5,7 @@
 //! | table | key | value |
 //! | --- | --- | --- |
 //! | 0 | `head` | [`AppliedState`]: position, time, chain, membership, engine, and so on |
+//! | 0 | `allowance` | [`Allowance`]: the limits of entries, the last grant, whether writes are deferred |
 //! | 0 | `copied-from` | the node whose state this is a copy of; not from the log ([`origin`]) |
 //! | 1 | digest | `EngineRecord` of a staged engine |
 //! | 2 | digest, node (8 bytes, big-endian) | `EngineReadiness` |
@@ -34,6 +35,7 @@
 //! This module does no I/O and reads no clocks. `state_machine/tests` has more tests.
 
 mod access;
+mod allowance;
 mod applied_state;
 mod chain;
 pub mod content;
@@ -51,6 +53,7 @@ mod upgrade;
 mod watchers;
 
 pub use access::{AccessState, principal_of};
+pub use allowance::Allowance;
 pub use applied_state::{ActiveEngine, AppliedState};
 pub(crate) use chain::Chain;
 pub use directory::{Directory, DirectoryEntry, InitialMembers, Member, is_name};
@@ -59,6 +62,7 @@ pub use full_disks::FullDisks;
 pub(crate) use sessions::{Lookup, Sessions};
 pub use state_hashes::{Comparison, Difference, StateHashes};
 pub use upgrade::UpgradeStep;
+pub(crate) use upgrade::can_receive;
 pub(crate) use watchers::Watchers;
 
 use outboard_raft::{Membership, NodeId};
@@ -96,6 +100,8 @@ pub struct Control {
     pub full_disks: FullDisks,
     /// The format level of the cluster.
     pub format_level: u8,
+    /// What entries may use.
+    pub allowance: Allowance,
     /// The current change of the engine, and earlier ones.
     pub changes: EngineChanges,
     /// The [`origin`] of the tables when they were opened or installed.
@@ -117,6 +123,7 @@ impl Control {
             access_state: Arc::new(AccessState::load(view)?),
             full_disks: applied_state.full_disks.clone(),
             format_level: applied_state.format_level,
+            allowance: applied_state.allowance.clone(),
             changes: EngineChanges::load(view)?,
             copied_from: origin::load(view)?,
             ..Control::default()

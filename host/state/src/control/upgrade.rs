@@ -5,7 +5,7 @@
 
 use super::{ActiveEngine, Control};
 use outboard_wire::client::engine_title;
-use outboard_wire::command::{Conversion, Digest, EngineRecord, Upgrade};
+use outboard_wire::command::{Conversion, Digest, ENTRY_LIMITS_LEVEL, EngineRecord, Layout, Upgrade};
 use outboard_wire::conversion_check::CONVERSION_CHECK_LEVEL;
 use outboard_wire::engine_change::EngineChange;
 
@@ -49,6 +49,17 @@ impl Control {
         if self.format_level < 2 {
             return takeover_by_number(active, to).map(|()| (to, UpgradeStep::Switch));
         }
+        let mut layouts = active.layouts.iter().filter(|_| self.format_level >= ENTRY_LIMITS_LEVEL);
+        let conversion = Conversion { source: active.engine.layout.clone(), target: to.layout.clone() };
+        let is_converted_by_active = active.engine.converts.contains(&conversion);
+        let is_misread = |layout: &&Layout| !can_receive(to, layout, is_converted_by_active);
+        if let Some(later) = layouts.find(|layout| layout.is_later_than(&active.engine.layout) && is_misread(layout)) {
+            return Err(format!(
+                "{} can neither read nor convert {later}, of which the tables have records; build it again with the \
+                 SDK of this version",
+                engine_title(to)
+            ));
+        }
         takeover(active, to).map(|step| (to, step))
     }
 
@@ -75,6 +86,12 @@ impl Control {
         }
         Ok(())
     }
+}
+
+/// Whether an engine can get tables in which the active one has stored records of a later layout:
+/// it knows that layout, or the active engine converts them to an unrelated one.
+pub(crate) fn can_receive(engine: &EngineRecord, later: &Layout, is_converted_by_active: bool) -> bool {
+    engine.can_use(later) || is_converted_by_active && engine.layout.base().name != later.name
 }
 
 /// The condition before format level 2, when layouts had only numbers. A log can still have such
@@ -119,7 +136,7 @@ mod tests {
     use super::*;
     use crate::control::ActiveEngine;
     use outboard_raft::NodeId;
-    use outboard_wire::command::{Conversion, EngineReadiness, Layout};
+    use outboard_wire::command::EngineReadiness;
 
     fn layout(number: u32) -> Layout {
         Layout { name: "e".into(), number }

@@ -120,11 +120,16 @@ impl Watchers {
 
     /// Removes a watcher. Returns true if none of its keys was written.
     pub(crate) fn consume(&mut self, id: u64, owner: &Owner, now_ms: u64) -> bool {
-        let intact = self.intact.get(id, owner, now_ms).is_some();
+        let intact = self.is_intact(id, owner, now_ms);
         if intact {
             self.remove(id);
         }
         intact
+    }
+
+    /// Whether [`Watchers::consume`] would return true.
+    pub(crate) fn is_intact(&self, id: u64, owner: &Owner, now_ms: u64) -> bool {
+        self.intact.get(id, owner, now_ms).is_some()
     }
 
     /// Whether no keys are watched, so that a write can't break any watcher.

@@ -1,7 +1,8 @@
 //! The results that a batch of entries collects until it is committed, and the part of an outcome
 //! that enters the hash chain.
 
-use super::Wake;
+use super::{Deferred, Refused, Wake};
+use crate::awaited::AwaitedReply;
 use crate::changes::EncodedChanges;
 use crate::control::content::RecordPosition;
 use crate::reuse::emptied;
@@ -10,7 +11,7 @@ use outboard_wire::Blob;
 use outboard_wire::access::{EnrolRejection, Enrolled};
 use outboard_wire::changes::{Change, Effect, KeyEvent};
 use outboard_wire::client::Response;
-use outboard_wire::command::EngineRecord;
+use outboard_wire::command::{EngineRecord, Layout};
 use outboard_wire::limits::ENTRY_FUEL_MAX;
 use outboard_wire::status::StateHash;
 use std::borrow::Cow;
@@ -27,11 +28,15 @@ pub(super) mod outcome {
     pub(crate) const WATCH_BROKEN: u8 = 6;
     /// The session has answered the request, which was not executed.
     pub(crate) const ANSWERED: u8 = 7;
+    /// The write has exceeded a limit without a grant, and had no effect.
+    pub(crate) const DEFERRED: u8 = 8;
+    /// The write was behind a deferred one, and had no effect.
+    pub(crate) const SKIPPED: u8 = 9;
 }
 
 /// A batch ends after this much fuel, so that the replies to its first entries are not delayed
 /// further.
-const BATCH_FUEL_MAX: u64 = ENTRY_FUEL_MAX / 16;
+const BATCH_FUEL_MAX: u64 = ENTRY_FUEL_MAX / 8;
 
 /// Maximum number of keys that a batch writes before it ends. A scan has to skip the records that
 /// the batch has deleted, and an entry is not charged for the deletions of earlier entries.
@@ -65,6 +70,12 @@ pub(super) struct Batch {
     pub(super) wakes: Vec<(u64, Wake)>,
     /// The messages and wakes of the current entry's engine, for the hash chain.
     pub(super) announced: Vec<u8>,
+    /// The later layouts that the current entry has reported.
+    pub(super) layouts: Vec<Layout>,
+    pub(super) deferred: Vec<Deferred>,
+    pub(super) refused: Vec<Refused>,
+    /// The replies for which somebody waits on this node. They are left after the commit.
+    pub(super) awaited: Vec<(AwaitedReply, Response)>,
     pub(super) control_changed: bool,
     pub(super) has_stepped_back: bool,
     pub(super) missing_engine: Option<EngineRecord>,
@@ -92,6 +103,10 @@ impl Batch {
             entry_changes: (0, 0),
             wakes: Vec::new(),
             announced: Vec::new(),
+            layouts: Vec::new(),
+            deferred: Vec::new(),
+            refused: Vec::new(),
+            awaited: Vec::new(),
             control_changed: false,
             has_stepped_back: false,
             missing_engine: None,
@@ -145,7 +160,7 @@ pub(super) fn chained(response: &Response) -> Cow<'_, [u8]> {
         Response::Reply(bytes) => bytes,
         Response::Blocked(blocked) => &blocked.reply,
         Response::Upgraded(upgraded) => &upgraded.to.digest.0,
-        Response::Done => b"",
+        Response::Done | Response::Overloaded => b"",
         Response::Replies(replies) => {
             let mut all = Vec::with_capacity(replies.iter().map(|reply| size_of::<u64>() + reply.len()).sum());
             for reply in replies {
@@ -180,7 +195,6 @@ pub(super) fn chained(response: &Response) -> Cow<'_, [u8]> {
             EnrolRejection::Full(_) => &[refusal::ENROLMENT, 5],
         },
         Response::NotDone(_)
-        | Response::Overloaded
         | Response::Unknown(_)
         | Response::Status(_)
         | Response::NodeStatus(_)
@@ -194,6 +208,7 @@ pub(super) fn chained(response: &Response) -> Cow<'_, [u8]> {
         | Response::Changes(_)
         | Response::Turn(_)
         | Response::Reports(_)
+        | Response::Limits(_)
         | Response::ChangesGone { .. }
         | Response::Certificate { .. } => unreachable!("this response is never the outcome of an entry"),
     })

@@ -6,6 +6,7 @@
 
 use super::StateMachine;
 use super::batch::{Batch, outcome};
+use super::deferral::SKIPPED;
 use crate::control::Lookup;
 use crate::halt::Halt;
 use crate::reuse::emptied;
@@ -18,6 +19,7 @@ use outboard_wire::changes::{Change, Effect};
 use outboard_wire::client::{Response, in_transaction};
 use outboard_wire::command::{CONTEXT_LEVEL, Owner, RequestId, TimestampedCommand};
 use outboard_wire::context::{Context, has_context, words};
+use outboard_wire::entry_limits::Limit;
 use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_COMMANDS_MAX};
 use std::collections::VecDeque;
 
@@ -31,6 +33,9 @@ impl StateMachine {
         arguments: &[Blob<'_>],
         batch: &mut Batch,
     ) -> Result<Decided, Halt> {
+        if self.applied_state.allowance.is_deferring {
+            return Ok(SKIPPED);
+        }
         let mut slices: Vec<&[u8]> = std::mem::take(&mut batch.spare.slices);
         slices.extend(arguments.iter().map(|blob| blob.0));
         let decided = self.single_command(at, &slices, batch);
@@ -61,7 +66,7 @@ impl StateMachine {
                 (outcome::REPLY, response)
             }
             TransactionOutcome::Rejected(_, text) => (outcome::REJECTED, Response::Rejected(text)),
-            TransactionOutcome::Failed(_, failure) => (outcome::FAILED, Response::Failed(failure.to_string())),
+            TransactionOutcome::Failed(_, failure) => self.on_failure(at, (failure, ""), command, batch)?,
         })
     }
 
@@ -85,16 +90,25 @@ impl StateMachine {
         &mut self,
         id: RequestId,
         owner: &Owner,
-        run: impl FnOnce(&mut StateMachine) -> Result<Decided, Halt>,
+        batch: &mut Batch,
+        run: impl FnOnce(&mut StateMachine, &mut Batch) -> Result<Decided, Halt>,
     ) -> Result<Decided, Halt> {
-        match self.sessions.on_request(id, owner, self.applied_state.time_ms) {
-            Lookup::Answered(response) => Ok((outcome::ANSWERED, response)),
-            Lookup::First => {
-                let (kind, response) = run(self)?;
-                self.sessions.store_reply(id, owner, self.applied_state.time_ms, &response);
-                Ok((kind, response))
+        let (kind, response) = match self.sessions.on_request(id, owner, self.applied_state.time_ms) {
+            // These say nothing about earlier attempts.
+            Lookup::Answered(response @ (Response::SessionExpired | Response::Invalid(_))) => {
+                return Ok((outcome::ANSWERED, response));
             }
-        }
+            Lookup::Answered(response) => (outcome::ANSWERED, response),
+            Lookup::First => match run(self, batch)? {
+                deferred @ (outcome::DEFERRED | outcome::SKIPPED, _) => return Ok(deferred),
+                (kind, response) => {
+                    self.sessions.store_reply(id, owner, self.applied_state.time_ms, &response);
+                    (kind, response)
+                }
+            },
+        };
+        batch.awaited.extend(self.awaited.find(id, owner).map(|awaited| (awaited, response.clone())));
+        Ok((kind, response))
     }
 
     /// Executes all commands with the same timestamp, or none.
@@ -106,14 +120,29 @@ impl StateMachine {
         owner: &Owner,
         batch: &mut Batch,
     ) -> Result<Decided, Halt> {
-        let commands_max = if self.has_contexts() { LONG_TRANSACTION_COMMANDS_MAX } else { TRANSACTION_COMMANDS_MAX };
+        if self.applied_state.allowance.is_deferring {
+            return Ok(SKIPPED);
+        }
+        let commands_max = match self.applied_state.allowance.limits() {
+            Some(limits) => limits.size(Limit::Arguments),
+            None if self.has_contexts() => LONG_TRANSACTION_COMMANDS_MAX,
+            None => TRANSACTION_COMMANDS_MAX,
+        };
         if commands.len() > commands_max || commands.is_empty() && watcher.is_none() {
             let text = format!("a transaction has 1 to {commands_max} commands, or a watcher to check");
             return Ok((outcome::REJECTED, Response::Invalid(text)));
         }
-        if watcher.is_some_and(|watcher| !self.watchers.consume(watcher, owner, self.applied_state.time_ms)) {
+        if watcher.is_some_and(|watcher| !self.watchers.is_intact(watcher, owner, at.time_ms)) {
             return Ok((outcome::WATCH_BROKEN, Response::WatchFailed));
         }
+        let decided = self.run_transaction(at, commands, batch)?;
+        if let Some(watcher) = watcher.filter(|_| decided.0 != outcome::DEFERRED) {
+            self.watchers.consume(watcher, owner, at.time_ms);
+        }
+        Ok(decided)
+    }
+
+    fn run_transaction(&mut self, at: Moment, commands: &[Vec<Blob<'_>>], batch: &mut Batch) -> Result<Decided, Halt> {
         let commands: Vec<Vec<&[u8]>> = commands.iter().map(|command| slices(command)).collect();
         if !self.has_contexts() && commands.iter().any(|command| has_context(command)) {
             return Ok(unknown_command());
@@ -160,7 +189,8 @@ impl StateMachine {
                 (outcome::REJECTED, Response::Rejected(format!("{text}{}", in_transaction(place_of(place)))))
             }
             TransactionOutcome::Failed(place, failure) => {
-                (outcome::FAILED, Response::Failed(format!("{failure}{}", in_transaction(place_of(place)))))
+                let command = calls.get(place).map_or(&[][..], |call| call.command);
+                self.on_failure(at, (failure, &in_transaction(place_of(place))), command, batch)?
             }
         })
     }

@@ -78,6 +78,7 @@ impl StateMachine {
         if !done.wrote && done.effects.is_empty() {
             return;
         }
+        batch.layouts.extend_from_slice(&done.effects.layouts);
         let (Context { database, .. }, words) = Context::split(command);
         let applier = self.applier.as_ref().expect("an engine ran the command");
         let (component, spec) = (applier.component(), applier.spec_of(number));

@@ -22,11 +22,10 @@ use crate::component_store::ComponentStore;
 use crate::control::{ActiveEngine, Chain, UpgradeStep};
 use crate::conversion::Direction;
 use crate::halt::Halt;
-use outboard_sandbox::{Applier, Call, Component, Moment, TransactionOutcome};
+use outboard_sandbox::{Applier, Component, Moment};
 use outboard_store::Transaction;
 use outboard_wire::client::{Response, Upgraded, engine_title};
-use outboard_wire::command::{EngineRecord, Upgrade};
-use outboard_wire::context::{name, words};
+use outboard_wire::command::{ENTRY_LIMITS_LEVEL, EngineRecord, Upgrade};
 use outboard_wire::conversion_check::{Census, Loss, Losses, TableName};
 use outboard_wire::engine_change::{ChangeEnd, ChangeSide, CopyProgress, EngineChange, LogMoment};
 use outboard_wire::limits::{CHECKED_TABLES_MAX, CONVERT_RECORDS_MAX};
@@ -140,7 +139,11 @@ impl StateMachine {
         }
         let generation = self.control.changes.new_generation(txn)?;
         let from = self.active_side();
-        let layouts = to.layouts_after_conversion(&from.layouts);
+        let mut layouts = to.layouts_after_conversion(&from.layouts);
+        if self.applied_state.format_level >= ENTRY_LIMITS_LEVEL {
+            // The conversion of an extension copies the records of its base.
+            layouts.extend(from.layouts.iter().filter(|layout| layout.is_later_than(&to.layout)).cloned());
+        }
         let change = EngineChange {
             id: at.index,
             began_ms: at.time_ms,
@@ -252,48 +255,6 @@ impl StateMachine {
         Ok(response)
     }
 
-    /// Runs commands on the active engine. If it fails, and the old engine of a change can run
-    /// them, the result is that of the old engine. The cluster then returns to it: see
-    /// [`StateMachine::after_command`].
-    pub(super) fn run(&mut self, calls: &[Call<'_>], batch: &mut Batch) -> Result<Option<TransactionOutcome>, Halt> {
-        let tried = self.try_new_engine(calls, batch);
-        let Some(applier) = &mut self.applier else { return Ok(None) };
-        let outcome = applier.transaction(&mut batch.txn, calls)?;
-        batch.fuel += applier.fuel_spent();
-        for (number, (call, fuel)) in calls.iter().zip(applier.fuel_by_command()).enumerate() {
-            self.command_costs.record(call.command, *fuel);
-            if let Some(spec) = applier.spec_of(number) {
-                self.usage.record_name(&spec.name, call.at.time_ms);
-            }
-        }
-        if let Some(tried) = tried {
-            self.conclude_trial(tried, calls, &outcome, &mut batch.txn);
-        }
-        let TransactionOutcome::Failed(place, failure) = &outcome else { return Ok(Some(outcome)) };
-        let (Some(applier), Some(change), Some(standby)) =
-            (&self.applier, self.control.changes.reversible(), &self.standby)
-        else {
-            return Ok(Some(outcome));
-        };
-        let failure = applier.describe(*failure);
-        let knows = |call: &Call<'_>| standby.component.find_in_engine(words(call.command)).is_some();
-        if !calls.iter().all(knows) {
-            return Ok(Some(outcome));
-        }
-        let sandbox = self.component_store.sandbox();
-        let mut old = Applier::new(sandbox, standby.component.clone(), change.from.generation);
-        let instead = old.transaction(&mut batch.txn, calls)?;
-        batch.fuel += old.fuel_spent();
-        if matches!(instead, TransactionOutcome::Failed(..)) {
-            // The commands fail on both engines, so the new one is not to blame.
-            return Ok(Some(outcome));
-        }
-        let name = calls.get(*place).map_or(&b""[..], |call| name(call.command));
-        self.engine_failure = Some(format!("{} failed: {failure}", String::from_utf8_lossy(name).to_ascii_uppercase()));
-        self.applier = Some(old);
-        Ok(Some(instead))
-    }
-
     /// The new engine of a change before the switch, if its tables are complete.
     pub(super) fn candidate(&self) -> Option<(u64, Arc<Component>, u32)> {
         let change = self.control.changes.current()?;
@@ -313,6 +274,9 @@ impl StateMachine {
             let ended = Some(ChangeEnd { at, keeps_new: false, reason });
             self.save_change(EngineChange { ended, ..EngineChange::clone(&change) }, &mut batch.txn)?;
             batch.control_changed = true;
+        }
+        for layout in std::mem::take(&mut batch.layouts) {
+            self.on_later_layout(at, layout, batch)?;
         }
         self.mirror_entry(at, chain, batch)
     }
@@ -356,6 +320,7 @@ impl StateMachine {
         let digest = &side.engine.digest;
         let component = self.component_store.load(digest).expect("the entry is applied only if it is available");
         let mut applier = Applier::new(self.component_store.sandbox(), component, side.generation);
+        applier.set_limits(self.applied_state.allowance.limits());
         Ok(match applier.open_now(txn)? {
             Ok(()) => Ok(applier),
             Err(failure) => {

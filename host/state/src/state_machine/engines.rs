@@ -92,6 +92,10 @@ impl StateMachine {
             | Command::EngineChecked { .. }
             | Command::EngineAllowLoss { .. }
             | Command::StepTimeBack { .. }
+            | Command::Limits(_)
+            | Command::Grant
+            | Command::Resume
+            | Command::Refusal { .. }
             | Command::EngineRemove(_) => None,
         }
     }
@@ -133,6 +137,9 @@ impl StateMachine {
             responses: Vec::new(),
             changes: Some(Default::default()),
             slice: None,
+            deferred: Vec::new(),
+            refused: Vec::new(),
+            awaited_bytes: None,
         })
     }
 }

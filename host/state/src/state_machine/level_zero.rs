@@ -9,7 +9,7 @@ use super::batch::Batch;
 use crate::halt::Halt;
 use crate::keys::keys;
 use outboard_raft::SplitMix64;
-use outboard_sandbox::{Call, Done, Failure, Moment, TransactionOutcome};
+use outboard_sandbox::{Call, Done, Failure, Moment, Part, TransactionOutcome};
 use outboard_wire::Blob;
 use outboard_wire::client::Response;
 use outboard_wire::command::{Command, RequestId};
@@ -130,7 +130,7 @@ impl StateMachine {
         if let Some(place) = too_large {
             batch.txn.rollback_command();
             applier.on_discarded();
-            return Ok(Response::Failed(located(text(Failure::TooLarge), place)));
+            return Ok(Response::Failed(located(text(Failure::TooLarge(Part::Replies)), place)));
         }
         batch.bytes += reply_bytes;
         let component = applier.component().clone();
@@ -154,7 +154,7 @@ fn text(failure: Failure) -> &'static str {
         Failure::Trapped => "ENGINE trapped",
         Failure::OutOfFuel => "ENGINE ran out of fuel",
         Failure::OutOfMemory => "ENGINE ran out of memory",
-        Failure::TooLarge => "ENGINE wrote a key, a value, a transaction or a reply over the limit",
+        Failure::TooLarge(_) => "ENGINE wrote a key, a value, a transaction or a reply over the limit",
         Failure::MalformedReply => "ENGINE gave a malformed reply",
         Failure::ReadOnly => "ENGINE tried to write where it may only read",
         Failure::Open => "ENGINE could not open",

@@ -32,6 +32,7 @@ impl StateMachine {
         let map = TableMap::load(change.from.generation, |table, key| batch.txn.get(table, key))?;
         let mut records = if is_published {
             let Some(applier) = &mut self.applier else { return Ok(Response::Done) };
+            applier.set_limits(self.applied_state.allowance.limits_at(at.index));
             let after = copy.last.as_ref().map(|(table, key)| (*table, &key[..]));
             let listed = applier.published_records(&mut batch.txn, after, copy.slice)?;
             batch.fuel += applier.fuel_spent();

@@ -3,13 +3,14 @@
 
 use super::StateMachine;
 use super::batch::Batch;
+use crate::admission::can_run;
 use crate::conversion::writes::differences;
 use crate::conversion::{Exceptions, changes_of_command, combined};
 use crate::trial::{Comparison, FreshRuns, Writes};
 use outboard_sandbox::{Applier, Call, TransactionOutcome};
 use outboard_store::{Change, Transaction};
 use outboard_wire::command::Conversion;
-use outboard_wire::context::{name, words};
+use outboard_wire::context::name;
 use outboard_wire::engine_change::EngineChange;
 use std::sync::Arc;
 
@@ -53,18 +54,21 @@ impl StateMachine {
     pub(super) fn try_new_engine(&mut self, calls: &[Call<'_>], batch: &mut Batch) -> Option<Tried> {
         let (id, component, generation) = self.candidate().filter(|_| self.trial.tries_writes())?;
         let began_us = (self.stopwatch)();
-        let knows = |call: &Call<'_>| component.find_in_engine(words(call.command)).is_some();
+        let knows = |call: &Call<'_>| can_run(&component, call.command);
         if !self.trial_time.is_left(id, began_us) || !calls.iter().all(knows) {
             return None;
         }
         let change = self.control.changes.current()?.clone();
-        let new_applier = || Applier::new(self.component_store.sandbox(), component.clone(), generation);
+        let limits = self.applied_state.allowance.limits_at(self.applied_state.position.index.0);
+        let new_applier =
+            || Applier::new(self.component_store.sandbox(), component.clone(), generation).with_limits(limits);
         let mut instance = self.trial_instance.take().filter(|instance| instance.change == id).unwrap_or_else(|| {
             let mut applier = new_applier();
             // The instance must be a used one even for the first command.
             attempt(&mut applier, generation, &mut batch.txn, calls);
             TrialInstance { change: id, applier, fresh_runs: FreshRuns::default() }
         });
+        instance.applier.set_limits(limits);
         // A fault of this machine says nothing about the engine.
         let used = attempt(&mut instance.applier, generation, &mut batch.txn, calls);
         let tried = used.map(|used| match used.outcome {

@@ -203,7 +203,7 @@ pub(crate) struct LongWorker {
 
 impl LongWorker {
     pub(crate) fn new(sandbox: Sandbox, published: PublishedState, reads: Arc<LongReads>) -> LongWorker {
-        LongWorker { reader: Reader::new(sandbox, reads.sender.loop_sender.clone()), published, reads }
+        LongWorker { reader: Reader::new(sandbox, reads.sender.clone()), published, reads }
     }
 
     /// Runs until the node stops. An error of the sandbox halts the node.

@@ -1,11 +1,12 @@
 //! Runs one read on an instance of the published engine, and during a change also on the other one.
 
-use crate::loop_sender::LoopSender;
+use crate::reply_sender::ReplySender;
 use outboard_raft::SplitMix64;
 use outboard_replica::event::Event;
 use outboard_replica::jobs::Query;
 use outboard_sandbox::{Component, Failure, Moment, NodeFault, Outcome, Querier, Sandbox};
 use outboard_state::Halt;
+use outboard_state::command_costs::title;
 use outboard_state::reuse::emptied;
 use outboard_state::state_machine::Published;
 use outboard_state::trial::{Comparison, FreshRuns};
@@ -38,7 +39,7 @@ struct Candidate {
 /// Runs the reads of one thread on an instance of the published engine.
 pub(super) struct Reader {
     sandbox: Sandbox,
-    loop_sender: LoopSender,
+    sender: ReplySender,
     querier: Option<Querier>,
     candidate: Option<Candidate>,
     /// Gives each read its own seed.
@@ -48,8 +49,8 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    pub(super) fn new(sandbox: Sandbox, loop_sender: LoopSender) -> Reader {
-        Reader { sandbox, loop_sender, querier: None, candidate: None, random: SplitMix64::new(0), spare: Vec::new() }
+    pub(super) fn new(sandbox: Sandbox, sender: ReplySender) -> Reader {
+        Reader { sandbox, sender, querier: None, candidate: None, random: SplitMix64::new(0), spare: Vec::new() }
     }
 
     /// A number that differs between reads, also between those of different threads.
@@ -90,6 +91,7 @@ impl Reader {
         };
         let seed = self.seed(query);
         let querier = self.querier.insert(querier);
+        querier.set_limits(published.limits());
         let spare = std::mem::take(&mut self.spare);
         let (at, arguments) = moment_and_arguments(published, query, seed, spare);
         published.usage.record(component, &arguments, at.time_ms);
@@ -100,7 +102,7 @@ impl Reader {
             && component.find(words(&arguments)).is_some()
         {
             let failure = querier.describe(*failure);
-            let mut old = Querier::new(&self.sandbox, component.clone(), *generation);
+            let mut old = Querier::new(&self.sandbox, component.clone(), *generation).with_limits(published.limits());
             let instead = run(&mut old, at, &arguments)?;
             if matches!(instead, Some(Outcome::Reply(_) | Outcome::Blocked(_) | Outcome::Rejected(_))) {
                 self.report_failure(*change, &arguments, &failure);
@@ -113,7 +115,13 @@ impl Reader {
             self.try_new_engine(published, candidate, outcome, (at, &arguments), run);
         }
         self.spare = emptied(arguments);
-        Ok(outcome.map(response_to))
+        if let Some(Outcome::Failed(failure)) = &outcome
+            && let Some(limit) = failure.limit()
+            && !query.reply.is_disconnected()
+        {
+            self.sender.metrics.count_refusal(limit, title(&query.arguments));
+        }
+        Ok(outcome.map(|outcome| response_to(outcome, published)))
     }
 
     /// While the cluster can return to the old engine: runs a long read with a time limit. If that
@@ -132,19 +140,19 @@ impl Reader {
         if response.is_some() {
             return Ok(response);
         }
-        let mut old = Querier::new(&self.sandbox, component.clone(), *generation);
+        let mut old = Querier::new(&self.sandbox, component.clone(), *generation).with_limits(published.limits());
         let answered = old.try_query(published.view.clone(), at, &arguments, SHORT_READ_FUEL_MAX)?;
         let Some(outcome @ (Outcome::Reply(_) | Outcome::Blocked(_) | Outcome::Rejected(_))) = answered else {
             return Ok(None);
         };
         let failure = format!("it took more than {limit:?}, and the old engine answers it at once");
         self.report_failure(*change, &arguments, &failure);
-        Ok(Some(response_to(outcome)))
+        Ok(Some(response_to(outcome, published)))
     }
 
     fn report_failure(&self, change: u64, arguments: &[&[u8]], failure: &str) {
         let name = String::from_utf8_lossy(context::name(arguments)).to_ascii_uppercase();
-        self.loop_sender.event(Event::ReadFailed { change, reason: format!("{name} failed: {failure}") });
+        self.sender.loop_sender.event(Event::ReadFailed { change, reason: format!("{name} failed: {failure}") });
     }
 
     /// Runs some reads on the new engine as well, and compares the replies.
@@ -157,7 +165,8 @@ impl Reader {
         run: impl Fn(&mut Querier, Moment, &[&[u8]]) -> Result<Option<Outcome>, NodeFault>,
     ) {
         let Some(name) = component.find(words(arguments)).map(|_| context::name(arguments)) else { return };
-        let new_querier = || Querier::new(&self.sandbox, component.clone(), *generation);
+        let new_querier =
+            || Querier::new(&self.sandbox, component.clone(), *generation).with_limits(published.limits());
         let candidate = self.candidate.take().filter(|candidate| candidate.change == *change).unwrap_or_else(|| {
             let fresh_runs = FreshRuns::default();
             Candidate { change: *change, querier: new_querier(), reads: 0, fresh_runs, too_slow: None }
@@ -206,12 +215,12 @@ fn moment_and_arguments<'a>(
     (at, arguments)
 }
 
-fn response_to(outcome: Outcome) -> Response {
+fn response_to(outcome: Outcome, published: &Published) -> Response {
     match outcome {
         Outcome::Reply(bytes) => Response::Reply(bytes.into()),
         Outcome::Blocked(blocked) => Response::Blocked(blocked),
         Outcome::Rejected(text) => Response::Rejected(text),
-        Outcome::Failed(failure) => Response::Failed(failure.to_string()),
+        Outcome::Failed(failure) => Response::Failed(failure.error(published.limits())),
     }
 }
 

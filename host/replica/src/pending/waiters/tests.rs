@@ -20,7 +20,7 @@ impl Bench {
     fn request(&self, place: u64) -> RequestContext {
         let (received_us, deadline_us) = (self.now_us, self.now_us + MINUTE_US);
         let (owner, reply) = (Owner::Node(1), ReplyHandle::of_peer(0, place));
-        RequestContext { encoded: None, owner, reply, received_us, deadline_us, maybe_applied: false }
+        RequestContext::new(owner, reply, received_us, deadline_us)
     }
 
     fn ask(&mut self, place: u64, after: u64, keys: &[u64], class: Option<u64>) {

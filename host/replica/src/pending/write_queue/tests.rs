@@ -1,16 +1,16 @@
 use super::*;
+use crate::pending::write::{Length, WriteCommands};
 use crate::reply::ReplyHandle;
-
-use outboard_wire::client::Consistency;
+use outboard_wire::client::{CommandRequest, Consistency, Owner};
+use outboard_wire::limits::ENTRY_FUEL_MAX;
 
 /// A write from a client of another node. The ticket identifies it.
 fn write(client: u64, ticket: u64, fuel: u64) -> Write {
     let reply = ReplyHandle::of_peer(client, ticket);
     let command = CommandRequest { arguments: Vec::new(), consistency: Consistency::Linearizable, id: None };
     let owner = Owner::Node(2);
-    let context =
-        RequestContext { encoded: None, owner, reply, received_us: 0, deadline_us: 1_000, maybe_applied: false };
-    Write { commands: WriteCommands::One(command), context, estimate: Some(fuel) }
+    let context = RequestContext::new(owner, reply, 0, 1_000);
+    Write { commands: WriteCommands::One(command), context, estimate: Some(fuel), length: Length::Unknown }
 }
 
 /// Removes the writes that may be proposed now, and returns their tickets.
@@ -116,11 +116,23 @@ fn the_writes_of_one_client_keep_their_order() {
 }
 
 #[test]
+fn writes_that_come_back_go_before_the_later_ones_of_their_client() {
+    let mut queue = WriteQueue::default();
+    for (client, ticket) in [(1, 4), (2, 5), (1, 6)] {
+        queue.push(write(client, ticket, 1), ticket);
+    }
+    queue.put_back(vec![write(1, 1, ENTRY_FUEL_MAX), write(3, 2, 1), write(1, 3, 1)], 9);
+    let order = released(&mut queue);
+    assert_eq!(Vec::from_iter(order.iter().filter(|ticket| ![2, 5].contains(*ticket))), [&1, &3, &4, &6]);
+    assert_eq!((order.len(), queue.bytes()), (6, 0));
+}
+
+#[test]
 fn writes_that_wait_end_with_their_time_or_when_this_node_does_not_lead_any_more() {
     let mut queue = WriteQueue::default();
     queue.on_proposed(Index(1), ENTRY_FUEL_MAX);
     (1..=3).for_each(|client| assert!(queue.enter(write(client, client, ENTRY_FUEL_MAX), 0).is_none()));
-    assert!(queue.take_late(999).is_empty());
+    assert!(queue.take_late(900).is_empty());
     assert_eq!(queue.take_late(1_000).len(), 3);
     assert!(queue.enter(write(4, 4, ENTRY_FUEL_MAX), 0).is_none());
     assert_eq!(queue.drain().map(|request| request.context.reply.ticket()).collect::<Vec<_>>(), [4]);

@@ -24,17 +24,20 @@ struct Runs {
     count: u64,
     total: u64,
     most: u64,
+    /// The largest share of its limit that a run has used.
+    share: f64,
     /// Where it has used the most.
     file: String,
     line: usize,
 }
 
 impl FuelUse {
-    pub(super) fn add(&mut self, command: &str, fuel: u64, place: Place<'_>) {
+    pub(super) fn add(&mut self, command: &str, fuel: u64, limit: u64, place: Place<'_>) {
         let runs = self.0.entry(command.to_owned()).or_default();
         if runs.count == 0 || fuel > runs.most {
             (runs.most, runs.file, runs.line) = (fuel, place.file.to_owned(), place.line);
         }
+        runs.share = runs.share.max(fuel as f64 / limit as f64);
         runs.count += 1;
         runs.total += fuel;
     }
@@ -48,7 +51,7 @@ impl FuelUse {
             vec![["COMMAND", "RUNS", "MEAN FUEL", "MOST FUEL", "OF LIMIT", "AT"].map(str::to_owned).to_vec()];
         rows.extend(self.by_cost().map(|(name, runs)| {
             let figures = [runs.count, runs.total / runs.count, runs.most].map(thousands);
-            let percent = 100.0 * runs.share();
+            let percent = 100.0 * runs.share;
             let percent = if percent < 0.01 { "<0.01%".to_owned() } else { format!("{percent:.2}%") };
             [&[name.clone()][..], &figures, &[percent, format!("{}:{}", runs.file, runs.line)]].concat()
         }));
@@ -62,7 +65,7 @@ impl FuelUse {
                 "runs": runs.count,
                 "mean": runs.total / runs.count,
                 "most": runs.most,
-                "share_of_limit": runs.share(),
+                "share_of_limit": runs.share,
                 "file": runs.file,
                 "line": runs.line,
             })
@@ -74,11 +77,5 @@ impl FuelUse {
         let mut commands: Vec<_> = self.0.iter().collect();
         commands.sort_by_key(|(_, runs)| std::cmp::Reverse(runs.most));
         commands.into_iter()
-    }
-}
-
-impl Runs {
-    fn share(&self) -> f64 {
-        self.most as f64 / ENTRY_FUEL_MAX as f64
     }
 }

@@ -7,7 +7,7 @@ use outboard_sdk::Protocol;
 use outboard_sdk::testing::backend::{Backend, Blocked, Call, Done, Failure, Kind, Stop, Wake};
 use outboard_sdk::testing::show;
 use outboard_wire::context::{Context, words};
-use outboard_wire::limits::{ENTRY_MESSAGE_BYTES_MAX, ENTRY_REPLY_BYTES_MAX, ENTRY_WRITE_BYTES_MAX};
+use outboard_wire::entry_limits::{EntryLimits, Limit};
 use outboard_wire::waiting;
 use tracing::Level;
 
@@ -30,6 +30,10 @@ pub(super) struct Sandboxed<'a> {
 impl<'a> Sandboxed<'a> {
     pub(super) fn new(rehearsal: Rehearsal, file: &'a str, fuel: &'a mut FuelUse) -> Sandboxed<'a> {
         Sandboxed { rehearsal, place: Place { file, line: 0 }, fuel, log: Vec::new(), log_lines_omitted: 0 }
+    }
+
+    fn limits(&self) -> EntryLimits {
+        self.rehearsal.limits().unwrap_or(EntryLimits::FIXED)
     }
 
     /// Returns a command as a client sends it, if a leader admits it.
@@ -60,7 +64,7 @@ impl<'a> Sandboxed<'a> {
         let run = self.rehearsal.entry(moments[0].index, &calls, is_transaction).map_err(|it| (0, fault(&it)))?;
         self.record(&run, &commands);
         if is_transaction {
-            self.fuel.add("EXEC", run.fuel.iter().sum(), self.place);
+            self.fuel.add("EXEC", run.fuel.iter().sum(), self.limits().get(Limit::Fuel), self.place);
         }
         compare(&run, describe_entry).map_err(|stop| (0, stop))?;
         match run.outcome {
@@ -68,14 +72,14 @@ impl<'a> Sandboxed<'a> {
                 Ok(done.into_iter().map(|it| replied(it.reply, &it.effects, it.blocked)).collect())
             }
             TransactionOutcome::Rejected(place, error) => Err((place, Stop::Rejected(error))),
-            TransactionOutcome::Failed(place, failure) => Err((place, failed(failure, &run))),
+            TransactionOutcome::Failed(place, failure) => Err((place, failed(failure, &run, self.limits()))),
         }
     }
 
     fn record<T>(&mut self, run: &Run<T>, commands: &[Vec<Bytes>]) {
         for (command, fuel) in commands.iter().zip(&run.fuel) {
             if let Some(spec) = self.rehearsal.component().find_in_engine(words(command)) {
-                self.fuel.add(&spec.name.replace('|', " "), *fuel, self.place);
+                self.fuel.add(&spec.name.replace('|', " "), *fuel, self.limits().get(Limit::Fuel), self.place);
             }
         }
         let kept = run.log.len().min(LOG_LINES_MAX - self.log.len());
@@ -106,7 +110,7 @@ impl Backend for Sandboxed<'_> {
             Outcome::Reply(reply) => Ok(Done { reply, ..Done::default() }),
             Outcome::Blocked(blocked) => Ok(replied(blocked.reply.to_vec(), &Effects::default(), Some(blocked))),
             Outcome::Rejected(error) => Err(Stop::Rejected(error)),
-            Outcome::Failed(failure) => Err(failed(failure, &run)),
+            Outcome::Failed(failure) => Err(failed(failure, &run, self.limits())),
         }
     }
 
@@ -117,6 +121,10 @@ impl Backend for Sandboxed<'_> {
 
     fn transaction(&mut self, calls: Vec<Call>) -> Result<Vec<Done>, (usize, Stop)> {
         self.entry(calls, true)
+    }
+
+    fn set_limits(&mut self, are_full: bool) {
+        self.rehearsal.set_limits(are_full.then(EntryLimits::default));
     }
 
     fn on_line(&mut self, number: usize) {
@@ -152,9 +160,8 @@ fn fault(fault: &NodeFault) -> Stop {
 }
 
 /// Explains a failure with the message of its panic, or with the limit that it has exceeded.
-fn failed<T>(failure: sandbox::Failure, run: &Run<T>) -> Stop {
+fn failed<T>(failure: sandbox::Failure, run: &Run<T>, limits: EntryLimits) -> Stop {
     use sandbox::Failure as Is;
-    let limits = Limits::default();
     let bytes = |bytes: usize| size(bytes as u64);
     let detail = match failure {
         Is::Trapped | Is::Open => {
@@ -166,23 +173,26 @@ fn failed<T>(failure: sandbox::Failure, run: &Run<T>) -> Stop {
         Is::OutOfFuel => format!(
             "a command or a transaction has {} units of fuel; divide the work among several commands, or leave it to \
              HOUSEKEEPING",
-            thousands(limits.apply_fuel)
+            thousands(limits.get(Limit::Fuel))
         ),
-        Is::OutOfMemory => format!("an instance has {} of memory", bytes(limits.memory_bytes_max)),
-        Is::TooLarge => format!(
+        Is::OutOfMemory => format!("an instance has {} of memory", size(limits.get(Limit::Memory))),
+        Is::TooLarge(_) => format!(
             "the limits are {} bytes for a key, {} for a value, {} for all writes, {} for the replies, {} for the \
              messages and {} for an error",
             thousands(sandbox::KEY_BYTES_MAX as u64),
             bytes(sandbox::VALUE_BYTES_MAX),
-            bytes(ENTRY_WRITE_BYTES_MAX),
-            bytes(ENTRY_REPLY_BYTES_MAX),
-            bytes(ENTRY_MESSAGE_BYTES_MAX),
+            size(limits.get(Limit::Writes)),
+            size(limits.get(Limit::Replies)),
+            size(limits.get(Limit::Command)),
             bytes(sandbox::REJECTION_BYTES_MAX)
         ),
         Is::MalformedReply => "a reply is exactly one value of RESP3, and an error one line of text".to_owned(),
         Is::ReadOnly => "only a command that is declared as a write can change tables, publish and wake".to_owned(),
-        Is::TimedOut => format!("a read has {} of processor time", short(limits.query_timeout)),
+        Is::TimedOut => format!("a read has {} of processor time", short(Limits::default().query_timeout)),
     };
+    let has_more = failure.limit().is_some() && limits == EntryLimits::FIXED;
+    let detail =
+        if has_more { format!("{detail}\nafter the line `.limits full`, it has a cluster's default") } else { detail };
     Stop::Failed(Failure { error: format!("ERR {failure}"), detail })
 }
 

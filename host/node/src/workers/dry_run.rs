@@ -1,0 +1,47 @@
+//! The workers that try writes on a view for the leader (`state/src/dry_run.rs`). One screens many
+//! writes with little fuel. The other gives one write the whole fuel, and yields to the node's other
+//! threads.
+
+use crate::loop_sender::LoopSender;
+use crate::published::PublishedState;
+use outboard_replica::event::Event;
+use outboard_replica::jobs::DryRunJob;
+use outboard_state::dry_run::DryRunner;
+use std::collections::VecDeque;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::Receiver;
+
+/// A worker for dry runs.
+pub(crate) struct DryRunWorker {
+    pub(crate) runner: DryRunner,
+    pub(crate) published: PublishedState,
+    pub(crate) loop_sender: LoopSender,
+    pub(crate) jobs: Receiver<Box<DryRunJob>>,
+}
+
+impl DryRunWorker {
+    /// Runs until the queue is closed.
+    pub(crate) fn run(mut self) {
+        while let Ok(job) = self.jobs.recv() {
+            self.work(Some(job));
+        }
+    }
+
+    /// Does this job and all that arrive meanwhile, the urgent ones first.
+    pub(crate) fn work(&mut self, first: Option<Box<DryRunJob>>) {
+        let mut queues = [VecDeque::new(), VecDeque::from_iter(first)];
+        loop {
+            self.jobs.try_iter().for_each(|job| queues[usize::from(!job.is_urgent)].push_back(job));
+            let Some(job) = queues.iter_mut().find_map(VecDeque::pop_front) else { return };
+            if job.write.cancel.load(Ordering::Relaxed) {
+                continue;
+            }
+            match self.runner.run(&self.published.get(), &job.write) {
+                Ok(verdict) => {
+                    self.loop_sender.event(Event::DryRunEnded { ticket: job.ticket, verdict: verdict.into() })
+                }
+                Err(fault) => self.loop_sender.fail(fault.into()),
+            }
+        }
+    }
+}

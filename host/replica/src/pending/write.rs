@@ -1,0 +1,142 @@
+//! A write at the leader, before it becomes an entry of the log.
+
+use super::request::{PendingRequest, RequestContext};
+use crate::proposer::Proposer;
+use bytes::Bytes;
+use outboard_state::command_costs::{CommandCosts, CostKey};
+use outboard_state::state_machine::Deferred;
+use outboard_wire::Blob;
+use outboard_wire::client::{
+    CommandRequest, Consistency, Owner, RequestBody, RequestId, TransactionRequest, argument_bytes,
+};
+use outboard_wire::command::{Command, TimestampedCommand};
+use outboard_wire::limits::ENTRY_FUEL_MAX;
+
+/// A write of the engine's data, with its estimated cost.
+pub(crate) struct Write {
+    pub(crate) commands: WriteCommands,
+    pub(crate) context: RequestContext,
+    /// Estimated fuel; `None` if this node has never applied one of the commands.
+    pub(crate) estimate: Option<u64>,
+    pub(crate) length: Length,
+}
+
+/// What an earlier run has shown about a write.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(crate) enum Length {
+    Unknown,
+    /// It has ended soon on a view, or its session will answer it.
+    Short,
+    /// Its entry has exceeded a limit without a grant.
+    Long,
+}
+
+impl Write {
+    pub(crate) fn new(commands: WriteCommands, context: RequestContext, costs: &CommandCosts) -> Write {
+        Write { estimate: commands.estimate(costs), commands, context, length: Length::Unknown }
+    }
+
+    /// Takes a write back from its deferred entry. A command without an id belongs to `own`.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "only writes are deferred")]
+    pub(crate) fn of_deferred(deferred: Deferred, proposer: Proposer, own: Owner, costs: &CommandCosts) -> Write {
+        let payload = Bytes::from_owner(deferred.payload);
+        let words = |blobs: &[Blob<'_>]| blobs.iter().map(|blob| payload.slice_ref(blob.0)).collect();
+        let one =
+            |arguments, id| WriteCommands::One(CommandRequest { arguments, consistency: Consistency::default(), id });
+        let (commands, owner) = match TimestampedCommand::decode(&payload).expect("it was decoded before").command {
+            Command::Engine(arguments) => (one(words(&arguments), None), own),
+            Command::SessionCommand { id, owner, arguments } => (one(words(&arguments), Some(id)), owner),
+            Command::Transaction { commands, watcher, id, owner } => {
+                let commands = commands.iter().map(|command| words(command)).collect();
+                (WriteCommands::Transaction(TransactionRequest { commands, watcher, id }), owner)
+            }
+            _ => unreachable!("only writes are deferred"),
+        };
+        let length = if deferred.is_cause { Length::Long } else { Length::Unknown };
+        Write { length, ..Write::new(commands, RequestContext::of_proposer(owner, proposer), costs) }
+    }
+
+    pub(crate) fn into_request(self) -> PendingRequest {
+        PendingRequest { body: self.commands.into(), context: self.context }
+    }
+
+    /// The fuel that the write counts for. Without an estimate, that is the limit for an entry.
+    pub(crate) fn fuel(&self) -> u64 {
+        self.estimate.unwrap_or(ENTRY_FUEL_MAX)
+    }
+}
+
+/// The commands of a write, which become one log entry.
+pub(crate) enum WriteCommands {
+    One(CommandRequest),
+    Transaction(TransactionRequest),
+}
+
+impl WriteCommands {
+    /// Estimates the fuel, if this node has applied each of the commands before.
+    pub(crate) fn estimate(&self, costs: &CommandCosts) -> Option<u64> {
+        match self {
+            WriteCommands::One(command) => costs.expected(&command.arguments),
+            WriteCommands::Transaction(transaction) => {
+                let fuel: Option<u64> = transaction.commands.iter().map(|command| costs.expected(command)).sum();
+                Some(fuel?.min(ENTRY_FUEL_MAX))
+            }
+        }
+    }
+
+    /// The content of the log entry.
+    pub(crate) fn to_entry(&self, owner: &Owner) -> Command<'_> {
+        match self {
+            WriteCommands::One(CommandRequest { arguments, id: None, .. }) => Command::Engine(blobs(arguments)),
+            WriteCommands::One(CommandRequest { arguments, id: Some(id), .. }) => {
+                Command::SessionCommand { id: *id, owner: owner.clone(), arguments: blobs(arguments) }
+            }
+            WriteCommands::Transaction(TransactionRequest { commands, watcher, id }) => {
+                let commands = commands.iter().map(|command| blobs(command)).collect();
+                Command::Transaction { commands, watcher: *watcher, id: *id, owner: owner.clone() }
+            }
+        }
+    }
+
+    pub(crate) fn id(&self) -> Option<RequestId> {
+        match self {
+            WriteCommands::One(command) => command.id,
+            WriteCommands::Transaction(transaction) => transaction.id,
+        }
+    }
+
+    pub(crate) fn all(&self) -> &[Vec<Bytes>] {
+        match self {
+            WriteCommands::One(command) => std::slice::from_ref(&command.arguments),
+            WriteCommands::Transaction(transaction) => &transaction.commands,
+        }
+    }
+
+    pub(crate) fn key(&self) -> CostKey {
+        match self {
+            WriteCommands::One(command) => CostKey::of(&command.arguments),
+            WriteCommands::Transaction(transaction) => CostKey::of_transaction(&transaction.commands),
+        }
+    }
+
+    pub(crate) fn argument_bytes(&self) -> usize {
+        match self {
+            WriteCommands::One(command) => argument_bytes(&command.arguments),
+            WriteCommands::Transaction(transaction) => transaction.argument_bytes(),
+        }
+    }
+}
+
+impl From<WriteCommands> for RequestBody {
+    fn from(commands: WriteCommands) -> RequestBody {
+        match commands {
+            WriteCommands::One(command) => RequestBody::Command(command),
+            WriteCommands::Transaction(transaction) => RequestBody::Transaction(transaction),
+        }
+    }
+}
+
+/// Borrows arguments for a log entry.
+pub(crate) fn blobs(arguments: &[Bytes]) -> Vec<Blob<'_>> {
+    arguments.iter().map(|argument| Blob(argument)).collect()
+}
