@@ -53,6 +53,8 @@ pub(super) struct Caller {
     may_write: bool,
     has_written: bool,
     incomplete: Option<Error>,
+    /// The last name that was answered here. A search for a name that the engine lacks is slow.
+    answered: Option<Vec<u8>>,
 }
 
 impl Caller {
@@ -61,7 +63,7 @@ impl Caller {
         let mut context = store.context();
         (context.protocol, context.may_wait, context.has_waited) = (Protocol::Resp2, false, false);
         let (moment, seeds) = (store.moment(), store.random());
-        Ok(Caller { commands, moment, context, seeds, may_write, has_written: false, incomplete: None })
+        Ok(Caller { commands, moment, context, seeds, may_write, has_written: false, incomplete: None, answered: None })
     }
 
     pub(super) fn protocol(&self) -> Protocol {
@@ -92,6 +94,9 @@ impl Caller {
         if let Some(error) = &self.incomplete {
             return Err(error.clone().into());
         }
+        if self.answered.as_ref() == Some(&words[0]) {
+            return self.answer(&words);
+        }
         let command = match outboard_sdk::find_command(self.commands, &words) {
             Ok(command) => command,
             Err(error) => return self.call_other(&words, error),
@@ -119,6 +124,23 @@ impl Caller {
     /// Answers words for which the engine has the error `not_found`.
     fn call_other(&mut self, words: &[Vec<u8>], not_found: Error) -> Result<Vec<u8>, Failure> {
         let name = words[0].to_ascii_uppercase();
+        if is_answered_here(&name) {
+            self.answered = self.named(&words[..1]).is_none().then(|| words[0].clone());
+            return self.answer(words);
+        } else if is_forbidden(&name) {
+            return Err(NOT_ALLOWED);
+        }
+        Err(match self.named(words).map(|command| command.arguments) {
+            None => UNKNOWN,
+            // In Redis, a command with optional arguments checks their maximum itself.
+            Some(spec) if spec.max != Some(spec.min) && words.len() > spec.min as usize => not_found.into(),
+            Some(_) => WRONG_COUNT,
+        })
+    }
+
+    /// Runs a command that normally belongs to the node.
+    fn answer(&mut self, words: &[Vec<u8>]) -> Result<Vec<u8>, Failure> {
+        let name = words[0].to_ascii_uppercase();
         Ok(match (&name[..], &words[1..]) {
             (b"PUBLISH" | b"SPUBLISH", [_, _]) if !self.may_write => return Err(READ_ONLY),
             (b"PUBLISH" | b"SPUBLISH", [channel, text]) => {
@@ -141,16 +163,7 @@ impl Caller {
             (b"PING", _) => return Err(Error::wrong_count("ping").into()),
             (b"WAIT", [replicas, timeout]) => integer(replicas).and(integer(timeout)).map(|_| encode(&0))?,
             (b"INFO", sections) => info(sections),
-            _ if is_answered_here(&name) => return Err(WRONG_COUNT),
-            _ if is_forbidden(&name) => return Err(NOT_ALLOWED),
-            _ => {
-                return Err(match self.named(words).map(|command| command.arguments) {
-                    None => UNKNOWN,
-                    // In Redis, a command with optional arguments checks their maximum itself.
-                    Some(spec) if spec.max != Some(spec.min) && words.len() > spec.min as usize => not_found.into(),
-                    Some(_) => WRONG_COUNT,
-                });
-            }
+            _ => return Err(WRONG_COUNT),
         })
     }
 

@@ -15,12 +15,12 @@
 //! large to stay loaded has an empty digest. The source is compiled again if the bytecode has
 //! another version. Version 0 means that it was too large for a record. Positions are big-endian.
 
-use outboard_sdk::{ReadAccess, Result, Store, Value, View};
+use outboard_sdk::{ReadAccess, Result, Store, View};
 
-use super::Sha;
 use super::caller::Caller;
 use super::lua::{self, Bytecode, Digest, Ending};
 use super::shebang::{self, Access};
+use super::{Inputs, Sha};
 use crate::codec::Reader;
 use crate::keyspace::FIRST_SHARED_TABLE;
 
@@ -32,7 +32,8 @@ pub(crate) const TABLES: [u32; 3] = [PROGRAMS, SOURCES, RING];
 /// How many scripts from EVAL are kept. A further one replaces the oldest.
 const EVAL_SCRIPTS_MAX: u16 = 10_000;
 
-const BYTECODE_BYTES_MAX: usize = 1 << 20;
+/// The longest value of a record, and so the longest source and stored bytecode.
+const RECORD_BYTES_MAX: usize = 1 << 20;
 
 /// The command that has stored a script. The numbers are stored.
 #[derive(Copy, Clone, Eq, PartialEq)]
@@ -62,23 +63,27 @@ enum Code {
 
 impl Script {
     pub(super) fn compile(sha: Sha, source: &[u8]) -> Result<Script> {
+        if source.len() > RECORD_BYTES_MAX {
+            let problem = format!("the script has {} bytes, and the limit is {RECORD_BYTES_MAX}", source.len());
+            return Err(format!("ERR {problem}; pass its data in ARGV").into());
+        }
         let (access, code) = shebang::split(source)?;
         Ok(Script { sha, access, code: Code::Compiled(lua::compile(code)?) })
     }
 
-    pub(super) fn run(&self, store: &View, keys: &[Value], arguments: &[Value], caller: Caller) -> Result<Ending> {
+    pub(super) fn run(&self, store: &View, inputs: Inputs, caller: Caller) -> Result<Ending> {
         let read = || store.get(PROGRAMS, &bytecode_key(self.sha)).expect("a program of this version has bytecode");
         let bytecode = match &self.code {
             Code::Compiled(bytecode) => Bytecode::Given(bytecode),
             Code::Stored(digest) => Bytecode::Stored(*digest, &read),
         };
-        lua::run(self.sha, bytecode, keys, arguments, caller)
+        lua::run(self.sha, bytecode, inputs, caller)
     }
 
     fn put(&self, store: &mut Store, origin: Origin) {
         let Code::Compiled(bytecode) = &self.code else { return };
         let mut program = vec![origin as u8, self.access as u8, 0];
-        if bytecode.len() <= BYTECODE_BYTES_MAX {
+        if bytecode.len() <= RECORD_BYTES_MAX {
             program[2] = lua::BYTECODE_VERSION;
             program.extend(lua::digest(bytecode).into_iter().flatten());
             store.put(PROGRAMS, &bytecode_key(self.sha), bytecode);

@@ -56,12 +56,22 @@ impl Sha {
     }
 }
 
-/// Divides the words after `numkeys` into keys and arguments.
-fn split<'a>(key_count: &[u8], words: &'a [Value]) -> Result<(&'a [Value], &'a [Value])> {
-    match integer(key_count)? {
-        ..0 => Err("ERR Number of keys can't be negative".into()),
-        count if count > words.len() as i64 => Err("ERR Number of keys can't be greater than number of args".into()),
-        count => Ok(words.split_at(count as usize)),
+/// The words after `numkeys`. They become the strings of a script without a copy.
+struct Inputs {
+    /// The keys, and then the arguments.
+    words: Vec<Value>,
+    key_count: usize,
+}
+
+impl Inputs {
+    fn new(key_count: &[u8], words: Vec<Value>) -> Result<Inputs> {
+        match integer(key_count)? {
+            ..0 => Err("ERR Number of keys can't be negative".into()),
+            count if count > words.len() as i64 => {
+                Err("ERR Number of keys can't be greater than number of args".into())
+            }
+            count => Ok(Inputs { words, key_count: count as usize }),
+        }
     }
 }
 
@@ -69,13 +79,13 @@ fn split<'a>(key_count: &[u8], words: &'a [Value]) -> Result<(&'a [Value], &'a [
 /// for EVALSHA.
 #[command(write)]
 fn eval(store: &mut Store, source: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
-    let (keys, arguments) = split(&key_count, &words)?;
+    let inputs = Inputs::new(&key_count, words)?;
     let sha = Sha::of(&source);
     if let Some(script) = catalog::find_and_update(store, sha)? {
-        return reply(store, run(store, &script, keys, arguments)?);
+        return reply(store, run(store, &script, inputs)?);
     }
     let script = catalog::add(store, sha, &source, Origin::Eval)?;
-    match run(store, &script, keys, arguments)? {
+    match run(store, &script, inputs)? {
         // The script itself is the only write, and clients expect EVALSHA to know it from now on.
         Ending::Failed { error, has_written: false } => Ok(Encoded(encode(&KeptError(error)))),
         ending @ (Ending::Failed { .. } | Ending::Returned(_)) => reply(store, ending),
@@ -86,35 +96,35 @@ fn eval(store: &mut Store, source: Value, key_count: Value, words: Vec<Value>) -
 #[command(write)]
 fn evalsha(store: &mut Store, sha: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
     let sha = Sha::parse(&sha)?;
-    let (keys, arguments) = split(&key_count, &words)?;
+    let inputs = Inputs::new(&key_count, words)?;
     let script = catalog::find_and_update(store, sha)?.ok_or(NO_SCRIPT)?;
-    reply(store, run(store, &script, keys, arguments)?)
+    reply(store, run(store, &script, inputs)?)
 }
 
 /// EVAL_RO script numkeys [key ...] [arg ...] -- runs a Lua script that only reads. It does not
 /// store the script.
 #[command(read)]
 fn eval_ro(store: &View, source: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
-    let (keys, arguments) = split(&key_count, &words)?;
+    let inputs = Inputs::new(&key_count, words)?;
     let sha = Sha::of(&source);
     let script = match catalog::find(store, sha)? {
         Some(script) => script,
         None => Script::compile(sha, &source)?,
     };
-    query(store, &script, keys, arguments)
+    query(store, &script, inputs)
 }
 
 /// EVALSHA_RO sha1 numkeys [key ...] [arg ...] -- runs a stored script that only reads.
 #[command(read)]
 fn evalsha_ro(store: &View, sha: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
     let sha = Sha::parse(&sha)?;
-    let (keys, arguments) = split(&key_count, &words)?;
-    query(store, &catalog::find(store, sha)?.ok_or(NO_SCRIPT)?, keys, arguments)
+    let inputs = Inputs::new(&key_count, words)?;
+    query(store, &catalog::find(store, sha)?.ok_or(NO_SCRIPT)?, inputs)
 }
 
-fn run(store: &Store, script: &Script, keys: &[Value], arguments: &[Value]) -> Result<Ending> {
+fn run(store: &Store, script: &Script, inputs: Inputs) -> Result<Ending> {
     let view = store.view();
-    script.run(&view, keys, arguments, Caller::new(&view, script.access != Access::NoWrites)?)
+    script.run(&view, inputs, Caller::new(&view, script.access != Access::NoWrites)?)
 }
 
 fn reply(store: &Store, ending: Ending) -> Result<Encoded> {
@@ -125,11 +135,11 @@ fn reply(store: &Store, ending: Ending) -> Result<Encoded> {
     }
 }
 
-fn query(store: &View, script: &Script, keys: &[Value], arguments: &[Value]) -> Result<Encoded> {
+fn query(store: &View, script: &Script, inputs: Inputs) -> Result<Encoded> {
     if script.access == Access::Writes {
         return Err("ERR Can not execute a script with write flag using *_ro command.".into());
     }
-    match script.run(store, keys, arguments, Caller::new(store, false)?)? {
+    match script.run(store, inputs, Caller::new(store, false)?)? {
         Ending::Returned(reply) => Ok(Encoded(reply)),
         Ending::Failed { error, .. } => Err(error),
     }

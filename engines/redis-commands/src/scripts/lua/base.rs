@@ -1,22 +1,21 @@
 //! The globals: Lua's basic functions, and the libraries.
 
-use rilua::stdlib::base as rilua_base;
+use super::api::{Lua, LuaError, Outcome, VALUES_MAX, Val, Word, failure};
+use super::machine::Member::{Computed, Function, Library, Text};
+use super::machine::{ALL, Anchor, Members};
+use super::{bit, chunks, cjson, cmsgpack, coroutine, math, redis, structs, table};
 
-use super::api::{Api, Lua, LuaError, Outcome, VALUES_MAX, Val, failure};
-use super::library::Member::{Computed, Function, Library, Text};
-use super::library::{self, Members};
-use super::{bit, bytecode, cjson, cmsgpack, collector, coroutine, math, numbers, redis, source, structs, table};
-
-/// All globals but `KEYS`, `ARGV` and `string`, which exist from the start.
+/// All globals but `KEYS` and `ARGV`, which exist from the start.
 pub(super) const GLOBALS: Members = &[
     ("redis", Library(redis::LIBRARY)),
     ("tonumber", Function(to_number)),
     ("tostring", Function(to_string)),
-    ("type", Function(rilua_base::lua_type)),
+    ("type", Function(type_name)),
     ("unpack", Function(unpack)),
     ("ipairs", Function(ipairs)),
     ("pairs", Function(pairs)),
     ("next", Function(next)),
+    ("string", Computed(string_library)),
     ("table", Library(table::LIBRARY)),
     ("math", Library(math::LIBRARY)),
     ("cjson", Library(cjson::LIBRARY)),
@@ -25,20 +24,20 @@ pub(super) const GLOBALS: Members = &[
     ("bit", Library(bit::LIBRARY)),
     ("coroutine", Library(coroutine::LIBRARY)),
     ("assert", Function(assert)),
-    ("error", Function(rilua_base::lua_error)),
+    ("error", Function(error)),
     ("pcall", Function(pcall)),
-    ("xpcall", Function(rilua_base::lua_xpcall)),
+    ("xpcall", Function(xpcall)),
     ("select", Function(select)),
     ("getmetatable", Function(get_metatable)),
-    ("setmetatable", Function(|lua| library::writable(lua).and_then(|_| rilua_base::lua_setmetatable(lua)))),
-    ("rawequal", Function(rilua_base::lua_rawequal)),
+    ("setmetatable", Function(set_metatable)),
+    ("rawequal", Function(|lua| lua.give(Val::Bool(lua.any_at(1)? == lua.any_at(2)?)))),
     ("rawget", Function(raw_get)),
-    ("rawset", Function(|lua| library::writable(lua).and_then(|_| rilua_base::lua_rawset(lua)))),
-    ("load", Function(load)),
-    ("loadstring", Function(load_string)),
-    ("collectgarbage", Function(collector::collect_garbage)),
-    ("gcinfo", Function(rilua_base::lua_gcinfo)),
-    ("_G", Computed(|lua| Val::Table(lua.global))),
+    ("rawset", Function(raw_set)),
+    ("load", Function(chunks::load)),
+    ("loadstring", Function(chunks::load_string)),
+    ("collectgarbage", Function(collect_garbage)),
+    ("gcinfo", Function(|lua| lua.give(Val::Num((lua.heap.bytes() / 1024) as f64)))),
+    ("_G", Computed(|lua| Val::Table(lua.globals))),
     ("_VERSION", Text("Lua 5.1")),
 ];
 
@@ -73,18 +72,34 @@ fn parse_in_base(text: &[u8], base: u32) -> Option<f64> {
 
 fn to_string(lua: &mut Lua) -> Outcome {
     let value = lua.any_at(1)?;
-    if let Val::Num(number) = value {
-        lua.give_string(numbers::general(number, numbers::DIGITS).as_bytes())
-    } else if value == cjson::NULL {
-        lua.give_string(b"userdata: (nil)")
-    } else {
-        rilua_base::lua_tostring(lua)
-    }
+    let method = metafield(lua, value, "__tostring");
+    let text = if method.is_nil() { plain_text(lua, value) } else { lua.call(method, &[value])? };
+    lua.give(text)
+}
+
+/// What `tostring` returns for a value without a metatable.
+pub(super) fn plain_text(lua: &mut Lua, value: Val) -> Val {
+    let text = match value {
+        Val::Str(_) => return value,
+        Val::Num(_) => lua.text(value).unwrap_or_default().into_owned(),
+        Val::Nil => "nil".into(),
+        Val::Bool(truth) => truth.to_string().into(),
+        Val::Null => "userdata: (nil)".into(),
+        Val::Table(_) | Val::Function(_) | Val::Thread(_) => {
+            format!("{}: 0x{:08x}", value.type_name(), Word::from(value).address()).into()
+        }
+    };
+    lua.owned_string(text)
+}
+
+fn type_name(lua: &mut Lua) -> Outcome {
+    let name = lua.string(lua.any_at(1)?.type_name().as_bytes());
+    lua.give(name)
 }
 
 fn unpack(lua: &mut Lua) -> Outcome {
     let table = lua.table_at(1)?;
-    let (first, last) = (lua.integer_or(2, 1)?, lua.integer_or(3, lua.length(table))?);
+    let (first, last) = (lua.integer_or(2, 1)?, lua.integer_or(3, lua.table(table).length())?);
     if first > last {
         return Ok(0);
     }
@@ -92,39 +107,44 @@ fn unpack(lua: &mut Lua) -> Outcome {
         return Err(failure("too many results to unpack"));
     }
     for index in first..=last {
-        lua.push(lua.table(table).get_int(index));
+        lua.push(lua.table(table).element(index));
     }
     Ok((last - first + 1) as u32)
 }
 
 fn ipairs(lua: &mut Lua) -> Outcome {
-    lua.table_at(1)?;
-    rilua_base::lua_ipairs(lua)
+    let table = lua.table_at(1)?;
+    let iterator = lua.anchored(Anchor::Ipairs, |lua| lua.function(next_element, &[]));
+    lua.give_all(&[iterator, Val::Table(table), Val::Num(0.0)].map(Word::from))
+}
+
+fn next_element(lua: &mut Lua) -> Outcome {
+    let index = lua.integer_at(2)?.wrapping_add(1);
+    let value = lua.table(lua.table_at(1)?).element(index);
+    if value.is_nil() { Ok(0) } else { lua.give_all(&[Val::Num(index as f64).into(), value]) }
 }
 
 fn pairs(lua: &mut Lua) -> Outcome {
     let table = lua.table_at(1)?;
-    for value in [lua.function(next, &[]), Val::Table(table), Val::Nil] {
-        lua.push(value);
-    }
-    Ok(3)
-}
-
-/// Replaces a library in the first argument by its contents.
-fn open_first_argument(lua: &mut Lua) -> Outcome<()> {
-    let contents = library::contents(lua, lua.table_at(1)?);
-    lua.stack_set(lua.base, Val::Table(contents));
-    Ok(())
+    let iterator = lua.anchored(Anchor::Pairs, |lua| lua.function(next, &[]));
+    lua.give_all(&[iterator, Val::Table(table), Val::Nil].map(Word::from))
 }
 
 fn next(lua: &mut Lua) -> Outcome {
-    open_first_argument(lua)?;
-    rilua_base::lua_next(lua)
+    let (key, value) = lua.next(lua.table_at(1)?, lua.argument(2).into())?;
+    if key.is_nil() { lua.give(Val::Nil) } else { lua.give_all(&[key, value]) }
 }
 
 fn raw_get(lua: &mut Lua) -> Outcome {
-    open_first_argument(lua)?;
-    rilua_base::lua_rawget(lua)
+    let value = lua.raw_get(lua.table_at(1)?, lua.any_at(2)?);
+    lua.give(value)
+}
+
+fn raw_set(lua: &mut Lua) -> Outcome {
+    let (table, key, value) = (lua.table_at(1)?, lua.any_at(2)?, lua.any_at(3)?);
+    lua.check_writable(table)?;
+    lua.set(table, key, value)?;
+    lua.give(Val::Table(table))
 }
 
 fn assert(lua: &mut Lua) -> Outcome {
@@ -137,16 +157,45 @@ fn assert(lua: &mut Lua) -> Outcome {
     }
 }
 
+fn error(lua: &mut Lua) -> Outcome {
+    let value = match lua.integer_or(2, 1)? {
+        level @ 1.. => with_position(lua, lua.argument(1), level as u64),
+        _ => lua.argument(1),
+    };
+    Err(LuaError::Raised(value))
+}
+
+/// Puts the position of the call at a level before an error that is a string or a number.
+pub(super) fn with_position(lua: &mut Lua, error: Val, level: u64) -> Val {
+    let message = lua.text(error).map(|text| [lua.position(level).as_bytes(), &text].concat());
+    message.map_or(error, |message| lua.owned_string(message))
+}
+
 /// As in Redis, an error of a command is caught as its text.
 fn pcall(lua: &mut Lua) -> Outcome {
-    let results = rilua_base::lua_pcall(lua)?;
-    if let (Val::Bool(false), Val::Table(error)) = (lua.argument(1), lua.argument(2)) {
-        let text = lua.field(error, "err");
-        if lua.text(text).is_some() {
-            lua.stack_set(lua.base + 1, text);
-        }
+    lua.any_at(1)?;
+    lua.push(Val::Bool(true));
+    lua.arguments_mut().rotate_right(1);
+    let Err(mut error) = lua.call_protected(2, ALL) else { return Ok(lua.argument_count() as u32) };
+    if let Val::Table(table) = error
+        && let text @ (Val::Str(_) | Val::Num(_)) = lua.field(table, "err")
+    {
+        error = text;
     }
-    Ok(results)
+    lua.give_all(&[Val::Bool(false).into(), error.into()])
+}
+
+fn xpcall(lua: &mut Lua) -> Outcome {
+    let (handler, function) = (lua.any_at(2)?, lua.argument(1));
+    lua.truncate(0);
+    lua.give_all(&[handler, Val::Bool(true), function].map(Word::from))?;
+    let Err(error) = lua.call_protected(3, ALL) else { return Ok(lua.argument_count() as u32 - 1) };
+    lua.give_all(&[handler, error].map(Word::from))?;
+    let result = match lua.call_protected(3, 1) {
+        Ok(()) => lua.argument(3),
+        Err(_) => lua.string(b"error in error handling"),
+    };
+    lua.give_all(&[Val::Bool(false).into(), result.into()])
 }
 
 fn select(lua: &mut Lua) -> Outcome {
@@ -161,84 +210,61 @@ fn select(lua: &mut Lua) -> Outcome {
     }
 }
 
-/// Hides the metatables that make libraries work.
-fn get_metatable(lua: &mut Lua) -> Outcome {
-    let value = lua.any_at(1)?;
-    if value == Val::Table(lua.global) {
-        return give_stand_in(lua, "metatable of the globals", &[]);
-    }
-    if let Val::Str(_) = value {
-        return give_stand_in(lua, "metatable of strings", &[("__index", Computed(string_library))]);
-    }
-    if matches!(value, Val::Table(table) if library::is_library(lua, table)) {
-        return lua.give(Val::Nil);
-    }
-    rilua_base::lua_getmetatable(lua)
+/// A field of a table's metatable, or nil.
+fn metafield(lua: &mut Lua, value: Val, name: &str) -> Val {
+    let Val::Table(table) = value else { return Val::Nil };
+    lua.table(table).metatable.map_or(Val::Nil, |metatable| lua.field(metatable, name))
 }
 
-/// Returns a read-only table that looks like a metatable, and is the same one every time.
-fn give_stand_in(lua: &mut Lua, name: &str, members: Members) -> Outcome {
-    let mut stand_in = lua.field(lua.registry, name);
-    if stand_in.is_nil() {
-        stand_in = library::open(lua, members);
-        lua.set_field(lua.registry, name, stand_in);
+/// Strings and the globals need no metatables here, so they show read-only stand-ins.
+fn get_metatable(lua: &mut Lua) -> Outcome {
+    const OF_STRINGS: Members = &[("__index", Computed(string_library))];
+    let value = lua.any_at(1)?;
+    let shown = match (value, metafield(lua, value, "__metatable")) {
+        (Val::Str(_), _) => lua.anchored(Anchor::StringMetatable, |lua| Library(OF_STRINGS).create(lua)),
+        (Val::Table(table), _) if table == lua.globals => {
+            lua.anchored(Anchor::GlobalsMetatable, |lua| Library(&[]).create(lua))
+        }
+        (Val::Table(table), Val::Nil) => lua.table(table).metatable.map_or(Val::Nil, Val::Table),
+        (_, substitute) => substitute,
+    };
+    lua.give(shown)
+}
+
+fn set_metatable(lua: &mut Lua) -> Outcome {
+    let table = lua.table_at(1)?;
+    let metatable = match lua.arguments().get(1).map(|argument| argument.val()) {
+        Some(Val::Table(metatable)) => Some(metatable),
+        Some(Val::Nil) => None,
+        _ => return Err(lua.arg_error(2, "nil or table expected")),
+    };
+    if !metafield(lua, Val::Table(table), "__metatable").is_nil() {
+        return Err(failure("cannot change a protected metatable"));
     }
-    lua.give(stand_in)
+    lua.check_writable(table)?;
+    if let Some(metatable) = metatable {
+        lua.complete(metatable);
+    }
+    lua.heap.tables[table].metatable = metatable;
+    lua.give(Val::Table(table))
 }
 
 fn string_library(lua: &mut Lua) -> Val {
-    let globals = library::contents(lua, lua.global);
-    lua.field(globals, "string")
+    Val::Table(lua.string_methods)
 }
 
-fn load_string(lua: &mut Lua) -> Outcome {
-    let code = lua.text_at(1)?.to_vec();
-    give_function(lua, &code, &code)
-}
-
-fn load(lua: &mut Lua) -> Outcome {
-    let reader @ Val::Function(_) = lua.argument(1) else { return Err(lua.type_error(1, "function")) };
-    let (mut code, at) = (Vec::new(), lua.top);
-    let protected_call = lua.function(rilua_base::lua_pcall, &[]);
-    lua.push(protected_call);
-    loop {
-        lua.push(protected_call);
-        lua.push(reader);
-        lua.call_function(at + 1, 2)?;
-        let (piece, has_returned) = (lua.pop(), lua.pop());
-        match lua.text(piece) {
-            _ if !has_returned.is_truthy() => return give_failure(lua, piece),
-            Some(piece) if !piece.is_empty() => code.extend_from_slice(&piece),
-            None if !piece.is_nil() => return give_error(lua, &failure("reader function must return a string")),
-            _ => break,
+/// The options that tune the collector have no effect.
+fn collect_garbage(lua: &mut Lua) -> Outcome {
+    let option = if lua.argument(1).is_nil() { b"collect".to_vec() } else { lua.text_at(1)?.to_vec() };
+    let result = match &option[..] {
+        b"collect" | b"step" => {
+            lua.collect();
+            if option == b"step" { Val::Bool(true) } else { Val::Num(0.0) }
         }
-    }
-    lua.top = at;
-    give_function(lua, &code, b"=(load)")
-}
-
-/// Compiles code under the name in the second argument.
-fn give_function(lua: &mut Lua, code: &[u8], default_name: &[u8]) -> Outcome {
-    let name = if lua.argument(2).is_nil() { default_name.into() } else { lua.text_at(2)? };
-    // Every function keeps a copy of the name, and messages show only its start.
-    let name = String::from_utf8_lossy(&name[..name.len().min(128)]).into_owned();
-    match source::compile(code, &name) {
-        Ok(bytecode) => {
-            let main = bytecode::decode(&mut lua.gc, &bytecode, &name);
-            let function = bytecode::closure(lua, main);
-            lua.give(function)
-        }
-        Err(error) => give_error(lua, &error),
-    }
-}
-
-fn give_error(lua: &mut Lua, error: &LuaError) -> Outcome {
-    let message = lua.string(error.to_string().as_bytes());
-    give_failure(lua, message)
-}
-
-fn give_failure(lua: &mut Lua, message: Val) -> Outcome {
-    lua.push(Val::Nil);
-    lua.push(message);
-    Ok(2)
+        b"count" => Val::Num(lua.heap.bytes() as f64 / 1024.0),
+        b"stop" | b"restart" => Val::Num(0.0),
+        b"setpause" | b"setstepmul" => Val::Num(200.0),
+        _ => return Err(lua.arg_error(1, &format!("invalid option '{}'", String::from_utf8_lossy(&option)))),
+    };
+    lua.give(result)
 }

@@ -1,8 +1,8 @@
 //! The library `bit`: operations on signed integers of 32 bits.
 
-use super::api::{Api, Lua, Outcome, Val};
-use super::library::Member::Function;
-use super::library::Members;
+use super::api::{Lua, Outcome, Val};
+use super::machine::Member::Function;
+use super::machine::Members;
 
 pub(super) const LIBRARY: Members = &[
     ("band", Function(|lua| combine(lua, |one, other| one & other))),
@@ -46,5 +46,5 @@ fn to_hex(lua: &mut Lua) -> Outcome {
     let value = bits(lua, 1)?;
     let digits = if lua.argument_count() < 2 { 8 } else { bits(lua, 2)? as i32 };
     let text = if digits < 0 { format!("{value:08X}") } else { format!("{value:08x}") };
-    lua.give_string(&text.as_bytes()[8 - digits.unsigned_abs().min(8) as usize..])
+    lua.give_string(text[8 - digits.unsigned_abs().min(8) as usize..].into())
 }

@@ -9,12 +9,13 @@
 //! with its length, and a name is the length of the next part of the text. Instructions and their
 //! lines have 4 bytes, doubles 8, all little-endian; `codec.rs` encodes the rest.
 
-use outboard_sdk::Map;
-use rilua::vm::closure::{Closure, LuaClosure};
-use rilua::vm::proto::{LocalVar, Proto, ProtoRef};
-use rilua::vm::state::Gc;
+use std::cell::Cell;
+use std::rc::Rc;
 
-use super::api::{Lua, Val};
+use outboard_sdk::Map;
+use rilua::vm::proto::Proto;
+
+use super::machine::{Local, Prototype, Strings, Val, Word};
 use crate::codec::{Reader, put_bytes, put_number};
 
 /// Changes with the format, with the records that hold it, with the version of rilua, and with what
@@ -93,7 +94,7 @@ impl<'a> Encoder<'a> {
     }
 }
 
-fn kind(constant: Val) -> u64 {
+fn kind(constant: rilua::Val) -> u64 {
     match (constant.as_bool(), constant.as_number()) {
         (Some(false), _) => FALSE,
         (Some(true), _) => TRUE,
@@ -102,47 +103,57 @@ fn kind(constant: Val) -> u64 {
     }
 }
 
+/// Whether the collector has to look at the constants of a function.
+#[derive(Copy, Clone, Eq, PartialEq)]
+pub(super) enum Constants {
+    /// The caller [fixes](Strings::fix) their strings.
+    Fixed,
+    Collected,
+}
+
 /// Returns the main function of bytecode from [`encode`], and creates its strings.
-pub(super) fn decode(gc: &mut Gc, bytecode: &[u8], chunk_name: &str) -> ProtoRef {
+pub(super) fn decode(strings: &mut Strings, bytecode: &[u8], chunk_name: &str, constants: Constants) -> Rc<Prototype> {
     let reader = &mut Reader(bytecode);
-    let strings = list(reader, |reader| Val::Str(gc.intern_string(reader.bytes())));
+    let strings = list(reader, |reader| Val::Str(strings.intern(reader.bytes())).into());
     let names = &mut str::from_utf8(reader.bytes()).expect("names are ASCII");
-    function(reader, &strings, names, chunk_name)
+    function(reader, names, &Chunk { strings, source: chunk_name.into(), constants })
 }
 
-/// Makes a main function callable.
-pub(super) fn closure(lua: &mut Lua, main: ProtoRef) -> Val {
-    Val::Function(lua.gc.alloc_closure(Closure::Lua(LuaClosure::new(main, lua.global))))
+/// What all functions of a script share.
+struct Chunk {
+    strings: Vec<Word>,
+    source: Rc<str>,
+    constants: Constants,
 }
 
-fn function(reader: &mut Reader, strings: &[Val], names: &mut &str, chunk_name: &str) -> ProtoRef {
-    let (line_defined, last_line_defined) = (reader.number() as u32, reader.number() as u32);
-    let [num_upvalues, num_params, is_vararg, max_stack_size] = reader.array();
-    ProtoRef::new(Proto {
+fn function(reader: &mut Reader, names: &mut &str, chunk: &Chunk) -> Rc<Prototype> {
+    let (first_line, last_line) = (reader.number() as u32, reader.number() as u32);
+    let [upvalue_count, parameter_count, vararg_flags, register_count] = reader.array();
+    Rc::new(Prototype {
         code: words(reader),
-        line_info: words(reader),
+        lines: words(reader),
         constants: list(reader, |reader| match reader.number() {
-            NIL => Val::Nil,
-            FALSE => Val::Bool(false),
-            TRUE => Val::Bool(true),
-            DOUBLE => Val::Num(f64::from_le_bytes(reader.array())),
-            string => strings[(string - FIRST_STRING) as usize],
+            NIL => Word::NIL,
+            FALSE => Val::Bool(false).into(),
+            TRUE => Val::Bool(true).into(),
+            DOUBLE => Val::Num(f64::from_le_bytes(reader.array())).into(),
+            string => chunk.strings[(string - FIRST_STRING) as usize],
         }),
-        protos: list(reader, |reader| function(reader, strings, names, chunk_name)),
-        local_vars: list(reader, |reader| LocalVar {
+        inner: list(reader, |reader| function(reader, names, chunk)),
+        locals: list(reader, |reader| Local {
             name: name(reader, names),
             start_pc: reader.number() as u32,
             end_pc: reader.number() as u32,
         }),
         upvalue_names: list(reader, |reader| name(reader, names)),
-        source: chunk_name.to_owned(),
-        line_defined,
-        last_line_defined,
-        num_upvalues,
-        num_params,
-        is_vararg,
-        max_stack_size,
-        string_pool: Vec::new(),
+        source: Rc::clone(&chunk.source),
+        first_line,
+        last_line,
+        upvalue_count,
+        parameter_count,
+        vararg_flags,
+        register_count,
+        marked_until: Cell::new(if chunk.constants == Constants::Fixed { u32::MAX } else { 0 }),
     })
 }
 

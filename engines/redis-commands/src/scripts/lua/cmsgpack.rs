@@ -1,8 +1,10 @@
 //! The library `cmsgpack`: MessagePack without its binary and extension types.
 
-use super::api::{Api, Lua, NESTING_MAX, Outcome, VALUES_MAX, Val, failure};
-use super::library::Member::{Function, Text};
-use super::library::Members;
+use std::ops::Range;
+
+use super::api::{Lua, NESTING_MAX, Outcome, StringRef, Table, VALUES_MAX, Val, failure};
+use super::machine::Member::{Function, Text};
+use super::machine::Members;
 use super::numbers;
 
 pub(super) const LIBRARY: Members = &[
@@ -25,31 +27,14 @@ fn pack(lua: &mut Lua) -> Outcome {
     for n in 1..=lua.argument_count() {
         write(lua, lua.argument(n), 0, &mut out);
     }
-    lua.give_string(&out)
+    lua.give_string(out)
 }
 
 fn write(lua: &Lua, value: Val, depth: u32, out: &mut Vec<u8>) {
     if let Val::Table(table) = value
         && depth < PACKED_DEPTH_MAX
     {
-        let entries = lua.entries(table);
-        let count = entries.len() as i64;
-        let is_index = |key: &Val| key.as_number().and_then(numbers::exact).is_some_and(|at| (1..=count).contains(&at));
-        let is_array = entries.iter().all(|(key, _)| is_index(key));
-        let (short, long) = if is_array { (0x90, 0xdc) } else { (0x80, 0xde) };
-        match count {
-            ..16 => out.push(short | count as u8),
-            16..0x1_0000 => write_tagged(long, count, 2, out),
-            _ => write_tagged(long + 1, count, 4, out),
-        }
-        for ((key, value), index) in entries.into_iter().zip(1..) {
-            if is_array {
-                write(lua, lua.table(table).get_int(index), depth + 1, out);
-            } else {
-                write(lua, key, depth + 1, out);
-                write(lua, value, depth + 1, out);
-            }
-        }
+        write_table(lua, lua.table(table), depth + 1, out);
     } else if let Some(bytes) = lua.bytes(value) {
         match bytes.len() as i64 {
             length @ ..32 => out.push(0xa0 | length as u8),
@@ -62,6 +47,24 @@ fn write(lua: &Lua, value: Val, depth: u32, out: &mut Vec<u8>) {
         write_number(number, out);
     } else {
         out.push(value.as_bool().map_or(0xc0, |truth| 0xc2 + u8::from(truth)));
+    }
+}
+
+fn write_table(lua: &Lua, table: &Table, depth: u32, out: &mut Vec<u8>) {
+    let count = table.count() as i64;
+    let is_array = (1..count + 1).all(|index| !table.element(index).is_nil());
+    let (short, long) = if is_array { (0x90, 0xdc) } else { (0x80, 0xde) };
+    match count {
+        ..16 => out.push(short | count as u8),
+        16..0x1_0000 => write_tagged(long, count, 2, out),
+        _ => write_tagged(long + 1, count, 4, out),
+    }
+    if is_array {
+        return (1..count + 1).for_each(|index| write(lua, table.element(index).val(), depth, out));
+    }
+    for (key, value) in table.entries() {
+        write(lua, key, depth, out);
+        write(lua, value, depth, out);
     }
 }
 
@@ -89,8 +92,8 @@ fn write_tagged(tag: u8, number: i64, bytes: usize, out: &mut Vec<u8>) {
 /// Returns the next offset, or -1 at the end, and up to `limit` values. If both numbers are 0, it
 /// returns all values and no offset.
 fn unpack(lua: &mut Lua, limit: i64, offset: i64) -> Outcome {
-    let data = lua.text_at(1)?.to_vec();
-    let length = data.len();
+    let data = lua.string_at(1)?;
+    let length = lua.heap.strings.get(data).len();
     if offset < 0 || limit < 0 {
         return Err(failure(format!("Invalid request to unpack with offset of {offset} and limit of {length}.")));
     }
@@ -98,15 +101,15 @@ fn unpack(lua: &mut Lua, limit: i64, offset: i64) -> Outcome {
         return Err(failure(format!("Start offset {offset} greater than input length {length}.")));
     }
     let takes_all = limit == 0 && offset == 0;
-    let (mut input, mut values) = (Input(&data[offset as usize..]), Vec::new());
-    while !input.0.is_empty() && (takes_all || (values.len() as i64) < limit) {
+    let (mut input, mut values) = (Input { data, rest: offset as usize..length }, Vec::new());
+    while !input.rest.is_empty() && (takes_all || (values.len() as i64) < limit) {
         if values.len() + 1 == VALUES_MAX {
             return Err(failure(TOO_MANY));
         }
         values.push(input.value(lua, 0)?);
     }
     if !takes_all {
-        values.insert(0, Val::Num(if input.0.is_empty() { -1.0 } else { (length - input.0.len()) as f64 }));
+        values.insert(0, Val::Num(if input.rest.is_empty() { -1.0 } else { input.rest.start as f64 }));
     }
     values.iter().for_each(|value| lua.push(*value));
     Ok(values.len() as u32)
@@ -114,50 +117,57 @@ fn unpack(lua: &mut Lua, limit: i64, offset: i64) -> Outcome {
 
 const TOO_MANY: &str = "stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)";
 
-/// The bytes that have not been unpacked yet.
-struct Input<'a>(&'a [u8]);
+struct Input {
+    data: StringRef,
+    /// The bytes that have not been unpacked yet.
+    rest: Range<usize>,
+}
 
-impl<'a> Input<'a> {
-    fn take(&mut self, length: u64) -> Outcome<&'a [u8]> {
-        self.0.split_off(..length as usize).ok_or_else(|| failure("Missing bytes in input."))
+impl Input {
+    #[inline(always)]
+    fn take(&mut self, length: u64) -> Outcome<Range<usize>> {
+        if length > self.rest.len() as u64 {
+            return Err(failure("Missing bytes in input."));
+        }
+        let start = self.rest.start;
+        self.rest.start += length as usize;
+        Ok(start..self.rest.start)
     }
 
-    fn unsigned(&mut self, bytes: u64) -> Outcome<u64> {
-        Ok(self.take(bytes)?.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
+    fn unsigned(&mut self, lua: &Lua, bytes: u64) -> Outcome<u64> {
+        let bytes = &lua.heap.strings.get(self.data)[self.take(bytes)?];
+        Ok(bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
     }
 
     fn value(&mut self, lua: &mut Lua, depth: u32) -> Outcome<Val> {
         if depth > NESTING_MAX {
             return Err(failure(TOO_MANY));
         }
-        let tag = self.take(1)?[0];
+        let tag = lua.heap.strings.get(self.data)[self.take(1)?.start];
         Ok(match tag {
             0x00..=0x7f | 0xe0..=0xff => Val::Num(f64::from(tag as i8)),
             0xc0 => Val::Nil,
             0xc2 | 0xc3 => Val::Bool(tag == 0xc3),
-            0xca => Val::Num(f32::from_bits(self.unsigned(4)? as u32).into()),
-            0xcb => Val::Num(f64::from_bits(self.unsigned(8)?)),
+            0xca => Val::Num(f32::from_bits(self.unsigned(lua, 4)? as u32).into()),
+            0xcb => Val::Num(f64::from_bits(self.unsigned(lua, 8)?)),
             // As in Redis, numbers from 2^63 on become negative.
-            0xcc..=0xcf => Val::Num(self.unsigned(1 << (tag - 0xcc))? as i64 as f64),
+            0xcc..=0xcf => Val::Num(self.unsigned(lua, 1 << (tag - 0xcc))? as i64 as f64),
             0xd0..=0xd3 => {
                 let bytes = 1 << (tag - 0xd0);
                 let unused = 64 - 8 * bytes;
-                Val::Num(((self.unsigned(bytes)? << unused) as i64 >> unused) as f64)
+                Val::Num(((self.unsigned(lua, bytes)? << unused) as i64 >> unused) as f64)
             }
             0xa0..=0xbf | 0xd9..=0xdb => {
-                let length = if tag < 0xc0 { u64::from(tag & 31) } else { self.unsigned(1 << (tag - 0xd9))? };
-                lua.string(self.take(length)?)
+                let length = if tag < 0xc0 { u64::from(tag & 31) } else { self.unsigned(lua, 1 << (tag - 0xd9))? };
+                lua.substring(self.data, self.take(length)?)
             }
             0x80..=0x9f | 0xdc..=0xdf => {
-                let count = if tag < 0xc0 { u64::from(tag & 15) } else { self.unsigned(2 << (tag & 1))? };
+                let count = if tag < 0xc0 { u64::from(tag & 15) } else { self.unsigned(lua, 2 << (tag & 1))? };
                 let (table, is_map) = (lua.new_table(), matches!(tag, 0x80..=0x8f | 0xde | 0xdf));
                 for index in 1..=count {
                     let key = if is_map { self.value(lua, depth + 1)? } else { Val::Num(index as f64) };
                     let value = self.value(lua, depth + 1)?;
-                    if let Err(error) = lua.set(table, key, value) {
-                        let message = lua.string(error.to_string().as_bytes());
-                        return Err(lua.raise(message));
-                    }
+                    lua.set(table, key, value)?;
                 }
                 Val::Table(table)
             }

@@ -1,53 +1,54 @@
-//! The library `coroutine`. Unlike rilua's own, it limits how deep coroutines resume each other.
+//! The library `coroutine`.
 
-use rilua::stdlib::coroutine as rilua_coroutine;
-use rilua::vm::state::MAXCCALLS;
-
-use super::api::{Api, Lua, Outcome, Val, failure};
-use super::library::Member::Function;
-use super::library::Members;
+use super::api::{Lua, LuaError, Outcome, Val};
+use super::machine::Member::Function;
+use super::machine::{Closure, Members, ThreadRef};
 
 pub(super) const LIBRARY: Members = &[
-    ("create", Function(rilua_coroutine::co_create)),
+    ("create", Function(|lua| create(lua).and_then(|coroutine| lua.give(coroutine)))),
     ("resume", Function(resume)),
-    ("running", Function(rilua_coroutine::co_running)),
-    ("status", Function(rilua_coroutine::co_status)),
+    ("running", Function(|lua| lua.give(lua.running_coroutine().map_or(Val::Nil, Val::Thread)))),
+    ("status", Function(|lua| lua.give_string(lua.status(first_argument(lua)?).name().into()))),
     ("wrap", Function(wrap)),
-    ("yield", Function(rilua_coroutine::co_yield)),
+    ("yield", Function(|lua| Err(lua.yield_arguments()))),
 ];
 
-/// A coroutine runs on the stack of its resumer, so it continues the resumer's count of calls.
-fn resume(lua: &mut Lua) -> Outcome {
-    let depth = lua.call_depth + 1;
-    if depth >= MAXCCALLS {
-        return Err(failure("C stack overflow"));
+fn first_argument(lua: &Lua) -> Outcome<ThreadRef> {
+    if let Val::Thread(coroutine) = lua.argument(1) {
+        Ok(coroutine)
+    } else {
+        Err(lua.arg_error(1, "coroutine expected"))
     }
-    if let Val::Thread(thread) = lua.argument(1)
-        && let Some(thread) = lua.gc.threads.get_mut(thread)
+}
+
+fn create(lua: &mut Lua) -> Outcome<Val> {
+    if let function @ Val::Function(closure) = lua.argument(1)
+        && let Closure::Script(..) = lua.heap.closures[closure]
     {
-        thread.call_depth = depth;
+        return Ok(lua.new_coroutine(function));
     }
-    rilua_coroutine::co_resume(lua)
+    Err(lua.arg_error(1, "Lua function expected"))
+}
+
+fn resume(lua: &mut Lua) -> Outcome {
+    let outcome = lua.resume(first_argument(lua)?, 2);
+    lua.arguments_mut()[0] = Val::Bool(outcome.is_ok()).into();
+    if let Err(error) = outcome {
+        lua.push(error);
+    }
+    Ok(lua.argument_count() as u32)
 }
 
 fn wrap(lua: &mut Lua) -> Outcome {
-    rilua_coroutine::co_create(lua)?;
-    let thread = lua.pop();
-    let function = lua.function(resume_wrapped, &[thread]);
+    let coroutine = create(lua)?;
+    let function = lua.function(resume_wrapped, &[coroutine]);
     lua.give(function)
 }
 
 fn resume_wrapped(lua: &mut Lua) -> Outcome {
-    let thread = lua.upvalues()[0];
-    lua.push(thread);
-    lua.stack[lua.base..lua.top].rotate_right(1);
-    let results = resume(lua)?;
-    if lua.argument(1).is_truthy() {
-        return Ok(results - 1);
+    let [Val::Thread(coroutine)] = *lua.upvalues() else { unreachable!("`wrap` sets it") };
+    match lua.resume(coroutine, 1) {
+        Ok(()) => Ok(lua.argument_count() as u32),
+        Err(error) => Err(LuaError::Raised(super::base::with_position(lua, error, 1))),
     }
-    let error = lua.argument(2);
-    Err(match lua.text(error) {
-        Some(text) => failure(String::from_utf8_lossy(&text)),
-        None => lua.raise(error),
-    })
 }

@@ -1,11 +1,11 @@
 //! `string.format`, with the results of C's `printf`.
 
-use super::api::{Api, Lua, Outcome, failure, until_zero};
+use super::api::{Lua, Outcome, failure, until_zero};
 use super::numbers;
 
 pub(super) fn format(lua: &mut Lua) -> Outcome {
     let template = lua.text_at(1)?;
-    let (mut rest, mut out, mut n) = (&template[..], Vec::new(), 1);
+    let (mut rest, mut out, mut n) = (&template[..], Vec::with_capacity(template.len() + 32), 1);
     while let Some(&byte) = rest.split_off_first() {
         if byte != b'%' {
             out.push(byte);
@@ -20,7 +20,7 @@ pub(super) fn format(lua: &mut Lua) -> Outcome {
             Conversion::parse(&mut rest)?.write(lua, n, &mut out)?;
         }
     }
-    lua.give_string(&out)
+    lua.give_string(out)
 }
 
 /// What follows a `%`.
@@ -54,7 +54,9 @@ impl<'a> Conversion<'a> {
     }
 
     fn write(&self, lua: &Lua, n: usize, out: &mut Vec<u8>) -> Outcome<()> {
+        let is_bare = self.flags.is_empty() && self.width == 0;
         match self.letter {
+            b'd' | b'i' if is_bare && self.precision.is_none() => numbers::write_integer(lua.integer_at(n)?, out),
             b'd' | b'i' => {
                 let integer = lua.integer_at(n)?;
                 self.integer(self.sign(integer < 0), integer.unsigned_abs(), out);
@@ -113,6 +115,7 @@ impl<'a> Conversion<'a> {
         let mut text = match self.letter {
             _ if number.is_nan() => "nan".to_owned(),
             _ if number.is_infinite() => "inf".to_owned(),
+            b'f' if precision == 0 && numbers::exact(magnitude).is_some() => (magnitude as u64).to_string(),
             b'f' => format!("{magnitude:.precision$}"),
             b'e' | b'E' => numbers::scientific(magnitude, precision).0,
             _ if self.has(b'#') => numbers::general_with_zeros(magnitude, precision.max(1)),

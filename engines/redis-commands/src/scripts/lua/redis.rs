@@ -3,9 +3,9 @@
 use outboard_sdk::Protocol;
 use outboard_sdk::log::{self, Level};
 
-use super::api::{Api, Lua, LuaError, Outcome, Slot, Val, until_zero};
-use super::library::Member::{Function, Number, Text};
-use super::library::Members;
+use super::api::{Lua, LuaError, Outcome, Slot, Val, until_zero};
+use super::machine::Member::{Function, Number, Text};
+use super::machine::Members;
 use super::{numbers, replies};
 use crate::numbers::format_double;
 use crate::scripts::Sha;
@@ -42,15 +42,13 @@ pub(super) fn caller(lua: &mut Lua) -> &mut Caller {
 }
 
 fn call(lua: &mut Lua) -> Outcome {
-    lua.gc_check()?;
     match run_command(lua) {
         Ok(reply) => lua.give(reply),
-        Err(error) => Err(lua.raise(error)),
+        Err(error) => Err(LuaError::Raised(error)),
     }
 }
 
 fn protected_call(lua: &mut Lua) -> Outcome {
-    lua.gc_check()?;
     let (Ok(reply) | Err(reply)) = run_command(lua);
     lua.give(reply)
 }
@@ -75,21 +73,25 @@ fn words(lua: &Lua) -> Result<Vec<Vec<u8>>, &'static str> {
         return Err("Please specify at least one argument for this redis lib call");
     }
     let mut words = Vec::with_capacity(lua.argument_count());
-    for value in &lua.stack[lua.base..lua.top] {
+    for value in lua.arguments().iter().map(|argument| argument.val()) {
         words.push(match value.as_number() {
-            Some(number) => number_word(number).into_bytes(),
-            None => lua.bytes(*value).ok_or("Lua redis lib command arguments must be strings or integers")?.to_vec(),
+            Some(number) => number_word(number),
+            None => lua.bytes(value).ok_or("Lua redis lib command arguments must be strings or integers")?.to_vec(),
         });
     }
     Ok(words)
 }
 
 /// Unlike `tostring`, this keeps all digits.
-fn number_word(number: f64) -> String {
+fn number_word(number: f64) -> Vec<u8> {
     match numbers::exact(number) {
-        Some(integer) if integer.unsigned_abs() <= 1 << 62 => integer.to_string(),
-        _ if number.is_nan() => "-nan".to_owned(),
-        _ => format_double(number),
+        Some(integer) if integer.unsigned_abs() <= 1 << 62 => {
+            let mut digits = Vec::with_capacity(numbers::TEXT_BYTES_MAX);
+            numbers::write_integer(integer, &mut digits);
+            digits
+        }
+        _ if number.is_nan() => "-nan".into(),
+        _ => format_double(number).into(),
     }
 }
 
@@ -99,8 +101,7 @@ fn error_table(lua: &mut Lua, problem: &str) -> Val {
 }
 
 fn refuse(lua: &mut Lua, problem: &str) -> LuaError {
-    let error = error_table(lua, problem);
-    lua.raise(error)
+    LuaError::Raised(error_table(lua, problem))
 }
 
 /// Returns a table whose only field is made from the only argument, a string.
@@ -139,7 +140,7 @@ fn sha1_hex(lua: &mut Lua) -> Outcome {
         return Err(refuse(lua, "wrong number of arguments"));
     }
     let sha = Sha::of(&lua.text(lua.argument(1)).unwrap_or_default());
-    lua.give_string(&sha.0)
+    lua.give_string(sha.0.into())
 }
 
 fn write_log(lua: &mut Lua) -> Outcome {

@@ -4,15 +4,15 @@ use outboard_sdk::args::parse_i64;
 use outboard_sdk::reply::{self, KeptError};
 use outboard_sdk::{Error, Protocol, Reply};
 
-use super::api::{Api, Lua, TableRef, Val, until_zero};
+use super::api::{Lua, TableRef, Val, Word, until_zero};
 use super::{numbers, redis};
 use crate::numbers::format_double;
 
 /// The node accepts no longer error.
 const ERROR_BYTES_MAX: usize = 4 << 10;
 
-/// The node accepts no longer reply.
-const REPLY_BYTES_MAX: usize = 16 << 20;
+/// No node accepts a longer reply.
+const REPLY_BYTES_MAX: usize = 64 << 20;
 
 /// The deepest nesting of a reply. The node accepts 32 levels, and EXEC adds one.
 const DEPTH_MAX: u32 = 31;
@@ -54,15 +54,16 @@ pub(super) fn to_value(lua: &mut Lua, rest: &mut &[u8], protocol: Protocol) -> V
         b'(' => ("big_number", lua.string(line)),
         _ if is_resp2 => {
             let count = count() as usize * if kind == b'%' { 2 } else { 1 };
-            let elements: Vec<Val> = (0..count).map(|_| to_value(lua, rest, protocol)).collect();
-            return lua.array(&elements);
+            let mut elements = Vec::with_capacity(count.next_power_of_two());
+            elements.extend((0..count).map(|_| Word::from(to_value(lua, rest, protocol))));
+            return lua.array(elements);
         }
         _ => {
             let table = lua.new_table();
             for index in 1..=count() {
                 let key = if kind == b'*' { Val::Num(index as f64) } else { to_value(lua, rest, protocol) };
                 let value = if kind == b'~' { Val::Bool(true) } else { to_value(lua, rest, protocol) };
-                lua.set(table, key, value).expect("no command replies with nil as a key");
+                assert!(lua.set(table, key, value).is_ok(), "no command replies with nil as a key");
             }
             match kind {
                 b'%' => ("map", Val::Table(table)),
@@ -115,15 +116,13 @@ impl Writer<'_> {
             Val::Num(number) => numbers::truncate(number).write(out),
             Val::Bool(truth) if self.protocol == Protocol::Resp3 => truth.write(out),
             Val::Bool(truth) => truth.then_some(1).write(out),
-            Val::Nil | Val::Function(_) | Val::Userdata(_) | Val::Thread(_) | Val::LightUserdata(_) => {
-                reply::write_nil(out);
-            }
+            Val::Nil | Val::Function(_) | Val::Thread(_) | Val::Null => reply::write_nil(out),
         }
         Ok(())
     }
 
     fn table(&mut self, table: TableRef, depth: u32) -> Result<(), Error> {
-        let has_fields = self.lua.table(table).hash_size() > 0;
+        let has_fields = self.lua.table(table).has_nodes();
         if has_fields && self.scalar(table).is_some() {
             return Ok(());
         }
@@ -131,21 +130,25 @@ impl Writer<'_> {
             KeptError("ERR reached lua stack limit".into()).write(&mut self.out);
             return Ok(());
         }
-        let elements: Vec<Val> = if has_fields && let Val::Table(map) = self.lua.field(table, "map") {
-            let entries = self.lua.entries(map);
-            reply::write_map_header(&mut self.out, entries.len());
-            entries.into_iter().flat_map(<[Val; 2]>::from).collect()
+        if has_fields && let Val::Table(map) = self.lua.field(table, "map") {
+            reply::write_map_header(&mut self.out, self.lua.table(map).count());
+            self.entries(map, 2, depth + 1)
         } else if has_fields && let Val::Table(set) = self.lua.field(table, "set") {
-            let entries = self.lua.entries(set);
-            reply::write_set_header(&mut self.out, entries.len());
-            entries.into_iter().map(|(member, _)| member).collect()
+            reply::write_set_header(&mut self.out, self.lua.table(set).count());
+            self.entries(set, 1, depth + 1)
         } else {
-            let table = self.lua.table(table);
-            let elements: Vec<Val> = (1..).map(|at| table.get_int(at)).take_while(|value| !value.is_nil()).collect();
-            reply::write_array_header(&mut self.out, elements.len());
-            elements
-        };
-        elements.into_iter().try_for_each(|element| self.value(element, depth + 1))
+            let count = (1..).take_while(|index| !self.lua.table(table).element(*index).is_nil()).count();
+            reply::write_array_header(&mut self.out, count);
+            (1..count as i64 + 1)
+                .try_for_each(|index| self.value(self.lua.table(table).element(index).val(), depth + 1))
+        }
+    }
+
+    /// Writes each key of a table, and with two parts its value too.
+    fn entries(&mut self, table: TableRef, parts: usize, depth: u32) -> Result<(), Error> {
+        let entries = self.lua.table(table).entries().flat_map(|(key, value)| [key, value].into_iter().take(parts));
+        let words: Vec<Word> = entries.map(Word::from).collect();
+        words.into_iter().try_for_each(|word| self.value(word.val(), depth))
     }
 
     /// Writes a table such as `{ok = "OK"}`. Returns `None` if it stands for no single value.

@@ -3,13 +3,14 @@
 //! - On WebAssembly it rejects hexadecimal numbers, so they become decimal.
 //! - It recurses once for each link of a chain such as `a + b + c` or `a.b.c`, without a limit.
 
+use rilua::LuaError;
 use rilua::error::SyntaxError;
 
-use super::api::{LuaError, NESTING_MAX, Outcome};
+use super::api::NESTING_MAX;
 use super::{bytecode, numbers};
 
 /// Returns bytecode. The source is never taken for a binary chunk.
-pub(super) fn compile(source: &[u8], chunk_name: &str) -> Outcome<Vec<u8>> {
+pub(super) fn compile(source: &[u8], chunk_name: &str) -> Result<Vec<u8>, LuaError> {
     let prepared = prepare(source).map_err(|line| {
         let message = "chunk has too many syntax levels".to_owned();
         LuaError::Syntax(SyntaxError { message, source: chunk_name.to_owned(), line, raw_message: None })

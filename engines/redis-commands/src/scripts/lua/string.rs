@@ -2,13 +2,11 @@
 
 use std::ops::Range;
 
-use rilua::stdlib::string as rilua_string;
-
-use super::api::{Api, Lua, Outcome, VALUES_MAX, Val, failure, until_zero};
-use super::format;
-use super::library::Member::Function;
-use super::library::Members;
+use super::api::{Lua, Outcome, VALUES_MAX, Val, failure, until_zero};
+use super::machine::Member::Function;
+use super::machine::Members;
 use super::patterns::{Capture, Match, Pattern};
+use super::{chunks, format};
 
 pub(super) const LIBRARY: Members = &[
     ("sub", Function(sub)),
@@ -22,14 +20,14 @@ pub(super) const LIBRARY: Members = &[
     ("byte", Function(byte)),
     ("char", Function(char)),
     ("rep", Function(repeat)),
-    ("lower", Function(|lua| lua.give_string(&lua.text_at(1)?.to_ascii_lowercase()))),
-    ("upper", Function(|lua| lua.give_string(&lua.text_at(1)?.to_ascii_uppercase()))),
-    ("reverse", Function(rilua_string::str_reverse)),
-    ("dump", Function(rilua_string::str_dump)),
+    ("lower", Function(|lua| lua.give_string(lua.text_at(1)?.to_ascii_lowercase()))),
+    ("upper", Function(|lua| lua.give_string(lua.text_at(1)?.to_ascii_uppercase()))),
+    ("reverse", Function(|lua| lua.give_string(lua.text_at(1)?.iter().rev().copied().collect()))),
+    ("dump", Function(chunks::dump)),
 ];
 
-/// `string.rep` refuses longer results, which would not fit the sandbox's memory twice.
-const REPEATED_BYTES_MAX: u64 = 32 << 20;
+/// `string.rep` refuses longer results, which no reply could hold.
+const REPEATED_BYTES_MAX: u64 = 64 << 20;
 
 /// Turns a position that may count from the end into one that counts from 1.
 fn absolute(position: i64, length: usize) -> i64 {
@@ -43,9 +41,10 @@ fn span(first: i64, last: i64, length: usize) -> Range<usize> {
 }
 
 fn sub(lua: &mut Lua) -> Outcome {
-    let text = lua.text_at(1)?;
-    let part = text[span(lua.integer_at(2)?, lua.integer_or(3, -1)?, text.len())].to_vec();
-    lua.give_string(&part)
+    let string = lua.string_at(1)?;
+    let range = span(lua.integer_at(2)?, lua.integer_or(3, -1)?, lua.heap.strings.get(string).len());
+    let part = lua.substring(string, range);
+    lua.give(part)
 }
 
 fn byte(lua: &mut Lua) -> Outcome {
@@ -55,14 +54,14 @@ fn byte(lua: &mut Lua) -> Outcome {
     if part.len() + lua.argument_count() > VALUES_MAX {
         return Err(failure("stack overflow (string slice too long)"));
     }
-    part.iter().for_each(|byte| lua.push_number(f64::from(*byte)));
+    part.iter().for_each(|byte| lua.push(Val::Num(f64::from(*byte))));
     Ok(part.len() as u32)
 }
 
 fn char(lua: &mut Lua) -> Outcome {
     let byte = |n| u8::try_from(lua.integer_at(n)?).map_err(|_| lua.arg_error(n, "invalid value"));
     let bytes = (1..=lua.argument_count()).map(byte).collect::<Outcome<Vec<u8>>>()?;
-    lua.give_string(&bytes)
+    lua.give_string(bytes)
 }
 
 fn repeat(lua: &mut Lua) -> Outcome {
@@ -72,7 +71,7 @@ fn repeat(lua: &mut Lua) -> Outcome {
         return Err(failure("not enough memory"));
     }
     let repeated = text.repeat(times as usize);
-    lua.give_string(&repeated)
+    lua.give_string(repeated)
 }
 
 /// The offset at which the search begins, from the third argument.
@@ -85,15 +84,20 @@ fn find(lua: &mut Lua) -> Outcome {
     let start = search_start(lua, text.len())?;
     let is_special = |byte: &u8| b"^$*+?.([%-".contains(byte);
     let found = if lua.argument(4).is_truthy() || !until_zero(&pattern).iter().any(is_special) {
-        let at = (start..=text.len()).find(|at| text[*at..].starts_with(&pattern));
+        let at = find_plain(&text[start..], &pattern).map(|at| start + at);
         at.map(|at| Match { range: at..at + pattern.len(), captures: Vec::new() })
     } else {
         Pattern::new(&pattern).search(&text, start)?
     };
     let Some(found) = found else { return lua.give(Val::Nil) };
-    lua.push_number(found.range.start as f64 + 1.0);
-    lua.push_number(found.range.end as f64);
+    lua.push(Val::Num(found.range.start as f64 + 1.0));
+    lua.push(Val::Num(found.range.end as f64));
     Ok(2 + push_captures(lua, lua.argument(1), &found.captures)?)
+}
+
+fn find_plain(text: &[u8], wanted: &[u8]) -> Option<usize> {
+    let Some(first) = wanted.first() else { return Some(0) };
+    text.windows(wanted.len()).position(|part| part[0] == *first && part == wanted)
 }
 
 fn first_match(lua: &mut Lua) -> Outcome {
@@ -130,10 +134,11 @@ fn capture_value(lua: &mut Lua, subject: Val, capture: &Capture) -> Outcome<Val>
     match capture {
         Capture::Open(_) => Err(failure("unfinished capture")),
         Capture::Position(offset) => Ok(Val::Num(*offset as f64 + 1.0)),
-        Capture::Text(range) => {
-            let part = lua.text(subject).unwrap_or_default()[range.clone()].to_vec();
-            Ok(lua.string(&part))
-        }
+        Capture::Text(range) => Ok(if let Val::Str(string) = subject {
+            lua.substring(string, range.clone())
+        } else {
+            lua.owned_string(lua.text(subject).unwrap_or_default()[range.clone()].to_vec())
+        }),
     }
 }
 
@@ -161,8 +166,8 @@ fn substitute(lua: &mut Lua) -> Outcome {
         }
     }
     out.extend_from_slice(&text[copied..]);
-    lua.give_string(&out)?;
-    lua.push_number(count as f64);
+    lua.give_string(out)?;
+    lua.push(Val::Num(count as f64));
     Ok(2)
 }
 
@@ -190,15 +195,14 @@ fn expand(template: &[u8], text: &[u8], found: &Match, out: &mut Vec<u8>) -> Out
 
 /// Appends the replacement that the table or function in the third argument has for a match.
 fn look_up(lua: &mut Lua, text: &[u8], found: &Match, out: &mut Vec<u8>) -> Outcome<()> {
-    let (subject, source, at) = (lua.argument(1), lua.argument(3), lua.top);
+    let (subject, source) = (lua.argument(1), lua.argument(3));
     let replacement = if let Val::Table(_) = source {
         let key = capture_value(lua, subject, &found.results()[0])?;
-        lua.gettable(source, key)?
+        lua.index(source, key, None)?
     } else {
-        lua.push(source);
-        push_captures(lua, subject, &found.results())?;
-        lua.call_function(at, 1)?;
-        lua.pop()
+        let captures = found.results().into_iter().map(|capture| capture_value(lua, subject, &capture));
+        let captures = captures.collect::<Outcome<Vec<Val>>>()?;
+        lua.call(source, &captures)?
     };
     match lua.text(replacement) {
         Some(replacement) => out.extend_from_slice(&replacement),

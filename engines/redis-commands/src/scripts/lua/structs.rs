@@ -1,8 +1,8 @@
 //! The library `struct`: packs values as C lays them out on x86-64.
 
-use super::api::{Api, Lua, Outcome, VALUES_MAX, Val, failure, until_zero};
-use super::library::Member::Function;
-use super::library::Members;
+use super::api::{Lua, Outcome, VALUES_MAX, Val, failure, until_zero};
+use super::machine::Member::Function;
+use super::machine::Members;
 use super::numbers;
 
 pub(super) const LIBRARY: Members = &[("pack", Function(pack)), ("unpack", Function(unpack)), ("size", Function(size))];
@@ -134,11 +134,12 @@ fn pack(lua: &mut Lua) -> Outcome {
             }
         }
     }
-    lua.give_string(&out)
+    lua.give_string(out)
 }
 
 fn unpack(lua: &mut Lua) -> Outcome {
-    let (mut format, data) = (Format::new(lua)?, lua.text_at(2)?.to_vec());
+    let (mut format, data) = (Format::new(lua)?, lua.string_at(2)?);
+    let length = lua.heap.strings.get(data).len();
     let mut offset = match lua.integer_or(3, 1)? {
         0 => return Err(lua.arg_error(3, "offset must be 1 or greater")),
         // Anything beyond the data is as good as this, which leaves room for the alignment.
@@ -148,31 +149,33 @@ fn unpack(lua: &mut Lua) -> Outcome {
     while let Some(field) = format.next(lua)? {
         offset = field.start(offset);
         let part = |lua: &Lua, size: u64| match offset.checked_add(size) {
-            Some(end) if end <= data.len() as u64 => Ok(&data[offset as usize..end as usize]),
+            Some(end) if end <= length as u64 => Ok(offset as usize..end as usize),
             _ => Err(lua.arg_error(2, "data string too short")),
         };
-        let mut bytes = part(lua, field.size)?;
+        let mut range = part(lua, field.size)?;
         if values.len() >= VALUES_MAX {
             return Err(failure("stack overflow (too many results)"));
         }
         match field.kind {
             Kind::Padding => {}
-            Kind::Signed | Kind::Unsigned | Kind::Float => values.push(Val::Num(number(&field, bytes))),
+            Kind::Signed | Kind::Unsigned | Kind::Float => {
+                values.push(Val::Num(number(&field, &lua.heap.strings.get(data)[range.clone()])));
+            }
             Kind::Chars => {
                 if field.size == 0 {
                     let size = values.pop().and_then(|size| lua.number(size));
                     let size = size.ok_or_else(|| failure("format 'c0' needs a previous size"))?;
-                    bytes = part(lua, numbers::truncate_unsigned(size))?;
+                    range = part(lua, numbers::truncate_unsigned(size))?;
                 }
-                values.push(lua.string(bytes));
+                values.push(lua.substring(data, range.clone()));
             }
             Kind::Terminated => {
-                let text = until_zero(&data[offset as usize..]);
-                bytes = part(lua, text.len() as u64 + 1).map_err(|_| failure("unfinished string in data"))?;
-                values.push(lua.string(text));
+                let text = until_zero(&lua.heap.strings.get(data)[range.start..]);
+                range = part(lua, text.len() as u64 + 1).map_err(|_| failure("unfinished string in data"))?;
+                values.push(lua.substring(data, range.start..range.end - 1));
             }
         }
-        offset += bytes.len() as u64;
+        offset += range.len() as u64;
     }
     values.push(Val::Num((offset + 1) as f64));
     values.iter().for_each(|value| lua.push(*value));

@@ -1,67 +1,121 @@
 //! The library `table`.
 
-use rilua::stdlib::table as rilua_table;
-
-use super::api::{Api, Lua, Outcome, Val, failure};
-use super::library::Member::Function;
-use super::library::{self, Members};
+use super::api::{Lua, Outcome, Val, Word, failure};
+use super::machine::Member::Function;
+use super::machine::Members;
+use super::{numbers, sort};
 
 pub(super) const LIBRARY: Members = &[
     ("insert", Function(insert)),
     ("remove", Function(remove)),
     ("concat", Function(concat)),
-    ("sort", Function(|lua| lua.table_at(1).and_then(|_| rilua_table::tab_sort(lua)))),
-    ("getn", Function(|lua| lua.table_at(1).and_then(|_| rilua_table::tab_getn(lua)))),
-    ("maxn", Function(|lua| lua.table_at(1).and_then(|_| rilua_table::tab_maxn(lua)))),
-    ("setn", Function(rilua_table::tab_setn)),
-    ("foreach", Function(rilua_table::tab_foreach)),
-    ("foreachi", Function(rilua_table::tab_foreachi)),
+    ("sort", Function(sort::sort)),
+    ("getn", Function(|lua| lua.give(Val::Num(lua.table(lua.table_at(1)?).length() as f64)))),
+    ("maxn", Function(highest_index)),
+    ("setn", Function(|lua| lua.table_at(1).and(Err(failure("'setn' is obsolete"))))),
+    ("foreach", Function(for_each)),
+    ("foreachi", Function(for_each_element)),
 ];
 
 fn insert(lua: &mut Lua) -> Outcome {
-    let table = library::writable(lua)?;
-    let end = lua.length(table) + 1;
-    let position = match lua.argument_count() {
-        2 => end,
-        3 => i64::from(lua.integer_at(2)? as i32),
+    let table = lua.writable_table()?;
+    let end = lua.table(table).length() + 1;
+    let (position, value) = match *lua.arguments() {
+        [_, value] => (end, value),
+        [_, _, value] => (i64::from(lua.integer_at(2)? as i32), value),
         _ => return Err(failure("wrong number of arguments to 'insert'")),
     };
-    for index in (position..end).rev() {
-        lua.set_index(table, index + 1, lua.table(table).get_int(index));
+    if position < end {
+        // This may resize the table, so that all others move within its array.
+        lua.set_element(table, end, lua.table(table).element(end - 1));
+        let array = &mut lua.heap.tables[table].array;
+        if position >= 1 && end <= array.len() as i64 {
+            array.copy_within(position as usize - 1..end as usize - 2, position as usize);
+        } else {
+            for index in (position..end - 1).rev() {
+                lua.set_element(table, index + 1, lua.table(table).element(index));
+            }
+        }
     }
-    lua.set_index(table, position, lua.argument(lua.argument_count()));
+    lua.set_element(table, position, value);
     Ok(0)
 }
 
 fn remove(lua: &mut Lua) -> Outcome {
     let table = lua.table_at(1)?;
-    let last = lua.length(table);
+    let last = lua.table(table).length();
     let position = lua.integer_or(2, last)?;
     if !(1..=last).contains(&position) {
         return Ok(0);
     }
-    let removed = lua.table(table).get_int(position);
-    for index in position..last {
-        lua.set_index(table, index, lua.table(table).get_int(index + 1));
+    let removed = lua.table(table).element(position);
+    let array = &mut lua.heap.tables[table].array;
+    if last <= array.len() as i64 {
+        array.copy_within(position as usize..last as usize, position as usize - 1);
+    } else {
+        for index in position..last {
+            lua.set_element(table, index, lua.table(table).element(index + 1));
+        }
     }
-    lua.set_index(table, last, Val::Nil);
-    lua.give(removed)
+    lua.set_element(table, last, Word::NIL);
+    lua.give(removed.val())
 }
 
 fn concat(lua: &mut Lua) -> Outcome {
     let separator = if lua.argument(2).is_nil() { [][..].into() } else { lua.text_at(2)? };
-    let table = lua.table_at(1)?;
-    let (first, last) = (lua.integer_or(3, 1)?, lua.integer_or(4, lua.length(table))?);
+    let table = lua.table(lua.table_at(1)?);
+    let (first, last) = (lua.integer_or(3, 1)?, lua.integer_or(4, table.length())?);
     let mut joined = Vec::new();
     for index in first..=last {
-        let value = lua.table(table).get_int(index);
-        let text = lua.text(value).ok_or_else(|| {
-            failure(format!("invalid value ({}) at index {index} in table for 'concat'", value.type_name()))
-        })?;
-        joined.extend_from_slice(&text);
+        let value = table.element(index).val();
+        if let Some(bytes) = lua.bytes(value) {
+            joined.extend_from_slice(bytes);
+        } else if let Val::Num(number) = value {
+            numbers::write_general(number, numbers::DIGITS, &mut joined);
+        } else {
+            return Err(failure(format!(
+                "invalid value ({}) at index {index} in table for 'concat'",
+                value.type_name()
+            )));
+        }
         if index < last {
             joined.extend_from_slice(&separator);
         }
     }
-    lua.give_string(&joined)
+    lua.give_string(joined)
+}
+
+fn highest_index(lua: &mut Lua) -> Outcome {
+    let indexes = lua.table(lua.table_at(1)?).entries().filter_map(|(key, _)| key.as_number());
+    let highest = indexes.fold(0.0, f64::max);
+    lua.give(Val::Num(highest))
+}
+
+fn for_each(lua: &mut Lua) -> Outcome {
+    let (table, function) = (lua.table_at(1)?, lua.function_at(2)?);
+    // The third slot keeps the key from the collector.
+    lua.truncate(2);
+    lua.push(Val::Nil);
+    loop {
+        let (key, value) = lua.next(table, lua.arguments()[2])?;
+        if key.is_nil() {
+            return Ok(0);
+        }
+        lua.arguments_mut()[2] = key;
+        let result = lua.call(function, &[key.val(), value.val()])?;
+        if !result.is_nil() {
+            return lua.give(result);
+        }
+    }
+}
+
+fn for_each_element(lua: &mut Lua) -> Outcome {
+    let (table, function) = (lua.table_at(1)?, lua.function_at(2)?);
+    for index in 1..=lua.table(table).length() {
+        let result = lua.call(function, &[Val::Num(index as f64), lua.table(table).element(index).val()])?;
+        if !result.is_nil() {
+            return lua.give(result);
+        }
+    }
+    Ok(0)
 }

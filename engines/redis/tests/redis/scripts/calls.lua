@@ -51,6 +51,8 @@ return redis.call('eval', 'return 1', 0)
 return redis.call('script', 'flush')
 return redis.call('subscribe', 'c')
 return {redis.call('ping'), redis.call('ping', 'a'), redis.pcall('ping', 1, 2)}
+return {redis.call('ping'), redis.pcall('ping', 1, 2), redis.call('PING', 1), redis.call('exists', 'a')}
+local t, j = redis.call('mget', 1, 2, 3), cjson.decode('[1,2,3]') t[2], j[2] = nil return {#t, #j}
 return {redis.pcall('echo'), redis.call('wait', 0, 0)}
 return {redis.call('echo', 2^53), redis.call('echo', 0.1), redis.call('echo', 1e19), redis.call('echo', 1/0)}
 redis.call('select', 3) redis.call('set', 'k', 'three') return redis.call('get', 'k')

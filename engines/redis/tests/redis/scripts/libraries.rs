@@ -4,8 +4,8 @@ use super::{eval, flushed, lines};
 use crate::harness::{self, Dice, Step};
 
 /// Defines `show`, which returns the type and the text of each of its arguments. It sorts tables,
-/// because `pairs` has another order of numeric keys than in Redis.
-const SHOW: &str = "local function text(v) \
+/// because the order of some keys depends on their addresses.
+pub(super) const SHOW: &str = "local function text(v) \
         if type(v) == 'number' then return v ~= v and 'nan' or string.format('%.17g', v) end \
         if type(v) ~= 'table' then return type(v) .. ':' .. (type(v) == 'function' and '' or tostring(v)) end \
         local all = {} \

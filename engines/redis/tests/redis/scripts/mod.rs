@@ -2,6 +2,7 @@
 
 mod libraries;
 mod loaded;
+mod machine;
 
 use outboard_sdk::testing::{TestEngine, continue_script};
 
@@ -142,6 +143,17 @@ fn a_script_whose_bytecode_exceeds_a_record_is_compiled_for_each_call() {
     for command in ["EVALSHA", "EVALSHA_RO"] {
         assert_eq!(engine.run(&format!("{command} {sha} 0")), format!("(integer) {length}"));
     }
+}
+
+#[test]
+fn a_source_that_exceeds_a_record_is_refused() {
+    let (mut engine, source) = (harness::engine(), format!("return 1{}", " ".repeat((1 << 20) - 7)));
+    for command in [["SCRIPT", "LOAD", &source], ["EVAL", &source, "0"], ["EVAL_RO", &source, "0"]] {
+        let error = engine.call(&command).unwrap_err();
+        assert_eq!(error, "ERR the script has 1048577 bytes, and the limit is 1048576; pass its data in ARGV");
+    }
+    assert_eq!(engine.tables().records().count(), 0);
+    assert_eq!(engine.call(&["EVAL", &source[..1 << 20], "0"]).unwrap(), b":1\r\n");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! `cjson.decode`.
 
-use super::{Choice, NULL, Settings};
-use crate::scripts::lua::api::{Api, Lua, LuaError, NESTING_MAX, Outcome, Val, failure, until_zero};
+use super::{Choice, Settings};
+use crate::scripts::lua::api::{Lua, LuaError, NESTING_MAX, Outcome, Table, Val, Word, failure, until_zero};
 use crate::scripts::lua::numbers;
 
 pub(super) fn decode(lua: &mut Lua, settings: Settings, text: &[u8]) -> Outcome<Val> {
@@ -12,7 +12,7 @@ pub(super) fn decode(lua: &mut Lua, settings: Settings, text: &[u8]) -> Outcome<
     let first = decoder.token();
     let value = decoder.value(first, 0)?;
     match decoder.token() {
-        Token::End => Ok(value),
+        Token::End => Ok(value.val()),
         other @ (Token::Mark(_) | Token::Scalar(_) | Token::Invalid(_)) => Err(decoder.unexpected(other, "the end")),
     }
 }
@@ -21,7 +21,7 @@ pub(super) fn decode(lua: &mut Lua, settings: Settings, text: &[u8]) -> Outcome<
 enum Token {
     /// A bracket, a comma or a colon.
     Mark(u8),
-    Scalar(Val),
+    Scalar(Word),
     Invalid(&'static str),
     End,
 }
@@ -36,54 +36,85 @@ struct Decoder<'a> {
 }
 
 impl Decoder<'_> {
-    fn value(&mut self, first: Token, depth: u32) -> Outcome<Val> {
+    #[inline(always)]
+    fn value(&mut self, first: Token, depth: u32) -> Outcome<Word> {
         match first {
             Token::Scalar(value) => Ok(value),
-            Token::Mark(b'[') => self.table(b']', depth + 1),
-            Token::Mark(b'{') => self.table(b'}', depth + 1),
+            Token::Mark(b'[') => self.array(depth + 1),
+            Token::Mark(b'{') => self.object(depth + 1),
             Token::Mark(_) | Token::Invalid(_) | Token::End => Err(self.unexpected(first, "value")),
         }
     }
 
-    /// Reads the rest of an array or object, up to its closing bracket.
-    fn table(&mut self, close: u8, depth: u32) -> Outcome<Val> {
+    /// Reads the rest of an array.
+    fn array(&mut self, depth: u32) -> Outcome<Word> {
+        let mut elements = Vec::new();
+        let mut goes_on = self.has_first_member(b']', depth)?;
+        while goes_on {
+            let token = self.token();
+            elements.push(self.value(token, depth)?);
+            goes_on = self.has_next_member(b']', "comma or array end")?;
+        }
+        Ok(self.lua.array(elements).into())
+    }
+
+    /// Reads the rest of an object.
+    fn object(&mut self, depth: u32) -> Outcome<Word> {
+        let mut goes_on = self.has_first_member(b'}', depth)?;
+        let table = self.lua.heap.add_table(Table::with_sizes(0, goes_on.into()));
+        while goes_on {
+            let key = self.key()?;
+            let token = self.token();
+            let value = self.value(token, depth)?;
+            self.lua.heap.set(table, key, value);
+            goes_on = self.has_next_member(b'}', "comma or object end")?;
+        }
+        Ok(Val::Table(table).into())
+    }
+
+    #[inline(always)]
+    fn has_first_member(&mut self, close: u8, depth: u32) -> Outcome<bool> {
         if depth > self.settings.decode_depth_max.min(NESTING_MAX) {
             return Err(failure(format!("Found too many nested data structures ({depth}) at character {}", self.at)));
         }
-        let (table, is_object) = (self.lua.new_table(), close == b'}');
-        let mut token = self.token();
-        if token == Token::Mark(close) {
-            return Ok(Val::Table(table));
-        }
-        for index in 1u32.. {
-            let mut key = Val::Num(index.into());
-            if is_object {
-                key = self.key(token)?;
-                token = self.token();
-            }
-            let value = self.value(token, depth)?;
-            self.lua.set(table, key, value)?;
-            token = self.token();
-            if token == Token::Mark(close) {
-                break;
-            }
-            if token != Token::Mark(b',') {
-                return Err(
-                    self.unexpected(token, if is_object { "comma or object end" } else { "comma or array end" })
-                );
-            }
-            token = self.token();
-        }
-        Ok(Val::Table(table))
+        Ok(!self.skip(close))
     }
 
-    /// Checks the key of an object's member, and reads the colon after it.
-    fn key(&mut self, token: Token) -> Outcome<Val> {
-        let Token::Scalar(key @ Val::Str(_)) = token else { return Err(self.unexpected(token, "object key string")) };
-        let colon = self.token();
-        if colon == Token::Mark(b':') { Ok(key) } else { Err(self.unexpected(colon, "colon")) }
+    #[inline(always)]
+    fn has_next_member(&mut self, close: u8, expected: &str) -> Outcome<bool> {
+        if self.skip(b',') {
+            Ok(true)
+        } else if self.skip(close) {
+            Ok(false)
+        } else {
+            Err(self.unexpected_next(expected))
+        }
     }
 
+    /// Reads the key of an object's member, and the colon after it.
+    #[inline(always)]
+    fn key(&mut self) -> Outcome<Word> {
+        match self.token() {
+            Token::Scalar(key) if matches!(key.val(), Val::Str(_)) => {
+                if self.skip(b':') {
+                    Ok(key)
+                } else {
+                    Err(self.unexpected_next("colon"))
+                }
+            }
+            other @ (Token::Mark(_) | Token::Scalar(_) | Token::Invalid(_) | Token::End) => {
+                Err(self.unexpected(other, "object key string"))
+            }
+        }
+    }
+
+    #[cold]
+    fn unexpected_next(&mut self, expected: &str) -> LuaError {
+        let token = self.token();
+        self.unexpected(token, expected)
+    }
+
+    #[cold]
     fn unexpected(&self, token: Token, expected: &str) -> LuaError {
         let found = match token {
             Token::Mark(b'{') => "T_OBJ_BEGIN",
@@ -92,32 +123,65 @@ impl Decoder<'_> {
             Token::Mark(b']') => "T_ARR_END",
             Token::Mark(b':') => "T_COLON",
             Token::Mark(_) => "T_COMMA",
-            Token::Scalar(Val::Str(_)) => "T_STRING",
-            Token::Scalar(Val::Num(_)) => "T_NUMBER",
-            Token::Scalar(Val::Bool(_)) => "T_BOOLEAN",
-            Token::Scalar(_) => "T_NULL",
+            Token::Scalar(value) => match value.val() {
+                Val::Str(_) => "T_STRING",
+                Val::Num(_) => "T_NUMBER",
+                Val::Bool(_) => "T_BOOLEAN",
+                Val::Nil | Val::Table(_) | Val::Function(_) | Val::Thread(_) | Val::Null => "T_NULL",
+            },
             Token::Invalid(flaw) => flaw,
             Token::End => "T_END",
         };
         failure(format!("Expected {expected} but found {found} at character {}", self.token_start + 1))
     }
 
-    fn token(&mut self) -> Token {
-        while let Some(b' ' | b'\t' | b'\n' | b'\r') = self.text.get(self.at) {
-            self.at += 1;
+    /// Skips spaces, and returns the byte after them, or 0 at the end.
+    #[inline(always)]
+    fn peek(&mut self) -> u8 {
+        loop {
+            match self.text.get(self.at) {
+                Some(byte @ b'!'..) => return *byte,
+                Some(b' ' | b'\t' | b'\n' | b'\r') => self.at = self.at.wrapping_add(1),
+                other => return other.copied().unwrap_or(0),
+            }
         }
+    }
+
+    /// Reads the next token if it is this mark.
+    #[inline(always)]
+    fn skip(&mut self, mark: u8) -> bool {
+        let is_there = self.peek() == mark;
+        if is_there {
+            self.at = self.at.wrapping_add(1);
+        }
+        is_there
+    }
+
+    #[inline(always)]
+    fn token(&mut self) -> Token {
+        let first = self.peek();
         self.token_start = self.at;
-        let (token, length) = match &self.text[self.at..] {
-            [] => (Token::End, 0),
-            [mark @ (b'{' | b'}' | b'[' | b']' | b',' | b':'), ..] => (Token::Mark(*mark), 1),
-            [b'"', ..] => return self.string(),
-            [b't', b'r', b'u', b'e', ..] => (Token::Scalar(Val::Bool(true)), 4),
-            [b'f', b'a', b'l', b's', b'e', ..] => (Token::Scalar(Val::Bool(false)), 5),
-            [b'n', b'u', b'l', b'l', ..] => (Token::Scalar(NULL), 4),
-            rest => number(rest, self.settings.decodes_invalid == Choice::On),
+        let (token, length) = match first {
+            b'"' => return self.string(),
+            b'1'..=b'9' if let Some((number, length)) = numbers::short_decimal(&self.text[self.at..]) => {
+                (Token::Scalar(Val::Num(number).into()), length)
+            }
+            b'{' | b'}' | b'[' | b']' | b',' | b':' => (Token::Mark(first), 1),
+            _ => self.other_token(),
         };
         self.at += length;
         token
+    }
+
+    /// Returns a token that is no string and no mark, and its length.
+    fn other_token(&self) -> (Token, usize) {
+        match &self.text[self.at..] {
+            [] => (Token::End, 0),
+            [b't', b'r', b'u', b'e', ..] => (Token::Scalar(Val::Bool(true).into()), 4),
+            [b'f', b'a', b'l', b's', b'e', ..] => (Token::Scalar(Val::Bool(false).into()), 5),
+            [b'n', b'u', b'l', b'l', ..] => (Token::Scalar(Val::Null.into()), 4),
+            rest => number(rest, self.settings.decodes_invalid == Choice::On),
+        }
     }
 
     fn string(&mut self) -> Token {
@@ -126,13 +190,17 @@ impl Decoder<'_> {
         let flaw = loop {
             let rest = &self.text[self.at..];
             let plain = rest.iter().position(|byte| matches!(byte, b'"' | b'\\')).unwrap_or(rest.len());
-            bytes.extend_from_slice(&rest[..plain]);
             self.at += plain;
+            if bytes.is_empty() && rest.get(plain) == Some(&b'"') {
+                self.at += 1;
+                return Token::Scalar(self.lua.string(&rest[..plain]).into());
+            }
+            bytes.extend_from_slice(&rest[..plain]);
             let (character, length) = match &rest[plain..] {
                 [] => break "unexpected end of string",
                 [b'"', ..] => {
                     self.at += 1;
-                    return Token::Scalar(self.lua.string(&bytes));
+                    return Token::Scalar(self.lua.owned_string(bytes).into());
                 }
                 [_, byte @ (b'"' | b'\\' | b'/'), ..] => (char::from(*byte), 2),
                 [_, b'b', ..] => ('\x08', 2),
@@ -172,7 +240,7 @@ fn number(text: &[u8], accepts_invalid: bool) -> (Token, usize) {
     };
     match numbers::parse_prefix(text) {
         Some((number, length)) if text[0] != b'.' && (is_json || accepts_invalid) => {
-            (Token::Scalar(Val::Num(number)), length)
+            (Token::Scalar(Val::Num(number).into()), length)
         }
         _ if looks_valid || (text[0] == b'+' && accepts_invalid) => (Token::Invalid("invalid number"), 0),
         _ => (Token::Invalid("invalid token"), 0),

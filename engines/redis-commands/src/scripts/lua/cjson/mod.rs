@@ -3,18 +3,15 @@
 mod decode;
 mod encode;
 
-use super::api::{Api, Lua, NESTING_MAX, Outcome, Slot, Val};
-use super::library::Member::{self, Computed, Function, Text};
-use super::library::Members;
+use super::api::{Lua, NESTING_MAX, Outcome, Slot, Val};
+use super::machine::Member::{self, Computed, Function, Text};
+use super::machine::Members;
 use super::numbers;
-
-/// `cjson.null`.
-pub(super) const NULL: Val = Val::LightUserdata(0);
 
 pub(super) const LIBRARY: Members = &[
     ("encode", Function(encode)),
     ("decode", Function(decode)),
-    ("null", Computed(|_| NULL)),
+    ("null", Computed(|_| Val::Null)),
     ("new", Function(new)),
     ("encode_sparse_array", Function(sparse_array)),
     ("encode_max_depth", Function(|lua| one_number(lua, i32::MAX, |all| &mut all.encode_depth_max))),
@@ -96,7 +93,7 @@ fn expect_one_argument(lua: &Lua) -> Outcome<()> {
 fn encode(lua: &mut Lua) -> Outcome {
     expect_one_argument(lua)?;
     let settings = *settings(lua);
-    lua.give_string(&encode::encode(lua, settings, lua.argument(1))?)
+    lua.give_string(encode::encode(lua, settings, lua.argument(1))?)
 }
 
 fn decode(lua: &mut Lua) -> Outcome {
@@ -158,5 +155,5 @@ fn choice(lua: &mut Lua, choices: usize, setting: fn(&mut Settings) -> &mut Choi
         }
     };
     *setting(settings(lua)) = wanted;
-    if wanted == Choice::Null { lua.give_string(b"null") } else { lua.give(Val::Bool(wanted == Choice::On)) }
+    if wanted == Choice::Null { lua.give_string("null".into()) } else { lua.give(Val::Bool(wanted == Choice::On)) }
 }
