@@ -161,6 +161,12 @@ impl Lua {
         self.heap.set(table, Val::Num(index as f64).into(), value);
     }
 
+    /// Puts the position of the call at a level before an error that is a string or a number.
+    pub(super) fn with_position(&mut self, error: Val, level: u64) -> Val {
+        let message = self.text(error).map(|text| [self.position(level).as_bytes(), &text].concat());
+        message.map_or(error, |message| self.owned_string(message))
+    }
+
     pub(super) fn keep<T: 'static>(&mut self, slot: Slot, value: T) {
         self.slots[slot as usize] = Some(Box::new(value));
     }

@@ -159,16 +159,10 @@ fn assert(lua: &mut Lua) -> Outcome {
 
 fn error(lua: &mut Lua) -> Outcome {
     let value = match lua.integer_or(2, 1)? {
-        level @ 1.. => with_position(lua, lua.argument(1), level as u64),
+        level @ 1.. => lua.with_position(lua.argument(1), level as u64),
         _ => lua.argument(1),
     };
     Err(LuaError::Raised(value))
-}
-
-/// Puts the position of the call at a level before an error that is a string or a number.
-pub(super) fn with_position(lua: &mut Lua, error: Val, level: u64) -> Val {
-    let message = lua.text(error).map(|text| [lua.position(level).as_bytes(), &text].concat());
-    message.map_or(error, |message| lua.owned_string(message))
 }
 
 /// As in Redis, an error of a command is caught as its text.

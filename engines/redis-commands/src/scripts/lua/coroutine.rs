@@ -49,6 +49,6 @@ fn resume_wrapped(lua: &mut Lua) -> Outcome {
     let [Val::Thread(coroutine)] = *lua.upvalues() else { unreachable!("`wrap` sets it") };
     match lua.resume(coroutine, 1) {
         Ok(()) => Ok(lua.argument_count() as u32),
-        Err(error) => Err(LuaError::Raised(super::base::with_position(lua, error, 1))),
+        Err(error) => Err(LuaError::Raised(lua.with_position(error, 1))),
     }
 }

@@ -20,7 +20,17 @@ return 1e14 .. '', 1e14 - 1 .. '', 2^63 .. '', -2^53 .. '', 0.1 .. '', 1e-4 .. '
 
 return 123456789012345 .. '', 123456789012335 .. '', 0.00009999999999999999 .. '', -#'' .. '', 1e100 .. '', 2^-20 .. ''
 
-return table.concat({1, -2, 2^40, 1.5}, 0), ('%d %d %.0f %.0f'):format(-7, 2^53, 2^60, -2.5), cjson.encode({2^47, -0.25})
+return table.concat({1, -2, 2^40, 1.5}, 0), ('%d %d %.0f %.0f'):format(-7, 2^53, 2^60, -2.5),
+    cjson.encode({2^47, -0.25})
+
+math.randomseed(1)
+local all = {}
+for i = 1, 1000 do
+    local any, tie = math.random() * ('1e' .. math.random(-6, 20)), math.random(1e4) * 2 ^ math.random(-8, 3)
+    local format = '%.' .. i % 17 .. 'g'
+    all[i] = table.concat({any, tie, format:format(any), format:format(tie), ('%.17g'):format(any .. '')}, ' ')
+end
+return table.concat(all, '\n')
 
 -- Arithmetic
 local a, b = 5.5, -2 return a % b, -a % b, a % 0, a % (1 / 0), a / 0, -(0 / 0) ~= 0 / 0, a ^ b, not a, not nil
@@ -155,9 +165,11 @@ return all, ipairs({})({8}, 0)
 local t, count = {}, 0 for i = 1, 100 do t['k' .. i], t[i] = i, i end
 for k in pairs(t) do t[k], count = nil, count + 1 collectgarbage() end return count, next(t)
 
-local t = {[0] = 1, [2^32 + 1] = 2, [-1] = 3, [1.5] = 4, [true] = 5, [2^53] = 6} t[-#''] = 7 return cmsgpack.pack(t), t[1]
+local t = {[0] = 1, [2^32 + 1] = 2, [-1] = 3, [1.5] = 4, [true] = 5, [2^53] = 6} t[-#''] = 7
+return cmsgpack.pack(t), t[1]
 
-return table.foreach({a = 1}, function(k, v) return k .. v end), table.foreachi({4, 5}, function(i, v) return i == 2 and v or nil end)
+return table.foreach({a = 1}, function(k, v) return k .. v end),
+    table.foreachi({4, 5}, function(i, v) return i == 2 and v or nil end)
 
 table.sort({3, 1, 2, 5, 4}, function() return true end)
 
@@ -203,7 +215,9 @@ coroutine.resume(1)
 -- The collector
 local kept = {}
 local keys, values = setmetatable({}, {__mode = 'k'}), setmetatable({}, {__mode = 'v'})
-local function fill() keys[{}], keys[kept], keys['a' .. 1], values[1], values[2], values.x = 1, 2, {}, {}, kept, 'b' .. 2 end
+local function fill()
+    keys[{}], keys[kept], keys['a' .. 1], values[1], values[2], values.x = 1, 2, {}, {}, kept, 'b' .. 2
+end
 fill()
 collectgarbage()
 local count = 0 for _ in pairs(keys) do count = count + 1 end
