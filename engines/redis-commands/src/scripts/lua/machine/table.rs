@@ -266,14 +266,10 @@ impl Table {
     /// An index whose element is not nil while the next one is, or 0.
     pub(crate) fn length(&self) -> i64 {
         if self.array.last().is_some_and(|last| last.is_nil()) {
-            let (mut present, mut unknown) = (0usize, self.array.len());
-            while unknown > 1 {
-                let half = unknown / 2;
-                if self.array[present.wrapping_add(half).wrapping_sub(1)].is_nil() {
-                    unknown = half;
-                } else {
-                    (present, unknown) = (present.wrapping_add(half), unknown.wrapping_sub(half));
-                }
+            let (mut present, mut absent) = (0, self.array.len());
+            while absent.wrapping_sub(present) > 1 {
+                let middle = present.wrapping_add(absent) / 2;
+                if self.array[middle.wrapping_sub(1)].is_nil() { absent = middle } else { present = middle }
             }
             return present as i64;
         }
