@@ -113,19 +113,30 @@ fn nodes_with_different_pasts_agree_on_every_outcome_and_every_write() {
 /// near the limit has another outcome in a replayed log, and on a node of the other version.
 #[test]
 fn commands_cost_the_same_fuel_as_in_release_654df0a() {
+    let fuel = fuel_of_commands(include_bytes!("../../../tests/fixtures/releases/654df0a/kv-basic.wasm"));
+    assert_eq!(fuel, [13_858, 11_427, 1_144_321, 1_135_187, 3_683, 652_363, 35_137, 4_242]);
+}
+
+#[test]
+fn commands_cost_the_same_fuel_as_in_release_e7a8f6e() {
+    let fuel = fuel_of_commands(include_bytes!("../../../tests/fixtures/releases/e7a8f6e/kv-basic.wasm"));
+    assert_eq!(fuel, [13_916, 11_400, 1_144_381, 1_135_243, 3_739, 652_431, 35_328, 4_476]);
+}
+
+/// Returns the fuel of some commands, each on a fresh instance.
+fn fuel_of_commands(kv_basic: &[u8]) -> [u64; 8] {
     let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
-    let component = admitted(&sandbox, include_bytes!("../../../tests/fixtures/releases/654df0a/kv-basic.wasm"));
+    let component = admitted(&sandbox, kv_basic);
     let mut txn = common::transaction();
     let large = format!("SET large {}", "x".repeat(500_000));
     let lines =
         ["SET color blue", "SET color red", &large, "GET large", "GET none", "KEYS *o[a-m]*", "DEL color", "SET"];
-    let fuel = lines.map(|line| {
+    lines.map(|line| {
         let mut fresh = Applier::new(&sandbox, component.clone(), 1);
         fresh.apply(&mut txn, at(1), &words(line)).expect("no fault");
         txn.commit_command();
         fresh.fuel_spent()
-    });
-    assert_eq!(fuel, [13_858, 11_427, 1_144_321, 1_135_187, 3_683, 652_363, 35_137, 4_242]);
+    })
 }
 
 /// The voters need the same number to change engines, also during a rolling upgrade.

@@ -64,6 +64,8 @@ const COMMAND_LINES: &[&str] = &[
     "client list",
     "client role ana writer",
     "client revoke ana",
+    "time show",
+    "time step-back --dry-run",
     "leader transfer --dry-run",
     "leader transfer",
     "member list",

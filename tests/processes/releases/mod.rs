@@ -5,11 +5,20 @@ mod interface;
 mod programs;
 mod protocol_1;
 
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 /// All releases, the oldest first.
-const RELEASES: [&str; 2] = ["cf07655", "654df0a"];
+const RELEASES: [&str; 3] = ["cf07655", "654df0a", "e7a8f6e"];
 
 fn fixture(release: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/releases").join(release).join(name)
+}
+
+/// Returns the engine `redis` that a release has built.
+pub(crate) fn built_redis(release: &str) -> Vec<u8> {
+    let file = std::fs::File::open(fixture(release, "redis.wasm.gz")).expect("the fixture exists");
+    let mut component = Vec::new();
+    flate2::read::GzDecoder::new(file).read_to_end(&mut component).expect("the fixture is intact");
+    component
 }

@@ -1,6 +1,6 @@
 //! Compiles and runs the source programs of each release, and runs its built engine.
 
-use super::{RELEASES, fixture};
+use super::{RELEASES, built_redis, fixture};
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, runtime};
 use serde_json::json;
@@ -21,10 +21,19 @@ mod of_654df0a {
     pub mod raft;
 }
 
+#[allow(deprecated, unreachable_pub, clippy::all, reason = "these programs never change")]
+#[path = "../../fixtures/releases/e7a8f6e"]
+mod of_e7a8f6e {
+    pub mod client;
+    pub mod engine;
+    pub mod raft;
+}
+
 #[test]
 fn the_sources_of_engines_run() {
     of_cf07655::engine::run();
     of_654df0a::engine::run();
+    of_e7a8f6e::engine::run();
 }
 
 #[test]
@@ -36,6 +45,7 @@ fn a_schema_is_the_layout_that_nodes_assume_for_the_built_engine() {
 fn the_users_of_raft_run() {
     of_cf07655::raft::run();
     of_654df0a::raft::run().expect("the state is valid");
+    of_e7a8f6e::raft::run().expect("the state is valid");
 }
 
 #[test]
@@ -44,6 +54,16 @@ fn the_clients_run() {
     let context = cluster.client_context();
     runtime().block_on(of_cf07655::client::run(&context)).expect("the client of cf07655 succeeds");
     runtime().block_on(of_654df0a::client::run(&context)).expect("the client of 654df0a succeeds");
+}
+
+#[test]
+fn the_client_of_e7a8f6e_runs_with_the_engine_redis_of_that_release_and_of_this_version() {
+    for is_released in [true, false] {
+        let cluster = Cluster::create(OUTBOARD, 1);
+        let engine = if is_released { cluster.engine_file("redis", &built_redis("e7a8f6e")) } else { "redis".into() };
+        let cluster = cluster.with_engine(&engine).started();
+        runtime().block_on(of_e7a8f6e::client::run(&cluster.client_context())).expect("the client succeeds");
+    }
 }
 
 #[test]
