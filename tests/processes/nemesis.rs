@@ -82,7 +82,7 @@ fn nemesis() {
 /// Maximum memory of a node in the long run, in bytes.
 const MEMORY: u64 = 1 << 30;
 
-fn watch_memory(cluster: &Cluster) -> MemoryWatch {
+pub(crate) fn watch_memory(cluster: &Cluster) -> MemoryWatch {
     let folder = |n| cluster.dir(n).to_str().expect("the path is valid UTF-8").to_owned();
     MemoryWatch::start(cluster.all().into_iter().map(folder).collect())
 }

@@ -1,31 +1,14 @@
 // Runs jobs through BullMQ's workers; ../README.md describes the arguments and the output.
 
 import assert from "node:assert/strict";
-import { setTimeout as sleep } from "node:timers/promises";
 import { FlowProducer, Queue, QueueEvents, Worker } from "bullmq";
 import Redis from "ioredis";
-
-// The program gives up if what it waits for does not happen within this time.
-const TIMEOUT_MS = 100_000;
+import { waitFor, waitForCount, waitForLine } from "./waiting.mjs";
 
 const [port, db = 0, jobs = 1_000] = process.argv.slice(2, 5).map(Number);
 const held = process.argv[5] === "hold" ? jobs - Math.floor(jobs / 4) : null;
 const connection = { host: "127.0.0.1", port, db };
 const attemptsNeeded = (number) => (number % 20 === 7 ? 2 : 1);
-
-async function waitFor(what, condition) {
-  const deadline = Date.now() + TIMEOUT_MS;
-  while (!(await condition())) {
-    assert.ok(Date.now() < deadline, `timed out waiting for ${what}`);
-    await sleep(50);
-  }
-}
-
-// Returns at the first line on stdin, or at its end.
-async function waitForLine() {
-  await process.stdin[Symbol.asyncIterator]().next();
-  process.stdin.destroy();
-}
 
 // Counts the attempt and the completion, and returns a square.
 async function perform(client, { number }) {
@@ -53,10 +36,7 @@ async function runJobs(client, queue, events) {
     const options = { jobId: `job-${number}`, attempts: 2, backoff: 200, priority: number % 3 };
     await queue.add("square", { number }, { ...options, delay: number % 10 === 3 ? 1_000 : 0 });
   }
-  while (results.size < jobs) {
-    const before = results.size;
-    await waitFor(`more than ${before} completed jobs`, () => results.size > before);
-  }
+  await waitForCount("completed jobs", jobs, () => results.size);
   const [attempts, completions] = await Promise.all([client.hgetall("attempts"), client.hgetall("completed")]);
   for (let number = 0; number < jobs; number += 1) {
     const found = [results.get(`job-${number}`), Number(attempts[number]), Number(completions[number])];

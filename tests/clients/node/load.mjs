@@ -1,6 +1,7 @@
 // What the programs for the failure of a node share; ../README.md describes the protocol.
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { waitForLine } from "./waiting.mjs";
 
 const WRITERS = 4;
 
@@ -31,8 +32,7 @@ export async function writeUntilStopped(write) {
   };
   const writers = Array.from({ length: WRITERS }, writer);
   const reports = setInterval(() => console.log(`acknowledged ${acknowledged.length}`), 50);
-  await process.stdin[Symbol.asyncIterator]().next();
-  process.stdin.destroy();
+  await waitForLine();
   isStopped = true;
   await Promise.all(writers);
   clearInterval(reports);

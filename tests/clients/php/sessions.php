@@ -5,16 +5,11 @@
 
 declare(strict_types=1);
 
+require __DIR__ . '/expect.php';
+
 const PROCESSES = 4;
 const REQUESTS = 50;
 const LIFETIME_S = 1440;
-
-function expect(mixed $found, mixed $expected, string $label): void
-{
-    if ($found !== $expected) {
-        throw new RuntimeException("$label: expected " . json_encode($expected) . ', got ' . json_encode($found));
-    }
-}
 
 function configure(int $port, int $database): void
 {

@@ -5,7 +5,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -116,3 +116,17 @@ def run_jobs(client: redis.Redis, enqueue: Callable[[int], None]) -> int:
         expect(int(completions[b"%d" % number]), 1, f"completions of job {number}")
         expect(int(attempts[b"%d" % number]), attempts_needed(number), f"attempts of job {number}")
     return jobs
+
+
+def run_scenario(scenarios: Mapping[str, Callable[[int], float]]) -> None:
+    """Runs the scenario of the command line. It takes a size, and returns the seconds of its decisive step."""
+    if len(sys.argv) != 5 or sys.argv[4] not in scenarios:
+        sys.exit(f"usage: {sys.argv[0]} PORT DATABASE SIZE {'|'.join(scenarios)}")
+    print(f"verified in {scenarios[sys.argv[4]](int(sys.argv[3])):.3f} s")
+
+
+def timed(step: Callable[[], object]) -> float:
+    """Runs a step, and returns its seconds."""
+    began = time.monotonic()
+    step()
+    return time.monotonic() - began

@@ -53,10 +53,16 @@ def wait_for(what)
   end
 end
 
-# Runs `sidekiq`. At the end it gets SIGTERM, and must exit with code 0.
+# Makes this process and its worker use the port and the database of the command line.
+def choose_server
+  ENV['REDIS_URL'] = "redis://127.0.0.1:#{Integer(ARGV[0])}/#{Integer(ARGV.fetch(1, 0))}"
+  ENV.delete('REDIS_PROVIDER')
+end
+
+# Runs `sidekiq` with the jobs of this program. At the end it gets SIGTERM, and must exit with code 0.
 def with_worker
   IO.pipe do |input, _kept_open|
-    command = ['sidekiq', '--require', File.expand_path(__FILE__), '--concurrency', '5']
+    command = ['sidekiq', '--require', File.expand_path($PROGRAM_NAME), '--concurrency', '5']
     pid = spawn('sh', '-c', GUARD, 'sh', *command, in: input, out: :err, pgroup: true)
     wait_for('the heartbeat of the worker') { Sidekiq::ProcessSet.new.count == 1 }
     yield
@@ -109,8 +115,7 @@ end
 if $PROGRAM_NAME == __FILE__
   abort 'usage: sidekiq_queue.rb PORT [DATABASE [JOBS [hold]]]' if ARGV.empty?
   $stdout.sync = true
-  ENV['REDIS_URL'] = "redis://127.0.0.1:#{Integer(ARGV[0])}/#{Integer(ARGV.fetch(1, 0))}"
-  ENV.delete('REDIS_PROVIDER')
+  choose_server
   jobs = Integer(ARGV.fetch(2, 1000))
   with_worker do
     enqueue(jobs, ARGV[3] == 'hold' ? jobs - (jobs / 4) : nil)

@@ -8,7 +8,7 @@
 mod live;
 mod memory;
 mod rdb;
-mod redis_server;
+pub(crate) mod redis_server;
 mod text;
 
 use crate::OUTBOARD;

@@ -6,7 +6,7 @@ use tempfile::TempDir;
 
 /// The installed versions: that on the PATH, and that of `REDIS_SERVER`. Reports a skipped test if
 /// there is none.
-pub(super) fn programs() -> Vec<String> {
+pub(crate) fn programs() -> Vec<String> {
     let on_path = is_installed("redis-server").then(|| "redis-server".to_owned());
     let programs: Vec<String> = on_path.into_iter().chain(std::env::var("REDIS_SERVER").ok()).collect();
     if programs.is_empty() {
@@ -15,8 +15,8 @@ pub(super) fn programs() -> Vec<String> {
     programs
 }
 
-pub(super) struct RedisServer {
-    pub(super) address: SocketAddr,
+pub(crate) struct RedisServer {
+    pub(crate) address: SocketAddr,
     pub(super) client: Redis,
     _process: Running,
     folder: TempDir,
@@ -28,7 +28,7 @@ impl RedisServer {
         programs().first().map(|program| RedisServer::start(program, settings))
     }
 
-    pub(super) fn start(program: &str, settings: &[&str]) -> RedisServer {
+    pub(crate) fn start(program: &str, settings: &[&str]) -> RedisServer {
         let (folder, address) = (tempfile::tempdir().expect("a temporary directory"), free_addresses(1)[0]);
         let (port, dir) = (address.port().to_string(), folder.path().display().to_string());
         let usual = ["--port", &port, "--save", "", "--bind", "127.0.0.1", "--dir", &dir];

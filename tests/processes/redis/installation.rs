@@ -47,6 +47,11 @@ pub(super) fn php() -> Option<Client> {
     find_packages("php", &["--ri", "redis"], "php-cli php-redis")
 }
 
+pub(super) fn laravel() -> Option<Client> {
+    let probe = "require 'Illuminate/Queue/autoload.php'; require 'Illuminate/Redis/autoload.php'; new Redis();";
+    find_packages("php", &["-r", probe], "php-cli php-redis php-illuminate-queue php-illuminate-redis")
+}
+
 /// Checks that an interpreter finds its library, by running it with the arguments `probe`.
 fn find_packages(interpreter: &str, probe: &[&str], packages: &str) -> Option<Client> {
     if run(Command::new(interpreter).args(probe)).is_err() {

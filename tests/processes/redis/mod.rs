@@ -16,9 +16,13 @@
 //! - `libraries.rs`: three client libraries while the leader fails.
 //! - `failover.rs`: Sentinel and cluster clients while the node that they use is killed.
 //! - `programs.rs`: job queues, a lock, a rate limiter and PHP's sessions.
-//! - `installation.rs` installs the libraries for those three.
+//! - `backlogs/`: job queues with large backlogs, and commands on large collections.
+//! - `installation.rs` installs the libraries for those four.
+//! - `pops.rs`: large replies while the leader is killed.
+//! - `rolling.rs`: a queue during an upgrade from a released program.
 
 mod any_node;
+mod backlogs;
 mod blocking;
 pub(crate) mod engine;
 mod failover;
@@ -28,7 +32,9 @@ mod installation;
 mod libraries;
 mod listeners;
 mod many_connections;
+mod pops;
 mod programs;
+mod rolling;
 mod subscriptions;
 mod tools;
 mod tracking;

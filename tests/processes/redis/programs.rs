@@ -94,7 +94,7 @@ fn start_cluster() -> Cluster {
     cluster
 }
 
-fn follower_of(leader: usize) -> usize {
+pub(super) fn follower_of(leader: usize) -> usize {
     leader % 3 + 1
 }
 
@@ -107,16 +107,26 @@ fn spawn(cluster: &Cluster, n: usize, client: &Client, script: &str, database: u
     Program::new(&client.program, cluster.folder()).spawn(arguments)
 }
 
-/// Waits until a queue has completed `jobs`. The timeout applies to each step, not to the whole.
-fn wait_for_progress(queue: &mut Running, jobs: u64) {
-    let mut completed = 0;
-    while completed < jobs {
-        completed = wait_for(&format!("more than {completed} completed jobs"), || {
+/// Waits until a queue has completed `jobs`.
+pub(super) fn wait_for_progress(queue: &mut Running, jobs: u64) {
+    wait_for_count(queue, "progress", jobs);
+}
+
+/// Waits until a queue prints `label` with a number of at least `goal`. The timeout applies to each
+/// step, not to the whole.
+pub(super) fn wait_for_count(queue: &mut Running, label: &str, goal: u64) {
+    let mut reached = 0;
+    while reached < goal {
+        reached = wait_for(&format!("more than `{label} {reached}`"), || {
             let is_running = queue.is_running();
             let printed = queue.stdout_text();
-            let last = printed.lines().rev().find_map(|line| line.strip_prefix("progress ")?.parse::<u64>().ok());
-            let more = last.filter(|last| *last > completed);
-            assert!(more.is_some() || is_running, "the queue exited after {completed} jobs: {}", queue.stderr_text());
+            let last = printed.lines().rev().find_map(|line| line.strip_prefix(label)?.trim().parse::<u64>().ok());
+            let more = last.filter(|last| *last > reached);
+            assert!(
+                more.is_some() || is_running,
+                "the queue exited after `{label} {reached}`: {}",
+                queue.stderr_text()
+            );
             more
         });
     }
