@@ -19,7 +19,7 @@ const LARGE_EVERY: usize = 100;
 const LARGE_BYTES: usize = 3 << 20;
 /// Number of elements that one command pushes.
 const BATCH: usize = 50;
-/// The element that ends a waiting worker.
+/// The element that ends a worker.
 const END: &str = "end";
 
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -86,23 +86,26 @@ fn pop_during_a_kill(
     let mut producer = cluster.redis_client(survivor);
     let workers: Vec<Redis> = (0..WORKERS).map(|_| cluster.redis_client(survivor)).collect();
     let third = numbers.len() / 3;
-    if pop != Pop::Blocking {
-        push(&mut producer, numbers.clone().map(element));
-    }
+    // All elements appear at once, so that every worker has a pop in flight when the leader dies.
+    stage(&mut producer, pop, numbers.map(element).chain(std::iter::repeat_n(END.to_owned(), WORKERS)));
     let (sender, popped) = channel();
     // These threads are not scoped, so that a failing test does not wait for blocked workers.
     let spawn = |(worker, sender)| std::thread::spawn(move || work(worker, pop, &sender));
-    let mut threads: Vec<_> = workers.into_iter().zip(std::iter::repeat_n(sender, WORKERS)).map(spawn).collect();
-    if pop == Pop::Blocking {
+    let start = || workers.into_iter().zip(std::iter::repeat_n(sender, WORKERS)).map(spawn).collect::<Vec<_>>();
+    let release = |producer: &mut Redis| assert_eq!(producer.call(["RENAME", "staged", "jobs"]), Reply::ok());
+    let threads = if pop == Pop::Blocking {
+        let threads = start();
         let mut blocked = || fields(&mut producer, "clients")["blocked_clients"] == WORKERS.to_string();
         wait_for("all workers to wait", || blocked().then_some(()));
-        let elements = numbers.map(element).chain(std::iter::repeat_n(END.to_owned(), WORKERS));
-        threads.push(std::thread::spawn(move || push(&mut producer, elements)));
-    }
+        release(&mut producer);
+        threads
+    } else {
+        release(&mut producer);
+        start()
+    };
     let mut outcomes: Vec<_> = (0..third).map(|_| popped.recv_timeout(TEST_TIMEOUT).expect("a pop")).collect();
     cluster.kill(leader);
-    // The producer is the last one, and workers wait forever if it fails.
-    threads.into_iter().rev().for_each(|thread| thread.join().expect("the client succeeds"));
+    threads.into_iter().for_each(|thread| thread.join().expect("the worker ends"));
     outcomes.extend(popped);
     cluster.start_node(leader);
     cluster.redis_client(leader);
@@ -114,9 +117,11 @@ fn element(number: usize) -> String {
     format!("{number:09} ").repeat(bytes / 10)
 }
 
-fn push(producer: &mut Redis, elements: impl Iterator<Item = String>) {
+/// Pushes elements to the list `staged`, at the end from which `pop` does not take.
+fn stage(producer: &mut Redis, pop: Pop, elements: impl Iterator<Item = String>) {
+    let push = if pop == Pop::Blocking { "LPUSH" } else { "RPUSH" };
     for batch in elements.collect::<Vec<_>>().chunks(BATCH) {
-        let words = || ["LPUSH", "jobs"].into_iter().chain(batch.iter().map(String::as_str));
+        let words = || [push, "staged"].into_iter().chain(batch.iter().map(String::as_str));
         let reply = until_executed(|| producer.call(words()));
         assert!(matches!(reply, Reply::Integer(_)), "{reply:?}");
     }
@@ -128,7 +133,7 @@ fn until_executed(mut call: impl FnMut() -> Reply) -> Reply {
     wait_for("a command to be executed", || Some(call()).filter(|reply| !is_refused(reply)))
 }
 
-/// Pops until the list is empty or [`END`] arrives, or until an error.
+/// Pops until [`END`] or an error arrives.
 fn work(mut worker: Redis, pop: Pop, popped: &Sender<Result<usize, String>>) {
     loop {
         let mut reply = until_executed(|| pop.call(&mut worker));
@@ -136,10 +141,7 @@ fn work(mut worker: Redis, pop: Pop, popped: &Sender<Result<usize, String>>) {
             reply = parts.pop().expect("the last part is the element");
         }
         let Reply::Bulk(bytes) = reply else {
-            if reply != Reply::Nil {
-                popped.send(Err(format!("{reply:?}"))).expect("the test is running");
-            }
-            return;
+            return popped.send(Err(format!("{reply:?}"))).expect("the test is running");
         };
         if bytes == END.as_bytes() {
             return;

@@ -39,14 +39,15 @@ pub(super) fn zunionstore(client: &mut Redis, size: usize) -> Outcome {
     Ok(took)
 }
 
-/// Removes `size` elements of 1 KB from a list, and keeps the last 100.
+/// Removes `size` elements of 1 KB from a list. The rest is a tenth of that, and too long to copy.
 pub(super) fn ltrim(client: &mut Redis, size: usize) -> Outcome {
-    let kept = size..size + 100;
-    add(client, &["RPUSH", "list"], 0..kept.end, |number| [element(number)]);
-    let (reply, took) = timed(client, ["LTRIM", "list", "-100", "-1"])?;
-    assert_eq!(reply, Reply::ok());
-    let expected = Reply::Array(kept.map(|number| Reply::bulk(element(number))).collect());
-    assert!(client.call(["LRANGE", "list", "0", "-1"]) == expected, "other elements are left");
+    let kept = size / 10;
+    add(client, &["RPUSH", "list"], 0..size + kept, |number| [element(number)]);
+    let (reply, took) = timed(client, ["LTRIM", "list", &size.to_string(), "-1"])?;
+    assert_eq!([reply, client.call(["LLEN", "list"])], [Reply::ok(), integer(kept)]);
+    for index in [0, kept / 2, kept - 1] {
+        assert_eq!(client.call(["LINDEX", "list", &index.to_string()]), Reply::bulk(element(size + index)));
+    }
     Ok(took)
 }
 

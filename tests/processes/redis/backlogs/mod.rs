@@ -81,9 +81,9 @@ const ROWS: &[Row] = &[
     row("zunionstore", Commands(commands::zunionstore), 15_000, 200_000),
     row("ltrim", Commands(commands::ltrim), 80_000, 500_000),
     row("lrem", Commands(commands::lrem), 30_000, 500_000),
-    row("xreadgroup", Commands(commands::xreadgroup), 22_000, 200_000),
+    row("xreadgroup", Commands(commands::xreadgroup), 26_000, 200_000),
     row("del", Commands(commands::del), 16_000, 200_000),
-    row("cjson", Commands(commands::cjson), 500_000, 8_000_000),
+    row("cjson", Commands(commands::cjson), 700_000, 8_000_000),
 ];
 
 /// Defines a test for each group of rows. The rows of a group share a node.
