@@ -5,6 +5,8 @@
 //! cargo test --release -p outboard --test processes -- --ignored --nocapture redis::pops
 //! ```
 
+#![allow(clippy::print_stdout, reason = "the long test prints its progress")]
+
 use super::engine::{self, fields};
 use super::programs::follower_of;
 use outboard_tests::{Cluster, Redis, Reply, TEST_TIMEOUT, command, wait_for};

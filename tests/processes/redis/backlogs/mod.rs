@@ -12,6 +12,8 @@
 //! - `recovery.rs`: BullMQ works off a backlog after its workers and the leader were killed.
 //! - `sizes.rs`: measures how many elements one entry handles.
 
+#![allow(clippy::print_stdout, reason = "the benchmarks print their figures")]
+
 mod commands;
 mod recovery;
 mod sizes;
