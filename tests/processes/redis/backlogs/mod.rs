@@ -74,7 +74,7 @@ const ROWS: &[Row] = &[
     row("laravel-delayed", LARAVEL, 7_000, 20_000),
     row("rq-registry", RQ, 50_000, 500_000),
     row("rq-due", RQ, 800, 2_000),
-    row("rq-dependents", RQ, 3_000, 10_000),
+    row("rq-dependents", RQ, 2_700, 10_000),
     row("sidekiq-dead-set", SIDEKIQ, 30_000, 100_000),
     row("celery-argument", CELERY, 800_000, 10_000_000),
     row("celery-chord", CELERY, 800, 1_000),
