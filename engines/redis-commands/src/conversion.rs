@@ -5,7 +5,7 @@
 use outboard_sdk::{Converted, Error, Record, Result, stable_hash};
 
 use crate::keyspace::{self, DATABASES, DatabaseTables, Kind, expiry_key};
-use crate::scripts;
+use crate::{long_string, scripts};
 
 /// The tables of `kv/1`.
 const KV_RECORDS: u32 = 0;
@@ -71,7 +71,11 @@ pub fn to_kv(Record { table, key, value }: Record, converted: &mut Converted) ->
         return refuse(&format!("is in database {database}"));
     }
     if record.kind == Kind::LongString {
-        return refuse("is a large bitmap");
+        return refuse(if long_string::len(&record) > long_string::WHOLE_BYTES_MAX {
+            "is a string of more than 1 MiB"
+        } else {
+            "is a large bitmap"
+        });
     }
     if record.kind != Kind::String {
         return refuse(&format!("has the type {}", record.kind.name()));

@@ -35,6 +35,7 @@
 
 mod bitmap;
 mod codec;
+mod compare;
 mod conversion;
 mod elements;
 mod expiry;

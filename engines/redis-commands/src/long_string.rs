@@ -3,7 +3,7 @@
 //! The body of a long string is its length. Its bytes are in parts of [`PART_BYTES`], whose name is
 //! the byte 1 and their index (4 bytes, big-endian). A part lacks the zeros at its end, and one
 //! that has only zeros is absent. So a sparse bitmap takes little space, and changing a bit writes
-//! one part.
+//! one part. A string that is written at once is a long one only if it exceeds one record.
 
 use std::ops::Range;
 
@@ -17,6 +17,9 @@ pub(crate) const BYTES_MAX: u64 = 512 << 20;
 
 /// A string that is changed in place becomes a long one if it has more bytes than this.
 const SHORT_BYTES_MAX: u64 = 16 << 10;
+
+/// A string that is written at once becomes a long one if it has more bytes than this.
+pub(crate) const WHOLE_BYTES_MAX: u64 = 1 << 20;
 
 pub(crate) const PART_BYTES: u64 = 4 << 10;
 
@@ -42,11 +45,36 @@ pub(crate) fn read(view: View<'_>, record: &Record, range: Range<u64>) -> Vec<u8
     if record.kind == Kind::String {
         return record.body()[start as usize..end as usize].to_vec();
     }
-    let mut bytes = vec![0; (end - start) as usize];
-    for (offset, piece) in pieces(view, record, start..end) {
-        bytes[(offset - start) as usize..][..piece.len()].copy_from_slice(&piece);
-    }
+    let mut bytes = Vec::with_capacity((end - start) as usize);
+    append(view, record, start..end, &mut bytes);
     bytes
+}
+
+/// Returns a long string as the record of a short one, which must not be stored.
+pub(crate) fn gathered(view: View<'_>, record: &Record) -> Record {
+    let length = len(record);
+    Record::new(Kind::String, None, Owner::default(), length as usize, |out| append(view, record, 0..length, out))
+}
+
+/// Appends the bytes of a range within the string.
+fn append(view: View<'_>, record: &Record, range: Range<u64>, out: &mut Vec<u8>) {
+    let first = out.len();
+    for (offset, piece) in pieces(view, record, range.clone()) {
+        out.resize(first + (offset - range.start) as usize, 0);
+        out.extend_from_slice(&piece);
+    }
+    out.resize(first + (range.end - range.start) as usize, 0);
+}
+
+/// Returns the record of a new string of any length, which must be stored.
+pub(crate) fn whole(database: &mut Database<'_, '_>, value: &[u8], expires_ms: Option<u64>) -> Record {
+    if value.len() as u64 <= WHOLE_BYTES_MAX {
+        return Record::string(value, expires_ms);
+    }
+    database.make_room(value.len());
+    let mut owner = Owner::default();
+    write_parts(&mut database.parts(&mut owner), 0, value, true);
+    long_record(value.len() as u64, expires_ms, owner)
 }
 
 /// Pieces of a string with their offsets, in order. The bytes between them are zeros.
@@ -157,14 +185,19 @@ fn write_parts(parts: &mut PartsMut<'_, '_>, mut offset: u64, mut bytes: &[u8], 
     while !bytes.is_empty() {
         let (name, within) = (part_name(offset / PART_BYTES), (offset % PART_BYTES) as usize);
         let (piece, rest) = bytes.split_at(bytes.len().min(PART_BYTES as usize - within));
-        let mut part = if are_absent { None } else { parts.read().get(&name) }.unwrap_or_default();
-        let existed = !part.is_empty();
-        overwrite(&mut part, within, piece);
-        let zeros = 8 * part.as_rchunks::<8>().1.iter().rev().take_while(|word| **word == [0; 8]).count();
-        match part[..part.len() - zeros].iter().rposition(|byte| *byte != 0) {
-            Some(last) => parts.put(&name, &part[..=last]),
-            None if existed => parts.remove(&name),
-            None => {}
+        let is_whole = piece.len() == PART_BYTES as usize && piece.last() != Some(&0);
+        if is_whole {
+            parts.put(&name, piece);
+        } else {
+            let mut part = if are_absent { None } else { parts.read().get(&name) }.unwrap_or_default();
+            let existed = !part.is_empty();
+            overwrite(&mut part, within, piece);
+            let zeros = 8 * part.as_rchunks::<8>().1.iter().rev().take_while(|word| **word == [0; 8]).count();
+            match part[..part.len() - zeros].iter().rposition(|byte| *byte != 0) {
+                Some(last) => parts.put(&name, &part[..=last]),
+                None if existed => parts.remove(&name),
+                None => {}
+            }
         }
         (offset, bytes) = (offset + piece.len() as u64, rest);
     }

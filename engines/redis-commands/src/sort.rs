@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use outboard_sdk::{Args, Command, Error, Key, ReadAccess, Result, Store, View, command, commands};
 
+use crate::compare::{ByWords, compare};
 use crate::keyspace::{self, Database, Kind};
 use crate::list::{self, List};
 use crate::numbers::parse_double;
@@ -35,7 +36,9 @@ enum Access {
 #[derive(PartialEq, PartialOrd)]
 enum Weight {
     Number(f64),
-    Text(Option<Vec<u8>>),
+    /// The element itself, as text.
+    Element,
+    Text(Option<ByWords<Vec<u8>>>),
 }
 
 impl Options {
@@ -70,7 +73,7 @@ impl Options {
             Some(Kind::Set) => {
                 // Scripts and STORE get this order from Redis if there is no other one.
                 let mut members = crate::set::members_of(view, key)?;
-                members.sort_unstable();
+                members.sort_unstable_by(|one, other| compare(one, other));
                 members
             }
             _ => {
@@ -105,15 +108,19 @@ impl Options {
     fn sorted(&self, view: View<'_>, elements: Vec<Vec<u8>>) -> Result<Vec<Vec<u8>>> {
         let mut weighed = Vec::with_capacity(elements.len());
         for (place, element) in elements.into_iter().enumerate() {
-            let text = self.by.as_ref().map_or_else(|| Some(element.clone()), |by| look_up(view, by, &element));
-            let weight = if self.is_alphabetic { Weight::Text(text) } else { Weight::Number(score(text)?) };
+            let weight = match (self.by.as_ref().map(|by| look_up(view, by, &element)), self.is_alphabetic) {
+                (None, true) => Weight::Element,
+                (None, false) => Weight::Number(score(&element)?),
+                (Some(text), true) => Weight::Text(text.map(ByWords)),
+                (Some(text), false) => Weight::Number(score(&text.unwrap_or_default())?),
+            };
             weighed.push((weight, element, place));
         }
         // Equal numbers are ordered by their elements, and equal texts keep their places.
         weighed.sort_unstable_by(|one, other| {
             let mut order = one.0.partial_cmp(&other.0).expect("no score is NaN");
-            if !self.is_alphabetic {
-                order = order.then_with(|| one.1.cmp(&other.1));
+            if !matches!(one.0, Weight::Text(_)) {
+                order = order.then_with(|| compare(&one.1, &other.1));
             }
             if self.is_descending { order.reverse() } else { order }.then(one.2.cmp(&other.2))
         });
@@ -133,8 +140,7 @@ impl Options {
     }
 }
 
-fn score(text: Option<Vec<u8>>) -> Result<f64> {
-    let text = text.unwrap_or_default();
+fn score(text: &[u8]) -> Result<f64> {
     match text.split(|byte| *byte == 0).next().unwrap_or_default() {
         b"" => Ok(0.0),
         text => parse_double(text.trim_ascii_start())
@@ -165,8 +171,18 @@ fn sort(store: &mut Store, key: Key, rest: Rest<0>) -> Result<Output> {
     let options = Options::parse(rest.0, Access::Write)?;
     let results = options.results(store.view(), &key)?;
     let mut out = Output::new(store);
-    let Some(destination) = &options.destination else { return Ok(out.value(results).done()) };
+    let Some(destination) = &options.destination else {
+        out.array(results.len());
+        for result in results {
+            match result {
+                Some(bytes) => out.bulk(bytes),
+                None => out.nil(),
+            };
+        }
+        return Ok(out);
+    };
     let elements: Vec<Vec<u8>> = results.into_iter().map(Option::unwrap_or_default).collect();
+    elements.iter().try_for_each(|element| list::check_element(element))?;
     let mut database = Database::open(store);
     let slot = database.find(destination)?;
     if !elements.is_empty() || slot.record().is_some() {

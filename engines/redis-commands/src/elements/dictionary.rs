@@ -6,79 +6,195 @@
 //! | longer      | 1, position, 1, its SHA-256 | the number of a part with the field, the value |
 //!
 //! The [`position`] has 8 bytes, big-endian. The owner of a dictionary counts its fields.
+//!
+//! In the layout `redis/2`, a value that does not fit there is a numbered part. Its number then
+//! takes the value's place, and the byte after the position is greater by 2. So a field has two
+//! possible names, and the owner remembers whether the second one can occur ([`Values`]).
 
 use outboard_sdk::Pair;
 use sha2::{Digest, Sha256};
 
 use super::position;
 use crate::codec::{Reader, put_number};
-use crate::keyspace::{Parts, PartsMut};
+use crate::keyspace::{Parts, PartsMut, RECORD_BYTES_MAX};
 
 const INLINE_BYTES_MAX: usize = 2048;
 const FIRST_BYTE: u8 = 1;
 /// Length of the first byte and the position.
 const PREFIX_BYTES: usize = 9;
+/// The bits of the byte after them.
+const LONG_FIELD: u8 = 1;
+const LONG_VALUE: u8 = 2;
 
-pub(crate) fn get(parts: &Parts<'_>, field: &[u8]) -> Option<Vec<u8>> {
-    let stored = parts.get(&name(field))?;
-    Some(if is_long(field) { split_long(&stored).1.to_vec() } else { stored })
+/// Whether a dictionary has ever had a value with a part of its own.
+#[derive(Copy, Clone, Eq, PartialEq)]
+pub(crate) enum Values {
+    Short,
+    MayBeLong,
 }
 
-/// Sets the value of a field. Returns true if the field is new; only then can the owner of the
-/// parts change.
-pub(crate) fn insert(parts: &mut PartsMut<'_, '_>, field: &[u8], value: &[u8]) -> bool {
-    let name = name(field);
-    let old = parts.read().get(&name);
-    if is_long(field) {
-        let mut stored = Vec::with_capacity(value.len() + 8);
-        put_number(&mut stored, old.as_ref().map_or_else(|| parts.add_numbered(field), |old| split_long(old).0));
-        stored.extend_from_slice(value);
-        parts.put(&name, &stored);
-    } else {
-        parts.put(&name, value);
+/// The record of a field.
+pub(crate) struct Stored {
+    name: Vec<u8>,
+    bytes: Vec<u8>,
+}
+
+impl Stored {
+    pub(crate) fn position(&self) -> u64 {
+        u64::from_be_bytes(Reader(&self.name[1..]).array())
     }
-    old.is_none()
-}
 
-/// Sets the value of a field, without a lookup if possible.
-pub(crate) fn put(parts: &mut PartsMut<'_, '_>, field: &[u8], value: &[u8]) {
-    if is_long(field) {
-        insert(parts, field, value);
-    } else {
-        parts.put(&name(field), value);
+    pub(crate) fn field(&self, parts: &Parts<'_>) -> Vec<u8> {
+        self.field_part().map_or_else(|| self.name[PREFIX_BYTES + 1..].to_vec(), |number| parts.numbered(number))
+    }
+
+    pub(crate) fn into_value(self, parts: &Parts<'_>) -> Vec<u8> {
+        if self.name[PREFIX_BYTES] == 0 {
+            return self.bytes;
+        }
+        self.value_part().map_or_else(|| self.after_field().to_vec(), |number| parts.numbered(number))
+    }
+
+    pub(crate) fn into_pair(mut self, parts: &Parts<'_>) -> Pair {
+        if self.name[PREFIX_BYTES] == 0 {
+            self.name.drain(..=PREFIX_BYTES);
+            return (self.name, self.bytes);
+        }
+        (self.field(parts), self.into_value(parts))
+    }
+
+    fn field_part(&self) -> Option<u64> {
+        (self.name[PREFIX_BYTES] & LONG_FIELD != 0).then(|| Reader(&self.bytes).number())
+    }
+
+    fn value_part(&self) -> Option<u64> {
+        (self.name[PREFIX_BYTES] & LONG_VALUE != 0).then(|| Reader(self.after_field()).number())
+    }
+
+    fn after_field(&self) -> &[u8] {
+        let mut reader = Reader(&self.bytes);
+        if self.name[PREFIX_BYTES] & LONG_FIELD != 0 {
+            reader.number();
+        }
+        reader.0
     }
 }
 
-/// Removes a field. Returns true if it existed.
-pub(crate) fn remove(parts: &mut PartsMut<'_, '_>, field: &[u8]) -> bool {
-    let name = name(field);
-    let Some(old) = parts.read().get(&name) else { return false };
-    if is_long(field) {
-        parts.remove_numbered(split_long(&old).0);
-    }
-    parts.remove(&name);
-    true
+/// A field and its record, if it has one. Finding the record of a long field is expensive, so a
+/// command does it once.
+pub(crate) struct Lookup<'f> {
+    field: &'f [u8],
+    /// The record, or the name for one.
+    found: Result<Stored, Vec<u8>>,
 }
 
-/// Removes a field that exists, without a lookup if possible.
+pub(crate) fn look_up<'f>(parts: &Parts<'_>, field: &'f [u8], values: Values) -> Lookup<'f> {
+    let mut name = name(field);
+    let mut bytes = parts.get(&name);
+    if bytes.is_none() && values == Values::MayBeLong {
+        name[PREFIX_BYTES] |= LONG_VALUE;
+        bytes = parts.get(&name);
+    }
+    let found = match bytes {
+        Some(bytes) => Ok(Stored { name, bytes }),
+        None => Err(name),
+    };
+    Lookup { field, found }
+}
+
+impl Lookup<'_> {
+    pub(crate) fn exists(&self) -> bool {
+        self.found.is_ok()
+    }
+
+    pub(crate) fn into_value(self, parts: &Parts<'_>) -> Option<Vec<u8>> {
+        self.found.ok().map(|stored| stored.into_value(parts))
+    }
+
+    /// The value in a dictionary whose values are [`Values::Short`].
+    pub(crate) fn short_value(&self) -> Option<&[u8]> {
+        self.found.as_ref().ok().map(Stored::after_field)
+    }
+
+    /// Sets the value, and returns its kind. Unless the field is new or the value is long, the
+    /// owner of the parts does not change.
+    pub(crate) fn put(self, parts: &mut PartsMut<'_, '_>, value: &[u8]) -> Values {
+        let (name, field_part) = match self.found {
+            Err(name) => return put_named(parts, name, self.field, value),
+            Ok(old) => {
+                old.value_part().into_iter().for_each(|number| parts.remove_numbered(number));
+                let field_part = old.field_part();
+                (old.name, field_part)
+            }
+        };
+        write(parts, name, field_part, value, Name::Exists)
+    }
+
+    /// Removes the field. Returns true if it existed.
+    pub(crate) fn remove(self, parts: &mut PartsMut<'_, '_>) -> bool {
+        let Ok(old) = self.found else { return false };
+        if old.name[PREFIX_BYTES] != 0 {
+            old.field_part().into_iter().chain(old.value_part()).for_each(|number| parts.remove_numbered(number));
+        }
+        parts.remove(&old.name);
+        true
+    }
+}
+
+/// Adds a field that is new, without a lookup. Returns the kind of its value.
+pub(crate) fn put_new(parts: &mut PartsMut<'_, '_>, field: &[u8], value: &[u8]) -> Values {
+    put_named(parts, name(field), field, value)
+}
+
+fn put_named(parts: &mut PartsMut<'_, '_>, name: Vec<u8>, field: &[u8], value: &[u8]) -> Values {
+    let field_part = is_long(field).then(|| parts.add_numbered(field));
+    write(parts, name, field_part, value, Name::Free)
+}
+
+#[derive(Copy, Clone, Eq, PartialEq)]
+enum Name {
+    Exists,
+    Free,
+}
+
+/// Writes the record of a field. `name` is one of its two names.
+fn write(
+    parts: &mut PartsMut<'_, '_>,
+    mut name: Vec<u8>,
+    field_part: Option<u64>,
+    value: &[u8],
+    state: Name,
+) -> Values {
+    let mut bytes = Vec::new();
+    field_part.into_iter().for_each(|number| put_number(&mut bytes, number));
+    let is_long = bytes.len() + value.len() > RECORD_BYTES_MAX;
+    if is_long != (name[PREFIX_BYTES] & LONG_VALUE != 0) {
+        if state == Name::Exists {
+            parts.remove(&name);
+        }
+        name[PREFIX_BYTES] ^= LONG_VALUE;
+    }
+    if is_long {
+        put_number(&mut bytes, parts.add_pieces(value));
+    } else if !bytes.is_empty() {
+        bytes.extend_from_slice(value);
+    }
+    parts.put(&name, if bytes.is_empty() { value } else { &bytes });
+    if is_long { Values::MayBeLong } else { Values::Short }
+}
+
+/// Removes a field that exists among [`Values::Short`], without a lookup if possible.
 pub(crate) fn remove_existing(parts: &mut PartsMut<'_, '_>, field: &[u8]) {
     if is_long(field) {
-        remove(parts, field);
+        look_up(&parts.read(), field, Values::Short).remove(parts);
     } else {
         parts.remove(&name(field));
     }
 }
 
-/// Iterates over the fields and values from a position on.
-pub(crate) fn iter_from(parts: Parts<'_>, position: u64) -> impl Iterator<Item = Pair> {
-    parts.range(&prefix(position), &[FIRST_BYTE + 1]).map(move |(mut name, stored)| {
-        if name[PREFIX_BYTES] == 0 {
-            name.drain(..=PREFIX_BYTES);
-            return (name, stored);
-        }
-        let (number, value) = split_long(&stored);
-        (parts.numbered(number), value.to_vec())
-    })
+/// Iterates over the records of the fields from a position on.
+pub(crate) fn stored_from(parts: Parts<'_>, position: u64) -> impl Iterator<Item = Stored> {
+    parts.range(&prefix(position), &[FIRST_BYTE + 1]).map(|(name, bytes)| Stored { name, bytes })
 }
 
 fn prefix(position: u64) -> [u8; PREFIX_BYTES] {
@@ -91,13 +207,12 @@ fn is_long(field: &[u8]) -> bool {
     field.len() > INLINE_BYTES_MAX
 }
 
+/// The name of a field whose value is short.
 fn name(field: &[u8]) -> Vec<u8> {
     let prefix = &prefix(position(field))[..];
-    if is_long(field) { [prefix, &[1], &Sha256::digest(field)].concat() } else { [prefix, &[0], field].concat() }
-}
-
-/// Splits what is stored for a long field into the number of the field's part and the value.
-fn split_long(stored: &[u8]) -> (u64, &[u8]) {
-    let mut reader = Reader(stored);
-    (reader.number(), reader.0)
+    if is_long(field) {
+        [prefix, &[LONG_FIELD], &Sha256::digest(field)].concat()
+    } else {
+        [prefix, &[0], field].concat()
+    }
 }

@@ -14,7 +14,7 @@ use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Result, View, stable_has
 
 use crate::keyspace::{self, Collection, Database, Open, Owner, Parts};
 pub(crate) use packed::Packed;
-pub(crate) use sample::{Sample, distinct_ranks};
+pub(crate) use sample::{Sample, distinct_ranks, pick};
 pub(crate) use scan::{Cursor, Scan};
 
 /// All positions are below this number, so that every client can represent a cursor.
@@ -29,6 +29,9 @@ pub(crate) fn position(element: &[u8]) -> u64 {
 pub(crate) fn reads_all(lookups: u64, len: u64) -> bool {
     lookups > 1 && len <= 32 * lookups
 }
+
+/// From this many elements on, a command sorts its changes of a tree, and writes each leaf once.
+pub(crate) const BATCH_MIN: usize = 16;
 
 /// Returns the value of a key and its parts. A key that does not exist is an empty collection.
 pub(crate) fn read<'a, C: Collection>(view: View<'a>, key: &[u8]) -> Result<(C, Parts<'a>)> {

@@ -36,6 +36,11 @@ impl Packed {
         self.len > ELEMENTS_MAX || self.bytes.len() > BYTES_MAX
     }
 
+    /// Whether an element with this many bytes can be part of a small collection.
+    pub(crate) fn can_hold(bytes: usize) -> bool {
+        bytes <= BYTES_MAX
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
         let mut reader = Reader(&self.bytes);
         std::iter::from_fn(move || (!reader.is_empty()).then(|| (reader.bytes(), reader.bytes())))

@@ -8,7 +8,7 @@ use super::POSITIONS;
 use crate::numbers::integer;
 use crate::output::Output;
 
-/// A command has no fuel for more elements than this.
+/// Maximum number of random elements in a reply.
 const ELEMENTS_MAX: u64 = 1 << 20;
 
 /// The arguments `[count [WITHVALUES]]`.
@@ -94,4 +94,17 @@ pub(crate) fn distinct_ranks(random: &mut Random, count: u64, len: u64) -> Vec<u
         }
     }
     ranks.into_iter().collect()
+}
+
+/// Loads the elements with these ranks, in one pass that keeps no others in memory.
+pub(crate) fn pick<E, T: Clone>(elements: impl Iterator<Item = E>, ranks: &[u64], load: impl Fn(E) -> T) -> Vec<T> {
+    let mut places: Vec<usize> = (0..ranks.len()).collect();
+    places.sort_unstable_by_key(|place| ranks[*place]);
+    let (mut picked, mut elements) = (vec![None; ranks.len()], (0..).zip(elements));
+    for places in places.chunk_by(|one, other| ranks[*one] == ranks[*other]) {
+        let element = elements.find(|(rank, _)| *rank == ranks[places[0]]).map(|(_, element)| load(element));
+        places[1..].iter().for_each(|place| picked[*place].clone_from(&element));
+        picked[places[0]] = element;
+    }
+    picked.into_iter().map(|element| element.expect("a rank is below the number of elements")).collect()
 }

@@ -1,12 +1,13 @@
 //! One step of HSCAN, SSCAN or ZSCAN.
 //!
-//! The cursor is the [`position`] of the next element. So a scan returns each element that exists
+//! The cursor is the [`position`](super::position) of the next element. So a scan returns each element that exists
 //! throughout exactly once, whatever happens to the others.
 
 use outboard_sdk::glob::Glob;
-use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Pair, Result, View};
+use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Result, View};
 
-use super::position;
+use super::dictionary;
+use crate::keyspace::Parts;
 use crate::output::Output;
 
 /// A step ends after elements of this size, in bytes, whatever its COUNT is.
@@ -66,23 +67,38 @@ impl Scan {
         }
     }
 
-    /// Offers the first of these elements, which are ordered by their positions. `show` gives the
-    /// form of a value in the reply.
-    pub(crate) fn step(&mut self, elements: &mut dyn Iterator<Item = Pair>, show: fn(Vec<u8>) -> Option<Vec<u8>>) {
+    /// Offers the first of these elements, which come with their ascending positions. `load` gives
+    /// the name of an element, and its value in the form of the reply.
+    pub(crate) fn step<T>(
+        &mut self,
+        elements: impl Iterator<Item = (u64, T)>,
+        load: impl Fn(T) -> (Vec<u8>, Option<Vec<u8>>),
+    ) {
         let (mut seen, mut bytes, mut last) = (0, 0, 0);
-        for (name, value) in elements {
-            let position = position(&name);
+        for (position, element) in elements {
             // Elements with the same position belong to the same step.
             if (seen >= self.count || bytes >= STEP_BYTES) && position != last {
                 self.next = position;
                 return;
             }
-            (seen, bytes, last) = (seen + 1, bytes + name.len() + value.len(), position);
-            self.offer(name, show(value));
+            let (name, value) = load(element);
+            (seen, bytes, last) = (seen + 1, bytes + name.len() + value.as_ref().map_or(0, Vec::len), position);
+            self.offer(name, value);
         }
     }
 
+    /// Offers the first fields of a dictionary from a position on. `show` gives the form of a value
+    /// in the reply.
+    pub(crate) fn step_in_dictionary(&mut self, parts: Parts<'_>, position: u64, show: fn(Vec<u8>) -> Vec<u8>) {
+        self.step(dictionary::stored_from(parts, position).map(|stored| (stored.position(), stored)), |stored| {
+            let (field, value) = stored.into_pair(&parts);
+            (field, Some(show(value)))
+        });
+    }
+
     pub(crate) fn reply(self, view: View<'_>) -> Output {
-        Output::new(&view).array(2).bulk(self.next.to_string()).value(self.found).done()
+        let mut out = Output::new(&view);
+        out.array(2).bulk(self.next.to_string()).array(self.found.len());
+        self.found.into_iter().fold(&mut out, Output::bulk).done()
     }
 }

@@ -1,15 +1,16 @@
 //! How a hash is stored.
 //!
 //! The body of a small hash is the byte 0 and its [`Packed`] fields. That of a large one is the
-//! byte 1 and the number of its fields, which are in a [`dictionary`]. A hash never becomes small
-//! again.
+//! byte 1 and the number of its fields, which are in a [`dictionary`]. In the layout `redis/2`, the
+//! byte is 2 once a value has had a part of its own. A hash never returns to an earlier form.
 
 use std::collections::BTreeSet;
 
-use outboard_sdk::{Pair, Random, Result};
+use outboard_sdk::{Random, Result};
 
 use crate::codec::{Reader, put_number};
-use crate::elements::{Packed, Sample, dictionary};
+use crate::elements::dictionary::{self, Stored, Values};
+use crate::elements::{Packed, Sample, pick};
 use crate::keyspace::{Collection, Kind, Parts, PartsMut};
 
 /// A random field of a large hash is one of this many after a random position. The first alone
@@ -18,7 +19,7 @@ const SAMPLE_WINDOW: u64 = 16;
 
 pub(crate) enum Hash {
     Small(Packed),
-    Large { len: u64 },
+    Large { len: u64, values: Values },
 }
 
 impl Default for Hash {
@@ -33,15 +34,21 @@ impl Collection for Hash {
     fn decode(body: &mut Reader<'_>) -> Hash {
         match body.array() {
             [0] => Hash::Small(Packed::decode(body)),
-            _ => Hash::Large { len: body.number() },
+            [1] => Hash::Large { len: body.number(), values: Values::Short },
+            _ => Hash::Large { len: body.number(), values: Values::MayBeLong },
         }
     }
 
     fn encode(&self, out: &mut Vec<u8>) {
-        out.push(u8::from(self.is_large()));
         match self {
-            Hash::Small(packed) => packed.encode(out),
-            Hash::Large { len } => put_number(out, *len),
+            Hash::Small(packed) => {
+                out.push(0);
+                packed.encode(out);
+            }
+            Hash::Large { len, values } => {
+                out.push(if *values == Values::Short { 1 } else { 2 });
+                put_number(out, *len);
+            }
         }
     }
 
@@ -58,14 +65,21 @@ impl Hash {
     pub(crate) fn len(&self) -> u64 {
         match self {
             Hash::Small(packed) => packed.len(),
-            Hash::Large { len } => *len,
+            Hash::Large { len, .. } => *len,
         }
     }
 
     pub(super) fn get(&self, parts: &Parts<'_>, field: &[u8]) -> Option<Vec<u8>> {
         match self {
             Hash::Small(packed) => packed.get(field).map(<[u8]>::to_vec),
-            Hash::Large { .. } => dictionary::get(parts, field),
+            Hash::Large { values, .. } => dictionary::look_up(parts, field, *values).into_value(parts),
+        }
+    }
+
+    pub(super) fn contains(&self, parts: &Parts<'_>, field: &[u8]) -> bool {
+        match self {
+            Hash::Small(packed) => packed.get(field).is_some(),
+            Hash::Large { values, .. } => dictionary::look_up(parts, field, *values).exists(),
         }
     }
 
@@ -73,42 +87,65 @@ impl Hash {
     pub(crate) fn for_each(&self, parts: Parts<'_>, visit: &mut dyn FnMut(&[u8], &[u8])) {
         match self {
             Hash::Small(packed) => packed.iter().for_each(|(field, value)| visit(field, value)),
-            Hash::Large { .. } => dictionary::iter_from(parts, 0).for_each(|(field, value)| visit(&field, &value)),
+            Hash::Large { .. } => {
+                let pairs = dictionary::stored_from(parts, 0).map(|stored| stored.into_pair(&parts));
+                pairs.for_each(|(field, value)| visit(&field, &value));
+            }
+        }
+    }
+
+    /// Visits all fields, without reading long values.
+    pub(super) fn for_each_field(&self, parts: Parts<'_>, visit: &mut dyn FnMut(&[u8])) {
+        match self {
+            Hash::Small(packed) => packed.iter().for_each(|(field, _)| visit(field)),
+            Hash::Large { .. } => dictionary::stored_from(parts, 0).for_each(|stored| visit(&stored.field(&parts))),
         }
     }
 
     /// Sets a field. Returns true if it is new.
     pub(super) fn insert(&mut self, parts: &mut PartsMut<'_, '_>, field: &[u8], value: &[u8]) -> bool {
         match self {
-            Hash::Small(packed) => {
+            Hash::Small(packed) if Packed::can_hold(field.len() + value.len()) => {
                 let is_new = packed.insert(field, value);
                 if packed.is_too_large() {
-                    packed.iter().for_each(|(field, value)| dictionary::put(parts, field, value));
-                    *self = Hash::Large { len: packed.len() };
+                    *self = Hash::large(parts, packed);
                 }
                 is_new
             }
-            Hash::Large { len } => {
-                let is_new = dictionary::insert(parts, field, value);
+            Hash::Small(packed) => {
+                *self = Hash::large(parts, packed);
+                self.insert(parts, field, value)
+            }
+            Hash::Large { len, values } => {
+                let lookup = dictionary::look_up(&parts.read(), field, *values);
+                let is_new = !lookup.exists();
+                if lookup.put(parts, value) == Values::MayBeLong {
+                    *values = Values::MayBeLong;
+                }
                 *len += u64::from(is_new);
                 is_new
             }
         }
     }
 
+    fn large(parts: &mut PartsMut<'_, '_>, packed: &Packed) -> Hash {
+        packed.iter().for_each(|(field, value)| _ = dictionary::put_new(parts, field, value));
+        Hash::Large { len: packed.len(), values: Values::Short }
+    }
+
     /// Removes a field. Returns true if it existed.
     pub(super) fn remove(&mut self, parts: &mut PartsMut<'_, '_>, field: &[u8]) -> bool {
         match self {
             Hash::Small(packed) => packed.remove(field),
-            Hash::Large { len } => {
-                let existed = dictionary::remove(parts, field);
+            Hash::Large { len, values } => {
+                let existed = dictionary::look_up(&parts.read(), field, *values).remove(parts);
                 *len -= u64::from(existed);
                 existed
             }
         }
     }
 
-    /// Visits random fields and their values.
+    /// Visits random fields, and their values if the sample asks for them.
     pub(super) fn sample(
         &self,
         parts: Parts<'_>,
@@ -117,34 +154,35 @@ impl Hash {
         visit: &mut dyn FnMut(&[u8], &[u8]),
     ) -> Result<()> {
         let size = sample.size(self.len())?;
-        if self.is_large() && self.len() > SAMPLE_WINDOW * (size as u64 + 1) {
-            let (mut seen, mut left) = (BTreeSet::new(), size);
-            while left > 0 {
-                let (field, value) = random_field(parts, random);
-                if sample.may_repeat() || seen.insert(field.clone()) {
-                    visit(&field, &value);
-                    left -= 1;
-                }
-            }
+        if let Hash::Small(packed) = self {
+            let picked = pick(packed.iter(), &sample.ranks(random, self.len())?, |pair| pair);
+            picked.into_iter().for_each(|(field, value)| visit(field, value));
             return Ok(());
         }
-        // Reading all fields is cheaper than seeking so many.
-        let ranks = sample.ranks(random, self.len())?;
-        let mut chosen: Vec<Option<Pair>> = vec![None; self.len() as usize];
-        ranks.iter().for_each(|rank| chosen[*rank as usize] = Some(Pair::default()));
-        let mut places = chosen.iter_mut();
-        self.for_each(parts, &mut |field, value| {
-            if let Some(Some(place)) = places.next() {
-                *place = (field.to_vec(), if sample.with_values { value.to_vec() } else { Vec::new() });
+        let load = |stored: Stored| match sample.with_values {
+            true => stored.into_pair(&parts),
+            false => (stored.field(&parts), Vec::new()),
+        };
+        if self.len() <= SAMPLE_WINDOW * (size as u64 + 1) {
+            // Reading all fields is cheaper than seeking so many.
+            let picked = pick(dictionary::stored_from(parts, 0), &sample.ranks(random, self.len())?, load);
+            picked.into_iter().for_each(|(field, value)| visit(&field, &value));
+            return Ok(());
+        }
+        let (mut seen, mut left) = (BTreeSet::new(), size);
+        while left > 0 {
+            let (field, value) = load(random_field(parts, random));
+            if sample.may_repeat() || seen.insert(field.clone()) {
+                visit(&field, &value);
+                left -= 1;
             }
-        });
-        ranks.iter().flat_map(|rank| &chosen[*rank as usize]).for_each(|(field, value)| visit(field, value));
+        }
         Ok(())
     }
 }
 
 /// Picks a field of a dictionary that has more than [`SAMPLE_WINDOW`] fields.
-fn random_field(parts: Parts<'_>, random: &mut Random) -> Pair {
-    let mut around = dictionary::iter_from(parts, Sample::position(random)).chain(dictionary::iter_from(parts, 0));
+fn random_field(parts: Parts<'_>, random: &mut Random) -> Stored {
+    let mut around = dictionary::stored_from(parts, Sample::position(random)).chain(dictionary::stored_from(parts, 0));
     around.nth(random.below(SAMPLE_WINDOW) as usize).expect("a large hash has as many fields as it has counted")
 }

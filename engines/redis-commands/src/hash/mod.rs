@@ -5,8 +5,8 @@ mod encoding;
 use outboard_sdk::args::parse_i64;
 use outboard_sdk::{Command, Error, Key, OneOrMore, Result, Store, Value, View, command, commands};
 
-use crate::elements::{Cursor, Rest, Sample, Scan, dictionary, read};
-use crate::keyspace::{Database, Open};
+use crate::elements::{Cursor, Rest, Sample, Scan, read};
+use crate::keyspace::{Database, Open, check_value};
 use crate::long_double::LongDouble;
 use crate::output::Output;
 pub(crate) use encoding::Hash;
@@ -46,22 +46,23 @@ fn set_fields(
     open: &mut Open<'_, Hash>,
     fields: &[(Value, Value)],
     event: &str,
-) -> u64 {
+) -> Result<u64> {
+    fields.iter().try_for_each(|(field, value)| check_value(field).and(check_value(value)))?;
     let (hash, mut parts) = open.edit(database);
     let was_large = hash.is_large();
     let added = fields.iter().map(|(field, value)| u64::from(hash.insert(&mut parts, field, value))).sum();
-    if was_large && added == 0 {
+    if was_large && added == 0 && !open.has_new_parts() {
         database.notify(event, open.slot.key);
     } else {
         database.save(open, event);
     }
-    added
+    Ok(added)
 }
 
 fn set(store: &mut Store<'_>, key: &[u8], fields: &[(Value, Value)]) -> Result<u64> {
     let mut database = Database::open(store);
     let mut open = database.collection(key)?;
-    Ok(set_fields(&mut database, &mut open, fields, "hset"))
+    set_fields(&mut database, &mut open, fields, "hset")
 }
 
 /// Sets a field to what `change` makes of its value, unless that is `None`.
@@ -76,7 +77,7 @@ fn update(
     let mut open = database.collection::<Hash>(key)?;
     let (hash, parts) = open.read(&database);
     if let Some(value) = change(hash.get(&parts, &field))? {
-        set_fields(&mut database, &mut open, &[(field, Value(value))], event);
+        set_fields(&mut database, &mut open, &[(field, Value(value))], event)?;
     }
     Ok(())
 }
@@ -159,7 +160,8 @@ fn hmget(store: &View, key: Key, fields: OneOrMore<Value>) -> Result<Vec<Option<
 /// HEXISTS key field -- 1 if the field exists, or 0.
 #[command(read)]
 fn hexists(store: &View, key: Key, field: Value) -> Result<u64> {
-    Ok(lookup(*store, &key, &field)?.is_some().into())
+    let (hash, parts) = read::<Hash>(*store, &key)?;
+    Ok(hash.contains(&parts, &field).into())
 }
 
 /// HSTRLEN key field -- the length of the field's value in bytes, or 0.
@@ -197,7 +199,11 @@ fn hgetall(store: &View, key: Key) -> Result<Output> {
 /// HKEYS key -- all fields.
 #[command(read)]
 fn hkeys(store: &View, key: Key) -> Result<Output> {
-    list(*store, &key, Output::array, |out, field, _| out.bulk(field))
+    let (hash, parts) = read::<Hash>(*store, &key)?;
+    let mut out = Output::new(store);
+    out.array(hash.len() as usize);
+    hash.for_each_field(parts, &mut |field| _ = out.bulk(field));
+    Ok(out)
 }
 
 /// HVALS key -- the values of all fields.
@@ -213,7 +219,7 @@ fn hscan(store: &View, key: Key, cursor: Cursor, options: Rest<0>) -> Result<Out
     let (hash, parts) = read::<Hash>(*store, &key)?;
     let mut scan = Scan::parse(options.0, hash.len() > 0)?;
     if hash.is_large() {
-        scan.step(&mut dictionary::iter_from(parts, cursor.0), Some);
+        scan.step_in_dictionary(parts, cursor.0, |value| value);
     } else {
         hash.for_each(parts, &mut |field, value| scan.offer(field.to_vec(), Some(value.to_vec())));
     }

@@ -1,6 +1,6 @@
 //! Commands that copy or move a value, with its expiry, to another key or database.
 
-use outboard_sdk::{Command, Error, Key, Pair, ReadAccess, Result, Store, Value, View, command, commands};
+use outboard_sdk::{Command, Error, Key, Pair, ReadAccess, Result, Store, Value, command, commands};
 
 use super::databases::parse_database;
 use crate::keyspace::{self, Database, Kind, Owner, Parts, Record, Slot};
@@ -10,8 +10,8 @@ pub(super) const COMMANDS: &[Command] = commands![rename, renamenx, copy, r#move
 
 const SAME_OBJECT: Error = Error::constant("ERR source and destination objects are the same");
 
-/// The most that a log entry can write, in bytes.
-const COPY_BYTES_MAX: usize = 32 << 20;
+/// A copy holds about this many bytes of parts in memory at a time.
+const BATCH_BYTES: usize = 1 << 20;
 
 /// RENAME key newkey -- moves the value to another key and replaces the value there.
 #[command(write)]
@@ -101,26 +101,26 @@ fn copy_to(store: &mut Store, record: &Record, target: u32, key: &[u8], replaces
         return Ok(false);
     }
     let mut owner = Owner { number: 0, ..record.owner };
-    for (name, value) in all_parts(database.view().with_context(source), record.owner)? {
-        database.parts(&mut owner).put(&name, &value);
+    let mut next = (record.owner.number != 0).then(Vec::new);
+    while let Some(start) = next {
+        let batch = batch(Parts::new(database.view().with_context(source), record.owner), &start);
+        next = batch.last().map(|(name, _)| [&name[..], &[0]].concat());
+        batch.iter().for_each(|(name, value)| database.parts(&mut owner).put(name, value));
     }
     put(&mut database, &mut slot, record.with(record.expires_ms, owner));
     Ok(true)
 }
 
-fn all_parts(view: View<'_>, owner: Owner) -> Result<Vec<Pair>> {
-    if owner.number == 0 {
-        return Ok(Vec::new());
-    }
-    let mut bytes = 0;
-    let within_limit = |(name, value): Pair| {
+/// Returns some records of a value from a name on; none only at the end.
+fn batch(parts: Parts<'_>, start: &[u8]) -> Vec<Pair> {
+    let (mut records, mut batch, mut bytes) = (parts.all_from(start), Vec::new(), 0);
+    while bytes < BATCH_BYTES
+        && let Some((name, value)) = records.next()
+    {
         bytes += name.len() + value.len();
-        if bytes > COPY_BYTES_MAX {
-            return Err(Error::constant("ERR the value is too large to copy with one command"));
-        }
-        Ok((name, value))
-    };
-    Parts::new(view, owner).all().map(within_limit).collect()
+        batch.push((name, value));
+    }
+    batch
 }
 
 /// Stores a whole value, and wakes the clients that wait for it.

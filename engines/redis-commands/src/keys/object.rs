@@ -37,7 +37,7 @@ fn encoding(store: &View, key: Key) -> Result<Option<&'static str>> {
         Kind::List => "quicklist",
         Kind::Set => ["intset", "listpack", "hashtable"][usize::from(body[0])],
         Kind::SortedSet => ["listpack", "skiplist"][usize::from(body[0])],
-        Kind::Hash => ["listpack", "hashtable"][usize::from(body[0])],
+        Kind::Hash => ["listpack", "hashtable"][usize::from(body[0] != 0)],
         Kind::Stream => "stream",
     }))
 }

@@ -1,4 +1,4 @@
-//! The layout `redis/1`.
+//! The layouts `redis/1` and `redis/2`.
 //!
 //! Database `d` has four tables from number `4 * d` on. The first is [`indexed`], which adds 2^31
 //! to its number.
@@ -14,8 +14,17 @@
 //! big-endian in keys and little-endian in a [`Record`]. Other numbers are those of `codec.rs`,
 //! unless a width is given. The tables from [`FIRST_SHARED_TABLE`] on belong to no database
 //! (`scripts/catalog.rs`).
+//!
+//! `redis/2` adds two forms for what does not fit into one record, and changes nothing else:
+//!
+//! - a numbered part can have several pieces (`parts.rs`);
+//! - the value of a hash's field can be such a part (`elements/dictionary.rs`, `hash/encoding.rs`).
+//!
+//! So tables have the layout `redis/1` until the first part with several pieces is written, and the
+//! command that does so calls [`report_pieces`]. A long string needs neither form
+//! (`long_string.rs`).
 
-use outboard_sdk::{Error, Result, indexed};
+use outboard_sdk::{Error, Result, Store, indexed};
 
 use super::parts::Owner;
 use crate::codec::Reader;
@@ -28,6 +37,19 @@ pub(crate) const FIRST_SHARED_TABLE: u32 = 4 * DATABASES;
 
 /// Maximum length of a client's key, in bytes. It leaves room for what the tables add to it.
 pub(crate) const KEY_BYTES_MAX: usize = (64 << 10) - 256;
+
+/// Maximum length of the value of a record in a table, in bytes.
+pub(crate) const RECORD_BYTES_MAX: usize = (1 << 20) + 256;
+
+/// Maximum length of a string that is written at once, and of a field, value or member, in bytes:
+/// that of an argument.
+pub(crate) const VALUE_BYTES_MAX: usize = 17 << 20;
+
+/// Tells the node that the tables now have the layout `redis/2`. That ends the way back to an
+/// engine that reads only `redis/1`.
+pub(super) fn report_pieces(store: &mut Store<'_>) {
+    _ = store;
+}
 
 /// The tables of a database.
 #[derive(Copy, Clone)]

@@ -5,14 +5,18 @@
 
 mod layout;
 mod parts;
+mod read_ahead;
 pub(crate) mod sweep;
 
 use outboard_sdk::{Error, ReadAccess, Result, Store, View};
 
 use crate::codec::Reader;
 pub use layout::DATABASES;
-pub(crate) use layout::{DatabaseTables, FIRST_SHARED_TABLE, KEY_BYTES_MAX, Kind, Record, expiry_key};
+pub(crate) use layout::{
+    DatabaseTables, FIRST_SHARED_TABLE, KEY_BYTES_MAX, Kind, RECORD_BYTES_MAX, Record, VALUE_BYTES_MAX, expiry_key,
+};
 pub(crate) use parts::{Owner, Parts, PartsMut};
+pub(crate) use read_ahead::ReadAhead;
 
 /// A type of value that is encoded in the body of its key's record, and may have parts.
 pub(crate) trait Collection: Default {
@@ -26,6 +30,12 @@ pub(crate) trait Collection: Default {
 /// Fails if a key is too long to be created.
 pub(crate) fn check_key(key: &[u8]) -> Result<()> {
     if key.len() > KEY_BYTES_MAX { Err(Error::constant("ERR key is too long")) } else { Ok(()) }
+}
+
+/// Fails if a value is too long to be stored. Only a script or an extension can pass one.
+pub(crate) fn check_value(value: &[u8]) -> Result<()> {
+    const TOO_LONG: Error = Error::constant("ERR value is too long: a string, field or member has at most 17 MiB");
+    if value.len() > VALUE_BYTES_MAX { Err(TOO_LONG) } else { Ok(()) }
 }
 
 /// Returns the record of a key, unless it has expired.
@@ -78,6 +88,11 @@ impl<'k, C: Collection> Open<'k, C> {
 
     pub(crate) fn exists(&self) -> bool {
         self.slot.record.is_some()
+    }
+
+    /// Whether the collection has got an owner or numbered parts since it was last saved.
+    pub(crate) fn has_new_parts(&self) -> bool {
+        self.slot.record.as_ref().is_none_or(|record| record.owner != self.owner)
     }
 
     pub(crate) fn read<'a>(&'a self, database: &'a Database<'_, '_>) -> (&'a C, Parts<'a>) {
@@ -188,6 +203,11 @@ impl<'a, 's> Database<'a, 's> {
         self.move_expiry(slot.key, record.expires_ms, None);
         on_removed(self.store, slot.key, &record);
         Some(record)
+    }
+
+    /// Frees about as much garbage as a value with this many bytes will leave.
+    pub(crate) fn make_room(&mut self, bytes: usize) {
+        sweep::make_room(self.store, bytes);
     }
 
     /// Gives access to the parts of an owner that no [`Open`] holds.

@@ -4,13 +4,22 @@
 //! one record, and deleting it only queues that number as garbage. It has 8 bytes, big-endian. Then
 //! comes a byte: 0 for parts that are numbered themselves, followed by their number (7 bytes,
 //! big-endian), and any other for those that a type names.
+//!
+//! A numbered part that is longer than a record is split into *pieces* of [`PIECE_BYTES`], which
+//! are records with consecutive numbers. Whatever refers to the part holds the number of the first
+//! piece in its low 48 bits, and the count of further pieces above them. That count is 0 for every
+//! part of the layout `redis/1`. Sweeps and copies treat pieces like any other records.
+
+use std::cmp::Ordering;
+use std::ops::{Range, RangeInclusive};
 
 use outboard_sdk::store::Records;
 use outboard_sdk::{Pair, ReadAccess, Store, View};
 
-use super::layout::DatabaseTables;
+use super::layout::{DatabaseTables, RECORD_BYTES_MAX, report_pieces};
 use super::sweep;
 use crate::codec::{Reader, put_number};
+use crate::compare::compare;
 
 /// Identifies the parts of a value.
 #[derive(Copy, Clone, Eq, PartialEq, Debug, Default)]
@@ -44,6 +53,22 @@ fn numbered_key(owner: u64, number: u64) -> [u8; 16] {
     (u128::from(owner) << 64 | u128::from(number)).to_be_bytes()
 }
 
+/// Length of each piece of a part but the last, in bytes.
+const PIECE_BYTES: usize = 1 << 20;
+/// The bits of a part's number that identify its first piece.
+const NUMBER_BITS: u32 = 48;
+
+/// The numbers of the records of a numbered part.
+fn pieces(number: u64) -> RangeInclusive<u64> {
+    let first = number & ((1 << NUMBER_BITS) - 1);
+    first..=first + (number >> NUMBER_BITS)
+}
+
+#[inline(always)]
+pub(super) fn is_split(number: u64) -> bool {
+    number >> NUMBER_BITS != 0
+}
+
 /// Reads the parts of one value.
 #[derive(Copy, Clone)]
 pub(crate) struct Parts<'a> {
@@ -58,8 +83,51 @@ impl<'a> Parts<'a> {
         Parts { view, table: DatabaseTables::of(view.context().database).parts, owner: owner.number }
     }
 
+    /// Identifies these parts for [`PartsMut::read_other`].
+    pub(crate) fn owner(&self) -> Owner {
+        Owner { number: self.owner, numbered: 0 }
+    }
+
     pub(crate) fn numbered(&self, number: u64) -> Vec<u8> {
+        if is_split(number) { self.numbered_after(b"", number) } else { self.piece(number) }
+    }
+
+    /// Returns a prefix, followed by a numbered part.
+    pub(crate) fn numbered_after(&self, prefix: &[u8], number: u64) -> Vec<u8> {
+        let (first, last) = pieces(number).into_inner();
+        let end = self.piece(last);
+        let mut bytes = Vec::with_capacity(prefix.len() + (last - first) as usize * PIECE_BYTES + end.len());
+        bytes.extend_from_slice(prefix);
+        (first..last).for_each(|number| bytes.extend_from_slice(&self.piece(number)));
+        bytes.extend_from_slice(&end);
+        bytes
+    }
+
+    /// Compares a numbered part with some bytes. It reads no piece after the first difference.
+    pub(crate) fn compare_numbered(&self, number: u64, mut other: &[u8]) -> Ordering {
+        let (first, last) = pieces(number).into_inner();
+        for number in first..last {
+            let (start, rest) = other.split_at(other.len().min(PIECE_BYTES));
+            match compare(&self.piece(number), start) {
+                Ordering::Equal => other = rest,
+                order => return order,
+            }
+        }
+        compare(&self.piece(last), other)
+    }
+
+    fn piece(&self, number: u64) -> Vec<u8> {
         self.view.get(self.table, &numbered_key(self.owner, number)).expect("a numbered part exists while it is used")
+    }
+
+    /// Returns the numbers and bytes of the records in a range, from its start or its end. It may
+    /// stop early if they are long.
+    pub(super) fn scan_numbered(&self, numbers: Range<u64>, reverse: bool) -> Vec<(u64, Vec<u8>)> {
+        let [start, end] = [numbers.start, numbers.end].map(|number| numbered_key(self.owner, number));
+        let scan = if reverse { View::scan_reverse } else { View::scan };
+        let records = scan(&self.view, self.table, &start, Some(&end), (numbers.end - numbers.start) as u32);
+        let number = |key: &[u8]| u64::from_be_bytes(Reader(&key[OWNER_BYTES..]).array());
+        records.into_iter().map(|(key, value)| (number(&key), value)).collect()
     }
 
     pub(crate) fn get(&self, name: &[u8]) -> Option<Vec<u8>> {
@@ -72,9 +140,9 @@ impl<'a> Parts<'a> {
         without_owner(records)
     }
 
-    /// Iterates over all parts, including the numbered ones.
-    pub(crate) fn all(&self) -> impl Iterator<Item = Pair> + use<'a> {
-        without_owner(self.view.prefixed(self.table, &part_key(self.owner, b"")))
+    /// Iterates over all records from a name on, including the numbered ones.
+    pub(crate) fn all_from(&self, start: &[u8]) -> impl Iterator<Item = Pair> + use<'a> {
+        without_owner(self.view.pages(self.table, &part_key(self.owner, start), Some(&part_key(self.owner + 1, b""))))
     }
 }
 
@@ -102,20 +170,55 @@ impl<'a, 's> PartsMut<'a, 's> {
         Parts { view: self.store.view(), table: self.table, owner: self.owner.number }
     }
 
-    /// Stores a new numbered part, and returns its number.
+    /// Reads the parts of another value of the database, or those that this one has abandoned.
+    pub(crate) fn read_other(&self, owner: Owner) -> Parts<'_> {
+        Parts { owner: owner.number, ..self.read() }
+    }
+
+    /// Leaves all parts behind, and returns their owner. They can be read until the value is saved,
+    /// which queues them as garbage. They must be those of the value's stored record.
+    pub(crate) fn abandon(&mut self) -> Owner {
+        std::mem::take(self.owner)
+    }
+
+    /// Copies numbered parts of an abandoned owner, before any new one is added. They keep their
+    /// numbers, so whatever refers to them stays valid.
+    pub(crate) fn adopt(&mut self, from: Owner, numbers: &[u64]) {
+        assert_eq!(self.owner.numbered, 0, "no number is in use");
+        self.owner.numbered = from.numbered;
+        for number in numbers.iter().copied().flat_map(pieces) {
+            self.put_numbered(number, &self.read_other(from).piece(number));
+        }
+    }
+
+    /// Stores a new numbered part of any length, and returns its number.
     pub(crate) fn add_numbered(&mut self, value: &[u8]) -> u64 {
+        if value.len() > RECORD_BYTES_MAX {
+            return self.add_pieces(value);
+        }
         self.owner.numbered += 1;
         self.put_numbered(self.owner.numbered, value);
         self.owner.numbered
     }
 
+    /// Stores a new numbered part in the form that only the layout `redis/2` has.
+    #[cold]
+    pub(crate) fn add_pieces(&mut self, value: &[u8]) -> u64 {
+        report_pieces(self.store);
+        sweep::make_room(self.store, value.len());
+        let first = self.owner.numbered + 1;
+        value.chunks(PIECE_BYTES).for_each(|piece| _ = self.add_numbered(piece));
+        first | (self.owner.numbered - first) << NUMBER_BITS
+    }
+
+    /// Replaces a numbered part. The old and the new one must each fit into one record.
     pub(crate) fn put_numbered(&mut self, number: u64, value: &[u8]) {
         let key = numbered_key(self.number(), number);
         self.store.put(self.table, &key, value);
     }
 
     pub(crate) fn remove_numbered(&mut self, number: u64) {
-        self.store.remove(self.table, &numbered_key(self.owner.number, number));
+        pieces(number).for_each(|number| self.store.remove(self.table, &numbered_key(self.owner.number, number)));
     }
 
     /// Stores a part under a name, whose first byte is 0 only for the copy of a numbered part.

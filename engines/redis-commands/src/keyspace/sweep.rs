@@ -90,6 +90,15 @@ pub(super) fn now_and_then(store: &mut Store<'_>) {
     }
 }
 
+/// Removes at least this many bytes of garbage if it consists of long values. A command calls it
+/// when it stores such a value, which may leave more garbage than several steps remove.
+pub(super) fn make_room(store: &mut Store<'_>, bytes: usize) {
+    let mut state = State::load(store);
+    if remove_garbage(store, &mut state, 2 * weight(bytes)) > 0 {
+        state.save(store);
+    }
+}
+
 /// Removes up to `limit` expired keys of the selected database, the oldest first, and up to `limit`
 /// parts. Returns the larger of the two numbers.
 pub(crate) fn sweep(store: &mut Store<'_>, limit: u32) -> u32 {

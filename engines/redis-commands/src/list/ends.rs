@@ -5,7 +5,7 @@ use outboard_sdk::{
     Wait, command, commands,
 };
 
-use super::{List, at_least, save};
+use super::{List, at_least, check_element, save};
 use crate::keyspace::{Database, Open};
 use crate::numbers::timeout_ms;
 use crate::output::Output;
@@ -57,6 +57,7 @@ enum IfMissing {
 }
 
 fn push(store: &mut Store, key: &[u8], end: End, elements: &[Vec<u8>], if_missing: IfMissing) -> Result<u64> {
+    elements.iter().try_for_each(|element| check_element(element))?;
     let mut database = Database::open(store);
     let mut open = database.collection::<List>(key)?;
     if open.exists() || if_missing == IfMissing::Create {

@@ -12,17 +12,19 @@ use outboard_sdk::{
 };
 
 use crate::codec::Reader;
+use crate::compare::equal;
 use crate::keyspace::{self, Collection, Database, Kind, Open, Parts, PartsMut, Slot};
 use crate::numbers::integer;
 use crate::output::Output;
-use crate::tree::{Deque, End};
+use crate::tree::{CopyBudget, Deque, End};
 pub(crate) use ends::wait;
 
 pub(crate) const COMMANDS: &[Command] =
     concat_commands![ends::COMMANDS, commands![llen, lrange, lindex, lrem, ltrim, lpos, lset, linsert]];
 
-/// Copying an element costs at most as much as removing this many.
-const REBUILD_FACTOR: u64 = 32;
+/// Maximum length of a new element, in bytes. It is less than that of other values, so a client can
+/// wrap an element that it has popped, and store it in a hash or sorted set.
+const ELEMENT_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Default)]
 pub(crate) struct List(Deque);
@@ -91,7 +93,7 @@ impl List {
         let Search { from, mut skipped, matches_max, compared_max } = search;
         let (mut found, mut passed, len) = (Vec::new(), 0, self.len());
         self.0.visit(parts, self.0.ranks_at(from, compared_max), from, &mut |_, element| {
-            if element == wanted {
+            if equal(element, wanted) {
                 match skipped {
                     0 => found.push(if from == End::Front { passed } else { len - 1 - passed }),
                     _ => skipped -= 1,
@@ -127,27 +129,10 @@ pub(crate) fn replace(database: &mut Database<'_, '_>, slot: Slot<'_>, elements:
     database.save_silently(&mut open);
 }
 
-/// Whether trimming is cheaper if it copies the elements that it keeps.
-pub(crate) fn is_worth_rebuilding(kept: u64, removed: u64) -> bool {
-    removed > REBUILD_FACTOR * kept.max(REBUILD_FACTOR)
-}
-
-/// Replaces a collection with a new one that keeps its expiry, and reports the event. The old parts
-/// are freed in the background.
-pub(crate) fn rebuild<C: Collection>(
-    database: &mut Database<'_, '_>,
-    old: Open<'_, C>,
-    event: &str,
-    fill: &mut dyn FnMut(&mut C, &mut PartsMut<'_, '_>),
-) {
-    let expires_ms = old.slot.record().and_then(|record| record.expires_ms);
-    let mut open = Open::<C>::replacing(old.slot);
-    let (value, mut parts) = open.edit(database);
-    fill(value, &mut parts);
-    database.save(&mut open, event);
-    if let Some(record) = open.slot.record().map(|record| record.with(expires_ms, record.owner)) {
-        database.put(&mut open.slot, record);
-    }
+/// Fails if an element is too long to be added to a list.
+pub(crate) fn check_element(element: &[u8]) -> Result<()> {
+    const TOO_LONG: Error = Error::constant("ERR element is too long: an element of a list has at most 16 MiB");
+    if element.len() > ELEMENT_BYTES_MAX { Err(TOO_LONG) } else { Ok(()) }
 }
 
 /// Saves a list, and tells the clients that wait for it how many elements it has.
@@ -196,6 +181,7 @@ fn lindex(store: &View, key: Key, index: Value) -> Result<Option<Vec<u8>>> {
 /// LSET key index element -- replaces the element at an index.
 #[command(write)]
 fn lset(store: &mut Store, key: Key, index: Value, element: Value) -> Result<()> {
+    check_element(&element)?;
     let mut database = Database::open(store);
     let mut open = database.collection::<List>(&key)?;
     if !open.exists() {
@@ -227,6 +213,7 @@ impl FromArgs for Side {
 /// pivot. Returns the new length, or -1 if there is no such element.
 #[command(write)]
 fn linsert(store: &mut Store, key: Key, side: Side, pivot: Value, element: Value) -> Result<i64> {
+    check_element(&element)?;
     let mut database = Database::open(store);
     let mut open = database.collection::<List>(&key)?;
     if !open.exists() {
@@ -270,15 +257,15 @@ fn ltrim(store: &mut Store, key: Key, start: i64, stop: i64) -> Result<()> {
     let (len, ranks) = (open.value.len(), open.value.ranks(start, stop));
     let kept = ranks.end - ranks.start;
     let (list, mut parts) = open.edit(&mut database);
-    if is_worth_rebuilding(kept, len - kept) {
-        let elements = list.elements(parts.read(), ranks);
-        rebuild(&mut database, open, "ltrim", &mut |list, parts| list.push(parts, End::Back, &elements));
-        database.store.wake(&key, kept);
+    if CopyBudget::new(kept, len - kept).is_some_and(|mut budget| list.0.fits(parts.read(), ranks.clone(), &mut budget))
+    {
+        let old = parts.abandon();
+        list.0.keep_copy(&mut parts, old, ranks);
     } else {
         list.0.pop(&mut parts, End::Back, len - ranks.end, None);
         list.0.pop(&mut parts, End::Front, ranks.start, None);
-        save(&mut database, &mut open, "ltrim");
     }
+    save(&mut database, &mut open, "ltrim");
     Ok(())
 }
 

@@ -12,16 +12,19 @@
 //! The lowest integer is stored as its 64 bits in two's complement, like an unsigned number. The
 //! position has 8 bytes, big-endian.
 
-use std::collections::BTreeSet;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::iter::Peekable;
+use std::ops::Deref;
 
+use outboard_sdk::Value;
 use outboard_sdk::args::parse_i64;
-use outboard_sdk::{Pair, Value};
 
 use crate::codec::{Reader, put_number};
-use crate::elements::{Packed, position, reads_all};
+use crate::compare::{ByWords, compare, equal};
+use crate::elements::{BATCH_MIN, Packed, pick, position, reads_all};
 use crate::keyspace::{Collection, Kind, Parts, PartsMut};
-use crate::tree::{Elements, Tree};
+use crate::tree::{Elements, Finder, Tree};
 
 const INTEGERS_MAX: usize = 512;
 const POSITION_BYTES: usize = 8;
@@ -90,17 +93,18 @@ impl Set {
             return set;
         }
         let mut packed = Packed::default();
-        for member in &members {
-            packed.push(member, b"");
-            if packed.is_too_large() {
-                let mut keys: Vec<Vec<u8>> = members.into_iter().map(|member| tree_key(&member)).collect();
-                keys.sort_unstable();
-                let mut tree = Tree::default();
-                tree.insert_at(parts, 0, keys.iter().map(|key| (&key[..], &[][..])));
-                return Set::Large(tree);
+        let is_small = members.iter().all(|member| {
+            Packed::can_hold(member.len()) && {
+                packed.push(member, b"");
+                !packed.is_too_large()
             }
+        });
+        if is_small {
+            return Set::Small(packed);
         }
-        Set::Small(packed)
+        let mut tree = Tree::default();
+        tree.insert_at(parts, 0, sorted_keys(members).iter().map(|key| (&key[..], &[][..])));
+        Set::Large(tree)
     }
 
     pub(crate) fn len(&self) -> u64 {
@@ -132,32 +136,33 @@ impl Set {
         }
     }
 
-    /// Iterates over the members with these ranks.
-    pub(super) fn members_at<'a>(&'a self, parts: Parts<'a>, ranks: &'a [u64]) -> impl Iterator<Item = Vec<u8>> {
-        let reads_all = reads_all(ranks.len() as u64, self.len());
-        let all: Vec<Vec<u8>> = if reads_all { self.members(parts).collect() } else { Vec::new() };
-        ranks.iter().map(move |&rank| {
-            let found = match self {
-                _ if reads_all => all.get(rank as usize).cloned(),
-                Set::Integers(integers) => integers.get(rank as usize).map(text),
-                Set::Small(packed) => packed.iter().nth(rank as usize).map(|(member, _)| member.to_vec()),
-                Set::Large(tree) => tree.at(&parts, rank).map(|(key, _)| member(key)),
-            };
-            found.expect("a rank is below the number of members")
-        })
+    /// Returns the members with these ranks.
+    pub(super) fn members_at(&self, parts: Parts<'_>, ranks: &[u64]) -> Vec<Vec<u8>> {
+        if reads_all(ranks.len() as u64, self.len()) {
+            return pick(self.members(parts), ranks, |member| member);
+        }
+        let at = |&rank: &u64| match self {
+            Set::Integers(integers) => integers.get(rank as usize).map(text),
+            Set::Small(packed) => packed.iter().nth(rank as usize).map(|(member, _)| member.to_vec()),
+            Set::Large(tree) => tree.at(&parts, rank).map(|(key, _)| member(key)),
+        };
+        ranks.iter().map(|rank| at(rank).expect("a rank is below the number of members")).collect()
     }
 
     /// Adds members. Returns how many are new.
     pub(super) fn extend(&mut self, parts: &mut PartsMut<'_, '_>, members: Vec<Value>) -> u64 {
         let len_before = self.len();
-        if members.len() > INTEGERS_MAX && !matches!(self, Set::Large(_)) {
-            // This writes each page once, so a command can add many more members.
-            let all = distinct(&mut self.members(parts.read()).chain(members.into_iter().map(|member| member.0)));
-            if all.len() as u64 > len_before {
-                *self = Set::build(parts, as_if_added(all));
+        match self {
+            Set::Large(tree) if members.len() >= BATCH_MIN => apply(tree, parts, members, Some(b"")),
+            _ if members.len() > INTEGERS_MAX => {
+                // This writes each page once, so a command can add many more members.
+                let given = members.into_iter().map(|member| member.0);
+                let all = distinct(&mut self.members(parts.read()).chain(given));
+                if all.len() as u64 > len_before {
+                    *self = Set::build(parts, as_if_added(all));
+                }
             }
-        } else {
-            members.iter().for_each(|member| self.insert(parts, member));
+            _ => members.iter().for_each(|member| self.insert(parts, member)),
         }
         self.len() - len_before
     }
@@ -172,6 +177,9 @@ impl Set {
                     }
                     _ => integers.iter().map(text).chain([member.to_vec()]).collect(),
                 }
+            }
+            Set::Small(packed) if !Packed::can_hold(member.len()) => {
+                packed.iter().map(|(member, _)| member).chain([member]).map(<[u8]>::to_vec).collect()
             }
             Set::Small(packed) => {
                 packed.insert(member, b"");
@@ -188,8 +196,20 @@ impl Set {
         *self = Set::build(parts, members);
     }
 
+    /// Removes members. Returns how many existed.
+    pub(super) fn remove_all(&mut self, parts: &mut PartsMut<'_, '_>, members: &[Value]) -> u64 {
+        let len_before = self.len();
+        match self {
+            Set::Large(tree) if members.len() >= BATCH_MIN => {
+                apply(tree, parts, members.iter().map(|member| &member[..]), None)
+            }
+            _ => members.iter().for_each(|member| _ = self.remove(parts, member)),
+        }
+        len_before - self.len()
+    }
+
     /// Removes a member. Returns true if it existed.
-    pub(super) fn remove(&mut self, parts: &mut PartsMut<'_, '_>, member: &[u8]) -> bool {
+    fn remove(&mut self, parts: &mut PartsMut<'_, '_>, member: &[u8]) -> bool {
         match self {
             Set::Integers(integers) => {
                 let rank = parse_i64(member).and_then(|member| integers.binary_search(&member).ok());
@@ -200,33 +220,59 @@ impl Set {
         }
     }
 
-    /// Removes the member with this rank and returns it.
-    pub(super) fn take(&mut self, parts: &mut PartsMut<'_, '_>, rank: u64) -> Vec<u8> {
-        let taken = if let Set::Large(tree) = self {
-            tree.take_range(parts, rank..rank + 1).pop().map(|(key, _)| member(key))
-        } else {
-            let found = self.members_at(parts.read(), &[rank]).next();
-            found.inspect(|member| _ = self.remove(parts, member))
-        };
-        taken.expect("a rank is below the number of members")
+    /// Removes the members with these ranks, which must ascend, and returns them.
+    pub(super) fn take(&mut self, parts: &mut PartsMut<'_, '_>, ranks: &[u64]) -> Vec<Vec<u8>> {
+        if let (Set::Large(tree), &[rank]) = (&mut *self, ranks) {
+            let mut taken = Vec::new();
+            tree.take_keys(parts, rank..rank + 1, &mut |_, key| taken.push(member(key.into_owned())));
+            return taken;
+        }
+        let taken = self.members_at(parts.read(), ranks);
+        match self {
+            Set::Large(tree) => tree.remove_ranks(parts, ranks),
+            _ => taken.iter().for_each(|member| _ = self.remove(parts, member)),
+        }
+        taken
     }
 }
 
-/// Iterates over the members of a large set from a position on. Their values are empty.
-pub(super) fn iter_from<'a>(tree: &'a Tree, parts: Parts<'a>, position: u64) -> impl Iterator<Item = Pair> {
+/// Adds members to a large set if there is a value, or else removes them.
+fn apply(
+    tree: &mut Tree,
+    parts: &mut PartsMut<'_, '_>,
+    members: impl IntoIterator<Item: Deref<Target = [u8]>>,
+    value: Option<&[u8]>,
+) {
+    let keys = sorted_keys(members);
+    let mut finder = Finder::new(Cow::Borrowed(tree), parts.read());
+    let changed = keys.iter().filter(|key| finder.rank(key).is_some() != value.is_some());
+    let changes: Vec<_> = changed.map(|key| (&key[..], value)).collect();
+    tree.apply(parts, &changes);
+}
+
+/// The keys of members in a tree, in their order and each once.
+fn sorted_keys(members: impl IntoIterator<Item: Deref<Target = [u8]>>) -> Vec<Vec<u8>> {
+    let mut keys: Vec<Vec<u8>> = members.into_iter().map(|member| tree_key(&member)).collect();
+    keys.sort_unstable_by(|one, other| compare(one, other));
+    keys.dedup_by(|one, other| equal(one, other));
+    keys
+}
+
+/// Iterates over the members of a large set and their positions, from a position on.
+pub(super) fn iter_from<'a>(tree: &'a Tree, parts: Parts<'a>, position: u64) -> impl Iterator<Item = (u64, Vec<u8>)> {
     let first = tree.rank(&parts, &position.to_be_bytes());
-    tree.range(parts, first..tree.len(), false).map(|(key, value)| (member(key), value))
+    tree.range(parts, first..tree.len(), false).map(|(key, _)| (u64::from_be_bytes(Reader(&key).array()), member(key)))
 }
 
 /// Tells which members of one set, asked in the order of that set, are also in another.
-pub(super) enum Probe<'a> {
+pub(crate) enum Probe<'a> {
     Lookup(&'a Set, Parts<'a>),
     /// Large sets have the same order, so those of similar sizes are read side by side.
     Merge(Peekable<Elements<'a>>),
 }
 
 impl<'a> Probe<'a> {
-    pub(super) fn new(asking: &Set, other: &'a Set, parts: Parts<'a>) -> Probe<'a> {
+    pub(crate) fn new(asking: &Set, other: &'a Set, parts: Parts<'a>) -> Probe<'a> {
         match (asking, other) {
             (Set::Large(asking), Set::Large(tree)) if reads_all(asking.len(), tree.len()) => {
                 Probe::Merge(tree.range(parts, 0..tree.len(), false).peekable())
@@ -235,13 +281,13 @@ impl<'a> Probe<'a> {
         }
     }
 
-    pub(super) fn contains(&mut self, member: &[u8]) -> bool {
+    pub(crate) fn contains(&mut self, member: &[u8]) -> bool {
         match self {
             Probe::Lookup(set, parts) => set.contains(parts, member),
             Probe::Merge(rest) => {
                 let wanted = tree_key(member);
-                while rest.next_if(|(key, _)| *key < wanted).is_some() {}
-                rest.peek().is_some_and(|(key, _)| *key == wanted)
+                while rest.next_if(|(key, _)| compare(key, &wanted).is_lt()).is_some() {}
+                rest.peek().is_some_and(|(key, _)| equal(key, &wanted))
             }
         }
     }
@@ -249,8 +295,14 @@ impl<'a> Probe<'a> {
 
 /// Drops the members that have occurred before.
 pub(super) fn distinct(members: &mut dyn Iterator<Item = Vec<u8>>) -> Vec<Vec<u8>> {
-    let mut seen = BTreeSet::new();
-    members.filter(|member| seen.insert(member.clone())).collect()
+    let mut places = BTreeMap::new();
+    for member in members {
+        let place = places.len();
+        places.entry(ByWords(member)).or_insert(place);
+    }
+    let mut distinct = vec![Vec::new(); places.len()];
+    places.into_iter().for_each(|(member, place)| distinct[place] = member.0);
+    distinct
 }
 
 /// Gives members the order that a small set has after they were added one by one: the integers at

@@ -8,9 +8,9 @@ use outboard_sdk::{
 };
 
 use crate::elements::{Cursor, Rest, Sample, Scan, distinct_ranks, pop_count, read};
-use crate::keyspace::{Database, Open};
+use crate::keyspace::{Database, Open, check_value};
 use crate::output::Output;
-pub(crate) use encoding::Set;
+pub(crate) use encoding::{Probe, Set};
 
 const OWN_COMMANDS: &[Command] =
     commands![sadd, srem, sismember, smembers, scard, spop, smismember, smove, srandmember, sscan];
@@ -41,7 +41,7 @@ fn add(database: &mut Database<'_, '_>, open: &mut Open<'_, Set>, members: Vec<V
 /// Removes members and saves the set. Returns how many existed.
 fn remove(database: &mut Database<'_, '_>, open: &mut Open<'_, Set>, members: &[Value]) -> u64 {
     let (set, mut parts) = open.edit(database);
-    let removed = members.iter().map(|member| u64::from(set.remove(&mut parts, member))).sum();
+    let removed = set.remove_all(&mut parts, members);
     if removed > 0 {
         database.save(open, "srem");
     }
@@ -51,6 +51,7 @@ fn remove(database: &mut Database<'_, '_>, open: &mut Open<'_, Set>, members: &[
 /// SADD key member [member ...] -- adds the members, and returns how many are new.
 #[command(write)]
 fn sadd(store: &mut Store, key: Key, members: OneOrMore<Value>) -> Result<u64> {
+    members.iter().try_for_each(|member| check_value(member))?;
     let mut database = Database::open(store);
     let mut open = database.collection(&key)?;
     Ok(add(&mut database, &mut open, members.0))
@@ -99,12 +100,15 @@ fn spop(store: &mut Store, key: Key, options: Rest<0>) -> Result<Output> {
     } else if wanted > 0 && len > 0 {
         let ranks = distinct_ranks(&mut database.store.random(), wanted, len);
         let (set, mut parts) = open.edit(&mut database);
-        members.extend(ranks.into_iter().rev().map(|rank| set.take(&mut parts, rank)));
+        members = set.take(&mut parts, &ranks);
+        members.reverse();
         database.save(&mut open, "spop");
     }
     Ok(match count {
         Some(_) => reply(database.view(), &members),
-        None => Output::new(&database).value(members.pop()).done(),
+        None => members
+            .pop()
+            .map_or_else(|| Output::new(&database).nil().done(), |member| Output::new(&database).bulk(member).done()),
     })
 }
 
@@ -144,7 +148,7 @@ fn srandmember(store: &View, key: Key, options: Rest<0>) -> Result<Output> {
     let sample = Sample::parse(options.0, None)?;
     let (set, parts) = read::<Set>(*store, &key)?;
     let mut out = sample.begin_reply(*store, set.len())?;
-    set.members_at(parts, &sample.ranks(&mut store.random(), set.len())?).fold(&mut out, Output::bulk);
+    set.members_at(parts, &sample.ranks(&mut store.random(), set.len())?).into_iter().fold(&mut out, Output::bulk);
     Ok(out)
 }
 
@@ -155,7 +159,7 @@ fn sscan(store: &View, key: Key, cursor: Cursor, options: Rest<0>) -> Result<Out
     let (set, parts) = read::<Set>(*store, &key)?;
     let mut scan = Scan::parse(options.0, set.len() > 0)?;
     if let Set::Large(tree) = &set {
-        scan.step(&mut encoding::iter_from(tree, parts, cursor.0), |_| None);
+        scan.step(encoding::iter_from(tree, parts, cursor.0), |member| (member, None));
     } else {
         set.members(parts).for_each(|member| scan.offer(member, None));
     }

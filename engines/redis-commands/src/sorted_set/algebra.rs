@@ -7,11 +7,12 @@ use outboard_sdk::{Args, Command, Error, Key, ReadAccess, Result, Store, View, c
 
 use super::encoding::sort;
 use super::{Scored, SortedSet, reply, store_result};
+use crate::compare::ByWords;
 use crate::elements::{Rest, intersection_limit, read};
 use crate::keyspace::Parts;
 use crate::numbers::{integer, parse_double};
 use crate::output::Output;
-use crate::set::Set;
+use crate::set::{Probe, Set};
 
 pub(super) const COMMANDS: &[Command] =
     commands![zunionstore, zinterstore, zdiffstore, zunion, zinter, zdiff, zintercard];
@@ -20,6 +21,8 @@ enum Source {
     Sorted(SortedSet),
     Plain(Set),
 }
+
+type Scores<'a> = Box<dyn FnMut(&[u8]) -> Option<f64> + 'a>;
 
 struct Input<'a> {
     source: Source,
@@ -41,11 +44,20 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// Returns the weighted score of a member. It is NaN if 0 meets infinity.
-    fn score(&self, member: &[u8]) -> Option<f64> {
-        match &self.source {
-            Source::Sorted(set) => set.score(&self.parts, member).map(|score| score * self.weight),
-            Source::Plain(set) => set.contains(&self.parts, member).then_some(self.weight),
+    /// Returns a function that finds the weighted scores of the members of another input, in their
+    /// order. A score is NaN if 0 meets infinity.
+    fn scores(&self, asking: &Input<'_>) -> Scores<'_> {
+        match (&self.source, &asking.source) {
+            (Source::Sorted(set), _) => {
+                Box::new(|member| set.score(&self.parts, member).map(|score| score * self.weight))
+            }
+            (Source::Plain(set), Source::Plain(asking)) => {
+                let mut probe = Probe::new(asking, set, self.parts);
+                Box::new(move |member| probe.contains(member).then_some(self.weight))
+            }
+            (Source::Plain(set), Source::Sorted(_)) => {
+                Box::new(|member| set.contains(&self.parts, member).then_some(self.weight))
+            }
         }
     }
 
@@ -132,21 +144,25 @@ impl<'a> Combination<'a> {
     /// Iterates over the result, in any order.
     fn members(&self) -> Box<dyn Iterator<Item = Scored> + '_> {
         let (first, others) = (self.inputs[0].members(), &self.inputs[1..]);
+        let mut scores: Vec<Scores<'_>> = others.iter().map(|other| other.scores(&self.inputs[0])).collect();
         match self.operation {
             Operation::Difference => {
-                Box::new(first.filter(|(member, _)| others.iter().all(|other| other.score(member).is_none())))
+                Box::new(first.filter(move |(member, _)| scores.iter_mut().all(|score| score(member).is_none())))
             }
-            Operation::Intersection => Box::new(first.filter_map(|(member, score)| {
-                let add = |total, other: &Input<'_>| Some((self.aggregate)(total, other.score(&member)?));
-                let total = others.iter().try_fold(score, add)?;
+            Operation::Intersection => Box::new(first.filter_map(move |(member, score)| {
+                let add = |total, score: &mut Scores<'_>| Some((self.aggregate)(total, score(&member)?));
+                let total = scores.iter_mut().try_fold(score, add)?;
                 Some((member, total))
             })),
             Operation::Union => {
                 let mut totals = BTreeMap::new();
                 for (member, score) in first.chain(others.iter().flat_map(Input::members)) {
-                    totals.entry(member).and_modify(|total| *total = (self.aggregate)(*total, score)).or_insert(score);
+                    totals
+                        .entry(ByWords(member))
+                        .and_modify(|total| *total = (self.aggregate)(*total, score))
+                        .or_insert(score);
                 }
-                Box::new(totals.into_iter())
+                Box::new(totals.into_iter().map(|(member, total)| (member.0, total)))
             }
         }
     }

@@ -7,17 +7,26 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use outboard_sdk::Pair;
+use outboard_sdk::{Map, Pair, Result, Value};
 
 use crate::codec::Reader;
-use crate::elements::dictionary;
-use crate::keyspace::{Collection, Kind, Parts, PartsMut};
+use crate::compare::{ByWords, compare, equal};
+use crate::elements::BATCH_MIN;
+use crate::elements::dictionary::{self, Lookup, Values};
+use crate::keyspace::{Collection, Kind, Owner, Parts, PartsMut};
 use crate::tree::Tree;
 
 /// A set without a dictionary has at most this many members.
 const SMALL_MEMBERS_MAX: u64 = 24;
 /// A set without a dictionary has no longer member than this, in bytes.
 const SMALL_MEMBER_BYTES_MAX: usize = 128;
+
+/// Building or copying a set holds about this many bytes of members in memory at a time.
+const BATCH_BYTES: usize = 1 << 20;
+/// Changes in any order hold more, because each batch may write every leaf.
+const CHANGES_BYTES: usize = 8 << 20;
+/// What a member takes in a batch beside its bytes.
+const BATCH_MEMBER_BYTES: usize = 32;
 
 /// A member and its score.
 pub(crate) type Scored = (Vec<u8>, f64);
@@ -53,6 +62,10 @@ pub(crate) enum Cut<T> {
     After(T),
 }
 
+/// Returns the score that a member gets, from its present one and the given one. `None` leaves the
+/// member alone.
+pub(super) type NewScore<'f> = &'f mut dyn FnMut(Option<f64>, f64) -> Result<Option<f64>>;
+
 #[derive(Default)]
 pub(crate) struct SortedSet {
     has_dictionary: bool,
@@ -80,16 +93,45 @@ impl SortedSet {
     /// Creates a set of members that differ from each other.
     pub(super) fn build(parts: &mut PartsMut<'_, '_>, mut members: Vec<Scored>) -> SortedSet {
         sort(&mut members);
-        let has_dictionary = members.iter().any(|(member, _)| needs_dictionary(members.len() as u64, member));
-        let keys: Vec<Vec<u8>> = members.into_iter().map(|(member, score)| tree_key(score, &member)).collect();
-        let mut tree = Tree::default();
-        if !keys.is_empty() {
-            tree.insert_at(parts, 0, keys.iter().map(|key| (&key[..], &[][..])));
+        let (mut set, mut members) = (SortedSet::default(), members.into_iter());
+        while members.len() > 0 {
+            set.append(parts, &batch(members.by_ref().map(|(member, score)| tree_key(score, &member))));
         }
-        if has_dictionary {
+        set
+    }
+
+    /// Adds the members with these ranks in a set of another owner. They must follow all others.
+    pub(super) fn append_copy(
+        &mut self,
+        parts: &mut PartsMut<'_, '_>,
+        from: &SortedSet,
+        owner: Owner,
+        mut ranks: Range<u64>,
+    ) {
+        while !ranks.is_empty() {
+            let keys = batch(from.tree.range(parts.read_other(owner), ranks.clone(), false).map(|(key, _)| key));
+            assert!(!keys.is_empty(), "only existing members are copied");
+            self.append(parts, &keys);
+            ranks.start += keys.len() as u64;
+        }
+    }
+
+    /// Adds new members by their keys, which ascend and follow all others.
+    fn append(&mut self, parts: &mut PartsMut<'_, '_>, keys: &[Vec<u8>]) {
+        let len = self.len() + keys.len() as u64;
+        if !self.has_dictionary && keys.iter().any(|key| needs_dictionary(len, &key[Score::BYTES..])) {
+            self.add_dictionary(parts);
+        }
+        self.tree.insert_at(parts, self.len(), keys.iter().map(|key| (&key[..], &[][..])));
+        if self.has_dictionary {
             keys.iter().for_each(|key| add_to_dictionary(parts, key));
         }
-        SortedSet { has_dictionary, tree }
+    }
+
+    fn add_dictionary(&mut self, parts: &mut PartsMut<'_, '_>) {
+        let all: Vec<Pair> = self.tree.range(parts.read(), 0..self.len(), false).collect();
+        all.iter().for_each(|(key, _)| add_to_dictionary(parts, key));
+        self.has_dictionary = true;
     }
 
     pub(crate) fn len(&self) -> u64 {
@@ -98,11 +140,9 @@ impl SortedSet {
 
     pub(crate) fn score(&self, parts: &Parts<'_>, member: &[u8]) -> Option<f64> {
         if self.has_dictionary {
-            return dictionary::get(parts, member).map(|score| Score::read(&score));
+            return score_of(&look_up(parts, member));
         }
-        // Members tend to differ at their ends.
-        let is_it = |found: &[u8]| found.last() == member.last() && found == member;
-        self.tree.find_map(*parts, |key| is_it(&key[Score::BYTES..]).then(|| Score::read(key)))
+        self.tree.find_map(*parts, |key| equal(&key[Score::BYTES..], member).then(|| Score::read(key)))
     }
 
     /// Returns the rank of a member, which has this score.
@@ -165,46 +205,119 @@ impl SortedSet {
         self.range(parts, 0..self.len(), false)
     }
 
-    /// Gives a member a score. `old` is its present one, or `None` if it is new.
-    pub(super) fn put(&mut self, parts: &mut PartsMut<'_, '_>, member: &[u8], old: Option<f64>, score: f64) {
-        if !self.has_dictionary && old.is_none() && needs_dictionary(self.len() + 1, member) {
-            let all: Vec<Pair> = self.tree.range(parts.read(), 0..self.len(), false).collect();
-            all.iter().for_each(|(key, _)| add_to_dictionary(parts, key));
-            self.has_dictionary = true;
+    /// Adds members or changes their scores, one after the other. Returns the number of changes.
+    pub(super) fn put_all(
+        &mut self,
+        parts: &mut PartsMut<'_, '_>,
+        members: Vec<Scored>,
+        new_score: NewScore<'_>,
+    ) -> Result<u64> {
+        let (mut changes, mut count) = (Changes::new(members.len()), 0);
+        for (member, given) in members {
+            let mut lookup = self.has_dictionary.then(|| look_up(&parts.read(), &member));
+            let old = lookup.as_ref().map_or_else(|| self.score(&parts.read(), &member), score_of);
+            let Some(score) = new_score(old, given)?.filter(|score| old != Some(*score)) else { continue };
+            if lookup.is_none() && old.is_none() && needs_dictionary(self.len() + 1, &member) {
+                self.add_dictionary(parts);
+                lookup = Some(look_up(&parts.read(), &member));
+            }
+            if let Some(lookup) = lookup {
+                lookup.put(parts, &Score::new(score).bytes());
+            }
+            if let Some(old) = old {
+                changes.add(self, parts, tree_key(old, &member), None);
+            }
+            changes.add(self, parts, tree_key(score, &member), Some(b""));
+            count += 1;
         }
-        if let Some(old) = old {
-            self.tree.remove(parts, &tree_key(old, member));
+        changes.apply(self, parts);
+        Ok(count)
+    }
+
+    /// Removes members. Returns how many existed.
+    pub(super) fn remove_all(&mut self, parts: &mut PartsMut<'_, '_>, members: &[Value]) -> u64 {
+        let (mut changes, len_before) = (Changes::new(members.len()), self.len());
+        for member in members {
+            let lookup = self.has_dictionary.then(|| look_up(&parts.read(), member));
+            if let Some(score) = lookup.as_ref().map_or_else(|| self.score(&parts.read(), member), score_of) {
+                lookup.into_iter().for_each(|lookup| _ = lookup.remove(parts));
+                changes.add(self, parts, tree_key(score, member), None);
+            }
         }
-        let key = tree_key(score, member);
-        self.tree.insert(parts, &key, b"");
-        if self.has_dictionary {
-            add_to_dictionary(parts, &key);
+        changes.apply(self, parts);
+        len_before - self.len()
+    }
+
+    /// Removes the members with these ranks one by one, and passes each to a function.
+    pub(super) fn take(&mut self, parts: &mut PartsMut<'_, '_>, ranks: Range<u64>, visit: &mut dyn FnMut(&[u8], f64)) {
+        self.tree.take_keys(parts, ranks, &mut |parts, key| {
+            if self.has_dictionary {
+                dictionary::remove_existing(parts, &key[Score::BYTES..]);
+            }
+            visit(&key[Score::BYTES..], Score::read(&key));
+        });
+    }
+}
+
+/// Changes of the tree that are yet to be written, so that each leaf is written less often. They
+/// wait only while the dictionary answers all lookups.
+struct Changes {
+    is_batch: bool,
+    waiting: Map<ByWords<Vec<u8>>, Option<&'static [u8]>>,
+    bytes: usize,
+}
+
+impl Changes {
+    fn new(members: usize) -> Changes {
+        Changes { is_batch: members >= BATCH_MIN, waiting: Map::new(), bytes: 0 }
+    }
+
+    /// Inserts a key if there is a value, or else removes it.
+    fn add(&mut self, set: &mut SortedSet, parts: &mut PartsMut<'_, '_>, key: Vec<u8>, value: Option<&'static [u8]>) {
+        if self.is_batch && set.has_dictionary {
+            self.bytes += key.len() + BATCH_MEMBER_BYTES;
+            self.waiting.insert(ByWords(key), value);
+            if self.bytes >= CHANGES_BYTES {
+                self.apply(set, parts);
+            }
+        } else if let Some(value) = value {
+            set.tree.insert(parts, &key, value);
+        } else {
+            set.tree.remove(parts, &key);
         }
     }
 
-    /// Removes a member. Returns true if it existed.
-    pub(super) fn remove(&mut self, parts: &mut PartsMut<'_, '_>, member: &[u8]) -> bool {
-        let Some(score) = self.score(&parts.read(), member) else { return false };
-        self.tree.remove(parts, &tree_key(score, member));
-        if self.has_dictionary {
-            dictionary::remove_existing(parts, member);
+    fn apply(&mut self, set: &mut SortedSet, parts: &mut PartsMut<'_, '_>) {
+        if std::mem::take(&mut self.bytes) > 0 {
+            let waiting = std::mem::take(&mut self.waiting);
+            set.tree.apply(parts, &waiting.iter().map(|(key, value)| (&key.0[..], *value)).collect::<Vec<_>>());
         }
-        true
-    }
-
-    /// Removes the members with these ranks and returns them.
-    pub(super) fn take(&mut self, parts: &mut PartsMut<'_, '_>, ranks: Range<u64>) -> Vec<Scored> {
-        let taken: Vec<Scored> = self.tree.take_range(parts, ranks).into_iter().map(scored).collect();
-        if self.has_dictionary {
-            taken.iter().for_each(|(member, _)| dictionary::remove_existing(parts, member));
-        }
-        taken
     }
 }
 
 /// Sorts members by their ranks.
 pub(super) fn sort(members: &mut [Scored]) {
-    members.sort_unstable_by(|a, b| a.1.partial_cmp(&b.1).unwrap_or(Ordering::Equal).then_with(|| a.0.cmp(&b.0)));
+    members.sort_unstable_by(|a, b| a.1.partial_cmp(&b.1).unwrap_or(Ordering::Equal).then_with(|| compare(&a.0, &b.0)));
+}
+
+/// Takes keys until they fill a batch.
+fn batch(mut keys: impl Iterator<Item = Vec<u8>>) -> Vec<Vec<u8>> {
+    let (mut batch, mut bytes) = (Vec::new(), 0);
+    while bytes < BATCH_BYTES
+        && let Some(key) = keys.next()
+    {
+        bytes += key.len() + BATCH_MEMBER_BYTES;
+        batch.push(key);
+    }
+    batch
+}
+
+fn look_up<'m>(parts: &Parts<'_>, member: &'m [u8]) -> Lookup<'m> {
+    dictionary::look_up(parts, member, Values::Short)
+}
+
+fn score_of(lookup: &Lookup<'_>) -> Option<f64> {
+    lookup.short_value().map(Score::read)
 }
 
 fn needs_dictionary(len: u64, member: &[u8]) -> bool {
@@ -213,7 +326,7 @@ fn needs_dictionary(len: u64, member: &[u8]) -> bool {
 
 fn add_to_dictionary(parts: &mut PartsMut<'_, '_>, tree_key: &[u8]) {
     let (score, member) = tree_key.split_at(Score::BYTES);
-    dictionary::put(parts, member, score);
+    dictionary::put_new(parts, member, score);
 }
 
 fn tree_key(score: f64, member: &[u8]) -> Vec<u8> {

@@ -2,6 +2,7 @@
 //!
 //! - `encoding` describes how a sorted set is stored.
 //! - `ranges` reads, counts and removes ranges of ranks, scores or members.
+//! - `trim` removes a range at a cost that depends on the smaller of what goes and what stays.
 //! - `pop` removes the lowest or highest members, or waits for them.
 //! - `algebra` combines sets.
 
@@ -9,13 +10,14 @@ mod algebra;
 mod encoding;
 mod pop;
 mod ranges;
+mod trim;
 
 use outboard_sdk::{
     Args, Command, Error, Key, OneOrMore, Result, Store, Value, View, command, commands, concat_commands,
 };
 
-use crate::elements::{Cursor, Rest, Sample, Scan, dictionary, is_keyword, position, read, reads_all, save_result};
-use crate::keyspace::{Database, Open};
+use crate::elements::{Cursor, Rest, Sample, Scan, is_keyword, pick, position, read, reads_all, save_result};
+use crate::keyspace::{Database, Open, PartsMut, check_value};
 use crate::numbers::{format_double, parse_double};
 use crate::output::Output;
 use encoding::Score;
@@ -39,10 +41,20 @@ pub(crate) fn members_of(view: View<'_>, key: &[u8]) -> Result<Vec<Vec<u8>>> {
 
 /// Replaces a key with a set of members that differ from each other. Returns their number.
 pub(crate) fn store_result(store: &mut Store<'_>, key: &[u8], members: Vec<Scored>, event: &str) -> Result<u64> {
+    store_with(store, key, event, |set, parts| *set = SortedSet::build(parts, members))
+}
+
+/// Replaces a key with a set that a function fills. Returns the number of its members.
+fn store_with(
+    store: &mut Store<'_>,
+    key: &[u8],
+    event: &str,
+    fill: impl FnOnce(&mut SortedSet, &mut PartsMut<'_, '_>),
+) -> Result<u64> {
     let mut database = Database::open(store);
     let mut open = Open::replacing(database.find(key)?);
     let (set, mut parts) = open.edit(&mut database);
-    *set = SortedSet::build(&mut parts, members);
+    fill(set, &mut parts);
     save_result(&mut database, &mut open, event);
     if open.value.len() > 0 {
         database.store.wake(key, open.value.len());
@@ -120,25 +132,19 @@ impl AddOptions {
 
 /// Adds members or changes their scores, and returns the reply of ZADD.
 pub(crate) fn add(store: &mut Store<'_>, key: &[u8], options: &AddOptions, members: Vec<Scored>) -> Result<Output> {
+    members.iter().try_for_each(|(member, _)| check_value(member))?;
     let mut database = Database::open(store);
     let mut open = database.collection::<SortedSet>(key)?;
     let (set, mut parts) = open.edit(&mut database);
-    let (len_before, mut changed, mut score) = (set.len(), 0, None);
-    if len_before == 0 && members.len() > 1 && !options.only_existing && surely_differ(&members) {
+    let (len_before, mut score) = (set.len(), None);
+    let changed = if len_before == 0 && members.len() > 1 && !options.only_existing && surely_differ(&members) {
         // This needs no lookups and writes each page once, so a command can add many more members.
         *set = SortedSet::build(&mut parts, members);
-        changed = set.len();
+        set.len()
     } else {
-        for (member, given) in members {
-            let old = set.score(&parts.read(), &member);
-            // Only an increment can fail, and that has a single member.
-            score = options.new_score(old, given)?;
-            if let Some(score) = score.filter(|score| old != Some(*score)) {
-                set.put(&mut parts, &member, old, score);
-                changed += 1;
-            }
-        }
-    }
+        // Only an increment can fail, and that has a single member.
+        set.put_all(&mut parts, members, &mut |old, given| options.new_score(old, given).inspect(|new| score = *new))?
+    };
     if changed > 0 {
         save(&mut database, &mut open, if options.increments { "zincr" } else { "zadd" });
     }
@@ -201,7 +207,7 @@ fn zrem(store: &mut Store, key: Key, members: OneOrMore<Value>) -> Result<u64> {
     let mut database = Database::open(store);
     let mut open = database.collection::<SortedSet>(&key)?;
     let (set, mut parts) = open.edit(&mut database);
-    let removed = members.iter().map(|member| u64::from(set.remove(&mut parts, member))).sum();
+    let removed = set.remove_all(&mut parts, &members);
     if removed > 0 {
         save(&mut database, &mut open, "zrem");
     }
@@ -265,8 +271,7 @@ fn zscan(store: &View, key: Key, cursor: Cursor, options: Rest<0>) -> Result<Out
     if set.len() <= SCAN_AT_ONCE_MEMBERS_MAX && set.all(parts).all(is_short) {
         set.all(parts).for_each(|(member, score)| scan.offer(member, Some(format_double(score).into_bytes())));
     } else {
-        let show = |score: Vec<u8>| Some(format_double(Score::read(&score)).into_bytes());
-        scan.step(&mut dictionary::iter_from(parts, cursor.0), show);
+        scan.step_in_dictionary(parts, cursor.0, |score| format_double(Score::read(&score)).into_bytes());
     }
     Ok(scan.reply(*store))
 }
@@ -279,11 +284,14 @@ fn zrandmember(store: &View, key: Key, options: Rest<0>) -> Result<Output> {
     let (set, parts) = read::<SortedSet>(*store, &key)?;
     let mut out = sample.begin_reply(*store, set.len())?;
     let ranks = sample.ranks(&mut store.random(), set.len())?;
-    let all: Vec<Scored> = if reads_all(ranks.len() as u64, set.len()) { set.all(parts).collect() } else { Vec::new() };
+    let members: Vec<Scored> = match reads_all(ranks.len() as u64, set.len()) {
+        true => pick(set.all(parts), &ranks, |member| member),
+        false => {
+            ranks.iter().map(|rank| set.at(&parts, *rank).expect("a rank is below the number of members")).collect()
+        }
+    };
     // Redis returns a whole set from its highest score down.
-    for rank in ranks.into_iter().rev() {
-        let found = all.get(rank as usize).cloned().or_else(|| set.at(&parts, rank));
-        let (member, score) = found.expect("a rank is below the number of members");
+    for (member, score) in members.into_iter().rev() {
         if sample.with_values {
             out.pair().bulk(member).double(score);
         } else {

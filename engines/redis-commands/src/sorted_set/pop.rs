@@ -4,7 +4,7 @@ use outboard_sdk::{
     Args, ArgumentSpec, Command, Error, FromArgs, Key, KeyPositions, Result, Store, Value, Wait, command, commands,
 };
 
-use super::{Scored, SortedSet, save};
+use super::{SortedSet, save};
 use crate::elements::{Rest, at_least, pop_count};
 use crate::keyspace::Database;
 use crate::numbers::timeout_ms;
@@ -18,8 +18,45 @@ enum End {
     Max,
 }
 
-/// Pops up to `count` members of the first set that exists. Returns its key and the members.
-fn pop<'k>(store: &mut Store<'_>, keys: &'k [Key], end: End, count: u64) -> Result<Option<(&'k Key, Vec<Scored>)>> {
+/// The forms of a reply with popped members.
+#[derive(Copy, Clone, Eq, PartialEq)]
+enum Form {
+    /// Members and scores in turn.
+    Flat,
+    /// [`Output::pairs`].
+    Pairs,
+    /// The key, one member and its score.
+    KeyAndMember,
+    /// The key, and an array with an array for each member.
+    KeyAndPairs,
+}
+
+impl Form {
+    fn begin(self, out: &mut Output, key: &[u8], count: usize) {
+        match self {
+            Form::Flat => out.array(2 * count),
+            Form::Pairs => out.pairs(count),
+            Form::KeyAndMember => out.array(3).bulk(key),
+            Form::KeyAndPairs => out.array(2).bulk(key).array(count),
+        };
+    }
+
+    fn add(self, out: &mut Output, member: &[u8], score: f64) {
+        match self {
+            Form::Flat | Form::KeyAndMember => out,
+            Form::Pairs => out.pair(),
+            Form::KeyAndPairs => out.array(2),
+        }
+        .bulk(member)
+        .double(score);
+    }
+}
+
+/// A pop of up to this many members reads them while it removes them.
+const ONE_PASS_MEMBERS_MAX: u64 = 128;
+
+/// Pops up to `count` members of the first set that exists, and returns the reply.
+fn pop(store: &mut Store<'_>, keys: &[Key], end: End, count: u64, form: Form) -> Result<Option<Output>> {
     let has_waited = store.context().has_waited;
     let mut database = Database::open(store);
     for key in keys {
@@ -29,16 +66,26 @@ fn pop<'k>(store: &mut Store<'_>, keys: &'k [Key], end: End, count: u64) -> Resu
             // A client keeps waiting if one of its keys gets another type.
             Ok(_) | Err(_) => continue,
         };
+        let mut out = Output::new(&database);
         let (set, mut parts) = open.edit(&mut database);
         let (len, count) = (set.len(), count.min(set.len()));
-        let mut members = set.take(&mut parts, if end == End::Min { 0..count } else { len - count..len });
-        if end == End::Max {
-            members.reverse();
+        let ranks = if end == End::Min { 0..count } else { len - count..len };
+        form.begin(&mut out, key, count as usize);
+        if count > ONE_PASS_MEMBERS_MAX {
+            let members = set.range(parts.read(), ranks.clone(), end == End::Max);
+            members.for_each(|(member, score)| form.add(&mut out, &member, score));
+            set.remove_range(&mut parts, ranks);
+        } else if end == End::Min || count == 1 {
+            set.take(&mut parts, ranks, &mut |member, score| form.add(&mut out, member, score));
+        } else {
+            let mut members = Vec::new();
+            set.take(&mut parts, ranks, &mut |member, score| members.push((member.to_vec(), score)));
+            members.into_iter().rev().for_each(|(member, score)| form.add(&mut out, &member, score));
         }
         if count > 0 {
             save(&mut database, &mut open, if end == End::Min { "zpopmin" } else { "zpopmax" });
         }
-        return Ok(Some((key, members)));
+        return Ok(Some(out));
     }
     Ok(None)
 }
@@ -51,14 +98,8 @@ fn wait(store: &Store<'_>, keys: &[Key], timeout_ms: u64) -> Result<Output> {
 
 fn pop_one_key(store: &mut Store<'_>, key: Key, args: Args, end: End) -> Result<Output> {
     let count = pop_count(args)?;
-    let members = pop(store, &[key], end, count.unwrap_or(1))?.map(|(_, members)| members).unwrap_or_default();
-    let mut out = Output::new(store);
-    if count.is_some() {
-        members.iter().fold(out.pairs(members.len()), |out, (member, score)| out.pair().bulk(member).double(*score));
-    } else {
-        members.iter().fold(out.array(2 * members.len()), |out, (member, score)| out.bulk(member).double(*score));
-    }
-    Ok(out)
+    let form = if count.is_some() { Form::Pairs } else { Form::Flat };
+    Ok(pop(store, &[key], end, count.unwrap_or(1), form)?.unwrap_or_else(|| Output::new(store).array(0).done()))
 }
 
 /// ZPOPMIN key [count] -- removes and returns the members with the lowest scores.
@@ -86,9 +127,7 @@ impl FromArgs for KeysAndTimeout {
 
 fn pop_or_wait(store: &mut Store<'_>, KeysAndTimeout(keys, timeout): KeysAndTimeout, end: End) -> Result<Output> {
     let timeout_ms = timeout_ms(&timeout, store.now_ms())?;
-    let Some((key, members)) = pop(store, &keys, end, 1)? else { return wait(store, &keys, timeout_ms) };
-    let (member, score) = &members[0];
-    Ok(Output::new(store).array(3).bulk(key).bulk(member).double(*score).done())
+    pop(store, &keys, end, 1, Form::KeyAndMember)?.map_or_else(|| wait(store, &keys, timeout_ms), Ok)
 }
 
 /// BZPOPMIN key [key ...] timeout -- pops the member with the lowest score from the first set that
@@ -132,11 +171,7 @@ impl MultiPop {
 
     /// Returns the reply, unless no set exists.
     fn run(&self, store: &mut Store<'_>) -> Result<Option<Output>> {
-        let Some((key, members)) = pop(store, &self.keys, self.end, self.count)? else { return Ok(None) };
-        let mut out = Output::new(store);
-        out.array(2).bulk(key).array(members.len());
-        members.iter().fold(&mut out, |out, (member, score)| out.array(2).bulk(member).double(*score));
-        Ok(Some(out))
+        pop(store, &self.keys, self.end, self.count, Form::KeyAndPairs)
     }
 }
 

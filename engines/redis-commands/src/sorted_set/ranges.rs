@@ -5,9 +5,9 @@ use std::ops::Range;
 
 use outboard_sdk::{Args, Command, Error, Key, ReadAccess, Result, Store, Value, View, command, commands};
 
-use super::{Cut, SortedSet, reply, save, store_result};
+use super::{Cut, SortedSet, reply, save, store_with};
 use crate::elements::{Rest, read};
-use crate::keyspace::{Database, Open, Parts};
+use crate::keyspace::{Database, Parts};
 use crate::numbers::{integer, parse_double};
 use crate::output::Output;
 
@@ -25,10 +25,6 @@ pub(super) const COMMANDS: &[Command] = commands![
     zremrangebylex,
     zrangestore,
 ];
-
-/// If a command removes a whole set with more members than this, its parts are freed in the
-/// background.
-const REMOVE_AT_ONCE_MAX: u64 = 128;
 
 #[derive(Copy, Clone, Eq, PartialEq)]
 enum By {
@@ -224,8 +220,8 @@ fn zrevrangebylex(store: &View, key: Key, arguments: Rest<2>) -> Result<Output> 
 fn zrangestore(store: &mut Store, destination: Key, source: Key, arguments: Rest<2>) -> Result<u64> {
     let query = Query::parse(arguments.0, Form::Store)?;
     let (set, parts) = read::<SortedSet>(store.view(), &source)?;
-    let members = set.range(parts, query.ranks(&set, &parts), false).collect();
-    store_result(store, &destination, members, "zrangestore")
+    let (ranks, owner) = (query.ranks(&set, &parts), parts.owner());
+    store_with(store, &destination, "zrangestore", |copy, parts| copy.append_copy(parts, &set, owner, ranks))
 }
 
 fn count(view: View<'_>, key: &[u8], bounds: &Bounds) -> Result<u64> {
@@ -252,10 +248,8 @@ fn remove(store: &mut Store<'_>, key: &[u8], bounds: &Bounds, event: &str) -> Re
     let (set, mut parts) = open.edit(&mut database);
     let ranks = bounds.ranks(set, &parts.read());
     let removed = ranks.end - ranks.start;
-    if removed == set.len() && removed > REMOVE_AT_ONCE_MAX {
-        save(&mut database, &mut Open::replacing(open.slot), event);
-    } else if removed > 0 {
-        set.take(&mut parts, ranks);
+    if removed > 0 {
+        set.remove_range(&mut parts, ranks);
         save(&mut database, &mut open, event);
     }
     Ok(removed)

@@ -9,6 +9,7 @@ use crate::keyspace::{self, Database, Open, Parts};
 use crate::numbers::integer;
 use crate::output::Output;
 use crate::rest::Rest;
+use crate::tree::DequeFinder;
 
 pub(super) const COMMANDS: &[Command] = commands![xack, xpending, xclaim, xautoclaim];
 
@@ -25,9 +26,10 @@ fn xack(store: &mut Store, key: Key, group: Value, ids: OneOrMore<Value>) -> Res
     let (stream, mut parts) = open.edit(&mut database);
     let Some(group) = stream.group(parts.read(), &group) else { return Ok(0) };
     let (mut changes, mut count) = (Changes::default(), 0);
+    let mut stored = group.pending_finder(parts.read());
     for id in ids {
         let id = Id::parse(&id)?;
-        if let Some(old) = changes.get(&group, parts.read(), id) {
+        if let Some(old) = changes.get(&mut stored, id) {
             changes.set(id, Some(old), None);
             count += 1;
         }
@@ -69,7 +71,7 @@ fn xpending(store: &View, key: Key, group: Value, options: Vec<Vec<u8>>) -> Resu
         rows.value((id, names.of(parts, pending), pending.idle_ms(store.now_ms()), pending.deliveries as i64));
         listed += 1;
     }
-    Ok(out.array(listed).value(rows).done())
+    Ok(out.array(listed).append(rows).done())
 }
 
 fn summary(mut out: Output, group: &Group, parts: Parts<'_>) -> Output {
@@ -142,8 +144,8 @@ impl Claim {
     }
 
     /// Gives an entry to a consumer if it is idle for long enough.
-    fn attempt(&mut self, stream: &Stream, parts: Parts<'_>, consumer: u64, id: Id, old: Option<Pending>) {
-        let Some(fields) = stream.fields(parts, id) else {
+    fn attempt(&mut self, entries: &mut DequeFinder<'_>, consumer: u64, id: Id, old: Option<Pending>) {
+        let Some(fields) = entries.get(&id.key()) else {
             if old.is_some() {
                 self.changes.set(id, old, None);
                 self.deleted.push(id);
@@ -168,7 +170,7 @@ impl Claim {
         let (mut open, mut group) = target;
         let (stream, mut parts) = open.edit(database);
         let (mut consumer, is_new) = group.meet(&mut parts, name, self.now_ms);
-        choose(self, stream, parts.read(), &group, consumer.part);
+        choose(self, &mut DequeFinder::new(&stream.entries, parts.read()), parts.read(), &group, consumer.part);
         if self.claimed > 0 {
             consumer.active_ms = Some(self.now_ms);
         }
@@ -181,7 +183,7 @@ impl Claim {
 }
 
 type Target<'k> = (Open<'k, Stream>, Group);
-type Choose<'c> = &'c mut dyn FnMut(&mut Claim, &Stream, Parts<'_>, &Group, u64);
+type Choose<'c> = &'c mut dyn FnMut(&mut Claim, &mut DequeFinder<'_>, Parts<'_>, &Group, u64);
 
 fn target<'k>(database: &mut Database<'_, '_>, key: &'k [u8], group: &[u8], consumer: &[u8]) -> Result<Target<'k>> {
     Consumer::check_name(consumer)?;
@@ -206,12 +208,13 @@ fn xclaim(store: &mut Store, key: Key, group: Value, consumer: Value, idle: Valu
         args.take()?;
     }
     group.last_id = group.last_id.max(claim.parse_options(args)?);
-    claim.run(&mut database, (open, group), &consumer, &mut |claim, stream, parts, group, consumer| {
+    claim.run(&mut database, (open, group), &consumer, &mut |claim, entries, parts, group, consumer| {
+        let mut stored = group.pending_finder(parts);
         for &id in &ids {
-            claim.attempt(stream, parts, consumer, id, claim.changes.get(group, parts, id));
+            claim.attempt(entries, consumer, id, claim.changes.get(&mut stored, id));
         }
     });
-    Ok(out.array(claim.claimed).value(claim.entries).done())
+    Ok(out.array(claim.claimed).append(claim.entries).done())
 }
 
 /// XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID] -- like XCLAIM for up
@@ -237,14 +240,14 @@ fn xautoclaim(store: &mut Store, key: Key, group: Value, name: Value, idle: Valu
     let (mut out, mut next) = (Output::new(store), Id::MIN);
     let mut database = Database::open(store);
     let target = target(&mut database, &key, &group, &name)?;
-    claim.run(&mut database, target, &name, &mut |claim, stream, parts, group, consumer| {
+    claim.run(&mut database, target, &name, &mut |claim, entries, parts, group, consumer| {
         for (attempts, (id, old)) in (0..).zip(group.pending_in(parts, None, start..=Id::MAX)) {
             if attempts == count * ATTEMPTS_PER_CLAIM || (claim.claimed + claim.deleted.len()) as u64 == count {
                 next = id;
                 break;
             }
-            claim.attempt(stream, parts, consumer, id, Some(old));
+            claim.attempt(entries, consumer, id, Some(old));
         }
     });
-    Ok(out.array(3).value(next).array(claim.claimed).value(claim.entries).value(claim.deleted).done())
+    Ok(out.array(3).value(next).array(claim.claimed).append(claim.entries).value(claim.deleted).done())
 }

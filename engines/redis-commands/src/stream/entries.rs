@@ -5,16 +5,20 @@ use outboard_sdk::{Args, Command, Error, Key, OneOrMore, Result, Store, Value, V
 use super::id::{Id, NewId};
 use super::{NO_SUCH_KEY, RUN_ENTRIES, Stream};
 use crate::codec::{put_bytes, put_number};
-use crate::keyspace::{self, Database, Parts, PartsMut};
-use crate::list::{is_worth_rebuilding, rebuild};
+use crate::keyspace::{self, Database, Parts, PartsMut, VALUE_BYTES_MAX};
 use crate::output::Output;
 use crate::rest::Rest;
-use crate::tree::End;
+use crate::tree::{CopyBudget, DequeFinder, End};
 
 pub(super) const COMMANDS: &[Command] = commands![xadd, xtrim, xlen, xrange, xrevrange, xdel, xsetid];
 
-/// Maximum size of the encoded fields of an entry, in bytes: that of a value in a table.
-const FIELDS_BYTES_MAX: usize = (1 << 20) + 256;
+/// Maximum size of the encoded fields of an entry, in bytes: the longest value, and room for
+/// some short fields beside it.
+const FIELDS_BYTES_MAX: usize = VALUE_BYTES_MAX + (64 << 10);
+/// Maximum number of fields and values of an entry. An import holds them all in memory.
+const WORDS_MAX: usize = 1 << 16;
+/// After a longer value than this, the buffer for the fields has only this much room, in bytes.
+const SPARE_BYTES: usize = 256 << 10;
 /// The number of entries that approximate trimming removes at most, unless LIMIT says otherwise.
 const DEFAULT_LIMIT: u64 = 100 * RUN_ENTRIES;
 
@@ -94,7 +98,18 @@ impl Trim {
 
 impl Stream {
     fn remove_first(&mut self, parts: &mut PartsMut<'_, '_>, count: u64) {
-        self.entries.pop(parts, End::Front, count, None);
+        let kept = count..self.len();
+        let group_parts = CopyBudget::new(self.len() - count, count).and_then(|mut budget| {
+            let fits = self.entries.fits(parts.read(), kept.clone(), &mut budget);
+            fits.then(|| self.group_parts(parts.read(), &mut budget))?
+        });
+        if let Some(group_parts) = group_parts {
+            let old = parts.abandon();
+            self.adopt_groups(parts, old, &group_parts);
+            self.entries.keep_copy(parts, old, kept);
+        } else {
+            self.entries.pop(parts, End::Front, count, None);
+        }
         self.on_first_removed(parts.read(), count);
     }
 }
@@ -104,13 +119,20 @@ pub(super) fn encode_fields(args: &mut Args, count: usize) -> Result<Vec<u8>> {
     if count == 0 || count % 2 == 1 {
         return Err(Error::wrong_count("xadd"));
     }
+    if count > WORDS_MAX {
+        return Err("ERR Elements are too large to be stored: an entry of a stream has at most 32768 fields".into());
+    }
     let mut fields = Vec::with_capacity(128);
     put_number(&mut fields, count as u64);
     for _ in 0..count {
-        put_bytes(&mut fields, &args.take()?);
-        if fields.len() > FIELDS_BYTES_MAX {
-            return Err("ERR Elements are too large to be stored: an entry of a stream has at most 1 MiB".into());
+        let word = args.take()?;
+        if fields.len() + word.len() > FIELDS_BYTES_MAX {
+            return Err("ERR Elements are too large to be stored: an entry of a stream has at most 17 MiB".into());
         }
+        if word.len() > SPARE_BYTES {
+            fields.reserve_exact(word.len() + SPARE_BYTES);
+        }
+        put_bytes(&mut fields, &word);
     }
     Ok(fields)
 }
@@ -178,19 +200,7 @@ fn xtrim(store: &mut Store, key: Key, rest: Rest<2>) -> Result<u64> {
     let mut open = database.collection::<Stream>(&key)?;
     let (stream, mut parts) = open.edit(&mut database);
     let count = trim.count(stream, parts.read());
-    if stream.group_count == 0 && is_worth_rebuilding(stream.len() - count, count) {
-        let (mut old, mut kept) = (std::mem::take(stream), Vec::new());
-        std::mem::take(&mut old.entries).visit(parts.read(), count..u64::MAX, End::Front, &mut |key, fields| {
-            kept.push((key.to_vec(), fields.to_vec()));
-            true
-        });
-        let kept: Vec<(&[u8], &[u8])> = kept.iter().map(|(key, fields)| (&key[..], &fields[..])).collect();
-        rebuild(&mut database, open, "xtrim", &mut |stream, parts| {
-            *stream = std::mem::take(&mut old);
-            stream.entries.push(parts, End::Back, &kept);
-            stream.on_first_removed(parts.read(), count);
-        });
-    } else if count > 0 {
+    if count > 0 {
         stream.remove_first(&mut parts, count);
         database.save(&mut open, "xtrim");
     }
@@ -207,9 +217,9 @@ fn xdel(store: &mut Store, key: Key, ids: OneOrMore<Value>) -> Result<u64> {
     }
     let ids = ids.iter().map(|id| Id::parse(id)).collect::<Result<Vec<Id>>>()?;
     let (stream, mut parts) = open.edit(&mut database);
-    let mut ranks = Vec::new();
+    let (mut ranks, mut finder) = (Vec::new(), DequeFinder::new(&stream.entries, parts.read()));
     for id in ids {
-        if let Ok(rank) = stream.entries.search(parts.read(), &id.key()) {
+        if let Some(rank) = finder.rank(&id.key()) {
             ranks.push(rank);
             stream.max_deleted_id = stream.max_deleted_id.max(id);
         }

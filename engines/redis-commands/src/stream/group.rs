@@ -11,6 +11,7 @@
 //! Invariant: an id is pending in a group exactly if it is pending at the consumer that its
 //! [`Pending`] names.
 
+use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
 use outboard_sdk::{Map, Result};
@@ -18,13 +19,19 @@ use outboard_sdk::{Map, Result};
 use super::Stream;
 use super::id::Id;
 use crate::codec::{Reader, put_bytes, put_number};
-use crate::keyspace::{Parts, PartsMut};
-use crate::tree::Tree;
+use crate::keyspace::{Owner, Parts, PartsMut};
+use crate::tree::{CopyBudget, Finder, Tree};
 
 const GROUPS: &[u8] = b"g";
 
 /// Maximum length of a consumer's name, in bytes.
 const CONSUMER_NAME_BYTES_MAX: usize = 64 << 10;
+
+/// Up to this many changes of pending entries are encoded at a time, which bounds their memory.
+const SAVED_AT_ONCE_MAX: usize = 4096;
+
+/// Copying a part costs as much as this many of its bytes.
+const PART_COST_BYTES: usize = 1 << 10;
 
 pub(super) struct Group {
     part: u64,
@@ -69,8 +76,17 @@ impl Changes {
     }
 
     /// The state of an id after the changes.
-    pub(super) fn get(&self, group: &Group, parts: Parts<'_>, id: Id) -> Option<Pending> {
-        self.0.get(&id).map_or_else(|| group.pending(parts, id), |(_, new)| *new)
+    pub(super) fn get(&self, stored: &mut PendingFinder<'_>, id: Id) -> Option<Pending> {
+        self.0.get(&id).map_or_else(|| stored.get(id), |(_, new)| *new)
+    }
+}
+
+/// Looks up the pending entries of a group.
+pub(super) struct PendingFinder<'a>(Finder<'a>);
+
+impl PendingFinder<'_> {
+    fn get(&mut self, id: Id) -> Option<Pending> {
+        self.0.get(&id.key()).map(|bytes| Pending::decode(&bytes))
     }
 }
 
@@ -121,6 +137,34 @@ impl Stream {
         }
     }
 
+    /// Returns the numbers of all parts that belong to groups, if the budget pays for them.
+    pub(super) fn group_parts(&self, parts: Parts<'_>, budget: &mut CopyBudget) -> Option<Vec<u64>> {
+        let (names, mut numbers) = (self.group_names(parts), Vec::new());
+        let add: &mut dyn FnMut(u64, usize) -> bool = &mut |number, bytes| {
+            numbers.push(number);
+            budget.spend(bytes + PART_COST_BYTES)
+        };
+        let fits = names.visit_parts(&parts, add)
+            && names.range(parts, 0..u64::MAX, false).all(|(_, part)| {
+                let group = Group::load(parts, Reader(&part).number());
+                add(group.part, group.encode().len())
+                    && group.pending.visit_parts(&parts, add)
+                    && group.consumers.visit_parts(&parts, add)
+                    && group.all_consumers(parts).all(|consumer| {
+                        add(consumer.part, consumer.encode().len()) && consumer.pending.visit_parts(&parts, add)
+                    })
+            });
+        fits.then_some(numbers)
+    }
+
+    /// Copies the groups from an abandoned owner. `numbers` are its [`Stream::group_parts`].
+    pub(super) fn adopt_groups(&mut self, parts: &mut PartsMut<'_, '_>, old: Owner, numbers: &[u64]) {
+        if self.group_count > 0 {
+            parts.adopt(old, numbers);
+            self.set_group_names(parts, &self.group_names(parts.read_other(old)));
+        }
+    }
+
     /// Adds a group that does not exist.
     pub(super) fn add_group(&mut self, parts: &mut PartsMut<'_, '_>, name: &[u8], last_id: Id, read: Option<u64>) {
         let (pending, consumers) = Default::default();
@@ -131,9 +175,11 @@ impl Stream {
     }
 
     pub(super) fn remove_group(&mut self, parts: &mut PartsMut<'_, '_>, name: &[u8], mut group: Group) {
-        for (_, part) in group.consumers.take_range(parts, 0..u64::MAX) {
+        let consumers: Vec<_> = group.consumers.range(parts.read(), 0..u64::MAX, false).map(|(_, part)| part).collect();
+        for part in consumers {
             Consumer::load(parts.read(), Reader(&part).number()).discard(parts);
         }
+        group.consumers.remove_range(parts, 0..u64::MAX);
         group.pending.discard_short(parts);
         parts.remove_numbered(group.part);
         let mut names = self.group_names(parts.read());
@@ -159,8 +205,8 @@ impl Group {
         bytes
     }
 
-    pub(super) fn pending(&self, parts: Parts<'_>, id: Id) -> Option<Pending> {
-        self.pending.get(&parts, &id.key()).map(|bytes| Pending::decode(&bytes))
+    pub(super) fn pending_finder<'a>(&'a self, parts: Parts<'a>) -> PendingFinder<'a> {
+        PendingFinder(Finder::new(Cow::Borrowed(&self.pending), parts))
     }
 
     /// Iterates over the pending entries in a range: those of one consumer, or all.
@@ -170,8 +216,9 @@ impl Group {
         consumer: Option<&'a Consumer>,
         ids: RangeInclusive<Id>,
     ) -> impl Iterator<Item = (Id, Pending)> {
+        let mut finder = self.pending_finder(parts);
         between(consumer.map_or(&self.pending, |consumer| &consumer.pending), parts, ids).map(move |(id, value)| {
-            let pending = if consumer.is_some() { self.pending(parts, id) } else { Some(Pending::decode(&value)) };
+            let pending = if consumer.is_some() { finder.get(id) } else { Some(Pending::decode(&value)) };
             (id, pending.expect("what is pending at a consumer is pending in its group"))
         })
     }
@@ -211,29 +258,33 @@ impl Group {
 
     /// Writes the group, the consumer that the command acts for, and changes of pending entries.
     pub(super) fn save(mut self, parts: &mut PartsMut<'_, '_>, mut acting: Option<Consumer>, changes: Changes) {
-        let rows: Vec<_> =
-            changes.0.into_iter().map(|(id, (old, new))| (id.key(), old, new, new.map(Pending::encode))).collect();
-        let own: Vec<_> = rows.iter().map(|(key, _, _, value)| (&key[..], value.as_deref())).collect();
-        self.pending.apply(parts, &own);
-        parts.put_numbered(self.part, &self.encode());
-
-        let mut moves = Map::<u64, Vec<(&[u8], Option<&[u8]>)>>::new();
+        // For each consumer, the ids that it gets or loses.
+        let mut moves = Map::<u64, Vec<([u8; 16], Option<&[u8]>)>>::new();
         if let Some(acting) = &acting {
             moves.insert(acting.part, Vec::new());
         }
-        for (key, old, new, _) in &rows {
-            let new = new.map(|new| new.consumer);
-            for (consumer, value) in [(*old, None), (new, Some(&b""[..]))] {
-                if let Some(consumer) = consumer.filter(|_| *old != new) {
-                    moves.entry(consumer).or_default().push((key, value));
+        let mut changes = changes.0.into_iter();
+        while changes.len() > 0 {
+            let mut rows = Vec::with_capacity(changes.len().min(SAVED_AT_ONCE_MAX));
+            for (id, (old, new)) in changes.by_ref().take(SAVED_AT_ONCE_MAX) {
+                rows.push((id.key(), new.map(Pending::encode)));
+                let new = new.map(|new| new.consumer);
+                for (consumer, value) in [(old, None), (new, Some(&b""[..]))] {
+                    if let Some(consumer) = consumer.filter(|_| old != new) {
+                        moves.entry(consumer).or_default().push((id.key(), value));
+                    }
                 }
             }
+            self.pending
+                .apply(parts, &rows.iter().map(|(key, value)| (&key[..], value.as_deref())).collect::<Vec<_>>());
         }
+        parts.put_numbered(self.part, &self.encode());
+
         for (part, changes) in moves {
             let loaded = acting.take_if(|acting| acting.part == part);
             let mut consumer = loaded.unwrap_or_else(|| Consumer::load(parts.read(), part));
-            consumer.pending.apply(parts, &changes);
-            consumer.save(parts);
+            consumer.pending.apply(parts, &changes.iter().map(|(key, value)| (&key[..], *value)).collect::<Vec<_>>());
+            parts.put_numbered(part, &consumer.encode());
         }
     }
 }
@@ -253,11 +304,11 @@ impl Consumer {
         Consumer { part, seen_ms, active_ms, pending: Tree::decode(reader), name: reader.bytes().to_vec() }
     }
 
-    fn save(&self, parts: &mut PartsMut<'_, '_>) {
+    fn encode(&self) -> Vec<u8> {
         let mut bytes = encoded(&[self.seen_ms, self.active_ms.map_or(0, |active_ms| active_ms + 1)]);
         self.pending.encode(&mut bytes);
         put_bytes(&mut bytes, &self.name);
-        parts.put_numbered(self.part, &bytes);
+        bytes
     }
 
     fn discard(self, parts: &mut PartsMut<'_, '_>) {

@@ -97,12 +97,7 @@ impl Stream {
     }
 
     fn id_at(&self, parts: Parts<'_>, rank: u64) -> Option<Id> {
-        self.entries.at(parts, rank).map(|(key, _)| Id::from_key(&key))
-    }
-
-    /// The encoded fields of an entry.
-    fn fields(&self, parts: Parts<'_>, id: Id) -> Option<Vec<u8>> {
-        self.entries.get(parts, &id.key())
+        self.entries.key_at(parts, rank).map(|key| Id::from_key(&key))
     }
 
     /// Appends the entries with these ranks to a reply as an array, and returns their ids.

@@ -9,7 +9,7 @@ use crate::keyspace::{self, Database, Parts};
 use crate::list::wait;
 use crate::output::Output;
 use crate::rest::Rest;
-use crate::tree::End;
+use crate::tree::{DequeFinder, End};
 
 pub(super) const COMMANDS: &[Command] = commands![xread, xreadgroup];
 
@@ -95,7 +95,7 @@ impl Found {
             streams if out.is_resp2() => out.array(streams),
             streams => out.map(streams),
         }
-        .value(self.body)
+        .append(self.body)
         .done()
     }
 }
@@ -236,8 +236,9 @@ impl Delivery<'_> {
         let later = consumer.pending.len() - consumer.pending.rank(&self.parts, &start.key());
         let count = later.min(limit_of(self.request.count)) as usize;
         out.array(count);
+        let mut entries = DequeFinder::new(&self.stream.entries, self.parts);
         for (id, old) in group.pending_in(self.parts, Some(consumer), start..=Id::MAX).take(count) {
-            let Some(fields) = self.stream.fields(self.parts, id) else {
+            let Some(fields) = entries.get(&id.key()) else {
                 out.array(2).value(id).nil_array();
                 continue;
             };

@@ -188,7 +188,7 @@ pub(crate) fn import_pending(database: &mut Database<'_, '_>, key: &[u8], mut wo
                 part
             }
         };
-        let old = changes.get(&group, parts.read(), id);
+        let old = changes.get(&mut group.pending_finder(parts.read()), id);
         changes.set(id, old, Some(Pending { consumer, delivered_ms, deliveries }));
     }
     group.save(&mut parts, None, changes);

@@ -9,6 +9,9 @@ use crate::long_double::LongDouble;
 
 pub(super) const COMMANDS: &[Command] = commands![incr, incrby, decr, decrby, incrbyfloat];
 
+/// No number has more bytes than this, so a longer string is not read.
+const NUMBER_BYTES_MAX: u64 = 16 << 10;
+
 /// INCR key -- adds 1 to the number and returns the result; a missing key counts as 0.
 #[command(write)]
 fn incr(store: &mut Store, key: Key) -> Result<i64> {
@@ -55,6 +58,8 @@ fn incrbyfloat(store: &mut Store, key: Key, by: Value) -> Result<String> {
 /// Parses the value of a key; a missing one is 0. Fails if it is not a string.
 fn number<T: Default>(view: View<'_>, slot: &Slot<'_>, parse: fn(&[u8]) -> Option<T>) -> Result<Option<T>> {
     let Some(record) = slot.record() else { return Ok(Some(T::default())) };
-    length(Some(record))?;
-    Ok(bytes(view, record).ok().and_then(|text| parse(&text)))
+    if length(Some(record))? > NUMBER_BYTES_MAX {
+        return Ok(None);
+    }
+    Ok(parse(&bytes(view, record)?))
 }

@@ -1,5 +1,5 @@
-//! Strings. These commands write a string as the body of its key's record. They also accept the
-//! long strings that the commands on bits create.
+//! Strings. These commands write a string of up to 1 MiB as the body of its key's record, and a
+//! longer one in parts (`long_string.rs`).
 
 mod counters;
 mod lcs;
@@ -13,7 +13,8 @@ use outboard_sdk::{
     reply,
 };
 
-use crate::keyspace::{self, Database, Kind, Record, Slot};
+use crate::compare::equal;
+use crate::keyspace::{self, Database, Kind, Record, Slot, VALUE_BYTES_MAX, check_value};
 use crate::long_string;
 
 pub(crate) const COMMANDS: &[Command] = concat_commands![
@@ -23,17 +24,16 @@ pub(crate) const COMMANDS: &[Command] = concat_commands![
     commands![mget, getdel, cas, append, strlen, getrange, substr, setrange, lcs::lcs],
 ];
 
-/// Maximum length of a string in one record, in bytes.
-const WRITE_BYTES_MAX: u64 = 1 << 20;
-/// Maximum number of bytes that they read of a long string. No reply can have more.
-const READ_BYTES_MAX: u64 = 16 << 20;
-
 /// A string as a reply. It is copied only when the reply is written.
 struct Text(Record);
 
 impl Text {
     fn of(view: View<'_>, record: Record) -> Result<Text> {
-        Ok(Text(if record.kind == Kind::String { record } else { Record::string(&bytes(view, &record)?, None) }))
+        if record.kind == Kind::String {
+            return Ok(Text(record));
+        }
+        check_reply(length(Some(&record))?)?;
+        Ok(Text(long_string::gathered(view, &record)))
     }
 
     fn of_slot(view: View<'_>, slot: &Slot<'_>) -> Result<Option<Text>> {
@@ -65,10 +65,16 @@ fn bytes<'r>(view: View<'_>, record: &'r Record) -> Result<Cow<'r, [u8]>> {
 }
 
 fn part(view: View<'_>, record: &Record, range: Range<u64>) -> Result<Vec<u8>> {
-    if range.end - range.start > READ_BYTES_MAX {
+    check_reply(range.end - range.start)?;
+    Ok(long_string::read(view, record, range))
+}
+
+/// Fails if a reply would hold more bytes of a string than a command can write at once.
+fn check_reply(bytes: u64) -> Result<()> {
+    if bytes > VALUE_BYTES_MAX as u64 {
         return Err(Error::constant("ERR the string is too long for one reply; read it in parts, with GETRANGE"));
     }
-    Ok(long_string::read(view, record, range))
+    Ok(())
 }
 
 /// Returns the value of a key if it is a string.
@@ -79,7 +85,8 @@ pub(crate) fn value_of(view: View<'_>, key: &[u8]) -> Option<Vec<u8>> {
 /// Gives a key a new string and keeps its expiry.
 fn rewrite(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, value: &[u8], event: &str) {
     let expires_ms = slot.record().and_then(|record| record.expires_ms);
-    database.put(slot, Record::string(value, expires_ms));
+    let record = long_string::whole(database, value, expires_ms);
+    database.put(slot, record);
     database.notify(event, slot.key);
 }
 
@@ -115,10 +122,11 @@ fn getdel(store: &mut Store, key: Key) -> Result<Option<Text>> {
 /// Redis has no such command. It keeps the time to live, like APPEND.
 #[command(write)]
 fn cas(store: &mut Store, key: Key, expected: Value, new: Value) -> Result<Option<i64>> {
+    check_value(&new)?;
     let mut database = Database::open(store);
     let mut slot = database.find_existing(&key);
     let Some(record) = slot.record() else { return Ok(None) };
-    if length(Some(record))? != expected.len() as u64 || *bytes(database.view(), record)? != *expected {
+    if length(Some(record))? != expected.len() as u64 || !equal(&bytes(database.view(), record)?, &expected) {
         return Ok(Some(0));
     }
     rewrite(&mut database, &mut slot, &new, "set");
@@ -177,11 +185,11 @@ fn setrange(store: &mut Store, key: Key, offset: i64, value: Value) -> Result<u6
 /// Writes bytes into a string, and returns its new length.
 fn overwrite(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, at: u64, value: &[u8], event: &str) -> Result<u64> {
     let new_length = length(slot.record())?.max(at + value.len() as u64);
-    let is_long = slot.record().is_some_and(|record| record.kind == Kind::LongString);
-    if new_length > if is_long { long_string::BYTES_MAX } else { WRITE_BYTES_MAX } {
+    if new_length > long_string::BYTES_MAX {
         return Err(Error::constant("ERR string exceeds maximum allowed size (proto-max-bulk-len)"));
     }
-    if is_long {
+    if new_length > long_string::WHOLE_BYTES_MAX || slot.record().is_some_and(|record| record.kind == Kind::LongString)
+    {
         long_string::write(database, slot, at, value);
         database.notify(event, slot.key);
         return Ok(new_length);

@@ -4,14 +4,15 @@ use kv_commands::options::{GetexOption, Lifetime, SetOptions, Unit};
 use outboard_sdk::{Command, Key, OneOrMore, ReadAccess, Reply, Result, Store, Value, command, commands, reply};
 
 use super::Text;
-use crate::expiry;
-use crate::keyspace::{self, Database, Record, Slot};
+use crate::keyspace::{self, Database, Slot, check_value};
+use crate::{expiry, long_string};
 
 pub(super) const COMMANDS: &[Command] = commands![set, setex, psetex, setnx, mset, msetnx, getset, getex];
 
 /// Replaces the value of a key and its expiry.
 fn replace(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, value: &[u8], expires_ms: Option<u64>) {
-    database.put(slot, Record::string(value, expires_ms));
+    let record = long_string::whole(database, value, expires_ms);
+    database.put(slot, record);
     database.notify("set", slot.key);
     if expires_ms.is_some() {
         database.notify("expire", slot.key);
@@ -32,6 +33,10 @@ impl Reply for Answer {
             Answer::Old(None) => reply::write_nil(out),
         }
     }
+
+    fn bytes_hint(&self) -> usize {
+        if let Answer::Old(Some(text)) = self { text.bytes_hint() } else { ().bytes_hint() }
+    }
 }
 
 /// SET key value [NX|XX] [GET] [EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms|KEEPTTL] -- stores
@@ -39,6 +44,7 @@ impl Reply for Answer {
 #[command(write)]
 fn set(store: &mut Store, key: Key, value: Value, options: SetOptions) -> Result<Answer> {
     let expires_ms = options.expires_ms(store.now_ms())?;
+    check_value(&value)?;
     let mut database = Database::open(store);
     let mut slot = database.find(&key)?;
     let old = if options.returns_old { Text::of_slot(database.view(), &slot)? } else { None };
@@ -68,6 +74,7 @@ fn psetex(store: &mut Store, key: Key, ms: Value, value: Value) -> Result<()> {
 }
 
 fn set_expiring(store: &mut Store, key: &[u8], value: &[u8], expires_ms: u64) -> Result<()> {
+    check_value(value)?;
     let mut database = Database::open(store);
     let mut slot = database.find(key)?;
     replace(&mut database, &mut slot, value, Some(expires_ms));
@@ -77,6 +84,7 @@ fn set_expiring(store: &mut Store, key: &[u8], value: &[u8], expires_ms: u64) ->
 /// SETNX key value -- stores the value if the key does not exist; 1 if it was stored, else 0.
 #[command(write)]
 fn setnx(store: &mut Store, key: Key, value: Value) -> Result<i64> {
+    check_value(&value)?;
     let mut database = Database::open(store);
     let mut slot = database.find(&key)?;
     if slot.record().is_some() {
@@ -89,6 +97,7 @@ fn setnx(store: &mut Store, key: Key, value: Value) -> Result<i64> {
 /// GETSET key value -- stores the value and returns the previous one, or nil.
 #[command(write)]
 fn getset(store: &mut Store, key: Key, value: Value) -> Result<Option<Text>> {
+    check_value(&value)?;
     let mut database = Database::open(store);
     let mut slot = database.find(&key)?;
     let old = Text::of_slot(database.view(), &slot)?;
@@ -99,7 +108,7 @@ fn getset(store: &mut Store, key: Key, value: Value) -> Result<Option<Text>> {
 /// MSET key value [key value ...] -- stores all values in one step.
 #[command(write)]
 fn mset(store: &mut Store, pairs: OneOrMore<(Key, Value)>) -> Result<()> {
-    pairs.iter().try_for_each(|(key, _)| keyspace::check_key(key))?;
+    pairs.iter().try_for_each(|(key, value)| keyspace::check_key(key).and(check_value(value)))?;
     let mut database = Database::open(store);
     for (key, value) in pairs {
         let mut slot = database.find(&key)?;

@@ -4,7 +4,7 @@ use outboard_sdk::{Command, Error, Result, Value, View, command, commands};
 
 use super::{Piece, Place};
 use crate::codec::Reader;
-use crate::elements::{dictionary, position};
+use crate::elements::dictionary;
 use crate::hash::Hash;
 use crate::keyspace::{Collection, DATABASES, DatabaseTables, Kind, Parts, Record};
 use crate::list::List;
@@ -20,7 +20,8 @@ pub(super) const COMMANDS: &[Command] = commands![export];
 const PAGE_ITEMS: usize = 4_096;
 /// A page ends when it has reached this size, in bytes.
 const PAGE_BYTES: usize = 1 << 20;
-/// Maximum length of a string that is exported as one word, in bytes: that of an argument.
+/// Maximum length of a string that is exported as one word, in bytes. Every engine takes such an
+/// argument.
 const WORD_BYTES_MAX: u64 = 1 << 20;
 
 /// Where a page begins. It is encoded as four numbers of 8 bytes and the key; empty at the start.
@@ -72,14 +73,14 @@ impl Page {
             if !record.is_live(view.now_ms()) {
                 return None;
             }
-            let mut piece = Piece { kind: record.kind.name(), ..Piece::default() };
+            let mut piece = Piece::new(view, record.kind.name());
             let next = fill(&mut piece, view, record, at.place);
             self.out.array(8).value(u64::from(at.database)).bulk(&at.key).bulk(piece.kind).value(record.expires_ms);
             self.out.value(piece.length).value(at.piece).value(u64::from(next.is_some()));
-            self.out.array(piece.words).raw(&piece.encoded);
             self.pieces += 1;
             self.items_left = self.items_left.saturating_sub(piece.elements);
             self.bytes += piece.encoded.len();
+            self.out.array(piece.words).append(piece.encoded);
             (at.piece, at.place) = (at.piece + 1, next?);
         }
     }
@@ -111,7 +112,7 @@ fn export(store: &View, scope: Value, prefix: Value, cursor: Value) -> Result<Ou
         }),
         _ => return Err(Error::SYNTAX),
     };
-    Ok(Output::new(store).array(2).value(next.map(|next| next.encode())).array(page.pieces).value(page.out).done())
+    Ok(Output::new(store).array(2).value(next.map(|next| next.encode())).array(page.pieces).append(page.out).done())
 }
 
 /// Adds the keys of the selected database. Returns where to continue if they do not all fit.
@@ -192,11 +193,12 @@ fn fill_hash(piece: &mut Piece, hash: &Hash, parts: Parts<'_>, place: Place) -> 
         return None;
     }
     let mut last = None;
-    for (field, value) in dictionary::iter_from(parts, place.position) {
-        let position = position(&field);
+    for stored in dictionary::stored_from(parts, place.position) {
+        let position = stored.position();
         if last.replace(position) != Some(position) && !piece.admits() {
             return Some(Place { position, ..place });
         }
+        let (field, value) = stored.into_pair(&parts);
         piece.word(&field).word(&value);
     }
     None

@@ -14,13 +14,14 @@
 //! | `stream_group`   | group, last delivered id, count read | consumer, time seen, time active |
 //! | `stream_pending` | the same                             | id, consumer, time, deliveries   |
 //!
-//! A `bitmap` is a string that is too long for one argument. It has zeros between its elements.
+//! A `bitmap` is a string of more than 1 MiB. It has zeros between its elements.
 
 mod export;
 mod import;
 
-use outboard_sdk::{Command, concat_commands, reply};
+use outboard_sdk::{Command, View, concat_commands};
 
+use crate::output::Output;
 pub(crate) use import::{number, optional_number};
 
 pub(crate) const COMMANDS: &[Command] = concat_commands![export::COMMANDS, import::COMMANDS];
@@ -38,7 +39,6 @@ pub(crate) struct Place {
 }
 
 /// A piece that is being written.
-#[derive(Default)]
 pub(crate) struct Piece {
     pub(crate) kind: &'static str,
     /// The number of elements of the whole value, or the bytes of a string.
@@ -46,10 +46,14 @@ pub(crate) struct Piece {
     pub(crate) elements: usize,
     words: usize,
     /// The words, as elements of a reply.
-    encoded: Vec<u8>,
+    encoded: Output,
 }
 
 impl Piece {
+    fn new(view: View<'_>, kind: &'static str) -> Piece {
+        Piece { kind, length: 0, elements: 0, words: 0, encoded: Output::new(&view) }
+    }
+
     /// Counts one more element, unless the piece is full.
     pub(crate) fn admits(&mut self) -> bool {
         let has_room = self.elements == 0 || (self.elements < PIECE_ELEMENTS && self.encoded.len() < PIECE_BYTES);
@@ -58,7 +62,7 @@ impl Piece {
     }
 
     pub(crate) fn word(&mut self, word: &[u8]) -> &mut Piece {
-        reply::write_bytes(&mut self.encoded, word);
+        self.encoded.bulk(word);
         self.words += 1;
         self
     }

@@ -103,8 +103,7 @@ impl Changed {
                 key
             } else if self.is_leaf {
                 first.key.encode(&mut page);
-                separator =
-                    shortest_between(&all[piece.start - 1].key.load(&parts.read()), &first.key.load(&parts.read()));
+                separator = all[piece.start - 1].key.shortest_up_to(&parts.read(), first.key);
                 Cell::key(parts, &separator)
             } else {
                 Cell::EMPTY.encode(&mut page);
@@ -182,10 +181,4 @@ fn pieces(all: &[Entry<'_>], growth: Growth) -> Vec<Range<usize>> {
         return pieces.into_iter().rev().map(|piece| all.len() - piece.end..all.len() - piece.start).collect();
     }
     pieces
-}
-
-/// The shortest key that is greater than `left` and not greater than `right`.
-fn shortest_between(left: &[u8], right: &[u8]) -> Vec<u8> {
-    let common = left.iter().zip(right).take_while(|(one, other)| one == other).count();
-    right[..right.len().min(common + 1)].to_vec()
 }

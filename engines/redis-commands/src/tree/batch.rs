@@ -3,8 +3,8 @@
 use super::balance::Growth;
 use super::page::{Cell, Entry, entries};
 use super::search::starts;
-use super::{End, Path, Step, Target, Tree};
-use crate::keyspace::PartsMut;
+use super::{End, INSERTED_AT_ONCE_MAX, Path, Removal, Step, Target, Tree};
+use crate::keyspace::{Parts, PartsMut};
 
 impl Tree {
     /// Sets the values of keys, and removes the keys without a value. The keys must ascend.
@@ -39,7 +39,8 @@ impl Tree {
                     let last = entries(&page[end..]).find(|entry| entry.key.compare(&parts.read(), key).is_ge());
                     last.is_some()
                 };
-                if rank < self.len && !changes.first().is_some_and(|(key, _)| is_inside(key)) {
+                let is_full = added >= INSERTED_AT_ONCE_MAX as i64;
+                if is_full || (rank < self.len && !changes.first().is_some_and(|(key, _)| is_inside(key))) {
                     break;
                 }
             }
@@ -49,7 +50,7 @@ impl Tree {
     }
 
     /// Removes the elements with these ranks, which must ascend.
-    pub(super) fn remove_ranks(&mut self, parts: &mut PartsMut<'_, '_>, ranks: &[u64]) {
+    pub(crate) fn remove_ranks(&mut self, parts: &mut PartsMut<'_, '_>, ranks: &[u64]) {
         let mut done = 0;
         while let Some(&first) = ranks.get(done) {
             let path = self.descend(&parts.read(), Target::Rank(first - done as u64)).into_owned();
@@ -114,9 +115,30 @@ fn discard_below(parts: &mut PartsMut<'_, '_>, page: &[u8], height: u8) {
     }
 }
 
+pub(super) fn visit_parts_below(
+    parts: &Parts<'_>,
+    page: &[u8],
+    height: u8,
+    visitor: &mut dyn FnMut(u64, usize) -> bool,
+) -> bool {
+    entries(page).all(|entry| {
+        let mut long = [entry.key, entry.value].into_iter().filter_map(Cell::part);
+        long.all(|number| visitor(number, parts.numbered(number).len()))
+            && (height == 0 || {
+                let child = parts.numbered(entry.child().page);
+                visitor(entry.child().page, child.len()) && visit_parts_below(parts, &child, height - 1, visitor)
+            })
+    })
+}
+
 /// Removes whole leaves that follow the leaf of a path in its parent, with up to `limit` elements,
 /// and returns their number. The caller then removes the leaf itself, which corrects the counts.
-pub(super) fn remove_next_leaves(parts: &mut PartsMut<'_, '_>, path: &mut Path<'_>, limit: u64) -> u64 {
+pub(super) fn remove_next_leaves(
+    parts: &mut PartsMut<'_, '_>,
+    path: &mut Path<'_>,
+    limit: u64,
+    removal: &mut Removal<'_>,
+) -> u64 {
     let [.., Step { page, at, .. }, _] = &mut path.steps[..] else { return 0 };
     let start = Entry::at(page, *at).at.end;
     let (mut end, mut removed) = (start, 0);
@@ -126,7 +148,7 @@ pub(super) fn remove_next_leaves(parts: &mut PartsMut<'_, '_>, path: &mut Path<'
             break;
         }
         let leaf = parts.read().numbered(child.page);
-        entries(&leaf).for_each(|element| element.free(parts));
+        entries(&leaf).for_each(|element| removal.free(parts, &element));
         parts.remove_numbered(child.page);
         entry.key.free(parts);
         (end, removed) = (start + entry.at.end, removed + child.count);

@@ -9,9 +9,9 @@ use std::ops::Range;
 
 use outboard_sdk::Pair;
 
-use super::Tree;
 use super::page::{Cell, Entry, INLINE_BYTES_MAX};
 use super::search::nth_start;
+use super::{Target, Tree};
 use crate::codec::{Reader, put_number};
 use crate::keyspace::{Parts, PartsMut};
 
@@ -44,9 +44,9 @@ impl End {
 /// A sequence of elements as in a [`Tree`]. The caller saves it after a change.
 #[derive(Default, Debug)]
 pub(crate) struct Deque {
-    front: Tree,
-    middle_len: u64,
-    back: Tree,
+    pub(super) front: Tree,
+    pub(super) middle_len: u64,
+    pub(super) back: Tree,
 }
 
 /// Receives a key and its value, and returns whether to continue.
@@ -89,11 +89,23 @@ impl Deque {
             let mut elements = tree.range(parts, ranks, from == End::Back);
             while let Some(start) = elements.next_start() {
                 let entry = Entry::at(&elements.leaf, start);
-                if !visitor(&entry.key.load(&parts), &entry.value.load(&parts)) {
+                if !visitor(&entry.key.load(&parts), &entry.value.load_next(&parts, &mut elements.ahead)) {
                     return;
                 }
             }
         }
+    }
+
+    /// Returns the key of the element with this rank, without reading its value.
+    pub(crate) fn key_at(&self, parts: Parts<'_>, rank: u64) -> Option<Vec<u8>> {
+        let [front, middle, back] = self.spans();
+        let (tree, span) = match rank {
+            rank if rank < front.end => (&self.front, front),
+            rank if rank < middle.end => (&self.middle(&parts), middle),
+            rank if rank < back.end => (&self.back, back),
+            _ => return None,
+        };
+        Some(tree.descend(&parts, Target::Rank(rank - span.start)).entry().key.load(&parts).into_owned())
     }
 
     /// Returns the element with this rank.
@@ -104,12 +116,6 @@ impl Deque {
             false
         });
         found
-    }
-
-    /// Returns the value of a key.
-    pub(crate) fn get(&self, parts: Parts<'_>, key: &[u8]) -> Option<Vec<u8>> {
-        let buffered = self.back.get(&parts, key).or_else(|| self.front.get(&parts, key));
-        buffered.or_else(|| self.middle(&parts).get(&parts, key))
     }
 
     /// Returns the rank of a key or, as an error, the number of smaller keys.
@@ -220,7 +226,7 @@ impl Deque {
         if end == End::Front { &mut self.front } else { &mut self.back }
     }
 
-    fn middle(&self, parts: &Parts<'_>) -> Tree {
+    pub(super) fn middle(&self, parts: &Parts<'_>) -> Tree {
         if self.middle_len == 0 {
             return Tree::default();
         }

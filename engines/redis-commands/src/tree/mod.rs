@@ -13,21 +13,31 @@
 mod balance;
 mod batch;
 mod deque;
+mod finder;
 mod page;
 mod search;
 #[cfg(test)]
 mod tests;
+mod trim;
 
 use std::borrow::Cow;
 
 use outboard_sdk::Pair;
 
 use crate::codec::{Reader, put_bytes, put_number};
-use crate::keyspace::{Parts, PartsMut};
+use crate::keyspace::{Parts, PartsMut, ReadAhead};
 use balance::Growth;
 pub(crate) use deque::{Deque, End};
+pub(crate) use finder::{DequeFinder, Finder};
 use page::{Cell, Entry, entries};
 use search::{child_with_key, child_with_rank, nth_start, place_of_key, starts};
+pub(crate) use trim::CopyBudget;
+
+/// An insertion writes the pages of up to this many elements at a time, which bounds its memory.
+const INSERTED_AT_ONCE_MAX: usize = 4096;
+
+/// Receives the key of an element before it is removed.
+pub(crate) type OnRemove<'f> = &'f mut dyn FnMut(&mut PartsMut<'_, '_>, Cow<'_, [u8]>);
 
 /// A counted tree. The methods that change it write its pages; the caller saves the tree itself.
 #[derive(Clone, Default, Debug)]
@@ -136,7 +146,21 @@ impl Tree {
     /// Iterates over the elements with these ranks. It holds one leaf in memory.
     pub(crate) fn range<'t>(&'t self, parts: Parts<'t>, ranks: std::ops::Range<u64>, reverse: bool) -> Elements<'t> {
         let ranks = ranks.start..ranks.end.min(self.len);
-        Elements { tree: self, parts, ranks, reverse, leaf: Cow::Borrowed(&[]), starts: Vec::new() }
+        Elements {
+            tree: self,
+            parts,
+            ranks,
+            reverse,
+            leaf: Cow::Borrowed(&[]),
+            starts: Vec::new(),
+            ahead: ReadAhead::default(),
+        }
+    }
+
+    /// Passes the number and the length of each of the tree's parts to a function, until it returns
+    /// false. Returns whether it never did.
+    pub(crate) fn visit_parts(&self, parts: &Parts<'_>, visitor: &mut dyn FnMut(u64, usize) -> bool) -> bool {
+        batch::visit_parts_below(parts, &self.root, self.height, visitor)
     }
 
     /// Sets the value of a key. Returns true if the key is new.
@@ -145,7 +169,7 @@ impl Tree {
         let is_new = !path.is_found;
         if is_new {
             self.insert_into(parts, path, [(key, value)]);
-        } else {
+        } else if !path.entry().value.compare(&parts.read(), value).is_eq() {
             self.replace_value(parts, path, value);
         }
         is_new
@@ -156,12 +180,16 @@ impl Tree {
     pub(crate) fn insert_at<'e>(
         &mut self,
         parts: &mut PartsMut<'_, '_>,
-        rank: u64,
+        mut rank: u64,
         elements: impl IntoIterator<Item = (&'e [u8], &'e [u8])>,
     ) {
         assert!(rank <= self.len, "elements are inserted within the tree or at its end");
-        let path = self.descend(&parts.read(), Target::Rank(rank)).into_owned();
-        self.insert_into(parts, path, elements);
+        let mut elements = elements.into_iter().peekable();
+        while elements.peek().is_some() {
+            let path = self.descend(&parts.read(), Target::Rank(rank)).into_owned();
+            self.insert_into(parts, path, elements.by_ref().take(INSERTED_AT_ONCE_MAX));
+            rank += INSERTED_AT_ONCE_MAX as u64;
+        }
     }
 
     /// Sets the value of the element with this rank.
@@ -178,27 +206,30 @@ impl Tree {
             return false;
         }
         let path = path.into_owned();
-        self.remove_from(parts, path, 1, None);
+        self.remove_from(parts, path, 1, &mut Removal::default());
         true
     }
 
     /// Removes the elements with these ranks.
     pub(crate) fn remove_range(&mut self, parts: &mut PartsMut<'_, '_>, ranks: std::ops::Range<u64>) {
-        self.drain(parts, ranks, None);
+        self.drain(parts, ranks, Removal::default());
     }
 
-    /// Removes the elements with these ranks and returns them.
-    pub(crate) fn take_range(&mut self, parts: &mut PartsMut<'_, '_>, ranks: std::ops::Range<u64>) -> Vec<Pair> {
-        let mut taken = Vec::new();
-        self.drain(parts, ranks, Some(&mut taken));
-        taken
+    /// Removes the elements with these ranks, and passes their keys to a function in their order.
+    pub(crate) fn take_keys(
+        &mut self,
+        parts: &mut PartsMut<'_, '_>,
+        ranks: std::ops::Range<u64>,
+        on_remove: OnRemove<'_>,
+    ) {
+        self.drain(parts, ranks, Removal { on_remove: Some(on_remove), ahead: ReadAhead::default() });
     }
 
-    fn drain(&mut self, parts: &mut PartsMut<'_, '_>, ranks: std::ops::Range<u64>, mut taken: Option<&mut Vec<Pair>>) {
+    fn drain(&mut self, parts: &mut PartsMut<'_, '_>, ranks: std::ops::Range<u64>, mut removal: Removal<'_>) {
         let mut left = ranks.end.min(self.len).saturating_sub(ranks.start);
         while left > 0 {
             let path = self.descend(&parts.read(), Target::Rank(ranks.start)).into_owned();
-            left -= self.remove_from(parts, path, left, taken.as_deref_mut());
+            left -= self.remove_from(parts, path, left, &mut removal);
         }
     }
 
@@ -242,21 +273,18 @@ impl Tree {
         parts: &mut PartsMut<'_, '_>,
         mut path: Path<'static>,
         limit: u64,
-        mut taken: Option<&mut Vec<Pair>>,
+        removal: &mut Removal<'_>,
     ) -> u64 {
         let Step { page, at, .. } = path.leaf();
         let (mut end, mut removed) = (*at, 0);
         while removed < limit && end < page.len() {
             let entry = Entry::at(page, end);
-            if let Some(taken) = &mut taken {
-                taken.push(load(&parts.read(), &entry));
-            }
-            entry.free(parts);
+            removal.free(parts, &entry);
             (end, removed) = (entry.at.end, removed + 1);
         }
         let at = *at..end;
-        if at.len() == page.len() && taken.is_none() {
-            removed += batch::remove_next_leaves(parts, &mut path, limit - removed);
+        if at.len() == page.len() {
+            removed += batch::remove_next_leaves(parts, &mut path, limit - removed, removal);
         }
         self.splice(parts, path, at, &[], -(removed as i64), Growth::Anywhere);
         removed
@@ -287,6 +315,24 @@ impl Tree {
     }
 }
 
+/// What happens to the elements that are removed.
+#[derive(Default)]
+struct Removal<'f> {
+    on_remove: Option<OnRemove<'f>>,
+    ahead: ReadAhead,
+}
+
+impl Removal<'_> {
+    #[inline]
+    fn free(&mut self, parts: &mut PartsMut<'_, '_>, entry: &Entry<'_>) {
+        if let Some(on_remove) = &mut self.on_remove {
+            let key = entry.key.load_next(&parts.read(), &mut self.ahead);
+            on_remove(parts, key);
+        }
+        entry.free(parts);
+    }
+}
+
 fn load(parts: &Parts<'_>, entry: &Entry<'_>) -> Pair {
     (entry.key.load(parts).into_owned(), entry.value.load(parts).into_owned())
 }
@@ -301,6 +347,7 @@ pub(crate) struct Elements<'t> {
     leaf: Cow<'t, [u8]>,
     /// Where the remaining entries of the leaf begin, the next one last.
     starts: Vec<usize>,
+    ahead: ReadAhead,
 }
 
 impl Iterator for Elements<'_> {
@@ -308,7 +355,9 @@ impl Iterator for Elements<'_> {
 
     fn next(&mut self) -> Option<Pair> {
         let start = self.next_start()?;
-        Some(load(&self.parts, &Entry::at(&self.leaf, start)))
+        let Entry { key, value, .. } = Entry::at(&self.leaf, start);
+        let key = key.load_next(&self.parts, &mut self.ahead).into_owned();
+        Some((key, value.load_next(&self.parts, &mut self.ahead).into_owned()))
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {

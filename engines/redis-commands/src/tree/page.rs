@@ -9,7 +9,8 @@ use std::cmp::Ordering;
 use std::ops::Range;
 
 use crate::codec::{Reader, put_number};
-use crate::keyspace::{Parts, PartsMut};
+use crate::compare::{common_prefix, compare};
+use crate::keyspace::{Parts, PartsMut, ReadAhead};
 
 /// A key or value above this length, in bytes, has a part of its own.
 pub(super) const INLINE_BYTES_MAX: usize = 256;
@@ -69,8 +70,33 @@ impl<'a> Cell<'a> {
         match self.rest {
             None => Cow::Borrowed(self.inline),
             Some(rest) if self.inline.is_empty() => Cow::Owned(parts.numbered(rest)),
-            Some(rest) => Cow::Owned([self.inline, &parts.numbered(rest)].concat()),
+            Some(rest) => Cow::Owned(parts.numbered_after(self.inline, rest)),
         }
+    }
+
+    /// Loads one of many cells in a row.
+    #[inline(always)]
+    pub(super) fn load_next(self, parts: &Parts<'_>, ahead: &mut ReadAhead) -> Cow<'a, [u8]> {
+        match self.rest {
+            None => Cow::Borrowed(self.inline),
+            Some(rest) => Cow::Owned(ahead.numbered_after(parts, self.inline, rest)),
+        }
+    }
+
+    /// The number of the cell's part, if it is long.
+    pub(super) fn part(self) -> Option<u64> {
+        self.rest
+    }
+
+    /// The shortest key that is greater than this one and not greater than `right`.
+    pub(super) fn shortest_up_to(self, parts: &Parts<'_>, right: Cell<'a>) -> Vec<u8> {
+        let common = common_prefix(self.inline, right.inline);
+        if common < self.inline.len().min(right.inline.len()) {
+            return right.inline[..=common].to_vec();
+        }
+        let mut right = right.load(parts).into_owned();
+        right.truncate(common_prefix(&self.load(parts), &right) + 1);
+        right
     }
 
     pub(super) fn free(self, parts: &mut PartsMut<'_, '_>) {
@@ -82,25 +108,16 @@ impl<'a> Cell<'a> {
     #[inline]
     pub(super) fn compare(self, parts: &Parts<'_>, key: &[u8]) -> Ordering {
         match self.rest {
-            Some(rest) if key.starts_with(self.inline) => compare(&parts.numbered(rest), &key[self.inline.len()..]),
-            Some(_) | None => compare(self.inline, key),
+            None => compare(self.inline, key),
+            Some(rest) => self.compare_long(parts, rest, key),
         }
     }
-}
 
-/// Compares like `cmp`, which takes one byte at a time in the sandbox.
-fn compare(mut one: &[u8], mut other: &[u8]) -> Ordering {
-    while let (Some((word, rest)), Some((other_word, other_rest))) =
-        (one.split_first_chunk::<8>(), other.split_first_chunk::<8>())
-    {
-        let (word, other_word) = (u64::from_le_bytes(*word), u64::from_le_bytes(*other_word));
-        if word != other_word {
-            let shift = (word ^ other_word).trailing_zeros() & !7;
-            return ((word >> shift) as u8).cmp(&((other_word >> shift) as u8));
-        }
-        (one, other) = (rest, other_rest);
+    #[inline(never)]
+    fn compare_long(self, parts: &Parts<'_>, rest: u64, key: &[u8]) -> Ordering {
+        let (start, end) = key.split_at(key.len().min(self.inline.len()));
+        compare(self.inline, start).then_with(|| parts.compare_numbered(rest, end))
     }
-    one.iter().cmp(other)
 }
 
 /// The value in an inner page: the number of a page and of the elements below it, in 6 bytes each,

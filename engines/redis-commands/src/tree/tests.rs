@@ -116,7 +116,8 @@ fn a_tree_without_keys_equals_a_vector() {
                     tree.insert_at(parts, rank, values.iter().map(|value| (&b""[..], &value[..])));
                     model.splice(at..at, values.into_iter().map(|value| (Vec::new(), value)));
                 } else {
-                    assert!(tree.take_range(parts, rank..rank + count).into_iter().eq(model.drain(at..end)));
+                    assert!(tree.range(parts.read(), rank..rank + count, false).eq(model.drain(at..end)));
+                    tree.remove_range(parts, rank..rank + count);
                 }
             });
             if step % 100 == 0 {

@@ -4,6 +4,7 @@
 //! `REDIS_SERVER` names the program, if it is not the `redis-server` on the PATH. Without version
 //! 7.2, the comparisons print a message and pass. `REDIS_SEEDS=0..10000` sets their seeds.
 
+mod batches;
 mod bitmap;
 mod elements;
 mod expiry;
@@ -13,6 +14,7 @@ mod hash;
 mod hyperloglog;
 mod keys;
 mod list;
+mod long_values;
 mod scripts;
 mod set;
 mod sort;
@@ -20,4 +22,5 @@ mod sorted_set;
 mod stream;
 mod string;
 mod transfer;
+mod trims;
 mod upgrade;

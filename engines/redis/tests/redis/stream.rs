@@ -67,7 +67,7 @@ fn pending_rows(value: &Value) -> Vec<Vec<&Value>> {
     value.elements().iter().map(row).collect()
 }
 
-fn comparable(step: Step) -> Step {
+pub(crate) fn comparable(step: Step) -> Step {
     match &step.words[0][..] {
         b"XINFO" => step.compare(Compare::Custom(|ours, theirs| steady(ours) == steady(theirs))),
         b"XPENDING" if step.words.len() > 3 => {
@@ -194,7 +194,9 @@ fn consumers_wait_by_group_and_learn_when_it_is_gone() {
 fn oversized_entries_and_names_are_refused() {
     let (mut engine, long) = (engine(), "x".repeat(1 << 20));
     assert!(engine.call(&["XADD", "a", "*", "f", &long]).is_ok());
-    assert!(engine.call(&["XADD", "a", "*", "f", &long, "g", &long]).unwrap_err().contains("at most 1 MiB"));
+    let fields = |count, value: &str| [vec!["XADD", "a", "*"], ["f", value].repeat(count)].concat().join(" ");
+    assert!(engine.run(&fields(18, &long)).contains("at most 17 MiB"));
+    assert!(engine.run(&fields(32_769, "v")).contains("at most 32768 fields"));
     assert!(engine.call(&["XGROUP", "CREATE", "a", &long, "0"]).is_ok());
     assert!(engine.call(&["XGROUP", "CREATECONSUMER", "a", &long, &long]).unwrap_err().contains("at most 64 KiB"));
 }
@@ -218,6 +220,7 @@ fn a_large_stream_with_many_groups_changes_few_records_and_frees_them_all() {
     assert!(small >= 80, "{small} of 100");
     continue_script(&mut engine, "XGROUP DELCONSUMER a g0 c1 => (integer) 60 \n XTRIM a MAXLEN 0 => (integer) 10000");
     (0..300).for_each(|group| assert_eq!(engine.run(&format!("XGROUP DESTROY a g{group}")), "(integer) 1"));
+    while engine.run("HOUSEKEEPING") != "(nil)" {}
     assert_eq!(engine.tables().records().count(), 2, "only the key and the database's counters are left");
 }
 

@@ -108,8 +108,8 @@ fn strings_and_keys_have_limits() {
         &ENGINE,
         "
         SETRANGE a 1048575 x  => (integer) 1048576
-        APPEND a x            => (error) ERR string exceeds maximum allowed size (proto-max-bulk-len)
-        SETRANGE b 1048576 x  => (error) ERR string exceeds maximum allowed size (proto-max-bulk-len)
+        APPEND a x            => (integer) 1048577
+        SETRANGE b 536870912 x => (error) ERR string exceeds maximum allowed size (proto-max-bulk-len)
         LCS a a               => (error) ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len
         ",
     );

@@ -1,0 +1,203 @@
+//! Values, elements and fields that do not fit into one record.
+
+use outboard_sdk::testing::TestEngine;
+
+use crate::elements::{SAME_SHAPE, whole_scan};
+use crate::harness::{self, Compare, Dice, Step, Value, assert_nothing_is_left, compare, engine};
+
+const MIB: usize = 1 << 20;
+/// The longest value of a record in a table.
+const RECORD: usize = MIB + 256;
+
+/// Returns bytes with runs of zeros. Those of the same length differ only in their last byte.
+fn long(length: usize, last: u8) -> Vec<u8> {
+    let pattern = [&b"long\0\xff"[..], &[0; 9_000], &[b'x'; 9_001]].concat();
+    let mut bytes = pattern.repeat(length.div_ceil(pattern.len()));
+    bytes.truncate(length - 1);
+    bytes.push(last);
+    bytes
+}
+
+/// Compares random commands in which the word `LONG` stands for one of three long values.
+fn compare_long(seeds: u64, patterns: &[&str], last_lines: &[&str]) {
+    compare(seeds, |dice| {
+        let length = dice.pick(&[MIB + 1, RECORD - 1, RECORD, RECORD + 1, RECORD + 57, 2 * MIB, 2 * MIB + 57]);
+        let values = [long(length, 0), long(length, b'z'), long(dice.pick(&[MIB - 9, RECORD + 100]), 0)];
+        let names = [("key", "a|a|b"), ("word", "LONG|LONG|w<0..2>")];
+        let step = |dice: &mut Dice, pattern: &str| {
+            let mut step = dice.step(pattern, &names);
+            step.words.iter_mut().filter(|word| *word == b"LONG").for_each(|word| *word = dice.pick(&values));
+            match &step.words[0][..] {
+                b"SMEMBERS" | b"SUNION" | b"SINTER" | b"HKEYS" | b"HVALS" => step.compare(Compare::Unordered),
+                b"HGETALL" => step.compare(Compare::UnorderedPairs),
+                b"HRANDFIELD" | b"SRANDMEMBER" | b"ZRANDMEMBER" => step.compare(SAME_SHAPE),
+                _ => step,
+            }
+        };
+        let any_key = ["COPY <key> <key> REPLACE", "RENAME <key> <key>"];
+        let mut chosen: Vec<&str> = (0..24).map(|_| dice.pick(&[patterns, &any_key].concat())).collect();
+        chosen.insert(0, patterns[0]);
+        chosen.into_iter().chain(last_lines.iter().copied()).map(|pattern| step(dice, pattern)).collect()
+    });
+}
+
+#[test]
+fn long_strings_equal_redis() {
+    let patterns = [
+        "SET <key> LONG [GET] [KEEPTTL|PXAT,99999999999999]",
+        "GETSET|SETNX|APPEND <key> <word>",
+        "MSET|MSETNX a <word> b <word>",
+        "SETRANGE <key> 0|4095|1048570|3000000 <word>",
+        "GET|GETDEL|GETEX|STRLEN|INCR|PEXPIRETIME <key>",
+        "GETRANGE <key> 4000,30000|-5,-1|1048000,1049000",
+        "INCRBYFLOAT,<key>,1|SETBIT,<key>,8388608,0|PFCOUNT,<key>",
+    ];
+    compare_long(6, &patterns, &["MGET a b"]);
+}
+
+#[test]
+fn long_elements_of_lists_equal_redis() {
+    let patterns = [
+        "LPUSH|RPUSH <key> LONG <word>",
+        "LPUSHX|RPUSH <key> <word>",
+        "LPOP|RPOP <key> [2]",
+        "LMOVE <key> <key> LEFT|RIGHT LEFT|RIGHT",
+        "LSET,<key>,0|LREM,<key>,<-1..1>|LPOS,<key>|LINSERT,<key>,AFTER,<word> <word>",
+        "LINDEX,<key>,<-1..1>|LTRIM,<key>,1,-1|SORT,<key>,BY,none,STORE,b",
+    ];
+    compare_long(6, &patterns, &["LRANGE a 0 -1", "LRANGE b 0 -1"]);
+}
+
+#[test]
+fn long_fields_and_values_of_hashes_equal_redis() {
+    let patterns = [
+        "HSET <key> <field> LONG",
+        "HSET|HSETNX <key> <field> <word>",
+        "HSET <key> <field> <word> <field> <word>",
+        "HGET|HDEL|HEXISTS|HSTRLEN|HMGET <key> <field>",
+        "HINCRBY <key> <field> 1",
+        "HKEYS,<key>|HVALS,<key>|HRANDFIELD,<key>,-2,WITHVALUES",
+    ];
+    let patterns = patterns.map(|pattern| pattern.replace("<field>", "f|f|f|g|g<3000x>|g<3000x>|LONG"));
+    compare_long(6, &patterns.each_ref().map(String::as_str), &["HGETALL a", "HGETALL b"]);
+}
+
+#[test]
+fn long_members_of_sets_equal_redis() {
+    let patterns = [
+        "SADD <key> LONG <word>",
+        "SREM|SISMEMBER <key> <word>",
+        "SMOVE <key> <key> <word>",
+        "SUNION|SINTER|SUNIONSTORE,b|SDIFFSTORE,b a b",
+        "SRANDMEMBER <key> [-2]",
+    ];
+    compare_long(2, &patterns, &["SMEMBERS a", "SMEMBERS b"]);
+}
+
+#[test]
+fn long_members_of_sorted_sets_equal_redis() {
+    let patterns = [
+        "ZADD <key> <1..2> LONG <1..2> <word>",
+        "ZREM|ZSCORE|ZRANK <key> <word>",
+        "ZINCRBY <key> 1 <word>",
+        "ZPOPMIN,<key>|ZPOPMAX,<key>,2|ZREMRANGEBYRANK,<key>,0,0|ZRANDMEMBER,<key>",
+        "ZUNIONSTORE,b,2,a,b|ZRANGESTORE,b,a,0,1",
+    ];
+    compare_long(2, &patterns, &["ZRANGE a 0 -1 WITHSCORES", "ZRANGE b 0 -1"]);
+}
+
+#[test]
+fn long_entries_of_streams_equal_redis() {
+    let patterns = [
+        "XADD <key> [MAXLEN,2] 1-* f LONG [<word>,<word>]",
+        "XADD <key> 1-* <word> <word>",
+        "XGROUP CREATE <key> g 0",
+        "XREADGROUP GROUP g c COUNT 2 STREAMS <key> >|0",
+        "XCLAIM,<key>,g,d,0|XDEL,<key> 1-<0..3>",
+    ];
+    compare_long(4, &patterns, &["XRANGE a - +", "XREVRANGE b + -"]);
+}
+
+#[test]
+fn a_field_and_a_value_that_each_fit_into_a_record_are_stored_together() {
+    let [field, value] = [b'f', b'v'].map(|last| long(MIB - 1, last));
+    harness::compare_steps(&[
+        Step::line("HSET h").args([&field, &value]),
+        Step::line("HSCAN h 0").compare(whole_scan::<2>()),
+        Step::line("XADD x 1").args([&field, &value]),
+        Step::line("XRANGE x - +"),
+    ]);
+}
+
+fn call(engine: &mut TestEngine, line: &str, values: &[&[u8]]) -> Result<Value, String> {
+    engine.call(&Step::line(line).args(values).words).map(|reply| Value::parse(&reply))
+}
+
+#[test]
+fn a_list_takes_16_mib_so_that_every_other_type_can_take_the_element_in_a_wrapper() {
+    let (mut engine, wrapped) = (engine(), long(17 * MIB, 1));
+    let (element, too_long) = (&wrapped[..16 * MIB], &wrapped[..=16 * MIB]);
+    call(&mut engine, "RPUSH l", &[element]).expect("the longest element");
+    for line in ["LPUSH l a", "RPUSH l", "LPUSHX l", "RPUSHX l", "LSET l 0", "LINSERT l BEFORE a"] {
+        let refusal = call(&mut engine, line, &[too_long]).expect_err(line);
+        assert_eq!(refusal, "ERR element is too long: an element of a list has at most 16 MiB");
+    }
+    assert!(call(&mut engine, "LMOVE l m LEFT LEFT", &[]) == Ok(Value::Bulk(element.to_vec())));
+    for line in ["SET s", "HSET h f", "XADD x * payload"] {
+        call(&mut engine, line, &[&wrapped]).expect(line);
+    }
+    assert!(call(&mut engine, "GET s", &[]) == Ok(Value::Bulk(wrapped.clone())));
+    engine.run("RPUSH names s");
+    assert!(engine.run("SORT names BY none GET * STORE l").contains("at most 16 MiB"));
+    assert_eq!(call(&mut engine, "CAS s", &[&wrapped, element]).expect("it is equal").number(), Some(1.0));
+    assert_nothing_is_left(&mut engine);
+}
+
+#[test]
+fn scans_and_exports_return_each_long_element_once() {
+    let (mut engine, values) = (engine(), [1, 2, 3].map(|last| long(RECORD + 100, last)));
+    for value in &values {
+        call(&mut engine, "HSET H", &[&value[RECORD..], value]).expect("a field");
+        call(&mut engine, "SADD S", &[value]).expect("a member");
+        call(&mut engine, "ZADD Z 1", &[value]).expect("a member");
+    }
+    let long_ones = |words: &[Value]| -> Vec<Vec<u8>> {
+        words.iter().map(|word| word.bytes().to_vec()).filter(|word| word.len() > MIB).collect()
+    };
+    for key in ["H", "S", "Z"] {
+        let (mut cursor, mut scanned) = (b"0".to_vec(), Vec::new());
+        while scanned.is_empty() || cursor != b"0" {
+            let reply = call(&mut engine, &format!("{key}SCAN {key}"), &[&cursor]).expect("a step");
+            cursor = reply.elements()[0].bytes().to_vec();
+            scanned.extend(long_ones(reply.elements()[1].elements()));
+        }
+        let (mut cursor, mut exported) = (Vec::new(), Vec::new());
+        while exported.is_empty() || !cursor.is_empty() {
+            let reply = call(&mut engine, &format!("HOUSEKEEPING-EXPORT KEY {key}"), &[&cursor]).expect("a page");
+            cursor = reply.elements()[0].bytes().to_vec();
+            exported.extend(long_ones(reply.elements()[1].elements()[0].elements()[7].elements()));
+        }
+        for mut found in [scanned, exported] {
+            found.sort();
+            assert!(found == values, "{key}");
+        }
+    }
+}
+
+#[test]
+fn garbage_of_long_values_is_freed_in_bounded_steps_and_does_not_pile_up() {
+    let (mut engine, value) = (engine(), long(4 * MIB, 1));
+    let stored = |engine: &TestEngine| engine.tables().records().map(|(_, _, value)| value.len()).sum::<usize>();
+    for _ in 0..6 {
+        call(&mut engine, "SET s", &[&value]).expect("a string");
+        call(&mut engine, "HSET h f", &[&value]).expect("a field");
+        engine.run("DEL h");
+    }
+    assert!(stored(&engine) <= 3 * value.len(), "{} bytes", stored(&engine));
+    call(&mut engine, "RPUSH l", &[&value[..]; 6]).expect("elements");
+    engine.run("DEL l");
+    let before = stored(&engine);
+    engine.run("HOUSEKEEPING");
+    assert!((MIB..=13 * MIB).contains(&(before - stored(&engine))));
+    assert_nothing_is_left(&mut engine);
+}
