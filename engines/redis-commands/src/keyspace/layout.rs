@@ -24,7 +24,7 @@
 //! command that does so calls [`report_pieces`]. A long string needs neither form
 //! (`long_string.rs`).
 
-use outboard_sdk::{Error, Result, Store, indexed};
+use outboard_sdk::{Error, Layout, Result, Store, indexed};
 
 use super::parts::Owner;
 use crate::codec::Reader;
@@ -48,7 +48,7 @@ pub(crate) const VALUE_BYTES_MAX: usize = 17 << 20;
 /// Tells the node that the tables now have the layout `redis/2`. That ends the way back to an
 /// engine that reads only `redis/1`.
 pub(super) fn report_pieces(store: &mut Store<'_>) {
-    _ = store;
+    store.report_layout(Layout { name: "redis", number: 2 });
 }
 
 /// The tables of a database.

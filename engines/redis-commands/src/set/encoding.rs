@@ -269,6 +269,8 @@ pub(crate) enum Probe<'a> {
     Lookup(&'a Set, Parts<'a>),
     /// Large sets have the same order, so those of similar sizes are read side by side.
     Merge(Peekable<Elements<'a>>),
+    /// Members that come in runs of that order share the reads of leaves.
+    Runs(Finder<'a>),
 }
 
 impl<'a> Probe<'a> {
@@ -281,9 +283,18 @@ impl<'a> Probe<'a> {
         }
     }
 
+    /// For members of any origin. It is fastest if they come in the order of their positions.
+    pub(crate) fn in_runs(other: &'a Set, parts: Parts<'a>) -> Probe<'a> {
+        match other {
+            Set::Large(tree) => Probe::Runs(Finder::new(Cow::Borrowed(tree), parts)),
+            Set::Integers(_) | Set::Small(_) => Probe::Lookup(other, parts),
+        }
+    }
+
     pub(crate) fn contains(&mut self, member: &[u8]) -> bool {
         match self {
             Probe::Lookup(set, parts) => set.contains(parts, member),
+            Probe::Runs(finder) => finder.rank(&tree_key(member)).is_some(),
             Probe::Merge(rest) => {
                 let wanted = tree_key(member);
                 while rest.next_if(|(key, _)| compare(key, &wanted).is_lt()).is_some() {}

@@ -8,7 +8,7 @@ use outboard_sdk::{Args, Command, Error, Key, ReadAccess, Result, Store, View, c
 use super::encoding::sort;
 use super::{Scored, SortedSet, reply, store_result};
 use crate::compare::ByWords;
-use crate::elements::{Rest, intersection_limit, read};
+use crate::elements::{Rest, intersection_limit, position, read};
 use crate::keyspace::Parts;
 use crate::numbers::{integer, parse_double};
 use crate::output::Output;
@@ -16,6 +16,9 @@ use crate::set::{Probe, Set};
 
 pub(super) const COMMANDS: &[Command] =
     commands![zunionstore, zinterstore, zdiffstore, zunion, zinter, zdiff, zintercard];
+
+/// The members of a sorted set are looked up in a large plain set in runs of this size, in bytes.
+const RUN_BYTES: usize = 4 << 20;
 
 enum Source {
     Sorted(SortedSet),
@@ -47,18 +50,14 @@ impl<'a> Input<'a> {
     /// Returns a function that finds the weighted scores of the members of another input, in their
     /// order. A score is NaN if 0 meets infinity.
     fn scores(&self, asking: &Input<'_>) -> Scores<'_> {
-        match (&self.source, &asking.source) {
+        let mut probe = match (&self.source, &asking.source) {
             (Source::Sorted(set), _) => {
-                Box::new(|member| set.score(&self.parts, member).map(|score| score * self.weight))
+                return Box::new(|member| set.score(&self.parts, member).map(|score| score * self.weight));
             }
-            (Source::Plain(set), Source::Plain(asking)) => {
-                let mut probe = Probe::new(asking, set, self.parts);
-                Box::new(move |member| probe.contains(member).then_some(self.weight))
-            }
-            (Source::Plain(set), Source::Sorted(_)) => {
-                Box::new(|member| set.contains(&self.parts, member).then_some(self.weight))
-            }
-        }
+            (Source::Plain(set), Source::Plain(asking)) => Probe::new(asking, set, self.parts),
+            (Source::Plain(set), Source::Sorted(_)) => Probe::in_runs(set, self.parts),
+        };
+        Box::new(move |member| probe.contains(member).then_some(self.weight))
     }
 
     /// Iterates over the members and their weighted scores.
@@ -70,6 +69,22 @@ impl<'a> Input<'a> {
             Source::Plain(set) => Box::new(set.members(self.parts).map(|member| (member, self.weight))),
         }
     }
+}
+
+/// Reorders members into runs that ascend like the members of a large plain set.
+fn in_runs(mut members: impl Iterator<Item = Scored>) -> impl Iterator<Item = Scored> {
+    let next_run = move || {
+        let (mut run, mut bytes) = (Vec::new(), 0);
+        while bytes < RUN_BYTES
+            && let Some(scored) = members.next()
+        {
+            bytes += scored.0.len() + size_of::<Scored>();
+            run.push(scored);
+        }
+        run.sort_by_cached_key(|(member, _)| position(member));
+        (!run.is_empty()).then_some(run)
+    };
+    std::iter::from_fn(next_run).flatten()
 }
 
 fn zero_if_nan(score: f64) -> f64 {
@@ -143,7 +158,12 @@ impl<'a> Combination<'a> {
 
     /// Iterates over the result, in any order.
     fn members(&self) -> Box<dyn Iterator<Item = Scored> + '_> {
-        let (first, others) = (self.inputs[0].members(), &self.inputs[1..]);
+        let (mut first, others) = (self.inputs[0].members(), &self.inputs[1..]);
+        let looks_up_all = self.operation != Operation::Union && self.limit == usize::MAX;
+        let has_large_set = others.iter().any(|other| matches!(other.source, Source::Plain(Set::Large(_))));
+        if looks_up_all && has_large_set && matches!(self.inputs[0].source, Source::Sorted(_)) {
+            first = Box::new(in_runs(first));
+        }
         let mut scores: Vec<Scores<'_>> = others.iter().map(|other| other.scores(&self.inputs[0])).collect();
         match self.operation {
             Operation::Difference => {

@@ -1,9 +1,9 @@
 //! Values, elements and fields that do not fit into one record.
 
-use outboard_sdk::testing::TestEngine;
+use outboard_sdk::Layout;
 
 use crate::elements::{SAME_SHAPE, whole_scan};
-use crate::harness::{self, Compare, Dice, Step, Value, assert_nothing_is_left, compare, engine};
+use crate::harness::{self, Compare, Dice, Runner, Step, Unlimited, Value, assert_nothing_is_left, compare};
 
 const MIB: usize = 1 << 20;
 /// The longest value of a record in a table.
@@ -129,13 +129,13 @@ fn a_field_and_a_value_that_each_fit_into_a_record_are_stored_together() {
     ]);
 }
 
-fn call(engine: &mut TestEngine, line: &str, values: &[&[u8]]) -> Result<Value, String> {
-    engine.call(&Step::line(line).args(values).words).map(|reply| Value::parse(&reply))
+fn call(engine: &mut Unlimited, line: &str, values: &[&[u8]]) -> Result<Value, String> {
+    engine.apply(&Step::line(line).args(values).words).map(|reply| Value::parse(&reply))
 }
 
 #[test]
 fn a_list_takes_16_mib_so_that_every_other_type_can_take_the_element_in_a_wrapper() {
-    let (mut engine, wrapped) = (engine(), long(17 * MIB, 1));
+    let (mut engine, wrapped) = (Unlimited::default(), long(17 * MIB, 1));
     let (element, too_long) = (&wrapped[..16 * MIB], &wrapped[..=16 * MIB]);
     call(&mut engine, "RPUSH l", &[element]).expect("the longest element");
     for line in ["LPUSH l a", "RPUSH l", "LPUSHX l", "RPUSHX l", "LSET l 0", "LINSERT l BEFORE a"] {
@@ -147,15 +147,17 @@ fn a_list_takes_16_mib_so_that_every_other_type_can_take_the_element_in_a_wrappe
         call(&mut engine, line, &[&wrapped]).expect(line);
     }
     assert!(call(&mut engine, "GET s", &[]) == Ok(Value::Bulk(wrapped.clone())));
-    engine.run("RPUSH names s");
-    assert!(engine.run("SORT names BY none GET * STORE l").contains("at most 16 MiB"));
+    call(&mut engine, "RPUSH names s", &[]).expect("it succeeds");
+    assert!(
+        call(&mut engine, "SORT names BY none GET * STORE l", &[]).expect_err("too long").contains("at most 16 MiB")
+    );
     assert_eq!(call(&mut engine, "CAS s", &[&wrapped, element]).expect("it is equal").number(), Some(1.0));
     assert_nothing_is_left(&mut engine);
 }
 
 #[test]
 fn scans_and_exports_return_each_long_element_once() {
-    let (mut engine, values) = (engine(), [1, 2, 3].map(|last| long(RECORD + 100, last)));
+    let (mut engine, values) = (Unlimited::default(), [1, 2, 3].map(|last| long(RECORD + 100, last)));
     for value in &values {
         call(&mut engine, "HSET H", &[&value[RECORD..], value]).expect("a field");
         call(&mut engine, "SADD S", &[value]).expect("a member");
@@ -186,18 +188,52 @@ fn scans_and_exports_return_each_long_element_once() {
 
 #[test]
 fn garbage_of_long_values_is_freed_in_bounded_steps_and_does_not_pile_up() {
-    let (mut engine, value) = (engine(), long(4 * MIB, 1));
-    let stored = |engine: &TestEngine| engine.tables().records().map(|(_, _, value)| value.len()).sum::<usize>();
+    let (mut engine, value) = (Unlimited::default(), long(4 * MIB, 1));
+    let stored = |engine: &Unlimited| engine.tables().records().map(|(_, _, value)| value.len()).sum::<usize>();
     for _ in 0..6 {
         call(&mut engine, "SET s", &[&value]).expect("a string");
         call(&mut engine, "HSET h f", &[&value]).expect("a field");
-        engine.run("DEL h");
+        call(&mut engine, "DEL h", &[]).expect("it succeeds");
     }
     assert!(stored(&engine) <= 3 * value.len(), "{} bytes", stored(&engine));
     call(&mut engine, "RPUSH l", &[&value[..]; 6]).expect("elements");
-    engine.run("DEL l");
+    call(&mut engine, "DEL l", &[]).expect("it succeeds");
     let before = stored(&engine);
-    engine.run("HOUSEKEEPING");
+    call(&mut engine, "HOUSEKEEPING", &[]).expect("it succeeds");
     assert!((MIB..=13 * MIB).contains(&(before - stored(&engine))));
     assert_nothing_is_left(&mut engine);
+}
+
+#[test]
+fn what_exceeds_the_limits_is_refused_before_anything_is_written() {
+    let (mut engine, value) = (Unlimited::default(), long(17 * MIB + 1, 1));
+    let strings = ["SET k", "SETEX k 9", "SETNX k", "GETSET k", "MSET a 1 k", "CAS k a"];
+    for line in strings.into_iter().chain(["HSET k a 1 f", "HSETNX k f", "SADD k a", "ZADD k 1 a 2", "GEOADD k 1 1"]) {
+        assert!(call(&mut engine, line, &[&value]).expect_err(line).ends_with("at most 17 MiB"), "{line}");
+    }
+    let mut refusal = |words: &[&[u8]]| call(&mut engine, "XADD k *", words).expect_err("it is too large");
+    assert!(refusal(&[&value[..9 * MIB]; 2]).ends_with("at most 17 MiB"));
+    assert!(refusal(&vec![&b"w"[..]; 65_538]).ends_with("at most 32768 fields"));
+    assert!(engine.tables().is_empty());
+}
+
+#[test]
+fn the_layout_is_reported_only_for_what_exceeds_a_record() {
+    // The longest word that each command stores in the layout redis/1. A page keeps 64 bytes of a
+    // key, and a long field and the fields of an entry have a header.
+    for (line, longest) in [
+        ("RPUSH k", RECORD),
+        ("HSET k f", RECORD),
+        (&format!("HSET k {}", "f".repeat(3_000)), RECORD - 1),
+        ("SADD k", RECORD + 56),
+        ("ZADD k 1", RECORD),
+        ("XADD k * f", RECORD - 6),
+    ] {
+        let mut engine = Unlimited::default();
+        call(&mut engine, "SET string", &[&long(3 * MIB, 1)]).expect("a string has parts of its own");
+        call(&mut engine, line, &[&long(longest, 1)]).expect(line);
+        assert_eq!(engine.tables().reported_layouts(), [], "{line:.12}");
+        call(&mut engine, line, &[&long(longest + 1, 1)]).expect(line);
+        assert_eq!(engine.tables().reported_layouts(), [Layout { name: "redis", number: 2 }], "{line:.12}");
+    }
 }

@@ -191,12 +191,9 @@ fn consumers_wait_by_group_and_learn_when_it_is_gone() {
 }
 
 #[test]
-fn oversized_entries_and_names_are_refused() {
+fn oversized_names_of_consumers_are_refused() {
     let (mut engine, long) = (engine(), "x".repeat(1 << 20));
     assert!(engine.call(&["XADD", "a", "*", "f", &long]).is_ok());
-    let fields = |count, value: &str| [vec!["XADD", "a", "*"], ["f", value].repeat(count)].concat().join(" ");
-    assert!(engine.run(&fields(18, &long)).contains("at most 17 MiB"));
-    assert!(engine.run(&fields(32_769, "v")).contains("at most 32768 fields"));
     assert!(engine.call(&["XGROUP", "CREATE", "a", &long, "0"]).is_ok());
     assert!(engine.call(&["XGROUP", "CREATECONSUMER", "a", &long, &long]).unwrap_err().contains("at most 64 KiB"));
 }

@@ -195,3 +195,11 @@ fn an_upgrade_to_kv_is_refused_for_a_key_that_it_cannot_hold() {
         assert!(message.ends_with(reason), "{message}");
     }
 }
+
+#[test]
+fn an_upgrade_to_kv_names_a_string_that_is_too_long() {
+    let mut engine = run_script(&ENGINE, "SETRANGE b 1048576 x => (integer) 1048577");
+    let panic = catch_unwind(AssertUnwindSafe(|| engine.upgrade(&kv::ENGINE))).expect_err("it is refused");
+    let message = panic.downcast_ref::<String>().expect("the panic has a message");
+    assert!(message.ends_with("the key \"b\", which is a string of more than 1 MiB"), "{message}");
+}

@@ -5,21 +5,28 @@
 //!   so `expired` events are not compared.
 //! - A sequence may contain SELECT. Commands that can wait run as in a transaction.
 //! - A command that fails must have changed nothing, because a script may continue after it.
+//! - Without long values, the layout `redis/2` must never be reported.
 //! - At the end, all keys are deleted, and HOUSEKEEPING must leave nothing of them.
 
 mod dice;
 mod native;
+mod runner;
 mod server;
 mod step;
 mod value;
 
 use outboard_sdk::Protocol;
+use outboard_sdk::testing::TestEngine;
 
 pub(crate) use dice::Dice;
 pub(crate) use native::{assert_nothing_is_left, engine};
+pub(crate) use runner::{Runner, Unlimited};
 use server::Server;
 pub(crate) use step::{Compare, Step};
 pub(crate) use value::Value;
+
+/// A sequence with a longer command than this, in bytes, runs without the limits of the test bench.
+const SHORT_COMMAND_BYTES_MAX: usize = 1_000_000;
 
 /// What a command has caused.
 struct Outcome {
@@ -73,8 +80,17 @@ impl Drop for Trace<'_> {
 }
 
 fn compare_on(server: &Server, protocol: Protocol, steps: &[Step], title: &str) {
+    if steps.iter().any(|step| step.words.iter().map(Vec::len).sum::<usize>() > SHORT_COMMAND_BYTES_MAX) {
+        compare_with::<Unlimited>(server, protocol, steps, title);
+    } else {
+        let engine = compare_with::<TestEngine>(server, protocol, steps, title);
+        assert_eq!(engine.tables().reported_layouts(), [], "{title}: short values have the layout redis/1");
+    }
+}
+
+fn compare_with<R: Runner>(server: &Server, protocol: Protocol, steps: &[Step], title: &str) -> R {
     let mut trace = Trace { title: format!("{title} in {protocol:?}"), steps: &[] };
-    let mut engine = native::engine_at_present(protocol);
+    let mut engine = native::engine_at_present::<R>(protocol);
     let mut ours = Vec::new();
     for (at, step) in steps.iter().enumerate() {
         trace.steps = &steps[..=at];
@@ -98,4 +114,5 @@ fn compare_on(server: &Server, protocol: Protocol, steps: &[Step], title: &str) 
         }
     }
     assert_nothing_is_left(&mut engine);
+    engine
 }

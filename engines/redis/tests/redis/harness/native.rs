@@ -7,29 +7,27 @@ use outboard_sdk::{Moment, Pair, Protocol, ReadTables, Tables};
 use redis_commands::DATABASES;
 use redis_engine::ENGINE;
 
-use super::{Outcome, Value};
+use super::{Outcome, Runner, Value};
 
 /// Returns an engine with empty tables.
 pub(crate) fn engine() -> TestEngine {
     TestEngine::new(&ENGINE)
 }
 
-pub(super) fn engine_at_present(protocol: Protocol) -> TestEngine {
-    let mut engine = engine();
-    let now_ms = SystemTime::UNIX_EPOCH.elapsed().expect("it is after 1970").as_millis() as u64;
-    engine.advance_ms(now_ms.saturating_sub(engine.now_ms()));
+pub(super) fn engine_at_present<R: Runner>(protocol: Protocol) -> R {
+    let mut engine = R::at(SystemTime::UNIX_EPOCH.elapsed().expect("it is after 1970").as_millis() as u64);
     engine.context_mut().protocol = protocol;
     engine.context_mut().may_wait = false;
     engine.context_mut().keeps_going = true;
     engine
 }
 
-pub(super) fn run(engine: &mut TestEngine, words: &[Vec<u8>]) -> Outcome {
+pub(super) fn run(engine: &mut impl Runner, words: &[Vec<u8>]) -> Outcome {
     if words[0] == b"SELECT" {
         engine.context_mut().database = String::from_utf8_lossy(&words[1]).parse().expect("SELECT has a number");
         return Outcome { reply: Value::parse(b"+OK\r\n"), events: Vec::new(), messages: Vec::new() };
     }
-    let reply = match engine.call(words) {
+    let reply = match engine.apply(words) {
         Ok(reply) => decode(&reply, engine.context_mut().protocol),
         Err(text) => {
             assert_fails_before_it_writes(engine, words);
@@ -56,7 +54,7 @@ fn decode(reply: &[u8], protocol: Protocol) -> Value {
 }
 
 /// Runs a failed command again, on tables that count what it changes.
-fn assert_fails_before_it_writes(engine: &mut TestEngine, words: &[Vec<u8>]) {
+fn assert_fails_before_it_writes(engine: &mut impl Runner, words: &[Vec<u8>]) {
     if words[0].to_ascii_uppercase().starts_with(b"EVAL") {
         return;
     }
@@ -100,16 +98,16 @@ impl Tables for Unchanging<'_> {
 }
 
 /// Deletes all keys, runs HOUSEKEEPING while it is due, and checks that only counters are left.
-pub(crate) fn assert_nothing_is_left(engine: &mut TestEngine) {
+pub(crate) fn assert_nothing_is_left(engine: &mut impl Runner) {
     let keys = engine.tables().records().filter(|(table, ..)| table >> 31 == 1).map(|(table, key, _)| {
         let database = (table & !(1 << 31)) / 4;
         (database, key.to_vec())
     });
     for (database, key) in keys.filter(|(database, _)| *database < DATABASES).collect::<Vec<_>>() {
         engine.context_mut().database = database;
-        engine.call(&[b"DEL", &key[..]]).expect("DEL works for every key");
+        engine.apply(&[b"DEL".to_vec(), key]).expect("DEL works for every key");
     }
-    let is_done = (0..10_000).any(|_| engine.run("HOUSEKEEPING") == "(nil)");
+    let is_done = (0..10_000).any(|_| engine.apply(&[b"HOUSEKEEPING".to_vec()]).expect("it works") == b"_\r\n");
     assert!(is_done, "HOUSEKEEPING stays due without keys");
     for (table, key, _) in engine.tables().records() {
         let is_shared = table & !(1 << 31) >= 4 * DATABASES;
