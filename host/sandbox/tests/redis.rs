@@ -51,12 +51,29 @@ fn the_engine_uses_the_whole_contract() {
     let new_applier = || Applier::new(&sandbox, redis.clone(), 1);
     redis_costs::a_script_is_decoded_once_and_replies_alike(new_applier);
     redis_costs::common_commands_stay_cheap(new_applier());
+    redis_costs::backlogs::a_trim_costs_the_same_however_much_goes(&sandbox, &redis);
 
     let context = Context { database: 3, is_resp2: true, may_wait: true, ..Context::default() };
     let bench = &mut Bench { applier: new_applier(), txn: common::transaction(), context };
     a_command_waits_and_another_wakes(bench);
     clearing_moves_only_large_tables_and_can_be_discarded(bench);
     scripts_that_go_too_far_keep_nothing(bench);
+}
+
+/// `BACKLOG=LTRIM` selects commands, and `BACKLOG_MEMORY_MIB` sets the memory of an instance.
+#[test]
+#[ignore = "a benchmark that takes minutes and 2 GiB of memory; run it with --ignored --nocapture"]
+fn large_backlogs_fit_into_an_entry() {
+    let memory_mib = std::env::var("BACKLOG_MEMORY_MIB").map_or(256, |mib| mib.parse().expect("a number"));
+    let limits = Limits {
+        apply_fuel: 10_000_000_000,
+        memory_bytes_max: memory_mib << 20,
+        reply_bytes_max: 64 << 20,
+        ..Limits::default()
+    };
+    let sandbox = Sandbox::new(limits, None).expect("a sandbox");
+    let redis = common::admitted(&sandbox, outboard_embedded::REDIS);
+    redis_costs::backlogs::measure_full_sizes(&sandbox, &redis, &std::env::var("BACKLOG").unwrap_or_default());
 }
 
 fn a_command_waits_and_another_wakes(bench: &mut Bench) {

@@ -1,6 +1,8 @@
 //! The fuel that common commands of the engine `redis` use on a warm instance. The limits are about
 //! a fifth above it, so they notice a further read or a further pass over a page.
 
+pub(crate) mod backlogs;
+
 use outboard_sandbox::{Applier, Outcome};
 use outboard_store::Transaction;
 
