@@ -9,7 +9,7 @@ use crate::code::Code;
 use crate::encoding;
 use crate::error::{CliError, unreadable};
 use clap::Args;
-use outboard_wire::limits::{COMMAND_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};
 
 /// The encoding of literal arguments.
 #[derive(Args, Copy, Clone, Default, Debug)]
@@ -30,7 +30,7 @@ impl Encoding {
 
     /// Reads a value. A value that every node would reject is rejected here.
     pub(crate) fn value(self, argument: &OsStr) -> Result<Vec<u8>, CliError> {
-        within("value", VALUE_BYTES_MAX, self.read(argument)?)
+        within("value", LONG_VALUE_BYTES_MAX, self.read(argument)?)
     }
 
     /// Returns the bytes that an argument stands for. `@@x` is the literal `@x`.
@@ -66,13 +66,14 @@ fn within(what: &str, bytes_max: usize, bytes: Vec<u8>) -> Result<Vec<u8>, CliEr
     Err(CliError::new(Code::InvalidRequest, message).help("outboard explain OB2006"))
 }
 
-/// Reads a source up to the size limit of a command, so that an endless source does not fill the
+/// Reads a source up to the size limit of an argument, so that an endless source does not fill the
 /// memory.
 fn read_bounded(from: &mut impl Read, path: &Path) -> Result<Vec<u8>, CliError> {
     let mut bytes = Vec::new();
-    from.take(COMMAND_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(|error| unreadable(path, &error))?;
-    if bytes.len() > COMMAND_BYTES_MAX {
-        let message = format!("{} is longer than {COMMAND_BYTES_MAX} bytes, the limit for a command", path.display());
+    from.take(LONG_VALUE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(|error| unreadable(path, &error))?;
+    if bytes.len() > LONG_VALUE_BYTES_MAX {
+        let message =
+            format!("{} is longer than {LONG_VALUE_BYTES_MAX} bytes, the limit for an argument", path.display());
         return Err(CliError::new(Code::InvalidRequest, message).help("outboard explain OB2006"));
     }
     Ok(bytes)
@@ -103,9 +104,8 @@ mod tests {
         for (bytes, key, value) in [
             (KEY_BYTES_MAX, None, None),
             (KEY_BYTES_MAX + 1, Some(Code::InvalidRequest), None),
-            (VALUE_BYTES_MAX, Some(Code::InvalidRequest), None),
-            (VALUE_BYTES_MAX + 1, Some(Code::InvalidRequest), Some(Code::InvalidRequest)),
-            (COMMAND_BYTES_MAX + 1, Some(Code::InvalidRequest), Some(Code::InvalidRequest)),
+            (LONG_VALUE_BYTES_MAX, Some(Code::InvalidRequest), None),
+            (LONG_VALUE_BYTES_MAX + 1, Some(Code::InvalidRequest), Some(Code::InvalidRequest)),
         ] {
             std::fs::write(file.path(), vec![b'x'; bytes]).expect("writable");
             let plain = Encoding::default();

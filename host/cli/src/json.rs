@@ -7,10 +7,26 @@ use serde_json::{Value, json};
 
 /// Encodes a key or a value: `{"utf8": …}`, or `{"base64": …}` if it is not UTF-8.
 pub(crate) fn bytes(bytes: &[u8]) -> Value {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => json!({ "utf8": text }),
-        Err(_) => json!({ "base64": encoding::to_base64(bytes) }),
-    }
+    std::str::from_utf8(bytes).map_or_else(|_| base64(bytes), |text| tagged("utf8", text.to_owned()))
+}
+
+/// Like [`bytes`], but never longer than base64.
+pub(crate) fn compact_bytes(value: &[u8]) -> Value {
+    let added = |byte: &u8| match byte {
+        b'"' | b'\\' | b'\n' | b'\r' | b'\t' => 1,
+        ..b' ' => 5,
+        _ => 0,
+    };
+    if 3 * value.iter().map(added).sum::<usize>() > value.len() { base64(value) } else { bytes(value) }
+}
+
+fn base64(bytes: &[u8]) -> Value {
+    tagged("base64", encoding::to_base64(bytes))
+}
+
+/// Unlike `json!`, this does not copy the text.
+fn tagged(name: &str, text: String) -> Value {
+    Value::from_iter([(name, text)])
 }
 
 /// Encodes an index, a term, an id or a time as a JSON number. These numbers stay below 2^53, so no

@@ -25,6 +25,13 @@ enum Codec {
     Words,
 }
 
+/// Encodes a word as JSON.
+type Spelling = fn(&[u8]) -> Value;
+
+/// In a piece with more bytes than this, text that needs many escapes is written as base64. An
+/// escape has up to six bytes, and an import bounds the length of a line.
+const ESCAPED_BYTES_MAX: usize = 3 << 20;
+
 type Fields = &'static [(&'static str, Codec)];
 
 /// A kind of piece.
@@ -58,7 +65,7 @@ pub(crate) const SORTED_SET: &Kind = &Kind {
     header: &[],
     element: &[("score", Codec::Score), ("member", Codec::Bytes)],
 };
-/// A string that is too long for one argument.
+/// A string of more than 1 MiB, in ranges.
 pub(crate) const BITMAP: &Kind = &Kind {
     name: "bitmap",
     add: None,
@@ -174,10 +181,15 @@ impl Piece {
 
     /// The line of an export.
     pub(crate) fn to_json(&self) -> Value {
+        let spell = self.spelling();
         let mut line = match (&self.header[..], self.database) {
-            ([value], None) if self.kind == STRING => json!({ "$type": "record", "value": json::bytes(value) }),
+            ([value], None) if self.kind == STRING => {
+                let mut line = json!({ "$type": "record" });
+                line["value"] = spell(value);
+                line
+            }
             _ => {
-                let mut line = encode(self.kind.header, &self.header);
+                let mut line = encode(self.kind.header, &self.header, spell);
                 line["$type"] = self.kind.name.into();
                 line
             }
@@ -201,11 +213,16 @@ impl Piece {
     }
 
     pub(crate) fn elements_to_json(&self) -> Value {
+        let spell = self.spelling();
         let element = |words: &Vec<Bytes>| match (self.kind.element, &words[..]) {
-            ([_], [word]) => json::bytes(word),
-            (fields, words) => encode(fields, words),
+            ([_], [word]) => spell(word),
+            (fields, words) => encode(fields, words, spell),
         };
         self.elements.iter().map(element).collect()
+    }
+
+    fn spelling(&self) -> Spelling {
+        if self.words().map(Bytes::len).sum::<usize>() > ESCAPED_BYTES_MAX { json::compact_bytes } else { json::bytes }
     }
 
     /// Whether [`Piece::from_json`] reads this field.
@@ -254,13 +271,13 @@ fn take(fields: Fields, words: &mut impl Iterator<Item = Reply>) -> Option<Vec<B
 }
 
 /// Builds an object from the words of its fields. [`Codec::Words`] can only be the last.
-fn encode(fields: Fields, words: &[Bytes]) -> Value {
+fn encode(fields: Fields, words: &[Bytes], spell: Spelling) -> Value {
     let field = |(at, ((name, codec), word)): (usize, (&(&str, Codec), &Bytes))| {
         let value = match codec {
-            Codec::Bytes => json::bytes(word),
+            Codec::Bytes => spell(word),
             Codec::Number | Codec::Optional => number(word).into(),
             Codec::Score | Codec::Id => String::from_utf8_lossy(word).into(),
-            Codec::Words => words[at + 1..].iter().map(|word| json::bytes(word)).collect(),
+            Codec::Words => words[at + 1..].iter().map(|word| spell(word)).collect(),
         };
         ((*name).to_owned(), value)
     };
@@ -324,6 +341,19 @@ fn bytes(value: &Value) -> Result<Bytes, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_text_with_many_escapes_is_written_as_base64() {
+        let spelling = |value: Vec<u8>| {
+            let piece = Piece { elements: vec![vec![value.into()]], ..Piece::new("k".into(), LIST, None) };
+            let line = piece.to_json();
+            assert!(LIST.element_from_json(&line["elements"][0]).as_ref() == Ok(&piece.elements[0]));
+            line["elements"][0].as_object().and_then(|object| object.keys().next().cloned()).expect("an object")
+        };
+        assert_eq!(spelling(vec![0; 100]), "utf8");
+        assert_eq!(spelling(vec![0; ESCAPED_BYTES_MAX + 1]), "base64");
+        assert_eq!(spelling(br#"{"name":"Ana Silva"}"#.repeat(ESCAPED_BYTES_MAX / 16)), "utf8");
+    }
 
     #[test]
     fn only_a_string_of_database_0_has_the_field_value() {

@@ -13,7 +13,7 @@ const MIB: usize = 1 << 20;
 
 /// Runs an import, and checks the peak of its memory.
 #[track_caller]
-fn import(cluster: &Cluster, arguments: &[&str]) -> CommandResult {
+pub(super) fn import(cluster: &Cluster, arguments: &[&str]) -> CommandResult {
     let mut import = cluster.spawn(["import", "-o", "json"].iter().chain(arguments));
     let (mut peak_kib, deadline) = (0, Instant::now() + 3 * TEST_TIMEOUT);
     while import.is_running() && Instant::now() < deadline {
@@ -34,7 +34,7 @@ fn check(cluster: &Cluster, name: &str, content: &[u8]) -> CommandResult {
 }
 
 #[test]
-fn four_hundred_values_of_the_largest_size_are_written() {
+fn four_hundred_values_of_a_mebibyte_are_written() {
     let cluster = Cluster::start(OUTBOARD, 1);
     let value = gzip(&string(vec![b'v'; MIB]));
     let records = (0..400).flat_map(|number| [gzip(&key(0, &format!("k{number}"), &[])), value.clone()]);
@@ -53,9 +53,11 @@ fn json_of_any_shape_is_read() {
     let nested = format!(r#"{{"key":"k","value":[{}0]}}"#, r#"{"":0},"#.repeat(2 * MIB));
     check(&cluster, "nested", nested.as_bytes()).assert_exit(1).assert_stderr(["too many items"]);
     let item = format!(r#"{{"key":"YQ==","create_revision":2,"mod_revision":2,"value":"{}"}},"#, "QUFB".repeat(250));
-    let etcd = format!(r#"{{"header":{{}},"kvs":[{}]}}"#, item.repeat(20_000));
-    assert!(etcd.len() > 16 * MIB, "it is larger than a record can be");
-    assert_eq!(check(&cluster, "etcd", etcd.as_bytes()).ok().document()["records"], 20_000);
+    let etcd = format!(r#"{{"header":{{}},"kvs":[{}]}}"#, item.repeat(48_000));
+    assert!(etcd.len() > 48 * MIB, "it is larger than a record can be");
+    assert_eq!(check(&cluster, "etcd", etcd.as_bytes()).ok().document()["records"], 48_000);
+    let longest = format!(r#"{{"key":"k","value":"\n{}"}}"#, "x".repeat(47 * MIB));
+    check(&cluster, "longest", longest.as_bytes()).assert_exit(1).assert_stderr(["k: a value is longer"]);
     let name = "k".repeat(60_000);
     let open = |number| format!(r#"{{"$type":"set","key":"{name}{number}","more":true,"elements":[]}}"#);
     let open: String = (0..100).map(open).collect();

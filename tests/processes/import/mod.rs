@@ -6,6 +6,7 @@
 //! - `memory.rs`: the bound on memory.
 
 mod live;
+mod long_values;
 mod memory;
 mod rdb;
 mod redis_server;

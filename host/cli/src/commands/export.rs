@@ -25,7 +25,7 @@ use bytes::Bytes;
 use clap::Args;
 use outboard_client::{ClientError, KeyPrefix, Reply};
 use outboard_node::backup::{BackupError, BackupInfo, BackupReader};
-use outboard_wire::limits::QUERY_REPLY_BYTES_MAX;
+use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
 use serde_json::json;
 use std::ffi::OsString;
 
@@ -35,6 +35,9 @@ const LAYOUTS: [&str; 2] = ["kv/1", "kv-basic/1"];
 const RECORDS: u32 = 0;
 /// Maximum length of the prefix that the node checks, in bytes. A request must be short.
 const SENT_PREFIX_BYTES_MAX: usize = 512;
+/// Maximum size of a page that an engine lists, in bytes. It may end with a field and a value that
+/// both have the greatest length.
+const PAGE_BYTES_MAX: usize = 3 * LONG_VALUE_BYTES_MAX;
 const FILE_BUFFER_BYTES: usize = 256 << 10;
 
 /// Flags of `export`.
@@ -147,7 +150,7 @@ fn export(source: Download, types: Types, prefix: &[u8], target: NewFile) -> Res
         let (_, key, value) = record?;
         match types {
             Types::Strings => stored_string(key, &value, time_ms).map_or(Ok(()), &mut write)?,
-            Types::All if !value.is_empty() && page.len() <= QUERY_REPLY_BYTES_MAX => page.extend_from_slice(&value),
+            Types::All if !value.is_empty() && page.len() <= PAGE_BYTES_MAX => page.extend_from_slice(&value),
             Types::All => {
                 let reply = Reply::parse(&std::mem::take(&mut page).into()).unwrap_or(Reply::Nil);
                 let pieces = Page::parse(reply).map_err(ExportError::Engine)?.pieces;

@@ -8,14 +8,16 @@ use crate::encoding::show;
 use crate::piece::{BITMAP, Kind, Piece, STREAM_PENDING};
 use crate::value::Types;
 use bytes::Bytes;
-use outboard_wire::limits::{ARGUMENTS_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};
 
 /// A piece ends after this many elements.
 const PIECE_ELEMENTS: usize = 512;
 /// A piece ends when its elements take this much memory, in bytes.
 const PIECE_BYTES: usize = 256 << 10;
 /// Maximum total length of the words of an element, in bytes: a field of a hash and its value.
-pub(super) const ELEMENT_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;
+pub(super) const ELEMENT_BYTES_MAX: usize = 2 * LONG_VALUE_BYTES_MAX;
+/// Maximum number of names and values in an entry of a stream.
+pub(super) const ENTRY_WORDS_MAX: usize = 1 << 16;
 /// Size of a range of a long string, in bytes.
 pub(super) const RANGE_BYTES: u64 = 512 << 10;
 
@@ -26,9 +28,9 @@ pub(super) struct TooLong;
 /// A key, a value, or a part of an element.
 pub(super) type Word = Result<Bytes, TooLong>;
 
-/// Reads a word of this length, or skips it if it is too long for an argument.
+/// Reads a word of this length, or skips it if it is too long for any argument.
 pub(super) fn read_word(source: &mut impl Read, length: u64) -> io::Result<Word> {
-    if length > VALUE_BYTES_MAX as u64 {
+    if length > LONG_VALUE_BYTES_MAX as u64 {
         return skip(source, length).map(|()| Err(TooLong));
     }
     let mut bytes = vec![0; length as usize];
@@ -92,7 +94,7 @@ pub(super) struct Fields {
 impl Fields {
     pub(super) fn push(&mut self, word: Word) {
         match word {
-            Ok(word) if self.bytes + word.len() <= ELEMENT_BYTES_MAX && self.words.len() < ARGUMENTS_MAX => {
+            Ok(word) if self.bytes + word.len() <= ELEMENT_BYTES_MAX && self.words.len() < ENTRY_WORDS_MAX => {
                 self.bytes += word.len();
                 self.words.push(word);
             }
@@ -163,7 +165,7 @@ impl Collector {
 
     pub(super) fn push(&mut self, element: impl IntoIterator<Item = Word>) {
         let Ok(element) = element.into_iter().collect::<Result<Vec<Bytes>, TooLong>>() else {
-            return self.refuse(&format!("an element is longer than {VALUE_BYTES_MAX} bytes"));
+            return self.refuse(&format!("an element is longer than {LONG_VALUE_BYTES_MAX} bytes"));
         };
         self.bytes += weight(&element);
         self.piece.elements.push(element);
@@ -172,7 +174,7 @@ impl Collector {
         }
     }
 
-    /// Turns the key into a string that is too long for one argument, or refuses it.
+    /// Turns the key into a string of more than 1 MiB, which is written in ranges, or refuses it.
     pub(super) fn begin_long_string(&mut self, length: u64, types: Types) {
         self.piece.kind = BITMAP;
         self.set_header(vec![word(length)]);

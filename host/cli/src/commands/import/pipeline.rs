@@ -9,13 +9,14 @@ use std::time::Duration;
 
 use super::sink::{Event, Events, Name, Share};
 use super::tally::{Size, Tally, UPGRADE};
-use super::write::write;
+use super::write::{argument_bytes_max, write};
 use crate::encoding::show;
 use crate::error::{CliError, upgrade_help};
 use crate::piece::{Piece, STRING};
 use crate::value::Types;
 use bytes::Bytes;
 use outboard_client::{Client, ClientError};
+use outboard_wire::limits::VALUE_BYTES_MAX;
 use tokio::task::JoinSet;
 
 /// A database and a key.
@@ -39,11 +40,20 @@ pub(super) struct Pipeline<'a> {
     in_flight: HashMap<Place, (u64, Size)>,
     /// The keys with a piece that was not written. Their further pieces are dropped.
     failed: HashSet<Place>,
+    /// The cluster's limit for an argument, once a piece has needed more than the least one.
+    argument_bytes_max: Option<usize>,
 }
 
 impl<'a> Pipeline<'a> {
     pub(super) fn new(target: &'a Target, tally: &'a mut Tally) -> Pipeline<'a> {
-        Pipeline { target, tally, writes: JoinSet::new(), in_flight: HashMap::new(), failed: HashSet::new() }
+        Pipeline {
+            target,
+            tally,
+            writes: JoinSet::new(),
+            in_flight: HashMap::new(),
+            failed: HashSet::new(),
+            argument_bytes_max: None,
+        }
     }
 
     pub(super) async fn run(mut self, mut events: Events) -> Result<(), CliError> {
@@ -109,6 +119,15 @@ impl<'a> Pipeline<'a> {
             self.give_up(place, size);
             return Ok(());
         }
+        let longest = piece.words().map(Bytes::len).max().unwrap_or(0);
+        if longest > VALUE_BYTES_MAX && longest > self.argument_bytes_max(client).await? {
+            let (key, state) = (show(&piece.key), if piece.part > 0 { " is incomplete" } else { "" });
+            let what = if piece.kind == STRING { "a value" } else { "an element" };
+            let limit = "only the engine redis in a cluster at format level 5 takes more";
+            self.tally.refuse(at, &format!("{key}{state}: {what} is longer than {VALUE_BYTES_MAX} bytes; {limit}"));
+            self.give_up(place, size);
+            return Ok(());
+        }
         self.in_flight.insert(place.clone(), (at, size));
         let (client, timeout) = (client.select(place.0), *timeout);
         self.writes.spawn(async move {
@@ -127,6 +146,13 @@ impl<'a> Pipeline<'a> {
         match self.tally.types {
             Some(types) => Ok(types),
             None => Ok(*self.tally.types.insert(Types::of(client, self.target.timeout).await?)),
+        }
+    }
+
+    async fn argument_bytes_max(&mut self, client: &Client) -> Result<usize, ClientError> {
+        match self.argument_bytes_max {
+            Some(bytes) => Ok(bytes),
+            None => Ok(*self.argument_bytes_max.insert(argument_bytes_max(client, self.target.timeout).await?)),
         }
     }
 

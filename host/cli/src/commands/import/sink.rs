@@ -11,7 +11,7 @@ use crate::encoding::show;
 use crate::error::CliError;
 use crate::piece::Piece;
 use bytes::Bytes;
-use outboard_wire::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};
 use tokio::sync::mpsc;
 
 /// Maximum number of events that wait for the writer.
@@ -77,7 +77,7 @@ impl Sink {
         }
     }
 
-    /// Passes a piece on, or refuses it if it is too long for a command.
+    /// Passes a piece on, or refuses it if it is too long for every cluster.
     pub(super) fn offer(&self, at: u64, piece: Piece) {
         match check_lengths(&piece) {
             Ok(()) => self.piece(at, piece),
@@ -90,6 +90,7 @@ impl Sink {
         if !self.is_discarding() {
             let share = self.budget.take(weight(piece.words().chain([&piece.key])));
             self.send(Event::Piece { at, piece, share });
+            self.budget.wait_while_exceeded();
         }
     }
 
@@ -111,13 +112,13 @@ pub(super) fn weight<'a>(words: impl IntoIterator<Item = &'a Bytes>) -> usize {
     words.into_iter().map(|word| word.len() + WORD_OVERHEAD_BYTES).sum()
 }
 
-/// Fails if a key or a word is too long for a command.
+/// Fails if a key or a word is too long for every cluster.
 pub(super) fn check_lengths(piece: &Piece) -> Result<(), String> {
     if piece.key.len() > KEY_BYTES_MAX {
         return Err(format!("{}: a key is longer than {KEY_BYTES_MAX} bytes", show(&piece.key)));
     }
-    if piece.words().any(|word| word.len() > VALUE_BYTES_MAX) {
-        return Err(format!("{}: a value is longer than {VALUE_BYTES_MAX} bytes", show(&piece.key)));
+    if piece.words().any(|word| word.len() > LONG_VALUE_BYTES_MAX) {
+        return Err(format!("{}: a value is longer than {LONG_VALUE_BYTES_MAX} bytes", show(&piece.key)));
     }
     Ok(())
 }
@@ -135,6 +136,13 @@ impl Budget {
         let used = self.freed.wait_while(used, |used| *used > 0 && *used + bytes > BUDGET_BYTES);
         *used.unwrap_or_else(PoisonError::into_inner) += bytes;
         Share { budget: self.clone(), bytes }
+    }
+
+    /// Waits until a piece that exceeds the budget is written, so that no second one is read
+    /// meanwhile.
+    fn wait_while_exceeded(&self) {
+        let used = self.used_bytes.lock().unwrap_or_else(PoisonError::into_inner);
+        drop(self.freed.wait_while(used, |used| *used > BUDGET_BYTES));
     }
 }
 

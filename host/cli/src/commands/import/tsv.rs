@@ -7,17 +7,17 @@ use super::sink::Sink;
 use crate::piece::Piece;
 use crate::text::{Line, Lines};
 use bytes::Bytes;
-use outboard_wire::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};
 
 /// Maximum length of a line, in bytes.
-const LINE_BYTES_MAX: usize = KEY_BYTES_MAX + 1 + VALUE_BYTES_MAX;
+const LINE_BYTES_MAX: usize = KEY_BYTES_MAX + 1 + LONG_VALUE_BYTES_MAX;
 
 pub(super) fn read(text: impl BufRead, separator: u8, sink: &Sink) -> io::Result<()> {
     let (mut is_first, mut doubts) = (true, Doubts::default());
     for line in Lines::new(text, LINE_BYTES_MAX) {
         let Line { number, bytes } = line?;
         let Some(line) = bytes.map(Bytes::from) else {
-            sink.refuse(number, format!("the line is too long; a value has at most {VALUE_BYTES_MAX} bytes"));
+            sink.refuse(number, format!("the line is too long; a value has at most {LONG_VALUE_BYTES_MAX} bytes"));
             continue;
         };
         let is_blank = || line.iter().all(|byte| *byte == separator || byte.is_ascii_whitespace());

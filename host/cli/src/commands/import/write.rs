@@ -5,6 +5,8 @@ use std::time::Duration;
 use crate::piece::{Piece, STRING};
 use bytes::Bytes;
 use outboard_client::{Client, ClientError};
+use outboard_wire::bulk::EXPORT_COMMAND;
+use outboard_wire::limits::{LONG_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
 
 /// The command that adds a piece for which Redis has none.
 const IMPORT_COMMAND: &str = "HOUSEKEEPING-IMPORT";
@@ -12,6 +14,18 @@ const IMPORT_COMMAND: &str = "HOUSEKEEPING-IMPORT";
 const WRITE_ELEMENTS_MAX: usize = 512;
 /// A write ends when its elements have reached this size, in bytes.
 const WRITE_BYTES: usize = 128 << 10;
+
+/// Asks for the length of the longest argument that reaches the engine, in bytes. An older node
+/// closes the connection at a request that is far above its limit, so the question exceeds only the
+/// limit of an argument.
+pub(super) async fn argument_bytes_max(client: &Client, timeout: Duration) -> Result<usize, ClientError> {
+    let command = vec![EXPORT_COMMAND.into(), "KEY".into(), vec![0; VALUE_BYTES_MAX + 1].into(), Bytes::new()];
+    match client.select(0).command_bytes(command).idempotent(true).timeout(timeout).await {
+        Ok(_) => Ok(LONG_VALUE_BYTES_MAX),
+        Err(ClientError::Rejected(_) | ClientError::Invalid(_)) => Ok(VALUE_BYTES_MAX),
+        Err(error) => Err(error),
+    }
+}
 
 /// Writes a piece. The first one of a key replaces it.
 pub(super) async fn write(client: &Client, piece: Piece, timeout: Duration) -> Result<(), ClientError> {

@@ -9,14 +9,15 @@ use super::Prompt;
 use crate::code::Code;
 use crate::error::CliError;
 use crate::text;
-use outboard_wire::limits::COMMAND_BYTES_MAX;
+use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
 use rustyline::Editor;
 use rustyline::error::ReadlineError;
 use rustyline::history::DefaultHistory;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-/// Maximum length of a line of a script, in bytes. An escape takes four bytes for one.
-const LINE_BYTES_MAX: usize = 5 * COMMAND_BYTES_MAX;
+/// Maximum length of a line of a script, in bytes. It holds the longest value, even if each byte
+/// is an escape of four.
+const LINE_BYTES_MAX: usize = 5 * LONG_VALUE_BYTES_MAX;
 
 /// A source of input lines.
 pub(super) struct Lines {

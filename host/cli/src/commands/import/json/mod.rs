@@ -8,16 +8,17 @@ mod scanner;
 
 use std::io::{self, BufRead};
 
+use super::collector::ELEMENT_BYTES_MAX;
 use super::fields::normalize;
 use super::sink::Sink;
-use outboard_wire::limits::COMMAND_BYTES_MAX;
 use record::{Members, Records};
 use scanner::{Fault, Scanner};
 use serde_json::Value;
 
-/// Maximum size of a record, in bytes. This is more than the limit of a command, because JSON can
-/// need several bytes to encode one.
-const RECORD_BYTES_MAX: usize = 2 * COMMAND_BYTES_MAX;
+/// Maximum size of a record, in bytes. It holds the longest field of a hash and the longest value
+/// in base64, and the short elements before them.
+const RECORD_BYTES_MAX: usize = 48 << 20;
+const _: () = assert!(ELEMENT_BYTES_MAX / 3 * 4 + (2 << 20) <= RECORD_BYTES_MAX);
 /// Maximum length of the name of a field, in bytes.
 const NAME_BYTES_MAX: usize = 1024;
 /// The memory that a field takes in addition to its text.

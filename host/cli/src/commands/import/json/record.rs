@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use super::RECORD_BYTES_MAX;
 use super::etcd;
 use super::parts::OpenKeys;
 use super::scanner::{Fault, Raw, Scanner};
@@ -12,7 +11,7 @@ use crate::commands::import::sink::{Sink, check_lengths, weight};
 use crate::encoding::show;
 use crate::piece::{Kind, Piece, STRING};
 use bytes::Bytes;
-use outboard_wire::limits::VALUE_BYTES_MAX;
+use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
 use serde_json::{Map, Value};
 
 /// Elements of up to this size, in bytes of JSON, are parsed once and held in memory together.
@@ -145,13 +144,13 @@ fn each_element(kind: &Kind, elements: &Raw, mut add: impl FnMut(Vec<Bytes>)) ->
     let (mut scanner, mut count, mut problem) = (Scanner::new(&elements.text[1..]), 0u64, None);
     let read = scanner.items(b']', |scanner| {
         count += 1;
-        let element = scanner.value(RECORD_BYTES_MAX)?.parse().and_then(|element| kind.element_from_json(&element));
+        let element = scanner.parsed_value()?.and_then(|element| kind.element_from_json(&element));
         match element {
             Ok(words) if words.iter().map(Bytes::len).sum::<usize>() > ELEMENT_BYTES_MAX => {
                 problem = Some(format!("it is longer than {ELEMENT_BYTES_MAX} bytes"));
             }
-            Ok(words) if words.iter().all(|word| word.len() <= VALUE_BYTES_MAX) => add(words),
-            Ok(_) => problem = Some(format!("a value is longer than {VALUE_BYTES_MAX} bytes")),
+            Ok(words) if words.iter().all(|word| word.len() <= LONG_VALUE_BYTES_MAX) => add(words),
+            Ok(_) => problem = Some(format!("a value is longer than {LONG_VALUE_BYTES_MAX} bytes")),
             Err(what) => problem = Some(what),
         }
         if problem.is_none() { Ok(()) } else { Err(Fault::Syntax("an element is invalid")) }

@@ -3,14 +3,14 @@
 
 use std::io::{self, BufRead};
 
+use crate::commands::import::collector::ENTRY_WORDS_MAX;
 use crate::commands::import::position::Position;
-use outboard_wire::limits::ARGUMENTS_MAX;
 use serde_json::Value;
 
 /// A parsed object takes about as much memory as this many other values.
 const OBJECT_NODES: usize = 10;
 /// Maximum size of a value that is parsed. An entry of a stream can have an object for each word.
-const NODES_MAX: usize = (OBJECT_NODES + 2) * ARGUMENTS_MAX;
+const NODES_MAX: usize = (OBJECT_NODES + 2) * (ENTRY_WORDS_MAX + 8);
 
 /// Why the scanner cannot continue at its place.
 pub(super) enum Fault {
@@ -37,13 +37,17 @@ pub(super) struct Raw {
 
 impl Raw {
     pub(super) fn parse(&self) -> Result<Value, String> {
-        if self.nodes > NODES_MAX || self.length > self.text.len() {
+        self.parse_text(&self.text)
+    }
+
+    fn parse_text(&self, text: &[u8]) -> Result<Value, String> {
+        if self.nodes > NODES_MAX || self.length > text.len() {
             return Err("it has too many items".to_owned());
         }
-        if std::str::from_utf8(&self.text).is_err() {
+        if std::str::from_utf8(text).is_err() {
             return Err("it is not UTF-8; save the file as UTF-8".to_owned());
         }
-        serde_json::from_slice(&self.text).map_err(|error| {
+        serde_json::from_slice(text).map_err(|error| {
             // The place that the library names is relative to this value.
             let what = error.to_string();
             format!("invalid JSON: {}", what.split(" at line ").next().unwrap_or_default())
@@ -57,6 +61,15 @@ pub(super) struct Scanner<R> {
     /// Whether a `{` in the first column always begins a record, so that a line that was cut does
     /// not swallow the following ones.
     pub(super) expects_lines: bool,
+}
+
+impl Scanner<&[u8]> {
+    /// Parses the next value without a copy of its text.
+    pub(super) fn parsed_value(&mut self) -> Result<Result<Value, String>, Fault> {
+        self.peek()?;
+        let rest = self.text;
+        self.value(0).map(|raw| raw.parse_text(&rest[..raw.length]))
+    }
 }
 
 impl<R: BufRead> Scanner<R> {

@@ -58,7 +58,7 @@ impl Collection {
         Collection { key, step, groups: Vec::new() }
     }
 
-    /// Begins to read a string that is too long for one argument.
+    /// Begins to read a string of more than 1 MiB.
     pub(super) fn long_string(key: Collector, length: u64) -> Collection {
         Collection { key, step: Step::Bytes { length, offset: 0 }, groups: Vec::new() }
     }

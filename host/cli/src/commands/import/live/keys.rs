@@ -128,7 +128,7 @@ impl<'a> Keys<'a> {
         Ok(left.into_iter().map(time).collect())
     }
 
-    /// Reads the strings that fit into an argument, and adds the others to `long`.
+    /// Reads the strings that every engine takes as one argument, and adds the others to `long`.
     fn read_strings(&mut self, strings: Vec<Piece>, long: &mut VecDeque<Collection>) -> io::Result<()> {
         let keys: Vec<Bytes> = strings.iter().map(|piece| piece.key.clone()).collect();
         let mut short = Vec::new();
