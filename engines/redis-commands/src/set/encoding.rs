@@ -162,7 +162,9 @@ impl Set {
                     *self = Set::build(parts, as_if_added(all));
                 }
             }
-            _ => members.iter().for_each(|member| self.insert(parts, member)),
+            Set::Integers(_) | Set::Small(_) | Set::Large(_) => {
+                members.iter().for_each(|member| self.insert(parts, member))
+            }
         }
         self.len() - len_before
     }
@@ -203,7 +205,9 @@ impl Set {
             Set::Large(tree) if members.len() >= BATCH_MIN => {
                 apply(tree, parts, members.iter().map(|member| &member[..]), None)
             }
-            _ => members.iter().for_each(|member| _ = self.remove(parts, member)),
+            Set::Integers(_) | Set::Small(_) | Set::Large(_) => {
+                members.iter().for_each(|member| _ = self.remove(parts, member))
+            }
         }
         len_before - self.len()
     }
@@ -230,7 +234,7 @@ impl Set {
         let taken = self.members_at(parts.read(), ranks);
         match self {
             Set::Large(tree) => tree.remove_ranks(parts, ranks),
-            _ => taken.iter().for_each(|member| _ = self.remove(parts, member)),
+            Set::Integers(_) | Set::Small(_) => taken.iter().for_each(|member| _ = self.remove(parts, member)),
         }
         taken
     }
