@@ -108,10 +108,11 @@ impl<'a> Parts<'a> {
         let (first, last) = pieces(number).into_inner();
         for number in first..last {
             let (start, rest) = other.split_at(other.len().min(PIECE_BYTES));
-            match compare(&self.piece(number), start) {
-                Ordering::Equal => other = rest,
-                order => return order,
+            let order = compare(&self.piece(number), start);
+            if order.is_ne() {
+                return order;
             }
+            other = rest;
         }
         compare(&self.piece(last), other)
     }
