@@ -1,7 +1,7 @@
 //! One step of HSCAN, SSCAN or ZSCAN.
 //!
-//! The cursor is the [`position`](super::position) of the next element. So a scan returns each element that exists
-//! throughout exactly once, whatever happens to the others.
+//! The cursor is the [`position`](super::position) of the next element. So a scan returns each
+//! element that exists throughout exactly once, whatever happens to the others.
 
 use outboard_sdk::glob::Glob;
 use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Result, View};

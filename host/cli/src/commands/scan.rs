@@ -153,7 +153,7 @@ fn write(out: &mut Output, key: &[u8], value: Option<&[u8]>) -> Result<(), CliEr
     match (out.format(), value) {
         (Format::Json | Format::Jsonl, None) => out.item(&json!({ "$type": "key", "key": json::bytes(key) })),
         (Format::Json | Format::Jsonl, Some(value)) => {
-            out.item(&json!({ "$type": "record", "key": json::bytes(key), "value": json::bytes(value) }))
+            out.item(&Piece::string(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value), None).to_json())
         }
         (Format::Text | Format::Raw, None) => out.data(key),
         (Format::Text | Format::Raw, Some(value)) => {
