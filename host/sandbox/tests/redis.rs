@@ -69,6 +69,8 @@ fn large_backlogs_fit_into_an_entry() {
         apply_fuel: 10_000_000_000,
         memory_bytes_max: memory_mib << 20,
         reply_bytes_max: 64 << 20,
+        entry_reply_bytes_max: 64 << 20,
+        write_bytes_max: 128 << 20,
         ..Limits::default()
     };
     let sandbox = Sandbox::new(limits, None).expect("a sandbox");

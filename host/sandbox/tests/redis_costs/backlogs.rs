@@ -64,10 +64,7 @@ impl Backlog {
         };
         let (outcome, bytes) = (apply(&mut applier, &mut self.txn, &command), self.txn.command_bytes());
         self.txn.rollback_command();
-        match outcome {
-            Outcome::Reply(_) => Ok((applier.fuel_spent(), bytes)),
-            outcome => Err(format!("{outcome:?}")),
-        }
+        if let Outcome::Reply(_) = outcome { Ok((applier.fuel_spent(), bytes)) } else { Err(format!("{outcome:?}")) }
     }
 }
 
@@ -197,6 +194,7 @@ const ROWS: &[Row] = &[
 ];
 
 /// Prints the cost of each command whose line has this text. Fails if one exceeds a limit.
+#[allow(clippy::print_stdout, reason = "it is the result of the benchmark")]
 pub(crate) fn measure_full_sizes(sandbox: &Sandbox, engine: &Arc<Component>, filter: &str) {
     let mut failed = Vec::new();
     for (fills, len, bytes, lines) in ROWS.iter().filter(|row| row.3.iter().any(|line| line.contains(filter))) {
