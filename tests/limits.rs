@@ -5,6 +5,7 @@
 //! UPDATE_LIMITS=1 cargo test -p outboard-tests --test limits
 //! ```
 
+use outboard_wire::entry_limits::{self, EntryLimits};
 use outboard_wire::limits::MemoryBudget;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -19,16 +20,9 @@ const KEY_LIMITS: [&str; 3] = [
 ];
 
 /// The limits that users meet: what is limited, the constant, and what happens beyond it.
-const FOR_USERS: [(&str, &str, &str); 16] = [
-    ("a value, an element, or another argument", "VALUE_BYTES_MAX", "refused"),
-    ("the arguments of a command", "COMMAND_BYTES_MAX", "refused"),
-    ("the number of arguments of a command", "ARGUMENTS_MAX", "refused"),
-    ("the commands of a transaction", "LONG_TRANSACTION_COMMANDS_MAX", "refused"),
-    ("the arguments of all commands of a transaction", "TRANSACTION_BYTES_MAX", "refused"),
-    ("the fuel of a write, transaction or script", "ENTRY_FUEL_MAX", "fails and changes nothing"),
-    ("the data that it writes", "ENTRY_WRITE_BYTES_MAX", "fails and changes nothing"),
-    ("its replies", "ENTRY_REPLY_BYTES_MAX", "fails and changes nothing"),
-    ("the reply to a read", "QUERY_REPLY_BYTES_MAX", "fails; read in pages, as with SCAN"),
+const FOR_USERS: [(&str, &str, &str); 9] = [
+    ("a value, an element, a message or another argument, with `redis`", "LONG_VALUE_BYTES_MAX", "refused"),
+    ("the same with an engine that does not declare long arguments, such as `kv`", "VALUE_BYTES_MAX", "refused"),
     ("the keys that a connection watches", "WATCHER_KEYS_MAX", "refused"),
     ("the idle time between WATCH and EXEC", "WATCHER_AGE_MS_MAX", "EXEC fails, as if a key had changed"),
     ("Redis connections to a node", "redis::CONNECTIONS_MAX", "refused, or replaces one that has not logged in"),
@@ -45,7 +39,10 @@ fn the_page_for_contributors_lists_every_limit_with_its_value() {
 
 #[test]
 fn the_page_for_users_has_their_limits_and_the_parts_of_the_memory_budget() {
-    check_page("host/cli/LIMITS.md", &[("limits", users_table()), ("memory", memory_table())]);
+    check_page(
+        "host/cli/LIMITS.md",
+        &[("settings", settings_table()), ("limits", users_table()), ("memory", memory_table())],
+    );
 }
 
 fn check_page(page: &str, tables: &[(&str, String)]) {
@@ -86,6 +83,27 @@ fn with_table(text: &str, name: &str, table: &str) -> String {
     let (before, rest) = text.split_once(&begin).expect("the table's begin is marked");
     let (_, after) = rest.split_once(&end).expect("the table's end is marked");
     [before, &begin, table, &end, after].concat()
+}
+
+fn settings_table() -> String {
+    use entry_limits::Limit::{Arguments, Command, Fuel, Memory, Replies, Writes};
+    let mut table =
+        "| limit | of one command or transaction | default | with `--memory 512MiB` | highest |\n".to_owned();
+    table.push_str("| --- | --- | --- | --- | --- |\n");
+    for (limit, what) in [
+        (Fuel, "its work"),
+        (Arguments, "the number of its arguments, or of its commands"),
+        (Command, "the size of its arguments, and of the messages that it publishes"),
+        (Writes, "the keys and values that it writes, and 64 bytes for each record"),
+        (Replies, "the size of its replies"),
+        (Memory, "the memory of the engine, such as a script's tables"),
+    ] {
+        let values = [EntryLimits::default().get(limit), EntryLimits::fitting(0).get(limit), *limit.range().end()];
+        let [usual, small, highest] = values.map(|value| limit.show(value));
+        let small = if small == usual { "the same" } else { &small };
+        writeln!(table, "| `{limit}` | {what} | {usual} | {small} | {highest} |").expect("a string takes it");
+    }
+    table
 }
 
 fn memory_table() -> String {

@@ -62,17 +62,18 @@ fn nodes_are_upgraded_one_by_one_and_can_be_downgraded_until_all_support_the_new
 }
 
 #[test]
-fn an_engine_of_contract_0_3_is_refused_until_the_cluster_has_format_level_4() {
+fn an_engine_is_refused_until_the_cluster_has_the_format_level_of_its_contract() {
     if !cfg!(debug_assertions) {
         return skip("a debug build, which can use another format level");
     }
     let released = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/releases/654df0a/kv-basic.wasm");
     let mut cluster = Cluster::create(OUTBOARD, 1).with_engine(released);
-    cluster.set_environment(1, vec![("TEST_FORMAT_LEVEL".to_owned(), "3".to_owned())]);
+    cluster.set_environment(1, vec![("TEST_FORMAT_LEVEL".to_owned(), "4".to_owned())]);
     cluster.start_all();
     cluster.run(["put", "kept", "safely"]).ok();
     let upgrade = ["engine", "upgrade", "kv", "--trial", "0s", "--timeout", "100s"];
-    cluster.run(upgrade).assert_stderr(["contract 0.3", "needs format level 4", "upgrade all members"]);
+    cluster.run(upgrade).assert_stderr(["contract needs format level 5", "upgrade all members"]);
+    cluster.run(["limits", "set", "fuel", "60s"]).assert_stderr(["needs format level 5"]);
 
     restart(&mut cluster, 1, OLD);
     cluster.run(upgrade).ok();
@@ -182,7 +183,7 @@ fn a_rolling_upgrade_from_a_released_program_fails_no_request() {
     serve_for_a_while(&cluster);
     replace(&mut cluster, 1, OUTBOARD);
     replace(&mut cluster, 2, OUTBOARD);
-    // Each version leads the other one, and the mixed cluster refuses an engine of contract 0.3.
+    // Each version leads the other one, and the mixed cluster refuses an engine of a later contract.
     for leader in ["n1", "n3", "n2"] {
         cluster.run(["leader", "transfer", leader, "--timeout", "60s"]).ok();
         serve_for_a_while(&cluster);

@@ -4,10 +4,12 @@
 
 use outboard_wire::access::{AccessCommand, Enrolment, NodeRole, Role, TokenPurpose, TokenSpec};
 use outboard_wire::command::{
-    Command, Conversion, Digest, EngineReadiness, EngineRecord, Layout, Owner, RequestId, TimestampedCommand, Upgrade,
+    Command, Conversion, Digest, EngineReadiness, EngineRecord, Exceeded, Layout, Owner, RequestId, TimestampedCommand,
+    Upgrade,
 };
 use outboard_wire::context::Context;
 use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, TableName};
+use outboard_wire::entry_limits::{EntryLimits, Limit, LimitChange};
 use outboard_wire::{Blob, FORMAT_LEVEL};
 
 /// One entry per line: a name, a space, and the bytes in hexadecimal.
@@ -96,6 +98,13 @@ fn entries_are_stored_as_fixed_bytes() {
     check("full-disks", Command::FullDisks { nodes: vec![2, 3] });
     check("format-level", Command::FormatLevel(2));
     check("check-content", Command::CheckContent { table: 1 << 32, key: Blob(b"k") });
+    check("limits-fit", Command::Limits(LimitChange::Fit(EntryLimits::FIXED)));
+    check("limits-choose", Command::Limits(LimitChange::Choose(Limit::Memory, 1 << 30)));
+    check("limits-reset", Command::Limits(LimitChange::Reset(Limit::Fuel, 300)));
+    check("grant", Command::Grant);
+    check("resume", Command::Resume);
+    let exceeded = Exceeded { limit: Limit::Writes, command: "SORT".into(), error: "ENGINE no".into() };
+    check("refusal", Command::Refusal { id: Some(id), watcher: Some(5), owner: node(), exceeded });
 }
 
 #[test]

@@ -18,6 +18,8 @@
 //! - `programs.rs`: job queues, a lock, a rate limiter and PHP's sessions.
 //! - `backlogs/`: job queues with large backlogs, and commands on large collections.
 //! - `installation.rs` installs the libraries for those four.
+//! - `limits.rs`, `long_commands.rs`, `long_values.rs`: the limits of a command, and commands and
+//!   values that come near them.
 //! - `pops.rs`: large replies while the leader is killed.
 //! - `rolling.rs`: a queue during an upgrade from a released program.
 
@@ -30,7 +32,10 @@ mod finding;
 mod foreign_protocols;
 mod installation;
 mod libraries;
+mod limits;
 mod listeners;
+mod long_commands;
+mod long_values;
 mod many_connections;
 mod pops;
 mod programs;

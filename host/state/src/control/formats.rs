@@ -8,7 +8,7 @@ use super::directory::DirectoryEntry;
 use super::leases::Lease;
 use super::sessions::{KeptReply, Session};
 use super::watchers::Watcher;
-use super::{ActiveEngine, FullDisks, decode_fields, encode_version, known_version};
+use super::{ActiveEngine, Allowance, FullDisks, decode_fields, encode_version, known_version};
 use bytes::Bytes;
 use outboard_identity::{KeyHash, Principal, TokenId, TokenPublicKey, TokenRecord};
 use outboard_raft::NodeId;
@@ -16,6 +16,7 @@ use outboard_wire::access::{NodeRole, Role, TokenPurpose};
 use outboard_wire::command::{Conversion, Digest, EngineReadiness, EngineRecord, Layout, Owner};
 use outboard_wire::conversion_check::{Census, ConversionChecks, Loss, LossKind, TableName};
 use outboard_wire::engine_change::{ChangeEnd, ChangeSide, CopyProgress, EngineChange, LogMoment};
+use outboard_wire::entry_limits::{EntryLimits, Limit, LimitSetting};
 use outboard_wire::waiting::{Blocked, Queues};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -114,6 +115,12 @@ fn the_checks_of_a_conversion_are_stored_as_fixed_bytes() {
     checks.switch.allowed.insert(TableName(2));
     checks.rollback.add(TableName(1), Loss::of(LossKind::Missing, b"key", None));
     check("conversion-checks", &checks);
+}
+
+#[test]
+fn the_allowance_is_stored_as_fixed_bytes() {
+    let setting = LimitSetting { limits: EntryLimits::FIXED, chosen: [Limit::Fuel, Limit::Replies].into() };
+    check("allowance", &Allowance { setting: Some(setting), is_deferring: true, granted: 300 });
 }
 
 fn head<Engine>(full_disks: &FullDisks, active: Engine) -> Stored<Engine> {

@@ -1,5 +1,6 @@
 //! Applies entries to a state machine with tables in memory.
 
+mod allowance;
 mod conversion_checks;
 mod engine_changes;
 mod full_disks;

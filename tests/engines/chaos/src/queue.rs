@@ -7,6 +7,9 @@ use outboard_sdk::{Command, Key, OneOrMore, ReadAccess, Result, Store, View, Wai
 
 use crate::{PLAIN, RECORDS, put};
 
+/// More than a session keeps of its replies.
+const LARGE_BYTES: usize = 1_100_000;
+
 pub(crate) const COMMANDS: &[Command] = commands![enqueue, dequeue, peek];
 
 /// ENQUEUE key word flaw -- appends a word, and returns the log index. Flaws: none, silent (wakes
@@ -23,13 +26,15 @@ fn enqueue(store: &mut Store, key: Key, word: String, flaw: &str) -> Result<u64>
 }
 
 /// DEQUEUE milliseconds key [key ...] -- takes the first word of the first queue that has one, or
-/// waits. Returns the word and the log index.
+/// waits. Returns the word and the log index. A word that begins with 0 stands for a large element,
+/// and gets more zeros in the reply.
 #[command(write, waits)]
 fn dequeue(store: &mut Store, timeout_ms: u64, keys: OneOrMore<Key>) -> Result<Option<String>> {
     let Some((key, words)) = first_filled(&store.view(), timeout_ms, &keys) else { return Ok(None) };
     put(store, key, words[1..].join(" ").as_bytes())?;
     store.wake(key, words.len() as u64 - 1);
-    Ok(Some(format!("{} {}", words[0], store.moment().index)))
+    let zeros = if words[0].starts_with('0') && words[0].len() > 1 { LARGE_BYTES } else { 0 };
+    Ok(Some(["0".repeat(zeros), format!("{} {}", words[0], store.moment().index)].concat()))
 }
 
 /// PEEK milliseconds key [key ...] -- is like DEQUEUE, but leaves the word in its queue.

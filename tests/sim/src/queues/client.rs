@@ -121,7 +121,9 @@ impl Simulation<'_> {
             Some(Mutation::ElementsOvertake) => "front",
             Some(_) | None => "none",
         };
-        let command = ["ENQUEUE", QUEUES[queue], &element.to_string(), flaw].map(word).to_vec();
+        let is_large = self.queues.large_percent > 0 && self.queues.random.percent(self.queues.large_percent);
+        let text = format!("{}{element}", if is_large { "0" } else { "" });
+        let command = ["ENQUEUE", QUEUES[queue], &text, flaw].map(word).to_vec();
         self.queues.clients[client].job = Some(Job::new(command, vec![queue], Some(element)));
     }
 
@@ -181,6 +183,9 @@ impl Simulation<'_> {
                 if state.job().attempt.replace(Attempt::default()).is_some_and(|attempt| attempt.maybe_done) {
                     self.abandon_attempt(client);
                 }
+            }
+            Response::ReplyEvicted if is_attempting && state.job().attempt.as_ref().is_some_and(|it| it.maybe_done) => {
+                self.abandon_attempt(client);
             }
             Response::NotDone(_) | Response::Overloaded | Response::Unknown(_) => {
                 self.retry_queue_request(client, matches!(response, Response::Unknown(_)));

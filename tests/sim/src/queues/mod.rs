@@ -8,7 +8,8 @@
 //! | waiting | blocked clients write nothing to the log | `ending` |
 //!
 //! An element may be missing only if a client died during an attempt. So a client that leaves while
-//! it waits must take nothing.
+//! it waits must take nothing. In some schedules, elements are larger than the replies that a session
+//! keeps. Such a reply may be gone only after the client's node has said that it knows no outcome.
 //!
 //! A later push or a new consumer would hide a lost wake-up. So the queues close while the faults
 //! still last: from then on no client begins a command, and those that wait do so forever.
@@ -40,6 +41,8 @@ pub(crate) struct Queues {
     pause_us: u64,
     /// Percentage of waiting commands whose client dies at a random time.
     deaths_percent: u32,
+    /// Percentage of large elements.
+    large_percent: u32,
     /// Number of commands that have begun.
     begun: u64,
     /// Number of responses that have decided an attempt.
@@ -72,6 +75,7 @@ impl Queues {
             closes_us: random.between(plan.faults_us * 2 / 3, plan.faults_us),
             pause_us: random.scale(SECOND / 10, SECOND),
             deaths_percent: *random.pick(&[0, 0, 5, 30]),
+            large_percent: *Random::of(plan.seed, "large elements").pick(&[0, 0, 0, 20]),
             random,
             begun: 0,
             decided: 0,
