@@ -9,6 +9,7 @@ use crate::units;
 use bytes::Bytes;
 use outboard_client::{Client, ClientError, Reply};
 use outboard_wire::bulk::EXPORT_COMMAND;
+use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
 use serde_json::{Value, json};
 
 /// Maximum number of elements that `get` shows.
@@ -66,6 +67,14 @@ pub(crate) async fn read(client: &Client, key: &[u8]) -> Result<Found, ClientErr
     Ok(match pieces.into_iter().next() {
         None => Found::Plain(Reply::Nil),
         Some((mut first, _)) if first.kind == STRING => Found::Plain(Reply::Bytes(first.header.swap_remove(0))),
+        // GET returns such a string, so it has failed for another reason, such as its deadline.
+        Some((first, length))
+            if first.kind == BITMAP
+                && length <= LONG_VALUE_BYTES_MAX as u64
+                && matches!(refusal, ClientError::Failed(_)) =>
+        {
+            return Err(refusal);
+        }
         Some((first, length)) => Found::Collection(Collection { first, length, next }),
     })
 }

@@ -74,7 +74,10 @@ fn a_long_string_is_read_from_every_format_of_text_and_from_a_file() {
     let mut client = cluster.redis_client(1);
     for (name, text) in texts(&value) {
         assert_eq!(import(&cluster, &[&save(&cluster, name, text.as_bytes())]).ok().document()["records"], 3);
-        assert!(cluster.run(["get", "long", "-o", "raw"]).ok().stdout == value.as_bytes(), "{name}");
+        assert!(
+            cluster.run(["get", "long", "-o", "raw", "--timeout", "120s"]).ok().stdout == value.as_bytes(),
+            "{name}"
+        );
         client.call(["FLUSHALL"]);
     }
     cluster.run(["put", "file", &format!("@{}", save(&cluster, "value", value.as_bytes()))]).ok();
