@@ -3,7 +3,8 @@
 use super::harness::TestCluster;
 use super::reply;
 use bytes::Bytes;
-use outboard_wire::client::{RequestBody, Response, TransactionRequest};
+use outboard_wire::client::{AdminRequest, RequestBody, Response, TransactionRequest};
+use outboard_wire::entry_limits::Limit;
 
 /// A transaction of these commands.
 fn transaction(lines: impl Iterator<Item = String>) -> RequestBody {
@@ -19,11 +20,13 @@ async fn a_heavy_entry_ends_within_its_limits_and_again_after_a_restart() {
         let command: Vec<&str> = ["MSET"].into_iter().chain(pairs.iter().map(String::as_str)).collect();
         assert_eq!(cluster.ask(1, &command).await, reply("+OK\r\n"));
     }
+    let less_fuel = AdminRequest::SetLimit { limit: Limit::Fuel, value: Some(1_500_000_000), dry_run: false };
+    assert_eq!(cluster.raw(1, RequestBody::Admin(less_fuel)).await, Response::Done);
     let extended = |keys: u32| transaction((0..keys).map(|n| format!("SETRANGE big{n} 1048570 x")));
     let listed = |times: usize| transaction(vec!["KEYS *".to_owned(); times].into_iter());
     for round in 0..2 {
-        let refused = cluster.raw(1, extended(60)).await;
-        assert!(matches!(&refused, Response::Failed(text) if text.contains("over the limit")), "{refused:?}");
+        let refused = cluster.raw(1, extended(130)).await;
+        assert!(matches!(&refused, Response::Failed(text) if text.contains("the limit 'writes'")), "{refused:?}");
         let refused = cluster.raw(2, listed(1_000)).await;
         assert!(matches!(&refused, Response::Failed(text) if text.contains("out of fuel")), "{refused:?}");
         // Requests within the limits succeed.

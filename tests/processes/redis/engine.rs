@@ -49,7 +49,10 @@ fn scripts_and_databases_survive_a_flush_of_many_keys_a_restart_and_a_backup() {
     assert_eq!(run(&mut client, &count), Reply::Integer(1));
     cluster.run(["limits", "set", "fuel", "1s"]).ok();
     let endless = decided(|| client.call(["EVAL", "redis.call('set', 'n', 100) while true do end", "0"]));
-    assert!(endless.is_error_of("ERR ENGINE ran out of fuel and changed nothing"), "{endless:?}");
+    assert!(
+        matches!(&endless, Reply::Error(text) if text.starts_with("ERR ENGINE ran out of fuel and changed nothing")),
+        "{endless:?}"
+    );
 
     run(&mut client, "SELECT 5");
     for keys in [0..10_000, 10_000..20_000] {

@@ -6,6 +6,8 @@ use crate::OUTBOARD;
 use crate::releases::built_redis;
 use outboard_tests::{Cluster, Redis, Reply, free_addresses, wait_for};
 
+const TOO_LONG: &str = "ERR a value is longer than 17825792 bytes; this limit is fixed, so divide the value";
+
 /// Returns 16 MiB that differ at every position from those of another seed.
 fn long(seed: u8) -> Vec<u8> {
     (0..16_u32 << 20).map(|at| (at % 251) as u8 ^ (at >> 16) as u8 ^ seed).collect()
@@ -49,8 +51,11 @@ fn what_is_pushed_or_published_is_moved_popped_and_received_on_every_node() {
     assert!(has(&run(&mut client, "HGET unacked tag"), &[b"[", &value[..], b"]"].concat()));
     assert!(has(&run(&mut client, "BRPOP taken 1"), &value));
 
+    assert_eq!(with(&mut client, "SADD seen $", &value), Reply::Integer(1));
+    assert_eq!(with(&mut client, "SISMEMBER seen $", &value), Reply::Integer(1));
+
     let refusal = with(&mut client, "SET too-long $", &vec![0; (17 << 20) + 1]);
-    assert!(refusal.is_error_of("ERR a value is longer than 17825792 bytes; this limit is fixed"), "{refusal:?}");
+    assert!(refusal == Reply::Error(TOO_LONG.into()), "{refusal:?}");
 }
 
 #[test]

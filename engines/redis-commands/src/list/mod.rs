@@ -12,7 +12,6 @@ use outboard_sdk::{
 };
 
 use crate::codec::Reader;
-use crate::compare::equal;
 use crate::keyspace::{self, Collection, Database, Kind, Open, Parts, PartsMut, Slot};
 use crate::numbers::integer;
 use crate::output::Output;
@@ -91,15 +90,12 @@ impl List {
     /// Returns the ranks of the elements that equal `wanted`, in the order of the search.
     fn find(&self, parts: Parts<'_>, wanted: &[u8], search: Search) -> Vec<u64> {
         let Search { from, mut skipped, matches_max, compared_max } = search;
-        let (mut found, mut passed, len) = (Vec::new(), 0, self.len());
-        self.0.visit(parts, self.0.ranks_at(from, compared_max), from, &mut |_, element| {
-            if equal(element, wanted) {
-                match skipped {
-                    0 => found.push(if from == End::Front { passed } else { len - 1 - passed }),
-                    _ => skipped -= 1,
-                }
+        let mut found = Vec::new();
+        self.0.occurrences(parts, self.0.ranks_at(from, compared_max), from, wanted, &mut |rank| {
+            match skipped {
+                0 => found.push(rank),
+                _ => skipped -= 1,
             }
-            passed += 1;
             (found.len() as u64) < matches_max
         });
         found

@@ -75,6 +75,28 @@ impl Deque {
 
     /// Passes the elements with these ranks to a function, beginning at one of their ends.
     pub(crate) fn visit(&self, parts: Parts<'_>, ranks: Range<u64>, from: End, visitor: Visitor<'_>) {
+        self.each_tree(parts, ranks, from, &mut |tree, ranks, _| {
+            let mut elements = tree.range(parts, ranks, from == End::Back);
+            while let Some(start) = elements.next_start() {
+                let entry = Entry::at(&elements.leaf, start);
+                if !visitor(&entry.key.load(&parts), &entry.value.load_next(&parts, &mut elements.ahead)) {
+                    return false;
+                }
+            }
+            true
+        });
+    }
+
+    /// Passes each tree that has some of these ranks to a function, with its own ranks of them and
+    /// the number of elements before it, until the function returns false.
+    #[inline]
+    pub(super) fn each_tree(
+        &self,
+        parts: Parts<'_>,
+        ranks: Range<u64>,
+        from: End,
+        each: &mut impl FnMut(&Tree, Range<u64>, u64) -> bool,
+    ) {
         let spans = self.spans();
         for place in if from == End::Front { [0, 1, 2] } else { [2, 1, 0] } {
             let ranks = within(&ranks, &spans[place]);
@@ -86,12 +108,8 @@ impl Deque {
                 1 => &self.middle(&parts),
                 _ => &self.back,
             };
-            let mut elements = tree.range(parts, ranks, from == End::Back);
-            while let Some(start) = elements.next_start() {
-                let entry = Entry::at(&elements.leaf, start);
-                if !visitor(&entry.key.load(&parts), &entry.value.load_next(&parts, &mut elements.ahead)) {
-                    return;
-                }
+            if !each(tree, ranks, spans[place].start) {
+                return;
             }
         }
     }

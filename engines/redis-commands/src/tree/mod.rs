@@ -14,6 +14,7 @@ mod balance;
 mod batch;
 mod deque;
 mod finder;
+mod occurrences;
 mod page;
 mod search;
 #[cfg(test)]

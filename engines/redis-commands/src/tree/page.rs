@@ -37,9 +37,14 @@ impl<'a> Cell<'a> {
         Cell::new(parts, value, 0)
     }
 
+    /// A cell of at most [`INLINE_BYTES_MAX`].
+    pub(super) fn short(bytes: &'a [u8]) -> Cell<'a> {
+        Cell { inline: bytes, rest: None }
+    }
+
     fn new(parts: &mut PartsMut<'_, '_>, bytes: &'a [u8], prefix_bytes: usize) -> Cell<'a> {
         if bytes.len() <= INLINE_BYTES_MAX {
-            return Cell { inline: bytes, rest: None };
+            return Cell::short(bytes);
         }
         let (inline, rest) = bytes.split_at(prefix_bytes);
         Cell { inline, rest: Some(parts.add_numbered(rest)) }

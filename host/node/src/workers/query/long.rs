@@ -2,8 +2,8 @@
 //!
 //! The queue serves the clients in turn, so that the only read of one client does not wait behind a
 //! thousand reads of another. The threads have a low priority: they mostly use processor time that
-//! nothing else on the node needs. A read is cancelled when its deadline has passed or its client
-//! has disconnected.
+//! nothing else on the node needs. A read is cancelled when its client has disconnected, or when a
+//! deadline has passed that the client has chosen.
 
 use super::{Reader, too_late};
 use crate::clock::Clock;
@@ -12,8 +12,8 @@ use crate::reply_sender::{ReplySender, watch_client};
 use crate::threads::lower_priority;
 use bytes::Bytes;
 use outboard_replica::jobs::Query;
-use outboard_replica::reply::ClientId;
-use outboard_sandbox::Sandbox;
+use outboard_replica::reply::{ClientId, ReplyHandle};
+use outboard_sandbox::{Failure, Outcome, Sandbox};
 use outboard_state::Halt;
 use outboard_wire::client::Response;
 use outboard_wire::limits::reads::{LONG_READ_BYTES_MIN, LONG_READS_BYTES_MAX};
@@ -189,9 +189,9 @@ impl FairQueue {
     }
 }
 
-/// Size of a waiting read for the limit, in bytes.
+/// Size of a waiting read for the limit, in bytes. A few reads always fit, however long they are.
 fn bytes(query: &Query) -> usize {
-    LONG_READ_BYTES_MIN + query.arguments.iter().map(Bytes::len).sum::<usize>()
+    (LONG_READ_BYTES_MIN + query.arguments.iter().map(Bytes::len).sum::<usize>()).min(LONG_READS_BYTES_MAX / 4)
 }
 
 /// A thread that runs long reads. A node has several.
@@ -231,12 +231,14 @@ impl LongWorker {
         let deadline_us = query.deadline_us;
         let stopwatch = mono_us.clone();
         let started_us = stopwatch();
-        let wanted = move || mono_us() < deadline_us && !is_disconnected() && !reads.is_closed();
-        if !wanted() {
+        let mut published = self.published.get();
+        // A Redis client has not chosen its deadline. It waits for its own read as long as the fuel lasts.
+        let is_patient = published.limits().is_some() && matches!(query.reply, ReplyHandle::Gateway(_));
+        let wanted = move || (is_patient || mono_us() < deadline_us) && !is_disconnected() && !reads.is_closed();
+        if started_us >= deadline_us || !wanted() {
             self.reads.sender.send(query.reply, too_late());
             return Ok(());
         }
-        let mut published = self.published.get();
         // A second run on the new engine would delay the reply.
         published.candidate = None;
         if let Some(response) = self.reader.read_watched(&published, &query)? {
@@ -245,9 +247,13 @@ impl LongWorker {
             return Ok(());
         }
         let response = self.reader.read(&published, &query, |querier, at, arguments| {
-            querier.query_while(published.view.clone(), at, arguments, wanted.clone()).map(Some)
+            let outcome = querier.query_while(published.view.clone(), at, arguments, wanted.clone())?;
+            Ok(Some(outcome).filter(|outcome| *outcome != Outcome::Failed(Failure::TimedOut) || wanted()))
         })?;
-        self.reads.sender.send(query.reply, response.expect("a read without a fuel limit has an outcome"));
+        // Without a response, it was not a limit that has ended the read.
+        self.reads
+            .sender
+            .send(query.reply, response.unwrap_or_else(|| Response::Failed(Failure::TimedOut.to_string())));
         self.reads.sender.metrics.observe_read(received_us, started_us, stopwatch());
         Ok(())
     }
@@ -256,7 +262,7 @@ impl LongWorker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use outboard_replica::reply::{GatewayReply, ReplyHandle};
+    use outboard_replica::reply::GatewayReply;
     use outboard_wire::gateway::ReplyTo;
     use std::sync::mpsc::{Receiver, Sender, channel};
 

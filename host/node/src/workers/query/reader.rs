@@ -117,7 +117,6 @@ impl Reader {
         self.spare = emptied(arguments);
         if let Some(Outcome::Failed(failure)) = &outcome
             && let Some(limit) = failure.limit()
-            && !query.reply.is_disconnected()
         {
             self.sender.metrics.count_refusal(limit, title(&query.arguments));
         }
