@@ -172,8 +172,10 @@ const scenarios = {
 const scenario = scenarios[process.argv[5]];
 assert.ok(scenario, `usage: bullmq_backlog.mjs PORT DATABASE SIZE ${Object.keys(scenarios).join("|")}`);
 const client = new Redis(connection).on("error", fail);
-// With the id of a tenant, the keys are so long that the string hash of Lua 5.1 skips some digits of a job.
-const queue = new Queue("mail-3f2504e0-4f89-41d3-9a0c-0305e82c3301", { connection }).on("error", fail);
+// `obliterate` removes only 1,000 jobs at a time. With the id of a tenant in their keys, even these are
+// expensive, because the string hash of Lua 5.1 then skips some digits of a job.
+const name = scenario === scenarios.obliterate ? "mail-3f2504e0-4f89-41d3-9a0c-0305e82c3301" : "mail";
+const queue = new Queue(name, { connection }).on("error", fail);
 const seconds = await scenario(size).catch(fail);
 await Promise.all([queue.close(), client.quit()]);
 console.log(`verified in ${seconds.toFixed(3)} s`);

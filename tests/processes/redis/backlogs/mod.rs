@@ -64,9 +64,9 @@ const fn row(name: &'static str, scenario: Scenario, test_size: usize, full_size
 
 const ROWS: &[Row] = &[
     row("bullmq-stalled", BULLMQ, 800, 10_000),
-    row("bullmq-remove-on-complete", BULLMQ, 2_000, 50_000),
-    row("bullmq-drain", BULLMQ, 1_500, 50_000),
-    row("bullmq-clean", BULLMQ, 1_500, 50_000),
+    row("bullmq-remove-on-complete", BULLMQ, 3_500, 50_000),
+    row("bullmq-drain", BULLMQ, 2_500, 50_000),
+    row("bullmq-clean", BULLMQ, 2_500, 50_000),
     row("bullmq-obliterate", BULLMQ, 1_000, 50_000),
     row("bullmq-flow", BULLMQ, 500, 5_000),
     row("bullmq-get-jobs", BULLMQ, 20_000, 50_000),
