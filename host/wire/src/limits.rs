@@ -347,6 +347,8 @@ impl Default for MemoryBudget {
 
 /// Limits on writes that are expensive to apply. Cheap writes are proposed at once.
 pub mod writes {
+    use std::time::Duration;
+
     use super::ENTRY_FUEL_MAX;
 
     /// Fuel up to which a write is cheap, about 0.1 ms. The estimate for a write is what the same
@@ -366,7 +368,7 @@ pub mod writes {
     /// command usually needs more. If that is enough, it is proposed like any other.
     pub const SCREENING_FUEL: u64 = 12_500_000;
     /// Time for which a command or script is suspect after it has exhausted a limit.
-    pub const SUSPECT_TIME: std::time::Duration = std::time::Duration::from_secs(60);
+    pub const SUSPECT_TIME: Duration = Duration::from_secs(60);
     /// Maximum number of suspect commands and scripts. A further one replaces the oldest.
     pub const SUSPECTS_MAX: usize = 4_096;
 }
