@@ -10,7 +10,8 @@ use outboard_store::{StoreError, Transaction, View};
 use outboard_wire::entry_limits::{EntryLimits, LimitSetting};
 use serde::{Deserialize, Serialize};
 
-const KEY: &[u8] = b"allowance";
+/// The key in [`HEAD`]. It must sort behind that of the origin, which a snapshot sends first.
+const KEY: &[u8] = b"limits";
 
 /// The replicated state that decides how much an entry may use.
 #[derive(Clone, Eq, PartialEq, Debug, Default, Serialize, Deserialize)]
