@@ -72,6 +72,7 @@ fn no_misbehaviour_of_an_engine_stops_the_nodes_or_makes_them_differ() {
     let cluster = Cluster::start(OUTBOARD, 3);
     let chaos = cluster.engine_file("chaos", outboard_test_engines::CHAOS);
     cluster.run(["put", "k", "untouched"]).ok();
+    cluster.run(["limits", "set", "fuel", "1000000000"]).ok();
     cluster.run(["engine", "upgrade", &chaos]).ok();
     // A node may still have to apply the upgrade.
     wait_for("the commands of the new engine", || {
@@ -92,7 +93,7 @@ fn no_misbehaviour_of_an_engine_stops_the_nodes_or_makes_them_differ() {
         "HUGE k 100000000",
         "BIGKEY 65537",
         "BIGVALUE k 1048833",
-        "WRITEMANY 100000 1000",
+        "WRITEMANY 1000 1000000",
         "REJECT k ERR-refused",
     ];
     for command in writes {

@@ -77,6 +77,7 @@ fn the_tables_of_an_extension_are_converted_even_after_another_engine_has_run() 
     upgrade(&cluster, "kv").ok();
     cluster.kill_all();
     cluster.start_all();
+    cluster.settled();
     let plan = cluster.run(["engine", "upgrade", &second, "--dry-run"]).ok().text().to_owned();
     assert!(plan.contains("the tables would be converted") && !plan.contains("no rollback"), "{plan}");
     upgrade(&cluster, &second).ok().assert_stderr(["every record comes back"]);

@@ -22,7 +22,9 @@ use tokio::time::timeout;
 use crate::bulk::BulkStream;
 use crate::dial::connect_error;
 use crate::error::NetError;
-use crate::frame::{CLIENT_FRAME_BYTES_MAX, Frame, FrameReader, FrameWriter, ID_BYTES, ReadEnd};
+use crate::frame::{
+    CLIENT_FRAME_BYTES_MAX, Frame, FrameReader, FrameWriter, ID_BYTES, REQUEST_FRAME_BYTES_MAX, ReadEnd,
+};
 use crate::lane::{StreamKind, open_greeted};
 use crate::options::TimeSource;
 use crate::outbox::{Outbox, QueueLimits};
@@ -40,6 +42,7 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const REQUEST_UNITS_MAX: usize = REQUESTS_PER_CONNECTION_MAX;
 /// Request bytes that count as one more unit.
 const UNIT_BYTES: usize = 8 << 10;
+const _: () = assert!(REQUEST_FRAME_BYTES_MAX < REQUEST_UNITS_MAX * UNIT_BYTES, "every request gets its room");
 
 /// Opens connections to nodes with one identity. It uses one UDP socket for each IP version that is
 /// needed.
@@ -166,7 +169,7 @@ impl ClientConnection {
     /// At 8,192 requests or 64 MiB in flight, further ones wait. If this future is dropped, the
     /// request may still be executed.
     pub async fn request(&self, body: Bytes) -> Result<Bytes, RequestError> {
-        if body.len() > CLIENT_FRAME_BYTES_MAX - ID_BYTES {
+        if body.len() > REQUEST_FRAME_BYTES_MAX - ID_BYTES {
             return Err(RequestError::TooLarge { bytes: body.len() });
         }
         let shared = &*self.shared;
@@ -269,7 +272,7 @@ pub enum RequestError {
     #[error("the connection was lost: {0}")]
     Lost(String),
     /// The request is too long for a frame.
-    #[error("a request of {bytes} bytes is too long (maximum: {} bytes)", CLIENT_FRAME_BYTES_MAX - ID_BYTES)]
+    #[error("a request of {bytes} bytes is too long (maximum: {} bytes)", REQUEST_FRAME_BYTES_MAX - ID_BYTES)]
     TooLarge {
         /// The length of the request, in bytes.
         bytes: usize,

@@ -32,7 +32,7 @@ use quinn::{Connection, VarInt};
 use tokio::sync::Notify;
 
 use crate::counters::{AtomicCounters, add};
-use crate::frame::CLIENT_FRAME_BYTES_MAX;
+use crate::frame::REQUEST_FRAME_BYTES_MAX;
 use crate::options::Limits;
 use crate::refusal::{CloseCode, RejectReason};
 use crate::transport::{CLIENT_WINDOW_BYTES, CLIENT_WINDOW_BYTES_MAX};
@@ -438,7 +438,7 @@ impl Account {
 
     /// Maximum length of a request for which there can ever be memory, in bytes.
     pub(crate) fn request_bytes_max(&self) -> usize {
-        (self.memory.max / 2).clamp(REQUEST_FRAME_BYTES_MIN, CLIENT_FRAME_BYTES_MAX)
+        (self.memory.max / 2).clamp(REQUEST_FRAME_BYTES_MIN, REQUEST_FRAME_BYTES_MAX)
     }
 
     /// Whether the connection has reached its limit of requests in flight.

@@ -16,8 +16,10 @@ use crate::error::NetError;
 
 /// Maximum length of a frame between nodes, in bytes.
 pub const PEER_FRAME_BYTES_MAX: usize = 80 << 20;
-/// Maximum length of a request or response with its id, in bytes.
+/// Maximum length of a response with its id, in bytes.
 pub const CLIENT_FRAME_BYTES_MAX: usize = 80 << 20;
+/// Maximum length of a request with its id, in bytes. A node with little memory reads less.
+pub const REQUEST_FRAME_BYTES_MAX: usize = 60 << 20;
 
 /// Length of the request id before each body on a request stream, in bytes.
 pub(crate) const ID_BYTES: usize = 8;

@@ -99,7 +99,7 @@ pub use counters::Counters;
 pub use deprecated::*;
 pub use error::NetError;
 pub use event::{NetEvent, QueuePermits};
-pub use frame::{CLIENT_FRAME_BYTES_MAX, PEER_FRAME_BYTES_MAX};
+pub use frame::{CLIENT_FRAME_BYTES_MAX, PEER_FRAME_BYTES_MAX, REQUEST_FRAME_BYTES_MAX};
 pub use join_client::{JOIN_CONNECT_TIMEOUT, JoinError, JoinOutcome, JoinParams, join, local_address_for};
 pub use join_server::{DECISION_TIMEOUT, JoinRequest};
 pub use lane::Lane;

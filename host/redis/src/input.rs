@@ -351,7 +351,9 @@ mod tests {
             let mut all = Vec::new();
             for part in [&stream[..at], &stream[at..]] {
                 input.feed(part, &mut shared);
-                while let Some(request) = input.next(&Bounds::NONE).expect("well-formed") {
+                while let Some(request) =
+                    input.next(&Bounds::new(&RequestLimits::default(), true)).expect("well-formed")
+                {
                     all.push(request);
                 }
             }
@@ -436,7 +438,7 @@ mod tests {
         for announced in ["*65536\r\n$1048576\r\n", "*1048576\r\n$1\r\na\r\n$1048576\r\n", "*2\r\n$536870912\r\n"] {
             let mut input = InputBuffer::default();
             input.feed(announced.as_bytes(), &mut shared);
-            assert!(matches!(input.next(&Bounds::NONE), Ok(None)));
+            assert!(matches!(input.next(&Bounds::new(&RequestLimits::default(), true)), Ok(None)));
             assert!(input.held_bytes() < 100, "{announced:?} holds {}", input.held_bytes());
         }
         // Skipped bytes are not kept either.
@@ -444,7 +446,7 @@ mod tests {
         input.feed(b"*2\r\n$536870912\r\n", &mut shared);
         for _ in 0..100 {
             input.feed(&[b'x'; 60_000], &mut shared);
-            assert!(matches!(input.next(&Bounds::NONE), Ok(None)));
+            assert!(matches!(input.next(&Bounds::new(&RequestLimits::default(), true)), Ok(None)));
             assert!(input.held_bytes() < 100, "{}", input.held_bytes());
         }
     }
@@ -455,7 +457,7 @@ mod tests {
         let mut input = InputBuffer::default();
         let many = array(&[b"GET", b"k"]).repeat(2_000);
         input.feed(&[&many[..], b"*2\r\n$3\r\nGE"].concat(), &mut shared);
-        while let Ok(Some(_)) = input.next(&Bounds::NONE) {}
+        while let Ok(Some(_)) = input.next(&Bounds::new(&RequestLimits::default(), true)) {}
         assert!(input.is_half());
         assert_eq!(input.held_bytes(), 10);
         assert!(input.rest.is_unique(), "the large buffer is free");
@@ -467,11 +469,13 @@ mod tests {
         let mut input = InputBuffer::default();
         input.feed(&array(&[b"GET", b"k"]), &mut shared);
         let address = shared.as_ptr();
-        assert!(matches!(input.next(&Bounds::NONE), Ok(Some(Request::Command(_)))));
+        assert!(matches!(input.next(&Bounds::new(&RequestLimits::default(), true)), Ok(Some(Request::Command(_)))));
         assert_eq!(shared.as_ptr(), address, "a small read leaves the shared buffer where it is");
         let value = vec![b'x'; READ_BYTES / 2];
         input.feed(&array(&[b"SET", b"k", &value]), &mut shared);
-        let Ok(Some(Request::Command(arguments))) = input.next(&Bounds::NONE) else { panic!("a whole command") };
+        let Ok(Some(Request::Command(arguments))) = input.next(&Bounds::new(&RequestLimits::default(), true)) else {
+            panic!("a whole command")
+        };
         let range = address..address.wrapping_add(READ_BYTES);
         assert!(range.contains(&arguments[2].as_ptr()), "a large read stays where it was read to");
     }

@@ -97,7 +97,7 @@ fn a_value_over_the_limit_is_rejected_and_the_connection_stays_open() {
     assert!(matches!(&refused, Reply::Error(text) if text.contains("1048576")), "{refused:?}");
     // The limit can't be bypassed with another command either.
     assert!(redis.call(["APPEND", "k", "x"]).is_error());
-    let many = redis.call(std::iter::once("DEL".to_owned()).chain((0..100_000).map(|number| number.to_string())));
+    let many = redis.call(std::iter::once("DEL".to_owned()).chain((0..1 << 20).map(|number| number.to_string())));
     assert!(many.is_error_of("ERR"), "{many:?}");
     assert_eq!(redis.call(["EXISTS", "k", "k2"]), Reply::Integer(1));
     assert_eq!(redis.call(["STRLEN", "k"]), Reply::Integer(VALUE_BYTES_MAX as i64));

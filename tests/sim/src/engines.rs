@@ -30,9 +30,9 @@ impl Engines {
         let limits = Limits {
             // Enough for every command that should succeed, but low, because commands that exhaust
             // it cost real time.
-            apply_fuel: 2_000_000,
+            apply_fuel: 8_000_000,
             open_fuel: 10_000_000,
-            memory_bytes_max: 4 << 20,
+            memory_bytes_max: 8 << 20,
             // Real time must not affect the result.
             query_timeout: Duration::from_secs(24 * 60 * 60),
             ..Limits::default()

@@ -59,7 +59,7 @@ impl SingleNode {
             loop {
                 self.step();
                 match waiting.poll().expect("the node responds") {
-                    Some(Response::NotDone(_)) => break,
+                    Some(Response::NotDone(_) | Response::Overloaded) => break,
                     Some(response) => return response,
                     None => {}
                 }

@@ -125,6 +125,10 @@ pub(crate) async fn put(global: &Global, args: PutArgs, out: &mut Output) -> Res
     let answer = client.command_bytes(command).await;
     client.close().await;
     let answer = answer.map_err(|error| match (&error, is_conditional) {
+        // Only the node knows how long a value its engine takes.
+        (ClientError::Rejected(text), _) if text.starts_with("ERR a value is longer than") => {
+            CliError::new(Code::InvalidRequest, text.trim_start_matches("ERR ")).help("outboard explain OB2006")
+        }
         (ClientError::Rejected(text), true) if !text.starts_with("WRONGTYPE") && upgrade_help(text).is_none() => {
             CliError::from(error).help("conditional writes need an engine that supports them, such as kv")
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use outboard_identity::Principal;
-use outboard_net::{CLIENT_FRAME_BYTES_MAX, ClientConnection, NetError, NetEvent, RequestError};
+use outboard_net::{ClientConnection, NetError, NetEvent, REQUEST_FRAME_BYTES_MAX, RequestError};
 use outboard_raft::NodeId;
 use tokio::task::JoinSet;
 
@@ -30,9 +30,9 @@ async fn many_requests_at_once_each_get_their_own_answer_in_any_order() {
 async fn the_largest_request_and_response_pass_and_a_larger_one_is_refused_at_once() {
     let echo = EchoNode::start().await;
     let client = echo.client().await;
-    let largest = Bytes::from(vec![5; CLIENT_FRAME_BYTES_MAX - 8]);
+    let largest = Bytes::from(vec![5; REQUEST_FRAME_BYTES_MAX - 8]);
     assert!(soon(client.request(largest.clone())).await.expect("an answer") == largest);
-    let larger = Bytes::from(vec![5; CLIENT_FRAME_BYTES_MAX - 7]);
+    let larger = Bytes::from(vec![5; REQUEST_FRAME_BYTES_MAX - 7]);
     assert!(matches!(soon(client.request(larger)).await, Err(RequestError::TooLarge { .. })));
     assert_eq!(soon(client.request(Bytes::new())).await.expect("an answer"), Bytes::new());
 }

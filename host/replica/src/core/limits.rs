@@ -10,6 +10,7 @@ use outboard_state::control::Control;
 use outboard_wire::client::{AdminRequest, Response};
 use outboard_wire::command::{Command, ENTRY_LIMITS_LEVEL};
 use outboard_wire::entry_limits::{Capacity, EntryLimits, Limit, LimitChange, LimitsReport, Refusals, memory_flag};
+use outboard_wire::limits::MemoryBudget;
 use outboard_wire::peer::PeerMessage;
 use std::collections::BTreeMap;
 
@@ -204,6 +205,15 @@ impl Core {
         if self.format_levels.supports(to, ENTRY_LIMITS_LEVEL) {
             out.push(Action::SendPeer { to, message: PeerMessage::Capacity(self.capacity()) });
         }
+    }
+
+    /// Whether this leader must not hear that a joining node has caught up, because Raft would then
+    /// give it a vote.
+    pub(super) fn may_be_too_small_to_join(&self, node: NodeId) -> bool {
+        let is_small = |limits: EntryLimits| self.memory_of(node).unwrap_or(MemoryBudget::MIN) < limits.memory_needed();
+        self.raft.membership().joining.contains_key(&node)
+            && self.is_leader()
+            && self.control.allowance.limits().is_some_and(is_small)
     }
 
     /// A peer has told its capacity. A new node that is too small for the cluster ends before it

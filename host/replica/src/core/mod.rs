@@ -423,6 +423,7 @@ impl Core {
     /// Passes a message of a peer to the module that processes it.
     fn on_peer(&mut self, from: NodeId, message: PeerMessage, out: &mut Vec<Action>) {
         match message {
+            PeerMessage::Raft(_) if self.may_be_too_small_to_join(from) => {}
             PeerMessage::Raft(envelope) => self.on_envelope(envelope, out),
             PeerMessage::Forward { ticket, owner, client, request } => {
                 let own_address = self.own_address.clone();

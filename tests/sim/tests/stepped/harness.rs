@@ -336,7 +336,7 @@ pub(crate) fn settings(id: u64, sandbox: &Sandbox, engine: &Arc<Component>) -> S
         wal: Options { segment_bytes: 4 << 10, sync: true },
         log_keep_bytes: LOG_KEEP_BYTES,
         format_level: outboard_wire::FORMAT_LEVEL,
-        entry_fuel: 16_000_000,
+        entry_fuel: 800_000_000,
         durability: Durability::Sync,
         short_read_fuel: SHORT_READ_FUEL_MAX,
         sandbox: sandbox.clone(),

@@ -13,6 +13,7 @@ use outboard_state::trial::{Comparison, FreshRuns};
 use outboard_store::PREFETCHED_KEYS_MAX;
 use outboard_wire::client::Response;
 use outboard_wire::context::{self, words};
+use outboard_wire::entry_limits::Limit;
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use std::sync::Arc;
 
@@ -181,7 +182,7 @@ impl Reader {
             // A short read is a long one on the new engine. If it is too long for a command that
             // writes, this counts as a failure.
             *too_slow = Some(name.to_vec());
-            let fuel = self.sandbox.limits().apply_fuel;
+            let fuel = published.limits().map_or(self.sandbox.limits().apply_fuel, |it| it.short().get(Limit::Fuel));
             let again = querier.try_query(published.view.clone(), at, arguments, fuel);
             tried = again.map(|outcome| outcome.or(Some(Outcome::Failed(Failure::OutOfFuel))));
         }
