@@ -11,10 +11,11 @@ impl Client {
     /// Returns the limits, the memory of the members, and what the limits have refused lately.
     /// Nodes that do not support format level 5 answer with [`ClientError::Invalid`].
     pub async fn limits(&self) -> Result<LimitsReport, ClientError> {
-        match self.call_admin(RequestBody::Local(LocalRequest::Limits), RetryPolicy::Idempotent).await? {
-            Response::Limits(report) => Ok(*report),
-            other => Err(unexpected_response("a request for the limits", &other)),
-        }
+        let response = self.call_admin(RequestBody::Local(LocalRequest::Limits), RetryPolicy::Idempotent).await?;
+        let Response::Limits(report) = response else {
+            return Err(unexpected_response("a request for the limits", &response));
+        };
+        Ok(*report)
     }
 
     /// Sets a limit, or with `None` returns it to its default. A value that a member cannot hold is

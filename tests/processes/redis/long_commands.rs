@@ -30,12 +30,15 @@ fn a_client_gets_the_reply_to_its_long_command_and_the_others_a_truthful_error()
     std::thread::scope(|scope| {
         scope.spawn(|| {
             while !has_ended.load(Ordering::Relaxed) {
-                match run(&mut other, "INCR counted") {
-                    Reply::Integer(_) => counted += 1,
-                    reply if is_not_executed(&reply) => has_refused.store(true, Ordering::Relaxed),
+                let reply = run(&mut other, "INCR counted");
+                if matches!(reply, Reply::Integer(_)) {
+                    counted += 1;
+                } else if is_not_executed(&reply) {
+                    has_refused.store(true, Ordering::Relaxed);
+                } else {
                     // On a busy machine, the leader's refusal can come too late.
-                    reply if reply.is_error_of("UNKNOWN") => unknown += 1,
-                    reply => panic!("neither done nor refused: {reply:?}"),
+                    assert!(reply.is_error_of("UNKNOWN"), "neither done nor refused: {reply:?}");
+                    unknown += 1;
                 }
                 std::thread::sleep(Duration::from_millis(20));
             }
