@@ -5,7 +5,8 @@
 //! send to slow down a cluster, without a limit of fuel. TITLE selects the entries whose titles
 //! contain it. For each entry it prints the processor time to apply and to commit it, its fuel, and
 //! the nanoseconds per unit of fuel. The prices of host calls (`limits.rs`) are right if no entry
-//! takes more than a nanosecond per unit; then `ENTRY_FUEL_MAX` limits the time.
+//! takes more than a nanosecond per unit. These are the prices before format level 5, which
+//! multiplies them by `PRICE_FACTOR`.
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
 use std::time::Duration;
