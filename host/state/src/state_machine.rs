@@ -337,8 +337,8 @@ impl StateMachine {
             Payload::Command(bytes) => self.command(index, bytes, batch)?,
         };
         if let (outcome::DEFERRED | outcome::SKIPPED, Payload::Command(payload)) = (outcome, &entry.payload) {
-            let is_cause = outcome == outcome::DEFERRED;
-            batch.deferred.push(Deferred { index: index.0, payload: payload.clone(), is_cause });
+            let is_long = outcome == outcome::DEFERRED || index.0 == self.applied_state.allowance.granted;
+            batch.deferred.push(Deferred { index: index.0, payload: payload.clone(), is_long });
         }
         let text = chained(&response);
         batch.bytes += entry.bytes() + text.len();

@@ -40,6 +40,7 @@ mod nested;
 mod order;
 mod page;
 mod scan_cache;
+mod sort;
 mod store;
 mod transaction;
 mod writes;

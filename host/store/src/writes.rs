@@ -15,6 +15,7 @@ use hashbrown::HashTable;
 use crate::{
     Table,
     key::{self, Hashed},
+    sort::sort_by_key,
 };
 
 /// The new value of a key, or `None` if the key is deleted.
@@ -275,7 +276,7 @@ impl Writes {
         let (few_len, mut many) = if len <= FEW_WRITES { (len, Vec::new()) } else { (0, (0..len as u32).collect()) };
         if len > 1 {
             let numbers = if many.is_empty() { &mut few[..len] } else { &mut many[..] };
-            numbers.sort_unstable_by_key(|number| self.at(layer, *number as usize).0.slice());
+            sort_by_key(numbers, |number| self.at(layer, number as usize).0.slice());
         }
         few.into_iter().take(few_len).chain(many).map(move |number| self.at(layer, number as usize))
     }

@@ -90,6 +90,12 @@ fn seed_9402_tables_are_never_ahead_of_the_terms_in_the_log() {
     assert_holds(9402);
 }
 
+/// Test in the state machine: `a_granted_write_behind_a_deferred_one_is_still_known_to_be_long`.
+#[test]
+fn seed_82_two_long_writes_do_not_defer_each_other_for_ever() {
+    assert_holds(82);
+}
+
 /// Test in the network crate:
 /// `a_node_connects_back_to_an_unlisted_peer_as_long_as_that_peer_connects_to_it`.
 #[test]

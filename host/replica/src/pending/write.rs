@@ -52,7 +52,7 @@ impl Write {
             }
             _ => unreachable!("only writes are deferred"),
         };
-        let length = if deferred.is_cause { Length::Long } else { Length::Unknown };
+        let length = if deferred.is_long { Length::Long } else { Length::Unknown };
         Write { length, ..Write::new(commands, RequestContext::of_proposer(owner, proposer), costs) }
     }
 

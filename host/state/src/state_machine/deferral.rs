@@ -18,8 +18,9 @@ pub struct Deferred {
     pub index: u64,
     /// The content of its entry.
     pub payload: Arc<[u8]>,
-    /// Whether it has exceeded a limit. Otherwise it was behind one that has.
-    pub is_cause: bool,
+    /// Whether it needs a grant: it has exceeded a limit, or had a grant and was behind one that
+    /// has. If the second were forgotten, two long writes would defer each other for ever.
+    pub is_long: bool,
 }
 
 /// A write that has failed at a limit.

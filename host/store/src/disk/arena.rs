@@ -16,6 +16,7 @@ use lsm_tree::SeqNo;
 use crate::{
     disk::slots::Slots,
     key::{Hashed, PREFIX_BYTES},
+    sort::sort_by_key,
     writes::{Lent, SHARED_BYTES, WRITE_BYTES, Write},
 };
 
@@ -206,18 +207,10 @@ impl Arena {
 
     /// Returns the places of all records, in the order of their keys.
     pub(super) fn sorted(&self) -> Vec<Place> {
-        // Most comparisons are decided by the beginnings of the keys, without reading the blocks.
-        let beginning = |key: &[u8]| {
-            let mut padded = [0; 24];
-            let length = key.len().min(padded.len());
-            padded[..length].copy_from_slice(&key[..length]);
-            let mut padded = &padded[..];
-            (padded.get_u64(), padded.get_u64(), padded.get_u64())
-        };
         let mut places = Vec::with_capacity(self.len());
-        places.extend(self.slots.places().map(Place).map(|place| (beginning(self.key(place)), place)));
-        places.sort_unstable_by(|one, other| one.0.cmp(&other.0).then_with(|| self.key(one.1).cmp(self.key(other.1))));
-        places.iter().map(|(_, place)| *place).collect()
+        places.extend(self.slots.places().map(Place));
+        sort_by_key(&mut places, |place| self.key(place));
+        places
     }
 
     /// Returns the number of keys.

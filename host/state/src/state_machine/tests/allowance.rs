@@ -14,14 +14,26 @@ fn machine() -> TestMachine {
     machine
 }
 
+fn are_long(machine: &mut TestMachine) -> Vec<bool> {
+    machine.drain().deferred.iter().map(|deferred| deferred.is_long).collect()
+}
+
+#[test]
+fn a_granted_write_behind_a_deferred_one_is_still_known_to_be_long() {
+    let mut machine = machine();
+    for command in [engine_command(&LONG), Command::Grant, engine_command(&LONG), engine_command(&LONG)] {
+        machine.push(1_000, command);
+    }
+    assert_eq!(are_long(&mut machine), [true, true, false]);
+}
+
 #[test]
 fn a_long_write_and_those_behind_it_have_no_effect_until_they_are_proposed_again() {
     let mut machine = machine();
     let session = machine.session();
     machine.push(1_000, once(session, 0, 0, &LONG));
     machine.push(1_000, once(session, 1, 0, &["SET", "behind", "1"]));
-    let causes: Vec<bool> = machine.drain().deferred.iter().map(|deferred| deferred.is_cause).collect();
-    assert_eq!(causes, [true, false]);
+    assert_eq!(are_long(&mut machine), [true, false]);
     machine.reopen();
     assert_eq!(machine.call(&["SET", "behind", "2"]), Response::Overloaded, "a restart does not end the deferral");
 
