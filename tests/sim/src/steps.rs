@@ -9,10 +9,13 @@ use crate::plan::{Fault, MILLI, SECOND};
 use crate::simulation::{Simulation, Step};
 use outboard_node::Halt;
 use outboard_raft::{NodeId, Payload};
+use outboard_wire::peer::PeerMessage;
 
 /// Time after its timeout at which a request without a response violates an invariant, in
 /// microseconds.
 const RESPONSE_LATE_US: u64 = 2 * SECOND;
+/// How long a node may wait after the leader has said that it still works on a long write.
+const STILL_WORKING_US: u64 = 5 * SECOND;
 
 impl Simulation<'_> {
     pub(crate) fn on_tick(&mut self, number: usize, epoch: u64) -> Checked {
@@ -126,7 +129,12 @@ impl Simulation<'_> {
         let Some(live) = &mut node.live else { return Ok(()) };
         match input {
             Input::Frame { from, bytes } => {
-                if !live.on_frame(NodeId(from as u64 + 1), &bytes, now) {
+                let sender = NodeId(from as u64 + 1);
+                if matches!(PeerMessage::decode(&bytes, sender, node.id), Ok(PeerMessage::StillWorking { .. })) {
+                    let late = now.mono_us + STILL_WORKING_US + RESPONSE_LATE_US;
+                    node.waiting.iter_mut().for_each(|(.., late_at)| *late_at = late.max(*late_at));
+                }
+                if !live.on_frame(sender, &bytes, now) {
                     return violation("frames", format!("{} can't decode a frame from n{}", node.id, from + 1));
                 }
             }

@@ -96,6 +96,11 @@ fn seed_82_two_long_writes_do_not_defer_each_other_for_ever() {
     assert_holds(82);
 }
 
+#[test]
+fn seed_305_a_new_node_joins_although_the_first_message_of_the_leader_is_lost() {
+    assert_holds(305);
+}
+
 /// Test in the network crate:
 /// `a_node_connects_back_to_an_unlisted_peer_as_long_as_that_peer_connects_to_it`.
 #[test]

@@ -197,7 +197,14 @@ impl Core {
     pub(super) fn tend_limits(&mut self, is_pulse: bool, out: &mut Vec<Action>) {
         self.fit_limits();
         if self.note_refusals() || is_pulse {
-            self.connected_peers.iter().for_each(|peer| self.send_capacity(*peer, out));
+            for &peer in &self.connected_peers {
+                self.send_capacity(peer, out);
+                // A new node tells its capacity only if this message has arrived.
+                if self.may_be_too_small_to_join(peer) {
+                    let message = PeerMessage::Program(self.format_levels.own_program());
+                    out.push(Action::SendPeer { to: peer, message });
+                }
+            }
         }
     }
 
