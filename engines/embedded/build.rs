@@ -18,7 +18,7 @@ const SHARED: [&str; 2] = ["kv-commands", "redis-commands"];
 /// The crates that an author's engine can depend on.
 const CARRIED_CRATES: [&str; 4] = ["sdk", "sdk/macros", "engines/kv-commands", "engines/redis-commands"];
 /// The other files and directories that the program carries.
-const CARRIED: [&str; 13] = [
+const CARRIED: [&str; 18] = [
     "Cargo.toml",
     "Cargo.lock",
     "engines/examples/job-queue/src",
@@ -28,6 +28,11 @@ const CARRIED: [&str; 13] = [
     "sdk/LICENSE",
     "sdk/README.md",
     "sdk/CONVERSIONS.md",
+    "sdk/EXTENDING.md",
+    "sdk/LANGUAGES.md",
+    "sdk/REFERENCE.md",
+    "sdk/REPLACING.md",
+    "sdk/TESTING.md",
     "sdk/engine.wit",
     "sdk/js",
     "sdk/python",

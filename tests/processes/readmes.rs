@@ -1,4 +1,4 @@
-//! Runs the command lines in the READMEs, and compares what they print with what the page shows.
+//! Runs the command lines in the manual, and compares what they print with what the page shows.
 //!
 //! Numbers and durations may differ. Ports and directories are replaced, so that tests can run in
 //! parallel.
@@ -7,7 +7,7 @@ use crate::OUTBOARD;
 use outboard_tests::{Program, Running, free_addresses, is_installed, occupy_default_port, skip, wait_for};
 use std::path::Path;
 
-/// A command line in a README, and the output that the page shows for it.
+/// A command line on a page, and the output that the page shows for it.
 pub(crate) struct Example {
     /// The name before the `$`. It is empty if the page does not distinguish machines.
     host: String,
@@ -143,8 +143,9 @@ fn the_backup_in_the_readme_is_saved_restored_and_exported() {
     let start = format!("outboard start --data-dir {} --listen {address}", in_home("n1"));
     let node = host.start("unset OUTBOARD_ENGINE;", &start);
     wait_for("the node to start", || node.stderr_text().contains("listens on").then_some(()));
-    let page = "host/cli/README.md";
-    for example in examples(page, "backup save").into_iter().chain(examples(page, "outboard export")) {
+    // The export shows the keys that the example of the backup has written.
+    let export = examples("host/cli/IMPORT.md", "outboard export");
+    for example in examples("host/cli/BACKUPS.md", "backup save").into_iter().chain(export) {
         let with_paths = |text: &str| {
             let text =
                 text.replace("nightly.obk", &in_home("nightly.obk")).replace("users.jsonl", &in_home("users.jsonl"));
@@ -164,7 +165,7 @@ fn a_cluster_that_is_created_offline_starts_and_serves() {
     let host = Host::new(home.path());
     let addresses = free_addresses(3);
     let mut nodes = Vec::new();
-    for mut example in examples("host/cli/README.md", "cluster init") {
+    for mut example in examples("host/cli/CLUSTER.md", "cluster init") {
         for (number, address) in addresses.iter().enumerate() {
             example.line = example.line.replace(&format!("127.0.0.1:441{number}"), &address.to_string());
         }

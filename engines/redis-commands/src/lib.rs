@@ -23,8 +23,8 @@
 //! # }
 //! ```
 //!
-//! Replies, errors and events are those of Redis. `host/redis/README.md` lists the differences, and
-//! `engines/redis/tests` compares random commands with a real server.
+//! Replies, errors and events are those of Redis. `host/redis/DIFFERENCES.md` lists the exceptions,
+//! and `engines/redis/tests` compares random commands with a real server.
 //!
 //! - `keyspace` finds, writes and removes keys, and frees what expired and deleted keys leave.
 //! - `tree` holds the elements of a collection, however many there are.

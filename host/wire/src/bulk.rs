@@ -59,8 +59,8 @@ pub enum BulkHeader {
     },
 }
 
-/// The optional command with which an engine lists its keys and values. `sdk/README.md` describes
-/// it.
+/// The optional command with which an engine lists its keys and values. `sdk/REFERENCE.md`
+/// describes it.
 pub const EXPORT_COMMAND: &str = "HOUSEKEEPING-EXPORT";
 
 /// The records of one of the engine's tables whose keys begin with a prefix.

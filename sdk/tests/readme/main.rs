@@ -11,7 +11,7 @@ mod visits;
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod visits_2;
 
-// The test in `sdk/README.md`.
+// The test in `sdk/TESTING.md`.
 use outboard_sdk::testing::run_script;
 
 #[test]
@@ -86,8 +86,10 @@ fn orders_are_listed_by_customer() {
 
 #[test]
 fn the_readmes_show_only_tested_code() {
-    let pages =
-        [include_str!("../../README.md"), include_str!("../../CONVERSIONS.md"), include_str!("../../../README.md")];
+    let sdk = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
+    let files = sdk.read_dir().expect("the folder can be read").map(|entry| entry.expect("it can be read").path());
+    let pages = files.filter(|file| file.extension().is_some_and(|it| it == "md")).chain([sdk.join("../README.md")]);
+    let pages: Vec<String> = pages.map(|page| std::fs::read_to_string(page).expect("a page is text")).collect();
     let code = [
         include_str!("main.rs"),
         include_str!("visits.rs"),

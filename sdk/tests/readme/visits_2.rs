@@ -1,4 +1,4 @@
-//! The second layout in `sdk/README.md`.
+//! The second layout in `sdk/REPLACING.md`.
 
 use outboard_sdk::{Key, Result, Row, Rows, Store, View, command};
 

@@ -84,7 +84,7 @@ async function transactions(one, other, prefix) {
   assert.equal(await other.del(...numbers.map((number) => key(`p${number}`))), 500);
   const done = await one.multi().set(key("t"), "text").incr(key("n")).get(key("t")).exec();
   assert.deepEqual(done, [[null, "OK"], [null, 1], [null, "text"]]);
-  // An error rolls back the whole transaction, a difference from Redis that the README mentions.
+  // An error rolls back the whole transaction, a difference from Redis that the manual mentions.
   await assert.rejects(one.multi().set(key("t"), "other").incr(key("t")).incr(key("n")).exec(), /EXECABORT/);
   assert.deepEqual(await other.mget(key("t"), key("n")), ["text", "1"]);
   await one.watch(key("n"));

@@ -139,7 +139,7 @@ def transactions(one: redis.Redis, other: redis.Redis, prefix: str) -> None:
     transaction.incr(key("n"))
     transaction.get(key("t"))
     expect(transaction.execute(), [True, 1, b"text"], "a transaction")
-    # An error rolls back the whole transaction, a difference from Redis that the README mentions.
+    # An error rolls back the whole transaction, a difference from Redis that the manual mentions.
     transaction = one.pipeline()
     transaction.set(key("t"), "other")
     transaction.incr(key("t"))

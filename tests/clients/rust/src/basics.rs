@@ -82,7 +82,7 @@ pub(crate) async fn transactions(
     expect!(other.del::<_, usize>(&keys).await?, 500);
     let done: (i64, String) = pipe().atomic().set(&t, "text").ignore().incr(&n, 1).get(&t).query_async(one).await?;
     expect!(done, (1, "text".to_owned()));
-    // An error rolls back the whole transaction, a difference from Redis that the README mentions.
+    // An error rolls back the whole transaction, a difference from Redis that the manual mentions.
     // (The library does not expose the text of EXEC's error.)
     let mut transaction = pipe();
     transaction.atomic().set(&t, "other").ignore().incr(&t, 1).incr(&n, 1);
