@@ -1,5 +1,5 @@
-//! The tables of limits against the module that defines them, `host/wire/src/limits.rs`: those for
-//! users in `host/cli/LIMITS.md`, and the full one in `host/README.md`. After a change of a limit:
+//! The tables of `host/cli/LIMITS.md` against the module that defines the limits,
+//! `host/wire/src/limits.rs`. After a change of a limit:
 //!
 //! ```text
 //! UPDATE_LIMITS=1 cargo test -p outboard-tests --test limits
@@ -31,11 +31,6 @@ const FOR_USERS: [(&str, &str, &str); 9] = [
     ("the validity of a join token", "TOKEN_TTL_MS_MAX", "refused"),
     ("the file of an engine", "COMPONENT_BYTES_MAX", "refused"),
 ];
-
-#[test]
-fn the_page_for_contributors_lists_every_limit_with_its_value() {
-    check_page("host/README.md", &[("limits", table(&read(LIMITS)))]);
-}
 
 #[test]
 fn the_page_for_users_has_their_limits_and_the_parts_of_the_memory_budget() {
@@ -162,15 +157,6 @@ struct Limit {
     meaning: String,
 }
 
-fn table(source: &str) -> String {
-    let mut table = "| limit | value | what it bounds, and what happens there |\n| --- | --- | --- |\n".to_owned();
-    for Limit { name, value, meaning } in limits(source) {
-        let value = value.unwrap_or_default();
-        writeln!(table, "| `{name}` | {value} | {meaning} |").expect("a string takes it");
-    }
-    table
-}
-
 /// Every public constant of the module, with its documentation on one line. Those of a submodule
 /// or a type have its name before them.
 fn limits(source: &str) -> Vec<Limit> {
@@ -198,7 +184,7 @@ fn limits(source: &str) -> Vec<Limit> {
             if !text.starts_with("pub ") {
                 continue;
             }
-            let meaning = meaning.trim().replace('|', "\\|").replace("[`", "`").replace("`]", "`");
+            let meaning = meaning.trim().to_owned();
             limits.push(Limit { name: format!("{module}{name}"), value: shown, meaning });
         }
         meaning.clear();

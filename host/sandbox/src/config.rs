@@ -57,9 +57,9 @@ fn config() -> wasmtime::Result<Config> {
     let mut config = Config::new();
 
     // Fuel limits the cost of commands, because it is the same on every node. Epochs limit the time
-    // of queries. One engine supports both, so that a component is compiled (0.1 s) and kept only
-    // once. As a result, commands also check epochs, although theirs never end. This costs up to 10
-    // % in an empty loop, and nothing measurable in a SET or a GET.
+    // of queries. One engine supports both, so that a component is compiled and kept only once. As
+    // a result, commands also check epochs, although theirs never end. This costs up to 10 % in an
+    // empty loop, and nothing measurable in a SET or a GET.
     config.consume_fuel(true);
     config.epoch_interruption(true);
 

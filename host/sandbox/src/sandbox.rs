@@ -103,7 +103,7 @@ impl Sandbox {
         &self.inner.limits
     }
 
-    /// Checks and compiles a component, and reads its manifest. This takes 0.1 s for a small engine
+    /// Checks and compiles a component, and reads its manifest. This can take seconds for an engine
     /// that is not in the cache, so call it on a separate thread.
     pub fn admit(&self, bytes: &[u8]) -> Result<Arc<Component>, AdmissionError> {
         let Inner { limits, engine, linker, cache, compiles_apart, .. } = &*self.inner;
