@@ -9,11 +9,13 @@
 //! apt-get install redis-server                         (includes redis-benchmark)
 //! cargo run --release --manifest-path tests/versus/Cargo.toml -- redis \
 //!     [--requests 100000] [--rounds 3] [--tests set,get,…] [--outboard PATH] [--against PATH] \
-//!     [--valkey DIR] [--kvrocks PATH] [--raft-kv PATH] [--json]
+//!     [--valkey DIR] [--kvrocks PATH] [--raft-kv PATH] [--json] [--publish] [--build NAME]
+//!
+//! cargo run --release --manifest-path tests/versus/Cargo.toml -- draw [FILE]
 //! ```
 //!
-//! `redis/` describes the second benchmark. The rest of this page describes the first, against
-//! etcd.
+//! `README.md` and `redis/` describe the second benchmark, whose saved results `draw` turns into a
+//! table and a picture. The rest of this page describes the first, against etcd.
 //!
 //! Each system runs three processes on the loopback, with data directories on the disk that
 //! contains this build. etcd runs with its defaults, without TLS; Outboard runs with its defaults,
@@ -72,6 +74,9 @@ fn main() -> Result<()> {
     let mut args = std::env::args().skip(1).peekable();
     if args.next_if_eq("redis").is_some() {
         return redis::compare(args);
+    }
+    if args.next_if_eq("draw").is_some() {
+        return redis::draw(args);
     }
     let arguments = Arguments::parse(args)?;
     let program = match &arguments.outboard {

@@ -4,14 +4,18 @@
 //!
 //! `peer.rs` describes and starts the servers, `load.rs` lists the loads, `contestant.rs` runs one
 //! on a server, `goals.rs` has the ratios to reach, and `report.rs` prints the medians.
+//! `summary.rs` reads a saved run, `picture.rs` draws it, and `page.rs` puts it into `README.md`.
 
 mod bullmq;
 mod contestant;
 mod goals;
 mod load;
+mod page;
 mod peer;
+mod picture;
 mod protocol;
 mod report;
+mod summary;
 
 use crate::outboard;
 use anyhow::{Context, Result, bail, ensure};
@@ -68,7 +72,8 @@ pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
         Some(started.map(|servers| Contestant::new(peer, servers, valkey_benchmark.clone())))
     };
     let contestants: Vec<Contestant> = programs.into_iter().filter_map(start).collect::<Result<_>>()?;
-    let mut report = Report::new(contestants.iter().map(Contestant::peer).collect(), arguments.requests);
+    let build = arguments.build.clone().unwrap_or_else(report::checkout);
+    let mut report = Report::new(contestants.iter().map(Contestant::peer).collect(), arguments.requests, build);
     eprintln!("{}", report.title());
     for contestant in &contestants {
         contestant.fill()?;
@@ -97,14 +102,24 @@ pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
     if arguments.json {
         println!("{:#}", report.document());
     } else {
-        println!("{}", report.text());
+        println!("{}", report.text()?);
+    }
+    if arguments.publish {
+        page::publish(&report.document())?;
     }
     Ok(())
 }
 
+/// Makes the table and the picture of the page from a saved run.
+pub(crate) fn draw(mut args: impl Iterator<Item = String>) -> Result<()> {
+    let file = args.next().map_or_else(page::results_file, PathBuf::from);
+    ensure!(args.next().is_none(), "too many arguments; usage: draw [FILE]");
+    page::publish(&page::read_run(&file)?)
+}
+
 /// Help for the command-line arguments.
 const USAGE: &str = "[--requests 100000] [--rounds 3] [--tests set,get,…] [--outboard PATH] [--against PATH] \
-                     [--valkey DIR] [--kvrocks PATH] [--raft-kv PATH] [--json]";
+                     [--valkey DIR] [--kvrocks PATH] [--raft-kv PATH] [--json] [--publish] [--build NAME]";
 
 /// Command-line arguments.
 #[derive(Default, Debug)]
@@ -123,6 +138,10 @@ struct Arguments {
     /// The tests to run; `None` for all.
     tests: Option<Vec<String>>,
     json: bool,
+    /// Whether the results replace those of the page.
+    publish: bool,
+    /// Name of the measured build; `None` for the commit of the checkout.
+    build: Option<String>,
 }
 
 impl Arguments {
@@ -140,6 +159,8 @@ impl Arguments {
                 "--kvrocks" => arguments.kvrocks = Some(value()?.into()),
                 "--tests" => arguments.tests = Some(value()?.split(',').map(str::to_owned).collect()),
                 "--json" => arguments.json = true,
+                "--publish" => arguments.publish = true,
+                "--build" => arguments.build = Some(value()?),
                 _ => bail!("unknown argument {argument}; usage: redis {USAGE}"),
             }
         }

@@ -42,6 +42,21 @@ pub(super) enum Processes {
 }
 
 impl Peer {
+    /// In the order of the columns of a table.
+    pub(super) const ALL: [Peer; 7] =
+        [Peer::Outboard, Peer::Earlier, Peer::Valkey, Peer::Kvrocks, Peer::RaftKv, Peer::RedisSynced, Peer::Redis];
+
+    /// The argument that adds this server to a run, unless it always takes part.
+    pub(super) fn flag(self) -> Option<&'static str> {
+        match self {
+            Peer::Earlier => Some("--against PATH"),
+            Peer::Valkey => Some("--valkey DIR"),
+            Peer::Kvrocks => Some("--kvrocks PATH"),
+            Peer::RaftKv => Some("--raft-kv PATH"),
+            Peer::Outboard | Peer::RedisSynced | Peer::Redis => None,
+        }
+    }
+
     pub(super) fn title(self) -> &'static str {
         match self {
             Peer::Outboard => "Outboard",

@@ -3,21 +3,27 @@
 use super::goals::GOALS;
 use super::load::{LOADS, Load};
 use super::peer::Peer;
+use super::summary::{Summary, markdown};
 use super::{CLIENTS, KEYS, Measured, Rate};
+use crate::process::output;
 use crate::report::median;
+use anyhow::Result;
 use serde_json::{Value, json};
+use std::process::Command;
 
 /// All measurements.
 pub(super) struct Report {
     peers: Vec<Peer>,
     requests: u64,
+    /// Name of the measured build of Outboard.
+    build: String,
     /// In the order of the rounds.
     results: Vec<(Load, Peer, Measured)>,
 }
 
 impl Report {
-    pub(super) fn new(peers: Vec<Peer>, requests: u64) -> Report {
-        Report { peers, requests, results: Vec::new() }
+    pub(super) fn new(peers: Vec<Peer>, requests: u64, build: String) -> Report {
+        Report { peers, requests, build, results: Vec::new() }
     }
 
     pub(super) fn push(&mut self, load: Load, peer: Peer, measured: Measured) {
@@ -25,11 +31,11 @@ impl Report {
     }
 
     pub(super) fn title(&self) -> String {
-        let cores = std::thread::available_parallelism().map_or(0, usize::from);
         format!(
             "redis-benchmark -c {CLIENTS} -r {KEYS} -n {}, with more requests for GET and for pipelines\n\
-             all servers and the client on one machine with {cores} cores",
-            self.requests
+             all servers and the client on one machine with {}",
+            self.requests,
+            machine()
         )
     }
 
@@ -41,8 +47,8 @@ impl Report {
         format!("{:<9}  {}", load.title(), each.collect::<Vec<_>>().join("   "))
     }
 
-    pub(super) fn text(&self) -> String {
-        [self.details(), self.table(), self.goals_table()].join("\n\n")
+    pub(super) fn text(&self) -> Result<String> {
+        Ok([self.details(), Summary::read(&self.document())?.table(), self.goals_table()].join("\n\n"))
     }
 
     pub(super) fn document(&self) -> Value {
@@ -62,6 +68,9 @@ impl Report {
         );
         json!({
             "$type": "versus_redis",
+            "build": self.build,
+            "machine": machine(),
+            "rounds": self.loads().map(|load| self.rounds(load, Peer::Outboard).count()).max(),
             "clients": CLIENTS,
             "keys": KEYS,
             "requests": self.requests,
@@ -87,21 +96,6 @@ impl Report {
         };
         let lines = self.loads().flat_map(|load| self.peers.iter().filter_map(move |peer| line(load, *peer)));
         [head].into_iter().chain(lines).collect::<Vec<_>>().join("\n")
-    }
-
-    /// The medians as a Markdown table.
-    fn table(&self) -> String {
-        let cell = |measured: Measured| match (rounded(measured.rate.per_second), measured.processor_us) {
-            (rate, us) if us.is_nan() => rate,
-            (rate, us) if us < 10.0 => format!("{rate} ({us:.1} µs)"),
-            (rate, us) => format!("{rate} ({} µs)", rounded(us)),
-        };
-        let head = ["per second (processor time of the servers for one)"].into_iter();
-        let rows = self.loads().map(|load| {
-            let cells = self.peers.iter().map(|peer| self.median(load, *peer).map(cell).unwrap_or_default());
-            [load.title()].into_iter().chain(cells).collect()
-        });
-        markdown(&head.chain(self.peers.iter().map(|peer| peer.title())).collect::<Vec<_>>(), rows)
     }
 
     fn goals_table(&self) -> String {
@@ -144,19 +138,22 @@ impl Report {
     }
 }
 
-fn markdown(head: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
-    let lines = [head.join(" | "), vec!["---"; head.len()].join(" | ")].into_iter();
-    lines.chain(rows.map(|row| row.join(" | "))).map(|line| format!("| {line} |")).collect::<Vec<_>>().join("\n")
+/// Names the commit of this checkout.
+pub(super) fn checkout() -> String {
+    let mut git = Command::new("git");
+    git.args(["describe", "--always", "--dirty= with changes", "--exclude=*"]).current_dir(env!("CARGO_MANIFEST_DIR"));
+    match output(&mut git) {
+        Ok(commit) => format!("commit {}", String::from_utf8_lossy(&commit).trim()),
+        Err(_) => "an unknown commit".to_owned(),
+    }
 }
 
-/// Formats a number with at most three significant digits, and commas between thousands.
-fn rounded(number: f64) -> String {
-    let unit = 10_f64.powf((number.log10().floor() - 2.0).max(0.0));
-    let mut digits = format!("{:.0}", (number / unit).round() * unit);
-    for at in (1..digits.len().saturating_sub(2)).rev().step_by(3) {
-        digits.insert(at, ',');
-    }
-    digits
+/// The number of cores, and the processor if the system names it.
+fn machine() -> String {
+    let cores = std::thread::available_parallelism().map_or(0, usize::from);
+    let processors = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    let model = processors.lines().find_map(|line| Some(line.strip_prefix("model name")?.split_once(": ")?.1));
+    format!("{cores} cores of {}", model.unwrap_or(std::env::consts::ARCH))
 }
 
 fn to_json(measured: Measured) -> Value {
