@@ -1,6 +1,6 @@
 //! The crates of the workspace against the layers that `host/README.md` describes, the modules of a
-//! node against the order in their crate's header, and the paths that the READMEs name against the
-//! files.
+//! node against the order in their crate's header, and the pages of the manual: their sizes, their
+//! links, and the paths that they name.
 //!
 //! Only normal dependencies count: the tests of a crate may use any other crate.
 
@@ -60,20 +60,11 @@ const NEVER: [(&str, &[&str]); 2] = [
     ),
 ];
 
-/// The pages that name files.
-const READMES: [&str; 11] = [
-    "README.md",
-    "host/cli/LIMITS.md",
-    "host/README.md",
-    "host/cli/DEPLOYING.md",
-    "host/cli/README.md",
-    "host/client/README.md",
-    "host/http/README.md",
-    "host/raft/README.md",
-    "host/redis/README.md",
-    "sdk/README.md",
-    "tests/README.md",
-];
+/// Maximum size of a page for users, in bytes. A longer one has more than one task.
+const PAGE_BYTES_MAX: usize = 12 << 10;
+
+/// The pages for contributors that may be longer.
+const LONG_PAGES: [&str; 3] = ["host/README.md", "host/wal/FORMAT.md", "tests/model/MUTATIONS.md"];
 
 #[test]
 fn a_crate_depends_on_lower_layers_only() {
@@ -203,17 +194,89 @@ fn cargo_run_starts_outboard() {
 }
 
 #[test]
-fn files_that_the_readmes_name_exist() {
-    for readme in READMES {
-        let page = std::fs::read_to_string(root().join(readme)).expect("the page is there");
-        let folder = root().join(readme).parent().expect("a file has a directory").to_owned();
-        // Paths are given from the page's own directory, from that of the host, of the node, or
-        // from the top.
-        let bases = [folder, root(), root().join("host"), root().join("host/node/src")];
-        for path in paths(&page) {
-            assert!(bases.iter().any(|base| base.join(path).exists()), "{readme} names {path}, which does not exist");
+fn a_page_for_users_is_short() {
+    for (name, page) in pages().into_iter().filter(|(name, _)| !LONG_PAGES.contains(&name.as_str())) {
+        assert!(page.len() <= PAGE_BYTES_MAX, "{name} has {} bytes: shorten it, or split it by task", page.len());
+    }
+}
+
+#[test]
+fn every_link_leads_to_a_file_and_to_a_heading_in_it() {
+    let mut broken = Vec::new();
+    for (name, page) in pages() {
+        for link in links(&page) {
+            let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if path.is_empty() { root().join(&name) } else { folder_of(&name).join(path) };
+            let has_anchor =
+                || std::fs::read_to_string(&target).is_ok_and(|page| anchors(&page).any(|it| it == anchor));
+            if !target.exists() || !anchor.is_empty() && !has_anchor() {
+                broken.push(format!("{name} links to {link}"));
+            }
         }
     }
+    assert!(broken.is_empty(), "{broken:#?}");
+}
+
+#[test]
+fn files_that_the_pages_name_exist() {
+    let mut missing = Vec::new();
+    // The page of a template names the files of the project that is made from it.
+    for (name, page) in pages().into_iter().filter(|(name, _)| !name.starts_with("sdk/templates/")) {
+        // Paths are given from the page's own directory, from that of the host, of the node, or
+        // from the top.
+        let bases = [folder_of(&name), root(), root().join("host"), root().join("host/node/src")];
+        let is_missing = |path: &&str| !bases.iter().any(|base| base.join(path).exists());
+        missing.extend(paths(&page).filter(is_missing).map(|path| format!("{name} names {path}")));
+    }
+    assert!(missing.is_empty(), "{missing:#?}");
+}
+
+/// The text of every page, by its path from the top. Hidden directories, those of builds and those
+/// of installed libraries are left out.
+fn pages() -> BTreeMap<String, String> {
+    let mut pages = BTreeMap::new();
+    let mut pending = vec![root()];
+    while let Some(folder) = pending.pop() {
+        for entry in std::fs::read_dir(folder).expect("the directory can be read") {
+            let path = entry.expect("the directory can be read").path();
+            let name = path.file_name().expect("an entry has a name").to_string_lossy();
+            let is_build = name == "target" || path.join("CACHEDIR.TAG").exists();
+            if name.starts_with('.') || name == "node_modules" || is_build || path.is_symlink() {
+                continue;
+            }
+            if path.is_dir() {
+                pending.push(path);
+            } else if name.ends_with(".md") {
+                let from_top = path.strip_prefix(root()).expect("it was found there").display().to_string();
+                pages.insert(from_top, std::fs::read_to_string(&path).expect("a page is text"));
+            }
+        }
+    }
+    assert!(LONG_PAGES.iter().all(|page| pages.contains_key(*page)), "only {:?} were found", pages.keys());
+    pages
+}
+
+fn folder_of(page: &str) -> PathBuf {
+    root().join(page).parent().expect("a file has a directory").to_owned()
+}
+
+/// The lines of a page outside its blocks of code.
+fn prose(page: &str) -> impl Iterator<Item = &str> {
+    page.split("```").step_by(2).flat_map(str::lines)
+}
+
+/// The targets of a page's links and pictures, except those on other sites.
+fn links(page: &str) -> impl Iterator<Item = &str> {
+    let starts = prose(page).flat_map(|line| line.split("](").skip(1).chain(line.split("src=\"").skip(1)));
+    starts.filter_map(|rest| rest.split([')', '"']).next()).filter(|link| !link.contains("://"))
+}
+
+/// The anchors that GitHub gives the headings of a page.
+fn anchors(page: &str) -> impl Iterator<Item = String> {
+    let headings = prose(page).filter_map(|line| line.strip_prefix('#')?.trim_start_matches('#').strip_prefix(' '));
+    headings.map(|heading| {
+        heading.to_lowercase().replace(|c: char| !c.is_alphanumeric() && !" -_".contains(c), "").replace(' ', "-")
+    })
 }
 
 /// Words of a page that end like a source file or a page and have a directory before them.
