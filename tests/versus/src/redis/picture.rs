@@ -29,9 +29,8 @@ pub(super) fn svg(summary: &Summary) -> String {
         top += LINE_HEIGHT * (rows.iter().map(|row| row.medians.len()).max().unwrap_or(0) + 2);
     }
     let width = 2 * MARGIN + COLUMNS * PANEL_WIDTH;
-    let start = format!(
-        r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {top}" font-family="sans-serif" font-size="12">"#
-    );
+    let font = r#"font-family="sans-serif" font-size="12""#;
+    let start = format!(r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {top}" {font}>"#);
     // The background keeps the text readable on a dark page.
     format!("{start}\n<rect width=\"{width}\" height=\"{top}\" fill=\"white\"/>\n{}\n</svg>\n", elements.join("\n"))
 }
