@@ -11,9 +11,13 @@ use std::sync::Arc;
 /// its own versions.
 pub const VERSION: u8 = 4;
 
-/// This program's version, protocol and highest format level: `0.2.0 (protocol 4, format level 4)`.
+/// The version of the program `outboard`, which a test compares with that of its package. The
+/// libraries have a version of their own.
+pub const PROGRAM_VERSION: &str = "0.3.0";
+
+/// This program's version, protocol and highest format level: `0.3.0 (protocol 4, format level 5)`.
 pub fn version_text() -> String {
-    format!("{} (protocol {VERSION}, format level {})", env!("CARGO_PKG_VERSION"), crate::FORMAT_LEVEL)
+    format!("{PROGRAM_VERSION} (protocol {VERSION}, format level {})", crate::FORMAT_LEVEL)
 }
 
 /// Why a message could not be decoded.

@@ -38,5 +38,5 @@ pub mod waiting;
 pub mod wakeups;
 pub mod window;
 
-pub use codec::{Blob, CodecError, Parts, VERSION, version_text};
+pub use codec::{Blob, CodecError, PROGRAM_VERSION, Parts, VERSION, version_text};
 pub use command::FORMAT_LEVEL;

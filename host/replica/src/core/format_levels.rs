@@ -35,7 +35,7 @@ impl FormatLevels {
 
     /// The version and format level that this node reports to its peers.
     pub(super) fn own_program(&self) -> Program {
-        Program { version: env!("CARGO_PKG_VERSION").to_owned(), format_level: self.own }
+        Program { version: outboard_wire::PROGRAM_VERSION.to_owned(), format_level: self.own }
     }
 
     pub(super) fn on_program(&mut self, from: NodeId, program: &Program) {
