@@ -17,11 +17,12 @@ COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target \
     program=$(host/cli/packaging/build) \
-    && install -D "$program" /image/outboard
+    && install -D "$program" /image/bin/outboard \
+    && "$program" precompile --out /image/lib/outboard
 
 FROM debian:bookworm-slim
 RUN install -d -o 10001 -g 10001 -m 0700 /data
-COPY --from=build /image/outboard /usr/bin/outboard
+COPY --from=build /image /usr
 USER 10001:10001
 ENV OUTBOARD_DATA_DIR=/data \
     OUTBOARD_LOG_FORMAT=json

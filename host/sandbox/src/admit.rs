@@ -25,6 +25,7 @@ use crate::contract::{
 };
 use crate::exceeded;
 use crate::host::Host;
+use crate::installed;
 use crate::instance;
 use crate::limits::Limits;
 use crate::manifest;
@@ -166,27 +167,30 @@ pub(crate) fn admit(
     check_shape(bytes, limits)?;
     check_foreign_imports(bytes)?;
     let digest = Digest::of(bytes);
+    let installed = || installed::find(engine)?.load(engine, digest);
+    let compile = || compile_here(engine, bytes).map_err(|detail| AdmissionError::Invalid { detail });
     let Some(cache) = cache else {
-        let compiled = compile_here(engine, bytes).map_err(|detail| AdmissionError::Invalid { detail })?;
+        let compiled = installed().map_or_else(compile, Ok)?;
         return check(engine, linker, limits, &compiled, digest, bytes.len());
     };
     if let Some(compiled) = load(engine, limits, cache, digest)? {
         return check(engine, linker, limits, &compiled, digest, bytes.len());
     }
-    let here = || {
-        let compiled = compile_here(engine, bytes).map_err(|detail| AdmissionError::Invalid { detail })?;
+    // An installed one is saved too, because the next package may have other engines.
+    let save = |compiled: component::Component| {
         if let Err(reason) = cache.store(&compiled, digest) {
             tracing::warn!(reason, "a compiled component could not be saved");
         }
         check_machine_code(limits, cache, digest)?;
         Ok(compiled)
     };
+    let here = || compile().and_then(save);
     let apart = || {
         compile_apart(cache, digest, bytes)?;
         let loaded = load(engine, limits, cache, digest).map_err(NotCompiled::Refused)?;
         loaded.ok_or_else(|| NotCompiled::Unavailable("the compiled component could not be read".to_owned()))
     };
-    let compiled = match compiles_apart.then(apart) {
+    let anew = || match compiles_apart.then(apart) {
         None => here(),
         Some(Ok(compiled)) => Ok(compiled),
         // A node must be able to start its engine nevertheless.
@@ -194,6 +198,7 @@ pub(crate) fn admit(
         Some(Err(NotCompiled::Unavailable(detail))) => Err(AdmissionError::Node { detail }),
         Some(Err(NotCompiled::Refused(refusal))) => Err(refusal),
     };
+    let compiled = installed().map_or_else(anew, save);
     let checked = compiled.and_then(|compiled| check(engine, linker, limits, &compiled, digest, bytes.len()));
     if checked.is_err() {
         cache.remove(digest);

@@ -10,16 +10,18 @@
 //! the directory. The same holds for the log next to it: anybody who can write there can also
 //! replace the identity of the node. The checksum protects against accidents such as an incomplete
 //! write, a disk error or a file of another build, but not against an attacker, because a secret
-//! key would have to be stored in the same directory. Files are never sent to other machines.
+//! key would have to be stored in the same directory. No node sends a file to another one.
 //!
 //! A directory without write access causes only a warning. The tests are in `tests/cache.rs`.
 
 use std::fs;
 use std::hash::{Hash, Hasher};
-use std::io::Write;
+use std::io::{Read, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use rustix::fs::OFlags;
 use wasmtime::Engine;
 use wasmtime::component::Component;
 
@@ -33,13 +35,20 @@ pub(crate) struct Cache {
     /// Hash of the compiler configuration. It determines whether a file of an earlier start can be
     /// used.
     settings: [u8; 32],
+    /// If set, only this user and root may be able to change a file.
+    owner: Option<u32>,
 }
 
 impl Cache {
     pub(crate) fn new(folder: PathBuf, engine: &Engine) -> Cache {
         let mut hasher = Blake(blake3::Hasher::new());
         engine.precompile_compatibility_hash().hash(&mut hasher);
-        Cache { folder, settings: hasher.0.finalize().into() }
+        Cache { folder, settings: hasher.0.finalize().into(), owner: None }
+    }
+
+    /// Ignores the files that anybody but this user and root can change.
+    pub(crate) fn only_of(self, owner: u32) -> Cache {
+        Cache { owner: Some(owner), ..self }
     }
 
     /// The directory of the files.
@@ -61,7 +70,7 @@ impl Cache {
     /// Loads a compiled component, if there is a valid file.
     pub(crate) fn load(&self, engine: &Engine, digest: Digest) -> Option<Component> {
         let path = self.path(digest);
-        let compiled = match read(&path, &self.key(digest)) {
+        let compiled = match read(&path, &self.key(digest), self.owner) {
             Ok(compiled) => compiled?,
             Err(reason) => {
                 tracing::warn!(file = %path.display(), reason, "ignoring a compiled component");
@@ -108,12 +117,19 @@ impl Cache {
 }
 
 /// Returns `Ok(None)` if the file does not exist.
-fn read(path: &Path, key: &[u8; 32]) -> Result<Option<Vec<u8>>, String> {
-    let mut bytes = match fs::read(path) {
-        Ok(bytes) => bytes,
+fn read(path: &Path, key: &[u8; 32], owner: Option<u32>) -> Result<Option<Vec<u8>>, String> {
+    // Without this flag, a pipe of that name would stop the node.
+    let mut file = match fs::File::options().read(true).custom_flags(OFlags::NONBLOCK.bits() as i32).open(path) {
+        Ok(file) => file,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error.to_string()),
     };
+    let metadata = file.metadata().map_err(|error| error.to_string())?;
+    if owner.is_some_and(|owner| ![0, owner].contains(&metadata.uid()) || metadata.mode() & 0o022 != 0) {
+        return Err("it must belong to root or to the owner of the program, and be writable by nobody else".into());
+    }
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes).map_err(|error| error.to_string())?;
     let after_head = bytes.strip_prefix(&HEAD).ok_or("the file has an unknown format")?;
     let (checksum, compiled) = after_head.split_first_chunk::<CHECKSUM_BYTES>().ok_or("the file is incomplete")?;
     // `blake3::Hash` compares in constant time, although this is not necessary here.
@@ -134,7 +150,7 @@ fn write(path: &Path, key: &[u8; 32], compiled: &[u8]) -> std::io::Result<()> {
     let unique = UNIQUE.fetch_add(1, Ordering::Relaxed);
     let aside = path.with_extension(format!("{}-{unique}.tmp", std::process::id()));
     let written = (|| {
-        let mut file = fs::File::create(&aside)?;
+        let mut file = fs::File::options().write(true).create(true).truncate(true).mode(0o644).open(&aside)?;
         file.write_all(&HEAD)?;
         file.write_all(blake3::keyed_hash(key, compiled).as_bytes())?;
         file.write_all(compiled)?;
@@ -154,9 +170,9 @@ fn deserialize(engine: &Engine, compiled: &[u8]) -> wasmtime::Result<Component> 
     // returned these only after their keyed checksum matched. The key contains the digest of the
     // component and wasmtime's compatibility hash of this engine. Only `Cache::store` creates such
     // files, from the result of `serialize`, in a directory that only this node can write to (see
-    // the module documentation). The bytes are checked and used in the same buffer in memory, so a
-    // change of the file has no effect. Wasmtime also compares its version, target, features and
-    // settings again.
+    // the module documentation) or for a package (see `installed`). The bytes are checked and used
+    // in the same buffer in memory, so a change of the file has no effect. Wasmtime also compares
+    // its version, target, features and settings again.
     unsafe { Component::deserialize(engine, compiled) }
 }
 

@@ -15,6 +15,7 @@
 //! | --- | --- |
 //! | `sandbox` `admit` `manifest` `component` | checks and compiles components |
 //! | `compile` `container` `cache` | runs the compiler within the free memory, saves compiled components |
+//! | `installed` | finds the compiled engines of a package |
 //! | `config` `limits` | settings, limits, deadlines |
 //! | `contract` `index` `host` `instance` `spares` | the guest interface, and instances |
 //! | `large_reads` | lets one read at a time use much memory |
@@ -43,6 +44,7 @@ mod effects;
 mod exceeded;
 mod host;
 mod index;
+mod installed;
 mod instance;
 mod large_reads;
 mod level_zero;

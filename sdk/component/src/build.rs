@@ -63,7 +63,7 @@ pub fn build(package_dir: &Path, target_dir: &Path) -> Result<Vec<u8>> {
     let manifest = package_dir.join("Cargo.toml");
     ensure!(manifest.is_file(), "{} does not contain a Cargo.toml", package_dir.display());
     let build = Build { manifest, packages: Vec::new(), target_dir: target_dir.to_owned(), locked: false };
-    let mut components = build.run()?.into_iter();
+    let mut components = build.run_as(Sharing::WithOtherAuthors)?.into_iter();
     match (components.next(), components.next()) {
         (Some(one), None) => Ok(one.component),
         (None, _) => bail!(
@@ -97,13 +97,26 @@ pub struct Built {
     pub component: Vec<u8>,
 }
 
+/// Who else uses the target directory.
+#[derive(Copy, Clone, Eq, PartialEq)]
+enum Sharing {
+    /// Workspaces whose packages have other names. They share all compiled libraries.
+    WithKnownBuilds,
+    /// Any project. Cargo would confuse two that have the same name, unless their flags differ.
+    WithOtherAuthors,
+}
+
 impl Build {
     /// Builds the engines and returns their components, ordered by name. Cargo's messages go to
-    /// stderr.
+    /// stderr. No other workspace that uses the target directory may have packages of these names.
     pub fn run(&self) -> Result<Vec<Built>> {
+        self.run_as(Sharing::WithKnownBuilds)
+    }
+
+    fn run_as(&self, sharing: Sharing) -> Result<Vec<Built>> {
         let toolchain = Toolchain::find(&self.manifest)?;
         toolchain.ensure_target()?;
-        let output = self.command(&toolchain)?.output().context("failed to start cargo")?;
+        let output = self.command(&toolchain, sharing)?.output().context("failed to start cargo")?;
         let modules = modules_built(&output.stdout);
         if !output.status.success() {
             bail!("failed to build the engine: cargo ended with {}", output.status);
@@ -117,7 +130,7 @@ impl Build {
         Ok(components)
     }
 
-    fn command(&self, toolchain: &Toolchain) -> Result<Command> {
+    fn command(&self, toolchain: &Toolchain, sharing: Sharing) -> Result<Command> {
         let mut cargo = toolchain.clean_command(&toolchain.cargo);
         cargo.args(["build", "--release", "--lib", "--target", TARGET, "--message-format", "json-render-diagnostics"]);
         // Cargo runs in another directory than the caller, so both paths must be absolute.
@@ -133,21 +146,25 @@ impl Build {
         for (key, value) in PROFILE {
             cargo.env(format!("CARGO_PROFILE_RELEASE_{key}"), value);
         }
-        cargo.env("CARGO_ENCODED_RUSTFLAGS", self.rustc_flags(toolchain)?);
+        cargo.env("CARGO_ENCODED_RUSTFLAGS", self.rustc_flags(toolchain, sharing)?);
         cargo.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::inherit());
         Ok(cargo)
     }
 
     /// Returns flags that make the build reproducible. Panic messages contain source paths, so each
-    /// root directory is replaced with a name that is the same on every machine.
+    /// root directory is replaced with a name that is the same on every machine. The paths of the
+    /// workspace's own files are relative anyway.
     ///
     /// This variable also overrides the flags in cargo's configuration files, even if it is empty.
-    fn rustc_flags(&self, toolchain: &Toolchain) -> Result<String> {
+    fn rustc_flags(&self, toolchain: &Toolchain, sharing: Sharing) -> Result<String> {
         let mut roots = vec![
             (toolchain.cargo_home()?, "/cargo".to_owned()),
             (toolchain.library_sources()?, format!("/rustc/{}", toolchain.commit()?)),
+            (std::path::absolute(&self.target_dir)?, "/target".to_owned()),
         ];
-        roots.push((toolchain.workspace_root(&self.manifest)?, "/engine".to_owned()));
+        if sharing == Sharing::WithOtherAuthors {
+            roots.push((toolchain.workspace_root(&self.manifest)?, "/engine".to_owned()));
+        }
         let flags = roots.into_iter().map(|(from, to)| format!("--remap-path-prefix={}={to}", from.display()));
         Ok(flags.collect::<Vec<_>>().join("\x1f"))
     }

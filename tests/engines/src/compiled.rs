@@ -14,7 +14,12 @@ const CACHE: &str = env!("COMPILED_DIR");
 
 /// Returns a sandbox with the default limits that uses the shared cache.
 pub fn sandbox() -> Sandbox {
-    Sandbox::new(Limits::default(), Some(CACHE.into())).expect("a sandbox can be created")
+    sandbox_with(Limits::default())
+}
+
+/// Returns a sandbox that uses the shared cache.
+pub fn sandbox_with(limits: Limits) -> Sandbox {
+    Sandbox::new(limits, Some(CACHE.into())).expect("a sandbox can be created")
 }
 
 /// Puts the compiled form of an engine into the cache of a data directory, unless it is there. If

@@ -37,7 +37,7 @@ impl Engines {
             query_timeout: Duration::from_secs(24 * 60 * 60),
             ..Limits::default()
         };
-        let sandbox = Sandbox::new(limits, None).context("can't create the sandbox")?;
+        let sandbox = outboard_test_engines::sandbox_with(limits);
         let admit =
             |bytes: &[u8], name| sandbox.admit(bytes).with_context(|| format!("the sandbox rejects engine {name}"));
         Ok(Engines {
