@@ -14,10 +14,14 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use crate::address;
+use crate::args;
 use crate::code::Code;
 use crate::commands::engine::component;
+use crate::did_you_mean;
 use crate::error::{CliError, unreadable};
-use crate::{address, args, did_you_mean, home, text};
+use crate::home;
+use outboard_interchange::text;
 use toml::{Table, Value};
 
 /// A setting: its key in the file, its environment variable and its default as `config show` prints

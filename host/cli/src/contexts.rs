@@ -2,8 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::{address, home, text};
+use crate::address;
+use crate::home;
 use outboard_client::{Context, ContextError};
+use outboard_interchange::text;
 
 /// Returns the path of the context with this name or file, whether or not it exists.
 pub(crate) fn path(name_or_file: &str) -> Result<PathBuf, ContextError> {

@@ -5,6 +5,7 @@ use crate::global::Format;
 use crate::terminal::{one_line, printable_json};
 use outboard_client::{ClientError, ContextError};
 use outboard_embedded::redis_only_commands;
+use outboard_interchange::piece::UnknownForm;
 use serde_json::json;
 
 /// The reason why a command failed.
@@ -118,6 +119,12 @@ pub(crate) fn upgrade_help(rejection: &str) -> Option<String> {
         Some(_) | None => return None,
     };
     Some(format!("the engine `redis` has {has}; see: outboard engine upgrade redis --dry-run"))
+}
+
+impl From<UnknownForm> for CliError {
+    fn from(error: UnknownForm) -> CliError {
+        CliError::new(Code::Protocol, error.to_string()).help("outboard backup save FILE")
+    }
 }
 
 impl From<ContextError> for CliError {

@@ -1,6 +1,7 @@
 //! The flags that every command accepts.
 
-use crate::{address, units};
+use crate::address;
+use crate::units;
 use clap::{Args, ValueEnum};
 use std::time::Duration;
 

@@ -5,10 +5,11 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::str::FromStr;
 use std::time::Duration;
 
+use crate::address;
 use crate::code::Code;
 use crate::error::CliError;
 use crate::hint::hint;
-use crate::{address, units};
+use crate::units;
 use clap::Args;
 use outboard_http::{Backend, NodeState, Options};
 use outboard_node::{Gateway, Node};

@@ -6,9 +6,9 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use crate::code::Code;
-use crate::encoding;
 use crate::error::{CliError, unreadable};
 use clap::Args;
+use outboard_interchange::encoding;
 use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};
 
 /// The encoding of literal arguments.

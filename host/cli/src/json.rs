@@ -1,33 +1,9 @@
 //! Values that occur in several JSON documents: bytes, 64-bit numbers and engines.
 
-use crate::encoding;
+pub(crate) use outboard_interchange::json::bytes;
 use outboard_wire::bulk::Readiness;
 use outboard_wire::command::{EngineRecord, Layout};
 use serde_json::{Value, json};
-
-/// Encodes a key or a value: `{"utf8": …}`, or `{"base64": …}` if it is not UTF-8.
-pub(crate) fn bytes(bytes: &[u8]) -> Value {
-    std::str::from_utf8(bytes).map_or_else(|_| base64(bytes), |text| tagged("utf8", text.to_owned()))
-}
-
-/// Like [`bytes`], but never longer than base64.
-pub(crate) fn compact_bytes(value: &[u8]) -> Value {
-    let added = |byte: &u8| match byte {
-        b'"' | b'\\' | b'\n' | b'\r' | b'\t' => 1,
-        ..b' ' => 5,
-        _ => 0,
-    };
-    if 3 * value.iter().map(added).sum::<usize>() > value.len() { base64(value) } else { bytes(value) }
-}
-
-fn base64(bytes: &[u8]) -> Value {
-    tagged("base64", encoding::to_base64(bytes))
-}
-
-/// Unlike `json!`, this does not copy the text.
-fn tagged(name: &str, text: String) -> Value {
-    Value::from_iter([(name, text)])
-}
 
 /// Encodes an index, a term, an id or a time as a JSON number. These numbers stay below 2^53, so no
 /// tool loses digits.

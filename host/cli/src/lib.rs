@@ -25,8 +25,8 @@
 //!   `node_error.rs`: converts the errors of a node.
 //! - `output.rs`, `json.rs`, `reply.rs`: output in four formats. `terminal.rs`:
 //!   escapes control characters. `logging.rs`: the log, as text or JSON.
-//! - `input.rs`, `encoding.rs`, `units.rs`, `address.rs`, `home.rs`: parse keys, values, times,
-//!   sizes, addresses and paths. `text.rs`: reads the text of users in any common encoding.
+//! - `input.rs`, `units.rs`, `address.rs`, `home.rs`: parse keys, values, times,
+//!   sizes, addresses and paths.
 //!
 //! This crate contains no logic that the replicated state depends on. Unit tests are in each file;
 //! tests with real processes are in `tests/processes`.
@@ -42,7 +42,6 @@ mod confirm;
 mod contexts;
 mod did_you_mean;
 mod download;
-mod encoding;
 mod enrol;
 mod environment;
 mod error;
@@ -59,7 +58,6 @@ mod new_file;
 mod new_node;
 mod node_error;
 mod output;
-mod piece;
 mod redis;
 mod reload;
 mod reply;
@@ -67,7 +65,6 @@ mod session;
 mod supervisor;
 mod table;
 mod terminal;
-mod text;
 mod units;
 mod value;
 

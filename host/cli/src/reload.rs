@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::code::Code;
 use crate::error::{CliError, unreadable};
-use crate::text;
+use outboard_interchange::text;
 use outboard_redis::{Options, Reloads, TlsConfig, TlsError, Users};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{Signal, SignalKind, signal};

@@ -4,9 +4,10 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use crate::code::Code;
+use crate::contexts;
 use crate::error::CliError;
 use crate::global::{Global, ReadConsistency};
-use crate::{contexts, units};
+use crate::units;
 use outboard_client::{Client, ClientError, Consistency, Context, Options};
 use tokio::time::{Instant, sleep, timeout_at};
 

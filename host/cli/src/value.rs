@@ -1,13 +1,11 @@
 //! Reads the value of a key of any type, and shows the beginning of a collection.
 
-use std::time::Duration;
-
-use crate::encoding::show;
 use crate::error::CliError;
-use crate::piece::{BITMAP, HASH, Page, Piece, SORTED_SET, STREAM, STRING};
 use crate::units;
 use bytes::Bytes;
 use outboard_client::{Client, ClientError, Reply};
+use outboard_interchange::encoding::show;
+use outboard_interchange::piece::{BITMAP, HASH, Page, Piece, SORTED_SET, STREAM, STRING};
 use outboard_wire::bulk::EXPORT_COMMAND;
 use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
 use serde_json::{Value, json};
@@ -16,26 +14,6 @@ use serde_json::{Value, json};
 const SHOWN_ELEMENTS_MAX: usize = 100;
 /// Maximum number of words of a collection in a summary.
 const SUMMARY_WORDS_MAX: usize = 10;
-
-/// What an engine can export and import.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
-pub(crate) enum Types {
-    /// Strings of database 0.
-    Strings,
-    /// All types and databases.
-    All,
-}
-
-impl Types {
-    /// Asks the active engine.
-    pub(crate) async fn of(client: &Client, timeout: Duration) -> Result<Types, ClientError> {
-        match client.select(0).command([EXPORT_COMMAND, "KEY", "", ""]).idempotent(true).timeout(timeout).await {
-            Ok(_) => Ok(Types::All),
-            Err(ClientError::Rejected(_)) => Ok(Types::Strings),
-            Err(error) => Err(error),
-        }
-    }
-}
 
 /// What a key holds.
 pub(crate) enum Found {
@@ -61,7 +39,7 @@ pub(crate) async fn read(client: &Client, key: &[u8]) -> Result<Found, ClientErr
     };
     let Page { next, pieces } = match page(client, key, b"").await {
         Err(ClientError::Rejected(_)) => return Err(refusal),
-        reply => Page::parse(reply?).map_err(|error| ClientError::Protocol(error.message))?,
+        reply => Page::parse(reply?).map_err(|error| ClientError::Protocol(error.to_string()))?,
     };
     // The key may have changed meanwhile.
     Ok(match pieces.into_iter().next() {
@@ -85,7 +63,7 @@ async fn page(client: &Client, key: &[u8], cursor: &[u8]) -> Result<Reply, Clien
 
 /// Reads further pieces of a key.
 pub(crate) async fn read_on(client: &Client, key: &[u8], cursor: &[u8]) -> Result<Page, CliError> {
-    Page::parse(page(client, key, cursor).await?)
+    Ok(Page::parse(page(client, key, cursor).await?)?)
 }
 
 impl Collection {

@@ -3,18 +3,20 @@
 use std::ffi::OsString;
 
 use crate::code::Code;
-use crate::encoding::show;
 use crate::error::{CliError, upgrade_help};
 use crate::global::Format;
 use crate::global::Global;
 use crate::hint::{self, hint};
 use crate::input::Encoding;
+use crate::json;
 use crate::output::Output;
+use crate::reply;
+use crate::session;
 use crate::value::{self, Collection, Found};
-use crate::{json, reply, session};
 use bytes::Bytes;
 use clap::Args;
 use outboard_client::{ClientError, Reply};
+use outboard_interchange::encoding::show;
 use serde_json::json;
 
 /// Flags of `get`.

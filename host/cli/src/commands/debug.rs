@@ -7,12 +7,15 @@
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
+use crate::address;
 use crate::commands::status;
 use crate::error::{CliError, unwritable};
 use crate::global::Global;
 use crate::hint::hint;
+use crate::http;
+use crate::json;
 use crate::output::Output;
-use crate::{address, http, json, session};
+use crate::session;
 use clap::{Args, Subcommand};
 use outboard_client::{Client, ClientError};
 use serde_json::{Value, json};

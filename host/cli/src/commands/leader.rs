@@ -1,10 +1,12 @@
 //! `leader transfer`: transfers leadership. Also finds a node by its name or number.
 
 use crate::code::Code;
+use crate::did_you_mean;
 use crate::error::CliError;
 use crate::global::Global;
+use crate::json;
 use crate::output::Output;
-use crate::{did_you_mean, json, session};
+use crate::session;
 use clap::Subcommand;
 use outboard_client::Client;
 use outboard_wire::client::{AdminRequest, RequestBody};

@@ -5,8 +5,8 @@ use std::io::{IsTerminal, Read};
 use crate::code::Code;
 use crate::error::CliError;
 use crate::output::Output;
-use crate::text;
 use clap::{Args, Subcommand};
+use outboard_interchange::text;
 use outboard_redis::Role;
 use serde_json::json;
 

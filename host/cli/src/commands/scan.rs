@@ -12,13 +12,14 @@ use crate::error::CliError;
 use crate::global::Format;
 use crate::global::Global;
 use crate::input::Encoding;
+use crate::json;
 use crate::output::Output;
-use crate::piece::Piece;
+use crate::session;
 use crate::value::{self, Collection, Found};
-use crate::{json, session};
 use bytes::Bytes;
 use clap::Args;
 use outboard_client::{Client, ClientError, Reply};
+use outboard_interchange::piece::Piece;
 use serde_json::json;
 use tokio::task::JoinSet;
 

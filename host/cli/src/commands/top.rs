@@ -3,13 +3,14 @@
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
+use crate::address;
 use crate::code::Code;
 use crate::error::CliError;
 use crate::global::Global;
+use crate::http;
 use crate::output::Output;
 use crate::terminal::one_line;
 use crate::units;
-use crate::{address, http};
 use clap::Args;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyEvent, KeyModifiers};
 use ratatui::layout::{Constraint, Layout, Rect};

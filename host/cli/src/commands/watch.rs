@@ -3,17 +3,18 @@
 use std::ffi::OsString;
 
 use crate::code::Code;
-use crate::encoding::show;
 use crate::error::CliError;
 use crate::global::Format;
 use crate::global::Global;
 use crate::input::Encoding;
+use crate::json;
 use crate::output::Output;
+use crate::session;
 use crate::value::{self, Found};
-use crate::{json, session};
 use bytes::Bytes;
 use clap::Args;
 use outboard_client::{Change, ChangeFilter, ClientError, Effect, KeyEvent, KeyFilter};
+use outboard_interchange::encoding::show;
 use serde_json::{Value, json};
 
 /// Flags of `watch`.

@@ -5,15 +5,16 @@ use std::path::PathBuf;
 
 use super::{check_cluster, unusable};
 use crate::code::Code;
+use crate::contexts;
 use crate::error::CliError;
 use crate::hint::hint;
 use crate::node_error::not_started;
 use crate::output::Output;
 use crate::session::ADMIN_CONTEXT;
-use crate::{contexts, text};
 use clap::Args;
 use outboard_client::Context;
 use outboard_identity::{Authority, Credentials};
+use outboard_interchange::text;
 use outboard_node::formation;
 use serde_json::json;
 

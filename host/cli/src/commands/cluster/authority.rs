@@ -10,9 +10,9 @@ use crate::code::Code;
 use crate::error::CliError;
 use crate::hint::hint;
 use crate::output::Output;
-use crate::text;
 use clap::{Args, Subcommand};
 use outboard_identity::{Authority, Credentials, Validity};
+use outboard_interchange::text;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 

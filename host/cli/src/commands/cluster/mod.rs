@@ -12,10 +12,11 @@ use crate::code::Code;
 use crate::contexts;
 use crate::error::CliError;
 use crate::hint::hint;
+use crate::json;
 use crate::node_error::not_formed;
 use crate::output::Output;
 use crate::session::ADMIN_CONTEXT;
-use crate::{json, units};
+use crate::units;
 use clap::{Args, Subcommand};
 use outboard_client::Context;
 use outboard_identity::{Authority, ClusterId, Credentials, CredentialsError, Principal, Validity};
@@ -156,7 +157,7 @@ impl RenewalTarget {
 
 fn renew(args: &RenewArgs, out: &mut Output) -> Result<(), CliError> {
     let target = RenewalTarget::find(&args.target)?;
-    let authority = Authority::load_with(&args.ca, crate::text::read_pem).map_err(unusable)?;
+    let authority = Authority::load_with(&args.ca, outboard_interchange::text::read_pem).map_err(unusable)?;
     let present = target.credentials();
     check_cluster(&args.target, &args.ca, authority.cluster(), present)?;
     if authority.pin() != present.authority_pin() {

@@ -7,8 +7,9 @@ use super::inspect;
 use super::project::Project;
 use crate::error::CliError;
 use crate::hint::hint;
+use crate::json;
 use crate::output::Output;
-use crate::{json, units};
+use crate::units;
 use outboard_wire::client::engine_title;
 
 pub(super) fn run(out: &mut Output) -> Result<(), CliError> {

@@ -3,8 +3,10 @@
 
 use super::upgrade::Options;
 use crate::code::Code;
+use crate::confirm;
 use crate::error::CliError;
-use crate::{confirm, hint, units};
+use crate::hint;
+use crate::units;
 use indicatif::ProgressBar;
 use outboard_client::{Client, ClientError};
 use outboard_wire::command::EngineRecord;

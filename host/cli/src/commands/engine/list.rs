@@ -3,9 +3,11 @@
 use crate::commands::leader::name_of;
 use crate::error::CliError;
 use crate::global::Global;
+use crate::json;
 use crate::output::Output;
+use crate::session;
 use crate::table::{Align, columns};
-use crate::{json, session, units};
+use crate::units;
 use outboard_wire::bulk::Readiness;
 use outboard_wire::client::EngineInfo;
 use outboard_wire::status::ClusterStatus;

@@ -8,7 +8,7 @@ use std::sync::mpsc;
 use super::Prompt;
 use crate::code::Code;
 use crate::error::CliError;
-use crate::text;
+use outboard_interchange::text;
 use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
 use rustyline::Editor;
 use rustyline::error::ReadlineError;

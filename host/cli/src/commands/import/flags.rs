@@ -1,0 +1,126 @@
+//! The flags of `import`.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use outboard_interchange::import::{Format, HasHeader, TextOptions, TlsFiles};
+
+/// Flags of `import`.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  outboard import users.jsonl                      # as written by outboard export
+  outboard import prices.csv                       # with the columns key and value
+  outboard import dump.rdb.gz                      # a snapshot of Redis or Valkey
+  outboard import UnicodeData.txt --separator ';'
+  outboard import --from redis://10.0.0.7:6379     # the password, if any, is in REDISCLI_AUTH
+  etcdctl get --prefix '' -w json | outboard import -")]
+pub(crate) struct ImportArgs {
+    /// File to import, or - for stdin: JSON, CSV, TSV or an RDB file, each also with gzip
+    #[arg(required_unless_present = "from")]
+    pub(super) file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) text: TextArgs,
+    /// Import the keys of a Redis server or cluster, with their expiries; all databases, unless the
+    /// address ends with /NUMBER; rediss:// uses TLS
+    #[arg(long, value_name = "redis://HOST:PORT", conflicts_with = "file")]
+    pub(super) from: Option<String>,
+    #[command(flatten)]
+    pub(super) tls: TlsArgs,
+    /// Maximum number of concurrent writes
+    #[arg(long, value_name = "N", default_value_t = 256, value_parser = clap::value_parser!(u32).range(1..=8192))]
+    pub(super) pipeline: u32,
+    /// Read and check the input; write nothing
+    #[arg(long)]
+    pub(super) dry_run: bool,
+}
+
+/// The flags that say how to read a text.
+#[derive(Args, Debug)]
+pub(super) struct TextArgs {
+    /// Format of a text [default: JSON by its content, csv for .csv, otherwise tsv]
+    #[arg(long, value_enum, conflicts_with = "from")]
+    format: Option<FormatArg>,
+    /// Character between key and value; without --format csv, only its first occurrence on a line
+    /// counts [default: a tab; detected for csv]
+    #[arg(long, value_name = "CHARACTER", value_parser = parse_separator, conflicts_with = "from")]
+    separator: Option<u8>,
+    /// Skip the first row of csv, whatever its columns are called
+    #[arg(long, conflicts_with_all = ["from", "no_header"])]
+    header: bool,
+    /// Import the first row of csv, even if it looks like a header
+    #[arg(long, conflicts_with = "from")]
+    no_header: bool,
+}
+
+impl TextArgs {
+    pub(super) fn options(&self) -> TextOptions {
+        let format = self.format.map(|format| match format {
+            FormatArg::Tsv => Format::Tsv,
+            FormatArg::Csv => Format::Csv,
+            FormatArg::Jsonl => Format::Jsonl,
+        });
+        let has_header = match (self.header, self.no_header) {
+            (true, _) => HasHeader::Yes,
+            (false, true) => HasHeader::No,
+            (false, false) => HasHeader::Unknown,
+        };
+        TextOptions { format, separator: self.separator, has_header }
+    }
+}
+
+/// The format of a text.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, ValueEnum)]
+enum FormatArg {
+    /// A key, the separator, and the value until the end of the line
+    Tsv,
+    /// Two columns with quotes where needed, or more below a header with key and value
+    Csv,
+    /// {"key": …, "value": …}, where each is a string, {"utf8": …} or {"base64": …}; optionally
+    /// with "expires_ms": milliseconds since 1970; or any other line of an export; or an array of
+    /// these
+    #[value(alias = "json")]
+    Jsonl,
+}
+
+fn parse_separator(text: &str) -> Result<u8, String> {
+    match text.as_bytes() {
+        b"\\t" => Ok(b'\t'),
+        b"\n" | b"\r" => Err("a newline cannot be the separator".to_owned()),
+        [byte] => Ok(*byte),
+        _ => Err("expected one character, such as ';' or '\\t'".to_owned()),
+    }
+}
+
+/// The flags for `--from rediss://`.
+#[derive(Args, Debug)]
+pub(super) struct TlsArgs {
+    /// Trust this authority for rediss://, or exactly this certificate [default: the system's
+    /// authorities]
+    #[arg(long, value_name = "FILE", requires = "from", conflicts_with = "file")]
+    from_ca: Option<PathBuf>,
+    /// Present this client certificate to the Redis server
+    #[arg(long, value_name = "FILE", requires_all = ["from", "from_key"], conflicts_with = "file")]
+    from_cert: Option<PathBuf>,
+    /// Use this private key for the client certificate
+    #[arg(long, value_name = "FILE", requires = "from_cert")]
+    from_key: Option<PathBuf>,
+}
+
+impl TlsArgs {
+    pub(super) fn files(self) -> TlsFiles {
+        TlsFiles { authority: self.from_ca, identity: self.from_cert.zip(self.from_key) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_separator_is_one_character() {
+        assert_eq!(parse_separator("\\t"), Ok(b'\t'));
+        assert_eq!(parse_separator(";"), Ok(b';'));
+        assert!(parse_separator("").is_err() && parse_separator("::").is_err() && parse_separator("\n").is_err());
+    }
+}

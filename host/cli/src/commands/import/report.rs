@@ -1,0 +1,75 @@
+//! The summary and the exit status of an import.
+
+use std::time::Duration;
+
+use crate::code::Code;
+use crate::error::CliError;
+use crate::hint::{self, hint};
+use crate::output::Output;
+use crate::units::{self, thousands};
+use outboard_interchange::import::{NAMED_MAX, Tally, UPGRADE};
+use outboard_interchange::types::Types;
+use serde_json::json;
+
+/// Prints the summary.
+pub(super) fn print(tally: &Tally, elapsed: Duration, dry_run: bool, out: &mut Output) -> Result<(), CliError> {
+    for (database, keys) in tally.by_database.iter().take(NAMED_MAX as usize) {
+        hint::say(&format!("left out: {} in database {database}", plural(*keys, "key")));
+    }
+    if tally.expired > 0 {
+        hint!("{} had already expired; an expiry counts milliseconds since 1970", plural(tally.expired, "key"));
+    }
+    let rate = tally.written as f64 / elapsed.as_secs_f64().max(1e-6);
+    if out.format().is_json() {
+        return out.document(&json!({
+            "$type": "imported",
+            "records": tally.written,
+            "refused": tally.refused,
+            "expired": tally.expired,
+            "bytes": tally.bytes,
+            "elapsed_ms": elapsed.as_millis() as u64,
+            "records_per_second": rate.round(),
+            "dry_run": dry_run,
+            "skipped_types": tally.by_type,
+            "skipped_databases": tally.by_database,
+            "left_out": tally.others,
+        }));
+    }
+    out.line(format!(
+        "{} records {}, {} refused, {} in {} ({}/s)",
+        thousands(tally.written),
+        if dry_run { "checked" } else { "imported" },
+        thousands(tally.refused),
+        units::size(tally.bytes),
+        units::short(elapsed),
+        thousands(rate as u64),
+    ))?;
+    if tally.by_type.is_empty() {
+        return Ok(());
+    }
+    let types = tally.by_type.iter().map(|(kind, count)| format!("{} of type {kind}", thousands(*count)));
+    let reason = if tally.types == Some(Types::Strings) { "has only strings" } else { "has no such type" };
+    out.line(format!("skipped, because the engine {reason}: {}", types.collect::<Vec<_>>().join(", ")))
+}
+
+/// Fails if anything was left out.
+pub(super) fn exit_status(tally: &Tally) -> Result<(), CliError> {
+    let message = match (tally.refused.saturating_add(tally.skipped), tally.other_count) {
+        (0, 0) => return Ok(()),
+        (0, _) => "the import is incomplete, because it has left out what is named above".to_owned(),
+        (1, _) => format!("1 {} was not imported", tally.unit),
+        (missing, _) => format!("{} were not imported", plural(missing, tally.unit)),
+    };
+    let more = if tally.types == Some(Types::Strings) {
+        format!("; for all types and databases: {UPGRADE}")
+    } else if tally.by_database.keys().any(|number| u8::try_from(*number).is_ok()) {
+        "; without --database, every database keeps its number".to_owned()
+    } else {
+        String::new()
+    };
+    Err(CliError::new(Code::ImportIncomplete, message).help(format!("outboard explain OB1012{more}")))
+}
+
+fn plural(count: u64, unit: &str) -> String {
+    format!("{} {unit}{}", thousands(count), if count == 1 { "" } else { "s" })
+}

@@ -1,0 +1,153 @@
+//! Writes the keys, values and expiries of a cluster as JSON lines, sorted by database and key, and
+//! all as of one index. An import reads them back unchanged.
+//!
+//! An engine that has the command for exports lists its values itself, and the node runs that
+//! command on one view of the tables. From any other engine, the node sends the stored records.
+//! This works if it uses or publishes the layout `kv/1`, which `engines/kv-commands/src/record.rs`
+//! describes. The layout never changes: another one would have another name or number.
+
+use std::io::{self, BufWriter, Read, Write};
+
+use crate::piece::{Page, Piece, UnknownForm};
+use crate::types::Types;
+use bytes::Bytes;
+use outboard_client::{BackupStream, Client, ClientError, KeyPrefix, Reply};
+use outboard_state::backup::{BackupError, BackupInfo, BackupReader};
+use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
+
+/// The layouts that this module can read. The second is an older name of the first.
+const LAYOUTS: [&str; 2] = ["kv/1", "kv-basic/1"];
+/// The table with the clients' keys and values.
+const RECORDS: u32 = 0;
+/// Maximum length of the prefix that the node checks, in bytes. A request must be short.
+const SENT_PREFIX_BYTES_MAX: usize = 512;
+/// Maximum size of a page that an engine lists, in bytes. It may end with a field and a value that
+/// both have the greatest length.
+const PAGE_BYTES_MAX: usize = 3 * LONG_VALUE_BYTES_MAX;
+const FILE_BUFFER_BYTES: usize = 256 << 10;
+
+/// What an export has written.
+#[derive(Copy, Clone, Debug)]
+pub struct Exported {
+    /// The number of keys.
+    pub records: u64,
+    /// The index of the last entry that the export includes.
+    pub index: u64,
+    /// The log's time at that entry, in milliseconds since 1970.
+    pub time_ms: u64,
+}
+
+/// Why an export has failed.
+#[derive(Debug, thiserror::Error)]
+pub enum ExportError {
+    /// The engine has no command for exports, and its records cannot be read.
+    #[error("the engine {engine} keeps its data in the layout {layout}, and export reads only {}", LAYOUTS[0])]
+    Layout {
+        /// The name of the engine.
+        engine: String,
+        /// The layout of its tables.
+        layout: String,
+    },
+    /// The engine lists something unknown.
+    #[error(transparent)]
+    Form(#[from] UnknownForm),
+    /// The bytes from the node are cut short, damaged, or of a newer format.
+    #[error(transparent)]
+    Backup(#[from] BackupError),
+    /// The lines cannot be written.
+    #[error(transparent)]
+    Write(io::Error),
+}
+
+/// Asks a node for the keys with this prefix, in one database or in all. The response may have
+/// further keys, which [`write()`] drops.
+pub async fn request(
+    client: &Client,
+    types: Types,
+    prefix: &[u8],
+    database: Option<u8>,
+) -> Result<BackupStream, ClientError> {
+    let prefix = prefix[..prefix.len().min(SENT_PREFIX_BYTES_MAX)].to_vec();
+    match types {
+        Types::Strings => client.backup(Some(KeyPrefix { table: RECORDS, prefix })).await,
+        Types::All => client.export(prefix, database).await,
+    }
+}
+
+/// Turns the response to a [`request`] with the same types and prefix into lines.
+pub fn write(
+    source: &mut dyn Read,
+    types: Types,
+    prefix: &[u8],
+    target: &mut dyn Write,
+) -> Result<Exported, ExportError> {
+    let mut reader = BackupReader::open(source)?;
+    if types == Types::Strings {
+        check_layout(reader.info())?;
+    }
+    let index = reader.info().index;
+    let time_ms = reader.info().time_ms;
+    let mut lines = BufWriter::with_capacity(FILE_BUFFER_BYTES, target);
+    let (mut records, mut page) = (0, Vec::new());
+    let mut write = |piece: Piece| {
+        if !piece.key.starts_with(prefix) {
+            return Ok(());
+        }
+        records += u64::from(piece.part == 0);
+        writeln!(lines, "{}", piece.to_json()).map_err(ExportError::Write)
+    };
+    for record in reader.by_ref() {
+        let (_, key, value) = record?;
+        match types {
+            Types::Strings => stored_string(key, &value, time_ms).map_or(Ok(()), &mut write)?,
+            Types::All if !value.is_empty() && page.len() <= PAGE_BYTES_MAX => page.extend_from_slice(&value),
+            Types::All => {
+                let reply = Reply::parse(&std::mem::take(&mut page).into()).unwrap_or(Reply::Nil);
+                let pieces = Page::parse(reply)?.pieces;
+                pieces.into_iter().try_for_each(|(piece, _)| write(piece))?;
+            }
+        }
+    }
+    lines.into_inner().map_err(|error| ExportError::Write(error.into_error()))?;
+    Ok(Exported { records, index, time_ms })
+}
+
+fn check_layout(info: &BackupInfo) -> Result<(), ExportError> {
+    let mut layouts = info.layouts.iter().map(|layout| layout.base().to_string());
+    let Some(layout) = layouts.find(|layout| !LAYOUTS.contains(&layout.as_str())) else { return Ok(()) };
+    Err(ExportError::Layout { engine: info.engine.name.clone(), layout })
+}
+
+/// Reads a record of the layout `kv/1`, unless it has expired.
+fn stored_string(key: Bytes, stored: &Bytes, now_ms: u64) -> Option<Piece> {
+    let (value, expires_ms) = match stored.split_first()? {
+        (1, rest) => {
+            let (time, value) = rest.split_first_chunk()?;
+            (value, Some(u64::from_le_bytes(*time)))
+        }
+        (_, value) => (value, None),
+    };
+    let is_live = expires_ms.is_none_or(|expires_ms| now_ms <= expires_ms);
+    is_live.then(|| Piece::string(key, stored.slice_ref(value), expires_ms))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn line(key: &'static [u8], stored: &[u8], now_ms: u64) -> Option<serde_json::Value> {
+        stored_string(key.into(), &Bytes::copy_from_slice(stored), now_ms).map(|piece| piece.to_json())
+    }
+
+    #[test]
+    fn a_line_has_the_expiry_and_any_bytes() {
+        assert_eq!(
+            line(b"a\n", b"\0\xff", 0),
+            Some(json!({ "$type": "record", "key": { "utf8": "a\n" }, "value": { "base64": "/w==" } }))
+        );
+        let expiring = [&[1][..], &258u64.to_le_bytes(), b"v"].concat();
+        assert_eq!(line(b"", &expiring, 258).expect("live")["expires_ms"], 258);
+        assert_eq!(line(b"", &expiring, 259), None);
+    }
+}

@@ -1,0 +1,95 @@
+//! Recognizes input that `import` cannot read, and says what to do with it.
+
+use std::path::Path;
+
+use super::error::ImportError;
+
+/// Number of bytes from which a text is told from other data.
+const SAMPLE_BYTES: usize = 8 << 10;
+/// Longer keys that are not text look like random data with a separator by chance.
+const BINARY_KEY_BYTES_MAX: usize = 32;
+
+const UNPACK: &str = "unpack it, and import the file inside; import unpacks only gzip";
+const SAVE_AS_CSV: &str = "save a spreadsheet as \"CSV UTF-8\"; unpack an archive, and import the file inside";
+
+/// The bytes at an offset by which a format is known, its name, and what to do with it.
+const FORMATS: [(usize, &[u8], &str, &str); 16] = [
+    (
+        0,
+        b"OUTBOARD-BACKUP",
+        "a backup of Outboard",
+        "outboard backup restore FILE --data-dir DIR creates a cluster from it; to add its keys to this one, export \
+         them from there",
+    ),
+    (0, b"PK\x03\x04", "a zip archive or a spreadsheet (xlsx, ods)", SAVE_AS_CSV),
+    (0, b"PK\x05\x06", "an empty zip archive", UNPACK),
+    (0, b"\xd0\xcf\x11\xe0", "an Office document (xls)", "save it as \"CSV UTF-8\""),
+    (0, b"\x1f\x8b", "compressed with gzip twice", "gunzip -c FILE | outboard import -"),
+    (0, b"\x28\xb5\x2f\xfd", "compressed with zstd", "zstd -dc FILE | outboard import -"),
+    (0, b"\xfd7zXZ\0", "compressed with xz", "xz -dc FILE | outboard import -"),
+    (0, b"\x04\x22\x4d\x18", "compressed with lz4", "lz4 -dc FILE | outboard import -"),
+    (4, b"1AY&SY", "compressed with bzip2", "bzip2 -dc FILE | outboard import -"),
+    (0, b"7z\xbc\xaf\x27\x1c", "a 7z archive", UNPACK),
+    (0, b"Rar!\x1a\x07", "a RAR archive", UNPACK),
+    (257, b"ustar\0", "a tar archive", UNPACK),
+    (257, b"ustar  \0", "a tar archive", UNPACK),
+    (
+        0,
+        b"SQLite format 3\0",
+        "a database of SQLite",
+        "write a table as CSV with sqlite3 -csv -header, and import that",
+    ),
+    (16, b"\xed\xda\x0c\xed", "a snapshot of etcd", "etcdctl get --prefix '' -w json | outboard import -"),
+    (
+        0,
+        b"*2\r\n$6\r\nSELECT\r\n",
+        "an append-only file of Redis",
+        "load it into Redis, and use outboard import --from; or import the RDB file that SAVE writes",
+    ),
+];
+
+/// Fails if a file that begins with these bytes has a known format that cannot be imported.
+pub(super) fn refuse_known(name: &Path, head: &[u8]) -> Result<(), ImportError> {
+    let matches = |offset: usize, magic: &[u8]| head.get(offset..).is_some_and(|rest| rest.starts_with(magic));
+    match FORMATS.iter().find(|(offset, magic, ..)| matches(*offset, magic)) {
+        Some(&(_, _, format, remedy)) => Err(ImportError::OtherFormat { name: name.to_owned(), format, remedy }),
+        None => Ok(()),
+    }
+}
+
+/// Fails unless a decoded file begins like text, or with records that hold binary values.
+pub(super) fn refuse_unknown(
+    name: &Path,
+    head: &[u8],
+    has_records: impl FnOnce(&[u8]) -> bool,
+) -> Result<(), ImportError> {
+    let sample = &head[..head.len().min(SAMPLE_BYTES)];
+    if !is_binary(sample) || has_records(sample) {
+        return Ok(());
+    }
+    Err(ImportError::UnknownFormat(name.to_owned()))
+}
+
+fn is_control(byte: &u8) -> bool {
+    // Colours of terminals begin with an escape.
+    byte.is_ascii_control() && !byte.is_ascii_whitespace() && *byte != 0x1b
+}
+
+fn is_binary(sample: &[u8]) -> bool {
+    let controls = sample.iter().filter(|byte| is_control(byte)).count();
+    let is_utf8 = std::str::from_utf8(sample).err().is_none_or(|error| error.error_len().is_none());
+    sample.contains(&0) || (!is_utf8 && 100 * controls > sample.len()) || (controls > 1 && 5 * controls > sample.len())
+}
+
+/// Whether nearly all lines have a separator, so that binary values are meant as they are. Unless
+/// the user has named the format, the keys must be text; otherwise they may be short ids too.
+pub(super) fn is_table(sample: &[u8], separator: u8, is_named: bool) -> bool {
+    let mut lines: Vec<&[u8]> = sample.split(|byte| *byte == b'\n').collect();
+    // The last line may be cut.
+    lines.truncate((lines.len() - 1).max(1));
+    lines.retain(|line| !line.trim_ascii().is_empty());
+    let is_text = |key: &[u8]| !key.iter().any(is_control) && std::str::from_utf8(key).is_ok();
+    let is_key = |key: &[u8]| !key.is_empty() && (is_text(key) || (is_named && key.len() <= BINARY_KEY_BYTES_MAX));
+    let is_record = |line: &[u8]| line.iter().position(|byte| *byte == separator).is_some_and(|at| is_key(&line[..at]));
+    10 * lines.iter().filter(|line| is_record(line)).count() > 9 * lines.len()
+}

@@ -1,0 +1,134 @@
+//! Why an import has not begun, or has ended early.
+
+use std::io;
+use std::path::PathBuf;
+
+use outboard_client::ClientError;
+
+/// Why an import has not begun, or has ended early. A record that cannot be imported is no error;
+/// the [`Tally`](super::Tally) counts it.
+#[derive(Debug, thiserror::Error)]
+pub enum ImportError {
+    /// A file cannot be opened or read.
+    #[error("cannot read {}: {}", .0.display(), .1)]
+    Read(PathBuf, io::Error),
+    /// A file cannot be read or is damaged, and none of it was imported.
+    #[error("nothing was imported: cannot read {}: {}", .0.display(), .1)]
+    Check(PathBuf, io::Error),
+    /// A pipe cannot be copied to this directory for temporary files.
+    #[error(
+        "nothing was imported, because the input must be copied before it is checked: cannot write {}: {}",
+        .0.display(),
+        .1
+    )]
+    Copy(PathBuf, io::Error),
+    /// A file has a known format that cannot be imported.
+    #[error("nothing was imported, because {} is {format}", name.display())]
+    OtherFormat {
+        /// The name of the file.
+        name: PathBuf,
+        /// What the file is, such as `a tar archive`.
+        format: &'static str,
+        /// How to get at its keys.
+        remedy: &'static str,
+    },
+    /// A file is neither a text nor of a known format.
+    #[error("nothing was imported, because {} is binary data in an unknown format", .0.display())]
+    UnknownFormat(PathBuf),
+    /// The options say whether a file has a header, but its format has none.
+    #[error("only CSV has a header, and {} is not read as CSV", .0.display())]
+    NotCsv(PathBuf),
+    /// A CSV file can be read in several ways.
+    #[error("nothing was imported: {0}")]
+    Ambiguous(#[from] Ambiguity),
+    /// The address of a Redis server is invalid. The reason does not repeat the address, which may
+    /// contain a password.
+    #[error("{0}")]
+    Url(&'static str),
+    /// There are certificates for this `HOST:PORT`, but its address asks for no TLS.
+    #[error("certificates are given, but redis:// has no TLS")]
+    NoTls(String),
+    /// No certificate can be valid for this host.
+    #[error("{0} is not the name of a host")]
+    HostName(String),
+    /// Neither the system nor the options name a certificate authority.
+    #[error("no certificate authority is known")]
+    NoAuthority,
+    /// A file lacks a certificate.
+    #[error("{} has no certificate in the PEM format", .0.display())]
+    NoCertificate(PathBuf),
+    /// A file lacks a private key.
+    #[error("{} has no unencrypted private key in the PEM format", .0.display())]
+    NoPrivateKey(PathBuf),
+    /// The client certificate in a file cannot be used with its key.
+    #[error("cannot use {}: {}", .0.display(), .1)]
+    ClientCertificate(PathBuf, rustls::Error),
+    /// A Redis server cannot be reached or read.
+    #[error("cannot import from {url}: {reason}")]
+    Redis {
+        /// The address of the server, without the user.
+        url: String,
+        /// How far the connection got.
+        stage: Stage,
+        /// What the server or the system has said.
+        reason: String,
+    },
+    /// The cluster has not said what its engine accepts.
+    #[error(transparent)]
+    Cluster(#[from] ClientError),
+    /// A write has failed for a reason that is not its record.
+    #[error("the import stopped at {unit} {at}: {source}")]
+    Stopped {
+        /// What the source counts: `line` or `key`.
+        unit: &'static str,
+        /// The number of the line or the key, starting at 1.
+        at: u64,
+        /// The error of the write.
+        source: ClientError,
+    },
+}
+
+/// What the beginning of a CSV file leaves open.
+#[derive(Debug, thiserror::Error)]
+pub enum Ambiguity {
+    /// Two characters divide the rows equally well.
+    #[error("both commas and semicolons could separate the columns")]
+    Separator,
+    /// There are more columns than a key and a value.
+    #[error("line {line} has {count} columns, and no header says which to import")]
+    Columns {
+        /// The first such line.
+        line: u64,
+        /// The number of its columns.
+        count: usize,
+    },
+    /// A header is not the first row.
+    #[error("line {header} looks like a header, but line {record} before it looks like a record")]
+    LateHeader {
+        /// The line of the header.
+        header: u64,
+        /// The line of the first row.
+        record: u64,
+    },
+    /// The first row has usual names of columns, but not `key` and `value`.
+    #[error("line {line} ({names}) can be a header or a record")]
+    FirstRow {
+        /// The line of the row.
+        line: u64,
+        /// Its cells, in a readable form.
+        names: String,
+    },
+}
+
+/// The step at which the connection to a Redis server has failed.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub enum Stage {
+    /// Connecting or logging in.
+    Connect,
+    /// Checking the server's certificate.
+    Certificate,
+    /// Another part of the TLS handshake.
+    Handshake,
+    /// Anything after the login.
+    Read,
+}

@@ -1,0 +1,163 @@
+//! Turns the fields of a JSON object into the pieces of a key.
+
+use std::collections::BTreeMap;
+
+use super::etcd;
+use super::parts::OpenKeys;
+use super::scanner::{Fault, Raw, Scanner};
+use crate::encoding::show;
+use crate::import::collector::{ELEMENT_BYTES_MAX, is_full};
+use crate::import::fields::{Ignored, expiry, whole_number};
+use crate::import::sink::{Sink, check_lengths, weight};
+use crate::piece::{Kind, Piece, STRING};
+use bytes::Bytes;
+use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
+use serde_json::{Map, Value};
+
+/// Elements of up to this size, in bytes of JSON, are parsed once and held in memory together.
+const HELD_BYTES_MAX: usize = 256 << 10;
+
+/// The fields of an object, by their names in lower case.
+#[derive(Default)]
+pub(super) struct Members(BTreeMap<String, Raw>);
+
+impl Members {
+    pub(super) fn insert(&mut self, name: String, value: Raw) -> Result<(), String> {
+        if self.0.contains_key(&name) {
+            return Err(format!("the field \"{}\" occurs twice", show(name.as_bytes())));
+        }
+        self.0.insert(name, value);
+        Ok(())
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<&Raw> {
+        self.0.get(name)
+    }
+
+    /// A short value as it is written, without quotes.
+    pub(super) fn text(&self, name: &str) -> Option<String> {
+        self.get(name).map(|raw| String::from_utf8_lossy(unquoted(raw)).into_owned())
+    }
+}
+
+fn unquoted(raw: &Raw) -> &[u8] {
+    let text = raw.text.strip_prefix(b"\"").and_then(|text| text.strip_suffix(b"\"")).unwrap_or(&raw.text);
+    &text[..text.len().min(256)]
+}
+
+pub(super) struct Records<'a> {
+    sink: &'a Sink,
+    open: OpenKeys,
+    ignored: Ignored,
+}
+
+impl<'a> Records<'a> {
+    pub(super) fn new(sink: &'a Sink) -> Records<'a> {
+        Records { sink, open: OpenKeys::default(), ignored: Ignored::default() }
+    }
+
+    pub(super) fn finish(self) {
+        self.open.finish(self.sink);
+    }
+
+    /// Passes a record on, or nothing of it if it is invalid.
+    pub(super) fn add(&mut self, line: u64, members: &Members) -> Result<(), String> {
+        let mut piece =
+            if etcd::is_record(members) { etcd::record(members, self.sink)? } else { self.head(line, members)? };
+        check_lengths(&piece)?;
+        let mut long = None;
+        if piece.kind != STRING {
+            let elements = members.get("elements").filter(|raw| raw.text.starts_with(b"["));
+            let elements = elements.ok_or("the field \"elements\" is missing, or is not an array")?;
+            long = Some(elements).filter(|elements| elements.length > HELD_BYTES_MAX);
+            each_element(piece.kind, elements, |element| piece.elements.extend(long.is_none().then_some(element)))?;
+        }
+        if !self.open.admit(line, &piece, self.sink) {
+            return Ok(());
+        }
+        if let Some(elements) = long {
+            let mut bytes = 0;
+            each_element(piece.kind, elements, |element| {
+                bytes += weight(&element);
+                piece.elements.push(element);
+                if is_full(piece.elements.len(), bytes) {
+                    let elements = std::mem::take(&mut piece.elements);
+                    self.sink.piece(line, Piece { elements, more: true, ..piece.clone() });
+                    (piece.part, bytes) = (piece.part + 1, 0);
+                }
+            })?;
+        }
+        self.sink.piece(line, piece);
+        Ok(())
+    }
+
+    /// Reads everything but the elements.
+    fn head(&mut self, line: u64, members: &Members) -> Result<Piece, String> {
+        // A record with the field `value` is a string, whatever its `$type` is.
+        let kind = members.text("$type").and_then(|name| Kind::named(name.as_bytes()));
+        let kind = kind.filter(|_| members.get("value").is_none());
+        if kind.is_none() && members.get("value").is_none() && members.get("elements").is_some() {
+            return Err("the field \"$type\" names no type of collection, such as \"list\" or \"hash\"".to_owned());
+        }
+        let (mut known, mut unknown) = (Map::new(), Vec::new());
+        for (name, raw) in &members.0 {
+            match name.as_str() {
+                "$type" | "expires_ms" => {}
+                "elements" if kind.is_some_and(|kind| kind != STRING) => {}
+                // Files of other programs may have a field with this name that means something
+                // else.
+                "database" if kind.is_none() && !matches!(raw.text[0], b'-' | b'0'..=b'9') => unknown.push((name, raw)),
+                _ if Piece::has_field(kind, name) => {
+                    let value = parse_field(name, raw).map_err(|what| format!("the field {name:?} is invalid: {what}"));
+                    known.insert(name.clone(), value?);
+                }
+                _ => unknown.push((name, raw)),
+            }
+        }
+        let mut piece = Piece::from_json(kind, &Value::Object(known))?;
+        piece.expires_ms = expiry(&members.text("expires_ms").unwrap_or_default())?;
+        unknown.into_iter().try_for_each(|(name, raw)| self.ignored.add(self.sink, line, name, unquoted(raw)))?;
+        Ok(piece)
+    }
+}
+
+/// Parses a field, which is at most an object with one string.
+fn parse_field(name: &str, raw: &Raw) -> Result<Value, String> {
+    let value = raw.parse()?;
+    if ["database", "part"].contains(&name) {
+        return Ok(whole_number(&String::from_utf8_lossy(unquoted(raw))).into());
+    }
+    Ok(match value {
+        // As a key or a value, a number keeps the digits with which it is written.
+        Value::Number(_) | Value::Bool(_) if ["key", "value"].contains(&name) => {
+            String::from_utf8_lossy(&raw.text).into()
+        }
+        Value::Object(object) if object.len() == 1 && object.values().all(Value::is_string) => object.into(),
+        // No field takes these, and keeping them would take memory.
+        Value::Object(_) | Value::Array(_) => Value::Array(Vec::new()),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value,
+    })
+}
+
+/// Parses the elements one by one, up to the first that is invalid.
+fn each_element(kind: &Kind, elements: &Raw, mut add: impl FnMut(Vec<Bytes>)) -> Result<(), String> {
+    let (mut scanner, mut count, mut problem) = (Scanner::new(&elements.text[1..]), 0u64, None);
+    let read = scanner.items(b']', |scanner| {
+        count += 1;
+        let element = scanner.parsed_value()?.and_then(|element| kind.element_from_json(&element));
+        match element {
+            Ok(words) if words.iter().map(Bytes::len).sum::<usize>() > ELEMENT_BYTES_MAX => {
+                problem = Some(format!("it is longer than {ELEMENT_BYTES_MAX} bytes"));
+            }
+            Ok(words) if words.iter().all(|word| word.len() <= LONG_VALUE_BYTES_MAX) => add(words),
+            Ok(_) => problem = Some(format!("a value is longer than {LONG_VALUE_BYTES_MAX} bytes")),
+            Err(what) => problem = Some(what),
+        }
+        if problem.is_none() { Ok(()) } else { Err(Fault::Syntax("an element is invalid")) }
+    });
+    read.map_err(|fault| match (problem, fault) {
+        (Some(what), _) => format!("element {count}: {what}"),
+        (None, Fault::Syntax(what)) => format!("element {count}: invalid JSON: {what}"),
+        (None, Fault::Io(error)) => error.to_string(),
+    })
+}

@@ -1,0 +1,243 @@
+//! Reads a value of a Redis server with as many commands as it needs. The elements of a reply are
+//! passed on while it arrives, because nothing tells their size beforehand.
+
+use std::io;
+
+use super::server::{Head, Server, Value, unexpected};
+use crate::import::collector::{Collector, Fields, RANGE_BYTES, now_ms, word};
+use crate::piece::{HASH, Kind, LIST, SET, STREAM, STREAM_GROUP, STREAM_PENDING, stream_id};
+use bytes::Bytes;
+
+/// Number of elements that one command asks for.
+const COUNT: u64 = 256;
+
+/// What the next command reads.
+enum Step {
+    /// A page of a hash, a set or a sorted set, from this cursor on.
+    Scan(Bytes),
+    /// Elements of a list from this index on.
+    Elements(u64),
+    /// Bytes of a string of this length, from this offset on.
+    Bytes {
+        length: u64,
+        offset: u64,
+    },
+    /// The counters of a stream.
+    Stream,
+    /// Its entries between these ids.
+    Entries {
+        start: Bytes,
+        last: Bytes,
+        has_groups: bool,
+    },
+    Groups,
+    /// The consumers of the last group.
+    Consumers,
+    /// Its pending entries from this id on.
+    Pending(Bytes),
+    Done,
+}
+
+/// A key that is being read.
+pub(super) struct Collection {
+    key: Collector,
+    step: Step,
+    /// The headers of the groups that remain.
+    groups: Vec<[Bytes; 3]>,
+}
+
+impl Collection {
+    pub(super) fn new(key: Collector) -> Collection {
+        let step = if key.kind() == LIST {
+            Step::Elements(0)
+        } else if key.kind() == STREAM {
+            Step::Stream
+        } else {
+            Step::Scan("0".into())
+        };
+        Collection { key, step, groups: Vec::new() }
+    }
+
+    /// Begins to read a string of more than 1 MiB.
+    pub(super) fn long_string(key: Collector, length: u64) -> Collection {
+        Collection { key, step: Step::Bytes { length, offset: 0 }, groups: Vec::new() }
+    }
+
+    /// Whether only the groups of a stream remain.
+    pub(super) fn is_at_groups(&self) -> bool {
+        matches!(self.step, Step::Groups)
+    }
+
+    /// The next command, or `None` if there is nothing more to read.
+    pub(super) fn request(&self) -> Option<Vec<Bytes>> {
+        if self.key.is_ignored() {
+            return None;
+        }
+        let (key, count) = (self.key.key().clone(), word(COUNT));
+        let group = || Some(self.groups.last()?[0].clone());
+        Some(match &self.step {
+            Step::Scan(cursor) => {
+                let scans = [(HASH, "HSCAN"), (SET, "SSCAN")];
+                let name =
+                    scans.into_iter().find(|(kind, _)| *kind == self.key.kind()).map_or("ZSCAN", |(_, name)| name);
+                vec![name.into(), key, cursor.clone(), "COUNT".into(), count]
+            }
+            Step::Elements(index) => vec!["LRANGE".into(), key, word(index), word(index + COUNT - 1)],
+            Step::Bytes { offset, .. } => vec!["GETRANGE".into(), key, word(offset), word(offset + RANGE_BYTES - 1)],
+            Step::Stream => vec!["XINFO".into(), "STREAM".into(), key],
+            Step::Entries { start, last, .. } => {
+                vec!["XRANGE".into(), key, start.clone(), last.clone(), "COUNT".into(), count]
+            }
+            Step::Groups => vec!["XINFO".into(), "GROUPS".into(), key],
+            Step::Consumers => vec!["XINFO".into(), "CONSUMERS".into(), key, group()?],
+            Step::Pending(start) => vec!["XPENDING".into(), key, group()?, start.clone(), "+".into(), count],
+            Step::Done => return None,
+        })
+    }
+
+    pub(super) fn finish(self) {
+        self.key.finish();
+    }
+
+    /// Reads the reply to the last request, and chooses the next step.
+    pub(super) fn read_reply(&mut self, server: &mut Server) -> io::Result<()> {
+        let is_short = matches!(self.step, Step::Stream | Step::Groups);
+        let head = if is_short { Head::Whole(server.receive()?) } else { server.begin()? };
+        let next = match (std::mem::replace(&mut self.step, Step::Done), head) {
+            (_, Head::Whole(Value::Error(why))) => Err(why),
+            (step, head) => self.advance(step, head, server)?.ok_or_else(|| "a reply is too large or invalid".into()),
+        };
+        match next {
+            Ok(step) => self.step = step,
+            Err(why) => self.key.refuse(&why),
+        }
+        Ok(())
+    }
+
+    /// Returns the next step, or `None` if the reply was read to its end and is of no use.
+    fn advance(&mut self, step: Step, head: Head, server: &mut Server) -> io::Result<Option<Step>> {
+        Ok(match (step, head) {
+            (Step::Scan(_), Head::Array(2)) => {
+                let (cursor, kind) = (server.word()?.ok(), self.key.kind());
+                for _ in 0..server.array()? / if kind == SET { 1 } else { 2 } {
+                    let first = server.word()?;
+                    if kind == SET {
+                        self.key.push([first]);
+                    } else if kind == HASH {
+                        self.key.push([first, server.word()?]);
+                    } else {
+                        self.key.push([server.word()?, first]);
+                    }
+                }
+                cursor.map(|cursor| if cursor == "0" { Step::Done } else { Step::Scan(cursor) })
+            }
+            (Step::Elements(index), Head::Array(length)) => {
+                (0..length).try_for_each(|_| server.word().map(|element| self.key.push([element])))?;
+                Some(if length < COUNT { Step::Done } else { Step::Elements(index + COUNT) })
+            }
+            (Step::Bytes { length, offset }, Head::Whole(Value::Bytes(mut bytes))) => {
+                bytes.truncate((length - offset) as usize);
+                self.key.push_range(offset, bytes);
+                let offset = offset + RANGE_BYTES;
+                Some(if offset < length { Step::Bytes { length, offset } } else { Step::Done })
+            }
+            (Step::Stream, Head::Whole(info)) => self.on_stream(&info),
+            (Step::Entries { last, has_groups, .. }, Head::Array(length)) => {
+                let mut id = Bytes::new();
+                for _ in 0..length {
+                    id = self.read_entry(server)?;
+                }
+                Some(match id_after(&id, length) {
+                    Some(start) => Step::Entries { start, last, has_groups },
+                    None if has_groups => {
+                        self.key.flush();
+                        Step::Groups
+                    }
+                    None => Step::Done,
+                })
+            }
+            (Step::Groups, Head::Whole(groups)) => self.on_groups(groups),
+            (Step::Consumers, Head::Array(length)) => {
+                self.section(STREAM_GROUP);
+                let mut is_valid = true;
+                for _ in 0..length {
+                    is_valid &= self.on_consumer(&server.receive()?).is_some();
+                }
+                is_valid.then(|| Step::Pending("-".into()))
+            }
+            (Step::Pending(_), Head::Array(length)) => {
+                self.section(STREAM_PENDING);
+                let mut id = Some(Bytes::new());
+                for _ in 0..length {
+                    id = id.and(self.on_pending(server.receive()?));
+                }
+                id.map(|id| id_after(&id, length).map_or_else(|| self.next_group(), Step::Pending))
+            }
+            _ => return Err(unexpected(self.key.kind().name)),
+        })
+    }
+
+    fn on_stream(&mut self, info: &Value) -> Option<Step> {
+        // Servers before version 7 lack the last two.
+        let last = info.field("last-generated-id")?.to_word()?;
+        let max_deleted_id = info.field("max-deleted-entry-id").and_then(Value::to_word);
+        let added = info.field("entries-added").or(info.field("length"))?.to_word()?;
+        self.key.set_header(vec![last.clone(), max_deleted_id.unwrap_or("0-0".into()), added]);
+        let has_groups = info.field("groups").and_then(Value::to_number) != Some(0);
+        Some(Step::Entries { start: "-".into(), last, has_groups })
+    }
+
+    /// Reads an entry of a stream, and returns its id.
+    fn read_entry(&mut self, server: &mut Server) -> io::Result<Bytes> {
+        let (2, Ok(id)) = (server.array()?, server.word()?) else { return Err(unexpected("XRANGE")) };
+        let mut fields = Fields::default();
+        (0..server.array()?).try_for_each(|_| server.word().map(|word| fields.push(word)))?;
+        self.key.push(fields.into_element(id.clone()));
+        Ok(id)
+    }
+
+    fn on_groups(&mut self, groups: Value) -> Option<Step> {
+        for group in groups.into_array()?.iter().rev() {
+            let [name, last_id] = ["name", "last-delivered-id"].map(|name| group.field(name)?.to_word());
+            let read = group.field("entries-read").and_then(Value::to_number).map(word);
+            self.groups.push([name?, last_id?, read.unwrap_or_default()]);
+        }
+        Some(Step::Consumers)
+    }
+
+    fn on_consumer(&mut self, consumer: &Value) -> Option<()> {
+        let (name, idle_ms) = (consumer.field("name")?.to_word()?, consumer.field("idle")?.to_number()?);
+        let active_ms = consumer.field("inactive").map_or(Some(idle_ms), Value::to_number).map(ago);
+        self.key.push([name, ago(idle_ms), active_ms.unwrap_or_default()].map(Ok));
+        Some(())
+    }
+
+    /// Adds a pending entry, and returns its id.
+    fn on_pending(&mut self, row: Value) -> Option<Bytes> {
+        let [id, consumer, idle_ms, deliveries] = row.into_tuple()?;
+        let id = id.to_word()?;
+        self.key.push([id.clone(), consumer.to_word()?, ago(idle_ms.to_number()?), deliveries.to_word()?].map(Ok));
+        Some(id)
+    }
+
+    fn section(&mut self, kind: &'static Kind) {
+        self.key.section(kind, self.groups.last().expect("a request has named this group"));
+    }
+
+    /// Without a further group, the step has no request.
+    fn next_group(&mut self) -> Step {
+        self.groups.pop();
+        Step::Consumers
+    }
+}
+
+fn ago(idle_ms: u64) -> Bytes {
+    word(now_ms().saturating_sub(idle_ms))
+}
+
+/// The id after the last of `count` elements, unless there can be no further ones.
+fn id_after(id: &[u8], count: u64) -> Option<Bytes> {
+    let (ms, sequence) = stream_id(id).filter(|_| count >= COUNT)?;
+    let next = (u128::from(ms) << 64 | u128::from(sequence)).checked_add(1)?;
+    Some(format!("{}-{}", next >> 64, next as u64).into())
+}

@@ -1,0 +1,73 @@
+//! Writes the keys and values of a file or a Redis server to a cluster.
+//!
+//! A source (`file` with one module for each format, or `live`) turns its input into pieces of
+//! values. `sink` carries them to `pipeline`, which writes them, and `tally` counts the result. No
+//! part holds more than a bounded number of bytes, whatever the input is.
+
+mod binary;
+mod collector;
+mod csv;
+mod error;
+mod fields;
+mod file;
+mod json;
+mod live;
+mod pipeline;
+mod position;
+mod progress;
+mod rdb;
+mod sink;
+mod tally;
+mod tsv;
+mod write;
+
+use std::sync::Arc;
+
+use crate::types::Types;
+use collector::Scope;
+use pipeline::Pipeline;
+use sink::Events;
+
+pub use csv::HasHeader;
+pub use error::{Ambiguity, ImportError, Stage};
+pub use file::{Format, Opened, Recognized, TextOptions};
+pub use live::{Redis, TlsFiles};
+pub use pipeline::Target;
+pub use progress::{Pass, Progress};
+pub use tally::{NAMED_MAX, Tally, UPGRADE};
+
+/// Where the keys come from.
+pub enum Source {
+    /// A file or stdin.
+    File(Recognized),
+    /// A running server or cluster.
+    Redis(Redis),
+}
+
+/// The result of an import that has begun.
+pub struct Outcome {
+    /// What was written and left out until the import ended.
+    pub tally: Tally,
+    /// Whether the import has reached the end of its source.
+    pub ended: Result<(), ImportError>,
+}
+
+/// Imports a source. An error means that the import has not begun.
+///
+/// If the import ends early, the thread that reads the source is not stopped, because a read from a
+/// pipe can block for ever.
+pub async fn run(source: Source, target: &Target, progress: Arc<dyn Progress>) -> Result<Outcome, ImportError> {
+    let has_lines = matches!(&source, Source::File(file) if !file.is_rdb());
+    let types = match &target.client {
+        Some(client) if !has_lines => Some(Types::of(client, target.timeout).await?),
+        Some(_) | None => None,
+    };
+    let scope = Scope { types: types.unwrap_or(Types::All), has_one_database: target.database.is_some() };
+    let events = Events::start(move |sink| match source {
+        Source::File(file) => file.read(scope, sink),
+        Source::Redis(redis) => redis.read(scope, sink),
+    });
+    let mut tally = Tally::new(progress, if has_lines { "line" } else { "key" }, types);
+    let ended = Pipeline::new(target, &mut tally).run(events).await;
+    Ok(Outcome { tally, ended })
+}

@@ -1,0 +1,195 @@
+//! Writes the pieces of a source with many concurrent requests, and continues through elections.
+//!
+//! Each write has a request id in a session. If a response is lost, the request is repeated, but
+//! applied only once. Two pieces with the same key are never in flight at the same time, so the
+//! pieces of a value keep their order, and the last value wins.
+
+use std::collections::{HashMap, HashSet};
+use std::time::Duration;
+
+use super::error::ImportError;
+use super::sink::{Event, Events, Name, Share};
+use super::tally::{Size, Tally, UPGRADE};
+use super::write::{argument_bytes_max, write};
+use crate::encoding::show;
+use crate::piece::{Piece, STRING};
+use crate::types::Types;
+use bytes::Bytes;
+use outboard_client::{Client, ClientError};
+use outboard_wire::limits::VALUE_BYTES_MAX;
+use tokio::task::JoinSet;
+
+/// A database and a key.
+type Place = (u8, Bytes);
+
+/// Where and how to write.
+pub struct Target {
+    /// `None` for a dry run, which only reads and checks the source.
+    pub client: Option<Client>,
+    /// The database for the keys that name none, instead of 0. If it is given, only one database of
+    /// a Redis is imported.
+    pub database: Option<u8>,
+    /// Maximum number of concurrent writes; at least 1.
+    pub writes_max: usize,
+    /// The timeout of each request, retries included.
+    pub timeout: Duration,
+    /// Says what to do about a record that the engine has not accepted.
+    pub advice: fn(&ClientError) -> Option<String>,
+}
+
+pub(super) struct Pipeline<'a> {
+    target: &'a Target,
+    tally: &'a mut Tally,
+    writes: JoinSet<(Place, Result<(), ClientError>)>,
+    /// The keys that are being written, each with the number of its line or key.
+    in_flight: HashMap<Place, (u64, Size)>,
+    /// The keys with a piece that was not written. Their further pieces are dropped.
+    failed: HashSet<Place>,
+    /// The cluster's limit for an argument, once a piece has needed more than the least one.
+    argument_bytes_max: Option<usize>,
+}
+
+impl<'a> Pipeline<'a> {
+    pub(super) fn new(target: &'a Target, tally: &'a mut Tally) -> Pipeline<'a> {
+        Pipeline {
+            target,
+            tally,
+            writes: JoinSet::new(),
+            in_flight: HashMap::new(),
+            failed: HashSet::new(),
+            argument_bytes_max: None,
+        }
+    }
+
+    pub(super) async fn run(mut self, mut events: Events) -> Result<(), ImportError> {
+        loop {
+            let event = tokio::select! {
+                biased;
+                // Handle finished writes first: it is cheap and keeps the set of keys small.
+                Some(done) = self.writes.join_next() => {
+                    self.on_done(done.expect("writing doesn't panic"))?;
+                    continue;
+                }
+                event = events.next() => event,
+            };
+            match event {
+                None => break,
+                Some(Event::Piece { at, piece, share }) => self.on_piece(at, piece, share).await?,
+                Some(Event::Refused { at, what, abandoned }) => {
+                    self.tally.refuse(at, &what);
+                    if let Some(place) = abandoned.map(|name| self.place(name)) {
+                        self.wait_for(&place).await?;
+                        self.failed.remove(&place);
+                    }
+                }
+                Some(Event::LeftOut(omission)) => self.tally.leave_out(omission),
+                Some(Event::Expired) => self.tally.add_expired(),
+                Some(Event::Note(text)) => self.tally.note(&text),
+            }
+        }
+        while let Some(done) = self.writes.join_next().await {
+            self.on_done(done.expect("writing doesn't panic"))?;
+        }
+        events.finish()
+    }
+
+    fn place(&self, (database, key): Name) -> Place {
+        (database.or(self.target.database).unwrap_or(0), key)
+    }
+
+    /// Waits until another write of this key may begin.
+    async fn wait_for(&mut self, place: &Place) -> Result<(), ImportError> {
+        while self.writes.len() >= self.target.writes_max || self.in_flight.contains_key(place) {
+            let done = self.writes.join_next().await.expect("a key in flight has a write");
+            self.on_done(done.expect("writing doesn't panic"))?;
+        }
+        Ok(())
+    }
+
+    async fn on_piece(&mut self, at: u64, piece: Piece, share: Share) -> Result<(), ImportError> {
+        let (Target { client, timeout, .. }, size) = (self.target, Size::of(&piece));
+        let Some(client) = client else {
+            self.tally.add(size);
+            return Ok(());
+        };
+        let place = self.place((piece.database, piece.key.clone()));
+        self.wait_for(&place).await?;
+        if self.failed.remove(&place) && piece.part > 0 {
+            self.give_up(place, size);
+            return Ok(());
+        }
+        if piece.kind != STRING && self.types(client).await? == Types::Strings {
+            let (key, kind) = (show(&piece.key), piece.kind.name);
+            self.tally.refuse(at, &format!("{key} is a {kind}, and the engine has only strings; see: {UPGRADE}"));
+            self.give_up(place, size);
+            return Ok(());
+        }
+        let longest = piece.words().map(Bytes::len).max().unwrap_or(0);
+        if longest > VALUE_BYTES_MAX && longest > self.argument_bytes_max(client).await? {
+            let (key, state) = (show(&piece.key), if piece.part > 0 { " is incomplete" } else { "" });
+            let what = if piece.kind == STRING { "a value" } else { "an element" };
+            let limit = "only the engine redis in a cluster at format level 5 takes more";
+            self.tally.refuse(at, &format!("{key}{state}: {what} is longer than {VALUE_BYTES_MAX} bytes; {limit}"));
+            self.give_up(place, size);
+            return Ok(());
+        }
+        self.in_flight.insert(place.clone(), (at, size));
+        let (client, timeout) = (client.select(place.0), *timeout);
+        self.writes.spawn(async move {
+            let written = write(&client, piece, timeout).await;
+            drop(share);
+            (place, written)
+        });
+        Ok(())
+    }
+
+    fn give_up(&mut self, place: Place, size: Size) {
+        self.failed.extend((!size.is_last).then_some(place));
+    }
+
+    async fn types(&mut self, client: &Client) -> Result<Types, ClientError> {
+        match self.tally.types {
+            Some(types) => Ok(types),
+            None => Ok(*self.tally.types.insert(Types::of(client, self.target.timeout).await?)),
+        }
+    }
+
+    async fn argument_bytes_max(&mut self, client: &Client) -> Result<usize, ClientError> {
+        match self.argument_bytes_max {
+            Some(bytes) => Ok(bytes),
+            None => Ok(*self.argument_bytes_max.insert(argument_bytes_max(client, self.target.timeout).await?)),
+        }
+    }
+
+    /// Handles a finished write. A piece that the engine rejects is skipped. Any other error ends
+    /// the import.
+    fn on_done(&mut self, (place, result): (Place, Result<(), ClientError>)) -> Result<(), ImportError> {
+        let (at, size) = self.in_flight.remove(&place).expect("a key with a write is in flight");
+        match result {
+            Ok(()) => self.tally.add(size),
+            Err(error @ (ClientError::Rejected(_) | ClientError::Failed(_) | ClientError::Invalid(_))) => {
+                let help = (self.target.advice)(&error).map(|help| format!(" ({help})")).unwrap_or_default();
+                let database = if place.0 == 0 { String::new() } else { format!(" in database {}", place.0) };
+                let rest = if size.is_last { "" } else { "; the rest of the key is skipped" };
+                self.tally.refuse(at, &format!("{}{database}: {error}{help}{rest}", show(&place.1)));
+                self.give_up(place, size);
+            }
+            Err(
+                error @ (ClientError::Unavailable(_)
+                | ClientError::Timeout(_)
+                | ClientError::Unknown(_)
+                | ClientError::WatchFailed
+                | ClientError::Auth(_)
+                | ClientError::Conflict(_)
+                | ClientError::AtRisk(_)
+                | ClientError::Forbidden(_)
+                | ClientError::Refused(_)
+                | ClientError::ChangesGone { .. }
+                | ClientError::Protocol(_)),
+            ) => {
+                return Err(ImportError::Stopped { unit: self.tally.unit, at, source: error });
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,186 @@
+//! Carries what a source reads to the task that writes it. A source runs on its own thread, because
+//! reading from a pipe can block for any length of time.
+//!
+//! The memory between the two is bounded in bytes: a piece holds a [`Share`] of one budget until it
+//! is written, and the source waits while the budget is used up.
+
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::thread::{self, JoinHandle};
+
+use super::error::ImportError;
+use crate::encoding::show;
+use crate::piece::Piece;
+use bytes::Bytes;
+use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};
+use tokio::sync::mpsc;
+
+/// Maximum number of events that wait for the writer.
+const AHEAD_MAX: usize = 64;
+/// Maximum size of all pieces that are read and not yet written, in bytes. The client holds several
+/// copies of each.
+const BUDGET_BYTES: usize = 8 << 20;
+/// The memory that a word takes in addition to its bytes.
+const WORD_OVERHEAD_BYTES: usize = 64;
+
+/// A database, if the source names one, and a key.
+pub(super) type Name = (Option<u8>, Bytes);
+
+/// What a source reports. `at` is the number of a line or of a key, starting at 1.
+pub(super) enum Event {
+    Piece {
+        at: u64,
+        piece: Piece,
+        share: Share,
+    },
+    /// A line or a key is invalid. `abandoned` is a key whose further pieces will not come.
+    Refused {
+        at: u64,
+        what: String,
+        abandoned: Option<Name>,
+    },
+    LeftOut(Omission),
+    /// A key had expired before it was read.
+    Expired,
+    /// Something that the user should know, although nothing is missing.
+    Note(String),
+}
+
+/// Something valid that the cluster cannot hold, or that the source does not deliver.
+#[derive(Clone, Eq, PartialEq, Debug)]
+pub(super) enum Omission {
+    Type { name: String, key: Bytes },
+    Database { number: u64, keys: u64 },
+    Other(String),
+}
+
+/// The source's end.
+#[derive(Clone)]
+pub(super) struct Sink {
+    events: Option<mpsc::Sender<Event>>,
+    budget: Arc<Budget>,
+}
+
+impl Sink {
+    /// A sink for a pass that only checks its input.
+    pub(super) fn discarding() -> Sink {
+        Sink { events: None, budget: Arc::default() }
+    }
+
+    pub(super) fn is_discarding(&self) -> bool {
+        self.events.is_none()
+    }
+
+    pub(super) fn send(&self, event: Event) {
+        if let Some(events) = &self.events {
+            // If the writer has given up, the process is about to end.
+            events.blocking_send(event).unwrap_or_default();
+        }
+    }
+
+    /// Passes a piece on, or refuses it if it is too long for every cluster.
+    pub(super) fn offer(&self, at: u64, piece: Piece) {
+        match check_lengths(&piece) {
+            Ok(()) => self.piece(at, piece),
+            Err(what) => self.refuse(at, what),
+        }
+    }
+
+    /// Passes a piece on whose lengths are checked.
+    pub(super) fn piece(&self, at: u64, piece: Piece) {
+        if !self.is_discarding() {
+            let share = self.budget.take(weight(piece.words().chain([&piece.key])));
+            self.send(Event::Piece { at, piece, share });
+            self.budget.wait_while_exceeded();
+        }
+    }
+
+    pub(super) fn refuse(&self, at: u64, what: impl Into<String>) {
+        self.send(Event::Refused { at, what: what.into(), abandoned: None });
+    }
+
+    pub(super) fn leave_out(&self, what: impl Into<String>) {
+        self.send(Event::LeftOut(Omission::Other(what.into())));
+    }
+
+    pub(super) fn note(&self, text: impl Into<String>) {
+        self.send(Event::Note(text.into()));
+    }
+}
+
+/// The memory that these words take, in bytes.
+pub(super) fn weight<'a>(words: impl IntoIterator<Item = &'a Bytes>) -> usize {
+    words.into_iter().map(|word| word.len() + WORD_OVERHEAD_BYTES).sum()
+}
+
+/// Fails if a key or a word is too long for every cluster.
+pub(super) fn check_lengths(piece: &Piece) -> Result<(), String> {
+    if piece.key.len() > KEY_BYTES_MAX {
+        return Err(format!("{}: a key is longer than {KEY_BYTES_MAX} bytes", show(&piece.key)));
+    }
+    if piece.words().any(|word| word.len() > LONG_VALUE_BYTES_MAX) {
+        return Err(format!("{}: a value is longer than {LONG_VALUE_BYTES_MAX} bytes", show(&piece.key)));
+    }
+    Ok(())
+}
+
+#[derive(Default)]
+struct Budget {
+    used_bytes: Mutex<usize>,
+    freed: Condvar,
+}
+
+impl Budget {
+    /// Waits until the bytes fit. A piece that exceeds the budget waits until it is the only one.
+    fn take(self: &Arc<Budget>, bytes: usize) -> Share {
+        let used = self.used_bytes.lock().unwrap_or_else(PoisonError::into_inner);
+        let used = self.freed.wait_while(used, |used| *used > 0 && *used + bytes > BUDGET_BYTES);
+        *used.unwrap_or_else(PoisonError::into_inner) += bytes;
+        Share { budget: self.clone(), bytes }
+    }
+
+    /// Waits until a piece that exceeds the budget is written, so that no second one is read
+    /// meanwhile.
+    fn wait_while_exceeded(&self) {
+        let used = self.used_bytes.lock().unwrap_or_else(PoisonError::into_inner);
+        drop(self.freed.wait_while(used, |used| *used > BUDGET_BYTES));
+    }
+}
+
+/// A part of the budget. Dropping it gives the part back.
+pub(super) struct Share {
+    budget: Arc<Budget>,
+    bytes: usize,
+}
+
+impl Drop for Share {
+    fn drop(&mut self) {
+        *self.budget.used_bytes.lock().unwrap_or_else(PoisonError::into_inner) -= self.bytes;
+        self.budget.freed.notify_one();
+    }
+}
+
+/// The writer's end. Dropping it does not stop the thread, because a read can block forever.
+pub(super) struct Events {
+    events: mpsc::Receiver<Event>,
+    thread: JoinHandle<Result<(), ImportError>>,
+}
+
+impl Events {
+    /// Runs a source on a new thread.
+    pub(super) fn start(source: impl FnOnce(&Sink) -> Result<(), ImportError> + Send + 'static) -> Events {
+        let (sender, events) = mpsc::channel(AHEAD_MAX);
+        let sink = Sink { events: Some(sender), budget: Arc::default() };
+        Events { events, thread: thread::spawn(move || source(&sink)) }
+    }
+
+    /// Returns the next event, or `None` when the source has ended. This method is cancel safe.
+    pub(super) async fn next(&mut self) -> Option<Event> {
+        self.events.recv().await
+    }
+
+    /// Returns how the source has ended. If it panicked, this panics as well, so that an incomplete
+    /// read does not look like the end of the file.
+    pub(super) fn finish(self) -> Result<(), ImportError> {
+        self.thread.join().expect("a source doesn't panic")
+    }
+}

@@ -1,0 +1,146 @@
+//! Counts what an import has written and what it has left out.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::collector::now_ms;
+use super::progress::Progress;
+use super::sink::Omission;
+use crate::encoding::show;
+use crate::piece::Piece;
+use crate::types::Types;
+use bytes::Bytes;
+
+/// Maximum number of refusals, and of omissions, that are named. Further ones are only counted.
+pub const NAMED_MAX: u64 = 20;
+/// Maximum number of types, of databases, and of other omissions that a tally lists.
+const LISTED_MAX: usize = 1_000;
+/// The command after which a cluster takes all types and databases.
+pub const UPGRADE: &str = "outboard engine upgrade redis";
+
+/// What a piece adds to the tally when it is written.
+#[derive(Copy, Clone)]
+pub(super) struct Size {
+    bytes: u64,
+    pub(super) is_last: bool,
+    is_expired: bool,
+}
+
+impl Size {
+    pub(super) fn of(piece: &Piece) -> Size {
+        let key_bytes = if piece.part == 0 { piece.key.len() } else { 0 };
+        Size {
+            bytes: (key_bytes + piece.words().map(Bytes::len).sum::<usize>()) as u64,
+            is_last: !piece.more,
+            is_expired: piece.expires_ms.is_some_and(|expires_ms| expires_ms < now_ms()),
+        }
+    }
+}
+
+/// What an import has written and what it has left out. Each list has at most 1,000 items.
+pub struct Tally {
+    progress: Arc<dyn Progress>,
+    /// What the source counts: `line` or `key`.
+    pub unit: &'static str,
+    /// What the engine can hold. It is asked only when that matters.
+    pub types: Option<Types>,
+    /// The number of keys that are complete.
+    pub written: u64,
+    /// The size of the keys and values that were written, in bytes.
+    pub bytes: u64,
+    /// The number of keys that had already expired.
+    pub expired: u64,
+    /// The number of lines or keys that were invalid, or that the engine has rejected.
+    pub refused: u64,
+    /// The number of keys that were left out for their type or their database.
+    pub skipped: u64,
+    /// The number of keys that were left out, for each type.
+    pub by_type: BTreeMap<String, u64>,
+    /// The number of keys that were left out, for each database.
+    pub by_database: BTreeMap<u64, u64>,
+    /// The number of other things that were left out.
+    pub other_count: u64,
+    /// The first of those things.
+    pub others: Vec<String>,
+    /// The number of keys that were left out for their type.
+    of_other_type: u64,
+}
+
+impl Tally {
+    pub(super) fn new(progress: Arc<dyn Progress>, unit: &'static str, types: Option<Types>) -> Tally {
+        Tally {
+            progress,
+            unit,
+            types,
+            written: 0,
+            bytes: 0,
+            expired: 0,
+            refused: 0,
+            skipped: 0,
+            by_type: BTreeMap::new(),
+            by_database: BTreeMap::new(),
+            other_count: 0,
+            others: Vec::new(),
+            of_other_type: 0,
+        }
+    }
+
+    pub(super) fn add(&mut self, size: Size) {
+        if size.is_expired {
+            self.expired += u64::from(size.is_last);
+        } else {
+            self.written += u64::from(size.is_last);
+            self.bytes += size.bytes;
+        }
+        self.progress.on_written(self.bytes);
+    }
+
+    pub(super) fn add_expired(&mut self) {
+        self.expired += 1;
+    }
+
+    pub(super) fn note(&self, text: &str) {
+        self.progress.on_note(text);
+    }
+
+    pub(super) fn refuse(&mut self, at: u64, what: &str) {
+        self.refused += 1;
+        self.name(self.refused, &format!("skipped {}s", self.unit), &format!("{} {at}: {what}", self.unit));
+    }
+
+    pub(super) fn leave_out(&mut self, omission: Omission) {
+        match omission {
+            Omission::Type { name, key } => {
+                (self.skipped, self.of_other_type) = (self.skipped + 1, self.of_other_type + 1);
+                let text = format!("left out: {}, which has the type {name}", show(&key));
+                self.name(self.of_other_type, "keys of other types", &text);
+                count(&mut self.by_type, name, 1);
+            }
+            Omission::Database { number, keys } => {
+                self.skipped = self.skipped.saturating_add(keys);
+                count(&mut self.by_database, number, keys);
+            }
+            Omission::Other(what) => {
+                self.other_count += 1;
+                self.name(self.other_count, "omissions", &format!("left out: {what}"));
+                self.others.extend((self.others.len() < LISTED_MAX).then_some(what));
+            }
+        }
+    }
+
+    /// Reports the text if it is among the first of its class.
+    fn name(&self, number: u64, class: &str, text: &str) {
+        if number <= NAMED_MAX {
+            self.progress.on_missing(text);
+        } else if number == NAMED_MAX + 1 {
+            self.progress.on_missing(&format!("further {class} are counted but not listed"));
+        }
+    }
+}
+
+fn count<K: Ord>(counts: &mut BTreeMap<K, u64>, name: K, more: u64) {
+    if counts.len() < LISTED_MAX || counts.contains_key(&name) {
+        let count = counts.entry(name).or_default();
+        *count = count.saturating_add(more);
+    }
+}

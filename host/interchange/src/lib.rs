@@ -1,0 +1,29 @@
+//! Import and export: moves keys and values between a cluster and the formats of other programs.
+//!
+//! ```text
+//! JSON, CSV, TSV, RDB, a running Redis ──▶ import ──▶ pieces ──▶ writes of a client
+//!                           JSON lines ◀── export ◀── pieces ◀── a node's view of its tables
+//! ```
+//!
+//! The crate parses no arguments and prints nothing: it returns errors and counts, and reports its
+//! progress to the caller. Each module uses only those below it in this table.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | [`import`] | reads a file or a Redis server, and writes its keys to a cluster |
+//! | [`export`] | writes the keys of a cluster as JSON lines |
+//! | [`types`] | asks an engine which types and databases it can export and import |
+//! | [`piece`] | values of every type, in pieces of bounded size |
+//! | [`json`] | keys and values in JSON |
+//! | [`encoding`] | hexadecimal, base64, and a readable form of bytes |
+//! | [`text`] | reads text in any common encoding, with any line ends |
+//!
+//! Unit tests are in each file; tests with real processes are in `tests/processes`.
+
+pub mod encoding;
+pub mod export;
+pub mod import;
+pub mod json;
+pub mod piece;
+pub mod text;
+pub mod types;

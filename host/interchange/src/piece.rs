@@ -1,0 +1,379 @@
+//! Values of every type, in pieces of bounded size: as an engine lists them, and as JSON lines.
+//!
+//! A piece is a list of words: a header, and then its elements. `KINDS` names the words, and is
+//! all that this program knows about types. `sdk/README.md` describes the engine's side.
+
+use crate::encoding;
+use crate::json;
+use bytes::Bytes;
+use outboard_client::Reply;
+use serde_json::{Value, json};
+
+/// How a field is written in JSON.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+enum Codec {
+    Bytes,
+    Number,
+    /// A number, or null for the empty word.
+    Optional,
+    /// A text, because not every program reads all digits of a number, and JSON has no infinity.
+    Score,
+    /// The id of an entry of a stream.
+    Id,
+    /// An array. Its words are the number of its items, and then each of them.
+    Words,
+}
+
+/// Encodes a word as JSON.
+type Spelling = fn(&[u8]) -> Value;
+
+/// In a piece with more bytes than this, text that needs many escapes is written as base64. An
+/// escape has up to six bytes, and an import bounds the length of a line.
+const ESCAPED_BYTES_MAX: usize = 3 << 20;
+
+type Fields = &'static [(&'static str, Codec)];
+
+/// A kind of piece.
+#[derive(Eq, PartialEq, Debug)]
+pub struct Kind {
+    /// The `$type` of its lines in an export.
+    pub name: &'static str,
+    /// The command of Redis that takes the elements as its arguments, if there is one.
+    pub(crate) add: Option<&'static str>,
+    header: Fields,
+    /// An element with a single field is no object in JSON.
+    element: Fields,
+}
+
+const GROUP: Fields = &[("group", Codec::Bytes), ("last_id", Codec::Id), ("entries_read", Codec::Optional)];
+
+// Only a string of database 0 has the field `value`. So a program that knows no other keys refuses
+// the other lines, and does not take them for such strings.
+/// A string of at most 1 MiB.
+pub const STRING: &Kind = &Kind { name: "string", add: None, header: &[("content", Codec::Bytes)], element: &[] };
+pub(crate) const LIST: &Kind = &Kind { name: "list", add: Some("RPUSH"), header: &[], element: &[("", Codec::Bytes)] };
+pub(crate) const SET: &Kind = &Kind { name: "set", add: Some("SADD"), ..*LIST };
+/// Fields of a hash, with their values.
+pub const HASH: &Kind = &Kind {
+    name: "hash",
+    add: Some("HSET"),
+    header: &[],
+    element: &[("field", Codec::Bytes), ("value", Codec::Bytes)],
+};
+/// Members of a sorted set, with their scores.
+pub const SORTED_SET: &Kind = &Kind {
+    name: "zset",
+    add: Some("ZADD"),
+    header: &[],
+    element: &[("score", Codec::Score), ("member", Codec::Bytes)],
+};
+/// A string of more than 1 MiB, in ranges.
+pub const BITMAP: &Kind = &Kind {
+    name: "bitmap",
+    add: None,
+    header: &[("length", Codec::Number)],
+    element: &[("offset", Codec::Number), ("bytes", Codec::Bytes)],
+};
+/// Entries of a stream.
+pub const STREAM: &Kind = &Kind {
+    name: "stream",
+    add: None,
+    header: &[("last_id", Codec::Id), ("max_deleted_id", Codec::Id), ("entries_added", Codec::Number)],
+    element: &[("id", Codec::Id), ("fields", Codec::Words)],
+};
+pub(crate) const STREAM_GROUP: &Kind = &Kind {
+    name: "stream_group",
+    add: None,
+    header: GROUP,
+    element: &[("consumer", Codec::Bytes), ("seen_ms", Codec::Number), ("active_ms", Codec::Optional)],
+};
+pub(crate) const STREAM_PENDING: &Kind = &Kind {
+    name: "stream_pending",
+    add: None,
+    header: GROUP,
+    element: &[
+        ("id", Codec::Id),
+        ("consumer", Codec::Bytes),
+        ("delivered_ms", Codec::Number),
+        ("deliveries", Codec::Number),
+    ],
+};
+
+const KINDS: [&Kind; 9] = [STRING, LIST, SET, HASH, SORTED_SET, BITMAP, STREAM, STREAM_GROUP, STREAM_PENDING];
+
+impl Kind {
+    pub(crate) fn named(name: &[u8]) -> Option<&'static Kind> {
+        KINDS.into_iter().find(|kind| kind.name.as_bytes() == name)
+    }
+
+    /// Reads the words of an element from a line of an export.
+    pub(crate) fn element_from_json(&self, element: &Value) -> Result<Vec<Bytes>, String> {
+        match self.element {
+            [_] => bytes(element).map(|word| vec![word]),
+            fields => decode(fields, element),
+        }
+    }
+}
+
+/// A whole value, or a part of it.
+#[derive(Clone, Eq, PartialEq, Debug)]
+pub struct Piece {
+    /// `None` stands for database 0 in an export, and for that of `--database` in an import.
+    pub database: Option<u8>,
+    /// The key that holds the value.
+    pub key: Bytes,
+    /// What the words of this piece mean.
+    pub kind: &'static Kind,
+    /// The last millisecond in which the key exists, since 1970; `None` if it does not expire.
+    pub expires_ms: Option<u64>,
+    /// The number of the key's pieces before this one.
+    pub part: u64,
+    /// Whether the key has further pieces.
+    pub more: bool,
+    /// The words before the elements. A string has its value here.
+    pub header: Vec<Bytes>,
+    /// The words of each element.
+    pub elements: Vec<Vec<Bytes>>,
+}
+
+/// A reply of the engine's command for exports.
+pub struct Page {
+    /// The cursor of the next page; `None` after the last one.
+    pub next: Option<Bytes>,
+    /// Each piece with the length of its whole value: its elements, or the bytes of a string.
+    pub pieces: Vec<(Piece, u64)>,
+}
+
+/// A reply of the engine's command for exports is not a [`Page`].
+#[derive(Copy, Clone, Eq, PartialEq, Debug, thiserror::Error)]
+#[error("the engine lists a value in a form that this program does not know")]
+pub struct UnknownForm;
+
+impl Page {
+    /// Reads a reply of the engine.
+    pub fn parse(reply: Reply) -> Result<Page, UnknownForm> {
+        let parse = || {
+            let [next, pieces] = <[Reply; 2]>::try_from(reply.into_array()?).ok()?;
+            let pieces = pieces.into_array()?.into_iter().map(Piece::from_reply).collect::<Option<_>>()?;
+            Some(Page { next: next.into_bytes(), pieces })
+        };
+        parse().ok_or(UnknownForm)
+    }
+}
+
+impl Piece {
+    /// An empty first piece.
+    pub(crate) fn new(key: Bytes, kind: &'static Kind, expires_ms: Option<u64>) -> Piece {
+        Piece { database: None, key, kind, expires_ms, part: 0, more: false, header: Vec::new(), elements: Vec::new() }
+    }
+
+    /// A whole string.
+    pub fn string(key: Bytes, value: Bytes, expires_ms: Option<u64>) -> Piece {
+        Piece { header: vec![value], ..Piece::new(key, STRING, expires_ms) }
+    }
+
+    fn from_reply(reply: Reply) -> Option<(Piece, u64)> {
+        let [database, key, kind, expires_ms, length, part, more, words] = reply.into_array()?.try_into().ok()?;
+        let number = |reply: Reply| u64::try_from(reply.as_integer()?).ok();
+        let mut piece = Piece::new(key.into_bytes()?, Kind::named(kind.as_bytes()?)?, number(expires_ms));
+        piece.database = Some(u8::try_from(number(database)?).ok()?).filter(|database| *database != 0);
+        (piece.part, piece.more) = (number(part)?, number(more)? == 1);
+        let mut words = words.into_array()?.into_iter();
+        piece.header = take(piece.kind.header, &mut words)?;
+        while words.len() > 0 {
+            piece.elements.push(take(piece.kind.element, &mut words).filter(|element| !element.is_empty())?);
+        }
+        Some((piece, number(length)?))
+    }
+
+    pub(crate) fn words(&self) -> impl Iterator<Item = &Bytes> {
+        self.header.iter().chain(self.elements.iter().flatten())
+    }
+
+    /// The line of an export.
+    pub fn to_json(&self) -> Value {
+        let spell = self.spelling();
+        let mut line = match (&self.header[..], self.database) {
+            ([value], None) if self.kind == STRING => {
+                let mut line = json!({ "$type": "record" });
+                line["value"] = spell(value);
+                line
+            }
+            _ => {
+                let mut line = encode(self.kind.header, &self.header, spell);
+                line["$type"] = self.kind.name.into();
+                line
+            }
+        };
+        line["key"] = json::bytes(&self.key);
+        if self.kind != STRING {
+            line["elements"] = self.elements_to_json();
+        }
+        let part = Some(self.part).filter(|part| *part > 0);
+        for (name, number) in
+            [("database", self.database.map(u64::from)), ("expires_ms", self.expires_ms), ("part", part)]
+        {
+            if let Some(number) = number {
+                line[name] = number.into();
+            }
+        }
+        if self.more {
+            line["more"] = true.into();
+        }
+        line
+    }
+
+    /// The field `elements` of the line of an export.
+    pub fn elements_to_json(&self) -> Value {
+        let spell = self.spelling();
+        let element = |words: &Vec<Bytes>| match (self.kind.element, &words[..]) {
+            ([_], [word]) => spell(word),
+            (fields, words) => encode(fields, words, spell),
+        };
+        self.elements.iter().map(element).collect()
+    }
+
+    fn spelling(&self) -> Spelling {
+        if self.words().map(Bytes::len).sum::<usize>() > ESCAPED_BYTES_MAX { json::compact_bytes } else { json::bytes }
+    }
+
+    /// Whether [`Piece::from_json`] reads this field.
+    pub(crate) fn has_field(kind: Option<&Kind>, name: &str) -> bool {
+        let Some(kind) = kind else { return ["key", "database", "value"].contains(&name) };
+        ["key", "database"].contains(&name)
+            || kind.header.iter().any(|(field, _)| *field == name)
+            || (kind != STRING && ["part", "more"].contains(&name))
+    }
+
+    /// Reads a line of an export, without its expiry and its elements. A line without a kind is a
+    /// string with the field `value`.
+    pub(crate) fn from_json(kind: Option<&'static Kind>, line: &Value) -> Result<Piece, String> {
+        let key = decode(&[("key", Codec::Bytes)], line)?.swap_remove(0);
+        let header = decode(kind.map_or(&[("value", Codec::Bytes)], |kind| kind.header), line)?;
+        let part = line.get("part").map_or(Some(0), Value::as_u64).ok_or("the field \"part\" is not a number")?;
+        let more =
+            line.get("more").map_or(Some(false), Value::as_bool).ok_or("the field \"more\" is not true or false")?;
+        Ok(Piece { database: database(line)?, part, more, header, ..Piece::new(key, kind.unwrap_or(STRING), None) })
+    }
+}
+
+fn database(line: &Value) -> Result<Option<u8>, String> {
+    let parse = |value: &Value| u8::try_from(value.as_u64()?).ok();
+    let database =
+        line.get("database").map(|value| parse(value).ok_or("the field \"database\" is not a number below 256"));
+    Ok(database.transpose()?)
+}
+
+fn number(word: &[u8]) -> Option<u64> {
+    std::str::from_utf8(word).ok()?.parse().ok()
+}
+
+/// Takes the words of these fields from a reply.
+fn take(fields: Fields, words: &mut impl Iterator<Item = Reply>) -> Option<Vec<Bytes>> {
+    let mut taken = Vec::with_capacity(fields.len());
+    for (_, codec) in fields {
+        let word = words.next()?.into_bytes()?;
+        let further = if *codec == Codec::Words { number(&word)? } else { 0 };
+        taken.push(word);
+        for _ in 0..further {
+            taken.push(words.next()?.into_bytes()?);
+        }
+    }
+    Some(taken)
+}
+
+/// Builds an object from the words of its fields. [`Codec::Words`] can only be the last.
+fn encode(fields: Fields, words: &[Bytes], spell: Spelling) -> Value {
+    let field = |(at, ((name, codec), word)): (usize, (&(&str, Codec), &Bytes))| {
+        let value = match codec {
+            Codec::Bytes => spell(word),
+            Codec::Number | Codec::Optional => number(word).into(),
+            Codec::Score | Codec::Id => String::from_utf8_lossy(word).into(),
+            Codec::Words => words[at + 1..].iter().map(|word| spell(word)).collect(),
+        };
+        ((*name).to_owned(), value)
+    };
+    Value::Object(fields.iter().zip(words).enumerate().map(field).collect())
+}
+
+/// Returns the words of an object's fields.
+fn decode(fields: Fields, object: &Value) -> Result<Vec<Bytes>, String> {
+    let mut words = Vec::with_capacity(fields.len());
+    for (name, codec) in fields {
+        let value = object.get(name).or((*codec == Codec::Optional).then_some(&Value::Null));
+        let value = value.ok_or_else(|| format!("the field {name:?} is missing"))?;
+        decode_field(*codec, value, &mut words).map_err(|what| format!("the field {name:?} is invalid: {what}"))?;
+    }
+    Ok(words)
+}
+
+fn decode_field(codec: Codec, value: &Value, words: &mut Vec<Bytes>) -> Result<(), String> {
+    let text = match codec {
+        Codec::Bytes => return bytes(value).map(|word| words.push(word)),
+        Codec::Optional if value.is_null() => String::new(),
+        Codec::Number | Codec::Optional => value.as_u64().ok_or("expected a whole number, at least 0")?.to_string(),
+        Codec::Score => {
+            let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            text.parse::<f64>().ok().filter(|score| !score.is_nan()).ok_or("expected a score, such as \"1.5\"")?;
+            text
+        }
+        Codec::Id => {
+            let text = value.as_str().filter(|text| stream_id(text.as_bytes()).is_some());
+            text.ok_or("expected an id, such as \"1700000000000-0\"")?.to_owned()
+        }
+        Codec::Words => {
+            let items = value.as_array().filter(|items| !items.is_empty() && items.len() % 2 == 0);
+            let items = items.ok_or("expected an array of names and values")?;
+            words.push(items.len().to_string().into());
+            return items.iter().try_for_each(|item| bytes(item).map(|word| words.push(word)));
+        }
+    };
+    words.push(text.into());
+    Ok(())
+}
+
+/// Splits the id of a stream's entry into milliseconds and sequence number.
+pub(crate) fn stream_id(id: &[u8]) -> Option<(u64, u64)> {
+    let dash = id.iter().position(|byte| *byte == b'-')?;
+    number(&id[..dash]).zip(number(&id[dash + 1..]))
+}
+
+/// Decodes a string, or the encodings that this program writes: `{"utf8": …}` and `{"base64": …}`.
+fn bytes(value: &Value) -> Result<Bytes, String> {
+    let text = value.as_str().or_else(|| value.get("utf8").and_then(Value::as_str));
+    if let Some(text) = text {
+        return Ok(Bytes::copy_from_slice(text.as_bytes()));
+    }
+    match value.get("base64").and_then(Value::as_str) {
+        Some(base64) => encoding::from_base64(base64.as_bytes()).map(Bytes::from),
+        None => Err("expected a string, {\"utf8\": …} or {\"base64\": …}".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_text_with_many_escapes_is_written_as_base64() {
+        let spelling = |value: Vec<u8>| {
+            let piece = Piece { elements: vec![vec![value.into()]], ..Piece::new("k".into(), LIST, None) };
+            let line = piece.to_json();
+            assert!(LIST.element_from_json(&line["elements"][0]).as_ref() == Ok(&piece.elements[0]));
+            line["elements"][0].as_object().and_then(|object| object.keys().next().cloned()).expect("an object")
+        };
+        assert_eq!(spelling(vec![0; 100]), "utf8");
+        assert_eq!(spelling(vec![0; ESCAPED_BYTES_MAX + 1]), "base64");
+        assert_eq!(spelling(br#"{"name":"Ana Silva"}"#.repeat(ESCAPED_BYTES_MAX / 16)), "utf8");
+    }
+
+    #[test]
+    fn only_a_string_of_database_0_has_the_field_value() {
+        let string = Piece::string("k".into(), "v".into(), Some(7));
+        let line = r#"{"$type":"record","expires_ms":7,"key":{"utf8":"k"},"value":{"utf8":"v"}}"#;
+        assert_eq!(string.to_json().to_string(), line);
+        let other = Piece { database: Some(3), ..string };
+        assert!(other.to_json().get("value").is_none());
+        assert_eq!(Piece::from_json(Some(STRING), &other.to_json()), Ok(Piece { expires_ms: None, ..other }));
+    }
+}
