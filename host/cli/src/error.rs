@@ -86,7 +86,7 @@ impl From<ClientError> for CliError {
                 CliError::new(Code::Unknown, message).help("read the key before you retry; see outboard explain OB9001")
             }
             ClientError::Rejected(_) => {
-                CliError { help: upgrade_help(&message), ..CliError::new(Code::Rejected, message) }
+                CliError { help: upgrade_help(&error), ..CliError::new(Code::Rejected, message) }
             }
             ClientError::Failed(_) => {
                 CliError::new(Code::EngineFailed, format!("the engine failed and changed nothing: {message}"))
@@ -111,11 +111,13 @@ impl From<ClientError> for CliError {
     }
 }
 
-/// Names the engine `redis` if it has what a rejected command needs. Redis defines these texts.
-pub(crate) fn upgrade_help(rejection: &str) -> Option<String> {
-    let has = match rejection.strip_prefix("ERR unknown command '").and_then(|rest| rest.split_once('\'')) {
-        Some((name, _)) if redis_only_commands().contains(&name.to_ascii_uppercase().as_str()) => "this command",
-        None if rejection == "ERR DB index is out of range" => "the databases 0 to 15, where `kv` has only 0",
+/// Names the engine `redis` if it has what a rejected command needs.
+pub(crate) fn upgrade_help(error: &ClientError) -> Option<String> {
+    // Redis defines this text.
+    let lacks_database = matches!(error, ClientError::Rejected(text) if text == "ERR DB index is out of range");
+    let has = match error.unknown_command() {
+        Some(name) if redis_only_commands().contains(&name.to_ascii_uppercase().as_str()) => "this command",
+        None if lacks_database => "the databases 0 to 15, where `kv` has only 0",
         Some(_) | None => return None,
     };
     Some(format!("the engine `redis` has {has}; see: outboard engine upgrade redis --dry-run"))

@@ -81,6 +81,19 @@ impl Client {
         }
     }
 
+    /// Returns whether a call of the command `name` has ended with `error` because the active engine
+    /// has no such command. After a rejection, this asks for the engine's commands. If the node
+    /// cannot list them, as one of an earlier release, [`ClientError::unknown_command`] decides.
+    pub async fn lacks_command(&self, name: &str, error: &ClientError) -> bool {
+        if !matches!(error, ClientError::Rejected(_)) {
+            return false;
+        }
+        match self.engine_commands().await {
+            Ok(commands) => !commands.iter().any(|command| command.name.eq_ignore_ascii_case(name)),
+            Err(_) => error.unknown_command().is_some(),
+        }
+    }
+
     /// Removes an engine that is not in use, given by at least four hexadecimal digits of its
     /// digest.
     pub async fn remove_engine(&self, digest: &str) -> Result<(), ClientError> {

@@ -84,9 +84,7 @@ impl<'a> Call<'a> {
             Ok(Response::Blocked(blocked)) => blocked,
             // A cluster before format level 4 has taken the context for the name. No command can
             // wait there.
-            Err(ClientError::Rejected(text))
-                if self.context.database == 0 && text.starts_with("ERR unknown command") =>
-            {
+            Err(error) if self.context.database == 0 && error.unknown_command().is_some() => {
                 return self.attempt(Context::default().attach(command[1..].to_vec())).await;
             }
             other => return other,

@@ -82,4 +82,30 @@ impl ClientError {
             | ClientError::Protocol(_) => false,
         }
     }
+
+    /// If the command was rejected as unknown, returns the name that the rejection quotes, which
+    /// may be empty or cut short.
+    ///
+    /// A rejection carries only the text of a Redis error, so this reads the text that Redis
+    /// defines. [`crate::Client::lacks_command`] asks the cluster instead.
+    pub fn unknown_command(&self) -> Option<&str> {
+        let ClientError::Rejected(text) = self else { return None };
+        let quoted = text.strip_prefix("ERR unknown command")?.strip_prefix(" '");
+        Some(quoted.and_then(|rest| rest.split_once('\'')).map_or("", |(name, _)| name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_rejection_of_an_unknown_command_names_one() {
+        let name = |text: &str| ClientError::Rejected(text.into()).unknown_command().map(str::to_owned);
+        assert_eq!(name("ERR unknown command 'lpush', with args beginning with: 'q' ").as_deref(), Some("lpush"));
+        assert_eq!(name("ERR unknown command '', with args beginning with: 'BLPOP' ").as_deref(), Some(""));
+        assert_eq!(name("ERR unknown command: a context needs format level 4").as_deref(), Some(""));
+        assert_eq!(name("ERR no such key 'unknown command'"), None);
+        assert_eq!(ClientError::Failed("ERR unknown command 'x'".into()).unknown_command(), None);
+    }
 }

@@ -15,7 +15,7 @@ use crate::session;
 use crate::value::{self, Collection, Found};
 use bytes::Bytes;
 use clap::Args;
-use outboard_client::{ClientError, Reply};
+use outboard_client::{Client, ClientError, Reply};
 use outboard_interchange::encoding::show;
 use serde_json::json;
 
@@ -71,9 +71,10 @@ pub(crate) struct CallArgs {
 pub(crate) async fn get(global: &Global, args: GetArgs, out: &mut Output) -> Result<(), CliError> {
     let key = args.encoding.key(&args.key)?;
     let client = session::client(global).await?;
-    let value = match value::read(&client, &key).await.map_err(|error| engine_error("get", error))? {
-        Found::Plain(value) => value,
-        Found::Collection(collection) => return show_collection(&collection.shortened(), out),
+    let value = match value::read(&client, &key).await {
+        Ok(Found::Plain(value)) => value,
+        Ok(Found::Collection(collection)) => return show_collection(&collection.shortened(), out),
+        Err(error) => return Err(engine_error(&client, "get", "GET", error).await),
     };
     if value.is_nil() {
         return Err(CliError::new(Code::KeyNotFound, format!("the key {} does not exist", show(&key))));
@@ -126,16 +127,10 @@ pub(crate) async fn put(global: &Global, args: PutArgs, out: &mut Output) -> Res
     let is_conditional = expected.is_some() || args.if_absent;
     let answer = client.command_bytes(command).await;
     client.close().await;
-    let answer = answer.map_err(|error| match (&error, is_conditional) {
-        // Only the node knows how long a value its engine takes.
-        (ClientError::Rejected(text), _) if text.starts_with("ERR a value is longer than") => {
-            CliError::new(Code::InvalidRequest, text.trim_start_matches("ERR ")).help("outboard explain OB2006")
-        }
-        (ClientError::Rejected(text), true) if !text.starts_with("WRONGTYPE") && upgrade_help(text).is_none() => {
-            CliError::from(error).help("conditional writes need an engine that supports them, such as kv")
-        }
-        _ => engine_error("put", error),
-    })?;
+    let answer = match answer {
+        Ok(answer) => answer,
+        Err(error) => return Err(not_put(&client, is_conditional, error).await),
+    };
     check_written(&key, expected.is_some(), args.if_absent, &answer)?;
     done(out, json!({ "$type": "written", "key": json::bytes(&key) }), "OK")
 }
@@ -148,8 +143,10 @@ pub(crate) async fn del(global: &Global, args: DelArgs, out: &mut Output) -> Res
     let client = session::client(global).await?;
     let answer = client.command(command).await;
     client.close().await;
-    let answer = answer.map_err(|error| engine_error("del", error))?;
-    let removed = answer.as_integer().unwrap_or_default();
+    let removed = match answer {
+        Ok(answer) => answer.as_integer().unwrap_or_default(),
+        Err(error) => return Err(engine_error(&client, "del", "DEL", error).await),
+    };
     done(out, json!({ "$type": "removed", "count": removed }), &removed.to_string())
 }
 
@@ -191,10 +188,25 @@ fn done(out: &mut Output, document: serde_json::Value, text: &str) -> Result<(),
     }
 }
 
+/// Converts the error of a `put`.
+async fn not_put(client: &Client, is_conditional: bool, error: ClientError) -> CliError {
+    match (&error, is_conditional) {
+        // Only the node knows how long a value its engine takes.
+        (ClientError::Rejected(text), _) if text.starts_with("ERR a value is longer than") => {
+            CliError::new(Code::InvalidRequest, text.trim_start_matches("ERR ")).help("outboard explain OB2006")
+        }
+        (ClientError::Rejected(text), true) if !text.starts_with("WRONGTYPE") && upgrade_help(&error).is_none() => {
+            CliError::from(error).help("conditional writes need an engine that supports them, such as kv")
+        }
+        (_, true) => error.into(),
+        (_, false) => engine_error(client, "put", "SET", error).await,
+    }
+}
+
 /// Converts an error of the engine. `get`, `put` and `del` need the commands of the kv engines,
 /// which another engine may not have.
-fn engine_error(verb: &str, error: ClientError) -> CliError {
-    let lacks = matches!(&error, ClientError::Rejected(text) if text.contains("unknown command"));
+async fn engine_error(client: &Client, verb: &str, command: &str, error: ClientError) -> CliError {
+    let lacks = client.lacks_command(command, &error).await;
     let cli_error = CliError::from(error);
     if lacks {
         cli_error.help(format!("the running engine does not support {verb}; see outboard engine inspect running"))

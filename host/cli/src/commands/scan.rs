@@ -18,7 +18,7 @@ use crate::session;
 use crate::value::{self, Collection, Found};
 use bytes::Bytes;
 use clap::Args;
-use outboard_client::{Client, ClientError, Reply};
+use outboard_client::{Client, Reply};
 use outboard_interchange::piece::Piece;
 use serde_json::json;
 use tokio::task::JoinSet;
@@ -188,7 +188,7 @@ impl Keys {
                 self.cursor = (next.as_ref() != b"0").then_some(next);
                 Ok(Some(keys))
             }
-            Err(ClientError::Rejected(text)) if text.contains("unknown command") => {
+            Err(error) if self.client.lacks_command("SCAN", &error).await => {
                 let command: [&[u8]; 2] = [b"KEYS", &self.pattern];
                 let reply = self.client.command(command).idempotent(true).await?;
                 Ok(Some(byte_strings(reply)?))

@@ -43,7 +43,7 @@ pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> 
         database: global.database,
         writes_max: args.pipeline as usize,
         timeout: global.timeout.max(TIMEOUT_MIN),
-        advice: |error| upgrade_help(&error.to_string()),
+        advice: upgrade_help,
     };
     let began = Instant::now();
     let Outcome { tally, ended } = import::run(source, &target, bar.clone()).await?;
