@@ -21,7 +21,7 @@
 //! - `supervisor.rs`: tells systemd how the node is.
 //! - `enrol.rs`: joins a cluster with a token. `new_node.rs`: creates the data directory of a new
 //!   node.
-//! - `error.rs`, `code.rs`, `explain.rs`: errors, their codes and their explanations.
+//! - `error.rs`, `code.rs`: errors, their codes and their explanations.
 //!   `node_error.rs`: converts the errors of a node.
 //! - `output.rs`, `json.rs`, `reply.rs`: output in four formats. `terminal.rs`:
 //!   escapes control characters. `logging.rs`: the log, as text or JSON.
@@ -45,7 +45,6 @@ mod download;
 mod enrol;
 mod environment;
 mod error;
-mod explain;
 mod global;
 mod hint;
 mod home;

@@ -3,7 +3,6 @@
 use crate::code::Code;
 use crate::did_you_mean;
 use crate::error::CliError;
-use crate::explain;
 use crate::output::Output;
 use clap::Args;
 use serde_json::json;
@@ -19,8 +18,8 @@ pub(crate) fn run(args: &ExplainArgs, out: &mut Output) -> Result<(), CliError> 
     match &args.code {
         Some(text) => one(find(text)?, out)?,
         None => {
-            for code in Code::ALL {
-                let (title, _) = explain::text(code);
+            for code in Code::all() {
+                let title = code.title();
                 if out.format().is_json() {
                     out.item(
                         &json!({ "$type": "error_code", "code": code.text(), "exit": code.exit(), "title": title }),
@@ -35,7 +34,7 @@ pub(crate) fn run(args: &ExplainArgs, out: &mut Output) -> Result<(), CliError> 
 }
 
 fn one(code: Code, out: &mut Output) -> Result<(), CliError> {
-    let (title, body) = explain::text(code);
+    let (title, body) = (code.title(), code.explanation());
     if out.format().is_json() {
         let text = code.text();
         let exit = code.exit();
@@ -48,10 +47,10 @@ fn one(code: Code, out: &mut Output) -> Result<(), CliError> {
 
 fn find(text: &str) -> Result<Code, CliError> {
     let wanted = text.to_ascii_uppercase();
-    let found = Code::ALL.into_iter().find(|code| code.text() == wanted || code.text()[2..] == wanted);
+    let found = Code::all().find(|code| code.text() == wanted || code.text()[2..] == wanted);
     found.ok_or_else(|| {
         let error = CliError::new(Code::Usage, format!("unknown error code {text}"));
-        match did_you_mean::nearest(&wanted, Code::ALL.iter().map(|code| code.text())) {
+        match did_you_mean::nearest(&wanted, Code::all().map(Code::text)) {
             Some(near) => error.help(format!("outboard explain {near}")),
             None => error.help("outboard explain"),
         }
