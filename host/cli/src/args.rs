@@ -65,7 +65,7 @@ pub(crate) enum Command {
     Shell(shell::ShellArgs),
     /// Benchmark the cluster
     Bench(bench::BenchArgs),
-    /// Manage engines: inspect, push, upgrade, roll back, list
+    /// Manage engines: new, build, test, dev, inspect, push, upgrade, rollback, list
     #[command(subcommand)]
     Engine(engine::EngineCommand),
     /// Manage the nodes of the cluster: list, add, remove, promote, demote, replace, address
