@@ -37,6 +37,11 @@ impl CliError {
         if self.code == Code::Unknown { self.help(format!("run outboard {command} before you retry")) } else { self }
     }
 
+    /// For a conflict, names the command that shows the state behind it.
+    pub(crate) fn conflict_shown_by(self, command: &str) -> CliError {
+        if self.code == Code::Conflict { self.help(format!("outboard {command}")) } else { self }
+    }
+
     /// Puts the operation that failed before the message.
     pub(crate) fn with_context(mut self, what: &str) -> CliError {
         self.message = format!("{what}: {}", self.message);

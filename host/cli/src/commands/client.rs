@@ -88,9 +88,7 @@ fn check_change(clients: &[ClientEntry], name: &str, role: Option<Role>) -> Resu
 
 /// Converts a client error. For a conflict, the list of clients shows the reason.
 fn refused(error: ClientError) -> CliError {
-    let is_conflict = matches!(error, ClientError::Conflict(_));
-    let cli_error = CliError::from(error);
-    if is_conflict { cli_error.help("outboard client list") } else { cli_error }
+    CliError::from(error).conflict_shown_by("client list")
 }
 
 async fn list(global: &Global, out: &mut Output) -> Result<(), CliError> {

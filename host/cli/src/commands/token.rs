@@ -148,9 +148,7 @@ pub(crate) async fn create(
 
 /// Converts a client error. For a conflict, the list of tokens shows the reason.
 fn refused(error: ClientError) -> CliError {
-    let is_conflict = matches!(error, ClientError::Conflict(_));
-    let cli_error = CliError::from(error);
-    if is_conflict { cli_error.help("outboard token list") } else { cli_error }
+    CliError::from(error).conflict_shown_by("token list")
 }
 
 async fn list(global: &Global, out: &mut Output) -> Result<(), CliError> {
