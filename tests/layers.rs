@@ -1,6 +1,5 @@
 //! The crates of the workspace against the layers that `host/README.md` describes, the modules of a
-//! node against the order in their crate's header, and the paths that the READMEs name against the
-//! files.
+//! crate against the order in its header, and the paths that the READMEs name against the files.
 //!
 //! Only normal dependencies count: the tests of a crate may use any other crate.
 
@@ -34,8 +33,8 @@ const TESTS: [&str; 5] = ["tests", "tests/engines", "tests/model", "tests/sim", 
 /// Dependencies that only one crate may have.
 const EXCLUSIVE: [(&str, &str); 3] = [("wasmtime", "host/sandbox"), ("lsm-tree", "host/store"), ("quinn", "host/net")];
 
-/// The crates of a node. The header of each lists its modules, from the highest down.
-const NODE_CRATES: [&str; 3] = ["host/state", "host/replica", "host/node"];
+/// The crates whose header lists their modules, from the highest down.
+const LAYERED_CRATES: &[&str] = &["host/state", "host/replica", "host/node", "host/interchange", "host/cli"];
 
 /// What the code of a crate must not name, outside its tests.
 const NEVER: [(&str, &[&str]); 2] = [
@@ -93,8 +92,8 @@ fn a_crate_depends_on_lower_layers_only() {
 }
 
 #[test]
-fn a_module_of_a_node_uses_only_those_below_it() {
-    for name in NODE_CRATES {
+fn a_module_uses_only_those_below_it() {
+    for name in LAYERED_CRATES {
         let src = root().join(name).join("src");
         let header = std::fs::read_to_string(src.join("lib.rs")).expect("the crate is there");
         let order: Vec<&str> =

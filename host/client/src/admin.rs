@@ -81,9 +81,9 @@ impl Client {
         }
     }
 
-    /// Returns whether a call of the command `name` has ended with `error` because the active engine
-    /// has no such command. After a rejection, this asks for the engine's commands. If the node
-    /// cannot list them, as one of an earlier release, [`ClientError::unknown_command`] decides.
+    /// Returns whether a call of the command `name` has ended with `error` because the active
+    /// engine has no such command. After a rejection, this asks for the engine's commands. If the
+    /// node does not list them, as in earlier releases, [`ClientError::unknown_command`] decides.
     pub async fn lacks_command(&self, name: &str, error: &ClientError) -> bool {
         if !matches!(error, ClientError::Rejected(_)) {
             return false;

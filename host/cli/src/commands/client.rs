@@ -1,10 +1,10 @@
 //! `client`: lists the clients of the cluster, changes their roles and revokes them.
 
 use crate::error::CliError;
-use crate::global::Global;
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::session;
-use crate::table::{Align, columns};
+use crate::output::table::{Align, columns};
+use crate::remote::session;
 use clap::Subcommand;
 use outboard_client::ClientError;
 use outboard_wire::access::{ClientEntry, Role};

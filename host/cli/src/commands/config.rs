@@ -4,12 +4,10 @@
 use std::error::Error;
 use std::path::PathBuf;
 
-use crate::args;
-use crate::code::Code;
-use crate::config::{Config, KEYS, Key};
-use crate::error::CliError;
+use crate::error::{CliError, Code};
+use crate::node::config::{Config, KEYS, Key};
 use crate::output::Output;
-use crate::table::{Align, columns};
+use crate::output::table::{Align, columns};
 use clap::{Args, Subcommand};
 use serde_json::json;
 
@@ -32,10 +30,10 @@ pub(crate) struct ShowArgs {
     origin: bool,
 }
 
-pub(crate) fn run(command: ConfigCommand, out: &mut Output) -> Result<(), CliError> {
+pub(crate) fn run(command: ConfigCommand, program: &clap::Command, out: &mut Output) -> Result<(), CliError> {
     let ConfigCommand::Show(args) = command;
     let config = Config::find(args.config.as_deref())?;
-    check(&config)?;
+    check(&config, program)?;
     let mut rows = Vec::new();
     for key in &KEYS {
         let (value, origin) = setting(&config, key);
@@ -55,8 +53,7 @@ pub(crate) fn run(command: ConfigCommand, out: &mut Output) -> Result<(), CliErr
 }
 
 /// Fails with all values in the file and in the environment that `start` does not accept.
-fn check(config: &Config) -> Result<(), CliError> {
-    let program = args::command();
+fn check(config: &Config, program: &clap::Command) -> Result<(), CliError> {
     let start = program.find_subcommand("start").expect("start is a command");
     let mut wrong = Vec::new();
     for key in &KEYS {

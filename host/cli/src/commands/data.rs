@@ -2,17 +2,15 @@
 
 use std::ffi::OsString;
 
-use crate::code::Code;
-use crate::error::{CliError, upgrade_help};
-use crate::global::Format;
-use crate::global::Global;
+use crate::error::{CliError, Code, upgrade_help};
 use crate::hint::{self, hint};
 use crate::input::Encoding;
-use crate::json;
-use crate::output::Output;
-use crate::reply;
-use crate::session;
-use crate::value::{self, Collection, Found};
+use crate::input::global::Global;
+use crate::output::json;
+use crate::output::reply;
+use crate::output::{Format, Output};
+use crate::remote::session;
+use crate::remote::value::{self, Collection, Found};
 use bytes::Bytes;
 use clap::Args;
 use outboard_client::{Client, ClientError, Reply};
@@ -218,7 +216,7 @@ async fn engine_error(client: &Client, verb: &str, command: &str, error: ClientE
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::{Cli, Command};
+    use crate::program::args::{Cli, Command};
     use clap::Parser;
 
     #[test]

@@ -7,15 +7,15 @@
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use crate::address;
 use crate::commands::status;
 use crate::error::{CliError, unwritable};
-use crate::global::Global;
 use crate::hint::hint;
-use crate::http;
-use crate::json;
+use crate::input::address;
+use crate::input::global::Global;
+use crate::node::http;
 use crate::output::Output;
-use crate::session;
+use crate::output::json;
+use crate::remote::session;
 use clap::{Args, Subcommand};
 use outboard_client::{Client, ClientError};
 use serde_json::{Value, json};

@@ -1,8 +1,7 @@
 //! `explain`: explains an error code, without a connection to a cluster.
 
-use crate::code::Code;
 use crate::did_you_mean;
-use crate::error::CliError;
+use crate::error::{CliError, Code};
 use crate::output::Output;
 use clap::Args;
 use serde_json::json;

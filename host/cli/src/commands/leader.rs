@@ -1,12 +1,11 @@
 //! `leader transfer`: transfers leadership. Also finds a node by its name or number.
 
-use crate::code::Code;
 use crate::did_you_mean;
-use crate::error::CliError;
-use crate::global::Global;
-use crate::json;
+use crate::error::{CliError, Code};
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::session;
+use crate::output::json;
+use crate::remote::session;
 use clap::Subcommand;
 use outboard_client::Client;
 use outboard_wire::client::{AdminRequest, RequestBody};

@@ -1,14 +1,13 @@
 //! `limits`: shows and changes what one command or transaction may use.
 
-use crate::code::Code;
 use crate::commands::status::Health;
 use crate::commands::time::{UNHEALTHY_TIMEOUT, not_known};
-use crate::error::CliError;
-use crate::global::Global;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::session;
-use crate::table::{Align, columns};
+use crate::output::table::{Align, columns};
+use crate::remote::session;
 use crate::units;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};

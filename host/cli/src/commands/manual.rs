@@ -3,11 +3,10 @@
 
 use std::path::PathBuf;
 
-use crate::args::Cli;
 use crate::error::{CliError, unwritable};
 use crate::hint::hint;
 use crate::output::Output;
-use clap::{Args, CommandFactory, ValueEnum};
+use clap::{Args, Command, ValueEnum};
 use clap_complete::Shell;
 
 const PROGRAM: &str = "outboard";
@@ -38,26 +37,26 @@ pub(crate) struct ManArgs {
     out: Option<PathBuf>,
 }
 
-pub(crate) fn completions(args: &CompletionsArgs, out: &mut Output) -> Result<(), CliError> {
+pub(crate) fn completions(args: &CompletionsArgs, mut program: Command, out: &mut Output) -> Result<(), CliError> {
     let shell = match args.shell {
         ShellName::Bash => Shell::Bash,
         ShellName::Zsh => Shell::Zsh,
         ShellName::Fish => Shell::Fish,
     };
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Cli::command(), PROGRAM, &mut script);
+    clap_complete::generate(shell, &mut program, PROGRAM, &mut script);
     out.bytes(&script)?;
     out.flush()
 }
 
-pub(crate) fn man(args: &ManArgs, out: &mut Output) -> Result<(), CliError> {
+pub(crate) fn man(args: &ManArgs, program: Command, out: &mut Output) -> Result<(), CliError> {
     let Some(dir) = &args.out else {
         let mut page = Vec::new();
-        clap_mangen::Man::new(Cli::command()).render(&mut page).expect("memory can be written to");
+        clap_mangen::Man::new(program).render(&mut page).expect("memory can be written to");
         out.bytes(&page)?;
         return out.flush();
     };
-    let written = std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(Cli::command(), dir));
+    let written = std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(program, dir));
     written.map_err(|error| unwritable(dir, &error))?;
     hint!("the manual pages are in {}; try: man -l {}", dir.display(), dir.join("outboard.1").display());
     Ok(())
@@ -66,12 +65,14 @@ pub(crate) fn man(args: &ManArgs, out: &mut Output) -> Result<(), CliError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::program::args::Cli;
+    use clap::CommandFactory;
 
     #[test]
     fn every_command_has_a_manual_page() {
         let folder = tempfile::tempdir().expect("a directory");
-        let mut out = Output::stdout(crate::global::Format::Text);
-        man(&ManArgs { out: Some(folder.path().join("man1")) }, &mut out).expect("written");
+        let mut out = Output::stdout(crate::output::Format::Text);
+        man(&ManArgs { out: Some(folder.path().join("man1")) }, Cli::command(), &mut out).expect("written");
         for page in ["outboard.1", "outboard-start.1", "outboard-member-address.1"] {
             let text = std::fs::read_to_string(folder.path().join("man1").join(page)).expect(page);
             assert!(text.contains(".SH SYNOPSIS"), "{page}");

@@ -3,18 +3,17 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::code::Code;
 use crate::commands::leader::no_such_node;
 use crate::commands::token;
-use crate::enrol;
-use crate::error::CliError;
-use crate::global::Global;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
-use crate::json;
-use crate::new_node;
+use crate::input::global::Global;
+use crate::node::new_node;
 use crate::output::Output;
-use crate::session;
-use crate::table::{Align, columns};
+use crate::output::json;
+use crate::output::table::{Align, columns};
+use crate::remote::enrol;
+use crate::remote::session;
 use clap::{Args, Subcommand};
 use outboard_client::{Client, ClientError};
 use outboard_wire::access::{AccessCommand, MemberChange, MemberInfo, MemberState, NodeRole, TokenPurpose};
@@ -56,7 +55,7 @@ pub(crate) struct AddressArgs {
     /// Name or number of the node, or leader
     node: String,
     /// New address of the node
-    #[arg(value_name = "HOST:PORT", value_parser = crate::address::node)]
+    #[arg(value_name = "HOST:PORT", value_parser = crate::input::address::node)]
     address: String,
     /// Check whether the change would be accepted; change nothing
     #[arg(long)]
@@ -376,7 +375,7 @@ fn parse_new(text: &str) -> Result<(String, String), String> {
     if name.is_empty() {
         return Err(expected.to_owned());
     }
-    Ok((name.to_owned(), crate::address::node(address)?))
+    Ok((name.to_owned(), crate::input::address::node(address)?))
 }
 
 /// Checks that the name and the address are free, before a token is created. The cluster checks

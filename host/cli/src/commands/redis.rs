@@ -2,8 +2,7 @@
 
 use std::io::{IsTerminal, Read};
 
-use crate::code::Code;
-use crate::error::CliError;
+use crate::error::{CliError, Code};
 use crate::output::Output;
 use clap::{Args, Subcommand};
 use outboard_interchange::text;

@@ -1,7 +1,7 @@
 //! What `status` tells about repairs: nodes that have replaced their tables because these had
 //! diverged. One repair can be a fault of the hardware. Repeated ones point to the engine.
 
-use crate::json;
+use crate::output::json;
 use outboard_client::Client;
 use outboard_wire::client::engine_title;
 use outboard_wire::command::EngineRecord;

@@ -7,15 +7,13 @@
 use std::collections::VecDeque;
 use std::ffi::OsString;
 
-use crate::code::Code;
-use crate::error::CliError;
-use crate::global::Format;
-use crate::global::Global;
+use crate::error::{CliError, Code};
 use crate::input::Encoding;
-use crate::json;
-use crate::output::Output;
-use crate::session;
-use crate::value::{self, Collection, Found};
+use crate::input::global::Global;
+use crate::output::json;
+use crate::output::{Format, Output};
+use crate::remote::session;
+use crate::remote::value::{self, Collection, Found};
 use bytes::Bytes;
 use clap::Args;
 use outboard_client::{Client, Reply};

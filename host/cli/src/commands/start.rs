@@ -6,23 +6,22 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::address::{self, with_port};
-use crate::code::Code;
 use crate::commands::engine::component;
 use crate::commands::engine::inspect::check_first_engine;
-use crate::config::Config;
-use crate::enrol;
-use crate::error::CliError;
-use crate::global::Global;
+use crate::error::node::{halted, not_started};
+use crate::error::{CliError, Code};
 use crate::hint::hint;
-use crate::http::{HttpArgs, HttpListener};
+use crate::input::address::{self, with_port};
+use crate::input::global::Global;
 use crate::logging::LogFormat;
-use crate::memory;
-use crate::new_node::{self, NewNode};
-use crate::node_error::{halted, not_started};
-use crate::redis::{Listener, RedisArgs};
-use crate::reload::Hangups;
-use crate::supervisor::{self, Watchdog};
+use crate::node::config::{Config, DEFAULT_ENGINE};
+use crate::node::http::{HttpArgs, HttpListener};
+use crate::node::memory;
+use crate::node::new_node::{self, NewNode};
+use crate::node::redis::{Listener, RedisArgs};
+use crate::node::reload::Hangups;
+use crate::node::supervisor::{self, Watchdog};
+use crate::remote::enrol;
 use crate::units;
 use clap::{Args, ValueEnum};
 use outboard_identity::Token;
@@ -208,7 +207,7 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
     let hangups = Hangups::new(&runtime)?;
     let listener = Listener::prepare(&args.redis, memory)?;
     let http = HttpListener::prepare(&args.http, memory)?;
-    let engine = component::named(args.engine.as_deref().unwrap_or(component::DEFAULT))?;
+    let engine = component::named(args.engine.as_deref().unwrap_or(DEFAULT_ENGINE))?;
     match (formation::holds_node(&data_dir), &token) {
         (true, Some(token)) => new_node::check_same_cluster(&data_dir, token)?,
         // The node has never run. The other nodes may have given the cluster another engine.

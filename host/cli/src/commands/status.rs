@@ -1,17 +1,16 @@
 //! `status`: shows the health of the cluster, the state of each node, and whether the replicas have
 //! diverged.
 
-use crate::code::Code;
 use crate::commands::engine::changes;
 use crate::commands::repairs::{self, Repairs, Repeated};
 use crate::commands::time;
 use crate::commands::{limits, mixed_versions};
-use crate::error::CliError;
-use crate::global::Global;
-use crate::json;
+use crate::error::{CliError, Code};
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::session;
-use crate::table::{Align, columns};
+use crate::output::json;
+use crate::output::table::{Align, columns};
+use crate::remote::session;
 use crate::units;
 use outboard_client::Client;
 use outboard_wire::command::EngineRecord;

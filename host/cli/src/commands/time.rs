@@ -1,13 +1,12 @@
 //! `time`: compares the log's time with the clocks of the voters, and steps it back.
 
-use crate::code::Code;
 use crate::commands::status::Health;
-use crate::error::CliError;
-use crate::global::Global;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
-use crate::json;
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::session;
+use crate::output::json;
+use crate::remote::session;
 use clap::Subcommand;
 use outboard_client::{Client, ClientError, LogTime};
 use outboard_wire::client::{AdminRequest, RequestBody};

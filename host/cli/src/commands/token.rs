@@ -3,14 +3,13 @@
 
 use std::time::Duration;
 
-use crate::code::Code;
-use crate::error::CliError;
-use crate::global::Global;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
-use crate::json;
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::session;
-use crate::table::{Align, columns};
+use crate::output::json;
+use crate::output::table::{Align, columns};
+use crate::remote::session;
 use crate::units;
 use clap::{Args, Subcommand};
 use outboard_client::{Client, ClientError, Context};

@@ -3,11 +3,10 @@
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
-use crate::address;
-use crate::code::Code;
-use crate::error::CliError;
-use crate::global::Global;
-use crate::http;
+use crate::error::{CliError, Code};
+use crate::input::address;
+use crate::input::global::Global;
+use crate::node::http;
 use crate::output::Output;
 use crate::terminal::one_line;
 use crate::units;

@@ -4,11 +4,10 @@
 mod restore;
 mod save;
 
-use crate::code::Code;
-use crate::error::{CliError, unreadable};
-use crate::global::Global;
-use crate::json;
+use crate::error::{CliError, Code, unreadable};
+use crate::input::global::Global;
 use crate::output::Output;
+use crate::output::json;
 use crate::units;
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
@@ -159,7 +158,7 @@ pub(crate) fn unusable(file: &Path, error: BackupError) -> CliError {
     let message = format!("{}: {error}", file.display());
     match error {
         BackupError::Io(error) => unreadable(file, &error),
-        BackupError::Newer(_) => crate::node_error::unknown_format(message, "use a newer version of outboard"),
+        BackupError::Newer(_) => crate::error::node::unknown_format(message, "use a newer version of outboard"),
         BackupError::Foreign => {
             CliError::new(Code::BackupUnusable, message).help("to make a backup, run: outboard backup save FILE")
         }

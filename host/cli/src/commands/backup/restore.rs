@@ -1,13 +1,12 @@
 //! `backup restore`: creates the data directory of a new one-node cluster from a backup.
 
 use super::{bar, document, open, unusable};
-use crate::address;
-use crate::code::Code;
-use crate::error::CliError;
-use crate::global::Global;
+use crate::error::node::{not_formed, not_started};
+use crate::error::{CliError, Code};
 use crate::hint::hint;
-use crate::new_node::{NewNode, check_vacant};
-use crate::node_error::{not_formed, not_started};
+use crate::input::address;
+use crate::input::global::Global;
+use crate::node::new_node::{NewNode, check_vacant};
 use crate::output::Output;
 use crate::units;
 use clap::Args;

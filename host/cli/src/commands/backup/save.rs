@@ -1,14 +1,13 @@
 //! `backup save`: receives a backup from a node, checks it, and writes it to a file or to stdout.
 
 use super::{bar, document, report, text, unusable};
-use crate::code::Code;
-use crate::download::download;
-use crate::error::{CliError, unwritable};
-use crate::global::Global;
+use crate::error::{CliError, Code, unwritable};
 use crate::hint::hint;
-use crate::new_file::{NewFile, is_stdout};
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::session;
+use crate::output::new_file::{NewFile, is_stdout};
+use crate::remote::download::download;
+use crate::remote::session;
 use clap::Args;
 use outboard_node::backup::{BackupError, BackupReader};
 use std::io::{self, Read, Write};

@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use crate::commands::status;
 use crate::error::CliError;
-use crate::global::Global;
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::session;
+use crate::remote::session;
 use crate::units;
 use clap::{Args, ValueEnum};
 use keys::Keys;

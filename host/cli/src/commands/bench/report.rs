@@ -3,7 +3,7 @@
 use super::load::Tally;
 use super::{BenchArgs, Operation};
 use crate::error::CliError;
-use crate::global::ReadConsistency;
+use crate::input::global::ReadConsistency;
 use crate::units::{self, short, thousands};
 use hdrhistogram::Histogram;
 use serde_json::{Value, json};
@@ -166,7 +166,7 @@ fn latency_document(histogram: &Histogram<u64>) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::{Cli, Command};
+    use crate::program::args::{Cli, Command};
     use clap::Parser;
     use outboard_client::ClientError;
 

@@ -4,13 +4,12 @@
 use std::path::PathBuf;
 
 use super::{check_cluster, unusable};
-use crate::code::Code;
-use crate::contexts;
-use crate::error::CliError;
+use crate::error::node::not_started;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
-use crate::node_error::not_started;
 use crate::output::Output;
-use crate::session::ADMIN_CONTEXT;
+use crate::remote::contexts;
+use crate::remote::session::ADMIN_CONTEXT;
 use clap::Args;
 use outboard_client::Context;
 use outboard_identity::{Authority, Credentials};

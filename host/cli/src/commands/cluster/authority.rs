@@ -6,8 +6,7 @@
 //! that trusts two authorities neither signs certificates nor fetches or sends a key.
 
 use super::{RenewArgs, RenewalTarget, check_cluster, check_empty, unusable};
-use crate::code::Code;
-use crate::error::CliError;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
 use crate::output::Output;
 use clap::{Args, Subcommand};

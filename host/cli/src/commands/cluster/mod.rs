@@ -8,14 +8,13 @@ use std::io::{self, BufRead, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::code::Code;
-use crate::contexts;
-use crate::error::CliError;
+use crate::error::node::not_formed;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
-use crate::json;
-use crate::node_error::not_formed;
 use crate::output::Output;
-use crate::session::ADMIN_CONTEXT;
+use crate::output::json;
+use crate::remote::contexts;
+use crate::remote::session::ADMIN_CONTEXT;
 use crate::units;
 use clap::{Args, Subcommand};
 use outboard_client::Context;
@@ -231,7 +230,7 @@ fn next_steps(node_dirs: &[PathBuf], out: &Path, context: &Path) -> String {
 
 fn parse_node(text: &str) -> Result<NodeSpec, String> {
     let (name, address) = text.split_once('=').ok_or("expected NAME=HOST:PORT, such as n1=10.0.0.5:4410")?;
-    Ok(NodeSpec { name: name.trim().to_owned(), address: crate::address::node(address)? })
+    Ok(NodeSpec { name: name.trim().to_owned(), address: crate::input::address::node(address)? })
 }
 
 fn check_empty(out: &Path) -> Result<(), CliError> {
@@ -282,7 +281,7 @@ mod tests {
         Context::new(vec!["127.0.0.1:4410".into()], admin.clone()).save(&path).expect("writable");
         let run = |target: &Path, ca: &Path, dry_run| {
             let args = RenewArgs { target: target.display().to_string(), ca: ca.to_owned(), dry_run };
-            renew(&args, &mut Output::new(crate::global::Format::Text, Box::new(std::io::sink())))
+            renew(&args, &mut Output::new(crate::output::Format::Text, Box::new(std::io::sink())))
         };
         run(&path, &ca, true).expect("it would");
         assert_eq!(Context::load_file(&path).expect("whole").credentials.serial(), admin.serial());

@@ -6,9 +6,8 @@
 use std::time::{Duration, Instant};
 
 use super::nodes::Nodes;
-use crate::code::Code;
-use crate::error::CliError;
-use crate::json;
+use crate::error::{CliError, Code};
+use crate::output::json;
 use crate::units;
 use outboard_client::{Client, ClientError, Context, Options};
 use outboard_wire::status::{ClusterStatus, NodeStatus};

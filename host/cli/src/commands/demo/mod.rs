@@ -9,19 +9,19 @@ use std::num::NonZeroU8;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::address::PORT;
-use crate::code::Code;
 use crate::commands::engine::component::{self, Component};
 use crate::commands::engine::inspect::check_first_engine;
 use crate::commands::shell::{Prompt, Shell};
 use crate::commands::start::DurabilityArg;
 use crate::commands::status::{self, Health};
-use crate::contexts;
-use crate::error::CliError;
-use crate::global::Global;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
+use crate::input::address::PORT;
+use crate::input::global::Global;
+use crate::node::config::DEFAULT_ENGINE;
 use crate::output::Output;
-use crate::session;
+use crate::remote::contexts;
+use crate::remote::session;
 use crate::units;
 use clap::Args;
 use nodes::Nodes;
@@ -46,7 +46,7 @@ pub(crate) struct DemoArgs {
     #[arg(long, value_name = "SCRIPT")]
     exec: Option<String>,
     /// Engine to start with: redis, kv, kv-basic, redb or a file
-    #[arg(long, value_name = "NAME|FILE", default_value = component::DEFAULT)]
+    #[arg(long, value_name = "NAME|FILE", default_value = DEFAULT_ENGINE)]
     engine: String,
     /// Keep the data in this directory; a later demo with the same directory continues with it
     #[arg(long, value_name = "DIR")]
@@ -65,7 +65,7 @@ pub(crate) async fn run(global: &Global, args: DemoArgs, out: &mut Output) -> Re
     if !args.keep.as_deref().is_some_and(workspace::holds_demo) {
         check_first_engine(&engine)?;
     }
-    if !global.quiet && args.engine == component::DEFAULT {
+    if !global.quiet && args.engine == DEFAULT_ENGINE {
         hint!("starting the nodes; compiling their engine takes about ten seconds");
     }
     let prepare = || DemoWorkspace::prepare(args.keep.as_deref(), args.nodes.get(), Some(PORT));

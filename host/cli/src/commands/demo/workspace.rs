@@ -4,13 +4,13 @@ use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use crate::code::Code;
-use crate::contexts;
-use crate::error::{CliError, unreadable, unwritable};
-use crate::http::{self, HttpListener};
-use crate::node_error::not_formed;
-use crate::redis::Listener;
-use crate::session::ADMIN_CONTEXT;
+use crate::error::node::not_formed;
+use crate::error::{CliError, Code, unreadable, unwritable};
+use crate::input::address::HTTP_PORT;
+use crate::node::http::HttpListener;
+use crate::node::redis::Listener;
+use crate::remote::contexts;
+use crate::remote::session::ADMIN_CONTEXT;
 use outboard_client::Context;
 use outboard_node::formation::{self, NodeSpec};
 use tempfile::TempDir;
@@ -131,7 +131,7 @@ pub(super) fn redis_listeners(count: usize) -> Result<Vec<Listener>, CliError> {
 /// Binds the default ports of status pages if all of them are free, and spare ports otherwise.
 pub(super) fn http_listeners(count: usize) -> Result<Vec<HttpListener>, CliError> {
     let on = |port| HttpListener::on_loopback((Ipv4Addr::LOCALHOST, port).into());
-    bind_ports(http::PORT, count, "status pages", on)
+    bind_ports(HTTP_PORT, count, "status pages", on)
 }
 
 /// Binds `count` ports at the same time, so that they are different: from `first` on if all of
@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn addresses_are_free_and_different() {
-        let addresses = free_addresses(3, crate::address::PORT).expect("free ports");
+        let addresses = free_addresses(3, crate::input::address::PORT).expect("free ports");
         assert_eq!(addresses.len(), 3);
         assert!(
             addresses[0] != addresses[1] && addresses[1] != addresses[2] && addresses.iter().all(|a| a.port() != 0)

@@ -7,8 +7,8 @@ use super::inspect;
 use super::project::Project;
 use crate::error::CliError;
 use crate::hint::hint;
-use crate::json;
 use crate::output::Output;
+use crate::output::json;
 use crate::units;
 use outboard_wire::client::engine_title;
 

@@ -2,10 +2,9 @@
 //! decides whether their results permit the switch.
 
 use super::upgrade::Options;
-use crate::code::Code;
-use crate::confirm;
-use crate::error::CliError;
+use crate::error::{CliError, Code};
 use crate::hint;
+use crate::input::confirm;
 use crate::units;
 use indicatif::ProgressBar;
 use outboard_client::{Client, ClientError};

@@ -3,17 +3,13 @@
 use std::io::{self, Read};
 use std::path::Path;
 
-use crate::code::Code;
 use crate::did_you_mean;
-use crate::error::{CliError, unreadable};
+use crate::error::{CliError, Code, unreadable};
 use bytes::Bytes;
 use outboard_wire::limits::COMPONENT_BYTES_MAX;
 
 /// The embedded engines that users can select by name.
 pub(crate) const EMBEDDED: [&str; 4] = ["redis", "kv", "kv-basic", "redb"];
-
-/// The engine with which a new cluster starts unless the user selects another.
-pub(crate) const DEFAULT: &str = "redis";
 
 /// A component and its origin.
 #[derive(Clone, Debug)]
@@ -28,7 +24,7 @@ pub(crate) struct Component {
 pub(crate) fn named(text: &str) -> Result<Component, CliError> {
     match embedded(text) {
         Some(component) => Ok(component),
-        None => match from_file(&crate::home::expand(text.into())) {
+        None => match from_file(&crate::input::home::expand(text.into())) {
             Err(error) if error.code == Code::ReadFile && !looks_like_a_file(text) => {
                 Err(no_such_engine(text, EMBEDDED.into_iter()))
             }

@@ -6,10 +6,9 @@ use super::component;
 use super::removed::CommandChanges;
 use super::upgrade::{self, Options, Switch};
 use super::{plan, push};
-use crate::code::Code;
-use crate::error::CliError;
-use crate::global::Global;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
+use crate::input::global::Global;
 use outboard_client::Client;
 use outboard_wire::command::{EngineRecord, Layout};
 

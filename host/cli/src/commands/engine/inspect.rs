@@ -1,15 +1,14 @@
 //! `engine inspect`: runs all checks of a node on an engine, shows its manifest, and opens it on
 //! empty tables. Inspecting a file does not need a cluster.
 
-use crate::code::Code;
 use crate::commands::engine::component::{self, Component};
 use crate::commands::status;
-use crate::error::CliError;
-use crate::global::Global;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
-use crate::json;
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::session;
+use crate::output::json;
+use crate::remote::session;
 use crate::units;
 use outboard_node::{AdmittedEngine, Inspection};
 use outboard_wire::command::{EngineRecord, Layout};

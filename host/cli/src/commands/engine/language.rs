@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use super::sdk;
-use crate::code::Code;
-use crate::error::{CliError, unreadable, unwritable};
+use crate::error::{CliError, Code, unreadable, unwritable};
 use crate::hint::hint;
 use clap::ValueEnum;
 

@@ -2,11 +2,11 @@
 
 use crate::commands::leader::name_of;
 use crate::error::CliError;
-use crate::global::Global;
-use crate::json;
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::session;
-use crate::table::{Align, columns};
+use crate::output::json;
+use crate::output::table::{Align, columns};
+use crate::remote::session;
 use crate::units;
 use outboard_wire::bulk::Readiness;
 use outboard_wire::client::EngineInfo;

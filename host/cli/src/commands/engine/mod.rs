@@ -24,10 +24,10 @@ pub(crate) mod upgrade;
 use std::path::PathBuf;
 
 use crate::error::{CliError, unwritable};
-use crate::global::Global;
 use crate::hint::hint;
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::session;
+use crate::remote::session;
 use clap::Subcommand;
 use outboard_wire::conversion_check::TableName;
 
@@ -74,7 +74,7 @@ pub(crate) enum EngineCommand {
     /// Return to the old engine, or cancel a change before the switch
     Rollback {
         /// Give up the records of these tables that would not come back, separated by commas
-        #[arg(long, value_name = "TABLE", value_delimiter = ',', value_parser = crate::args::item::<TableName>)]
+        #[arg(long, value_name = "TABLE", value_delimiter = ',', value_parser = crate::input::words::item::<TableName>)]
         allow_loss: Vec<TableName>,
         /// Check that no record would be lost; change nothing
         #[arg(long)]

@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use super::component::EMBEDDED;
 use super::language::Language;
 use super::sdk;
-use crate::code::Code;
-use crate::error::{CliError, unreadable};
+use crate::error::{CliError, Code, unreadable};
 use crate::hint::hint;
 use crate::output::Output;
 use clap::Args;
@@ -46,7 +45,7 @@ pub(super) fn run(args: &NewArgs, out: &mut Output) -> Result<(), CliError> {
                 .help("leave out --extends or --lang"));
         }
     };
-    let folder = crate::home::expand(args.folder.clone());
+    let folder = crate::input::home::expand(args.folder.clone());
     let name = name_of(&folder)?;
     check_empty(&folder)?;
     let prefix = format!("{}{template}/", sdk::TEMPLATES);

@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::language::Language;
 use super::sdk;
-use crate::code::Code;
-use crate::error::{CliError, unreadable, unwritable};
+use crate::error::{CliError, Code, unreadable, unwritable};
 
 /// The folder of an engine's sources.
 #[derive(Clone, Debug)]

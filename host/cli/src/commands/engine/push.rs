@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use crate::code::Code;
 use crate::commands::engine::component::{self, Component};
 use crate::commands::leader::name_of;
-use crate::error::CliError;
-use crate::global::Global;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
-use crate::json;
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::session;
+use crate::output::json;
+use crate::remote::session;
 use indicatif::{ProgressBar, ProgressStyle};
 use outboard_client::{Client, ClientError};
 use outboard_wire::bulk::{Pushed, Readiness};

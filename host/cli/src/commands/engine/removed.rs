@@ -1,7 +1,6 @@
 //! The commands that an upgrade adds and removes. Removing one that is in use stops it.
 
-use crate::code::Code;
-use crate::error::CliError;
+use crate::error::{CliError, Code};
 use crate::units;
 use outboard_client::Client;
 use outboard_wire::command::EngineRecord;

@@ -3,13 +3,12 @@
 
 use super::changes::{self, BY_OPERATOR};
 use super::checks;
-use crate::code::Code;
-use crate::error::CliError;
-use crate::global::Global;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
-use crate::json;
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::session;
+use crate::output::json;
+use crate::remote::session;
 use outboard_client::Client;
 use outboard_wire::client::Upgraded;
 use outboard_wire::conversion_check::{Losses, TableName};

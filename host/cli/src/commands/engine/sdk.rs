@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::code::Code;
-use crate::error::{CliError, unwritable};
+use crate::error::{CliError, Code, unwritable};
 use outboard_embedded::SOURCES;
 use toml::{Table, Value};
 

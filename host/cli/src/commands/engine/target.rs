@@ -1,8 +1,7 @@
 //! Finds the engine that the command line names.
 
-use crate::code::Code;
 use crate::commands::engine::component::{self, Component, EMBEDDED};
-use crate::error::CliError;
+use crate::error::{CliError, Code};
 use outboard_wire::client::{EngineInfo, engine_title};
 use outboard_wire::command::{Digest, EngineRecord};
 
@@ -18,7 +17,7 @@ pub(super) fn find(text: &str, staged: &[EngineInfo]) -> Result<Target, CliError
     if let Some(component) = component::embedded(text) {
         return Ok(Target::File(component));
     }
-    let file = crate::home::expand(text.into());
+    let file = crate::input::home::expand(text.into());
     if file.is_file() {
         return component::from_file(&file).map(Target::File);
     }

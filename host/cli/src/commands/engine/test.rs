@@ -18,11 +18,10 @@ use serde_json::json;
 use super::component;
 use super::language::Language;
 use super::project::Project;
-use crate::code::Code;
-use crate::error::{CliError, unreadable};
+use crate::error::{CliError, Code, unreadable};
 use crate::hint::{self, hint};
-use crate::json;
 use crate::output::Output;
+use crate::output::json;
 use fuel::FuelUse;
 use script::{Script, Tested};
 

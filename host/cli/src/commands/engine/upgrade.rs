@@ -5,13 +5,12 @@ use super::checks::Findings;
 use super::removed::CommandChanges;
 use super::target::{Target, find};
 use super::{changes, detour, push};
-use crate::code::Code;
 use crate::commands::status;
-use crate::error::CliError;
-use crate::global::Global;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
-use crate::json;
+use crate::input::global::Global;
 use crate::output::Output;
+use crate::output::json;
 use crate::units;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -43,10 +42,10 @@ pub(crate) struct Options {
     #[arg(short, long, conflicts_with = "strict")]
     pub(super) yes: bool,
     /// Give up the records of these tables that the conversion loses, separated by commas
-    #[arg(long, value_name = "TABLE", value_delimiter = ',', value_parser = crate::args::item::<TableName>)]
+    #[arg(long, value_name = "TABLE", value_delimiter = ',', value_parser = crate::input::words::item::<TableName>)]
     pub(crate) allow_loss: Vec<TableName>,
     /// Give up these commands although clients use them, separated by commas
-    #[arg(long, value_name = "COMMAND", value_delimiter = ',', value_parser = crate::args::item::<String>)]
+    #[arg(long, value_name = "COMMAND", value_delimiter = ',', value_parser = crate::input::words::item::<String>)]
     pub(crate) allow_removed: Vec<String>,
     /// Whether to print each step.
     #[arg(skip = true)]

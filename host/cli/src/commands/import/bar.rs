@@ -1,7 +1,7 @@
 //! Shows the progress of an import on stderr.
 
-use crate::global::Global;
 use crate::hint::{self, hint};
+use crate::input::global::Global;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use outboard_interchange::import::{Pass, Progress};
 

@@ -1,7 +1,6 @@
 //! The code and the hint for each error of an import.
 
-use crate::code::Code;
-use crate::error::CliError;
+use crate::error::{CliError, Code};
 use outboard_interchange::import::{Ambiguity, ImportError, Stage};
 
 impl From<ImportError> for CliError {

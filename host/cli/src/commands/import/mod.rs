@@ -8,11 +8,10 @@ mod report;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::code::Code;
-use crate::error::{CliError, upgrade_help};
-use crate::global::Global;
+use crate::error::{CliError, Code, upgrade_help};
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::session;
+use crate::remote::session;
 use bar::Bar;
 pub(crate) use flags::ImportArgs;
 use outboard_interchange::import::{self, Opened, Outcome, Progress, Redis, Source, Target};

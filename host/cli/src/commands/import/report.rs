@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use crate::code::Code;
-use crate::error::CliError;
+use crate::error::{CliError, Code};
 use crate::hint::{self, hint};
 use crate::output::Output;
 use crate::units::{self, thousands};

@@ -2,14 +2,13 @@
 //! compares the data directories of the remaining nodes, and `apply` creates a smaller cluster from
 //! them. The nodes must not be running.
 
-use crate::code::Code;
-use crate::error::CliError;
-use crate::global::Global;
+use crate::error::node::not_started;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
-use crate::json;
-use crate::node_error::not_started;
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::table::{Align, columns};
+use crate::output::json;
+use crate::output::table::{Align, columns};
 use clap::{Args, Subcommand};
 use outboard_node::{RecoverError, RecoveryPlan, StartError, Survivor};
 use serde_json::{Value, json};
@@ -82,7 +81,7 @@ fn apply(args: &ApplyArgs, out: &mut Output) -> Result<(), CliError> {
 }
 
 fn confirm(plan: &RecoveryPlan) -> Result<(), CliError> {
-    let is_yes = crate::confirm::ask(&format!("Permanently remove {} from the cluster?", missing_voters(plan)));
+    let is_yes = crate::input::confirm::ask(&format!("Permanently remove {} from the cluster?", missing_voters(plan)));
     if is_yes { Ok(()) } else { Err(not_confirmed()) }
 }
 

@@ -6,8 +6,7 @@
 use std::sync::mpsc;
 
 use super::Prompt;
-use crate::code::Code;
-use crate::error::CliError;
+use crate::error::{CliError, Code};
 use outboard_interchange::text;
 use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
 use rustyline::Editor;

@@ -12,19 +12,18 @@ mod step;
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
-use crate::code::Code;
 use crate::commands::demo::nodes::Nodes;
 use crate::commands::scan::Keys;
 use crate::commands::{engine, leader, status};
-use crate::error::CliError;
-use crate::global::Global;
-use crate::json;
-use crate::output::Output;
-use crate::reply;
-use crate::session;
+use crate::error::{CliError, Code};
+use crate::input::global::Global;
+use crate::output::json;
+use crate::output::reply;
+use crate::output::{Output, print_error};
+use crate::remote::session;
+use crate::remote::value::{self, Found};
 use crate::terminal::one_line;
 use crate::units;
-use crate::value::{self, Found};
 use clap::Args;
 use lines::Lines;
 use outboard_client::{Client, Reply};
@@ -128,7 +127,7 @@ impl Shell<'_> {
                 },
                 Err(what) => CliError::new(Code::Usage, what),
             };
-            error.print(out.format(), self.global.quiet);
+            print_error(&error, out.format(), self.global.quiet);
         }
         Ok(())
     }

@@ -4,8 +4,8 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::confirm;
 use crate::hint;
+use crate::input::confirm;
 use crate::terminal;
 use rustyline::completion::Completer;
 use rustyline::highlight::Highlighter;

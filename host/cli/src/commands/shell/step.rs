@@ -1,9 +1,8 @@
 //! Parses the commands of the shell.
 
-use crate::code::Code;
 use crate::commands::engine::upgrade::Options;
 use crate::did_you_mean;
-use crate::error::CliError;
+use crate::error::{CliError, Code};
 use outboard_wire::conversion_check::TableName;
 
 /// The output of `help`.

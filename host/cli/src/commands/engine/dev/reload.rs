@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use crate::code::Code;
 use crate::commands::engine::component::{self, Component};
 use crate::commands::engine::project::Project;
 use crate::commands::engine::{push, upgrade};
 use crate::commands::shell::Prompt;
-use crate::error::CliError;
-use crate::global::Global;
+use crate::error::{CliError, Code};
+use crate::input::global::Global;
+use crate::output::print_error;
 use crate::units;
 use outboard_client::Client;
 use outboard_wire::client::engine_title;
@@ -49,7 +49,7 @@ impl Reloader<'_> {
 
     /// Shows why the cluster does not run the project as it is saved.
     pub(super) async fn report(&self, error: &CliError) {
-        error.print(self.global.output, self.global.quiet);
+        print_error(error, self.global.output, self.global.quiet);
         let running = self.running().await.map_or("the old engine".to_owned(), |engine| engine_title(&engine));
         self.prompt.say(&format!("{running} keeps running; save a file to try again"));
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use outboard_wire::limits::ENTRY_FUEL_MAX;
 use serde_json::{Value, json};
 
-use crate::table::{Align, columns};
+use crate::output::table::{Align, columns};
 use crate::units::thousands;
 
 /// A line of a script.

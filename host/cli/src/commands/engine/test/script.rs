@@ -10,8 +10,7 @@ use serde_json::{Value, json};
 
 use super::fuel::FuelUse;
 use super::sandboxed::Sandboxed;
-use crate::code::Code;
-use crate::error::{CliError, unreadable};
+use crate::error::{CliError, Code, unreadable};
 use crate::units::size;
 
 /// Maximum size of a script, in bytes.

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::address;
-use crate::home;
+use crate::input::address;
+use crate::input::home;
 use outboard_client::{Context, ContextError};
 use outboard_interchange::text;
 

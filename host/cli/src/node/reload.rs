@@ -4,8 +4,7 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use crate::code::Code;
-use crate::error::{CliError, unreadable};
+use crate::error::{CliError, Code, unreadable};
 use outboard_interchange::text;
 use outboard_redis::{Options, Reloads, TlsConfig, TlsError, Users};
 use tokio::runtime::Runtime;

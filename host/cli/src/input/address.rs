@@ -6,6 +6,8 @@ use outboard_identity::join::check_address;
 
 /// Default port of a node.
 pub(crate) const PORT: u16 = 4410;
+/// The port of the status page.
+pub(crate) const HTTP_PORT: u16 = 9410;
 
 /// Parses an address to listen on: `IP:PORT`, or `localhost:PORT` for `127.0.0.1:PORT`. Other names
 /// are not resolved, so that DNS does not decide who can reach a listener.
@@ -35,7 +37,7 @@ pub(crate) fn node_or_empty(text: &str) -> Result<String, String> {
 /// Parses the address of a status page, also as a browser shows it, and returns `HOST:PORT`.
 pub(crate) fn page(text: &str) -> Result<String, String> {
     let address = without_http(text)?;
-    let address = with_default_port(address, crate::http::PORT);
+    let address = with_default_port(address, HTTP_PORT);
     check_address(&address).map(|()| address)
 }
 

@@ -5,10 +5,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::address;
-use crate::code::Code;
-use crate::error::CliError;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
+use crate::input::address;
 use crate::units;
 use clap::Args;
 use outboard_http::{Backend, NodeState, Options};
@@ -22,9 +21,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// The address without `--http`.
-const DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), PORT);
-/// The port of the status page.
-pub(crate) const PORT: u16 = 9410;
+const DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), address::HTTP_PORT);
 
 /// Flags of the HTTP listener.
 #[derive(Args, Clone, Debug, Default)]
@@ -49,7 +46,7 @@ impl FromStr for HttpAddress {
     type Err = String;
 
     fn from_str(text: &str) -> Result<HttpAddress, String> {
-        if crate::args::switch(text) == Ok(false) && !text.trim().is_empty() {
+        if crate::input::words::switch(text) == Ok(false) && !text.trim().is_empty() {
             return Ok(HttpAddress::Off);
         }
         address::listener(address::without_http(text)?).map(HttpAddress::At).map_err(|why| format!("{why}, or off"))

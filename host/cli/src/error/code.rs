@@ -236,7 +236,7 @@ codes! {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::Cli;
+    use crate::program::args::Cli;
     use clap::{Command, CommandFactory};
     use outboard_sandbox::AdmissionError;
     use std::collections::BTreeSet;
@@ -293,7 +293,7 @@ mod tests {
         let (exports, imports) = Code::NotAnEngine.explanation().split_once(" imports ").expect("it names both");
         let refusal = AdmissionError::ForbiddenImports { names: Vec::new() }.to_string();
         assert_eq!(named(imports, PACKAGE), named(&refusal, PACKAGE));
-        let (_, world) = include_str!("../../../wit/engine.wit").split_once("\nworld engine {").expect("it has one");
+        let (_, world) = include_str!("../../../../wit/engine.wit").split_once("\nworld engine {").expect("it has one");
         let (world, _) = world.split_once('}').expect("the world ends");
         assert_eq!(named(exports, PACKAGE), named(world, "\n  export "));
         let mut others = Code::all().filter(|code| *code != Code::NotAnEngine);

@@ -1,8 +1,7 @@
 //! Converts the errors of nodes: a data directory that could not be created, a node that did not
 //! start, and a node that halted.
 
-use crate::code::Code;
-use crate::error::CliError;
+use crate::error::{CliError, Code};
 use outboard_node::formation::FormError;
 use outboard_node::{Halt, HaltKind, StartError};
 

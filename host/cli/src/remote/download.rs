@@ -2,8 +2,7 @@
 
 use std::io::{self, Read};
 
-use crate::code::Code;
-use crate::error::CliError;
+use crate::error::{CliError, Code};
 use bytes::Bytes;
 use indicatif::ProgressBar;
 use outboard_client::{BackupStream, ClientError};

@@ -1,6 +1,6 @@
 //! Formats the replies of an engine as text, JSON and raw bytes.
 
-use crate::json;
+use crate::output::json;
 use outboard_client::Reply;
 use serde_json::{Value, json};
 

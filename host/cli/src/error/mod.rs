@@ -1,8 +1,11 @@
 //! The error type of all commands: a code, a message and a hint about what to do next.
 
-use crate::code::Code;
-use crate::global::Format;
-use crate::terminal::{one_line, printable_json};
+mod code;
+pub(crate) mod node;
+
+pub(crate) use code::Code;
+
+use crate::terminal::one_line;
 use outboard_client::{ClientError, ContextError};
 use outboard_embedded::redis_only_commands;
 use outboard_interchange::piece::UnknownForm;
@@ -46,15 +49,6 @@ impl CliError {
     pub(crate) fn with_context(mut self, what: &str) -> CliError {
         self.message = format!("{what}: {}", self.message);
         self
-    }
-
-    /// Prints the error to stderr in the given format.
-    pub(crate) fn print(&self, format: Format, quiet: bool) {
-        let format = if crate::hint::is_json() { Format::Json } else { format };
-        match format {
-            Format::Json | Format::Jsonl => eprintln!("{}", printable_json(&self.document().to_string())),
-            Format::Text | Format::Raw => eprint!("{}", self.text(quiet)),
-        }
     }
 
     pub(crate) fn document(&self) -> serde_json::Value {

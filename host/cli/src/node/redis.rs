@@ -5,10 +5,9 @@
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::path::PathBuf;
 
-use crate::code::Code;
-use crate::config::Config;
-use crate::error::CliError;
-use crate::reload::CredentialFiles;
+use crate::error::{CliError, Code};
+use crate::node::config::Config;
+use crate::node::reload::CredentialFiles;
 use clap::Args;
 use outboard_node::{Gateway, Node};
 use outboard_redis::limits::{MASTER_NAME_BYTES_MAX, MASTER_NAMES_MAX, THREADS_MAX};
@@ -24,7 +23,7 @@ use std::sync::Arc;
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct RedisArgs {
     /// Serve Redis clients at this address; requires TLS or users unless it is a loopback address
-    #[arg(long, env = "OUTBOARD_REDIS", value_name = "IP:PORT", value_parser = crate::address::listener)]
+    #[arg(long, env = "OUTBOARD_REDIS", value_name = "IP:PORT", value_parser = crate::input::address::listener)]
     pub(crate) redis: Option<SocketAddr>,
     /// Address to which clients of Sentinel and Redis Cluster are sent [default: that of --redis;
     /// for 0.0.0.0, the node's host]

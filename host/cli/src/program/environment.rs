@@ -7,10 +7,9 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 
-use crate::args::Cli;
-use crate::code::Code;
 use crate::did_you_mean::distance;
-use crate::error::CliError;
+use crate::error::{CliError, Code};
+use crate::program::args::Cli;
 use clap::CommandFactory;
 
 const PREFIX: &str = "OUTBOARD_";

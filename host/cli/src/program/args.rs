@@ -1,18 +1,18 @@
 //! The command tree. The flags of each command are in its module, those of all commands in
-//! `global.rs`.
+//! `input/global.rs`.
 
 use crate::commands::{
     backup, bench, client, cluster, config, data, debug, demo, engine, explain, export, import, join, leader, limits,
     manual, member, recover, redis, scan, shell, start, time, token, top, watch,
 };
-use crate::global::Global;
-use crate::home;
+use crate::input::global::Global;
+use crate::input::home;
+use crate::input::words::switch;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Arg, ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::any::TypeId;
 use std::ffi::OsString;
 use std::path::PathBuf;
-use std::str::FromStr;
 use std::sync::LazyLock;
 
 static VERSION: LazyLock<String> = LazyLock::new(outboard_wire::version_text);
@@ -132,24 +132,10 @@ pub(crate) fn command() -> clap::Command {
     with_parsers(Cli::command())
 }
 
-/// Parses the value of a switch in a variable or a file. An empty variable is off.
-pub(crate) fn switch(text: &str) -> Result<bool, String> {
-    match text.trim().to_lowercase().as_str() {
-        "true" | "yes" | "on" | "1" => Ok(true),
-        "false" | "no" | "off" | "0" | "" => Ok(false),
-        _ => Err("expected true or false".to_owned()),
-    }
-}
-
-/// Parses an item of a list, without the spaces around its commas.
-pub(crate) fn item<T: FromStr>(text: &str) -> Result<T, T::Err> {
-    text.trim().parse()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::global::Format;
+    use crate::output::Format;
     use std::time::Duration;
 
     #[test]

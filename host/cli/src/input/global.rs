@@ -1,6 +1,7 @@
 //! The flags that every command accepts.
 
-use crate::address;
+use crate::input::address;
+use crate::output::Format;
 use crate::units;
 use clap::{Args, ValueEnum};
 use std::time::Duration;
@@ -54,23 +55,4 @@ pub(crate) enum ReadConsistency {
     Stale,
     /// Linearizable, but served by the node that is asked
     Follower,
-}
-
-/// An output format.
-#[derive(Copy, Clone, Eq, PartialEq, Debug, ValueEnum)]
-pub(crate) enum Format {
-    /// Readable text
-    Text,
-    /// One JSON document, or one line for each item of a stream
-    Json,
-    /// JSON with each document on one line
-    Jsonl,
-    /// Unchanged bytes, with nothing added
-    Raw,
-}
-
-impl Format {
-    pub(crate) fn is_json(self) -> bool {
-        matches!(self, Format::Json | Format::Jsonl)
-    }
 }

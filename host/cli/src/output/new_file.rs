@@ -5,8 +5,7 @@ use std::fs::File;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
-use crate::code::Code;
-use crate::error::{CliError, unwritable};
+use crate::error::{CliError, Code, unwritable};
 use tempfile::NamedTempFile;
 
 /// The destination of a result.

@@ -6,9 +6,8 @@
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 
-use crate::code::Code;
-use crate::error::CliError;
-use crate::global::Format;
+use crate::error::{CliError, Code};
+use crate::output::Format;
 use crate::terminal::{one_line, printable, printable_json};
 use serde_json::Value;
 

@@ -5,11 +5,10 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::address;
-use crate::code::Code;
-use crate::error::{CliError, unreadable};
+use crate::error::node::not_formed;
+use crate::error::{CliError, Code, unreadable};
 use crate::hint::hint;
-use crate::node_error::not_formed;
+use crate::input::address;
 use outboard_identity::Token;
 use outboard_identity::join::JoinRejection;
 use outboard_interchange::text;
@@ -166,7 +165,7 @@ pub(crate) fn not_joined(error: EnrolError) -> CliError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::address::PORT;
+    use crate::input::address::PORT;
 
     #[tokio::test]
     async fn a_malformed_address_is_reported_at_once_with_the_expected_format() {

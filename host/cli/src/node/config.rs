@@ -14,15 +14,16 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use crate::address;
-use crate::args;
-use crate::code::Code;
-use crate::commands::engine::component;
 use crate::did_you_mean;
-use crate::error::{CliError, unreadable};
-use crate::home;
+use crate::error::{CliError, Code, unreadable};
+use crate::input::address;
+use crate::input::home;
+use crate::input::words;
 use outboard_interchange::text;
 use toml::{Table, Value};
+
+/// The engine with which a new cluster starts unless the user selects another.
+pub(crate) const DEFAULT_ENGINE: &str = "redis";
 
 /// A setting: its key in the file, its environment variable and its default as `config show` prints
 /// it.
@@ -35,7 +36,7 @@ pub(crate) struct Key {
 /// All settings.
 pub(crate) const KEYS: [Key; 23] = [
     Key { name: "data-dir", environment: "OUTBOARD_DATA_DIR", default: "" },
-    Key { name: "engine", environment: "OUTBOARD_ENGINE", default: component::DEFAULT },
+    Key { name: "engine", environment: "OUTBOARD_ENGINE", default: DEFAULT_ENGINE },
     Key { name: "listen", environment: "OUTBOARD_LISTEN", default: "" },
     Key { name: "advertise", environment: "OUTBOARD_ADVERTISE", default: "" },
     Key { name: "name", environment: "OUTBOARD_NAME", default: "" },
@@ -104,7 +105,7 @@ impl Config {
     /// Returns whether the file turns a switch on. A variable that is set overrides the file.
     pub(crate) fn is_on(&self, key: &str) -> Result<bool, CliError> {
         let is_overridden = KEYS.iter().any(|known| known.name == key && std::env::var_os(known.environment).is_some());
-        Ok(self.parsed(key, args::switch)? == Some(true) && !is_overridden)
+        Ok(self.parsed(key, words::switch)? == Some(true) && !is_overridden)
     }
 
     /// Returns the value of a key, converted by `parse`.

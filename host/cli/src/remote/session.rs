@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use crate::code::Code;
-use crate::contexts;
-use crate::error::CliError;
-use crate::global::{Global, ReadConsistency};
+use crate::error::{CliError, Code};
+use crate::input::global::{Global, ReadConsistency};
+use crate::remote::contexts;
 use crate::units;
 use outboard_client::{Client, ClientError, Consistency, Context, Options};
 use tokio::time::{Instant, sleep, timeout_at};

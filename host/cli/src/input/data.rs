@@ -5,8 +5,7 @@ use std::ffi::OsStr;
 use std::io::{self, Read};
 use std::path::Path;
 
-use crate::code::Code;
-use crate::error::{CliError, unreadable};
+use crate::error::{CliError, Code, unreadable};
 use clap::Args;
 use outboard_interchange::encoding;
 use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};

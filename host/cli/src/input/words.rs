@@ -1,0 +1,17 @@
+//! Parses switches and the items of lists.
+
+use std::str::FromStr;
+
+/// Parses the value of a switch in a variable or a file. An empty variable is off.
+pub(crate) fn switch(text: &str) -> Result<bool, String> {
+    match text.trim().to_lowercase().as_str() {
+        "true" | "yes" | "on" | "1" => Ok(true),
+        "false" | "no" | "off" | "0" | "" => Ok(false),
+        _ => Err("expected true or false".to_owned()),
+    }
+}
+
+/// Parses an item of a list, without the spaces around its commas.
+pub(crate) fn item<T: FromStr>(text: &str) -> Result<T, T::Err> {
+    text.trim().parse()
+}

@@ -1,0 +1,8 @@
+//! Reaches a cluster: contexts, clients, joining with a token, and reads that take more than one
+//! response.
+
+pub(crate) mod contexts;
+pub(crate) mod download;
+pub(crate) mod enrol;
+pub(crate) mod session;
+pub(crate) mod value;
