@@ -9,10 +9,13 @@ use std::time::{Duration, SystemTime};
 
 use crate::commands::status;
 use crate::error::{CliError, unwritable};
-use crate::global::Global;
 use crate::hint::hint;
+use crate::input::address;
+use crate::input::global::Global;
+use crate::node::http;
 use crate::output::Output;
-use crate::{address, http, json, session};
+use crate::output::json;
+use crate::remote::session;
 use clap::{Args, Subcommand};
 use outboard_client::{Client, ClientError};
 use serde_json::{Value, json};

@@ -7,18 +7,17 @@
 use std::collections::VecDeque;
 use std::ffi::OsString;
 
-use crate::code::Code;
-use crate::error::CliError;
-use crate::global::Format;
-use crate::global::Global;
+use crate::error::{CliError, Code};
 use crate::input::Encoding;
-use crate::output::Output;
-use crate::piece::Piece;
-use crate::value::{self, Collection, Found};
-use crate::{json, session};
+use crate::input::global::Global;
+use crate::output::json;
+use crate::output::{Format, Output};
+use crate::remote::session;
+use crate::remote::value::{self, Collection, Found};
 use bytes::Bytes;
 use clap::Args;
-use outboard_client::{Client, ClientError, Reply};
+use outboard_client::{Client, Reply};
+use outboard_interchange::piece::Piece;
 use serde_json::json;
 use tokio::task::JoinSet;
 
@@ -187,7 +186,7 @@ impl Keys {
                 self.cursor = (next.as_ref() != b"0").then_some(next);
                 Ok(Some(keys))
             }
-            Err(ClientError::Rejected(text)) if text.contains("unknown command") => {
+            Err(error) if self.client.lacks_command("SCAN", &error).await => {
                 let command: [&[u8]; 2] = [b"KEYS", &self.pattern];
                 let reply = self.client.command(command).idempotent(true).await?;
                 Ok(Some(byte_strings(reply)?))

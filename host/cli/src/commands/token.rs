@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
-use crate::code::Code;
-use crate::error::CliError;
-use crate::global::Global;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::table::{Align, columns};
-use crate::{json, session, units};
+use crate::output::json;
+use crate::output::table::{Align, columns};
+use crate::remote::session;
+use crate::units;
 use clap::{Args, Subcommand};
 use outboard_client::{Client, ClientError, Context};
 use outboard_identity::{Token, TokenId};
@@ -146,9 +147,7 @@ pub(crate) async fn create(
 
 /// Converts a client error. For a conflict, the list of tokens shows the reason.
 fn refused(error: ClientError) -> CliError {
-    let is_conflict = matches!(error, ClientError::Conflict(_));
-    let cli_error = CliError::from(error);
-    if is_conflict { cli_error.help("outboard token list") } else { cli_error }
+    CliError::from(error).conflict_shown_by("token list")
 }
 
 async fn list(global: &Global, out: &mut Output) -> Result<(), CliError> {

@@ -3,13 +3,13 @@
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
-use crate::code::Code;
-use crate::error::CliError;
-use crate::global::Global;
+use crate::error::{CliError, Code};
+use crate::input::address;
+use crate::input::global::Global;
+use crate::node::http;
 use crate::output::Output;
 use crate::terminal::one_line;
 use crate::units;
-use crate::{address, http};
 use clap::Args;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyEvent, KeyModifiers};
 use ratatui::layout::{Constraint, Layout, Rect};

@@ -6,13 +6,12 @@
 //! that trusts two authorities neither signs certificates nor fetches or sends a key.
 
 use super::{RenewArgs, RenewalTarget, check_cluster, check_empty, unusable};
-use crate::code::Code;
-use crate::error::CliError;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
 use crate::output::Output;
-use crate::text;
 use clap::{Args, Subcommand};
 use outboard_identity::{Authority, Credentials, Validity};
+use outboard_interchange::text;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 

@@ -8,7 +8,8 @@ use super::project::Project;
 use crate::error::CliError;
 use crate::hint::hint;
 use crate::output::Output;
-use crate::{json, units};
+use crate::output::json;
+use crate::units;
 use outboard_wire::client::engine_title;
 
 pub(super) fn run(out: &mut Output) -> Result<(), CliError> {

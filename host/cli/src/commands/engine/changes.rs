@@ -3,12 +3,13 @@
 
 use super::checks;
 use super::target::find_staged;
-use crate::code::Code;
-use crate::error::CliError;
-use crate::global::Global;
+use crate::error::{CliError, Code};
 use crate::hint::hint;
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::{json, session, units};
+use crate::output::json;
+use crate::remote::session;
+use crate::units;
 use outboard_wire::client::Upgraded;
 use outboard_wire::conversion_check::ConversionChecks;
 use outboard_wire::engine_change::{ChangeEnd, ConversionProgress, EngineChange};

@@ -2,9 +2,10 @@
 //! decides whether their results permit the switch.
 
 use super::upgrade::Options;
-use crate::code::Code;
-use crate::error::CliError;
-use crate::{confirm, hint, units};
+use crate::error::{CliError, Code};
+use crate::hint;
+use crate::input::confirm;
+use crate::units;
 use indicatif::ProgressBar;
 use outboard_client::{Client, ClientError};
 use outboard_wire::command::EngineRecord;

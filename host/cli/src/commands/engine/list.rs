@@ -2,10 +2,12 @@
 
 use crate::commands::leader::name_of;
 use crate::error::CliError;
-use crate::global::Global;
+use crate::input::global::Global;
 use crate::output::Output;
-use crate::table::{Align, columns};
-use crate::{json, session, units};
+use crate::output::json;
+use crate::output::table::{Align, columns};
+use crate::remote::session;
+use crate::units;
 use outboard_wire::bulk::Readiness;
 use outboard_wire::client::EngineInfo;
 use outboard_wire::status::ClusterStatus;

@@ -12,20 +12,22 @@ mod step;
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
-use crate::code::Code;
 use crate::commands::demo::nodes::Nodes;
 use crate::commands::scan::Keys;
 use crate::commands::{engine, leader, status};
-use crate::encoding::show;
-use crate::error::CliError;
-use crate::global::Global;
-use crate::output::Output;
+use crate::error::{CliError, Code};
+use crate::input::global::Global;
+use crate::output::json;
+use crate::output::reply;
+use crate::output::{Output, print_error};
+use crate::remote::session;
+use crate::remote::value::{self, Found};
 use crate::terminal::one_line;
-use crate::value::{self, Found};
-use crate::{json, reply, session, units};
+use crate::units;
 use clap::Args;
 use lines::Lines;
 use outboard_client::{Client, Reply};
+use outboard_interchange::encoding::show;
 pub(crate) use prompt::Prompt;
 use script::Line;
 use serde_json::{Value, json};
@@ -125,7 +127,7 @@ impl Shell<'_> {
                 },
                 Err(what) => CliError::new(Code::Usage, what),
             };
-            error.print(out.format(), self.global.quiet);
+            print_error(&error, out.format(), self.global.quiet);
         }
         Ok(())
     }

@@ -1,0 +1,281 @@
+//! Connects the Redis listener to a node, because the crates of the listener and of the node do not
+//! depend on each other. Also contains the flags of the listener. The listener binds its address
+//! before the node starts.
+
+use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::path::PathBuf;
+
+use crate::error::{CliError, Code};
+use crate::node::config::Config;
+use crate::node::reload::CredentialFiles;
+use clap::Args;
+use outboard_node::{Gateway, Node};
+use outboard_redis::limits::{MASTER_NAME_BYTES_MAX, MASTER_NAMES_MAX, THREADS_MAX};
+use outboard_redis::{Backend, Options, UpgradeHint};
+use outboard_sandbox::Manifest;
+use outboard_wire::entry_limits::Limit;
+use outboard_wire::gateway::{GatewayRequest, NodeSummary, Submission};
+use outboard_wire::limits::MemoryBudget;
+use outboard_wire::listeners::{Advertised, Endpoint};
+use std::sync::Arc;
+
+/// Flags of the Redis listener.
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct RedisArgs {
+    /// Serve Redis clients at this address; requires TLS or users unless it is a loopback address
+    #[arg(long, env = "OUTBOARD_REDIS", value_name = "IP:PORT", value_parser = crate::input::address::listener)]
+    pub(crate) redis: Option<SocketAddr>,
+    /// Address to which clients of Sentinel and Redis Cluster are sent [default: that of --redis;
+    /// for 0.0.0.0, the node's host]
+    #[arg(long, env = "OUTBOARD_REDIS_ADVERTISE", value_name = "HOST:PORT", value_parser = advertised)]
+    pub(crate) redis_advertise: Option<Endpoint>,
+    /// Appear to Redis clients as a Redis Cluster with one shard
+    #[arg(long, env = "OUTBOARD_REDIS_CLUSTER")]
+    pub(crate) redis_cluster: bool,
+    /// Master names for Sentinel clients that choose from a list, such as redis-py [default:
+    /// mymaster,outboard]
+    #[arg(long, env = "OUTBOARD_REDIS_MASTER_NAMES", value_name = "NAME,…", value_parser = master_names)]
+    pub(crate) redis_master_names: Option<MasterNames>,
+    /// File with the users of the Redis listener; outboard redis user NAME prints a line for it,
+    /// and SIGHUP reloads it
+    #[arg(long, env = "OUTBOARD_REDIS_USERS_FILE", value_name = "FILE")]
+    pub(crate) redis_users: Option<PathBuf>,
+    /// TLS certificate chain of the Redis listener (PEM); SIGHUP reloads it and its key
+    #[arg(long, env = "OUTBOARD_REDIS_CERT_FILE", value_name = "FILE")]
+    pub(crate) redis_cert: Option<PathBuf>,
+    /// TLS private key of the Redis listener (PEM)
+    #[arg(long, env = "OUTBOARD_REDIS_KEY_FILE", value_name = "FILE")]
+    pub(crate) redis_key: Option<PathBuf>,
+    /// Keep the other writes of a MULTI or a script in which a command fails, as Redis does
+    #[arg(long, env = "OUTBOARD_REDIS_KEEP_GOING")]
+    pub(crate) redis_keep_going: bool,
+    /// Number of threads that serve Redis clients [default: half of the cores, 1 to 8]
+    #[arg(long, env = "OUTBOARD_REDIS_THREADS", value_name = "N", value_parser = threads)]
+    pub(crate) redis_threads: Option<usize>,
+}
+
+impl RedisArgs {
+    /// Takes settings from the configuration file if no flag or environment variable sets them.
+    pub(crate) fn resolve(self, file: &Config) -> Result<RedisArgs, CliError> {
+        Ok(RedisArgs {
+            redis: self.redis.map_or_else(|| file.address("redis"), |address| Ok(Some(address)))?,
+            redis_advertise: self
+                .redis_advertise
+                .map_or_else(|| file.parsed("redis-advertise", advertised), |address| Ok(Some(address)))?,
+            redis_cluster: file.is_on("redis-cluster")? || self.redis_cluster,
+            redis_master_names: self
+                .redis_master_names
+                .map_or_else(|| file.parsed("redis-master-names", master_names), |names| Ok(Some(names)))?,
+            redis_users: self.redis_users.or_else(|| file.path_of("redis-users")),
+            redis_cert: self.redis_cert.or_else(|| file.path_of("redis-cert")),
+            redis_key: self.redis_key.or_else(|| file.path_of("redis-key")),
+            redis_keep_going: file.is_on("redis-keep-going")? || self.redis_keep_going,
+            redis_threads: self
+                .redis_threads
+                .map_or_else(|| file.parsed("redis-threads", threads), |threads| Ok(Some(threads)))?,
+        })
+    }
+}
+
+fn advertised(text: &str) -> Result<Endpoint, String> {
+    let is_reachable = |at: &Endpoint| at.port != 0 && !at.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
+    let expected = || "expected HOST:PORT to which a client can connect, such as db1.example.com:6379".to_owned();
+    Endpoint::parse(text.trim()).filter(is_reachable).ok_or_else(expected)
+}
+
+fn threads(text: &str) -> Result<usize, String> {
+    let count = text.trim().parse().ok().filter(|count| (1..=THREADS_MAX).contains(count));
+    count.ok_or_else(|| format!("expected a number of threads from 1 to {THREADS_MAX}"))
+}
+
+/// The value of `--redis-master-names`.
+#[derive(Clone, Debug)]
+pub(crate) struct MasterNames(Vec<String>);
+
+fn master_names(text: &str) -> Result<MasterNames, String> {
+    let names: Vec<String> = text.split(',').map(|name| name.trim().to_owned()).collect();
+    if names.len() > MASTER_NAMES_MAX || !names.iter().all(|name| outboard_redis::is_master_name(name.as_bytes())) {
+        return Err(format!(
+            "expected up to {MASTER_NAMES_MAX} names with commas between them, each of 1 to {MASTER_NAME_BYTES_MAX} \
+             printable ASCII characters without spaces"
+        ));
+    }
+    Ok(MasterNames(names))
+}
+
+/// A listener that is bound to its address but does not serve clients yet.
+pub(crate) struct Listener {
+    socket: TcpListener,
+    address: SocketAddr,
+    /// The address for clients, if it does not follow from `address`.
+    advertised: Option<Endpoint>,
+    files: CredentialFiles,
+    options: Options,
+    /// The number of threads, if it does not follow from the cores.
+    threads: Option<usize>,
+}
+
+impl Listener {
+    /// Binds the listener that the flags describe, for a node with this memory budget. Returns
+    /// `None` without `--redis`.
+    pub(crate) fn prepare(args: &RedisArgs, memory: MemoryBudget) -> Result<Option<Listener>, CliError> {
+        let Some(address) = args.redis else {
+            let stray = [&args.redis_users, &args.redis_cert, &args.redis_key].into_iter().any(Option::is_some);
+            let stray = stray || args.redis_advertise.is_some() || args.redis_cluster;
+            let stray = stray || args.redis_master_names.is_some() || args.redis_threads.is_some();
+            let without = || CliError::new(Code::Usage, "the settings of the Redis listener need its address");
+            return if stray { Err(without().help("use --redis IP:PORT")) } else { Ok(None) };
+        };
+        if args.redis_cert.is_some() != args.redis_key.is_some() {
+            return Err(CliError::new(Code::Usage, "TLS needs a certificate and its key").help(PROTECT));
+        }
+        let files = CredentialFiles::new(args.redis_cert.clone().zip(args.redis_key.clone()), args.redis_users.clone());
+        let usual = files.read_into(usual_options(memory))?;
+        let master_names = args.redis_master_names.clone().map_or_else(|| usual.master_names.clone(), |names| names.0);
+        let options =
+            Options { keeps_going: args.redis_keep_going, is_cluster: args.redis_cluster, master_names, ..usual };
+        outboard_redis::check_exposure(address, &options)
+            .map_err(|exposed| CliError::new(Code::Usage, exposed.to_string()).help(PROTECT))?;
+        let (advertised, threads) = (args.redis_advertise.clone(), args.redis_threads);
+        Ok(Some(Listener { advertised, files, threads, ..Listener::bind(address, options)? }))
+    }
+
+    /// Binds a listener without TLS and users to a loopback address, for a node with the smallest
+    /// memory budget.
+    pub(crate) fn on_loopback(address: SocketAddr) -> Result<Listener, CliError> {
+        assert!(address.ip().is_loopback(), "a listener without TLS and users must be on loopback");
+        Listener::bind(address, usual_options(MemoryBudget::new(MemoryBudget::MIN)))
+    }
+
+    fn bind(address: SocketAddr, options: Options) -> Result<Listener, CliError> {
+        let taken = |error| {
+            CliError::new(Code::AddressInUse, format!("cannot listen for Redis clients on {address}: {error}"))
+                .help("find the program with ss -ltnp, or use --redis IP:PORT")
+        };
+        let socket = TcpListener::bind(address).map_err(taken)?;
+        socket.set_nonblocking(true).map_err(taken)?;
+        let address = socket.local_addr().map_err(taken)?;
+        Ok(Listener { socket, address, advertised: None, files: CredentialFiles::default(), options, threads: None })
+    }
+
+    /// Returns the address that the listener is bound to.
+    pub(crate) fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Returns the files that SIGHUP reloads.
+    pub(crate) fn credential_files(&self) -> CredentialFiles {
+        self.files.clone()
+    }
+
+    /// Serves clients on separate threads until the node stops.
+    pub(crate) fn serve(self, node: &Node) {
+        let backend = NodeBackend(node.gateway());
+        let Listener { socket, address, advertised, options, threads, .. } = self;
+        let cores = || std::thread::available_parallelism().map_or(1, usize::from);
+        let threads = threads.unwrap_or_else(|| outboard_redis::default_threads(cores()));
+        let advertised = advertised.map_or_else(|| Advertised::of_listener(address), Advertised::At);
+        let not_served = move |error| tracing::error!(%address, %error, "cannot start the Redis listener");
+        let started = node.spawn("redis", move || async move {
+            match tokio::net::TcpListener::from_std(socket) {
+                Ok(listener) => {
+                    backend.0.advertise(advertised);
+                    let Err(error) = outboard_redis::serve_on_threads(listener, options, backend, threads).await;
+                    not_served(error);
+                }
+                Err(error) => not_served(error),
+            }
+        });
+        started.unwrap_or_else(not_served);
+    }
+}
+
+const PROTECT: &str = "use --redis-cert FILE and --redis-key FILE, or --redis-users FILE";
+
+fn usual_options(memory: MemoryBudget) -> Options {
+    let text = "(the engine `redis` has this; see: outboard engine upgrade redis --dry-run)";
+    let upgrade_hint = Some(UpgradeHint { commands: outboard_embedded::redis_only_commands(), text });
+    Options { upgrade_hint, ..Options::within(memory) }
+}
+
+/// Implements the backend of the Redis listener with a node.
+#[derive(Clone)]
+struct NodeBackend(Gateway);
+
+impl Backend for NodeBackend {
+    fn submit(&self, requests: Vec<GatewayRequest>) {
+        self.0.submit(requests);
+    }
+
+    fn submit_all(&self, requests: Vec<Submission>) {
+        self.0.submit_all(requests);
+    }
+
+    fn manifest_version(&self) -> Option<u64> {
+        Some(self.0.manifest_version())
+    }
+
+    fn manifest(&self) -> Option<Arc<Manifest>> {
+        self.0.manifest()
+    }
+
+    fn summary(&self) -> NodeSummary {
+        self.0.summary()
+    }
+
+    fn on_lookup(&self) {
+        self.0.on_lookup();
+    }
+
+    fn on_refusal(&self, limit: Limit) {
+        self.0.metrics().count_refusal(limit, "a command of a Redis client".to_owned());
+    }
+
+    fn watch_unread_replies(&self, excess: Box<dyn Fn() -> usize + Send + Sync>) {
+        self.0.watch_unread_replies(excess);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn options_error(args: RedisArgs) -> CliError {
+        Listener::prepare(&args, MemoryBudget::default()).map(drop).expect_err("refused")
+    }
+
+    #[test]
+    fn off_loopback_it_wants_tls_or_users_and_says_so() {
+        let error = options_error(RedisArgs { redis: Some(([0, 0, 0, 0], 0).into()), ..RedisArgs::default() });
+        assert_eq!(error.code, Code::Usage);
+        assert!(error.message.contains("0.0.0.0:0") && error.help.is_some_and(|help| help.contains("--redis-users")));
+    }
+
+    #[test]
+    fn half_of_what_tls_needs_and_settings_without_an_address_are_refused() {
+        let loopback = Some(([127, 0, 0, 1], 0).into());
+        let half = RedisArgs { redis: loopback, redis_cert: Some("x.pem".into()), ..RedisArgs::default() };
+        assert_eq!(options_error(half).code, Code::Usage);
+        let stray = RedisArgs { redis_users: Some("users".into()), ..RedisArgs::default() };
+        assert_eq!(options_error(stray).code, Code::Usage);
+        let missing = RedisArgs { redis: loopback, redis_users: Some("/no/such/file".into()), ..RedisArgs::default() };
+        assert_eq!(options_error(missing).code, Code::ReadFile);
+    }
+
+    #[test]
+    fn the_number_of_threads_has_bounds_and_needs_a_listener() {
+        assert_eq!(["1", " 64 "].map(threads), [Ok(1), Ok(64)]);
+        for wrong in ["0", "65", "-1", "", "two", "1.5"] {
+            assert_eq!(threads(wrong), Err("expected a number of threads from 1 to 64".to_owned()), "{wrong}");
+        }
+        assert_eq!(options_error(RedisArgs { redis_threads: Some(2), ..RedisArgs::default() }).code, Code::Usage);
+    }
+
+    #[test]
+    fn a_taken_port_is_named() {
+        let first = Listener::on_loopback(([127, 0, 0, 1], 0).into()).expect("free");
+        let error = options_error(RedisArgs { redis: Some(first.address()), ..RedisArgs::default() });
+        assert_eq!(error.code, Code::AddressInUse);
+        assert!(error.message.contains(&first.address().to_string()), "{}", error.message);
+    }
+}
