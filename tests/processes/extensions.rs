@@ -50,8 +50,8 @@ fn a_default_cluster_takes_the_rate_limiter_without_a_conversion_and_goes_back()
 fn the_tables_of_an_extension_are_converted_even_after_another_engine_has_run() {
     let examples = Examples::new();
     let [first, second] = examples.build([
-        ("counts", "engines/kv/tests/extending/counts.rs"),
-        ("counts_2", "engines/kv/tests/extending/counts_2.rs"),
+        ("counts", "engines/kv/tests/kv/extending/counts.rs"),
+        ("counts_2", "engines/kv/tests/kv/extending/counts_2.rs"),
     ]);
     let mut cluster = Cluster::start_with_redis(OUTBOARD, 1);
     let upgrade = |cluster: &Cluster, engine: &str| {

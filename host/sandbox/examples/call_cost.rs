@@ -4,7 +4,7 @@
 //! followed by the same work without the sandbox; the difference is the overhead of the sandbox.
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
-#[path = "../tests/common/mod.rs"]
+#[path = "../tests/sandbox/common/mod.rs"]
 mod common;
 
 use std::hint::black_box;

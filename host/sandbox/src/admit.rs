@@ -4,7 +4,7 @@
 //!
 //! Every [`AdmissionError`] is shown to the author of the engine at `push`, so it says what is
 //! wrong and what to do. The same bytes get the same result on every node with the same limits,
-//! except for [`AdmissionError::Node`]. The tests are in `tests/admission.rs`.
+//! except for [`AdmissionError::Node`]. The tests are in `tests/sandbox/admission.rs`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -17,8 +17,8 @@
 //!
 //! Invariants: after a call, the [`Transaction`] of the store contains the writes of all commands
 //! if all succeeded, and none otherwise. An instance that failed is never used again. A fault of
-//! the node is never stored as an outcome. The tests are in `tests/outcomes.rs`,
-//! `tests/determinism.rs` and `tests/transactions.rs`.
+//! the node is never stored as an outcome. The tests are in `tests/sandbox/outcomes.rs`,
+//! `tests/sandbox/determinism.rs` and `tests/sandbox/transactions.rs`.
 
 use crate::component::{CommandSpec, Component};
 use crate::host::Tables;

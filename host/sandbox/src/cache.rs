@@ -12,7 +12,8 @@
 //! write, a disk error or a file of another build, but not against an attacker, because a secret
 //! key would have to be stored in the same directory. Files are never sent to other machines.
 //!
-//! A directory without write access causes only a warning. The tests are in `tests/cache.rs`.
+//! A directory without write access causes only a warning. The tests are in
+//! `tests/sandbox/cache.rs`.
 
 use std::fs;
 use std::hash::{Hash, Hasher};

@@ -10,8 +10,8 @@ use crate::limits::{GUEST_STACK_BYTES, Limits};
 /// with other fuel costs, a setting below that a guest can observe, the fuel prices of host calls,
 /// the stack size, the limits for the writes and replies of an entry, or the rules for replies.
 const ENVIRONMENT_REVISION: u32 = 5;
-/// Major version of wasmtime. Even a patch release may change fuel costs: `tests/determinism.rs`
-/// pins them.
+/// Major version of wasmtime. Even a patch release may change fuel costs:
+/// `tests/sandbox/determinism.rs` pins them.
 const WASMTIME_LINE: u32 = 48;
 /// Release 654df0a hashed the name of its architecture. All architectures use this one, so that its
 /// nodes on x86 have the same environment as newer nodes.

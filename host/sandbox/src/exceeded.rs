@@ -1,8 +1,8 @@
 //! Names the limit that an engine has hit: for clients, and for the author of a refused engine.
 //!
 //! Sessions keep the errors of clients and count their bytes. So another wording of
-//! [`Failure::error`] needs a new format level. The tests are in `tests/admission.rs` and in the
-//! state machine's `tests/allowance.rs`.
+//! [`Failure::error`] needs a new format level. The tests are in `tests/sandbox/admission.rs` and
+//! in the state machine's `tests/allowance.rs`.
 
 use outboard_wire::entry_limits::{EntryLimits, Limit};
 use outboard_wire::limits::WAIT_KEYS_MAX;

@@ -5,7 +5,7 @@
 //! number of records (8 bytes, little-endian). The other records have no value; each of their keys
 //! is the position of an indexed key (7 bytes, big-endian), followed by that key.
 //!
-//! `tests/indexes.rs` has tests.
+//! `tests/sandbox/indexes.rs` has tests.
 
 use crate::contract::pack;
 use crate::host::{Tables, key_hash};

@@ -2,7 +2,7 @@
 //!
 //! Invariants: the tables are accessible only during a call. After a [`CallError`], the instance
 //! can't be used any more, because wasmtime does not allow another call after a trap. The owner of
-//! the instance must drop it then. The tests are in `tests/outcomes.rs`.
+//! the instance must drop it then. The tests are in `tests/sandbox/outcomes.rs`.
 
 use wasmtime::component::TypedFunc;
 use wasmtime::{OutOfMemory, Store, Trap, UpdateDeadline};

@@ -9,7 +9,7 @@
 //! If an engine has caches, they are filled from one view and are outdated on a later one. Its
 //! instance is therefore only reused while the applied index of the view stays the same. Such an
 //! engine needs a fresh instance and a call of `open` for each index. The tests are in
-//! `tests/queries.rs`.
+//! `tests/sandbox/queries.rs`.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,5 +1,7 @@
-//! Log lines of engines.
+//! Log lines of engines. This is a program of its own, because `tracing` caches for the whole
+//! process whether a line is wanted, and a test without a subscriber would turn the lines off.
 
+#[path = "sandbox/common/mod.rs"]
 mod common;
 
 use std::fmt::Debug;

@@ -4,7 +4,7 @@
 //! Recovery and the running log change it with the same four operations (append, truncate, compact,
 //! reset), so they cannot disagree. It uses eight bytes per entry; the payloads stay on disk.
 //! Truncating removes an entry immediately, so an overwritten entry is never returned. This module
-//! does no I/O. Tests: `tests/history.rs`.
+//! does no I/O. Tests: `tests/wal/history.rs`.
 
 use std::collections::VecDeque;
 

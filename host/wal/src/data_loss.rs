@@ -4,7 +4,7 @@
 //! the same number.
 //!
 //! The file is replaced atomically: written under another name, synced and renamed. `FORMAT.md`
-//! describes its content. Tests: in this file and in `tests/mending.rs`.
+//! describes its content. Tests: in this file and in `tests/wal/mending.rs`.
 
 use outboard_raft::{Index, Position, Term};
 

@@ -2,7 +2,7 @@
 //!
 //! A new file reserves its blocks with `fallocate`. A full disk is therefore noticed when a segment
 //! is created and not during an append, and later syncs do not have to write a new file size.
-//! Tests: `tests/files.rs`.
+//! Tests: `tests/wal/files.rs`.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;

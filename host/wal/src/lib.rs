@@ -28,10 +28,10 @@
 //! - `record`: encodes and decodes the file format.
 //! - `disk`: the interface to the file system, with the implementations `file_disk` and `mem_disk`.
 //!
-//! Tests: `tests/crash.rs` (a crash at every step and every byte), `tests/history.rs` (random
-//! histories compared with a model), `tests/damage.rs` (flipped bits, lost files),
-//! `tests/mending.rs` (repair of damaged logs), `tests/scrubbing.rs`, `tests/files.rs` (real
-//! files).
+//! Tests: `tests/wal/crash.rs` (a crash at every step and every byte), `tests/wal/history.rs`
+//! (random histories compared with a model), `tests/wal/damage.rs` (flipped bits, lost files),
+//! `tests/wal/mending.rs` (repair of damaged logs), `tests/wal/scrubbing.rs`, `tests/wal/files.rs`
+//! (real files).
 
 mod catalog;
 mod data_loss;

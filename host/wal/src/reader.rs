@@ -1,5 +1,5 @@
 //! Reads entries by their location on disk and verifies the checksum of each. It reads neither
-//! batch headers nor the catalog. Tests: `tests/damage.rs`.
+//! batch headers nor the catalog. Tests: `tests/wal/damage.rs`.
 
 use std::collections::VecDeque;
 

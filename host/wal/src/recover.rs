@@ -4,7 +4,7 @@
 //! Nothing is modified before the whole log has been checked. A damaged log is not modified until
 //! the caller has decided what happens to it (see `repair`). Payloads are verified but not kept, so
 //! recovery needs memory for one batch and eight bytes per entry. `FORMAT.md` specifies the rules
-//! under "Recovery". Tests: `tests/crash.rs`, `tests/damage.rs`, `tests/history.rs`.
+//! under "Recovery". Tests: `tests/wal/crash.rs`, `tests/wal/damage.rs`, `tests/wal/history.rs`.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;

@@ -7,7 +7,7 @@
 //!
 //! The new log starts with a single segment, whose number is two higher than the last one. The
 //! segment and its first batch are durable before it gets its name, so a crash leaves the damaged
-//! log or the new one. Tests: `tests/mending.rs`.
+//! log or the new one. Tests: `tests/wal/mending.rs`.
 
 use std::collections::{BTreeSet, VecDeque};
 

@@ -3,7 +3,7 @@
 //! An invalid batch in the last segment is a torn tail, unless a later batch shows that the log was
 //! durable beyond it; then it is damage. An invalid batch in any other segment is always damage.
 //! This module modifies nothing. `FORMAT.md` specifies the rules under "Recovery". Tests:
-//! `tests/crash.rs`, `tests/damage.rs`, `tests/history.rs`.
+//! `tests/wal/crash.rs`, `tests/wal/damage.rs`, `tests/wal/history.rs`.
 
 use std::collections::VecDeque;
 

@@ -6,7 +6,7 @@
 //! trusted only if it begins at the start of a segment, continues in another segment, or contains a
 //! batch that records that the beginning of the run was durable. (Recovery never cuts below a
 //! recorded durable offset.) This module modifies nothing. `FORMAT.md` specifies the rules under
-//! "Repair". Tests: `tests/mending.rs`.
+//! "Repair". Tests: `tests/wal/mending.rs`.
 
 use std::collections::VecDeque;
 

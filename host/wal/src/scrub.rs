@@ -4,7 +4,7 @@
 //! A [`Scrubber`] runs beside the log, in small steps and at the pace of its caller. It knows only
 //! the names of the files, so it can only report a suspicion: the file may have been freed and
 //! reused in the meantime. [`crate::Wal::check_segment`] confirms it. The scrubber never writes and
-//! never locks the directory. Tests: `tests/scrubbing.rs`.
+//! never locks the directory. Tests: `tests/wal/scrubbing.rs`.
 
 use std::collections::{BTreeSet, VecDeque};
 

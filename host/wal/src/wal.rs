@@ -6,7 +6,7 @@
 //! - Every entry that the catalog locates has been written to its file.
 //!
 //! After an I/O error, the log is halted permanently. It never retries, reads a clock or starts a
-//! thread. Tests: `tests/history.rs`, `tests/crash.rs`.
+//! thread. Tests: `tests/wal/history.rs`, `tests/wal/crash.rs`.
 
 use outboard_raft::{Entry, HardState, Index, Position, Terms};
 

@@ -2,7 +2,7 @@
 //! place.
 //!
 //! It verifies the checksum of a length before relying on it, and holds at most one batch or one
-//! window in memory. Tests: `tests/damage.rs`.
+//! window in memory. Tests: `tests/wal/damage.rs`.
 
 use std::io;
 

@@ -3,8 +3,8 @@
 //!
 //! An entry begins with one byte for its format level and one for the number of its command. A
 //! cluster uses the highest level among its applied entries. All stored enums have explicit numbers
-//! ([`numbered!`](crate::numbered)). `tests/formats.rs` compares every kind of entry with fixed
-//! bytes.
+//! ([`numbered!`](crate::numbered)). `tests/wire/formats.rs` compares every kind of entry with
+//! fixed bytes.
 
 use crate::access::AccessCommand;
 use crate::codec::{self, Blob, CodecError};

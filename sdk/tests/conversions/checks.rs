@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use outboard_sdk::testing::TestEngine;
 use outboard_sdk::{Converted, Engine, Record, Result, Store, Table, command, indexed};
 
-use crate::engine;
+use super::engine;
 
 const TYPED: Table<String> = Table::new(1);
 const BOTH: &[u32] = &[1, indexed(2)];

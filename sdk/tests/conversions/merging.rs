@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use outboard_sdk::testing::{MemoryTables, TestEngine};
 use outboard_sdk::{Change, Conversion, Converted, Pieces, Random, ReadTables, Record, Result, Tables, indexed};
 
-use crate::engine;
+use super::engine;
 
 /// The layout `whole/1`: user -> `name|tag|tag...`, an index by name, and the number of users.
 const USERS: u32 = 0;

@@ -7,7 +7,8 @@
 //! - [`mutations`] disables the checks of the core one by one and records which tests fail. It runs
 //!   with `cargo run --release -p outboard-model -- mutations`.
 //! - [`regressions`] lists known bugs of other systems, each with a test.
-//! - `tests/differential.rs` compares the core with another implementation on the same schedules.
+//! - `tests/checks/differential.rs` compares the core with another implementation on the same
+//!   schedules.
 //!
 //! `cargo test -p outboard-model` searches small versions of the models, runs three mutations,
 //! checks `MUTATIONS.md` against the source, and runs the last two items.

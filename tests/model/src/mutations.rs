@@ -5,8 +5,8 @@
 //! The simulator breaks guarantees of disks, nodes and clients, for example that a node syncs a
 //! write before it acknowledges it: see `outboard_sim::mutation::Mutation`, and run `cargo run
 //! --release -p outboard-sim -- --mutations`. `MUTATIONS.md` contains the results.
-//! `tests/mutations.rs` compares that table with the source code and runs the scripts on a few
-//! mutations; the full run takes a quarter of an hour and is started by hand.
+//! `tests/checks/mutations.rs` compares that table with the source code and runs the scripts on a
+//! few mutations; the full run takes a quarter of an hour and is started by hand.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -425,7 +425,7 @@ impl Copy {
         }
         caught.tests.remove("scripts::every_script_produces_the_expected_events");
         let models =
-            self.cargo(&["test", "--offline", "-q", "-p", "outboard-model", "--test", "worlds", "--no-fail-fast"])?;
+            self.cargo(&["test", "--offline", "-q", "-p", "outboard-model", "--test", "checks", "worlds::"])?;
         let violated = models.lines().filter_map(|line| line.strip_prefix("property violated in "));
         caught.models.extend(violated.map(str::to_owned));
         Ok(caught)

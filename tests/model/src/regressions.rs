@@ -3,7 +3,7 @@
 //! start of its name, a script with the ID in its first line.
 //!
 //! This module does not check whether a test really covers the bug that its name refers to.
-//! `tests/regressions.rs` checks the list.
+//! `tests/checks/regressions.rs` checks the list.
 
 use std::collections::BTreeMap;
 use std::fs;

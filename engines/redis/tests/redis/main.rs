@@ -8,6 +8,7 @@ mod batches;
 mod bitmap;
 mod elements;
 mod expiry;
+mod extending;
 mod geo;
 mod harness;
 mod hash;

@@ -3,7 +3,7 @@
 //!
 //! A suspicious segment is reported to the append worker, which checks it, and damaged tables to
 //! the core. The workers limit their read rate. Tests are in `tests/nodes/damage.rs` and
-//! `tests/nodes/tables.rs`, and in the `tests/scrubbing.rs` of the log.
+//! `tests/nodes/tables.rs`, and in the `tests/wal/scrubbing.rs` of the log.
 
 use crate::loop_sender::LoopSender;
 use crate::settings::LogOptions;

@@ -1,0 +1,30 @@
+//! Checks that the engine `kv` keeps within the limits of an entry.
+
+use crate::common::{admitted, at, reply};
+use outboard_sandbox::{Applier, Limits, Sandbox};
+use outboard_store::{MemoryStore, Store, Transaction};
+
+/// The maximum number of keys that FLUSHALL removes (`engines/kv-commands/src/keyspace.rs`).
+const FLUSHED_KEYS_MAX: usize = 15_000;
+
+#[test]
+fn the_largest_flush_fits_into_an_entry() {
+    let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
+    let kv = admitted(&sandbox, outboard_embedded::KV);
+    let mut applier = Applier::new(&sandbox, kv, 1);
+    let store = MemoryStore::new();
+    let mut index = 0;
+    let mut run = |words: &[&[u8]]| {
+        index += 1;
+        let mut txn = Transaction::new(store.view());
+        let outcome = applier.apply(&mut txn, at(index), words).expect("no fault");
+        txn.commit_command();
+        store.commit(txn.into_batch(index)).expect("memory takes it");
+        outcome
+    };
+    for key in 0..FLUSHED_KEYS_MAX {
+        // All names together have 8 MiB, which is the other limit.
+        run(&[b"SET", format!("{key:0540}").as_bytes(), b"v", b"EX", b"1000"]);
+    }
+    assert_eq!(run(&[b"FLUSHALL"]), reply("+OK\r\n"));
+}

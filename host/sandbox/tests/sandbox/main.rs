@@ -1,0 +1,16 @@
+//! Tests of the sandbox with real engines and with small hand-written components.
+
+mod admission;
+mod cache;
+mod chaos;
+mod common;
+mod determinism;
+mod exceptions;
+mod indexes;
+mod kv;
+mod outcomes;
+mod queries;
+mod redis;
+mod redis_costs;
+mod scripts;
+mod transactions;

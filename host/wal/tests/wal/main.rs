@@ -1,0 +1,9 @@
+//! Tests of the log through its public interface, on simulated and real disks.
+
+mod crash;
+mod damage;
+mod files;
+mod history;
+mod mending;
+mod scrubbing;
+mod support;

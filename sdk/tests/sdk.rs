@@ -1,0 +1,6 @@
+//! Tests of the SDK, used as the author of an engine would.
+
+mod bench;
+mod conversions;
+mod readme;
+mod rows;

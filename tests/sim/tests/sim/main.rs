@@ -1,0 +1,5 @@
+//! Tests that run whole nodes in the simulator.
+
+mod recovery;
+mod stepped;
+mod worlds;

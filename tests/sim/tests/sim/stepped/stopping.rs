@@ -1,0 +1,48 @@
+//! A leader that stops stays until its successor has won.
+
+use crate::stepped::harness::{SteppedCluster, ok};
+
+/// Returns a cluster in which one follower is away, its leader, and the other follower. That one
+/// can only win with the leader's vote.
+fn two_of_three() -> (SteppedCluster, usize, usize) {
+    let mut cluster = SteppedCluster::new();
+    let leader = cluster.until("a leader", |cluster| cluster.leader());
+    cluster.disconnected = Some((leader + 2) % 3);
+    let written = cluster.ask(leader, &["SET", "k", "v"]);
+    assert_eq!(cluster.answer(written), ok());
+    (cluster, leader, (leader + 1) % 3)
+}
+
+#[test]
+fn a_stopping_leader_stays_until_its_vote_has_elected_the_successor() {
+    let (mut cluster, leader, successor) = two_of_three();
+    let term = cluster.nodes[leader].raft().term();
+    // A vote is sent only when it is on the disk.
+    cluster.stalled = Some(leader);
+    let now = cluster.now();
+    cluster.nodes[leader].stop(now);
+    cluster.until("the request for a vote", |cluster| (cluster.nodes[leader].raft().term() > term).then_some(()));
+    cluster.tick();
+    assert_eq!((cluster.leader(), cluster.stopped.len()), (None, 0));
+    cluster.stalled = None;
+    cluster.tick();
+    assert_eq!((cluster.leader(), cluster.stopped.first()), (Some(successor), Some(&leader)));
+    assert_eq!(cluster.nodes[successor].raft().term().0, term.0 + 1, "one election was enough");
+}
+
+#[test]
+fn a_stopping_leader_tries_again_if_the_successor_catches_up_late() {
+    let (mut cluster, leader, successor) = two_of_three();
+    cluster.stalled = Some(successor);
+    // The successor cannot take over before it has this entry on its disk.
+    let written = cluster.ask(leader, &["SET", "k", "later"]);
+    cluster.tick();
+    let now = cluster.now();
+    cluster.nodes[leader].stop(now);
+    // This is longer than one transfer may take.
+    (0..30).for_each(|_| cluster.tick());
+    cluster.stalled = None;
+    assert_eq!(cluster.answer(written), ok());
+    cluster.until("the end of the leader", |cluster| cluster.stopped.first().copied());
+    assert_eq!(cluster.leader(), Some(successor));
+}

@@ -1,0 +1,160 @@
+//! An admin steps the log's time back, and no node undoes that with the time that it had before.
+
+use crate::stepped::harness::{SteppedCluster, ok};
+use bytes::Bytes;
+use outboard_node::stepped::Waiting;
+use outboard_wire::client::{AdminRequest, CommandRequest, Consistency, RequestBody, Response};
+use outboard_wire::status::LogTime;
+
+const DAY_MS: u64 = 86_400_000;
+/// Sets a key that expires an hour after the start of the test.
+const SET: [&str; 5] = ["SET", "k", "v", "EXAT", "3600"];
+
+/// Returns a cluster whose log time is a day ahead, and its leader.
+fn ahead() -> (SteppedCluster, usize) {
+    let mut cluster = SteppedCluster::with_engine(1);
+    cluster.walls_ahead_ms = DAY_MS;
+    let written = cluster.ask(0, &["SET", "old", "v"]);
+    assert_eq!(cluster.answer(written), ok());
+    cluster.walls_ahead_ms = 0;
+    (0..40).for_each(|_| cluster.tick());
+    assert!(log_time(&mut cluster, 0).needs_step());
+    let leader = cluster.leader().expect("a leader has answered");
+    (cluster, leader)
+}
+
+fn log_time(cluster: &mut SteppedCluster, node: usize) -> LogTime {
+    let asked = cluster.request(node, RequestBody::Admin(AdminRequest::LogTime));
+    time_in(cluster.answer(asked))
+}
+
+fn time_in(response: Response) -> LogTime {
+    let Response::LogTime(time) = response else { panic!("{response:?}") };
+    time
+}
+
+fn step(cluster: &mut SteppedCluster, node: usize) -> Waiting {
+    cluster.request(node, RequestBody::Admin(AdminRequest::StepTimeBack))
+}
+
+fn get(cluster: &mut SteppedCluster, node: usize, consistency: Consistency) -> Waiting {
+    let arguments = vec![Bytes::from_static(b"GET"), Bytes::from_static(b"k")];
+    cluster.request(node, RequestBody::Command(CommandRequest { arguments, consistency, id: None }))
+}
+
+fn value() -> Response {
+    Response::Reply("$1\r\nv\r\n".into())
+}
+
+/// Asserts that the time is right on all connected nodes, now and after they have exchanged it.
+fn assert_time_is_right(cluster: &mut SteppedCluster) {
+    let nodes: Vec<usize> = (0..3).filter(|node| cluster.disconnected != Some(*node)).collect();
+    for _ in 0..2 {
+        for node in &nodes {
+            let written = cluster.ask(*node, &SET);
+            assert_eq!(cluster.answer(written), ok());
+            assert!(!log_time(cluster, *node).is_ahead());
+            let read = get(cluster, *node, Consistency::Follower);
+            assert_eq!(cluster.answer(read), value());
+        }
+        (0..40).for_each(|_| cluster.tick());
+    }
+}
+
+/// Disconnects the leader, and makes this node the next one.
+fn fail_over(cluster: &mut SteppedCluster, leader: usize, to: usize) {
+    let _unanswered =
+        cluster.request(leader, RequestBody::Admin(AdminRequest::LeaderTransfer { to: Some(to as u64 + 1) }));
+    cluster.until("the next leader", |cluster| cluster.leader().filter(|leader| *leader == to));
+    cluster.disconnected = Some(leader);
+}
+
+#[test]
+fn writes_that_arrive_during_the_step_get_the_new_time() {
+    let (mut cluster, leader) = ahead();
+    cluster.behind = Some(leader);
+    let stepped = step(&mut cluster, (leader + 1) % 3);
+    cluster.tick();
+    let written = cluster.ask(leader, &SET);
+    cluster.tick();
+    cluster.behind = None;
+    assert!(time_in(cluster.answer(stepped)).ahead_ms().abs_diff(DAY_MS) < 1_000);
+    assert_eq!(cluster.answer(written), ok());
+    let read = get(&mut cluster, leader, Consistency::Linearizable);
+    assert_eq!(cluster.answer(read), value());
+    assert_time_is_right(&mut cluster);
+    let last = cluster.nodes[leader].raft().last();
+    let again = step(&mut cluster, leader);
+    assert!(!time_in(cluster.answer(again)).is_ahead());
+    assert_eq!(cluster.nodes[leader].raft().last(), last, "there is nothing to do");
+}
+
+#[test]
+fn a_new_leader_that_has_not_applied_the_step_does_not_undo_it() {
+    let (mut cluster, leader) = ahead();
+    let next = (leader + 1) % 3;
+    cluster.behind = Some(next);
+    let stepped = step(&mut cluster, leader);
+    assert!(time_in(cluster.answer(stepped)).is_ahead());
+    fail_over(&mut cluster, leader, next);
+    let written = cluster.ask(next, &SET);
+    cluster.tick();
+    cluster.behind = None;
+    assert_eq!(cluster.answer(written), ok());
+    assert_time_is_right(&mut cluster);
+}
+
+#[test]
+fn a_restarted_leader_does_not_take_the_time_of_a_node_that_has_missed_the_step() {
+    let (mut cluster, leader) = ahead();
+    let (next, missed) = ((leader + 1) % 3, (leader + 2) % 3);
+    cluster.disconnected = Some(missed);
+    let stepped = step(&mut cluster, leader);
+    assert!(time_in(cluster.answer(stepped)).is_ahead());
+    (0..5).for_each(|_| cluster.tick());
+    cluster.disconnected = Some(leader);
+    cluster.reopen(next);
+    cluster.until("the next leader", |cluster| cluster.leader().filter(|leader| *leader == next));
+    assert_time_is_right(&mut cluster);
+}
+
+#[test]
+fn nodes_that_apply_the_whole_log_again_end_at_the_new_time() {
+    let (mut cluster, leader) = ahead();
+    let stepped = step(&mut cluster, leader);
+    assert!(time_in(cluster.answer(stepped)).is_ahead());
+    (0..3).for_each(|node| cluster.restart_without_tables(node));
+    assert_time_is_right(&mut cluster);
+}
+
+#[test]
+fn a_read_on_a_follower_that_has_yet_to_apply_the_step_gets_the_new_time() {
+    let (mut cluster, leader) = ahead();
+    let follower = (leader + 1) % 3;
+    cluster.behind = Some(follower);
+    let stepped = step(&mut cluster, leader);
+    assert!(time_in(cluster.answer(stepped)).is_ahead());
+    let written = cluster.ask(leader, &SET);
+    assert_eq!(cluster.answer(written), ok());
+    let read = get(&mut cluster, follower, Consistency::Follower);
+    cluster.tick();
+    cluster.behind = None;
+    assert_eq!(cluster.answer(read), value());
+}
+
+#[test]
+fn a_node_that_gets_the_step_in_a_snapshot_leads_with_the_new_time() {
+    let (mut cluster, leader) = ahead();
+    let away = (leader + 1) % 3;
+    cluster.disconnected = Some(away);
+    let stepped = step(&mut cluster, leader);
+    assert!(time_in(cluster.answer(stepped)).is_ahead());
+    cluster.fill(leader);
+    cluster.persist();
+    cluster.clocks_disconnected = true;
+    cluster.disconnected = None;
+    cluster.until("a snapshot", |cluster| (cluster.snapshots > 0).then_some(()));
+    fail_over(&mut cluster, leader, away);
+    cluster.clocks_disconnected = false;
+    assert_time_is_right(&mut cluster);
+}
