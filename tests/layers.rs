@@ -29,7 +29,7 @@ const GUESTS: [&[&str]; 5] = [
 const TOOLS: [&str; 2] = ["sdk/component", "engines/embedded"];
 
 /// Crates that only test the others.
-const TESTS: [&str; 5] = ["tests", "tests/engines", "tests/model", "tests/sim", "tests/fuzz"];
+const TESTS: [&str; 6] = ["tests", "tests/engines", "tests/model", "tests/sim", "tests/support", "tests/fuzz"];
 
 /// Dependencies that only one crate may have.
 const EXCLUSIVE: [(&str, &str); 3] = [("wasmtime", "host/sandbox"), ("lsm-tree", "host/store"), ("quinn", "host/net")];
@@ -232,6 +232,25 @@ fn no_test_is_in_a_target_whose_tests_are_turned_off() {
             assert!(target["test"] == true || !has_test, "{}: remove `test = false`", file.display());
             let runs_examples = target["doctest"] == true || !is_library;
             assert!(runs_examples || !has_doc_test(&code), "{}: remove `doctest = false`", file.display());
+        }
+    }
+}
+
+/// `cargo test -- --ignored outside_` runs exactly the tests that need outside programs.
+#[test]
+fn the_tests_that_need_outside_programs_are_ignored_and_named_so() {
+    const MARK: &str = "#[ignore = \"needs outside programs\"]";
+    for file in ["engines", "host", "sdk", "tests"].iter().flat_map(|folder| rust_files(&root().join(folder))) {
+        let code = std::fs::read_to_string(&file).expect("sources are text");
+        let lines: Vec<&str> = code.lines().map(str::trim).collect();
+        for (attribute, line) in lines.iter().zip(lines.iter().skip(1)) {
+            let name = line.trim_start_matches("async ").trim_start_matches("fn ");
+            let is_consistent = match *attribute {
+                MARK => name.starts_with("outside_"),
+                other if other.starts_with("#[ignore") => !name.contains("outside_"),
+                other => !is_test_attribute(other) || !name.starts_with("outside_"),
+            };
+            assert!(is_consistent, "{}: {line}: see tests/support/src/outside.rs", file.display());
         }
     }
 }

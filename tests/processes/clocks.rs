@@ -22,8 +22,9 @@ fn ttl_ms(cluster: &Cluster, key: &str) -> i64 {
 }
 
 #[test]
-fn a_leader_with_a_clock_that_is_wrong_by_a_month_does_not_change_when_keys_expire() {
-    let Some(clocks) = WrongClocks::find() else { return };
+#[ignore = "needs outside programs"]
+fn outside_a_leader_with_a_clock_that_is_wrong_by_a_month_does_not_change_when_keys_expire() {
+    let clocks = WrongClocks::find();
     for offset in ["+30d", "-30d"] {
         let mut cluster = Cluster::start(OUTBOARD, 3);
         cluster.run(["call", "SET", "hour", "1", "EX", "3600"]).ok();
@@ -62,8 +63,9 @@ fn keeps_a_key_with_a_fixed_expiry(cluster: &Cluster) -> bool {
 }
 
 #[test]
-fn after_a_start_with_clocks_a_day_ahead_status_warns_and_an_admin_steps_the_time_back() {
-    let Some(clocks) = WrongClocks::find() else { return };
+#[ignore = "needs outside programs"]
+fn outside_after_a_start_with_clocks_a_day_ahead_status_warns_and_an_admin_steps_the_time_back() {
+    let clocks = WrongClocks::find();
     for nodes in [1, 3] {
         let mut cluster = Cluster::start(OUTBOARD, nodes);
         restart_with_clocks(&mut cluster, &clocks.environment("+1d"));
@@ -87,8 +89,9 @@ fn after_a_start_with_clocks_a_day_ahead_status_warns_and_an_admin_steps_the_tim
 }
 
 #[test]
-fn a_single_voter_replaces_the_certificate_that_it_signed_while_its_clock_was_a_year_ahead() {
-    let Some(clocks) = WrongClocks::find() else { return };
+#[ignore = "needs outside programs"]
+fn outside_a_single_voter_replaces_the_certificate_that_it_signed_while_its_clock_was_a_year_ahead() {
+    let clocks = WrongClocks::find();
     let mut cluster = Cluster::start(OUTBOARD, 1);
     cluster.kill(1);
     cluster.set_environment(1, clocks.environment("+365d"));

@@ -2,6 +2,7 @@
 //! data is lost.
 
 use crate::OUTBOARD;
+use outboard_raft::SplitMix64;
 use outboard_tests::{Cluster, Redis, Reply, Tmpfs, is_root, skip, wait_for};
 use std::net::UdpSocket;
 use std::os::unix::fs::PermissionsExt;
@@ -103,7 +104,7 @@ fn a_read_only_directory_is_reported() {
     let path = cluster.folder().join("read-only");
     if is_root() {
         // File modes do not restrict root, but a read-only disk does.
-        let Some(disk) = Tmpfs::mount(&path, 16) else { return skip("permission to mount a tmpfs") };
+        let Some(disk) = Tmpfs::try_mount(&path, 16) else { return skip("permission to mount a tmpfs") };
         cluster.move_dir(1, &path.join("n1"));
         disk.make_read_only();
         cluster.try_start(1).assert_exit(1).assert_stderr(["OB1006", "read-only/n1"]);
@@ -116,12 +117,13 @@ fn a_read_only_directory_is_reported() {
 }
 
 #[test]
-fn a_full_disk_stops_the_node_and_no_acknowledged_write_is_lost() {
+#[ignore = "needs outside programs"]
+fn outside_a_full_disk_stops_the_node_and_no_acknowledged_write_is_lost() {
     const VALUE_BYTES: usize = 1_000_000;
     // Without a reserve, the node fills the disk completely.
     let mut cluster = Cluster::create(OUTBOARD, 1).with_arguments(["--disk-reserve", "0"]);
     let path = cluster.folder().join("small");
-    let Some(disk) = Tmpfs::mount(&path, 160) else { return skip("permission to mount a tmpfs") };
+    let disk = Tmpfs::mount(&path, 160);
     let ballast = disk.path().join("ballast");
     std::fs::write(&ballast, vec![1; 64 << 20]).expect("the disk has enough space");
     cluster.move_dir(1, &disk.path().join("n1"));
@@ -155,19 +157,18 @@ fn a_full_disk_stops_the_node_and_no_acknowledged_write_is_lost() {
     }
 }
 
-/// Starts three nodes that serve Redis clients, each on a disk of this size. Returns `None` if this
-/// process can't mount disks.
-fn on_small_disks(megabytes: u32) -> Option<(Cluster, Vec<Tmpfs>)> {
+/// Starts three nodes that serve Redis clients, each on a disk of this size.
+fn on_small_disks(megabytes: u32) -> (Cluster, Vec<Tmpfs>) {
     let mut cluster = Cluster::create(OUTBOARD, 3).with_redis().with_default_disk_reserve();
     let mut disks = Vec::new();
     for n in cluster.all() {
-        let disk = Tmpfs::mount(&cluster.folder().join(format!("disk-{n}")), megabytes)?;
+        let disk = Tmpfs::mount(&cluster.folder().join(format!("disk-{n}")), megabytes);
         cluster.move_dir(n, &disk.path().join(format!("n{n}")));
         disks.push(disk);
     }
     cluster.start_all();
     cluster.leader();
-    Some((cluster, disks))
+    (cluster, disks)
 }
 
 /// Writes until a write is refused because a disk is full. Returns the number of successful writes.
@@ -182,8 +183,9 @@ pub(crate) fn fill(redis: &mut Redis, value_bytes: usize) -> usize {
 }
 
 #[test]
-fn full_disks_reject_only_writes_that_add_data_and_nodes_can_restart() {
-    let Some((mut cluster, _disks)) = on_small_disks(260) else { return skip("permission to mount a tmpfs") };
+#[ignore = "needs outside programs"]
+fn outside_full_disks_reject_only_writes_that_add_data_and_nodes_can_restart() {
+    let (mut cluster, _disks) = on_small_disks(260);
     let written = fill(&mut cluster.redis_client(1), 60_000);
     assert!(written * 60_000 > 60 << 20, "only {written} values fill a disk of 260 MB");
     cluster.run(["status"]).assert_exit(10).assert_stderr(["is almost full"]);
@@ -204,8 +206,9 @@ fn full_disks_reject_only_writes_that_add_data_and_nodes_can_restart() {
 }
 
 #[test]
-fn a_node_starts_on_a_disk_that_other_programs_have_filled() {
-    let Some((mut cluster, disks)) = on_small_disks(200) else { return skip("permission to mount a tmpfs") };
+#[ignore = "needs outside programs"]
+fn outside_a_node_starts_on_a_disk_that_other_programs_have_filled() {
+    let (mut cluster, disks) = on_small_disks(200);
     let mut redis = cluster.redis_client(1);
     assert_eq!(redis.call(["SET", "old", "1"]), Reply::ok());
     wait_for("the ballast file", || cluster.dir(3).join("ballast").exists().then_some(()));
@@ -229,14 +232,8 @@ fn a_node_starts_on_a_disk_that_other_programs_have_filled() {
 
 /// Returns incompressible text, which is printed unchanged in every output format.
 pub(crate) fn noise(seed: u64, bytes: usize) -> Vec<u8> {
-    let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-    let next = || {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        b'!' + (state >> 32) as u8 % 64
-    };
-    std::iter::repeat_with(next).take(bytes).collect()
+    let mut random = SplitMix64::new(seed);
+    std::iter::repeat_with(|| b'!' + random.below(64) as u8).take(bytes).collect()
 }
 
 fn copy_files(from: &Path, to: &Path) {

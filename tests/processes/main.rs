@@ -2,7 +2,8 @@
 //!
 //! This is a test target of `host/cli` (with the path `tests/processes/`), so that cargo builds the
 //! program first and provides its path. The test harness is the crate `outboard-tests`. Long
-//! measurements are marked `#[ignore]`; each one documents its command.
+//! measurements are marked `#[ignore]`; each one documents its command. So are the tests that need
+//! outside programs, whose names begin with `outside_`.
 
 mod access;
 mod authoring;

@@ -2,7 +2,7 @@
 
 use crate::OUTBOARD;
 use crate::engine_changes::broken_engine;
-use outboard_tests::{Cluster, CommandResult, Program, Writer, is_installed, wait_for};
+use outboard_tests::{Cluster, CommandResult, Program, Writer, require_program, wait_for};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -175,11 +175,10 @@ fn the_trial_finds_wrong_writes_wrong_replies_and_results_that_depend_on_memory(
 }
 
 #[test]
-fn a_terminal_is_asked_before_a_switch_to_an_engine_that_answers_differently() {
+#[ignore = "needs outside programs"]
+fn outside_a_terminal_is_asked_before_a_switch_to_an_engine_that_answers_differently() {
     const ON_TERMINAL: &str = "import os, pty, sys; sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))";
-    if !is_installed("python3") {
-        return outboard_tests::skip("python3");
-    }
+    require_program("python3", "python3");
     let cluster = Cluster::start(OUTBOARD, 1);
     let (engine, context) = (broken_engine(&cluster, b"errs.."), cluster.context().display().to_string());
     under_load(&cluster, &[&["SET", "k", "v"], &["GET", "k"]], || {

@@ -1,7 +1,7 @@
 //! What operators see of real nodes over HTTP, with a real Prometheus if one is installed.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, free_addresses, skip, wait_for};
+use outboard_tests::{Cluster, free_addresses, require_program, wait_for};
 use serde_json::Value;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -71,7 +71,9 @@ impl Drop for Prometheus {
 }
 
 #[test]
-fn prometheus_scrapes_three_nodes_and_reports_one_that_is_down() {
+#[ignore = "needs outside programs"]
+fn outside_prometheus_scrapes_three_nodes_and_reports_one_that_is_down() {
+    require_program("prometheus", "prometheus");
     let (mut cluster, pages) = start();
     let address = free_addresses(1)[0];
     let folder = cluster.folder().join("prometheus");
@@ -91,8 +93,8 @@ fn prometheus_scrapes_three_nodes_and_reports_one_that_is_down() {
         .arg(format!("--web.listen-address={address}"))
         .stdout(Stdio::null())
         .stderr(Stdio::null())
-        .spawn();
-    let Ok(started) = started else { return skip("prometheus") };
+        .spawn()
+        .expect("prometheus starts");
     let _prometheus = Prometheus(started);
 
     // The instances for which an expression has this value.

@@ -4,7 +4,7 @@
 //! parallel.
 
 use crate::OUTBOARD;
-use outboard_tests::{Program, Running, free_addresses, is_installed, occupy_default_port, skip, wait_for};
+use outboard_tests::{Program, Running, free_addresses, occupy_default_port, require_program, wait_for};
 use std::path::Path;
 
 /// A command line in a README, and the output that the page shows for it.
@@ -178,10 +178,9 @@ fn a_cluster_that_is_created_offline_starts_and_serves() {
 }
 
 #[test]
-fn the_tour_leads_from_nothing_to_a_rolling_upgrade() {
-    if !is_installed("curl") {
-        return skip("curl");
-    }
+#[ignore = "needs outside programs"]
+fn outside_the_tour_leads_from_nothing_to_a_rolling_upgrade() {
+    require_program("curl", "curl");
     let home = tempfile::tempdir().expect("a temporary directory can be created");
     let blocks = ["--out tour", "save tour.obk", ">changes", "ends the tour"];
     let tour: Vec<Example> = blocks.into_iter().flat_map(|text| examples("host/cli/README.md", text)).collect();

@@ -2,20 +2,20 @@
 
 use crate::OUTBOARD;
 use crate::disks::{fill, noise};
-use outboard_tests::{Cluster, Redis, Reply, Tmpfs, command, skip, wait_for};
+use outboard_tests::{Cluster, Redis, Reply, Tmpfs, command, wait_for};
 use std::io::Write;
 use std::path::Path;
 
 const MIB: u64 = 1 << 20;
 
-/// Starts a single node on a disk of this size. Returns `None` if this process can't mount disks.
-fn on_small_disk(megabytes: u32) -> Option<(Cluster, Tmpfs)> {
+/// Starts a single node on a disk of this size.
+fn on_small_disk(megabytes: u32) -> (Cluster, Tmpfs) {
     let mut cluster = Cluster::create(OUTBOARD, 1).with_redis().with_default_disk_reserve();
-    let disk = Tmpfs::mount(&cluster.folder().join("disk"), megabytes)?;
+    let disk = Tmpfs::mount(&cluster.folder().join("disk"), megabytes);
     cluster.move_dir(1, &disk.path().join("n1"));
     cluster.start_all();
     cluster.leader();
-    Some((cluster, disk))
+    (cluster, disk)
 }
 
 /// Returns the size of all files in a directory.
@@ -61,9 +61,10 @@ fn take_the_rest(disk: &Tmpfs) {
 }
 
 #[test]
-fn the_log_keeps_its_bound_although_no_run_of_the_node_writes_that_much() {
+#[ignore = "needs outside programs"]
+fn outside_the_log_keeps_its_bound_although_no_run_of_the_node_writes_that_much() {
     // On this disk, a node keeps 8 MiB of log in segments of 2 MiB, and up to four spare segments.
-    let Some((mut cluster, _disk)) = on_small_disk(128) else { return skip("permission to mount a tmpfs") };
+    let (mut cluster, _disk) = on_small_disk(128);
     for run in 0..8 {
         for_keys(&mut cluster.redis_client(1), "SET", std::iter::repeat_n(0, 50), &[&noise(run, 100_000)]);
         restart(&mut cluster, run % 2 == 1);
@@ -73,9 +74,10 @@ fn the_log_keeps_its_bound_although_no_run_of_the_node_writes_that_much() {
 }
 
 #[test]
-fn a_full_disk_accepts_writes_after_everything_was_deleted_and_the_node_has_restarted() {
+#[ignore = "needs outside programs"]
+fn outside_a_full_disk_accepts_writes_after_everything_was_deleted_and_the_node_has_restarted() {
     for (kills, is_crowded) in [(false, false), (true, false), (false, true), (true, true)] {
-        let Some((mut cluster, disk)) = on_small_disk(260) else { return skip("permission to mount a tmpfs") };
+        let (mut cluster, disk) = on_small_disk(260);
         let written = fill(&mut cluster.redis_client(1), 60_000);
         if is_crowded {
             take_the_rest(&disk);
@@ -89,8 +91,9 @@ fn a_full_disk_accepts_writes_after_everything_was_deleted_and_the_node_has_rest
 
 /// What is left does not fit the ballast, so the tables must shrink a few files at a time.
 #[test]
-fn tables_shrink_without_a_restart_although_another_file_has_taken_all_free_space() {
-    let Some((cluster, disk)) = on_small_disk(260) else { return skip("permission to mount a tmpfs") };
+#[ignore = "needs outside programs"]
+fn outside_tables_shrink_without_a_restart_although_another_file_has_taken_all_free_space() {
+    let (cluster, disk) = on_small_disk(260);
     let mut redis = cluster.redis_client(1);
     let written = fill(&mut redis, 60_000);
     take_the_rest(&disk);

@@ -135,7 +135,8 @@ fn crc32c(bytes: &[u8]) -> u32 {
 /// Replaces the program of a real release under load, with that release's command line as the
 /// client. On the way, one node goes back to the release.
 ///
-/// `RELEASED_PROGRAM=/path/to/outboard cargo test --test processes rolling -- --ignored --nocapture`
+/// `RELEASED_PROGRAM=/path/to/outboard cargo test --test processes versions:: -- --ignored
+/// --nocapture`
 #[test]
 #[ignore = "needs the program of an earlier release"]
 fn a_rolling_upgrade_from_a_released_program_fails_no_request() {

@@ -6,7 +6,7 @@
 //! the nodes stay within their memory limits, keep their leader and serve other clients.
 
 use crate::cluster::Cluster;
-use crate::redis::command;
+use crate::command;
 use crate::unauthorized;
 use outboard_identity::Credentials;
 use outboard_sim::random::Random;

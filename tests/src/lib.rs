@@ -31,7 +31,6 @@ mod demo;
 mod hostile;
 mod memory;
 mod nemesis;
-mod ports;
 mod program;
 mod proxy;
 mod redis;
@@ -51,11 +50,11 @@ pub use demo::{Demo, occupy_default_port};
 pub use hostile::{ATTACKS, Attack, Attacks, Hostile};
 pub use memory::MemoryWatch;
 pub use nemesis::{FAULTS, Fault, Nemesis};
-pub use ports::free_addresses;
+pub use outboard_test_support::{RedisServer, command, free_addresses, is_installed, require, require_program, skip};
 pub use program::{CommandResult, Program, Running};
 pub use proxy::{LinkConditions, Proxy};
-pub use redis::{Redis, Reply, command};
-pub use redis_tools::{RedisTools, is_installed};
+pub use redis::{Redis, Reply};
+pub use redis_tools::RedisTools;
 pub use registers::{HistoryCheck, Registers};
 pub use status::{NodeView, Status};
 pub use tmpfs::Tmpfs;
@@ -64,7 +63,6 @@ pub use usage::{ThreadTimes, resident_kib};
 pub use wall_clock::WrongClocks;
 pub use writer::Writer;
 
-use std::io::Write;
 use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 
@@ -87,15 +85,6 @@ pub fn wait_for<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
 /// Creates a runtime that runs all its tasks on the calling thread.
 pub fn runtime() -> Runtime {
     tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime can be created")
-}
-
-/// Reports that a test was skipped because `requirement` is not available. Writes to stderr
-/// directly, because the test runner hides the output of the print macros when a test passes.
-pub fn skip(requirement: &str) {
-    let thread = std::thread::current();
-    let name = thread.name().unwrap_or("a test");
-    let written = writeln!(std::io::stderr(), "\n*** SKIPPED {name}: it requires {requirement} ***\n");
-    written.expect("stderr is writable");
 }
 
 /// Returns whether this process runs as root, so that file modes do not restrict it.

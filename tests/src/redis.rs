@@ -1,7 +1,8 @@
 //! A minimal Redis client that sends any bytes, well-formed or not, and parses replies.
 
-use crate::TEST_TIMEOUT;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use crate::{TEST_TIMEOUT, command};
+use outboard_test_support::Value;
+use std::io::{self, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
 /// A connection to a Redis server.
@@ -59,40 +60,7 @@ impl Redis {
 
     /// Reads the next reply.
     pub fn reply(&mut self) -> io::Result<Reply> {
-        let line = self.line()?;
-        let (kind, text) = line.split_at_checked(1).ok_or_else(|| malformed("an empty line"))?;
-        let number = || text.parse::<i64>().map_err(|_| malformed(&line));
-        match kind {
-            "+" => Ok(Reply::Simple(text.to_owned())),
-            "-" => Ok(Reply::Error(text.to_owned())),
-            ":" => Ok(Reply::Integer(number()?)),
-            "$" | "*" if number()? == -1 => Ok(Reply::Nil),
-            "_" => Ok(Reply::Nil),
-            "$" | "=" => {
-                let length = usize::try_from(number()?).map_err(|_| malformed(&line))?;
-                let mut bytes = vec![0; length + 2];
-                self.stream.read_exact(&mut bytes)?;
-                if !bytes.ends_with(b"\r\n") {
-                    return Err(malformed("a bulk string that does not end with CRLF"));
-                }
-                bytes.truncate(length);
-                Ok(Reply::Bulk(bytes))
-            }
-            "*" | "~" => (0..number()?).map(|_| self.reply()).collect::<io::Result<_>>().map(Reply::Array),
-            "%" => (0..2 * number()?).map(|_| self.reply()).collect::<io::Result<_>>().map(Reply::Array),
-            ">" => (0..number()?).map(|_| self.reply()).collect::<io::Result<_>>().map(Reply::Push),
-            _ => Err(malformed(&line)),
-        }
-    }
-
-    fn line(&mut self) -> io::Result<String> {
-        let mut line = String::new();
-        self.stream.read_line(&mut line)?;
-        match line.strip_suffix("\r\n") {
-            Some(text) => Ok(text.to_owned()),
-            None if line.is_empty() => Err(io::ErrorKind::UnexpectedEof.into()),
-            None => Err(malformed(&line)),
-        }
+        Reply::from_value(Value::read(&mut self.stream)?.ok_or(io::ErrorKind::UnexpectedEof)?)
     }
 
     /// Reads until the server closes the connection. Bytes in transit may be lost when it does.
@@ -112,6 +80,21 @@ impl Redis {
 }
 
 impl Reply {
+    fn from_value(value: Value) -> io::Result<Reply> {
+        let all = |values: Vec<Value>| values.into_iter().map(Reply::from_value).collect::<io::Result<_>>();
+        match value {
+            Value::Line('+', text) => Ok(Reply::Simple(text)),
+            Value::Line('-', text) => Ok(Reply::Error(text)),
+            Value::Line(':', text) => text.parse().map(Reply::Integer).map_err(|_| malformed(&text)),
+            Value::Line('$' | '*', text) if text == "-1" => Ok(Reply::Nil),
+            Value::Line('_', _) => Ok(Reply::Nil),
+            Value::Line(sign, text) => Err(malformed(&format!("{sign}{text}"))),
+            Value::Bulk(bytes) => Ok(Reply::Bulk(bytes)),
+            Value::Many('>', values) => all(values).map(Reply::Push),
+            Value::Many(_, values) => all(values).map(Reply::Array),
+        }
+    }
+
     /// Returns the reply `+OK`.
     pub fn ok() -> Reply {
         Reply::Simple("OK".to_owned())
@@ -131,20 +114,6 @@ impl Reply {
     pub fn is_error_of(&self, prefix: &str) -> bool {
         matches!(self, Reply::Error(text) if text.split(' ').next() == Some(prefix))
     }
-}
-
-/// Encodes a command as an array of bulk strings.
-pub fn command<A: AsRef<[u8]>>(arguments: impl IntoIterator<Item = A>) -> Vec<u8> {
-    let mut count = 0;
-    let mut body = Vec::new();
-    for argument in arguments {
-        let argument = argument.as_ref();
-        count += 1;
-        body.extend_from_slice(format!("${}\r\n", argument.len()).as_bytes());
-        body.extend_from_slice(argument);
-        body.extend_from_slice(b"\r\n");
-    }
-    [format!("*{count}\r\n").as_bytes(), &body].concat()
 }
 
 fn malformed(what: &str) -> io::Error {

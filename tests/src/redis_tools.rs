@@ -1,6 +1,7 @@
 //! Runs redis-cli and redis-benchmark.
 
-use crate::{CommandResult, Program, Running, skip};
+use crate::{CommandResult, Program, Running};
+use outboard_test_support::require_program;
 use std::ffi::{OsStr, OsString};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -14,15 +15,11 @@ pub struct RedisTools {
 }
 
 impl RedisTools {
-    /// Returns `None` and reports a skipped test if the tools are not installed.
-    pub fn find() -> Option<RedisTools> {
-        for name in ["redis-cli", "redis-benchmark"] {
-            if !is_installed(name) {
-                skip(&format!("{name} (apt-get install redis-tools)"));
-                return None;
-            }
-        }
-        Some(RedisTools { home: tempfile::tempdir().expect("a temporary directory can be created") })
+    /// Fails the test if the tools are not installed.
+    pub fn find() -> RedisTools {
+        require_program("redis-cli", "redis-tools");
+        require_program("redis-benchmark", "redis-tools");
+        RedisTools { home: tempfile::tempdir().expect("a temporary directory can be created") }
     }
 
     /// Runs redis-cli with these arguments.
@@ -45,17 +42,12 @@ impl RedisTools {
         self.program("redis-cli").spawn(to(at, arguments))
     }
 
-    /// Runs redis-cli in a terminal, types these lines and then Ctrl-D. Returns `None` and reports
-    /// a skipped test if `script` is not installed.
-    pub fn terminal(&self, at: SocketAddr, lines: &str) -> Option<CommandResult> {
-        if !is_installed("script") {
-            skip("script (apt-get install bsdutils)");
-            return None;
-        }
+    /// Runs redis-cli in a terminal, types these lines and then Ctrl-D.
+    pub fn terminal(&self, at: SocketAddr, lines: &str) -> CommandResult {
+        require_program("script", "bsdutils");
         // A dumb terminal keeps cursor movements out of the output.
         let line = format!("exec env TERM=dumb redis-cli -h {} -p {}", at.ip(), at.port());
-        let typed = self.program("script").run_with_input(["-qefc", &line, "/dev/null"], lines.as_bytes());
-        Some(typed)
+        self.program("script").run_with_input(["-qefc", &line, "/dev/null"], lines.as_bytes())
     }
 
     /// Runs redis-benchmark with these arguments.
@@ -71,12 +63,6 @@ impl RedisTools {
     fn program(&self, name: &str) -> Program {
         Program::new(name, self.home.path())
     }
-}
-
-/// Returns whether a program with this name is installed.
-pub fn is_installed(name: &str) -> bool {
-    let folders = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&folders).any(|folder| folder.join(name).is_file())
 }
 
 fn to<A: AsRef<OsStr>>(at: SocketAddr, arguments: impl IntoIterator<Item = A>) -> Vec<OsString> {

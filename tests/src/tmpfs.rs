@@ -1,5 +1,6 @@
 //! A disk of a few megabytes, to test full and read-only disks. Requires root.
 
+use crate::require;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -10,9 +11,15 @@ pub struct Tmpfs {
 }
 
 impl Tmpfs {
-    /// Mounts a file system at a new directory; returns `None` if this process has no permission to
-    /// mount.
-    pub fn mount(path: &Path, megabytes: u32) -> Option<Tmpfs> {
+    /// Mounts a file system at a new directory. Fails the test if this process has no permission.
+    pub fn mount(path: &Path, megabytes: u32) -> Tmpfs {
+        let mounted = Tmpfs::try_mount(path, megabytes);
+        require(mounted.is_some(), "root, with the permission to mount a tmpfs");
+        mounted.expect("it is required above")
+    }
+
+    /// Like [`Tmpfs::mount`], but returns `None` without the permission.
+    pub fn try_mount(path: &Path, megabytes: u32) -> Option<Tmpfs> {
         std::fs::create_dir_all(path).expect("the directory can be created");
         let options = format!("size={megabytes}m,mode=700");
         mount(&["-t", "tmpfs", "-o", &options, "tmpfs"], path).then(|| Tmpfs { path: path.to_owned() })

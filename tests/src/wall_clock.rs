@@ -1,6 +1,6 @@
 //! Runs programs with a wrong wall clock, using libfaketime.
 
-use crate::{Program, skip};
+use crate::{Program, require_program};
 
 const ATTEMPTS_MAX: usize = 100;
 
@@ -12,12 +12,9 @@ pub struct WrongClocks {
 }
 
 impl WrongClocks {
-    /// Returns `None` and reports a skipped test if `faketime` is not installed.
-    pub fn find() -> Option<WrongClocks> {
-        if !crate::is_installed("faketime") {
-            skip("faketime (apt-get install faketime)");
-            return None;
-        }
+    /// Fails the test if `faketime` is not installed.
+    pub fn find() -> WrongClocks {
+        require_program("faketime", "faketime");
         let home = std::env::temp_dir();
         // `faketime` fails if a killed process with the same id has left its semaphore behind. Each
         // attempt has another id.
@@ -27,7 +24,7 @@ impl WrongClocks {
             attempts.find(|result| result.text().contains("LD_PRELOAD=")).unwrap_or_else(|| attempt().ok());
         let preload = environment.text().lines().find_map(|line| line.strip_prefix("LD_PRELOAD="));
         let preload = preload.expect("faketime sets LD_PRELOAD").replace("libfaketime.so", "libfaketimeMT.so");
-        Some(WrongClocks { preload })
+        WrongClocks { preload }
     }
 
     /// Returns the environment for a wall clock with this offset (`+30d`, `-1h`) or speed

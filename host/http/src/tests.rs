@@ -3,6 +3,7 @@
 use crate::backend::{Backend, NodeState};
 use crate::serve::{Options, serve};
 use crate::testing::{report, state};
+use outboard_test_support::require_program;
 use outboard_wire::client::{LocalRequest, RequestBody, Response};
 use outboard_wire::gateway::GatewayRequest;
 use outboard_wire::limits::MemoryBudget;
@@ -110,13 +111,14 @@ fn idle_connections_do_not_keep_health_checks_out() {
 
 /// Runs the page in Chromium, as a user would see it.
 #[test]
-fn the_page_shows_the_cluster_in_a_browser_and_runs_nothing_that_comes_from_it() {
-    let Some(browser) = program("chromium") else { return };
+#[ignore = "needs outside programs"]
+fn outside_the_page_shows_the_cluster_in_a_browser_and_runs_nothing_that_comes_from_it() {
+    require_program("chromium", "chromium");
     let mut report = report();
     report.status.leader = None;
     let address = start(report);
     let profile = tempfile::tempdir().expect("a directory");
-    let mut command = Command::new(browser);
+    let mut command = Command::new("chromium");
     command
         .args(["--headless", "--no-sandbox", "--disable-gpu", "--no-first-run", "--disable-background-networking"])
         .args(["--disable-component-update", "--disable-sync", "--virtual-time-budget=3000", "--dump-dom"])
@@ -168,14 +170,15 @@ fn alerts_and_the_dashboard_use_metrics_that_exist() {
 }
 
 #[test]
-fn prometheus_accepts_the_metrics_the_rules_and_the_expressions_of_the_dashboard() {
-    let Some(promtool) = program("promtool") else { return };
+#[ignore = "needs outside programs"]
+fn outside_prometheus_accepts_the_metrics_the_rules_and_the_expressions_of_the_dashboard() {
+    require_program("promtool", "prometheus");
     let folder = tempfile::tempdir().expect("a directory");
     let check = |arguments: &[&str], input: &str| {
         let path = folder.path().join("input");
         fs::write(&path, input).expect("written");
         let input = fs::File::open(&path).expect("written");
-        let mut command = Command::new(&promtool);
+        let mut command = Command::new("promtool");
         let output = command.args(arguments).current_dir(home().join("monitoring")).stdin(input).output();
         let output = output.expect("promtool runs");
         let text = [output.stdout, output.stderr].concat();
@@ -219,15 +222,4 @@ fn families() -> Vec<(String, String, String)> {
 
 fn home() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).to_owned()
-}
-
-/// The path of an installed program. Without it, says that the test is skipped.
-fn program(name: &str) -> Option<PathBuf> {
-    let folders = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&folders).map(|folder| folder.join(name)).find(|path| path.is_file());
-    if found.is_none() {
-        // Not `eprintln!`, which the test runner hides if the test passes.
-        writeln!(std::io::stderr(), "SKIPPED: {name} is not installed").unwrap_or_default();
-    }
-    found
 }

@@ -125,14 +125,11 @@ mod tests {
     use std::os::unix::fs::{MetadataExt, chown};
 
     #[test]
-    fn credentials_keep_their_owner_when_root_replaces_them() {
+    #[ignore = "needs outside programs"]
+    fn outside_credentials_keep_their_owner_when_root_replaces_them() {
         let folder = tempfile::tempdir().expect("a directory");
         write_private(folder.path(), KEY_FILE, b"old").expect("writable");
-        if chown(folder.path().join(KEY_FILE), Some(4410), None).is_err() {
-            // Not `eprintln!`, which the test runner hides if the test passes.
-            let said = b"\n*** SKIPPED: only root can change the owner of a file ***\n";
-            return std::io::Write::write_all(&mut std::io::stderr(), said).expect("stderr is writable");
-        }
+        chown(folder.path().join(KEY_FILE), Some(4410), None).expect("this test needs root, to change an owner");
         for name in [KEY_FILE, "other.pem"] {
             write_private(folder.path(), name, b"new").expect("writable");
             assert_eq!(fs::metadata(folder.path().join(name)).expect("written").uid(), 4410);

@@ -6,6 +6,7 @@
 mod fake;
 
 use outboard_redis::{Options, serve};
+use outboard_test_support::skip;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -18,9 +19,7 @@ const CLIENTS: usize = 200;
 fn a_shell_that_allows_few_open_files_does_not_bound_the_connections() {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     if maximum.is_some_and(|files| files < 3 * CLIENTS as u64) {
-        let said = format!("\n*** SKIPPED: the hard limit on open files is too low: {maximum:?} (ulimit -Hn) ***\n");
-        std::io::stderr().write_all(said.as_bytes()).expect("stderr can be written");
-        return;
+        return skip(&format!("a hard limit on open files above {maximum:?} (ulimit -Hn)"));
     }
     setrlimit(Resource::Nofile, Rlimit { current: Some(FILES), maximum }).expect("lowering a limit is always allowed");
     let (tell, told) = std::sync::mpsc::channel();

@@ -1,7 +1,7 @@
 //! `engine new`, `build` and `dev`, as an author uses them, far from the checkout.
 
 use crate::OUTBOARD;
-use outboard_tests::{CommandResult, Program, Redis, Reply, Running, is_installed, skip, wait_for};
+use outboard_tests::{CommandResult, Program, Redis, Reply, Running, is_installed, require, wait_for};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -137,9 +137,7 @@ fn a_project_that_extends_redis_passes_its_script() {
 
 /// Runs the template's script, and one for the commands in `more`, which use the rest of the SDK.
 fn passes_its_scripts(language: &str, tool: &str, add_commands: impl FnOnce(&Project)) {
-    if !is_installed(tool) {
-        return skip(tool);
-    }
+    require(is_installed(tool), &format!("{tool} on the PATH (tests/processes/authoring/tools installs it)"));
     let project = Project::new("shop", &["--lang", language]);
     add_commands(&project);
     fs::write(project.folder.join("tests/more.txt"), include_str!("more.txt")).expect("the file can be written");
@@ -148,7 +146,8 @@ fn passes_its_scripts(language: &str, tool: &str, add_commands: impl FnOnce(&Pro
 }
 
 #[test]
-fn a_project_in_javascript_passes_its_scripts() {
+#[ignore = "needs outside programs"]
+fn outside_a_project_in_javascript_passes_its_scripts() {
     passes_its_scripts("js", "jco", |project| {
         fs::write(project.folder.join("more.js"), include_str!("more.js")).expect("the file can be written");
         project.replace("engine.js", "\nimport ", "\nimport { more } from \"./more.js\";\nimport ");
@@ -157,7 +156,8 @@ fn a_project_in_javascript_passes_its_scripts() {
 }
 
 #[test]
-fn a_project_in_python_passes_its_scripts() {
+#[ignore = "needs outside programs"]
+fn outside_a_project_in_python_passes_its_scripts() {
     passes_its_scripts("python", "componentize-py", |project| {
         fs::write(project.folder.join("more.py"), include_str!("more.py")).expect("the file can be written");
         project.edit("engine.py", |text| text + "\nimport more\n");

@@ -35,8 +35,9 @@ impl<'a> Service<'a> {
 }
 
 #[test]
-fn compose_gives_three_nodes_with_a_password_that_are_healthy_only_with_a_leader() {
-    let Some(network) = container::network(&["redis-cli"]) else { return };
+#[ignore = "needs outside programs"]
+fn outside_compose_gives_three_nodes_with_a_password_that_are_healthy_only_with_a_leader() {
+    let network = container::network(&["redis-cli"]);
     let file = yaml(&packaging("compose.yaml")).remove(0);
     assert!(!file.to_string().contains('$'), "Compose would replace a variable, which this test does not");
     let init = Service::create(&network, &file["services"]["init"]);

@@ -4,7 +4,7 @@
 use super::network::{Machine, Network, SETTINGS};
 use super::{packaging, read, utf8};
 use crate::OUTBOARD;
-use outboard_tests::{CommandResult, Program, Running};
+use outboard_tests::{CommandResult, Program, Running, require};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 
@@ -17,12 +17,9 @@ pub(super) fn yaml(path: &Path) -> Vec<Value> {
     serde_json::from_slice(&converted.stdout).expect("Python writes JSON")
 }
 
-/// Returns a network for containers, or reports a skipped test.
-pub(super) fn network(programs: &[&str]) -> Option<Network> {
-    if !Path::new("/usr/lib/python3/dist-packages/yaml").exists() {
-        outboard_tests::skip("PyYAML (apt-get install python3-yaml)");
-        return None;
-    }
+/// Returns a network for containers. Fails the test if PyYAML is missing.
+pub(super) fn network(programs: &[&str]) -> Network {
+    require(Path::new("/usr/lib/python3/dist-packages/yaml").exists(), "PyYAML (apt-get install python3-yaml)");
     Network::create(programs)
 }
 

@@ -5,8 +5,9 @@ use super::utf8;
 use outboard_tests::wait_for;
 
 #[test]
-fn busy_followers_learn_that_the_process_of_their_leader_has_ended() {
-    let Some(network) = Network::create(&["redis-cli", "redis-benchmark"]) else { return };
+#[ignore = "needs outside programs"]
+fn outside_busy_followers_learn_that_the_process_of_their_leader_has_ended() {
+    let network = Network::create(&["redis-cli", "redis-benchmark"]);
     let machines = [(); 3].map(|()| network.machine());
     assert_eq!(machines[0].sh("cat /proc/sys/net/ipv4/icmp_ratelimit").text(), "1000", "the default of Linux");
     let out = network.path("cluster");

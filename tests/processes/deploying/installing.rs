@@ -7,8 +7,9 @@ use crate::readmes::{examples, without_numbers};
 use outboard_tests::{TEST_TIMEOUT, wait_for};
 
 #[test]
-fn the_readme_leads_from_the_package_to_three_nodes_with_the_data_of_a_redis() {
-    let Some(network) = Network::create(&["dpkg-deb", "redis-server", "redis-cli"]) else { return };
+#[ignore = "needs outside programs"]
+fn outside_the_readme_leads_from_the_package_to_three_nodes_with_the_data_of_a_redis() {
+    let network = Network::create(&["dpkg-deb", "redis-server", "redis-cli"]);
     let machine = &network.hub;
     let script = packaging("package");
     // Compressing a debug build would take long.

@@ -168,8 +168,9 @@ impl Kubernetes {
 }
 
 #[test]
-fn a_cluster_in_kubernetes_serves_redis_and_survives_new_pods_and_a_lost_volume() {
-    let Some(network) = container::network(&["curl", "redis-cli"]) else { return };
+#[ignore = "needs outside programs"]
+fn outside_a_cluster_in_kubernetes_serves_redis_and_survives_new_pods_and_a_lost_volume() {
+    let network = container::network(&["curl", "redis-cli"]);
     let mut cluster = Kubernetes { pods: BTreeMap::new(), objects: Vec::new(), network };
     let printed = cluster.up().to_string();
     cluster.wait_until_healthy();

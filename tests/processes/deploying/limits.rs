@@ -6,8 +6,9 @@ use super::{packaging, unit_setting, write};
 use outboard_wire::limits::COMPILER_MEMORY_BYTES_MAX;
 
 #[test]
-fn a_node_starts_on_a_volume_with_the_lost_and_found_of_root() {
-    let Some(network) = Network::create(&[]) else { return };
+#[ignore = "needs outside programs"]
+fn outside_a_node_starts_on_a_volume_with_the_lost_and_found_of_root() {
+    let network = Network::create(&[]);
     let user = container::user();
     let group = format!("0:{}", user.split_once(':').expect("UID:GID").1);
     for (name, owner, mode) in [("own", &user, "755"), ("shared", &group, "2775")] {
@@ -27,8 +28,9 @@ fn a_node_starts_on_a_volume_with_the_lost_and_found_of_root() {
 
 /// Plain files take the place of the control group, so the test sets how much memory is used.
 #[test]
-fn an_engine_that_would_exceed_the_memory_of_the_container_fails_only_its_push() {
-    let Some(network) = Network::create(&[]) else { return };
+#[ignore = "needs outside programs"]
+fn outside_an_engine_that_would_exceed_the_memory_of_the_container_fails_only_its_push() {
+    let network = Network::create(&[]);
     let machine = network.machine();
     let group = machine.home().join("group");
     machine.sh("mkdir group; mount --bind group /sys/fs/cgroup");
@@ -50,9 +52,10 @@ fn an_engine_that_would_exceed_the_memory_of_the_container_fails_only_its_push()
 }
 
 #[test]
-fn the_unit_and_the_pod_outlive_a_compiler_that_uses_all_its_memory() {
+#[ignore = "needs outside programs"]
+fn outside_the_unit_and_the_pod_outlive_a_compiler_that_uses_all_its_memory() {
     assert_eq!(unit_setting("OOMPolicy"), "continue");
-    let Some(_network) = container::network(&[]) else { return };
+    let _network = container::network(&[]);
     let objects = yaml(&packaging("kubernetes.yaml"));
     let set = objects.iter().find(|object| object["kind"] == "StatefulSet").expect("there is a StatefulSet");
     let limit = text(&set["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"]["memory"]);

@@ -14,8 +14,9 @@ fn found(machine: &Machine) -> (Running, String) {
 }
 
 #[test]
-fn nodes_find_each_other_as_soon_as_their_names_exist() {
-    let Some(network) = Network::create(&[]) else { return };
+#[ignore = "needs outside programs"]
+fn outside_nodes_find_each_other_as_soon_as_their_names_exist() {
+    let network = Network::create(&[]);
     let machines = [(); 3].map(|()| network.machine());
     let out = network.path("cluster");
     let out = utf8(&out);
@@ -44,8 +45,9 @@ fn nodes_find_each_other_as_soon_as_their_names_exist() {
 }
 
 #[test]
-fn a_join_waits_for_a_name_and_then_exits_so_that_systemd_tries_again() {
-    let Some(network) = Network::create(&[]) else { return };
+#[ignore = "needs outside programs"]
+fn outside_a_join_waits_for_a_name_and_then_exits_so_that_systemd_tries_again() {
+    let network = Network::create(&[]);
     let [first, second] = [(); 2].map(|()| network.machine());
     let (_first, token) = found(&first);
     let join = format!("OUTBOARD_JOIN=db1:4410 OUTBOARD_TOKEN={token}");
@@ -61,8 +63,9 @@ fn a_join_waits_for_a_name_and_then_exits_so_that_systemd_tries_again() {
 }
 
 #[test]
-fn a_cluster_on_ipv4_forms_although_its_names_list_ipv6_first() {
-    let Some(network) = Network::create(&[]) else { return };
+#[ignore = "needs outside programs"]
+fn outside_a_cluster_on_ipv4_forms_although_its_names_list_ipv6_first() {
+    let network = Network::create(&[]);
     let [first, second, third] = [(); 3].map(|()| network.machine());
     // The IPv6 address of db1 reports a closed port, and that of db2 is silent.
     let addresses = [(first.ipv6(), 1), (first.ipv4(), 1), ("2001:db8::99".to_owned(), 2), (second.ipv4(), 2)];

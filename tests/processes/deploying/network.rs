@@ -3,7 +3,7 @@
 
 use super::{read, utf8, write};
 use crate::OUTBOARD;
-use outboard_tests::{CommandResult, Program, Running, is_installed, skip, wait_for};
+use outboard_tests::{CommandResult, Program, Running, is_installed, require, wait_for};
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
@@ -19,24 +19,21 @@ pub(super) struct Network {
 }
 
 impl Network {
-    /// Reports a skipped test if namespaces or one of these programs are missing.
-    pub(super) fn create(programs: &[&str]) -> Option<Network> {
+    /// Fails the test if namespaces or one of these programs are missing.
+    pub(super) fn create(programs: &[&str]) -> Network {
         let folder = tempfile::tempdir().expect("a temporary directory can be created");
         let trial = "unshare --net --mount ip link add name hub type bridge";
-        if Program::new("sh", folder.path()).run(["-c", trial]).code != Some(0) {
-            skip("root, unshare and ip (apt-get install iproute2)");
-            return None;
-        }
-        if let Some(missing) = programs.iter().find(|program| !is_installed(program)) {
-            skip(missing);
-            return None;
+        let has_namespaces = Program::new("sh", folder.path()).run(["-c", trial]).code == Some(0);
+        require(has_namespaces, "root, unshare and ip (apt-get install iproute2)");
+        for program in programs {
+            require(is_installed(program), &format!("{program} (apt-get install curl dpkg redis-server)"));
         }
         write(folder.path().join("nsswitch.conf"), "passwd: files\ngroup: files\nhosts: files\n");
         write(folder.path().join("hosts"), "127.0.0.1 localhost\n");
         let hub = Machine::create(folder.path(), 1);
         hub.sh("ip link add name eth0 type bridge");
         hub.configure();
-        Some(Network { hub, last_number: Cell::new(1), folder })
+        Network { hub, last_number: Cell::new(1), folder }
     }
 
     /// Connects a machine with a new address.

@@ -1,15 +1,16 @@
 //! `import --from`: running servers, clusters and TLS.
 
-use super::redis_server::{RedisServer, programs};
+use super::redis_server::Source;
 use crate::OUTBOARD;
 use crate::redis::engine::cluster;
 use crate::redis::transfer::{fill, observe};
-use outboard_tests::{Cluster, Program, Reply, free_addresses, is_installed, skip, wait_for};
+use outboard_tests::{Cluster, Program, RedisServer, Reply, free_addresses, require_program, wait_for};
 use serde_json::json;
 
 #[test]
-fn all_types_and_databases_of_a_server_are_imported_and_the_rest_is_named() {
-    let Some(mut server) = RedisServer::any(&[]) else { return };
+#[ignore = "needs outside programs"]
+fn outside_all_types_and_databases_of_a_server_are_imported_and_the_rest_is_named() {
+    let mut server = Source::any(&[]);
     let (cluster, url) = (cluster(1), server.url());
     fill(&mut server.client);
     assert_eq!(cluster.run(["import", "--from", &url, "-o", "json"]).ok().document()["records"], 15);
@@ -27,9 +28,10 @@ fn all_types_and_databases_of_a_server_are_imported_and_the_rest_is_named() {
 }
 
 #[test]
-fn an_engine_with_only_strings_gets_those_of_database_0_and_names_the_other_keys() {
+#[ignore = "needs outside programs"]
+fn outside_an_engine_with_only_strings_gets_those_of_database_0_and_names_the_other_keys() {
     // Servers before version 7 lack this command.
-    let Some(mut server) = RedisServer::any(&["--rename-command", "PEXPIRETIME", ""]) else { return };
+    let mut server = Source::any(&["--rename-command", "PEXPIRETIME", ""]);
     let (cluster, url) = (Cluster::start(OUTBOARD, 1), server.url());
     (0..3_000).for_each(|number| server.run(&format!("SET k/{number} {number}\r\n")));
     server.run("SET soon v EX 100000; SELECT 3; SET other 1; SELECT 0");
@@ -45,12 +47,13 @@ fn an_engine_with_only_strings_gets_those_of_database_0_and_names_the_other_keys
 }
 
 #[test]
-fn every_shard_of_a_cluster_is_imported_and_a_missing_one_is_named() {
-    let Some(program) = programs().pop() else { return };
+#[ignore = "needs outside programs"]
+fn outside_every_shard_of_a_cluster_is_imported_and_a_missing_one_is_named() {
+    let program = RedisServer::programs().pop().expect("there is one");
     let start = |slots: &str| {
         let bus = free_addresses(1)[0].port().to_string();
         let settings = ["--cluster-enabled", "yes", "--cluster-port", &bus, "--cluster-node-timeout", "600000"];
-        let mut shard = RedisServer::start(&program, &settings);
+        let mut shard = Source::start(&program, &settings);
         shard.run(&format!("CLUSTER ADDSLOTSRANGE {slots}"));
         (shard, bus)
     };
@@ -85,10 +88,9 @@ fn every_shard_of_a_cluster_is_imported_and_a_missing_one_is_named() {
 }
 
 #[test]
-fn a_server_with_tls_is_imported_only_if_its_certificate_is_trusted() {
-    if !is_installed("openssl") {
-        return skip("openssl (apt-get install openssl)");
-    }
+#[ignore = "needs outside programs"]
+fn outside_a_server_with_tls_is_imported_only_if_its_certificate_is_trusted() {
+    require_program("openssl", "openssl");
     let cluster = Cluster::start(OUTBOARD, 1);
     let path = |name: &str| cluster.folder().join(name).display().to_string();
     let certify = |name: &str, more: &[&str]| {
@@ -103,7 +105,7 @@ fn a_server_with_tls_is_imported_only_if_its_certificate_is_trusted() {
     let (certificate, key) = certify("server", &[&["-CA", &ca, "-CAkey", &ca_key][..], &extensions].concat());
     let port = free_addresses(1)[0].port().to_string();
     let tls = ["--tls-port", &port, "--tls-cert-file", &certificate, "--tls-key-file", &key, "--tls-ca-cert-file", &ca];
-    let Some(mut server) = RedisServer::any(&tls) else { return };
+    let mut server = Source::any(&tls);
     server.run("SET a 1; ACL SETUSER ana on >secret ~* +@all; ACL SETUSER default resetpass >other");
     let import = |host: &str, flags: &[&str], system_ca: &str| {
         let mut command = cluster.program().command();

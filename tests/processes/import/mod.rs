@@ -9,12 +9,12 @@ mod live;
 mod long_values;
 mod memory;
 mod rdb;
-pub(crate) mod redis_server;
+mod redis_server;
 mod text;
 
 use crate::OUTBOARD;
 use flate2::{Compression, write::GzEncoder};
-use outboard_tests::{Cluster, skip, wait_for};
+use outboard_tests::{Cluster, require, wait_for};
 use std::collections::BTreeMap;
 use std::io::Write;
 
@@ -22,8 +22,9 @@ use std::io::Write;
 const TABLE: &str = "/usr/share/unicode/UnicodeData.txt";
 
 #[test]
-fn the_unicode_table_is_imported_completely_although_the_leader_is_killed() {
-    let Some(table) = table() else { return skip(&format!("{TABLE} (apt-get install unicode-data)")) };
+#[ignore = "needs outside programs"]
+fn outside_the_unicode_table_is_imported_completely_although_the_leader_is_killed() {
+    let table = table();
     let mut cluster = Cluster::start(OUTBOARD, 3);
     let mut import = cluster.spawn(["import", TABLE, "--separator", ";", "--pipeline", "64", "-o", "json"]);
     let middle = table.len() as u64 / 5;
@@ -70,11 +71,12 @@ fn the_json_lines_that_scan_prints_can_be_imported() {
     assert_eq!(again, before);
 }
 
-/// Reads the file as keys and values; returns `None` if it is not installed.
-fn table() -> Option<BTreeMap<String, String>> {
-    let text = std::fs::read_to_string(TABLE).ok()?;
+/// Reads the file as keys and values.
+fn table() -> BTreeMap<String, String> {
+    require(std::path::Path::new(TABLE).exists(), &format!("{TABLE} (apt-get install unicode-data)"));
+    let text = std::fs::read_to_string(TABLE).expect("the table is text");
     let record = |line: &str| line.split_once(';').map(|(key, value)| (key.to_owned(), value.to_owned()));
-    Some(text.lines().filter_map(record).collect())
+    text.lines().filter_map(record).collect()
 }
 
 /// Writes a file into the folder of a cluster, and returns its path.

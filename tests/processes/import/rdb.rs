@@ -1,12 +1,12 @@
 //! Snapshots of Redis and Valkey. The installed servers write today's encodings. The tests build
 //! the others byte by byte.
 
-use super::redis_server::{RedisServer, programs};
+use super::redis_server::Source;
 use super::{gzip, save};
 use crate::OUTBOARD;
 use crate::redis::engine::cluster;
 use crate::redis::transfer::{fill, full_stream, observe};
-use outboard_tests::{Cluster, CommandResult, Redis, Reply};
+use outboard_tests::{Cluster, CommandResult, Redis, RedisServer, Reply};
 use serde_json::json;
 
 /// A time in the year 2100, in milliseconds.
@@ -70,11 +70,12 @@ fn words(client: &mut Redis, line: &str) -> String {
 }
 
 #[test]
-fn a_snapshot_of_a_real_server_has_all_types_databases_and_expiries() {
+#[ignore = "needs outside programs"]
+fn outside_a_snapshot_of_a_real_server_has_all_types_databases_and_expiries() {
     let cluster = cluster(1);
     let mut client = cluster.redis_client(1);
-    for program in programs() {
-        let mut server = RedisServer::start(&program, &["--maxmemory-policy", "allkeys-lfu"]);
+    for program in RedisServer::programs() {
+        let mut server = Source::start(&program, &["--maxmemory-policy", "allkeys-lfu"]);
         fill(&mut server.client);
         let numbers = (0..64).flat_map(|bits| [i64::MAX >> bits, i64::MIN >> bits]).map(|number| number.to_string());
         let numbers = numbers.collect::<Vec<_>>().join(" ");
@@ -208,8 +209,9 @@ fn modules_functions_other_databases_and_what_is_too_large_are_named() {
 }
 
 #[test]
-fn nothing_of_a_cut_or_damaged_snapshot_is_written() {
-    let Some(mut server) = RedisServer::any(&[]) else { return };
+#[ignore = "needs outside programs"]
+fn outside_nothing_of_a_cut_or_damaged_snapshot_is_written() {
+    let mut server = Source::any(&[]);
     let cluster = Cluster::start(OUTBOARD, 1);
     server.run(&format!(
         "MSET a 1 b 2 c {}; RPUSH l a 1; SADD s 1; ZADD z 1 a; HSET h a 1; XADD x 1-1 a 1",

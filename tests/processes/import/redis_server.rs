@@ -1,40 +1,25 @@
 //! Real Redis servers, from which the tests import.
 
-use outboard_tests::{Program, Redis, Reply, Running, free_addresses, is_installed, skip, wait_for};
+use outboard_tests::{Redis, RedisServer, Reply};
 use std::net::SocketAddr;
-use tempfile::TempDir;
 
-/// The installed versions: that on the PATH, and that of `REDIS_SERVER`. Reports a skipped test if
-/// there is none.
-pub(crate) fn programs() -> Vec<String> {
-    let on_path = is_installed("redis-server").then(|| "redis-server".to_owned());
-    let programs: Vec<String> = on_path.into_iter().chain(std::env::var("REDIS_SERVER").ok()).collect();
-    if programs.is_empty() {
-        skip("redis-server (apt-get install redis-server)");
-    }
-    programs
-}
-
-pub(crate) struct RedisServer {
-    pub(crate) address: SocketAddr,
+/// A server and a connection to it.
+pub(super) struct Source {
+    pub(super) address: SocketAddr,
     pub(super) client: Redis,
-    _process: Running,
-    folder: TempDir,
+    server: RedisServer,
 }
 
-impl RedisServer {
-    /// Starts the first installed version, if there is one.
-    pub(super) fn any(settings: &[&str]) -> Option<RedisServer> {
-        programs().first().map(|program| RedisServer::start(program, settings))
+impl Source {
+    /// Starts the first installed version.
+    pub(super) fn any(settings: &[&str]) -> Source {
+        Source::start(&RedisServer::programs()[0], settings)
     }
 
-    pub(crate) fn start(program: &str, settings: &[&str]) -> RedisServer {
-        let (folder, address) = (tempfile::tempdir().expect("a temporary directory"), free_addresses(1)[0]);
-        let (port, dir) = (address.port().to_string(), folder.path().display().to_string());
-        let usual = ["--port", &port, "--save", "", "--bind", "127.0.0.1", "--dir", &dir];
-        let process = Program::new(program, folder.path()).spawn(usual.iter().chain(settings));
-        let client = wait_for("redis-server", || Redis::connect(address).ok());
-        RedisServer { address, client, _process: process, folder }
+    pub(super) fn start(program: &str, settings: &[&str]) -> Source {
+        let server = RedisServer::start(program, settings);
+        let client = Redis::connect(server.address()).expect("the server listens");
+        Source { address: server.address(), client, server }
     }
 
     pub(super) fn url(&self) -> String {
@@ -57,6 +42,6 @@ impl RedisServer {
 
     pub(super) fn snapshot(&mut self) -> Vec<u8> {
         self.run("SAVE");
-        std::fs::read(self.folder.path().join("dump.rdb")).expect("the server has saved its data")
+        std::fs::read(self.server.folder().join("dump.rdb")).expect("the server has saved its data")
     }
 }

@@ -12,44 +12,51 @@ use outboard_tests::{Cluster, Program, Reply, wait_for};
 const ACKNOWLEDGED: u64 = 100;
 
 #[test]
-fn redis_py_keeps_writing_through_sentinel() {
-    let Some(python) = installation::python() else { return };
+#[ignore = "needs outside programs"]
+fn outside_redis_py_keeps_writing_through_sentinel() {
+    let python = installation::python();
     test_failover(sentinels(), &python, &["failover.py"], "sentinel");
 }
 
 #[test]
-fn redis_py_keeps_writing_in_cluster_mode() {
-    let Some(python) = installation::python() else { return };
+#[ignore = "needs outside programs"]
+fn outside_redis_py_keeps_writing_in_cluster_mode() {
+    let python = installation::python();
     test_failover(one_shard(), &python, &["failover.py"], "cluster");
 }
 
 #[test]
-fn ioredis_keeps_writing_through_sentinel() {
-    let Some(node) = installation::node() else { return };
+#[ignore = "needs outside programs"]
+fn outside_ioredis_keeps_writing_through_sentinel() {
+    let node = installation::node();
     test_failover(sentinels(), &node, &["failover.mjs"], "sentinel");
 }
 
 #[test]
-fn ioredis_keeps_writing_in_cluster_mode() {
-    let Some(node) = installation::node() else { return };
+#[ignore = "needs outside programs"]
+fn outside_ioredis_keeps_writing_in_cluster_mode() {
+    let node = installation::node();
     test_failover(one_shard(), &node, &["failover.mjs"], "cluster");
 }
 
 #[test]
-fn go_redis_keeps_writing_through_sentinel() {
-    let Some(go) = installation::go() else { return };
+#[ignore = "needs outside programs"]
+fn outside_go_redis_keeps_writing_through_sentinel() {
+    let go = installation::go();
     test_failover(sentinels(), &go, &[], "sentinel");
 }
 
 #[test]
-fn go_redis_keeps_writing_in_cluster_mode() {
-    let Some(go) = installation::go() else { return };
+#[ignore = "needs outside programs"]
+fn outside_go_redis_keeps_writing_in_cluster_mode() {
+    let go = installation::go();
     test_failover(one_shard(), &go, &[], "cluster");
 }
 
 #[test]
-fn bullmq_completes_every_acknowledged_job_through_sentinel() {
-    let Some(node) = installation::node() else { return };
+#[ignore = "needs outside programs"]
+fn outside_bullmq_completes_every_acknowledged_job_through_sentinel() {
+    let node = installation::node();
     test_failover(engine::cluster(3), &node, &["bullmq_failover.mjs"], "sentinel");
 }
 

@@ -210,7 +210,8 @@ fn in_cluster_mode_the_members_are_one_shard() {
 }
 
 #[test]
-fn cluster_clients_learn_the_keys_of_every_command() {
+#[ignore = "needs outside programs"]
+fn outside_cluster_clients_learn_the_keys_of_every_command() {
     let cluster = Cluster::create(OUTBOARD, 1).with_redis().with_engine("redis").with_arguments(["--redis-cluster"]);
     let cluster = cluster.started();
     let mut client = cluster.redis_client(1);
@@ -241,7 +242,7 @@ fn cluster_clients_learn_the_keys_of_every_command() {
                     xread xreadgroup zdiff zdiffstore zinter zintercard zinterstore zmpop zunion zunionstore";
     assert_eq!(Vec::from_iter(movable).join(" "), expected);
 
-    let Some(python) = installation::python() else { return };
+    let python = installation::python();
     let arguments =
         [python.folder.join("cluster_commands.py").into_os_string(), cluster.redis(1).port().to_string().into()];
     let result = Program::new(&python.program, cluster.folder()).run(arguments).ok();

@@ -1,9 +1,8 @@
-//! Prepares the programs in `tests/clients/`, with one function per language. Each returns `None`
-//! and reports a skipped test if a tool or a library is not available. Libraries are downloaded
-//! once from their registries into the target directory; those of Go, Ruby and PHP come from
-//! Debian.
+//! Prepares the programs in `tests/clients/`, with one function per language. Each fails the test
+//! if a tool or a library is not available. Libraries are downloaded once from their registries
+//! into the target directory; those of Go, Ruby and PHP come from Debian.
 
-use outboard_tests::{is_installed, skip};
+use outboard_tests::{is_installed, require, require_program};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -18,47 +17,45 @@ pub(super) struct Client {
     pub(super) folder: PathBuf,
 }
 
-pub(super) fn python() -> Option<Client> {
+pub(super) fn python() -> Client {
     install("python", &[("python3", "python3-venv")], "requirements.txt", install_python)
 }
 
-pub(super) fn node() -> Option<Client> {
+pub(super) fn node() -> Client {
     install("node", &[("node", "nodejs"), ("npm", "npm")], "package-lock.json", install_node)
 }
 
-pub(super) fn rust() -> Option<Client> {
-    install("rust", &[], "Cargo.lock", fetch_crates).inspect(|client| build_crate(&client.folder))
+pub(super) fn rust() -> Client {
+    let client = install("rust", &[], "Cargo.lock", fetch_crates);
+    build_crate(&client.folder);
+    client
 }
 
-pub(super) fn go() -> Option<Client> {
+pub(super) fn go() -> Client {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
-    if !is_installed("go") || !Path::new(GO_LIBRARIES).join("src/gopkg.in/redis.v5").exists() {
-        skip("go with go-redis (apt-get install golang-go golang-gopkg-redis.v5-dev)");
-        return None;
-    }
-    Some(Client { program: PROGRAM.get_or_init(build_go).clone(), folder: sources("go") })
+    let is_present = is_installed("go") && Path::new(GO_LIBRARIES).join("src/gopkg.in/redis.v5").exists();
+    require(is_present, "go with go-redis (apt-get install golang-go golang-gopkg-redis.v5-dev)");
+    Client { program: PROGRAM.get_or_init(build_go).clone(), folder: sources("go") }
 }
 
-pub(super) fn ruby() -> Option<Client> {
+pub(super) fn ruby() -> Client {
     find_packages("ruby", &["-e", "require 'sidekiq'"], "ruby-sidekiq")
 }
 
-pub(super) fn php() -> Option<Client> {
+pub(super) fn php() -> Client {
     find_packages("php", &["--ri", "redis"], "php-cli php-redis")
 }
 
-pub(super) fn laravel() -> Option<Client> {
+pub(super) fn laravel() -> Client {
     let probe = "require 'Illuminate/Queue/autoload.php'; require 'Illuminate/Redis/autoload.php'; new Redis();";
     find_packages("php", &["-r", probe], "php-cli php-redis php-illuminate-queue php-illuminate-redis")
 }
 
 /// Checks that an interpreter finds its library, by running it with the arguments `probe`.
-fn find_packages(interpreter: &str, probe: &[&str], packages: &str) -> Option<Client> {
-    if run(Command::new(interpreter).args(probe)).is_err() {
-        skip(&format!("{interpreter} with its library (apt-get install {packages})"));
-        return None;
-    }
-    Some(Client { program: interpreter.into(), folder: sources(interpreter) })
+fn find_packages(interpreter: &str, probe: &[&str], packages: &str) -> Client {
+    let has_library = run(Command::new(interpreter).args(probe)).is_ok();
+    require(has_library, &format!("{interpreter} with its library (apt-get install {packages})"));
+    Client { program: interpreter.into(), folder: sources(interpreter) }
 }
 
 fn sources(language: &str) -> PathBuf {
@@ -71,10 +68,9 @@ fn install(
     needs: &[(&str, &str)],
     lock_file: &str,
     fetch: fn(&Path) -> Result<PathBuf, String>,
-) -> Option<Client> {
-    if let Some((name, package)) = needs.iter().find(|(name, _)| !is_installed(name)) {
-        skip(&format!("{name} (apt-get install {package})"));
-        return None;
+) -> Client {
+    for (name, package) in needs {
+        require_program(name, package);
     }
     let sources = sources(language);
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("clients").join(language);
@@ -89,16 +85,10 @@ fn install(
     if !installed {
         std::fs::remove_file(&stamp).unwrap_or_default();
     }
-    match fetch(&folder) {
-        Ok(program) => {
-            std::fs::write(stamp, required).expect("the target directory is writable");
-            Some(Client { program, folder })
-        }
-        Err(error) => {
-            skip(&format!("the client library for {language}, which could not be installed: {error}"));
-            None
-        }
-    }
+    let program =
+        fetch(&folder).unwrap_or_else(|error| panic!("the client library for {language} cannot be installed: {error}"));
+    std::fs::write(stamp, required).expect("the target directory is writable");
+    Client { program, folder }
 }
 
 fn is_up_to_date(folder: &Path) -> bool {
@@ -132,7 +122,6 @@ fn fetch_crates(folder: &Path) -> Result<PathBuf, String> {
     Ok(folder.join("target/debug/outboard-redis-crate-round"))
 }
 
-/// A downloaded library must compile, so a build error fails the test instead of skipping it.
 fn build_crate(folder: &Path) {
     let mut build = cargo();
     build.args(["build", "--quiet", "--locked", "--offline", "--target-dir", "target"]).current_dir(folder);

@@ -9,20 +9,23 @@ use outboard_tests::{Cluster, Program, Running, wait_for};
 const ACKNOWLEDGED: u64 = 400;
 
 #[test]
-fn redis_py_loses_no_acknowledged_write_when_the_leader_fails() {
-    let Some(program) = installation::python() else { return };
+#[ignore = "needs outside programs"]
+fn outside_redis_py_loses_no_acknowledged_write_when_the_leader_fails() {
+    let program = installation::python();
     test_leader_failure(&program, &["round.py"]);
 }
 
 #[test]
-fn ioredis_loses_no_acknowledged_write_when_the_leader_fails() {
-    let Some(program) = installation::node() else { return };
+#[ignore = "needs outside programs"]
+fn outside_ioredis_loses_no_acknowledged_write_when_the_leader_fails() {
+    let program = installation::node();
     test_leader_failure(&program, &["round.mjs"]);
 }
 
 #[test]
-fn the_redis_crate_loses_no_acknowledged_write_when_the_leader_fails() {
-    let Some(program) = installation::rust() else { return };
+#[ignore = "needs outside programs"]
+fn outside_the_redis_crate_loses_no_acknowledged_write_when_the_leader_fails() {
+    let program = installation::rust();
     test_leader_failure(&program, &[]);
 }
 

@@ -60,8 +60,9 @@ fn incomplete_tls_options_invalid_files_and_a_port_in_use_have_distinct_errors()
 }
 
 #[test]
-fn commands_require_a_login_with_the_right_password() {
-    let Some(tools) = RedisTools::find() else { return };
+#[ignore = "needs outside programs"]
+fn outside_commands_require_a_login_with_the_right_password() {
+    let tools = RedisTools::find();
     let cluster = Cluster::create(OUTBOARD, 3).with_redis();
     let users = users_file(&cluster, &["ana", "default"]);
     let cluster = cluster.with_arguments(["--redis-users", text(&users)]).started();
@@ -98,8 +99,9 @@ fn commands_require_a_login_with_the_right_password() {
 }
 
 #[test]
-fn a_tls_listener_serves_only_clients_with_tls() {
-    let Some(tools) = RedisTools::find() else { return };
+#[ignore = "needs outside programs"]
+fn outside_a_tls_listener_serves_only_clients_with_tls() {
+    let tools = RedisTools::find();
     let mut cluster = Cluster::create(OUTBOARD, 1).with_redis();
     // Any certificate works; this one comes with its authority.
     let identity = cluster.dir(1).join("identity");

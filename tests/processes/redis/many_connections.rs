@@ -8,8 +8,9 @@ const BUSY: usize = 500;
 const IDLE: usize = 10_000;
 
 #[test]
-fn hundreds_of_idle_connections_do_not_affect_other_clients() {
-    let Some(tools) = RedisTools::find() else { return };
+#[ignore = "needs outside programs"]
+fn outside_hundreds_of_idle_connections_do_not_affect_other_clients() {
+    let tools = RedisTools::find();
     let cluster = on_threads(1);
     cluster.redis_client(1);
     let mut idle = IdleConnections::open(&cluster, 400);
@@ -22,7 +23,7 @@ fn hundreds_of_idle_connections_do_not_affect_other_clients() {
 #[test]
 #[ignore = "a measurement: cargo test --release -p outboard --test processes -- --ignored --nocapture ten_thousand"]
 fn ten_thousand_idle_and_five_hundred_busy_connections_work_at_the_same_time() {
-    let Some(tools) = RedisTools::find() else { return };
+    let tools = RedisTools::find();
     if !may_open_files(2 * IDLE) {
         return skip(&format!(
             "permission to open {} files (ulimit -Hn) and prlimit (apt-get install util-linux)",

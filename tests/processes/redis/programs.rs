@@ -11,26 +11,30 @@ const JOBS: u64 = 1_000;
 const RQ_JOBS: u64 = 100;
 
 #[test]
-fn sidekiq_completes_every_job_once_when_the_leader_fails() {
-    let Some(ruby) = installation::ruby() else { return };
+#[ignore = "needs outside programs"]
+fn outside_sidekiq_completes_every_job_once_when_the_leader_fails() {
+    let ruby = installation::ruby();
     test_leader_failure(&ruby, "sidekiq_queue.rb", 0);
 }
 
 #[test]
-fn celery_completes_every_job_once_when_the_leader_fails() {
-    let Some(python) = installation::python() else { return };
+#[ignore = "needs outside programs"]
+fn outside_celery_completes_every_job_once_when_the_leader_fails() {
+    let python = installation::python();
     test_leader_failure(&python, "celery_queue.py", 1);
 }
 
 #[test]
-fn bullmq_completes_every_job_once_when_the_leader_fails() {
-    let Some(node) = installation::node() else { return };
+#[ignore = "needs outside programs"]
+fn outside_bullmq_completes_every_job_once_when_the_leader_fails() {
+    let node = installation::node();
     test_leader_failure(&node, "bullmq.mjs", 2);
 }
 
 #[test]
-fn rq_completes_every_job_once() {
-    let Some(python) = installation::python() else { return };
+#[ignore = "needs outside programs"]
+fn outside_rq_completes_every_job_once() {
+    let python = installation::python();
     let cluster = start_cluster();
     let mut queue = spawn(&cluster, follower_of(cluster.leader()), &python, "rq_queue.py", 3, &[&RQ_JOBS.to_string()]);
     wait_for_progress(&mut queue, RQ_JOBS);
@@ -38,26 +42,30 @@ fn rq_completes_every_job_once() {
 }
 
 #[test]
-fn the_lock_of_redis_py_has_one_owner_at_a_time() {
-    let Some(python) = installation::python() else { return };
+#[ignore = "needs outside programs"]
+fn outside_the_lock_of_redis_py_has_one_owner_at_a_time() {
+    let python = installation::python();
     test_program(&python, "lock.py", 0);
 }
 
 #[test]
-fn redis_py_keeps_a_cache_and_sends_a_long_pipeline() {
-    let Some(python) = installation::python() else { return };
+#[ignore = "needs outside programs"]
+fn outside_redis_py_keeps_a_cache_and_sends_a_long_pipeline() {
+    let python = installation::python();
     test_program(&python, "cache.py", 0);
 }
 
 #[test]
-fn a_rate_limiter_admits_exactly_its_limit() {
-    let Some(python) = installation::python() else { return };
+#[ignore = "needs outside programs"]
+fn outside_a_rate_limiter_admits_exactly_its_limit() {
+    let python = installation::python();
     test_program(&python, "rate_limiter.py", 15);
 }
 
 #[test]
-fn php_sessions_with_locking_lose_no_update() {
-    let Some(php) = installation::php() else { return };
+#[ignore = "needs outside programs"]
+fn outside_php_sessions_with_locking_lose_no_update() {
+    let php = installation::php();
     test_program(&php, "sessions.php", 1);
 }
 

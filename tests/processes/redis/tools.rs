@@ -6,13 +6,14 @@ use outboard_tests::{Cluster, RedisTools, Reply, command, wait_for};
 const KEYS: usize = 1_500;
 
 #[test]
-fn redis_cli_shows_replies_errors_and_the_help_of_the_engine() {
-    let Some(tools) = RedisTools::find() else { return };
+#[ignore = "needs outside programs"]
+fn outside_redis_cli_shows_replies_errors_and_the_help_of_the_engine() {
+    let tools = RedisTools::find();
     let cluster = Cluster::start_with_redis(OUTBOARD, 1);
     cluster.redis_client(1);
     let at = cluster.redis(1);
     let lines = "set k \"a b\"\nget k\nincr n\nget missing\nkeys *\nmulti\nincr n\nexec\nincr k\nnosuch a\nhelp incr\n";
-    let Some(result) = tools.terminal(at, lines) else { return };
+    let result = tools.terminal(at, lines);
     let printed = result.ok().text().replace('\r', "");
     let prompt = format!("{at}> ");
     for shown in [
@@ -36,8 +37,9 @@ fn redis_cli_shows_replies_errors_and_the_help_of_the_engine() {
 }
 
 #[test]
-fn mass_insertion_scan_and_bigkeys_see_every_key_once() {
-    let Some(tools) = RedisTools::find() else { return };
+#[ignore = "needs outside programs"]
+fn outside_mass_insertion_scan_and_bigkeys_see_every_key_once() {
+    let tools = RedisTools::find();
     let cluster = Cluster::start_with_redis(OUTBOARD, 3);
     for n in cluster.all() {
         cluster.redis_client(n);
@@ -69,8 +71,9 @@ fn mass_insertion_scan_and_bigkeys_see_every_key_once() {
 }
 
 #[test]
-fn stat_and_latency_print_measurements() {
-    let Some(tools) = RedisTools::find() else { return };
+#[ignore = "needs outside programs"]
+fn outside_stat_and_latency_print_measurements() {
+    let tools = RedisTools::find();
     let cluster = Cluster::start_with_redis(OUTBOARD, 1);
     let mut redis = cluster.redis_client(1);
     for number in 0..7 {
@@ -95,9 +98,10 @@ fn stat_and_latency_print_measurements() {
 }
 
 #[test]
-fn redis_benchmark_completes_with_and_without_pipelining() {
+#[ignore = "needs outside programs"]
+fn outside_redis_benchmark_completes_with_and_without_pipelining() {
     const TESTS: [&str; 6] = ["PING_INLINE", "PING_MBULK", "SET", "GET", "INCR", "MSET (10 keys)"];
-    let Some(tools) = RedisTools::find() else { return };
+    let tools = RedisTools::find();
     let cluster = Cluster::start_with_redis(OUTBOARD, 3);
     for n in cluster.all() {
         let mut redis = cluster.redis_client(n);

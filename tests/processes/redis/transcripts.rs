@@ -16,8 +16,9 @@ fn cli_output(tools: &RedisTools, at: SocketAddr, lines: &str) -> String {
 }
 
 #[test]
-fn the_examples_of_raft_kv_run_unchanged_on_a_cluster_while_a_node_is_killed() {
-    let Some(tools) = RedisTools::find() else { return };
+#[ignore = "needs outside programs"]
+fn outside_the_examples_of_raft_kv_run_unchanged_on_a_cluster_while_a_node_is_killed() {
+    let tools = RedisTools::find();
     let mut cluster = Cluster::start_with_redis(OUTBOARD, 3);
     cluster.redis_client(1);
     assert_eq!(cli_output(&tools, cluster.redis(1), "set mykey myvalue\nget mykey\n"), "OK\n\"myvalue\"");
@@ -31,8 +32,9 @@ fn the_examples_of_raft_kv_run_unchanged_on_a_cluster_while_a_node_is_killed() {
 }
 
 #[test]
-fn the_examples_of_raft_kv_run_unchanged_on_the_demo() {
-    let Some(tools) = RedisTools::find() else { return };
+#[ignore = "needs outside programs"]
+fn outside_the_examples_of_raft_kv_run_unchanged_on_the_demo() {
+    let tools = RedisTools::find();
     let mut demo = Demo::start(OUTBOARD);
     assert_eq!(cli_output(&tools, demo.redis(1), "set mykey myvalue\nget mykey\n"), "OK\n\"myvalue\"");
     demo.step(":kill n2", "n2 stopped");
@@ -48,8 +50,9 @@ fn the_examples_of_raft_kv_run_unchanged_on_the_demo() {
 }
 
 #[test]
-fn values_over_600_kb_with_nul_bytes_are_read_back_unchanged() {
-    let Some(tools) = RedisTools::find() else { return };
+#[ignore = "needs outside programs"]
+fn outside_values_over_600_kb_with_nul_bytes_are_read_back_unchanged() {
+    let tools = RedisTools::find();
     let cluster = Cluster::start_with_redis(OUTBOARD, 3);
     for n in cluster.all() {
         cluster.redis_client(n);

@@ -109,8 +109,9 @@ fn sighup_reloads_the_users_and_closes_the_connections_of_those_that_changed() {
 }
 
 #[test]
-fn sighup_reloads_the_certificate_unless_its_files_are_wrong() {
-    let Some(tools) = RedisTools::find() else { return };
+#[ignore = "needs outside programs"]
+fn outside_sighup_reloads_the_certificate_unless_its_files_are_wrong() {
+    let tools = RedisTools::find();
     let (cluster, other) = (Cluster::create(OUTBOARD, 1), Cluster::create(OUTBOARD, 1));
     // Any certificate works; those of nodes come with their authorities.
     let [old, new] = [&cluster, &other].map(|cluster| cluster.dir(1).join("identity"));

@@ -11,7 +11,8 @@ fn many(dice: &mut Dice, start: &str, pattern: &str) -> Step {
 }
 
 #[test]
-fn many_members_of_sets_and_sorted_sets_equal_redis() {
+#[ignore = "needs outside programs"]
+fn outside_many_members_of_sets_and_sorted_sets_equal_redis() {
     compare(4, |dice| {
         let mut steps = Vec::new();
         for _ in 0..12 {
@@ -33,7 +34,8 @@ fn many_members_of_sets_and_sorted_sets_equal_redis() {
 }
 
 #[test]
-fn many_ids_of_a_stream_equal_redis() {
+#[ignore = "needs outside programs"]
+fn outside_many_ids_of_a_stream_equal_redis() {
     compare(4, |dice| {
         let mut steps: Vec<Step> = (1..=900).map(|ms| dice.step(&format!("XADD a {ms} f v|v<300x>"), &[])).collect();
         steps.extend(["XGROUP CREATE a g 0", "XREADGROUP GROUP g c STREAMS a >"].map(Step::line));

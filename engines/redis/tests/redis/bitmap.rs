@@ -39,12 +39,14 @@ fn sequence(dice: &mut Dice, offsets: &str, bytes: &str) -> Vec<Step> {
 }
 
 #[test]
-fn short_bitmaps_are_answered_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_short_bitmaps_are_answered_as_by_redis() {
     harness::compare(30, |dice| sequence(dice, "<0..40>|<0..200>", "<-5..5>|<-30..30>"));
 }
 
 #[test]
-fn long_bitmaps_are_answered_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_long_bitmaps_are_answered_as_by_redis() {
     let offsets = "<0..40>|<32700..32800>|<131000..131100>|<196590..196620>|<0..300000>";
     harness::compare(16, |dice| sequence(dice, offsets, "<-2..2>|<4094..4097>|<-40000..40000>"));
 }

@@ -18,7 +18,8 @@ const COMMANDS: &[&str] = &[
 ];
 
 #[test]
-fn random_commands_are_answered_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_random_commands_are_answered_as_by_redis() {
     let names = [
         ("key", "a|b"),
         ("past", "1|0|-1"),

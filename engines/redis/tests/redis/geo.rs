@@ -43,12 +43,14 @@ fn sequence(dice: &mut Dice) -> Vec<Step> {
 }
 
 #[test]
-fn random_commands_are_answered_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_random_commands_are_answered_as_by_redis() {
     harness::compare(16, sequence);
 }
 
 #[test]
-fn the_edges_of_the_map_and_foreign_scores_are_answered_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_the_edges_of_the_map_and_foreign_scores_are_answered_as_by_redis() {
     harness::compare_lines(
         "GEOADD k 180 85.05112878 a -180 -85.05112878 b 0 0 c 179.9 0 d
          GEOADD k 180.1 0 e

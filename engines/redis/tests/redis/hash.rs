@@ -46,11 +46,13 @@ fn sequence(dice: &mut Dice, is_large: bool) -> Vec<Step> {
 }
 
 #[test]
-fn small_hashes_are_answered_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_small_hashes_are_answered_as_by_redis() {
     harness::compare(20, |dice| sequence(dice, false));
 }
 
 #[test]
-fn large_hashes_are_answered_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_large_hashes_are_answered_as_by_redis() {
     harness::compare(8, |dice| sequence(dice, true));
 }

@@ -27,7 +27,8 @@ fn step(dice: &mut Dice, is_counted: bool) -> Step {
 }
 
 #[test]
-fn hyperloglogs_have_the_counts_and_the_bytes_of_redis() {
+#[ignore = "needs outside programs"]
+fn outside_hyperloglogs_have_the_counts_and_the_bytes_of_redis() {
     harness::compare(16, |dice| {
         let is_counted = dice.one_in(2);
         let mut steps = ["SET string 1", "SADD set 1", "PFADD", "PFCOUNT", "PFMERGE"].map(Step::line).to_vec();
@@ -37,7 +38,8 @@ fn hyperloglogs_have_the_counts_and_the_bytes_of_redis() {
 }
 
 #[test]
-fn high_ranks_and_damaged_values_are_answered_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_high_ranks_and_damaged_values_are_answered_as_by_redis() {
     let header = |encoding: u8| [&b"HYLL"[..], &[encoding], &[0; 10], &[0x80]].concat();
     let mut steps = Vec::new();
     for (encoding, body) in [

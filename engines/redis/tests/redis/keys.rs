@@ -63,12 +63,14 @@ fn step(dice: &mut Dice) -> Step {
 }
 
 #[test]
-fn random_commands_are_answered_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_random_commands_are_answered_as_by_redis() {
     harness::compare(10, |dice| (0..250).map(|_| step(dice)).collect());
 }
 
 #[test]
-fn small_values_have_the_encodings_of_redis() {
+#[ignore = "needs outside programs"]
+fn outside_small_values_have_the_encodings_of_redis() {
     let values = ["SET a 12", "SET a text", &format!("SET a {:045}", 1), "RPUSH a x", "SADD a 1", "SADD a x"];
     let values = values.into_iter().chain(["ZADD a 1 x", "HSET a x y", "XADD a 1-1 x y"]);
     let lines = values.map(|value| format!("{value}\nOBJECT ENCODING a\nDEL a\n"));

@@ -38,7 +38,8 @@ fn long_push(dice: &mut Dice) -> Step {
 }
 
 #[test]
-fn random_commands_equal_redis() {
+#[ignore = "needs outside programs"]
+fn outside_random_commands_equal_redis() {
     compare(12, |dice| {
         let (mut steps, is_large) = (vec![Step::line("SET text x")], dice.one_in(2));
         for _ in 0..400 {
@@ -52,7 +53,8 @@ fn random_commands_equal_redis() {
 }
 
 #[test]
-fn a_move_within_a_list_of_one_element_keeps_the_key() {
+#[ignore = "needs outside programs"]
+fn outside_a_move_within_a_list_of_one_element_keeps_the_key() {
     compare_lines("RPUSH a x \n LMOVE a a LEFT RIGHT \n RPOPLPUSH a a \n LRANGE a 0 -1");
 }
 

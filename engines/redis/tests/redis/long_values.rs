@@ -42,7 +42,8 @@ fn compare_long(seeds: u64, patterns: &[&str], last_lines: &[&str]) {
 }
 
 #[test]
-fn long_strings_equal_redis() {
+#[ignore = "needs outside programs"]
+fn outside_long_strings_equal_redis() {
     let patterns = [
         "SET <key> LONG [GET] [KEEPTTL|PXAT,99999999999999]",
         "GETSET|SETNX|APPEND <key> <word>",
@@ -56,7 +57,8 @@ fn long_strings_equal_redis() {
 }
 
 #[test]
-fn long_elements_of_lists_equal_redis() {
+#[ignore = "needs outside programs"]
+fn outside_long_elements_of_lists_equal_redis() {
     let patterns = [
         "LPUSH|RPUSH <key> LONG <word>",
         "LPUSHX|RPUSH <key> <word>",
@@ -69,7 +71,8 @@ fn long_elements_of_lists_equal_redis() {
 }
 
 #[test]
-fn long_fields_and_values_of_hashes_equal_redis() {
+#[ignore = "needs outside programs"]
+fn outside_long_fields_and_values_of_hashes_equal_redis() {
     let patterns = [
         "HSET <key> <field> LONG",
         "HSET|HSETNX <key> <field> <word>",
@@ -83,7 +86,8 @@ fn long_fields_and_values_of_hashes_equal_redis() {
 }
 
 #[test]
-fn long_members_of_sets_equal_redis() {
+#[ignore = "needs outside programs"]
+fn outside_long_members_of_sets_equal_redis() {
     let patterns = [
         "SADD <key> LONG <word>",
         "SREM|SISMEMBER <key> <word>",
@@ -95,7 +99,8 @@ fn long_members_of_sets_equal_redis() {
 }
 
 #[test]
-fn long_members_of_sorted_sets_equal_redis() {
+#[ignore = "needs outside programs"]
+fn outside_long_members_of_sorted_sets_equal_redis() {
     let patterns = [
         "ZADD <key> <1..2> LONG <1..2> <word>",
         "ZREM|ZSCORE|ZRANK <key> <word>",
@@ -107,7 +112,8 @@ fn long_members_of_sorted_sets_equal_redis() {
 }
 
 #[test]
-fn long_entries_of_streams_equal_redis() {
+#[ignore = "needs outside programs"]
+fn outside_long_entries_of_streams_equal_redis() {
     let patterns = [
         "XADD <key> [MAXLEN,2] 1-* f LONG [<word>,<word>]",
         "XADD <key> 1-* <word> <word>",
@@ -119,7 +125,8 @@ fn long_entries_of_streams_equal_redis() {
 }
 
 #[test]
-fn a_field_and_a_value_that_each_fit_into_a_record_are_stored_together() {
+#[ignore = "needs outside programs"]
+fn outside_a_field_and_a_value_that_each_fit_into_a_record_are_stored_together() {
     let [field, value] = [b'f', b'v'].map(|last| long(MIB - 1, last));
     harness::compare_steps(&[
         Step::line("HSET h").args([&field, &value]),

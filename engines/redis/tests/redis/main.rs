@@ -1,8 +1,8 @@
 //! The tests of the engine, with a file for each data type. Most compare random commands with a
 //! real redis-server: see `harness`.
 //!
-//! `REDIS_SERVER` names the program, if it is not the `redis-server` on the PATH. Without version
-//! 7.2, the comparisons print a message and pass. `REDIS_SEEDS=0..10000` sets their seeds.
+//! The comparisons need version 7.2, on the PATH or in `REDIS_SERVER`, and run with
+//! `cargo test -p redis-engine -- --ignored outside_`. `REDIS_SEEDS=0..10000` sets their seeds.
 
 mod batches;
 mod bitmap;

@@ -61,7 +61,8 @@ fn sequence(dice: &mut Dice, is_large: bool) -> Vec<Step> {
 }
 
 #[test]
-fn small_sets_are_answered_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_small_sets_are_answered_as_by_redis() {
     harness::compare(20, |dice| {
         let mut steps = sequence(dice, false);
         // A stored result may have another order.
@@ -73,12 +74,14 @@ fn small_sets_are_answered_as_by_redis() {
 }
 
 #[test]
-fn large_sets_are_answered_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_large_sets_are_answered_as_by_redis() {
     harness::compare(8, |dice| sequence(dice, true));
 }
 
 #[test]
-fn spop_reports_the_events_of_redis() {
+#[ignore = "needs outside programs"]
+fn outside_spop_reports_the_events_of_redis() {
     let lines = ["SADD k a b c d", "SPOP k", "SPOP k 0", "SPOP k 2", "SPOP k", "SADD k a b", "SPOP k 5", "SPOP k"];
     harness::compare_steps(&lines.map(|line| Step::line(line).compare(SAME_SHAPE)));
 }

@@ -23,7 +23,8 @@ const PATTERNS: &[&str] = &[
 ];
 
 #[test]
-fn random_commands_equal_redis() {
+#[ignore = "needs outside programs"]
+fn outside_random_commands_equal_redis() {
     compare(10, |dice| {
         let step = |_| {
             let pattern = dice.pick(PATTERNS);
@@ -34,7 +35,8 @@ fn random_commands_equal_redis() {
 }
 
 #[test]
-fn texts_as_weights_and_wrong_arguments_equal_redis() {
+#[ignore = "needs outside programs"]
+fn outside_texts_as_weights_and_wrong_arguments_equal_redis() {
     compare_lines(
         "RPUSH a 1 2 3 4
          SET w1 pear

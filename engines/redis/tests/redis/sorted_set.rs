@@ -77,17 +77,20 @@ fn sequence(dice: &mut Dice, is_large: bool) -> Vec<Step> {
 }
 
 #[test]
-fn small_sorted_sets_are_answered_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_small_sorted_sets_are_answered_as_by_redis() {
     harness::compare(30, |dice| sequence(dice, false));
 }
 
 #[test]
-fn large_sorted_sets_are_answered_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_large_sorted_sets_are_answered_as_by_redis() {
     harness::compare(10, |dice| sequence(dice, true));
 }
 
 #[test]
-fn small_sets_have_the_order_of_redis_in_scans_samples_and_lex_ranges_with_rising_scores() {
+#[ignore = "needs outside programs"]
+fn outside_small_sets_have_the_order_of_redis_in_scans_samples_and_lex_ranges_with_rising_scores() {
     harness::compare_lines(
         "ZADD k 1 a 2.5 b 3 c 4 d
          ZSCAN k 0 COUNT 1

@@ -98,12 +98,14 @@ fn sequence(dice: &mut Dice) -> Vec<Step> {
 }
 
 #[test]
-fn random_commands_equal_redis() {
+#[ignore = "needs outside programs"]
+fn outside_random_commands_equal_redis() {
     compare(12, sequence);
 }
 
 #[test]
-fn wrong_claims_and_the_last_ids_equal_redis() {
+#[ignore = "needs outside programs"]
+fn outside_wrong_claims_and_the_last_ids_equal_redis() {
     let lines = "XADD a 5-18446744073709551615 f v; XADD a 5-* f v; XADD a 1-2-* f v; XADD a 007-+1 f v
         XGROUP CREATE a g 0; XCLAIM a g c x 1; XCLAIM a g c 0 1 IDLE; XCLAIM a g c 0 1 IDLE x; XCLAIM a g c 0 1 TIME x
         XCLAIM a g c 0 1 RETRYCOUNT x; XCLAIM a g c 0 1 LASTID x; XCLAIM a g c 0 force 1; XAUTOCLAIM a g c x 0
@@ -117,7 +119,8 @@ fn wrong_claims_and_the_last_ids_equal_redis() {
 }
 
 #[test]
-fn approximate_trimming_of_small_entries_equals_redis() {
+#[ignore = "needs outside programs"]
+fn outside_approximate_trimming_of_small_entries_equals_redis() {
     compare(4, |dice| {
         let step = |ms: u32| {
             let pattern = match dice.below(60) {

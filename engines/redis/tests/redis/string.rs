@@ -24,7 +24,8 @@ const COMMANDS: &[&str] = &[
 ];
 
 #[test]
-fn random_commands_are_answered_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_random_commands_are_answered_as_by_redis() {
     let names = [
         ("key", "a|a|b|b|c|list"),
         ("value", "<-3..3>|<edge>|1.5|text|next|01|v<100x>|\"\"|\"\\xff\\x00\""),
@@ -41,7 +42,8 @@ fn random_commands_are_answered_as_by_redis() {
 }
 
 #[test]
-fn lcs_chooses_the_subsequence_that_redis_chooses() {
+#[ignore = "needs outside programs"]
+fn outside_lcs_chooses_the_subsequence_that_redis_chooses() {
     let steps = |dice: &mut Dice| {
         let mut text = || (0..dice.below(40)).map(|_| dice.pick(b"abc")).collect::<Vec<u8>>();
         let set = Step::line("MSET a").arg(text()).arg("b").arg(text());
@@ -61,7 +63,8 @@ fn decimal(dice: &mut Dice, exponent_max: u64) -> String {
 /// Redis adds with the machine's `long double`, and the engine with that of x86-64.
 #[cfg(target_arch = "x86_64")]
 #[test]
-fn incrbyfloat_rounds_as_redis_does() {
+#[ignore = "needs outside programs"]
+fn outside_incrbyfloat_rounds_as_redis_does() {
     let steps = |dice: &mut Dice| {
         let exponent_max = dice.pick(&[0, 3, 3, 20, 20, 300, 4960]);
         let mut number = || decimal(dice, exponent_max);
@@ -72,7 +75,8 @@ fn incrbyfloat_rounds_as_redis_does() {
 }
 
 #[test]
-fn doubles_are_read_and_printed_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_doubles_are_read_and_printed_as_by_redis() {
     let steps = |dice: &mut Dice| {
         let exponent_max = dice.pick(&[0, 3, 20, 330]);
         let score = match dice.below(3) {
@@ -121,7 +125,8 @@ fn strings_and_keys_have_limits() {
 }
 
 #[test]
-fn a_large_bitmap_is_a_string() {
+#[ignore = "needs outside programs"]
+fn outside_a_large_bitmap_is_a_string() {
     let commands = ["GET a", "MGET a", "STRLEN a", "GETRANGE a -3 -1", "APPEND a x", "SETRANGE a 5 x", "INCR a"];
     let others = ["GETEX a EXAT 9999999999", "GETDEL a", "SET a 1 GET", "RENAME a b", "COPY a b", "LCS a b"];
     let lines =

@@ -26,7 +26,8 @@ fn lines(lines: &str) -> impl Iterator<Item = Step> {
 }
 
 #[test]
-fn trims_of_lists_equal_redis() {
+#[ignore = "needs outside programs"]
+fn outside_trims_of_lists_equal_redis() {
     compare(16, |dice| {
         let len = 600 + dice.below(1_500);
         let (all, push) = (elements(dice, len), dice.pick(&["LPUSH", "RPUSH"]));
@@ -45,7 +46,8 @@ fn trims_of_lists_equal_redis() {
 }
 
 #[test]
-fn trims_and_large_pops_of_sorted_sets_equal_redis() {
+#[ignore = "needs outside programs"]
+fn outside_trims_and_large_pops_of_sorted_sets_equal_redis() {
     compare(24, |dice| {
         let (len, kind) = (300 + dice.below(700), dice.below(5));
         let (all, mut steps) = (elements(dice, len), Vec::new());
@@ -71,7 +73,8 @@ fn trims_and_large_pops_of_sorted_sets_equal_redis() {
 }
 
 #[test]
-fn trims_of_streams_with_groups_equal_redis() {
+#[ignore = "needs outside programs"]
+fn outside_trims_of_streams_with_groups_equal_redis() {
     compare(16, |dice| {
         let len = 700 + dice.below(800);
         let add = |(ms, value): (usize, String)| Step::line(&format!("XADD a {} f", ms + 1)).arg(value);

@@ -3,11 +3,10 @@
 
 use crate::fake::Fake;
 use outboard_redis::{Options, serve_on_threads};
-use std::io::{self, BufRead, BufReader, Read, Write};
+use outboard_test_support::{RedisServer, Value};
+use std::io::{self, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
 use std::sync::mpsc;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -119,7 +118,7 @@ impl<S: Read + Write> Client<S> {
     /// Returns the next reply unchanged. It is empty at the end of the stream.
     pub(crate) fn reply(&mut self) -> Vec<u8> {
         let mut reply = Vec::new();
-        read_value(&mut self.stream, &mut reply).expect("a reply or the end");
+        Value::read_and_copy(&mut self.stream, &mut reply).expect("a reply or the end");
         reply
     }
 
@@ -131,11 +130,11 @@ impl<S: Read + Write> Client<S> {
     /// Returns the next reply. It is empty at the end of the stream, even after an error.
     pub(crate) fn try_reply(&mut self) -> Vec<u8> {
         let mut reply = Vec::new();
-        match read_value(&mut self.stream, &mut reply) {
+        match Value::read_and_copy(&mut self.stream, &mut reply) {
             Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {
                 panic!("no reply")
             }
-            Ok(()) | Err(_) => reply,
+            Ok(_) | Err(_) => reply,
         }
     }
 
@@ -179,99 +178,20 @@ impl Client<TcpStream> {
 
 /// Encodes a command as an array of bulk strings.
 pub(crate) fn array(arguments: &[&[u8]]) -> Vec<u8> {
-    let mut out = format!("*{}\r\n", arguments.len()).into_bytes();
-    for argument in arguments {
-        out.extend_from_slice(format!("${}\r\n", argument.len()).as_bytes());
-        out.extend_from_slice(argument);
-        out.extend_from_slice(b"\r\n");
-    }
-    out
+    outboard_test_support::command(arguments)
 }
 
-fn read_value(stream: &mut impl BufRead, out: &mut Vec<u8>) -> io::Result<()> {
-    let start = out.len();
-    if stream.read_until(b'\n', out)? == 0 {
-        return Ok(());
-    }
-    let line = String::from_utf8_lossy(&out[start + 1..]).trim_end().to_owned();
-    let count: i64 = line.parse().unwrap_or(0);
-    match out[start] {
-        b'$' | b'=' if count >= 0 => {
-            let from = out.len();
-            out.resize(from + usize::try_from(count).expect("not negative") + 2, 0);
-            stream.read_exact(&mut out[from..])?;
-        }
-        b'*' | b'~' | b'>' => (0..count).try_for_each(|_| read_value(stream, out))?,
-        b'%' => (0..2 * count).try_for_each(|_| read_value(stream, out))?,
-        _ => {}
-    }
-    Ok(())
-}
-
-/// Reports that a test was skipped because something is missing. This writes to stderr directly,
-/// because the output of `eprintln!` is hidden when a test passes.
-pub(crate) fn skip(missing: &str) {
-    let thread = std::thread::current();
-    let name = thread.name().unwrap_or("a test");
-    let said = format!("\n*** SKIPPED {name}: there is no {missing} ***\n");
-    io::stderr().write_all(said.as_bytes()).expect("stderr can be written");
-}
-
-/// A real Redis server, which runs until this is dropped.
-pub(crate) struct Redis {
-    process: Child,
-    folder: PathBuf,
-}
+/// Redis 7.0, which runs until this is dropped. The replies of other versions differ in some texts.
+pub(crate) struct Redis(RedisServer);
 
 impl Redis {
-    pub(crate) fn start() -> Option<Redis> {
-        let folder = std::env::temp_dir().join(format!(
-            "outboard-redis-{}-{:?}",
-            std::process::id(),
-            std::thread::current().id()
-        ));
-        std::fs::create_dir_all(&folder).expect("the directory for temporary files is writable");
-        let started = Command::new("redis-server")
-            .args(["--port", "0", "--databases", "1", "--save", "", "--unixsocket"])
-            .arg(folder.join("socket"))
-            .current_dir(&folder)
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn();
-        let Ok(process) = started else {
-            skip("redis-server to compare with (apt-get install redis-server)");
-            return None;
-        };
-        let redis = Redis { process, folder };
-        for _ in 0..2_000 {
-            if UnixStream::connect(redis.folder.join("socket")).is_ok() {
-                return Some(redis);
-            }
-            std::thread::sleep(Duration::from_millis(10));
-        }
-        panic!("redis-server did not start");
+    pub(crate) fn start() -> Redis {
+        Redis(RedisServer::of_version("7.0", &["--databases", "1"]))
     }
 
     pub(crate) fn client(&self) -> Client<UnixStream> {
-        let stream = UnixStream::connect(self.folder.join("socket")).expect("redis-server accepts connections");
+        let stream = UnixStream::connect(self.0.socket()).expect("redis-server accepts connections");
         stream.set_read_timeout(Some(TEST_TIMEOUT)).expect("the timeout is not zero");
         Client::new(stream)
-    }
-
-    /// Returns whether this is Redis 7.0. The replies of other versions differ in some texts.
-    pub(crate) fn is_7_0(&self) -> bool {
-        let is = self.client().ask("INFO server").contains("redis_version:7.0.");
-        if !is {
-            skip("redis-server 7.0 (another version is installed)");
-        }
-        is
-    }
-}
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        // The server holds no data, so it can be killed.
-        self.process.kill().and_then(|()| self.process.wait()).map(drop).unwrap_or_default();
-        std::fs::remove_dir_all(&self.folder).unwrap_or_default();
     }
 }

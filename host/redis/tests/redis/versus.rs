@@ -84,11 +84,9 @@ fn resp3(line: &str) -> bool {
 }
 
 #[test]
-fn connection_commands_answer_as_redis_does() {
-    let Some(redis) = Redis::start() else { return };
-    if !redis.is_7_0() {
-        return;
-    }
+#[ignore = "needs outside programs"]
+fn outside_connection_commands_answer_as_redis_does() {
+    let redis = Redis::start();
     // CONFIG GET shows this limit, and the default differs from that of Redis.
     let options = Options { connections_max: 10_000, ..Options::default() };
     let server = Server::start(Fake::start(Order::AsTheyCome), options);
@@ -134,11 +132,9 @@ fn sorted(reply: &str) -> String {
 }
 
 #[test]
-fn streams_of_bytes_are_read_as_redis_reads_them() {
-    let Some(redis) = Redis::start() else { return };
-    if !redis.is_7_0() {
-        return;
-    }
+#[ignore = "needs outside programs"]
+fn outside_streams_of_bytes_are_read_as_redis_reads_them() {
+    let redis = Redis::start();
     let server = Server::start(Fake::start(Order::AsTheyCome), Options::default());
     let long = "1".repeat(70_000);
     let streams: Vec<Vec<u8>> = [
@@ -215,11 +211,9 @@ fn streams_of_bytes_are_read_as_redis_reads_them() {
 }
 
 #[test]
-fn hello_has_the_same_reply_as_in_redis_except_for_the_connection_id() {
-    let Some(redis) = Redis::start() else { return };
-    if !redis.is_7_0() {
-        return;
-    }
+#[ignore = "needs outside programs"]
+fn outside_hello_has_the_same_reply_as_in_redis_except_for_the_connection_id() {
+    let redis = Redis::start();
     let server = Server::start(Fake::start(Order::AsTheyCome), Options::default());
     let masked = |reply: String| {
         let (before, after) = reply.split_once("$2\r\nid\r\n:").unwrap_or_else(|| panic!("{reply}"));
@@ -238,11 +232,9 @@ fn hello_has_the_same_reply_as_in_redis_except_for_the_connection_id() {
 }
 
 #[test]
-fn shapes_of_command_are_those_of_redis() {
-    let Some(redis) = Redis::start() else { return };
-    if !redis.is_7_0() {
-        return;
-    }
+#[ignore = "needs outside programs"]
+fn outside_shapes_of_command_are_those_of_redis() {
+    let redis = Redis::start();
     let server = Server::start(Fake::start(Order::AsTheyCome), Options::default());
     for protocol in ["HELLO 2", "HELLO 3"] {
         let mut ours = server.client();
@@ -275,11 +267,9 @@ const OWN: &str = "AUTH|CLIENT|CLIENT GETNAME|CLIENT HELP|CLIENT ID|CLIENT INFO|
     READWRITE|RESET|SELECT|TIME|UNWATCH|WAIT|WATCH|NOSUCH|CLIENT NOSUCH|COMMAND NOSUCH|CONFIG NOSUCH";
 
 #[test]
-fn every_own_command_takes_as_many_arguments_as_in_redis_and_refuses_others_in_its_words() {
-    let Some(redis) = Redis::start() else { return };
-    if !redis.is_7_0() {
-        return;
-    }
+#[ignore = "needs outside programs"]
+fn outside_every_own_command_takes_as_many_arguments_as_in_redis_and_refuses_others_in_its_words() {
+    let redis = Redis::start();
     let server = Server::start(Fake::start(Order::AsTheyCome), Options::default());
     let is_refusal = |reply: &str| reply.starts_with("-ERR wrong number") || reply.starts_with("-ERR unknown");
     let mut refused = 0;
@@ -300,12 +290,10 @@ fn every_own_command_takes_as_many_arguments_as_in_redis_and_refuses_others_in_i
 }
 
 #[test]
-fn damaged_streams_are_read_as_redis_reads_them_or_more_strictly() {
+#[ignore = "needs outside programs"]
+fn outside_damaged_streams_are_read_as_redis_reads_them_or_more_strictly() {
     const SEEDS: u64 = 1_500;
-    let Some(redis) = Redis::start() else { return };
-    if !redis.is_7_0() {
-        return;
-    }
+    let redis = Redis::start();
     let mut same = 0;
     let mut refused = 0;
     let mut answered = 0;

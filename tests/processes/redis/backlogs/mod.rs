@@ -21,10 +21,9 @@ mod sizes;
 use super::installation::{self, Client};
 use super::programs::follower_of;
 use crate::OUTBOARD;
-use crate::import::redis_server::{self, RedisServer};
 use crate::nemesis::watch_memory;
 use Scenario::{Commands, Library};
-use outboard_tests::{Cluster, CommandResult, Program, Redis, Reply, TEST_TIMEOUT};
+use outboard_tests::{Cluster, CommandResult, Program, Redis, RedisServer, Reply, TEST_TIMEOUT};
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -48,7 +47,7 @@ struct Row {
 enum Scenario {
     /// How to install a library, and its program. The row's name, after the name of the library,
     /// selects one of the program's scenarios.
-    Library(fn() -> Option<Client>, &'static str),
+    Library(fn() -> Client, &'static str),
     Commands(commands::Scenario),
 }
 
@@ -90,8 +89,8 @@ const ROWS: &[Row] = &[
 
 /// Defines a test for each group of rows. The rows of a group share a node.
 macro_rules! tests {
-    ($($test:ident: $rows:expr,)*) => {
-        $(#[test] fn $test() { test_rows(&$rows); })*
+    ($($(#[$mark:meta])* $test:ident: $rows:expr,)*) => {
+        $(#[test] $(#[$mark])* fn $test() { test_rows(&$rows); })*
 
         #[test]
         fn every_row_has_one_test() {
@@ -102,15 +101,24 @@ macro_rules! tests {
 }
 
 tests! {
-    bullmq_recovers_the_jobs_of_killed_workers: ["bullmq-stalled"],
-    bullmq_removes_old_jobs: ["bullmq-remove-on-complete", "bullmq-drain", "bullmq-clean", "bullmq-obliterate"],
-    bullmq_runs_a_flow_with_many_children: ["bullmq-flow"],
-    bullmq_lists_and_searches_a_long_queue: ["bullmq-get-jobs", "bullmq-remove-oldest"],
-    laravel_runs_delayed_jobs_that_fall_due_together: ["laravel-delayed"],
-    rq_cleans_a_registry_and_enqueues_large_due_jobs: ["rq-registry", "rq-due"],
-    rq_enqueues_many_dependents: ["rq-dependents"],
-    sidekiq_keeps_a_job_that_dies_while_the_dead_set_is_trimmed: ["sidekiq-dead-set"],
-    celery_runs_tasks_with_large_messages: ["celery-argument", "celery-chord", "celery-message"],
+    #[ignore = "needs outside programs"]
+    outside_bullmq_recovers_the_jobs_of_killed_workers: ["bullmq-stalled"],
+    #[ignore = "needs outside programs"]
+    outside_bullmq_removes_old_jobs: ["bullmq-remove-on-complete", "bullmq-drain", "bullmq-clean", "bullmq-obliterate"],
+    #[ignore = "needs outside programs"]
+    outside_bullmq_runs_a_flow_with_many_children: ["bullmq-flow"],
+    #[ignore = "needs outside programs"]
+    outside_bullmq_lists_and_searches_a_long_queue: ["bullmq-get-jobs", "bullmq-remove-oldest"],
+    #[ignore = "needs outside programs"]
+    outside_laravel_runs_delayed_jobs_that_fall_due_together: ["laravel-delayed"],
+    #[ignore = "needs outside programs"]
+    outside_rq_cleans_a_registry_and_enqueues_large_due_jobs: ["rq-registry", "rq-due"],
+    #[ignore = "needs outside programs"]
+    outside_rq_enqueues_many_dependents: ["rq-dependents"],
+    #[ignore = "needs outside programs"]
+    outside_sidekiq_keeps_a_job_that_dies_while_the_dead_set_is_trimmed: ["sidekiq-dead-set"],
+    #[ignore = "needs outside programs"]
+    outside_celery_runs_tasks_with_large_messages: ["celery-argument", "celery-chord", "celery-message"],
     large_sorted_sets_are_trimmed_and_united: ["zremrangebyscore", "zunionstore"],
     lists_of_large_elements_are_trimmed_and_searched: ["ltrim", "lrem"],
     one_command_handles_many_entries_many_keys_or_a_large_document: ["xreadgroup", "del", "cjson"],
@@ -146,23 +154,23 @@ fn full() {
 #[test]
 #[ignore = "a benchmark that takes minutes"]
 fn reference() {
-    let Some(program) = redis_server::programs().pop() else { return };
+    let program = RedisServer::programs().pop().expect("there is one");
     report(|row| {
         let server = RedisServer::start(&program, &[]);
-        (catch_unwind(|| row.run(server.address, 0, row.full_size, RECIPE_TIMEOUT)), None)
+        let address = server.address();
+        (catch_unwind(|| row.run(address, 0, row.full_size, RECIPE_TIMEOUT)), None)
     });
 }
 
 /// Prints a table of the selected rows, and fails at the end if one of them has. `measure` returns
 /// the result of [`Row::run`] and the highest resident memory in bytes.
-fn report(measure: impl Fn(&Row) -> (std::thread::Result<Option<Duration>>, Option<u64>)) {
+fn report(measure: impl Fn(&Row) -> (std::thread::Result<Duration>, Option<u64>)) {
     let mut table = vec!["| row | size | seconds | resident MiB |".to_owned(), "| --- | --- | --- | --- |".to_owned()];
     let mut failed = Vec::new();
     for row in selected(ROWS, |row| row.name) {
         let (took, resident) = measure(row);
         let seconds = match took {
-            Ok(Some(took)) => format!("{:.2}", took.as_secs_f64()),
-            Ok(None) => "skipped".to_owned(),
+            Ok(took) => format!("{:.2}", took.as_secs_f64()),
             Err(_) => {
                 failed.push(row.name);
                 "FAILED".to_owned()
@@ -187,24 +195,24 @@ fn selected<T>(rows: &[T], name: impl Fn(&T) -> &str) -> Vec<&T> {
 
 impl Row {
     /// Runs the scenario in an empty database, and panics if it fails. Returns the time of its
-    /// decisive step, or `None` if its library is missing. A library has its own `reply_timeout`.
-    fn run(&self, server: SocketAddr, database: u8, size: usize, reply_timeout: Duration) -> Option<Duration> {
+    /// decisive step. A library has its own `reply_timeout`.
+    fn run(&self, server: SocketAddr, database: u8, size: usize, reply_timeout: Duration) -> Duration {
         match self.scenario {
             Library(install, script) => {
-                let client = install()?;
+                let client = install();
                 let (_, scenario) = self.name.split_once('-').expect("the name begins with that of the library");
                 let script = client.folder.join(script).display().to_string();
                 let arguments = [script, server.port().to_string(), database.to_string(), size.to_string()];
                 let home = tempfile::tempdir().expect("a temporary directory can be created");
                 let program = Program::new(&client.program, home.path());
                 let running = program.spawn(arguments.into_iter().chain([scenario.to_owned()]));
-                Some(verified_time(running.finish_within(PROGRAM_TIMEOUT)))
+                verified_time(running.finish_within(PROGRAM_TIMEOUT))
             }
             Commands(scenario) => {
                 let mut client = Redis::connect(server).expect("the server is reachable");
                 client.socket().set_read_timeout(Some(reply_timeout)).expect("the timeout can be set");
                 assert_eq!(client.call(["SELECT", &database.to_string()]), Reply::ok());
-                Some(scenario(&mut client, size).unwrap_or_else(|error| panic!("{} of {size}: {error}", self.name)))
+                scenario(&mut client, size).unwrap_or_else(|error| panic!("{} of {size}: {error}", self.name))
             }
         }
     }

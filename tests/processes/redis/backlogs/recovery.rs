@@ -2,7 +2,7 @@
 //! some jobs have 10 MB, and the leader is killed midway. With 100,000 jobs:
 //!
 //! ```text
-//! cargo test --release -p outboard --test processes -- --ignored --nocapture backlogs::recovery
+//! cargo test --release -p outboard --test processes -- --ignored --nocapture of_100_000_jobs
 //! ```
 
 use super::{MEMORY_BYTES, PROGRAM_TIMEOUT, start_cluster, verified_time};
@@ -13,7 +13,8 @@ use crate::redis::programs::{wait_for_count, wait_for_progress};
 use outboard_tests::Program;
 
 #[test]
-fn bullmq_completes_every_job_after_its_workers_and_the_leader_are_killed() {
+#[ignore = "needs outside programs"]
+fn outside_bullmq_completes_every_job_after_its_workers_and_the_leader_are_killed() {
     test_recovery(1_000, 100, 2);
 }
 
@@ -25,7 +26,7 @@ fn of_100_000_jobs() {
 
 /// Killed workers hold `held` of the jobs, and `large` of the jobs have 10 MB.
 fn test_recovery(jobs: u64, held: u64, large: u64) {
-    let Some(node) = installation::node() else { return };
+    let node = installation::node();
     let mut cluster = start_cluster(3);
     wait_for_members(&cluster, &cluster.all());
     wait_for_master(&cluster, &cluster.all());

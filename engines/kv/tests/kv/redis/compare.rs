@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use outboard_sdk::Protocol;
+use outboard_test_support::{Connection, Value};
+
 use crate::redis::native::Native;
-use crate::redis::real::{self, Recording};
-use crate::redis::resp::Value;
+use crate::redis::real::{self, DATABASES, Recording};
 use crate::redis::sequence::{Command, Sequence};
-use crate::redis::server::{Connection, DATABASES};
 use crate::redis::tolerated::{self, Mismatch};
 
 /// The result of a comparison.
@@ -30,14 +31,6 @@ impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}\n  reply of redis:      {:?}\n  reply of the engine: {:?}", self.command, self.redis, self.engine)
     }
-}
-
-/// The protocol that the client requested from Redis. The replies of an engine are in RESP3, and a
-/// gateway converts them to RESP2.
-#[derive(Copy, Clone, Eq, PartialEq)]
-pub(crate) enum Protocol {
-    Resp2,
-    Resp3,
 }
 
 /// Statistics that show whether the sequences cover all commands and errors.
@@ -91,7 +84,7 @@ impl Comparison {
     }
 
     fn compare_replies(&mut self, recording: &Recording) -> Outcome {
-        let mut engine = Native::new();
+        let mut engine = Native::new(self.protocol);
         let mut tolerances = Vec::new();
         let mut some_ran_out = false;
         for phase in &recording.phases {
@@ -105,7 +98,7 @@ impl Comparison {
                 }
                 some_ran_out |= engine.over() > 0;
                 let redis = each_once(command, sorted(command, redis.clone()));
-                let answer = sorted(command, self.translated(answer));
+                let answer = sorted(command, answer);
                 if redis != answer {
                     let mismatch =
                         Mismatch { command, redis: &redis, engine: &answer, live: engine.live_keys(), some_ran_out };
@@ -120,21 +113,14 @@ impl Comparison {
         Outcome::Equal
     }
 
-    fn translated(&self, answer: Value) -> Value {
-        match self.protocol {
-            Protocol::Resp2 => answer.into_resp2(),
-            Protocol::Resp3 => answer,
-        }
-    }
-
     fn note(&mut self, recording: &Recording, tolerated: Vec<&'static str>) {
         for (command, reply) in recording.phases.iter().flat_map(|phase| &phase.replies) {
             if let Some(known) = kv::ENGINE.command(&command[0]) {
                 let (answers, errors) = self.seen.answers.entry(known.name.to_owned()).or_default();
                 *if reply.is_error() { errors } else { answers } += 1;
             }
-            if let Value::Error(text) = reply {
-                *self.seen.errors.entry(String::from_utf8_lossy(text).into_owned()).or_default() += 1;
+            if let Value::Line('-', text) = reply {
+                *self.seen.errors.entry(text.clone()).or_default() += 1;
             }
         }
         tolerated.into_iter().for_each(|name| *self.seen.tolerated.entry(name).or_default() += 1);
@@ -148,7 +134,7 @@ const CLOCK_SLACK_MS: i64 = 5;
 
 /// Sorts replies whose elements have no defined order.
 fn sorted(command: &Command, mut reply: Value) -> Value {
-    if let Value::Array(keys) = &mut reply
+    if let Value::Many('*', keys) = &mut reply
         && (is(command, "KEYS") || is(command, "SCAN"))
     {
         keys.sort();
@@ -158,7 +144,7 @@ fn sorted(command: &Command, mut reply: Value) -> Value {
 
 /// Removes duplicate keys from SCAN. Redis may return a key more than once, but the engine may not.
 fn each_once(command: &Command, mut reply: Value) -> Value {
-    if let Value::Array(keys) = &mut reply
+    if let Value::Many('*', keys) = &mut reply
         && is(command, "SCAN")
     {
         keys.dedup();

@@ -3,8 +3,8 @@
 use outboard_sdk::args::parse_i64;
 
 use crate::redis::meant::OWN_COMMANDS;
+use crate::redis::real::DATABASES;
 use crate::redis::sequence::{Argument, Sequence};
-use crate::redis::server::DATABASES;
 use crate::redis::usage::{Item, Usage};
 use crate::redis::vocabulary::RandomArguments;
 

@@ -4,10 +4,11 @@
 use std::collections::BTreeSet;
 
 use kv::ENGINE;
+use outboard_sdk::Protocol;
+use outboard_test_support::{Connection, RedisServer, Value};
 
 use crate::redis::native::Native;
-use crate::redis::resp::Value;
-use crate::redis::server::{Connection, Server};
+use crate::redis::real;
 
 /// The commands on keys and strings that Redis 7.0 has and `kv` lacks. All except INCRBYFLOAT are
 /// rarely used. INCRBYFLOAT computes with the machine's `long double`, so that even two builds of
@@ -20,11 +21,12 @@ pub(crate) const OWN_COMMANDS: [&str; 5] =
     ["CAS", "HOUSEKEEPING", "HOUSEKEEPING-DUE", "HOUSEKEEPING-EXPIRES", "HOUSEKEEPING-WATCH"];
 
 #[test]
-fn the_commands_on_keys_and_strings_that_kv_lacks_are_these() {
-    let Some((_server, mut redis, mut engine)) = sides() else { return };
+#[ignore = "needs outside programs"]
+fn outside_the_commands_on_keys_and_strings_that_kv_lacks_are_these() {
+    let (_server, mut redis, mut engine) = sides();
     let mut lacking = BTreeSet::new();
     for category in ["keyspace", "string"] {
-        let Value::Array(names) = redis.ask(&["COMMAND", "LIST", "FILTERBY", "ACLCAT", category]) else {
+        let Value::Many('*', names) = redis.ask(&["COMMAND", "LIST", "FILTERBY", "ACLCAT", category]) else {
             panic!("Redis lists its commands");
         };
         for name in names {
@@ -43,8 +45,9 @@ fn the_commands_on_keys_and_strings_that_kv_lacks_are_these() {
 }
 
 #[test]
-fn redis_lacks_the_commands_that_are_kvs_own() {
-    let Some((_server, mut redis, mut engine)) = sides() else { return };
+#[ignore = "needs outside programs"]
+fn outside_redis_lacks_the_commands_that_are_kvs_own() {
+    let (_server, mut redis, mut engine) = sides();
     for name in OWN_COMMANDS {
         assert_eq!(redis.ask(&[name]), error(&format!("ERR unknown command '{name}', with args beginning with: ")));
     }
@@ -53,8 +56,9 @@ fn redis_lacks_the_commands_that_are_kvs_own() {
 }
 
 #[test]
-fn keys_are_shorter_than_64_kib() {
-    let Some((_server, mut redis, mut engine)) = sides() else { return };
+#[ignore = "needs outside programs"]
+fn outside_keys_are_shorter_than_64_kib() {
+    let (_server, mut redis, mut engine) = sides();
     for (bytes, answer) in [(65_280, ok()), (65_281, error("ERR key is too long"))] {
         let set = ["SET".to_owned(), "k".repeat(bytes), "v".to_owned()];
         assert_eq!((redis.ask(&set), engine.answer(&set)), (ok(), answer), "{bytes} bytes");
@@ -63,8 +67,9 @@ fn keys_are_shorter_than_64_kib() {
 
 /// The other tests set the limit of Redis to that of the engine.
 #[test]
-fn values_are_no_longer_than_1_mib() {
-    let Some((_server, mut redis, mut engine)) = sides() else { return };
+#[ignore = "needs outside programs"]
+fn outside_values_are_no_longer_than_1_mib() {
+    let (_server, mut redis, mut engine) = sides();
     assert_eq!(redis.ask(&["CONFIG", "SET", "proto-max-bulk-len", "512mb"]), ok());
     for (offset, answer) in [
         ("1048575", integer(1 << 20)),
@@ -77,9 +82,10 @@ fn values_are_no_longer_than_1_mib() {
 }
 
 #[test]
-fn a_flush_removes_15_000_keys_at_most_and_else_none() {
+#[ignore = "needs outside programs"]
+fn outside_a_flush_removes_15_000_keys_at_most_and_else_none() {
     const LIMIT: usize = 15_000;
-    let Some((_server, mut redis, mut engine)) = sides() else { return };
+    let (_server, mut redis, mut engine) = sides();
     for (keys, flush) in [(LIMIT, "FLUSHALL"), (LIMIT, "FLUSHDB"), (LIMIT + 1, "FLUSHALL"), (LIMIT + 1, "FLUSHDB")] {
         let pairs = (0..keys).flat_map(|key| [format!("key:{key}"), String::new()]);
         let fill: Vec<String> = std::iter::once("MSET".to_owned()).chain(pairs).collect();
@@ -95,8 +101,9 @@ fn a_flush_removes_15_000_keys_at_most_and_else_none() {
 }
 
 #[test]
-fn there_is_one_database() {
-    let Some((_server, mut redis, mut engine)) = sides() else { return };
+#[ignore = "needs outside programs"]
+fn outside_there_is_one_database() {
+    let (_server, mut redis, mut engine) = sides();
     assert_eq!((redis.ask(&["SET", "k", "v"]), engine.answer(&["SET", "k", "v"])), (ok(), ok()));
     let copy = ["COPY", "k", "l", "DB", "1"];
     assert_eq!((redis.ask(&copy), engine.answer(&copy)), (integer(1), error("ERR DB index is out of range")));
@@ -104,26 +111,26 @@ fn there_is_one_database() {
 
 #[test]
 fn keys_come_in_the_order_of_their_bytes() {
-    let mut engine = Native::new();
+    let mut engine = Native::new(Protocol::Resp3);
     assert_eq!(engine.answer(&["MSET", "c", "", "a", "", "b", ""]), ok());
     let bulk = |text: &str| Value::Bulk(text.as_bytes().to_vec());
-    assert_eq!(engine.answer(&["KEYS", "*"]), Value::Array(["a", "b", "c"].map(bulk).into()));
+    assert_eq!(engine.answer(&["KEYS", "*"]), Value::Many('*', ["a", "b", "c"].map(bulk).into()));
 }
 
-fn sides() -> Option<(Server, Connection, Native)> {
-    let server = Server::start()?;
+fn sides() -> (RedisServer, Connection, Native) {
+    let server = real::start();
     let redis = server.connect();
-    Some((server, redis, Native::new()))
+    (server, redis, Native::new(Protocol::Resp3))
 }
 
 fn ok() -> Value {
-    Value::Status(b"OK".to_vec())
+    Value::Line('+', "OK".to_owned())
 }
 
 fn integer(number: i64) -> Value {
-    Value::Integer(number.to_string().into_bytes())
+    Value::Line(':', number.to_string())
 }
 
 fn error(text: &str) -> Value {
-    Value::Error(text.as_bytes().to_vec())
+    Value::Line('-', text.to_owned())
 }

@@ -1,10 +1,10 @@
 //! Runs commands on `kv` natively.
 
 use kv::ENGINE;
-use outboard_sdk::ReadTables;
 use outboard_sdk::testing::TestEngine;
+use outboard_sdk::{Protocol, ReadTables};
+use outboard_test_support::Value;
 
-use crate::redis::resp::{self, Value};
 use crate::redis::sequence::Command;
 
 /// The table of expiries (see `engines/kv-commands/src/record.rs`).
@@ -12,11 +12,13 @@ const EXPIRY: u32 = 2;
 
 pub(crate) struct Native {
     engine: TestEngine,
+    /// The engine replies in RESP3, and a node converts that for a client of RESP2.
+    protocol: Protocol,
 }
 
 impl Native {
-    pub(crate) fn new() -> Native {
-        Native { engine: TestEngine::new(&ENGINE) }
+    pub(crate) fn new(protocol: Protocol) -> Native {
+        Native { engine: TestEngine::new(&ENGINE), protocol }
     }
 
     /// Sets the clock, which can't go back.
@@ -26,16 +28,17 @@ impl Native {
         self.engine.advance_ms(by);
     }
 
-    /// Runs a command and returns its reply in RESP3.
+    /// Runs a command and returns its reply.
     pub(crate) fn answer(&mut self, command: &[impl AsRef<[u8]>]) -> Value {
         match self.engine.call(command) {
-            Ok(notation) => {
-                let mut rest = notation.as_slice();
-                let value = resp::read(&mut rest).expect("an engine answers in RESP3");
-                assert!(rest.is_empty(), "an engine answers with one value");
-                value
+            Ok(reply) if self.protocol == Protocol::Resp3 => Value::parse(&reply),
+            Ok(reply) => {
+                assert!(outboard_resp::is_one_reply(&reply), "the reply is not one value: {}", reply.escape_ascii());
+                let mut converted = Vec::new();
+                outboard_resp::convert(&reply, &mut converted);
+                Value::parse(&converted)
             }
-            Err(text) => Value::Error(text.into_bytes()),
+            Err(text) => Value::Line('-', text),
         }
     }
 
@@ -45,13 +48,13 @@ impl Native {
         let mut found = Vec::new();
         loop {
             let answer = self.answer(&command);
-            let Value::Array(mut page) = answer else { return answer };
-            let (Some(Value::Array(keys)), Some(Value::Bulk(cursor))) = (page.pop(), page.pop()) else {
+            let Value::Many('*', mut page) = answer else { return answer };
+            let (Some(Value::Many('*', keys)), Some(Value::Bulk(cursor))) = (page.pop(), page.pop()) else {
                 panic!("a page of SCAN is a cursor and keys");
             };
             found.extend(keys);
             if cursor == b"0" {
-                return Value::Array(found);
+                return Value::Many('*', found);
             }
             command[1] = cursor;
         }
@@ -60,7 +63,7 @@ impl Native {
     /// Returns all live keys.
     pub(crate) fn live_keys(&mut self) -> Vec<Value> {
         let answer = self.answer(&["KEYS", "*"]);
-        let Value::Array(keys) = answer else { panic!("KEYS * answered {answer:?}") };
+        let Value::Many('*', keys) = answer else { panic!("KEYS * answered {answer:?}") };
         keys
     }
 

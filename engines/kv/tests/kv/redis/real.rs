@@ -12,10 +12,20 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::redis::resp::Value;
+use outboard_test_support::{Connection, RedisServer, Value};
+
 use crate::redis::sequence::{Command, Sequence};
-use crate::redis::server::Connection;
 use crate::redis::vocabulary::SOON_MS;
+
+/// Maximum number of sequences that run at the same time.
+pub(crate) const DATABASES: usize = 128;
+
+/// Starts the version whose behaviour `kv` reproduces. Others have different error texts.
+pub(crate) fn start() -> RedisServer {
+    // The smallest limit that Redis allows is the engine's limit. So both reject longer values,
+    // with the same error.
+    RedisServer::of_version("7.0", &["--databases", &DATABASES.to_string(), "--proto-max-bulk-len", "1mb"])
+}
 
 /// The replies to a sequence.
 pub(crate) struct Recording {
@@ -52,7 +62,6 @@ pub(crate) fn record(redis: &mut Connection, sequences: &[&Sequence]) -> Vec<Opt
         for (database, script) in scripts.iter().enumerate().filter(|(database, _)| goes_on[*database]) {
             push_phase(redis, database, &script[phase], &refused[database][phase]);
         }
-        redis.send();
         for (database, script) in scripts.iter().enumerate().filter(|(database, _)| goes_on[*database]) {
             let result = receive_phase(redis, &script[phase], &refused[database][phase]);
             let result = (result.took_no_time || !depends_on_time(script)).then_some(result);
@@ -81,7 +90,6 @@ fn dry_run(redis: &mut Connection, scripts: &[Vec<Vec<Command>>]) -> Vec<Vec<Vec
         command.iter().for_each(|command| redis.push(command));
         redis.push(&["DISCARD"]);
     }
-    redis.send();
     let mut refused = |phase: &Vec<Command>| {
         expect_ok(redis.receive());
         let answers: Vec<Value> = phase.iter().map(|_| redis.receive()).collect();
@@ -139,10 +147,10 @@ fn push_clock(redis: &mut Connection) {
 }
 
 fn read_clock(replies: &[Value]) -> i64 {
-    let Value::Integer(digits) = &replies[1] else {
+    let Value::Line(':', digits) = &replies[1] else {
         panic!("the expiry of the clock's key is an integer, not {:?}", replies[1])
     };
-    String::from_utf8_lossy(digits).parse::<i64>().expect("an integer") - MINUTE_MS
+    digits.parse::<i64>().expect("an integer") - MINUTE_MS
 }
 
 fn receive_phase(redis: &mut Connection, phase: &[Command], refused: &[Option<Value>]) -> Phase {
@@ -151,11 +159,11 @@ fn receive_phase(redis: &mut Connection, phase: &[Command], refused: &[Option<Va
     for _ in 0..queued {
         let answer = redis.receive();
         assert!(
-            answer == Value::Status(b"QUEUED".to_vec()),
+            answer == Value::Line('+', "QUEUED".to_owned()),
             "a command that MULTI accepted before is accepted again, not {answer:?}"
         );
     }
-    let Value::Array(replies) = redis.receive() else { panic!("the reply to EXEC is an array") };
+    let Value::Many('*', replies) = redis.receive() else { panic!("the reply to EXEC is an array") };
     assert_eq!(replies.len(), queued, "the reply to EXEC has a reply to each command");
     let (before, rest) = replies.split_at(CLOCK_COMMANDS);
     let (replies, after) = rest.split_at(rest.len() - CLOCK_COMMANDS);
@@ -167,5 +175,5 @@ fn receive_phase(redis: &mut Connection, phase: &[Command], refused: &[Option<Va
 }
 
 fn expect_ok(answer: Value) {
-    assert!(answer == Value::Status(b"OK".to_vec()), "Redis rejected a command of the test itself: {answer:?}");
+    assert!(answer == Value::Line('+', "OK".to_owned()), "Redis rejected a command of the test itself: {answer:?}");
 }

@@ -4,12 +4,14 @@
 use std::ops::Range;
 
 use kv::ENGINE;
+use outboard_sdk::Protocol;
+use outboard_test_support::print_line;
 
-use crate::redis::compare::{Comparison, Difference, Protocol, Seen};
+use crate::redis::compare::{Comparison, Difference, Seen};
 use crate::redis::generate::Generator;
 use crate::redis::meant::OWN_COMMANDS;
+use crate::redis::real::{self, DATABASES};
 use crate::redis::sequence::Sequence;
-use crate::redis::server::{DATABASES, Server, print_line};
 use crate::redis::tolerated::TOLERATED;
 
 /// The default range of seeds.
@@ -17,7 +19,7 @@ const SEEDS: Range<u64> = 0..6000;
 
 /// Compares all seeds for a protocol. Each protocol gets half of them.
 pub(crate) fn compare_seeds(protocol: Protocol) {
-    let Some(server) = Server::start() else { return };
+    let server = real::start();
     let chosen = std::env::var("KV_SEEDS").ok().map(|text| parse_range(&text));
     let parity = u64::from(protocol == Protocol::Resp3);
     let seeds: Vec<u64> = chosen.clone().unwrap_or(SEEDS).filter(|seed| seed % 2 == parity).collect();
@@ -93,6 +95,9 @@ fn assert_all_was_reached(seen: &Seen) {
     for text in texts {
         assert!(seen.errors.keys().any(|seen| seen.starts_with(text)), "no sequence caused the error {text:?}");
     }
+    // The contract between host and engine defines errors as text, while Redis quotes any bytes.
+    // `Value` replaces invalid UTF-8 as the engine must.
+    assert!(seen.errors.keys().any(|seen| seen.contains('\u{fffd}')), "no error quoted invalid UTF-8");
     for tolerance in TOLERATED.iter().filter(|tolerance| tolerance.must_occur) {
         assert!(
             seen.tolerated.contains_key(tolerance.name),

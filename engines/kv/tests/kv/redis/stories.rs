@@ -1,12 +1,13 @@
 //! Sequences for corner cases that random ones rarely reach, and for former bugs. They are compared
 //! like random ones.
 
+use outboard_sdk::Protocol;
 use outboard_sdk::testing::words;
 
-use crate::redis::compare::{Comparison, Protocol};
+use crate::redis::compare::Comparison;
+use crate::redis::real;
 use crate::redis::search::report;
 use crate::redis::sequence::{Argument, Sequence};
-use crate::redis::server::Server;
 
 /// Titles and commands, written as for `redis-cli`. Arguments such as `now+10s` and `now-500ms` are
 /// points in time. `...` waits until all keys with a time to live of up to 30 ms have expired.
@@ -208,17 +209,19 @@ const STORIES: [(&str, &str); 14] = [
 ];
 
 #[test]
-fn stories_are_answered_as_redis_answers_them() {
+#[ignore = "needs outside programs"]
+fn outside_stories_are_answered_as_redis_answers_them() {
     compare_stories(Protocol::Resp2);
 }
 
 #[test]
-fn stories_are_answered_as_redis_answers_them_in_resp3() {
+#[ignore = "needs outside programs"]
+fn outside_stories_are_answered_as_redis_answers_them_in_resp3() {
     compare_stories(Protocol::Resp3);
 }
 
 fn compare_stories(protocol: Protocol) {
-    let Some(server) = Server::start() else { return };
+    let server = real::start();
     let mut comparison = Comparison::new(server.connect(), protocol);
     for (title, story) in STORIES {
         compare(&mut comparison, title, parse(story));

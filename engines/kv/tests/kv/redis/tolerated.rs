@@ -3,8 +3,8 @@
 //! do not occur in random sequences.)
 
 use outboard_sdk::args::parse_i64;
+use outboard_test_support::Value;
 
-use crate::redis::resp::Value;
 use crate::redis::sequence::Command;
 
 /// Two replies that differ, and the state of the keys.
@@ -28,7 +28,7 @@ pub(crate) struct Tolerance {
     explains: fn(&Mismatch) -> bool,
 }
 
-pub(crate) const TOLERATED: [Tolerance; 5] = [
+pub(crate) const TOLERATED: [Tolerance; 4] = [
     Tolerance {
         name: "RANDOMKEY returns other random keys",
         must_occur: true,
@@ -43,24 +43,14 @@ pub(crate) const TOLERATED: [Tolerance; 5] = [
         name: "SCAN continues elsewhere from a cursor that it never returned",
         must_occur: true,
         explains: |scene| {
-            let some_of_the_live =
-                |reply: &Value| matches!(reply, Value::Array(keys) if keys.iter().all(|key| scene.live.contains(key)));
+            let some_of_the_live = |reply: &Value| {
+                matches!(reply, Value::Many('*', _)) && reply.elements().iter().all(|key| scene.live.contains(key))
+            };
             let begins = |cursor: &Vec<u8>| !["", "0", "00", "+0", "-0"].iter().any(|zero| cursor == zero.as_bytes());
             scene.is("SCAN")
                 && scene.command.get(1).is_some_and(begins)
                 && some_of_the_live(scene.redis)
                 && some_of_the_live(scene.engine)
-        },
-    },
-    // The contract between host and engine defines errors as text, while Redis quotes any bytes.
-    Tolerance {
-        name: "errors replace invalid UTF-8 with U+FFFD",
-        must_occur: true,
-        explains: |scene| match (scene.redis, scene.engine) {
-            (Value::Error(redis), Value::Error(engine)) => {
-                std::str::from_utf8(redis).is_err() && String::from_utf8_lossy(redis).as_bytes() == engine
-            }
-            (_, _) => false,
         },
     },
     // Both count expired keys until they are removed. Redis does that in the background, `kv` while
@@ -80,7 +70,7 @@ pub(crate) const TOLERATED: [Tolerance; 5] = [
         must_occur: false,
         explains: |scene| {
             let asks_for_none = scene.command.iter().any(|word| word.eq_ignore_ascii_case(b"none"));
-            let none = Value::Array(Vec::new());
+            let none = Value::Many('*', Vec::new());
             scene.is("SCAN") && asks_for_none && scene.some_ran_out && !scene.redis.is_error() && *scene.engine == none
         },
     },
@@ -98,5 +88,5 @@ impl Mismatch<'_> {
 }
 
 fn integer(reply: &Value) -> Option<i64> {
-    if let Value::Integer(digits) = reply { parse_i64(digits) } else { None }
+    if let Value::Line(':', digits) = reply { parse_i64(digits.as_bytes()) } else { None }
 }

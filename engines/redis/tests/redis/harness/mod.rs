@@ -13,17 +13,16 @@ mod native;
 mod runner;
 mod server;
 mod step;
-mod value;
 
 use outboard_sdk::Protocol;
 use outboard_sdk::testing::TestEngine;
 
 pub(crate) use dice::Dice;
 pub(crate) use native::{assert_nothing_is_left, engine};
+pub(crate) use outboard_test_support::Value;
 pub(crate) use runner::{Runner, Unlimited};
 use server::Server;
 pub(crate) use step::{Compare, Step};
-pub(crate) use value::Value;
 
 /// A sequence with a longer command than this, in bytes, runs without the limits of the test bench.
 const SHORT_COMMAND_BYTES_MAX: usize = 1_000_000;
@@ -39,7 +38,7 @@ struct Outcome {
 
 /// Compares one sequence for each seed below `seeds`: in RESP2 for even seeds, else in RESP3.
 pub(crate) fn compare(seeds: u64, generate: impl Fn(&mut Dice) -> Vec<Step>) {
-    let Some(server) = Server::start() else { return };
+    let server = Server::start();
     let seeds = std::env::var("REDIS_SEEDS").map_or(0..seeds, |range| {
         let (start, end) = range.split_once("..").expect("REDIS_SEEDS is a range such as 0..1000");
         start.parse().expect("a seed is a number")..end.parse().expect("a seed is a number")
@@ -52,7 +51,7 @@ pub(crate) fn compare(seeds: u64, generate: impl Fn(&mut Dice) -> Vec<Step>) {
 
 /// Compares one fixed sequence in both protocols.
 pub(crate) fn compare_steps(steps: &[Step]) {
-    let Some(server) = Server::start() else { return };
+    let server = Server::start();
     for protocol in [Protocol::Resp2, Protocol::Resp3] {
         compare_on(&server, protocol, steps, "fixed sequence");
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::value::{Value, quoted};
+use outboard_test_support::{Value, quoted};
 
 type Words = Vec<Vec<u8>>;
 

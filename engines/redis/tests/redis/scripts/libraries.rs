@@ -24,7 +24,8 @@ fn show(expressions: &str) -> Step {
 }
 
 #[test]
-fn expressions_have_the_results_that_they_have_in_redis() {
+#[ignore = "needs outside programs"]
+fn outside_expressions_have_the_results_that_they_have_in_redis() {
     harness::compare_steps(&flushed(lines(include_str!("expressions.lua")).map(show)));
 }
 
@@ -114,12 +115,14 @@ fn random_expression(dice: &mut Dice) -> Step {
 }
 
 #[test]
-fn random_values_pass_through_the_libraries_as_in_redis() {
+#[ignore = "needs outside programs"]
+fn outside_random_values_pass_through_the_libraries_as_in_redis() {
     harness::compare(8, |dice| flushed((0..200).map(|_| random_expression(dice))));
 }
 
 #[test]
-fn damaged_input_is_decoded_or_refused_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_damaged_input_is_decoded_or_refused_as_by_redis() {
     // Unlike in Redis, the text of an error is always UTF-8.
     const DECODE: &str = r" local all = {} for i = 1, #ARGV, 2 do all[i] = show(pcall(function() return DECODER end))
         all[i + 1] = all[i][1] == 'boolean:false' and table.remove(all[i]):gsub('[\128-\255]', '') end return all";

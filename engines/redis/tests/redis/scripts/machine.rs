@@ -9,7 +9,8 @@ fn run(body: &str) -> Step {
 }
 
 #[test]
-fn programs_have_the_results_that_they_have_in_redis() {
+#[ignore = "needs outside programs"]
+fn outside_programs_have_the_results_that_they_have_in_redis() {
     harness::compare_steps(&flushed(include_str!("machine.lua").split("\n\n").map(run)));
 }
 
@@ -24,7 +25,8 @@ fn key(dice: &mut Dice) -> String {
 }
 
 #[test]
-fn tables_have_the_order_and_the_length_that_they_have_in_redis() {
+#[ignore = "needs outside programs"]
+fn outside_tables_have_the_order_and_the_length_that_they_have_in_redis() {
     const NOTE: &str = "seen[#seen + 1] = #t for k, v in pairs(t) do seen[#seen + 1] = tostring(k) .. '=' .. v end";
     let change = |dice: &mut Dice, number: u64| match dice.below(10) {
         0..5 => format!("t[{}] = {number}\n", key(dice)),
@@ -46,7 +48,8 @@ fn tables_have_the_order_and_the_length_that_they_have_in_redis() {
 }
 
 #[test]
-fn equal_elements_are_sorted_into_the_order_that_they_have_in_redis() {
+#[ignore = "needs outside programs"]
+fn outside_equal_elements_are_sorted_into_the_order_that_they_have_in_redis() {
     const SORT: &str = "table.sort(ARGV, function(a, b) return a:sub(1, 1) < b:sub(1, 1) end)
         local by_letter = {unpack(ARGV)} table.sort(ARGV) return {by_letter, ARGV}";
     let sort = |dice: &mut Dice| eval(SORT).args((0..dice.below(60)).map(|at| format!("{}{at}", dice.below(5))));
@@ -82,7 +85,8 @@ fn expression(dice: &mut Dice, depth: u32) -> String {
 }
 
 #[test]
-fn random_programs_have_the_results_that_they_have_in_redis() {
+#[ignore = "needs outside programs"]
+fn outside_random_programs_have_the_results_that_they_have_in_redis() {
     const STATEMENTS: &[&str] = &[
         "a, b = @, @",
         "local c = @",

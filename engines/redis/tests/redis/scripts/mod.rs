@@ -28,7 +28,8 @@ fn load(engine: &mut TestEngine, source: &str) -> String {
 }
 
 #[test]
-fn the_commands_of_scripts_are_answered_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_the_commands_of_scripts_are_answered_as_by_redis() {
     let commands = r##"
         EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0
         EVAL "return 1" 0
@@ -70,12 +71,14 @@ fn the_commands_of_scripts_are_answered_as_by_redis() {
 }
 
 #[test]
-fn commands_and_replies_are_converted_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_commands_and_replies_are_converted_as_by_redis() {
     harness::compare_steps(&flushed(lines(include_str!("calls.lua")).map(eval)));
 }
 
 #[test]
-fn random_commands_in_scripts_are_answered_as_by_redis() {
+#[ignore = "needs outside programs"]
+fn outside_random_commands_in_scripts_are_answered_as_by_redis() {
     const COMMANDS: &str = "SET,<key>,<n>|GET,<key>|RPUSH,<key>,<n>,<n>|LPOP,<key>|LPOP,<key>,2|LRANGE,<key>,0,-1\
         |BLPOP,<key>,0|HSET,<key>,f,<n>|HGETALL,<key>|HMGET,<key>,f,g|SADD,<key>,1|SMEMBERS,<key>\
         |ZADD,<key>,<n>,m<1..3>|ZSCORE,<key>,m1|ZRANGE,<key>,0,-1,WITHSCORES|ZPOPMIN,<key>|PUBLISH,channel,<n>";

@@ -1,0 +1,30 @@
+//! What the tests of several crates share. It depends on no crate of the workspace.
+//!
+//! - `outside.rs` finds outside programs, and explains how the tests that need them are marked.
+//! - `value.rs` reads replies in RESP and encodes commands.
+//! - `redis_server.rs` runs a real redis-server, on one of the free ports of `ports.rs`.
+
+mod outside;
+mod ports;
+mod redis_server;
+mod value;
+
+pub use outside::{is_installed, require, require_program};
+pub use ports::free_addresses;
+pub use redis_server::{Connection, RedisServer};
+pub use value::{Value, command, quoted};
+
+use std::io::Write;
+
+/// Reports that a test was skipped because its build or its process lacks `requirement`, which no
+/// package provides. `.ci/run` fails if it sees this report.
+pub fn skip(requirement: &str) {
+    let thread = std::thread::current();
+    print_line(&format!("SKIPPED {}: it requires {requirement}", thread.name().unwrap_or("a test")));
+}
+
+/// Writes to stderr directly, because the test runner hides the output of `eprintln!` if a test
+/// passes. Uses a single write, because tests run in parallel.
+pub fn print_line(text: &str) {
+    std::io::stderr().write_all(format!("\n*** {text} ***\n").as_bytes()).expect("stderr is writable");
+}
