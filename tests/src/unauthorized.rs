@@ -19,14 +19,9 @@ use std::time::Duration;
 pub fn datagrams_of_garbage(to: SocketAddr, count: usize) {
     const LIKE_QUIC_1: [u8; 6] = [0xc3, 0, 0, 0, 1, 8];
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).expect("a socket can be opened");
-    let mut state = 1u64;
+    let mut random = outboard_sim::random::Random::new(1);
     for round in 0..count {
-        let mut bytes: Vec<u8> = std::iter::repeat_with(|| {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (state >> 33) as u8
-        })
-        .take(round % 1_400 + 1)
-        .collect();
+        let mut bytes: Vec<u8> = std::iter::repeat_with(|| random.number() as u8).take(round % 1_400 + 1).collect();
         if round % 2 == 0 {
             let shared = LIKE_QUIC_1.len().min(bytes.len());
             bytes[..shared].copy_from_slice(&LIKE_QUIC_1[..shared]);

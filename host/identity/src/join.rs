@@ -353,11 +353,8 @@ mod tests {
 
     #[test]
     fn random_damage_to_anything_from_outside_makes_errors_and_never_a_panic() {
-        let mut state = 11u64;
-        let mut next = move || {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            (state >> 33) as usize
-        };
+        let mut random = outboard_raft::SplitMix64::new(11);
+        let mut next = move || random.below(1 << 31) as usize;
         let key = IdentityKey::generate().expect("a key");
         let authority = crate::Authority::create(crate::ClusterId(7)).expect("an authority");
         let token = crate::Token::generate(TokenPurpose::Node(NodeRole::Voter), authority.pin()).reveal().into_bytes();

@@ -364,11 +364,8 @@ mod tests {
 
     #[test]
     fn random_bytes_are_frames_or_malformed_but_never_a_panic() {
-        let mut state = 7u64;
-        let mut next = move || {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            (state >> 40) as usize
-        };
+        let mut random = outboard_raft::SplitMix64::new(7);
+        let mut next = move || random.below(1 << 24) as usize;
         for _ in 0..2_000 {
             let mut decoder = Decoder::new(300);
             let mut frames = Vec::new();

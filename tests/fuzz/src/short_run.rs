@@ -2,6 +2,7 @@
 //! modifications.
 
 use crate::Target;
+use outboard_raft::SplitMix64;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -43,7 +44,7 @@ pub fn run(target: &Target) -> io::Result<Statistics> {
         statistics.files += 1;
         statistics.files_read += u32::from((target.read)(bytes));
     }
-    let mut random = Random(0x5eed ^ u64::from(target.tries));
+    let mut random = Random(SplitMix64::new(0x5eed ^ u64::from(target.tries)));
     for _ in 0..target.tries {
         let bytes = modified(&corpus, &mut random);
         statistics.tries += 1;
@@ -85,13 +86,12 @@ fn modify(bytes: &mut Vec<u8>, other: &[u8], random: &mut Random) {
     }
 }
 
-struct Random(u64);
+struct Random(SplitMix64);
 
 impl Random {
     /// Returns a number below `end`, or 0 if `end` is 0.
     fn below(&mut self, end: usize) -> usize {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        ((self.0 >> 33) as usize).checked_rem(end).unwrap_or(0)
+        self.0.below(end as u64) as usize
     }
 
     fn bytes(&mut self, max: usize) -> Vec<u8> {

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use outboard_identity::{Principal, Validity};
 use outboard_net::{ClientConnection, Counters, Limits, Net, NetError, Options, TimeSource};
 use outboard_raft::NodeId;
+use outboard_raft::SplitMix64;
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 
@@ -116,15 +117,10 @@ async fn garbage_datagrams_change_nothing() {
     let echo = EchoNode::start().await;
     let client = echo.client().await;
     let garbage = UdpSocket::bind(LOOPBACK).await.expect("a free port");
-    let mut state = 1u64;
+    let mut random = SplitMix64::new(1);
     for round in 0..2_000u32 {
         let length = (round % 1_400) as usize + 1;
-        let mut bytes: Vec<u8> = (0..length)
-            .map(|_| {
-                state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                (state >> 33) as u8
-            })
-            .collect();
+        let mut bytes: Vec<u8> = (0..length).map(|_| random.number() as u8).collect();
         // Every other datagram looks like the start of a handshake, truncated or damaged.
         if round % 2 == 0 {
             bytes[0] = 0xc0 | bytes[0] & 0x0f;

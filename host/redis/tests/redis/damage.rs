@@ -2,11 +2,12 @@
 //! it.
 
 use crate::harness::array;
+use outboard_raft::SplitMix64;
 
 /// Returns valid, harmless commands with up to three random defects. The last command shows whether
 /// the whole stream was read.
 pub(crate) fn damaged(seed: u64) -> Vec<u8> {
-    let mut random = Random(seed.wrapping_mul(2) + 1);
+    let mut random = Random(SplitMix64::new(seed.wrapping_mul(2) + 1));
     let mut stream = Vec::new();
     for _ in 0..random.below(6) + 1 {
         let parts: [Vec<u8>; 8] = [
@@ -51,14 +52,10 @@ fn injure(stream: &mut Vec<u8>, random: &mut Random) {
     }
 }
 
-/// The SplitMix64 generator.
-struct Random(u64);
+struct Random(SplitMix64);
 
 impl Random {
     fn below(&mut self, limit: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((mixed ^ (mixed >> 31)) % limit as u64) as usize
+        (self.0.number() % limit as u64) as usize
     }
 }

@@ -4,6 +4,7 @@
 //! arrival.
 
 use bytes::Bytes;
+use outboard_raft::SplitMix64;
 use outboard_redis::Backend;
 use outboard_sandbox::{CommandSpec, KeyPositions, Manifest};
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, TransactionRequest, UpdateRequest};
@@ -211,12 +212,12 @@ impl Worker {
                     }
                 }
             }
-            Order::Shuffled(seed) => self.shuffle(jobs, seed | 1),
+            Order::Shuffled(seed) => self.shuffle(jobs, SplitMix64::new(seed)),
         }
     }
 
     /// Accepts new requests, and answers a random pending one whenever none arrives.
-    fn shuffle(&mut self, jobs: &Receiver<Job>, mut random: u64) {
+    fn shuffle(&mut self, jobs: &Receiver<Job>, mut random: SplitMix64) {
         loop {
             let job = if self.writes.is_empty() && self.reads.is_empty() {
                 jobs.recv().map_err(drop)
@@ -224,10 +225,7 @@ impl Worker {
                 match jobs.recv_timeout(Duration::from_micros(100)) {
                     Ok(job) => Ok(job),
                     Err(std::sync::mpsc::RecvTimeoutError::Timeout) => {
-                        random ^= random << 13;
-                        random ^= random >> 7;
-                        random ^= random << 17;
-                        let pick = (random % (self.reads.len() as u64 + 1)) as usize;
+                        let pick = random.below(self.reads.len() as u64 + 1) as usize;
                         let request = if pick < self.reads.len() {
                             Some(self.reads.swap_remove(pick))
                         } else {

@@ -3,6 +3,7 @@
 use crate::damage::damaged;
 use crate::fake::{Fake, Order};
 use crate::harness::{Server, array};
+use outboard_raft::SplitMix64;
 use outboard_redis::Options;
 
 fn server() -> Server {
@@ -94,16 +95,10 @@ fn a_client_can_read_a_protocol_error_while_it_is_still_sending() {
 #[test]
 fn garbage_of_every_kind_leaves_the_listener_unharmed() {
     let server = server();
-    let mut random = 0x9e37_79b9_7f4a_7c15_u64;
+    let mut random = SplitMix64::new(1);
     for round in 0..200 {
-        let garbage: Vec<u8> = (0..round * 7)
-            .map(|_| {
-                random ^= random << 13;
-                random ^= random >> 7;
-                random ^= random << 17;
-                b"*$\r\n012 \"'GETPING\0\xff"[(random % 20) as usize % 19]
-            })
-            .collect();
+        let garbage: Vec<u8> =
+            (0..round * 7).map(|_| b"*$\r\n012 \"'GETPING\0\xff"[random.below(19) as usize]).collect();
         let mut client = server.client();
         client.try_send(&garbage);
         client.get_ref().shutdown(std::net::Shutdown::Write).unwrap_or_default();

@@ -4,6 +4,7 @@
 use crate::fake::{Fake, Order};
 use crate::harness::{Server, array};
 use bytes::Bytes;
+use outboard_raft::SplitMix64;
 use outboard_redis::Options;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
 use std::collections::BTreeMap;
@@ -45,7 +46,7 @@ fn a_connection_sees_its_own_commands_in_order_whatever_the_node_does_first() {
     for seed in 1..6 {
         let server = server(Order::Shuffled(seed));
         let mut clients: Vec<_> = (0..4).map(|_| server.client()).collect();
-        let mut random = seed;
+        let mut random = SplitMix64::new(seed);
         // The replies that each connection must get. Every connection uses its own keys.
         let mut expected: Vec<Vec<String>> = Vec::new();
         for (number, client) in clients.iter_mut().enumerate() {
@@ -53,9 +54,8 @@ fn a_connection_sees_its_own_commands_in_order_whatever_the_node_does_first() {
             let mut replies = Vec::new();
             let mut stream = String::new();
             for n in 0..200 {
-                random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-                let key = format!("{number}:{}", (random >> 33) % 3);
-                match (random >> 40) % 5 {
+                let key = format!("{number}:{}", random.below(3));
+                match random.below(5) {
                     0 | 1 => {
                         stream += &format!("SET {key} {n}\r\n");
                         map.insert(key, n);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::common;
 use crate::common::{Write, admitted, at, limits, words, writes};
+use outboard_raft::SplitMix64;
 use outboard_sandbox::{Applier, Component, Limits, Outcome, Querier, Sandbox};
 use outboard_store::{MemoryStore, Store, Transaction};
 
@@ -54,17 +55,7 @@ impl Node {
     }
 }
 
-/// A small random number generator, so that a failure can be reproduced.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % bound
-    }
-}
-
-fn command(random: &mut Random) -> String {
+fn command(random: &mut SplitMix64) -> String {
     let key = random.below(20);
     let n = random.below(1_000_000);
     match random.below(40) {
@@ -89,8 +80,8 @@ fn nodes_with_different_pasts_agree_on_every_outcome_and_every_write() {
     for seed in 0..2 {
         let mut steady = Node::new();
         let mut shaken = Node::new();
-        let mut random = Random(seed);
-        let mut shakes = Random(seed + 1000);
+        let mut random = SplitMix64::new(seed);
+        let mut shakes = SplitMix64::new(seed + 1000);
         for index in 1..250 {
             let line = command(&mut random);
             match shakes.below(12) {

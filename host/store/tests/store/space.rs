@@ -6,6 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use outboard_raft::SplitMix64;
 use outboard_store::{Batch, DiskStore, MemoryStore, Options, Store, Table};
 
 use crate::{Map, contents};
@@ -21,14 +22,8 @@ fn options() -> Options {
 
 /// Returns bytes that cannot be compressed.
 fn noise(seed: u64) -> Vec<u8> {
-    let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-    let next = || {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        state as u8
-    };
-    std::iter::repeat_with(next).take(VALUE_BYTES).collect()
+    let mut random = SplitMix64::new(seed);
+    std::iter::repeat_with(|| random.number() as u8).take(VALUE_BYTES).collect()
 }
 
 fn fill(store: &DiskStore, keys: std::ops::Range<u64>) {

@@ -1,7 +1,8 @@
 //! Compares the log with a model in random histories. Crashes keep, lose or tear random writes.
 
 use crate::support;
-use crate::support::{Op, Random, TestLog};
+use crate::support::{Op, TestLog};
+use outboard_raft::SplitMix64;
 use outboard_wal::{CrashOutcome, MemDisk, Options};
 use proptest::prelude::*;
 
@@ -26,7 +27,7 @@ fn part() -> impl Strategy<Value = (Vec<Op>, u64, u64)> {
     (prop::collection::vec(op(), 1..25), any::<u64>(), 0..60u64)
 }
 
-fn crash_outcome(random: &mut Random, bytes: usize) -> CrashOutcome {
+fn crash_outcome(random: &mut SplitMix64, bytes: usize) -> CrashOutcome {
     match random.below(4) {
         0 => CrashOutcome::Lost,
         1 | 2 => CrashOutcome::Kept,
@@ -49,7 +50,7 @@ proptest! {
             // The machine stops during most parts, and after the last operation of some.
             let _ = log.apply_all(&ops);
             log.wal = None;
-            let mut random = Random(seed | 1);
+            let mut random = SplitMix64::new(seed);
             log.disk.crash_with(|_, bytes| crash_outcome(&mut random, bytes));
         }
         log.start().expect("recovery succeeds after a crash");

@@ -2,8 +2,9 @@
 //! crash during the repair loses neither the damaged files nor the record of the loss.
 
 use crate::support;
-use crate::support::{CLUSTER, Op, Random, SMALL, State, TestLog, at, recover, segments};
+use crate::support::{CLUSTER, Op, SMALL, State, TestLog, at, recover, segments};
 use outboard_raft::Position;
+use outboard_raft::SplitMix64;
 use outboard_wal::{
     CrashOutcome, DamagedLog, DataLoss, Disk, Inspection, LockedLog, MemDisk, Options, Recovered, Wal, WalError,
 };
@@ -91,7 +92,7 @@ fn the_end_of_a_damaged_log_is_reported_correctly_or_not_at_all() {
 fn with_damage_in_several_places_the_end_of_the_log_is_reported_correctly_or_not_at_all() {
     let (disk, state) = closed_log();
     let names = segments(&disk);
-    let mut random = Random(7);
+    let mut random = SplitMix64::new(7);
     for _ in 0..3_000 {
         let disk = disk.fork();
         for _ in 0..2 + random.below(3) {

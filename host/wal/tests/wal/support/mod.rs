@@ -262,19 +262,3 @@ pub(crate) fn segments(disk: &MemDisk) -> Vec<String> {
     names.retain(|name| name.ends_with(".wal"));
     names
 }
-
-/// A small pseudo-random number generator.
-pub(crate) struct Random(pub(crate) u64);
-
-impl Random {
-    pub(crate) fn next(&mut self) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0
-    }
-
-    pub(crate) fn below(&mut self, limit: u64) -> u64 {
-        (self.next() >> 11) % limit
-    }
-}
