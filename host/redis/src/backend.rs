@@ -1,8 +1,8 @@
 //! The interface through which the listener uses the node.
 
-use outboard_sandbox::Manifest;
 use outboard_wire::entry_limits::Limit;
 use outboard_wire::gateway::{GatewayRequest, NodeSummary, Submission};
+use outboard_wire::manifest::Manifest;
 use std::sync::Arc;
 
 /// The node, as the listener uses it. The methods are called on the listener's threads and must

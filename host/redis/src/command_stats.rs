@@ -3,7 +3,7 @@
 use crate::counters::Counter;
 use crate::lock::Lock;
 use crate::session::Last;
-use outboard_sandbox::Manifest;
+use outboard_wire::manifest::Manifest;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

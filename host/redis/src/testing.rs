@@ -1,8 +1,8 @@
 //! Helpers for the unit tests.
 
 use bytes::Bytes;
-use outboard_sandbox::{CommandSpec, KeyPositions, Manifest};
 use outboard_wire::command::Layout;
+use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
 use std::sync::Arc;
 
 /// Splits a line into an argument vector.

@@ -17,7 +17,7 @@ use wasmtime::{Engine, OutOfMemory, Store};
 
 use crate::cache::Cache;
 use crate::compile::{NotCompiled, compile_apart, compile_here};
-use crate::component::{Code, Component, Digest, Exceptions, Fate, Manifest};
+use crate::component::{Code, Component, Digest, Exceptions, Fate};
 use crate::contract::{
     CommandParams, CommandParamsV1, CommandParamsV2, CommandResults, Contract, ConvertParams, ConvertResults,
     DescribeParams, DescribeResults, DescribeResultsV1, DescribeResultsV2, DescribeResultsV3, ExceptionsParams,
@@ -29,6 +29,7 @@ use crate::instance;
 use crate::limits::Limits;
 use crate::manifest;
 use crate::outcome::CallError;
+use outboard_wire::manifest::Manifest;
 
 /// The reason why a component is refused.
 #[derive(Clone, Eq, PartialEq, Debug, thiserror::Error)]

@@ -20,7 +20,7 @@
 //! the node is never stored as an outcome. The tests are in `tests/outcomes.rs`,
 //! `tests/determinism.rs` and `tests/transactions.rs`.
 
-use crate::component::{CommandSpec, Component};
+use crate::component::Component;
 use crate::host::Tables;
 use crate::instance::{CallBudget, Instance};
 use crate::level_zero;
@@ -32,6 +32,7 @@ use bytes::Bytes;
 use outboard_store::{Change, RangeIter, RecordIter, StoreError, Table, Transaction, View};
 use outboard_wire::context::{Context, words};
 use outboard_wire::entry_limits::{EntryLimits, Limit};
+use outboard_wire::manifest::CommandSpec;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 

@@ -58,7 +58,7 @@ mod table_map;
 pub use admit::AdmissionError;
 pub use applier::{Applier, Call};
 pub use compile::run_as_compiler;
-pub use component::{CommandSpec, Component, Digest, Fate, KeyPositions, Manifest};
+pub use component::{Component, Digest, Fate};
 pub use container::Container;
 pub use converter::{Converter, copy_changes};
 pub use effects::{Effects, Report, queue_key};
@@ -68,6 +68,7 @@ pub use limits::{
     GUEST_STACK_BYTES, INDEXED_KEY_BYTES_MAX, KEY_BYTES_MAX, LOG_LINE_BYTES_MAX, Limits, REJECTION_BYTES_MAX,
     THREAD_STACK_BYTES_MIN, VALUE_BYTES_MAX,
 };
+pub use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
 pub use outcome::{Done, Failure, Moment, NodeFault, Outcome, Part, TransactionOutcome};
 pub use querier::{Querier, processor_time};
 pub use sandbox::{Sandbox, SandboxError};

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::component::{COMMAND_NAME_BYTES_MAX, CommandSpec, Fate, KeyPositions, Manifest};
+use crate::component::{COMMAND_NAME_BYTES_MAX, Fate};
 use crate::contract::{Contract, WitCommandSpec, WitException, WitKeyPositions, WitManifest};
 use outboard_wire::command::{Conversion, Layout};
+use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
 
 const NAME_BYTES_MAX: usize = 64;
 const VERSION_BYTES_MAX: usize = 64;

@@ -28,6 +28,7 @@ pub mod gateway;
 pub mod level_zero;
 pub mod limits;
 pub mod listeners;
+pub mod manifest;
 pub mod metrics;
 mod numbered;
 pub mod peer;

@@ -8,7 +8,7 @@ use super::{CommandRef, Commands, Container, fits};
 use crate::limits::NAMES_MAX;
 use bytes::Bytes;
 use outboard_resp::Writer;
-use outboard_sandbox::{CommandSpec, KeyPositions};
+use outboard_wire::manifest::{CommandSpec, KeyPositions};
 
 pub(crate) const HELP: &[(&str, &str)] = &[
     ("(no subcommand)", "Return details about all commands."),

@@ -13,7 +13,7 @@
 use super::usage;
 use crate::request::integer;
 use bytes::Bytes;
-use outboard_sandbox::{CommandSpec, KeyPositions};
+use outboard_wire::manifest::{CommandSpec, KeyPositions};
 
 /// A rule that finds keys. The name of the command is argument 0.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]

@@ -23,9 +23,9 @@ use builtin::{BUILTINS, Builtin, ConnectionCommand, REPLACEABLE, Spec};
 use bytes::Bytes;
 use hashbrown::HashMap;
 use outboard_resp::{Protocol, Writer};
-use outboard_sandbox::{CommandSpec, Manifest};
 use outboard_wire::client::argument_bytes;
 use outboard_wire::entry_limits::RequestLimits;
+use outboard_wire::manifest::{CommandSpec, Manifest};
 use std::cell::OnceCell;
 use std::sync::Arc;
 

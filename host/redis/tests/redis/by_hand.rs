@@ -4,9 +4,9 @@ use crate::fake::{Fake, Order, manifest};
 use crate::harness::Server;
 use bytes::Bytes;
 use outboard_redis::Options;
-use outboard_sandbox::{CommandSpec, KeyPositions, Manifest};
 use outboard_wire::client::{RequestBody, RequestId, Response};
 use outboard_wire::context::Context;
+use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
 use std::time::{Duration, Instant};
 
 /// The context of a new connection.

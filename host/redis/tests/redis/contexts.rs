@@ -5,11 +5,11 @@ use crate::by_hand::{RESP2, reply, server, shown};
 use crate::fake::{Fake, Order, manifest};
 use crate::harness::{Client, Server};
 use outboard_redis::{Options, UpgradeHint};
-use outboard_sandbox::Manifest;
 use outboard_wire::changes::{Change, Changes, Effect, KeyEvent};
 use outboard_wire::client::{LocalRequest, RequestBody, Response, UpdateRequest};
 use outboard_wire::command::Layout;
 use outboard_wire::context::Context;
+use outboard_wire::manifest::Manifest;
 use std::net::TcpStream;
 
 const OK: &str = "+OK\r\n";

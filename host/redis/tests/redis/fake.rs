@@ -5,11 +5,11 @@
 
 use bytes::Bytes;
 use outboard_redis::Backend;
-use outboard_sandbox::{CommandSpec, KeyPositions, Manifest};
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, TransactionRequest, UpdateRequest};
 use outboard_wire::command::Layout;
 use outboard_wire::gateway::{GatewayRequest, NodeSummary};
 use outboard_wire::listeners::Listeners;
+use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
