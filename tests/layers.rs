@@ -35,7 +35,7 @@ const TESTS: [&str; 5] = ["tests", "tests/engines", "tests/model", "tests/sim", 
 const EXCLUSIVE: [(&str, &str); 3] = [("wasmtime", "host/sandbox"), ("lsm-tree", "host/store"), ("quinn", "host/net")];
 
 /// The crates of a node. The header of each lists its modules, from the highest down.
-const NODE_CRATES: [&str; 3] = ["host/state", "host/replica", "host/node"];
+const NODE_CRATES: [&str; 4] = ["host/state", "host/replica", "host/node", "host/redis"];
 
 /// What the code of a crate must not name, outside its tests.
 const NEVER: [(&str, &[&str]); 2] = [

@@ -1,10 +1,10 @@
 //! Options of the listener, and the check that it is not reachable from other machines without
 //! protection.
 
-use crate::credentials::Reloads;
-use crate::limits::CONNECTIONS_MAX;
-use crate::users::Users;
+use crate::access::credentials::Reloads;
+use crate::access::users::Users;
 use outboard_wire::limits::MemoryBudget;
+use outboard_wire::limits::redis::CONNECTIONS_MAX;
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};

@@ -1,49 +1,87 @@
-//! CLIENT: names of connections, and information about them.
+//! CLIENT, and the other commands that change the session: SELECT, READONLY, RESET and QUIT.
 
-use super::Commands;
-use super::answer::{NOT_AN_INTEGER, SYNTAX};
-use crate::blocking::Stop;
-use crate::completions::{Completion, Ticket};
-use crate::connection::ConnectionInfo;
-use crate::limits::{CLIENT_IDS_MAX, CLIENT_NAME_BYTES_MAX};
-use crate::listener_state::ListenerState;
-use crate::request::integer;
-use crate::session::{Last, Session, TrackedKeys};
-use crate::subscriptions::Topic;
+use super::call::Call;
+use super::errors::{NOT_AN_INTEGER, SYNTAX};
+use super::execute::end_session;
+use super::expected::ReplyKind;
+use super::session::{ConnectionInfo, ReplyMode, Session};
+use super::table::Commands;
+use super::tracking;
+use crate::features::blocking::Stop;
+use crate::features::command_stats::CommandName;
+use crate::features::subscriptions::Topic;
+use crate::protocol::request::integer;
+use crate::replies::admission::Concurrency;
+use crate::state::ListenerState;
+use crate::state::clients::Wanted;
 use bytes::Bytes;
 use outboard_resp::Writer;
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
+use outboard_wire::limits::redis::{CLIENT_IDS_MAX, CLIENT_NAME_BYTES_MAX};
+use std::collections::BTreeSet;
 use std::fmt::Write;
-use std::rc::Rc;
-use tokio::sync::Notify;
-
-pub(crate) const HELP: &[(&str, &str)] = &[
-    ("CACHING (YES|NO)", "Choose whether the keys of the next command are tracked."),
-    ("GETNAME", "Return the name of the current connection."),
-    ("GETREDIR", "Return the ID of the connection that gets the invalidations."),
-    ("ID", "Return the ID of the current connection."),
-    ("INFO", "Return information about the current client connection."),
-    (
-        "LIST [options ...]",
-        "Return information about client connections: TYPE (NORMAL|MASTER|REPLICA|PUBSUB), ID (id ...).",
-    ),
-    ("NO-EVICT (ON|OFF)", "Accepted for compatibility; has no effect."),
-    ("NO-TOUCH (ON|OFF)", "Accepted for compatibility; has no effect."),
-    ("REPLY (ON|OFF|SKIP)", "Choose which commands of the current connection get a reply."),
-    ("SETINFO <option> <value>", "Set LIB-NAME or LIB-VER."),
-    ("SETNAME <name>", "Assign the name <name> to the current connection."),
-    (
-        "TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN] [OPTOUT] [NOLOOP]",
-        "Receive invalidations for the keys in a cache.",
-    ),
-    ("TRACKINGINFO", "Return the options of TRACKING."),
-    ("UNBLOCK <clientid> [TIMEOUT|ERROR]", "End the waiting of a blocked client of this node."),
-    ("HELP", "Prints this help."),
-];
 
 const NAME_INVALID: &str = "ERR Client names cannot contain spaces, newlines or special characters.";
+
+pub(super) fn select(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    match selected(&arguments[1], call.commands) {
+        Ok(database) => {
+            call.session.database = database;
+            writer.ok();
+        }
+        Err(error) => writer.error(error),
+    }
+}
+
+/// Returns the database that the argument of SELECT names, or the error.
+pub(super) fn selected(index: &[u8], commands: &Commands) -> Result<u8, Vec<u8>> {
+    let index = integer(index).ok_or(NOT_AN_INTEGER)?;
+    let index =
+        i32::try_from(index).or(Err("ERR value is out of range, value must between -2147483648 and 2147483647"))?;
+    let database = u8::try_from(index).ok().filter(|database| usize::from(*database) < commands.databases());
+    database.ok_or_else(|| commands.with_hint(b"ERR DB index is out of range".to_vec(), |_| (1..16).contains(&index)))
+}
+
+pub(super) fn read_only(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    // Cluster clients send READONLY by themselves, so it says nothing about the application.
+    call.session.read_only = !call.listener.options.is_cluster;
+    writer.ok();
+}
+
+pub(super) fn read_write(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    call.session.read_only = false;
+    writer.ok();
+}
+
+pub(super) fn reset(call: &mut Call<'_>, _: Vec<Bytes>) {
+    end_session(call);
+    *call.session = Session::new(call.listener.options.users.is_empty());
+    call.push(|writer| writer.simple("RESET"));
+}
+
+pub(super) fn quit(call: &mut Call<'_>, _: Vec<Bytes>) {
+    call.reply(|writer| writer.ok());
+}
+
+/// Answers CLIENT REPLY.
+pub(super) fn reply(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    if !call.session.reply_mode.choose(&arguments[2]) {
+        call.reply_error(SYNTAX.as_bytes());
+    } else if call.session.reply_mode == ReplyMode::On {
+        call.push(|writer| writer.ok());
+    }
+}
+
+pub(super) fn id(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    writer.integer(call.info.id.cast_signed());
+}
+
+pub(super) fn info(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    writer.text(&line(call.info, call.session, call.commands, call.listener));
+}
+
+pub(super) fn get_name(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    if call.session.name.is_empty() { writer.nil() } else { writer.bulk(&call.session.name) }
+}
 
 /// Checks the name of a connection or library.
 pub(crate) fn check_name(name: &[u8]) -> Result<String, &'static str> {
@@ -56,23 +94,23 @@ pub(crate) fn check_name(name: &[u8]) -> Result<String, &'static str> {
     Ok(String::from_utf8_lossy(name).into_owned())
 }
 
-pub(crate) fn set_name(name: &[u8], session: &mut Session, writer: &mut Writer<'_>) {
-    match check_name(name) {
+pub(super) fn set_name(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    match check_name(&arguments[2]) {
         Ok(name) => {
-            session.name = name;
+            call.session.name = name;
             writer.ok();
         }
         Err(error) => writer.error(error),
     }
 }
 
-pub(crate) fn set_info(arguments: &[Bytes], session: &mut Session, writer: &mut Writer<'_>) {
+pub(super) fn set_info(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
     let option = &arguments[2];
     let value = &arguments[3];
     let place = if option.eq_ignore_ascii_case(b"lib-name") {
-        &mut session.library_name
+        &mut call.session.library_name
     } else if option.eq_ignore_ascii_case(b"lib-ver") {
-        &mut session.library_version
+        &mut call.session.library_version
     } else {
         let text = [b"ERR Unrecognized option '", &option[..option.len().min(128)], b"'"].concat();
         return writer.error(text);
@@ -90,7 +128,8 @@ pub(crate) fn set_info(arguments: &[Bytes], session: &mut Session, writer: &mut 
 }
 
 /// Answers CLIENT NO-EVICT and CLIENT NO-TOUCH, which have no effect.
-pub(crate) fn switch(word: &[u8], writer: &mut Writer<'_>) {
+pub(super) fn switch(_: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    let word = &arguments[2];
     if word.eq_ignore_ascii_case(b"on") || word.eq_ignore_ascii_case(b"off") {
         writer.ok();
     } else {
@@ -99,7 +138,7 @@ pub(crate) fn switch(word: &[u8], writer: &mut Writer<'_>) {
 }
 
 /// Answers CLIENT UNBLOCK.
-pub(crate) fn unblock(arguments: &[Bytes], listener: &ListenerState, writer: &mut Writer<'_>) {
+pub(super) fn unblock(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
     let stop = match &arguments[3..] {
         [] => Stop::Timeout,
         [reason] if reason.eq_ignore_ascii_case(b"timeout") => Stop::Timeout,
@@ -111,53 +150,22 @@ pub(crate) fn unblock(arguments: &[Bytes], listener: &ListenerState, writer: &mu
         }
     };
     match integer(&arguments[2]) {
-        Some(id) => writer.integer(listener.shared.blocked.unblock(id.cast_unsigned(), stop).into()),
+        Some(id) => writer.integer(call.listener.shared.blocked.unblock(id.cast_unsigned(), stop).into()),
         None => writer.error(NOT_AN_INTEGER),
     }
 }
 
-/// Returns the reply to CLIENT GETREDIR: -1 without tracking, and 0 without a redirection.
-pub(crate) fn redirect(session: &Session) -> i64 {
-    session.tracking.map_or(-1, |options| options.redirect.unwrap_or(0).cast_signed())
-}
-
-/// Answers CLIENT TRACKINGINFO.
-pub(crate) fn tracking_info(session: &Session, listener: &ListenerState, writer: &mut Writer<'_>) {
-    let options = session.tracking.unwrap_or_default();
-    let flags = [
-        (if session.tracking.is_some() { "on" } else { "off" }, true),
-        ("bcast", options.keys == TrackedKeys::Broadcast),
-        ("optin", options.keys == TrackedKeys::OptIn),
-        ("caching-yes", options.keys == TrackedKeys::OptIn && options.is_exception),
-        ("optout", options.keys == TrackedKeys::OptOut),
-        ("caching-no", options.keys == TrackedKeys::OptOut && options.is_exception),
-        ("noloop", options.no_loop),
-        ("broken_redirect", options.redirect.is_some_and(|id| listener.shared.clients.with_id(id).is_none())),
-    ];
-    let flags: Vec<&str> = flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag)).collect();
-    let prefixes = session.subscribed.names(Topic::Prefix);
-    writer.map(3);
-    writer.bulk("flags");
-    writer.set(flags.len());
-    flags.iter().for_each(|flag| writer.bulk(flag));
-    writer.bulk("redirect");
-    writer.integer(redirect(session));
-    writer.bulk("prefixes");
-    writer.array(prefixes.len());
-    prefixes.iter().for_each(|prefix| writer.bulk(prefix));
-}
-
-/// The connections that CLIENT LIST shows.
-#[derive(Debug)]
-pub(crate) enum Wanted {
-    All,
-    /// None. Every connection has the type `normal`, so the other types match nothing.
-    None,
-    Ids(BTreeSet<u64>),
+/// Answers CLIENT LIST. Another task creates the list, because there may be thousands of
+/// connections.
+pub(super) fn list(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    match wanted(&arguments[2..]) {
+        Ok(wanted) => call.listener.client_lists.push((call.expect(ReplyKind::Text, Concurrency::Alone, 0), wanted)),
+        Err(error) => call.reply_error(&error),
+    }
 }
 
 /// Parses the options of CLIENT LIST.
-pub(crate) fn wanted(options: &[Bytes]) -> Result<Wanted, Vec<u8>> {
+fn wanted(options: &[Bytes]) -> Result<Wanted, Vec<u8>> {
     match options {
         [] => Ok(Wanted::All),
         [option, kind] if option.eq_ignore_ascii_case(b"type") => kind_wanted(kind),
@@ -180,56 +188,6 @@ fn kind_wanted(kind: &[u8]) -> Result<Wanted, Vec<u8>> {
     }
 }
 
-/// Pending CLIENT LIST commands.
-#[derive(Default)]
-pub(crate) struct ClientLists {
-    wanted: RefCell<Vec<(Ticket, Wanted)>>,
-    requested: Notify,
-}
-
-impl ClientLists {
-    /// Requests a list, which is sent to the completion queue with this ticket.
-    pub(crate) fn request(&self, ticket: Ticket, wanted: Wanted) {
-        self.wanted.borrow_mut().push((ticket, wanted));
-        self.requested.notify_one();
-    }
-}
-
-/// Number of connections that are described in one turn.
-const LINES_PER_TURN: usize = 64;
-
-/// Creates the lists, a few lines per turn. All pending commands of this thread share one text.
-pub(crate) async fn list_clients(listener: Rc<ListenerState>) -> Infallible {
-    loop {
-        listener.client_lists.requested.notified().await;
-        let waiting = listener.client_lists.wanted.take();
-        let mut text = String::new();
-        let mut lines = BTreeMap::new();
-        for some in listener.shared.clients.all().chunks(LINES_PER_TURN) {
-            let commands = listener.commands();
-            for connection in some {
-                let connection = connection.lock();
-                let start = text.len();
-                text += &line(connection.connection_info(), connection.session(), &commands, &listener);
-                lines.insert(connection.connection_info().id, start..text.len());
-            }
-            tokio::task::yield_now().await;
-        }
-        let text = Bytes::from(text);
-        for (ticket, wanted) in waiting {
-            let shown = match wanted {
-                Wanted::All => text.clone(),
-                Wanted::None => Bytes::new(),
-                Wanted::Ids(ids) => {
-                    let found = ids.iter().filter_map(|id| lines.get(id));
-                    found.flat_map(|line| &text[line.clone()]).copied().collect()
-                }
-            };
-            listener.completions.push(ticket, Completion::Text(shown));
-        }
-    }
-}
-
 /// Describes a connection in the format of Redis. Fields that have no meaning here are included for
 /// programs that expect them.
 pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands, listener: &ListenerState) -> String {
@@ -241,9 +199,9 @@ pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands
         None => ("N", -1),
     };
     let last = match session.last {
-        Last::None => "NULL".to_owned(),
-        Last::Builtin(spec) => spec.name.to_owned(),
-        Last::Engine(place) => {
+        CommandName::None => "NULL".to_owned(),
+        CommandName::Builtin(name) => name.to_owned(),
+        CommandName::Engine(place) => {
             commands.engine_command(place).map_or("NULL".into(), |spec| spec.name.to_ascii_lowercase())
         }
     };
@@ -268,7 +226,7 @@ pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands
         info.output_bytes,
         info.request_bytes + info.output_bytes + session.subscribed.held_bytes(),
         session.user.as_deref().unwrap_or("(none)"),
-        redirect(session),
+        tracking::redirect(session),
         session.protocol.number(),
         session.library_name,
         session.library_version,

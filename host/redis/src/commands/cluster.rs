@@ -4,9 +4,8 @@
 //! The master has all slots. The other members appear as its replicas, so that clients learn their
 //! addresses. Every node still serves every command, so no reply is MOVED, ASK or CROSSSLOT.
 
-use super::answer::{CommandContext, help_of};
-use super::builtin::{Builtin, LocalCommand, Spec, spec};
-use crate::discovery::member_id;
+use super::call::Call;
+use crate::features::discovery::member_id;
 use bytes::Bytes;
 use crc_fast::{CrcAlgorithm, checksum};
 use outboard_resp::Writer;
@@ -16,92 +15,54 @@ use outboard_wire::listeners::{Endpoint, Listener};
 /// Number of slots of a Redis Cluster.
 const SLOTS: i64 = 16_384;
 
-const DISABLED: &str = "ERR This instance has cluster support disabled";
 const CUT_OFF: &str = "CLUSTERDOWN this node reaches neither a leader nor a majority; ask another node";
 
-/// A subcommand of CLUSTER, or ASKING.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
-pub(crate) enum ClusterCommand {
-    Asking,
-    Help,
-    Info,
-    KeySlot,
-    MyId,
-    MyShardId,
-    Nodes,
-    Replicas,
-    Shards,
-    Slots,
+pub(super) fn info(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    writer.text(&info_text(&call.listener.backend.summary()));
 }
 
-const fn command(
-    name: &'static str,
-    arity: i64,
-    command: ClusterCommand,
-    usage: &'static str,
-    summary: &'static str,
-) -> Spec {
-    spec(name, arity, Builtin::LocalCommand(LocalCommand::Cluster(command)), "cluster", usage, summary)
+pub(super) fn key_slot(_: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    writer.integer(slot(&arguments[2]));
 }
 
-pub(crate) const ASKING: Spec =
-    command("asking", 1, ClusterCommand::Asking, "", "Accepted for compatibility; has no effect.");
+/// Answers CLUSTER MYID and SENTINEL MYID.
+pub(super) fn my_id(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    let summary = call.listener.backend.summary();
+    writer.bulk(member_id(&summary, summary.node));
+}
 
-pub(crate) const CLUSTER: Spec = Spec {
-    name: "cluster",
-    arity: -2,
-    builtin: None,
-    group: "cluster",
-    usage: "",
-    summary: "A container for commands that describe the nodes as a Redis Cluster.",
-    subcommands: &[
-        command("cluster|help", 2, ClusterCommand::Help, "", "Lists the subcommands of CLUSTER."),
-        command("cluster|info", 2, ClusterCommand::Info, "", "Returns the state of the cluster."),
-        command("cluster|keyslot", 3, ClusterCommand::KeySlot, "key", "Returns the slot of a key."),
-        command("cluster|myid", 2, ClusterCommand::MyId, "", "Returns the ID of this node."),
-        command("cluster|myshardid", 2, ClusterCommand::MyShardId, "", "Returns the ID of the only shard."),
-        command("cluster|nodes", 2, ClusterCommand::Nodes, "", "Describes the nodes that are running."),
-        command("cluster|replicas", 3, ClusterCommand::Replicas, "node-id", "Describes the nodes beside the master."),
-        command("cluster|shards", 2, ClusterCommand::Shards, "", "Describes the only shard and its nodes."),
-        command("cluster|slaves", 3, ClusterCommand::Replicas, "node-id", "The same as REPLICAS."),
-        command("cluster|slots", 2, ClusterCommand::Slots, "", "Returns the only range of slots and its nodes."),
-    ],
-};
+pub(super) fn my_shard_id(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    writer.bulk(member_id(&call.listener.backend.summary(), 0));
+}
 
-/// Answers ASKING or a subcommand of CLUSTER.
-pub(crate) fn answer(
-    command: ClusterCommand,
-    arguments: &[Bytes],
-    context: &CommandContext<'_>,
-    writer: &mut Writer<'_>,
-) {
-    let listener = context.listener;
-    if !listener.options.is_cluster {
-        return writer.error(DISABLED);
-    }
-    if matches!(command, ClusterCommand::Nodes | ClusterCommand::Shards | ClusterCommand::Slots) {
-        listener.backend.on_lookup();
-    }
-    let summary = listener.backend.summary();
-    let shard = summary.listeners.master().map(|master| Shard { summary: &summary, master });
-    match (command, shard) {
-        (ClusterCommand::Asking, _) => writer.ok(),
-        (ClusterCommand::Help, _) => help_of(&CLUSTER, writer),
-        (ClusterCommand::Info, _) => writer.text(&info(&summary)),
-        (ClusterCommand::KeySlot, _) => writer.integer(slot(&arguments[2])),
-        (ClusterCommand::MyId, _) => writer.bulk(member_id(&summary, summary.node)),
-        (ClusterCommand::MyShardId, _) => writer.bulk(member_id(&summary, 0)),
+pub(super) fn nodes(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    call.listener.backend.on_lookup();
+    with_shard(call, writer, |shard, writer| {
+        writer.text(&shard.members().map(|member| shard.line(member) + "\n").collect::<String>());
+    });
+}
+
+pub(super) fn replicas(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    with_shard(call, writer, |shard, writer| shard.write_replicas(&arguments[2], writer));
+}
+
+pub(super) fn shards(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    call.listener.backend.on_lookup();
+    with_shard(call, writer, |shard, writer| shard.write_shards(call.listener.options.tls.is_some(), writer));
+}
+
+pub(super) fn slots(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    call.listener.backend.on_lookup();
+    with_shard(call, writer, |shard, writer| shard.write_slots(writer));
+}
+
+fn with_shard(call: &Call<'_>, writer: &mut Writer<'_>, write: impl FnOnce(Shard<'_>, &mut Writer<'_>)) {
+    let summary = call.listener.backend.summary();
+    match summary.listeners.master() {
+        Some(master) => write(Shard { summary: &summary, master }, writer),
         // A client would accept a cluster without slots as the truth. After an error, it asks
         // another node.
-        (ClusterCommand::Nodes | ClusterCommand::Replicas | ClusterCommand::Shards | ClusterCommand::Slots, None) => {
-            writer.error(CUT_OFF);
-        }
-        (ClusterCommand::Nodes, Some(shard)) => {
-            writer.text(&shard.members().map(|member| shard.line(member) + "\n").collect::<String>());
-        }
-        (ClusterCommand::Replicas, Some(shard)) => shard.write_replicas(&arguments[2], writer),
-        (ClusterCommand::Shards, Some(shard)) => shard.write_shards(context.listener.options.tls.is_some(), writer),
-        (ClusterCommand::Slots, Some(shard)) => shard.write_slots(writer),
+        None => writer.error(CUT_OFF),
     }
 }
 
@@ -115,7 +76,7 @@ fn slot(key: &[u8]) -> i64 {
     checksum(CrcAlgorithm::Crc16Xmodem, tag.unwrap_or(key)).cast_signed() % SLOTS
 }
 
-fn info(summary: &NodeSummary) -> String {
+fn info_text(summary: &NodeSummary) -> String {
     let is_up = summary.listeners.master().is_some();
     let (state, slots_ok) = if is_up { ("ok", SLOTS) } else { ("fail", 0) };
     let fields = [

@@ -3,23 +3,14 @@
 //! Redis can be set and read back, and have no effect. Only `notify-keyspace-events` and the
 //! settings of SLOWLOG have one.
 
-use super::answer::{CommandContext, SYNTAX};
-use crate::event_mask::EventMask;
-use crate::glob::{check_pattern, fits};
-use crate::limits::{KEEPALIVE, NAMES_MAX, SLOWLOG_ENTRIES_MAX};
-use crate::lock::Lock;
-use crate::request::integer;
+use super::call::Call;
+use super::errors::SYNTAX;
+use crate::features::subscriptions::event_mask::EventMask;
+use crate::protocol::glob::{check_pattern, fits};
+use crate::protocol::request::integer;
 use bytes::Bytes;
 use outboard_resp::Writer;
-use std::collections::BTreeMap;
-
-pub(crate) const HELP: &[(&str, &str)] = &[
-    ("GET <pattern>", "Return parameters matching the glob-like <pattern> and their values."),
-    ("SET <directive> <value>", "Set notify-keyspace-events, slowlog-*, or a tuning setting without effect."),
-    ("RESETSTAT", "Reset statistics reported by the INFO command."),
-    ("REWRITE", "Not supported: settings are read-only."),
-    ("HELP", "Prints this help."),
-];
+use outboard_wire::limits::redis::{KEEPALIVE, NAMES_MAX, SLOWLOG_ENTRIES_MAX};
 
 /// The names of the settings, sorted.
 const NAMES: &[&str] = &[
@@ -65,10 +56,6 @@ const TUNING: &[(&[&str], &str)] = &[
     (&["zset-max-listpack-value", "zset-max-ziplist-value"], "64"),
 ];
 
-/// The values that clients have given to the tuning settings, by their index in [`TUNING`].
-#[derive(Default)]
-pub(crate) struct Tuning(Lock<BTreeMap<usize, String>>);
-
 fn tuning_index(name: &[u8]) -> Option<usize> {
     TUNING.iter().position(|(names, _)| names.iter().any(|known| known.as_bytes().eq_ignore_ascii_case(name)))
 }
@@ -83,34 +70,34 @@ fn tuning_value(value: &[u8], default: &str) -> Result<String, &'static str> {
     }
 }
 
-fn value(name: &str, context: &CommandContext<'_>) -> String {
+fn value(name: &str, call: &Call<'_>) -> String {
     if let Some(index) = tuning_index(name.as_bytes()) {
-        return context.listener.shared.tuning.0.lock().get(&index).map_or(TUNING[index].1, String::as_str).to_owned();
+        return call.listener.shared.tuning.lock().get(&index).map_or(TUNING[index].1, String::as_str).to_owned();
     }
-    let local = context.info.local;
-    let tls = context.listener.options.tls.is_some();
+    let local = call.info.local;
+    let tls = call.listener.options.tls.is_some();
     let number = |number: usize| number.to_string();
     let of = |text: &str| text.to_owned();
     match name {
         // The log is written before a write is acknowledged, and synced unless the node is
         // configured otherwise.
         "appendonly" => of("yes"),
-        "appendfsync" => of(if context.listener.backend.summary().durability == "none" { "no" } else { "always" }),
+        "appendfsync" => of(if call.listener.backend.summary().durability == "none" { "no" } else { "always" }),
         "bind" => local.ip().to_string(),
         "port" => number(if tls { 0 } else { local.port().into() }),
         "tls-port" => number(if tls { local.port().into() } else { 0 }),
-        "cluster-enabled" => of(if context.listener.options.is_cluster { "yes" } else { "no" }),
-        "databases" => number(context.commands.databases()),
-        "maxclients" => number(context.listener.options.connections_max),
+        "cluster-enabled" => of(if call.listener.options.is_cluster { "yes" } else { "no" }),
+        "databases" => number(call.commands.databases()),
+        "maxclients" => number(call.listener.options.connections_max),
         "maxmemory" | "timeout" => of("0"),
         "maxmemory-policy" => of("noeviction"),
-        "proto-max-bulk-len" => number(context.commands.limits.value_bytes()),
-        "slowlog-log-slower-than" => context.listener.shared.slow_log.threshold_us().to_string(),
-        "slowlog-max-len" => number(context.listener.shared.slow_log.length_max()),
+        "proto-max-bulk-len" => number(call.commands.limits.value_bytes()),
+        "slowlog-log-slower-than" => call.listener.shared.slow_log.threshold_us().to_string(),
+        "slowlog-max-len" => number(call.listener.shared.slow_log.length_max()),
         "tcp-keepalive" => KEEPALIVE.as_secs().to_string(),
         // Without a mask, messages about keys are sent to everybody who subscribes to them.
         "notify-keyspace-events" => {
-            context.listener.subscriptions.mask().map_or_else(|| of("AKE"), |mask| mask.to_string())
+            call.listener.subscriptions.mask().map_or_else(|| of("AKE"), |mask| mask.to_string())
         }
         // There are no scheduled snapshots.
         _ => String::new(),
@@ -118,7 +105,8 @@ fn value(name: &str, context: &CommandContext<'_>) -> String {
 }
 
 /// Answers CONFIG GET.
-pub(crate) fn show(patterns: &[Bytes], context: &CommandContext<'_>, writer: &mut Writer<'_>) {
+pub(super) fn get(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    let patterns = &arguments[2..];
     if patterns.len() > NAMES_MAX {
         return writer.error("ERR too many parameter names; request fewer at once, or use *");
     }
@@ -129,7 +117,7 @@ pub(crate) fn show(patterns: &[Bytes], context: &CommandContext<'_>, writer: &mu
     let shown = |name: &'static str| {
         let plain = patterns.iter().find(|pattern| pattern.eq_ignore_ascii_case(name.as_bytes()));
         let fitting = patterns.iter().any(|pattern| fits(pattern, name.as_bytes()));
-        fitting.then(|| (plain.map_or(name.as_bytes(), |pattern| &pattern[..]), value(name, context)))
+        fitting.then(|| (plain.map_or(name.as_bytes(), |pattern| &pattern[..]), value(name, call)))
     };
     let names = NAMES.iter().chain(TUNING.iter().flat_map(|(names, _)| *names));
     let found: Vec<(&[u8], String)> = names.filter_map(|name| shown(name)).collect();
@@ -141,28 +129,38 @@ pub(crate) fn show(patterns: &[Bytes], context: &CommandContext<'_>, writer: &mu
 }
 
 /// Answers CONFIG SET, for all pairs or none.
-pub(crate) fn set(pairs: &[Bytes], context: &CommandContext<'_>, writer: &mut Writer<'_>) {
+pub(super) fn set(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    let pairs = &arguments[2..];
     if !pairs.len().is_multiple_of(2) {
         return writer.error(SYNTAX);
     }
     if pairs.len() > 2 * NAMES_MAX {
         return writer.error("ERR too many parameters; set fewer at once");
     }
-    let changes: Result<Vec<_>, _> = pairs.chunks_exact(2).map(|pair| change(&pair[0], &pair[1], context)).collect();
+    let changes: Result<Vec<_>, _> = pairs.chunks_exact(2).map(|pair| change(&pair[0], &pair[1], call)).collect();
     match changes {
         Ok(changes) => {
             for change in changes.into_iter().flatten() {
                 match change {
-                    Change::Tuning(index, value) => drop(context.listener.shared.tuning.0.lock().insert(index, value)),
-                    Change::Mask(mask) => context.listener.subscriptions.set_mask(mask),
-                    Change::SlowThreshold(time_us) => context.listener.shared.slow_log.set_threshold_us(time_us),
-                    Change::SlowLength(length) => context.listener.shared.slow_log.set_length_max(length),
+                    Change::Tuning(index, value) => drop(call.listener.shared.tuning.lock().insert(index, value)),
+                    Change::Mask(mask) => call.listener.subscriptions.set_mask(mask),
+                    Change::SlowThreshold(time_us) => call.listener.shared.slow_log.set_threshold_us(time_us),
+                    Change::SlowLength(length) => call.listener.shared.slow_log.set_length_max(length),
                 }
             }
             writer.ok();
         }
         Err(error) => writer.error(error),
     }
+}
+
+pub(super) fn reset_stat(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    call.listener.shared.reset_counters();
+    writer.ok();
+}
+
+pub(super) fn rewrite(_: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    writer.error("ERR The server is running without a config file");
 }
 
 /// The effect of one pair of CONFIG SET.
@@ -176,7 +174,7 @@ enum Change {
 }
 
 /// Checks one pair of CONFIG SET.
-fn change(name: &[u8], new: &[u8], context: &CommandContext<'_>) -> Result<Option<Change>, Vec<u8>> {
+fn change(name: &[u8], new: &[u8], call: &Call<'_>) -> Result<Option<Change>, Vec<u8>> {
     let name = &name[..name.len().min(128)];
     let failed =
         |why: &str| [b"ERR CONFIG SET failed (possibly related to argument '", name, b"') - ", why.as_bytes()].concat();
@@ -184,7 +182,7 @@ fn change(name: &[u8], new: &[u8], context: &CommandContext<'_>) -> Result<Optio
         return tuning_value(new, TUNING[index].1).map(|new| Some(Change::Tuning(index, new))).map_err(failed);
     }
     match NAMES.iter().copied().find(|known| known.as_bytes().eq_ignore_ascii_case(name)) {
-        Some("notify-keyspace-events") => match (EventMask::parse(new), context.commands.is_redis()) {
+        Some("notify-keyspace-events") => match (EventMask::parse(new), call.commands.is_redis()) {
             (Some(mask), true) if mask.is_in_vain() => Err(failed("the events 'new' and 'keymiss' are never sent")),
             (None, true) => Err(failed("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")),
             (mask, _) => Ok(mask.map(Change::Mask)),
@@ -199,7 +197,7 @@ fn change(name: &[u8], new: &[u8], context: &CommandContext<'_>) -> Result<Optio
         },
         // Programs may ask for what is the case anyway.
         Some(known @ ("appendonly" | "maxmemory" | "maxmemory-policy" | "save"))
-            if value(known, context).as_bytes() == new =>
+            if value(known, call).as_bytes() == new =>
         {
             Ok(None)
         }

@@ -1,24 +1,18 @@
 //! COMMAND: describes all commands in the format that `redis-cli` and client libraries expect. The
 //! descriptions of the engine's commands come from its manifest.
 
-use super::builtin::Spec;
+use super::call::Call;
+use super::errors::SYNTAX;
 use super::keys::{KeyRule, KeyRules, STREAMS};
-use super::usage::{self, Argument, Kind};
-use super::{CommandRef, Commands, Container, fits};
-use crate::limits::NAMES_MAX;
+use super::spec::{Spec, flag};
+use super::table::{CommandRef, Commands, Container, Listing};
+use super::usage;
+use super::usage::{Argument, Kind};
+use crate::protocol::glob::fits;
 use bytes::Bytes;
 use outboard_resp::Writer;
+use outboard_wire::limits::redis::NAMES_MAX;
 use outboard_wire::manifest::{CommandSpec, KeyPositions};
-
-pub(crate) const HELP: &[(&str, &str)] = &[
-    ("(no subcommand)", "Return details about all commands."),
-    ("COUNT", "Return the total number of commands."),
-    ("LIST [FILTERBY (MODULE|ACLCAT|PATTERN) <value>]", "Return a list of all commands."),
-    ("INFO [<command-name> ...]", "Return details about commands."),
-    ("DOCS [<command-name> ...]", "Return documentation details about commands."),
-    ("GETKEYS <full-command>", "Return the keys among the arguments of a command."),
-    ("HELP", "Prints this help."),
-];
 
 const TOO_MANY_NAMES: &str = "ERR too many command names; request fewer at once, or omit the names to get all";
 
@@ -51,24 +45,28 @@ fn find<'a>(name: &[u8], commands: &'a Commands) -> Option<Listed<'a>> {
     }
 }
 
-pub(crate) fn count(commands: &Commands) -> i64 {
-    i64::try_from(listed(commands).count()).expect("the number of commands is small")
+pub(super) fn count(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    writer.integer(listed(call.commands).count() as i64);
 }
 
-/// Answers COMMAND.
+/// Describes all commands for COMMAND INFO.
 pub(crate) fn all_info(commands: &Commands, writer: &mut Writer<'_>) {
     writer.array(listed(commands).count());
     listed(commands).for_each(|command| details(command, writer));
 }
 
-/// Answers COMMAND DOCS without names.
+/// Describes all commands for COMMAND DOCS.
 pub(crate) fn all_docs(commands: &Commands, writer: &mut Writer<'_>) {
     writer.map(listed(commands).count());
     listed(commands).for_each(|command| documentation(command, commands, writer));
 }
 
-/// Answers COMMAND INFO with names.
-pub(crate) fn info(names: &[Bytes], commands: &Commands, writer: &mut Writer<'_>) {
+/// Answers COMMAND and COMMAND INFO.
+pub(super) fn info(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    let (names, commands) = (arguments.get(2..).unwrap_or_default(), call.commands);
+    if names.is_empty() {
+        return writer.raw(commands.listing(Listing::Info, call.session.protocol));
+    }
     if names.len() > NAMES_MAX {
         return writer.error(TOO_MANY_NAMES);
     }
@@ -81,8 +79,12 @@ pub(crate) fn info(names: &[Bytes], commands: &Commands, writer: &mut Writer<'_>
     }
 }
 
-/// Answers COMMAND DOCS with names.
-pub(crate) fn docs(names: &[Bytes], commands: &Commands, writer: &mut Writer<'_>) {
+/// Answers COMMAND DOCS.
+pub(super) fn docs(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    let (names, commands) = (arguments.get(2..).unwrap_or_default(), call.commands);
+    if names.is_empty() {
+        return writer.raw(commands.listing(Listing::Docs, call.session.protocol));
+    }
     if names.len() > NAMES_MAX {
         return writer.error(TOO_MANY_NAMES);
     }
@@ -94,7 +96,8 @@ pub(crate) fn docs(names: &[Bytes], commands: &Commands, writer: &mut Writer<'_>
 }
 
 /// Answers COMMAND GETKEYS. Clients recognize the errors by their texts, which are those of Redis.
-pub(crate) fn get_keys(arguments: &[Bytes], commands: &Commands, writer: &mut Writer<'_>) {
+pub(super) fn get_keys(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    let (arguments, commands) = (&arguments[2..], call.commands);
     let command = find(&arguments[0], commands).and_then(|command| match arguments.get(1) {
         Some(word) if !command.subcommands().is_empty() => find(&[&arguments[0][..], b"|", word].concat(), commands),
         Some(_) | None => Some(command),
@@ -114,18 +117,19 @@ pub(crate) fn get_keys(arguments: &[Bytes], commands: &Commands, writer: &mut Wr
 }
 
 /// Answers COMMAND LIST.
-pub(crate) fn list(options: &[Bytes], commands: &Commands, writer: &mut Writer<'_>) {
-    let filter = match options {
+pub(super) fn list(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    let commands = call.commands;
+    let filter = match &arguments[2..] {
         [] => Filter::None,
         [filterby, kind, value] if filterby.eq_ignore_ascii_case(b"filterby") => {
             match kind.to_ascii_lowercase().as_slice() {
                 b"module" => Filter::Module,
                 b"aclcat" => Filter::Category(value),
                 b"pattern" => Filter::Pattern(value),
-                _ => return writer.error(super::answer::SYNTAX),
+                _ => return writer.error(SYNTAX),
             }
         }
-        _ => return writer.error(super::answer::SYNTAX),
+        _ => return writer.error(SYNTAX),
     };
     let with_subcommands = listed(commands).flat_map(|command| [command].into_iter().chain(command.subcommands()));
     let fitting: Vec<Listed<'_>> = with_subcommands
@@ -178,7 +182,7 @@ impl<'a> Listed<'a> {
 
     fn flags(&self) -> &'static [&'static str] {
         match self {
-            Listed::Builtin(spec) if spec.before_login() => &["noscript", "loading", "stale", "fast", "no_auth"],
+            Listed::Builtin(spec) if spec.has(flag::NO_AUTH) => &["noscript", "loading", "stale", "fast", "no_auth"],
             Listed::Builtin(spec) if spec.group == "pubsub" => &["pubsub", "noscript", "loading", "stale", "fast"],
             Listed::Builtin(_) => &["noscript", "loading", "stale", "fast"],
             Listed::Engine(spec) => match (spec.writes, spec.waits) {
@@ -202,7 +206,7 @@ impl<'a> Listed<'a> {
 
     fn keys(&self) -> KeyPositions {
         match self {
-            Listed::Builtin(spec) if spec.name == "watch" => KeyPositions { first: 1, last: -1, step: 1 },
+            Listed::Builtin(spec) if spec.has(flag::KEYS) => KeyPositions { first: 1, last: -1, step: 1 },
             Listed::Builtin(_) | Listed::Container(..) => KeyPositions { first: 0, last: 0, step: 0 },
             Listed::Engine(spec) => spec.keys,
         }

@@ -2,14 +2,19 @@
 //! data about the cluster in a separate section.
 //!
 //! Every node accepts every command, so Redis clients see each node as a master without replicas.
-//! The section `outboard` names the actual leader. A number that the node does not know is left out.
+//! The section `outboard` names the actual leader. A number that the node does not know is left
+//! out.
 
-use super::Commands;
-use crate::counters::Counters;
-use crate::key_counts::KeyCount;
-use crate::listener_state::ListenerState;
-use crate::subscriptions::Topic;
+use super::call::Call;
+use super::expected::ReplyKind;
+use super::table::Commands;
+use crate::features::counters::Counters;
+use crate::features::subscriptions::Topic;
+use crate::replies::admission::Concurrency;
+use crate::replies::inbox::KeyCount;
+use crate::state::ListenerState;
 use bytes::Bytes;
+use outboard_resp::Writer;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -49,6 +54,22 @@ impl Sections {
     pub(crate) fn want_keys(&self) -> bool {
         self.0.contains(&"keyspace")
     }
+}
+
+/// Answers INFO. Another task gets the number of keys from the engine.
+pub(super) fn start(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    let sections = Sections::of(&arguments[1..]);
+    if sections.want_keys() {
+        call.listener.key_counts.push(call.expect(ReplyKind::Info(sections), Concurrency::Alone, 0));
+    } else {
+        let text = text(&sections, call.listener, call.commands, &BTreeMap::new());
+        call.reply(|writer| writer.text(&text));
+    }
+}
+
+/// Answers INFO in a transaction, where it cannot wait for the number of keys.
+pub(super) fn without_keys(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    writer.text(&text(&Sections::of(&arguments[1..]), call.listener, call.commands, &BTreeMap::new()));
 }
 
 /// Returns the text of the sections. `keys` has the number of keys of each database to show.
@@ -100,7 +121,7 @@ pub(crate) fn text(
                 line("used_cpu_user", &format_args!("{user:.6}"));
             }
             "commandstats" => {
-                for (name, totals) in listener.shared.called_commands(commands) {
+                for (name, totals) in listener.shared.called_commands(commands.manifest()) {
                     let (calls, time_us) = (totals.calls, totals.time.as_micros());
                     let each = time_us as f64 / calls as f64;
                     line(

@@ -11,7 +11,7 @@
 //! | an option such as `[STORE key]` or `[STORE destination]` | the value of the option |
 
 use super::usage;
-use crate::request::integer;
+use crate::protocol::request::integer;
 use bytes::Bytes;
 use outboard_wire::manifest::{CommandSpec, KeyPositions};
 

@@ -1,35 +1,142 @@
-//! PUBSUB: the channels that have subscribers on this node.
+//! SUBSCRIBE, PUBLISH, PUBSUB and their relatives.
+//!
+//! As in Redis, a subscribed connection with RESP2 accepts only a few commands, because its client
+//! could not tell their replies from messages.
 
-use super::wrong_number;
-use crate::completions::Ticket;
-use crate::glob::check_pattern;
-use crate::listener_state::ListenerState;
-use crate::subscriptions::{Subscriptions, Topic};
+use super::call::Call;
+use super::errors::wrong_number;
+use super::expected::ReplyKind;
+use super::{server, transaction};
+use crate::features::subscriptions::list::ChannelList;
+use crate::features::subscriptions::{SHARD_PREFIX, Subscriptions, Topic};
+use crate::features::transaction::QueuedCommand;
+use crate::protocol::glob::check_pattern;
+use crate::replies::admission::Concurrency;
 use bytes::Bytes;
-use outboard_resp::{Protocol, Writer};
-use outboard_wire::client::Response;
-use std::cell::RefCell;
-use std::convert::Infallible;
-use std::rc::Rc;
-use tokio::sync::Notify;
-
-pub(crate) const HELP: &[(&str, &str)] = &[
-    ("CHANNELS [<pattern>]", "Return the currently active channels matching a <pattern> (default: '*')."),
-    ("NUMPAT", "Return number of subscriptions to patterns."),
-    (
-        "NUMSUB [<channel> ...]",
-        "Return the number of subscribers for the specified channels, excluding pattern subscriptions.",
-    ),
-    ("SHARDCHANNELS [<pattern>]", "Like CHANNELS, for the channels of SSUBSCRIBE."),
-    ("SHARDNUMSUB [<channel> ...]", "Like NUMSUB, for the channels of SSUBSCRIBE."),
-    ("HELP", "Prints this help."),
-];
+use outboard_resp::Writer;
+use outboard_wire::client::{CommandRequest, Consistency, RequestBody};
 
 /// Maximum number of steps of a list inside a transaction, where it can't pause.
 const STEPS_AT_ONCE_MAX: usize = 16;
 
+pub(super) fn subscribe(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    add(call, Topic::Channel, "subscribe", &arguments[1..]);
+}
+
+pub(super) fn psubscribe(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    add(call, Topic::Pattern, "psubscribe", &arguments[1..]);
+}
+
+pub(super) fn ssubscribe(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    add(call, Topic::Shard, "ssubscribe", &arguments[1..]);
+}
+
+pub(super) fn unsubscribe(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    remove(call, Topic::Channel, "unsubscribe", &arguments[1..]);
+}
+
+pub(super) fn punsubscribe(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    remove(call, Topic::Pattern, "punsubscribe", &arguments[1..]);
+}
+
+pub(super) fn sunsubscribe(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    remove(call, Topic::Shard, "sunsubscribe", &arguments[1..]);
+}
+
+/// Subscribes to all of these names, or to none. The command's name begins each confirmation.
+fn add(call: &mut Call<'_>, topic: Topic, word: &str, names: &[Bytes]) {
+    let check = |name: &Bytes| match topic {
+        Topic::Pattern => check_pattern(name),
+        Topic::Channel if name.starts_with(SHARD_PREFIX) => Err("ERR this name is reserved for SSUBSCRIBE".into()),
+        Topic::Channel | Topic::Shard | Topic::Prefix | Topic::Flush => Ok(()),
+    };
+    let subscriptions = &call.listener.subscriptions;
+    let claim_room = |()| subscriptions.claim_room(&call.session.subscribed, topic, names);
+    let mut claim = match names.iter().try_for_each(check).and_then(claim_room) {
+        Ok(claim) => claim,
+        Err(error) => return call.reply_error(error.as_bytes()),
+    };
+    let applied = call.listener.backend.summary().applied;
+    for name in names {
+        claim.release(subscriptions.add(&mut call.session.subscribed, call.info.id, topic, name, applied));
+        confirm(call, topic, word, Some(name));
+    }
+}
+
+/// Ends these subscriptions or, without names, all with this topic.
+fn remove(call: &mut Call<'_>, topic: Topic, word: &str, names: &[Bytes]) {
+    let names = if names.is_empty() { &call.session.subscribed.names(topic) } else { names };
+    for name in names {
+        call.listener.subscriptions.remove(&mut call.session.subscribed, call.info.id, topic, name);
+        confirm(call, topic, word, Some(name));
+    }
+    if names.is_empty() {
+        confirm(call, topic, word, None);
+    }
+}
+
+fn confirm(call: &mut Call<'_>, topic: Topic, word: &str, name: Option<&Bytes>) {
+    let shards = call.session.subscribed.count_of(Topic::Shard);
+    let count = if topic == Topic::Shard { shards } else { call.session.subscribed.count() - shards } as i64;
+    call.push(|writer| {
+        writer.push(3);
+        writer.bulk(word);
+        match name {
+            Some(name) => writer.bulk(name),
+            None => writer.nil(),
+        }
+        writer.integer(count);
+    });
+}
+
+/// Returns the error for a command that a subscriber with RESP2 may not send.
+pub(super) fn not_while_subscribed(command: &str) -> String {
+    let allowed = "(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET";
+    format!("ERR Can't execute '{}': only {allowed} are allowed in this context", command.to_ascii_lowercase())
+}
+
+/// Answers PING. A subscriber with RESP2 expects only arrays.
+pub(super) fn ping(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    if arguments.len() > 2 || !call.session.expects_only_messages() {
+        return call.reply_with(|call, writer| server::ping(call, &arguments, writer));
+    }
+    call.reply(|writer| {
+        writer.array(2);
+        writer.bulk("pong");
+        writer.bulk(arguments.get(1).map_or(&[][..], |message| message));
+    });
+}
+
+pub(super) fn spublish(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    call.session.receivers.total = call.listener.subscriptions.subscribers(Topic::Shard, &arguments[1]);
+    let channel = [SHARD_PREFIX, &arguments[1]].concat().into();
+    publish(call, vec![Bytes::from_static(b"PUBLISH"), channel, arguments[2].clone()]);
+}
+
+/// Answers PUBLISH, whose receivers have been counted.
+pub(super) fn publish(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    let receivers = call.session.receivers.total;
+    if call.session.transaction.is_some() {
+        return transaction::queue(call, QueuedCommand::Publish(arguments, receivers));
+    }
+    let body = RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
+    call.send_request(body, ReplyKind::Publish(receivers), Concurrency::Write);
+}
+
+pub(super) fn count_patterns(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    writer.integer(call.listener.subscriptions.count(Topic::Pattern) as i64);
+}
+
+pub(super) fn count_subscribers(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    count(Topic::Channel, &arguments[2..], &call.listener.subscriptions, writer);
+}
+
+pub(super) fn count_shard_subscribers(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    count(Topic::Shard, &arguments[2..], &call.listener.subscriptions, writer);
+}
+
 /// Answers PUBSUB NUMSUB and SHARDNUMSUB.
-pub(crate) fn count(topic: Topic, channels: &[Bytes], subscriptions: &Subscriptions, writer: &mut Writer<'_>) {
+fn count(topic: Topic, channels: &[Bytes], subscriptions: &Subscriptions, writer: &mut Writer<'_>) {
     writer.array(2 * channels.len());
     for channel in channels {
         writer.bulk(channel);
@@ -37,46 +144,33 @@ pub(crate) fn count(topic: Topic, channels: &[Bytes], subscriptions: &Subscripti
     }
 }
 
-/// The reply to PUBSUB CHANNELS or SHARDCHANNELS while it is being created.
-pub(crate) struct ChannelList {
-    topic: Topic,
-    pattern: Vec<u8>,
-    next: Bytes,
-    found: Vec<Bytes>,
+pub(super) fn start_channels(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    start_list(call, Topic::Channel, &arguments[2..]);
 }
 
-impl ChannelList {
-    pub(crate) fn new(topic: Topic, options: &[Bytes]) -> Result<ChannelList, Vec<u8>> {
-        let pattern = match options {
-            [] => &b"*"[..],
-            [pattern] => pattern,
-            _ => {
-                return Err(wrong_number(if topic == Topic::Shard {
-                    "pubsub|shardchannels"
-                } else {
-                    "pubsub|channels"
-                }));
-            }
-        };
-        check_pattern(pattern)?;
-        Ok(ChannelList { topic, pattern: pattern.to_vec(), next: Bytes::new(), found: Vec::new() })
-    }
+pub(super) fn channels(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    list_at_once(Topic::Channel, &arguments[2..], &call.listener.subscriptions, writer);
+}
 
-    /// Looks at some more channels. Returns true at the end.
-    fn step(&mut self, subscriptions: &Subscriptions) -> bool {
-        let next = subscriptions.channels(self.topic, &self.pattern, &self.next, |it| self.found.push(it.clone()));
-        next.map(|next| self.next = next).is_none()
-    }
+pub(super) fn start_shards(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    start_list(call, Topic::Shard, &arguments[2..]);
+}
 
-    fn write(&self, writer: &mut Writer<'_>) {
-        writer.array(self.found.len());
-        self.found.iter().for_each(|channel| writer.bulk(channel));
+pub(super) fn shards(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    list_at_once(Topic::Shard, &arguments[2..], &call.listener.subscriptions, writer);
+}
+
+/// Answers PUBSUB CHANNELS and SHARDCHANNELS. Another task creates the list, which may be long.
+fn start_list(call: &mut Call<'_>, topic: Topic, options: &[Bytes]) {
+    match parse_list(topic, options) {
+        Ok(list) => call.listener.channel_lists.push((call.expect(ReplyKind::Channels, Concurrency::Alone, 0), list)),
+        Err(error) => call.reply_error(&error),
     }
 }
 
 /// Answers PUBSUB CHANNELS and SHARDCHANNELS inside a transaction.
-pub(crate) fn list_at_once(topic: Topic, options: &[Bytes], subscriptions: &Subscriptions, writer: &mut Writer<'_>) {
-    let mut list = match ChannelList::new(topic, options) {
+fn list_at_once(topic: Topic, options: &[Bytes], subscriptions: &Subscriptions, writer: &mut Writer<'_>) {
+    let mut list = match parse_list(topic, options) {
         Ok(list) => list,
         Err(error) => return writer.error(error),
     };
@@ -87,33 +181,13 @@ pub(crate) fn list_at_once(topic: Topic, options: &[Bytes], subscriptions: &Subs
     }
 }
 
-/// The lists that clients wait for.
-#[derive(Default)]
-pub(crate) struct ChannelLists {
-    wanted: RefCell<Vec<(Ticket, ChannelList)>>,
-    requested: Notify,
-}
-
-impl ChannelLists {
-    /// Requests a list, which is sent to the completion queue with this ticket.
-    pub(crate) fn request(&self, ticket: Ticket, list: ChannelList) {
-        self.wanted.borrow_mut().push((ticket, list));
-        self.requested.notify_one();
-    }
-}
-
-/// Creates one list after the other, in steps.
-pub(crate) async fn list_channels(listener: Rc<ListenerState>) -> Infallible {
-    loop {
-        listener.channel_lists.requested.notified().await;
-        for (ticket, mut list) in listener.channel_lists.wanted.take() {
-            while listener.connection(ticket.connection).is_some() && !list.step(&listener.subscriptions) {
-                tokio::task::yield_now().await;
-            }
-            let mut reply = Vec::new();
-            list.write(&mut Writer::new(&mut reply, Protocol::Resp2));
-            listener.completions.answer_once(ticket, Response::Reply(reply.into()));
-            tokio::task::yield_now().await;
-        }
-    }
+fn parse_list(topic: Topic, options: &[Bytes]) -> Result<ChannelList, Vec<u8>> {
+    let pattern = match options {
+        [] => &b"*"[..],
+        [pattern] => pattern,
+        _ if topic == Topic::Shard => return Err(wrong_number("pubsub|shardchannels")),
+        _ => return Err(wrong_number("pubsub|channels")),
+    };
+    check_pattern(pattern)?;
+    Ok(ChannelList::new(topic, pattern))
 }

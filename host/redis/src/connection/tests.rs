@@ -1,21 +1,19 @@
 //! Tests of timeouts and limits. They pass the time as an argument instead of waiting.
 
 use super::Stage;
-use crate::accept::register;
 use crate::backend::Backend;
-use crate::clients::ConnectionRef;
-use crate::limits::{HALF_COMMAND_TIMEOUT, HANDSHAKE_TIMEOUT, LINGER, STUCK_READER_TIMEOUT};
-use crate::listener_state::ListenerState;
 use crate::options::{Options, tls_from_pem};
-use crate::shared::Shared;
+use crate::protocol::transport::Transport;
+use crate::server::accept::register;
 use crate::testing::{certificate, manifest};
-use crate::transport::Transport;
+use crate::worker::connections::ConnectionRef;
+use crate::worker::{Common, Worker};
 use outboard_wire::client::Response;
 use outboard_wire::gateway::{GatewayRequest, NodeSummary};
+use outboard_wire::limits::redis::{HALF_COMMAND_TIMEOUT, HANDSHAKE_TIMEOUT, LINGER, STUCK_READER_TIMEOUT};
 use outboard_wire::manifest::Manifest;
 use rustls::ServerConnection;
 use std::future::poll_fn;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
@@ -43,7 +41,7 @@ impl Backend for Large {
 
 /// A connection that only the test drives, and its client.
 struct Pair {
-    listener: Rc<ListenerState>,
+    worker: Worker,
     shared: ConnectionRef,
     client: TcpStream,
 }
@@ -61,10 +59,10 @@ impl Pair {
         } else {
             Transport::plain(stream)
         };
-        let state = Rc::new(ListenerState::new(Arc::new(Shared::new(Options::default(), address, 1, 0)), 0, Large));
-        let shared = register(&state, 0, 1, transport, peer, address);
-        state.adopt(1, shared.clone());
-        Pair { listener: state, shared, client }
+        let worker = Worker::new(Common::new(Options::default(), address, 1, 0), 0, Large);
+        let shared = register(&worker, 0, 1, transport, peer, address);
+        worker.adopt(1, shared.clone());
+        Pair { worker, shared, client }
     }
 
     /// Polls the connection until it has nothing to do, and delivers the responses.
@@ -72,14 +70,14 @@ impl Pair {
         for _ in 0..20 {
             let mut over = false;
             poll_fn(|cx| {
-                over = self.shared.lock().poll(cx, &self.listener).is_ready();
+                over = self.worker.turn(|turn| self.shared.lock().poll(cx, turn)).is_ready();
                 Poll::Ready(())
             })
             .await;
-            self.listener.flush_submitted();
-            let mut words = self.listener.completions.take();
-            self.listener.deliver(&mut words);
-            self.listener.flush_submitted();
+            self.worker.listener.flush_submitted();
+            let mut words = self.worker.listener.inbox.take();
+            self.worker.deliver(&mut words);
+            self.worker.listener.flush_submitted();
             if over {
                 return;
             }
@@ -88,7 +86,7 @@ impl Pair {
     }
 
     fn is_over_after(&self, time: Duration) -> bool {
-        self.shared.lock().check_timeouts(Instant::now() + time, &self.listener);
+        self.shared.lock().check_timeouts(Instant::now() + time, &self.worker.listener);
         self.shared.lock().stage == Stage::Over
     }
 }
@@ -118,12 +116,12 @@ async fn a_client_that_reads_nothing_is_disconnected_but_a_slow_one_is_not() {
     pair.client.readable_soon().await;
     pair.drive().await;
     assert!(!pair.is_over_after(STUCK_READER_TIMEOUT - MOMENT));
-    let before = pair.shared.lock().stuck_since.expect("more than the sockets hold is to be written");
+    let before = pair.shared.lock().socket.stuck_since.expect("more than the sockets hold is to be written");
     // When the client reads some data, the timeout starts again.
     tokio::time::sleep(Duration::from_millis(5)).await;
     let mut taken = vec![0; 6 << 20];
     loop {
-        let stuck_since = pair.shared.lock().stuck_since;
+        let stuck_since = pair.shared.lock().socket.stuck_since;
         match stuck_since {
             Some(since) if since != before => break,
             // The socket accepts more data and is soon full again.
@@ -139,7 +137,7 @@ async fn a_client_that_reads_nothing_is_disconnected_but_a_slow_one_is_not() {
         pair.drive().await;
     }
     assert!(pair.is_over_after(STUCK_READER_TIMEOUT + MOMENT));
-    assert_eq!(pair.listener.counters.cut_off.get(), 1);
+    assert_eq!(pair.worker.listener.counters.cut_off.get(), 1);
 }
 
 #[tokio::test]
@@ -170,12 +168,12 @@ async fn a_connection_releases_its_memory_when_it_ends() {
     pair.client.write_all(b"GET k\r\nGET k\r\n*2\r\n$3\r\nGET\r\n$500\r\nabc").await.expect("open");
     pair.client.readable_soon().await;
     pair.drive().await;
-    assert!(pair.listener.held_bytes() > 1 << 20, "{}", pair.listener.held_bytes());
-    pair.listener.remove(1);
+    assert!(pair.worker.listener.held_bytes() > 1 << 20, "{}", pair.worker.listener.held_bytes());
+    pair.worker.remove(1);
     // Responses that are still on their way are dropped.
-    let mut words = pair.listener.completions.take();
-    pair.listener.deliver(&mut words);
-    assert_eq!((pair.listener.held_bytes(), pair.listener.connections().len()), (0, 0));
+    let mut words = pair.worker.listener.inbox.take();
+    pair.worker.deliver(&mut words);
+    assert_eq!((pair.worker.listener.held_bytes(), pair.worker.connections().len()), (0, 0));
 }
 
 #[tokio::test]
@@ -184,11 +182,11 @@ async fn one_turn_of_a_connection_is_short_however_much_it_has_sent() {
     let commands = 200_000 / b"COMMAND INFO get\r\n".len();
     pair.client.write_all(&b"COMMAND INFO get\r\n".repeat(commands)).await.expect("the sockets hold it");
     pair.client.readable_soon().await;
-    poll_fn(|cx| Poll::Ready(pair.shared.lock().poll(cx, &pair.listener).is_ready())).await;
-    let done = pair.listener.counters.commands.get();
+    poll_fn(|cx| Poll::Ready(pair.worker.turn(|turn| pair.shared.lock().poll(cx, turn)).is_ready())).await;
+    let done = pair.worker.listener.counters.commands.get();
     assert!((1..commands as u64 / 2).contains(&done), "{done} of {commands} in one turn");
     // The connection continues on its own in further turns.
-    while pair.listener.counters.commands.get() < commands as u64 {
+    while pair.worker.listener.counters.commands.get() < commands as u64 {
         pair.drive().await;
         pair.client.try_read(&mut vec![0; 1 << 20]).unwrap_or_default();
     }

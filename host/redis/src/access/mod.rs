@@ -1,0 +1,15 @@
+//! Who may use the listener, and the limits for clients that have not shown it yet.
+//!
+//! | file | job |
+//! | --- | --- |
+//! | `credentials` | the certificate and the users in use, and their replacements |
+//! | `logins` | the thread that checks passwords |
+//! | `newcomers` | connections without a login, which give way to others |
+//! | `users` | the users file |
+//! | `source` | the address by which these limits are counted |
+
+pub(crate) mod credentials;
+pub(crate) mod logins;
+pub(crate) mod newcomers;
+pub(crate) mod source;
+pub(crate) mod users;

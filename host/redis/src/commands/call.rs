@@ -1,0 +1,136 @@
+//! What a command works on, and the ways in which it replies.
+
+use super::expected::{Expected, ReplyKind, Timed};
+use super::session::{ConnectionInfo, Session};
+use super::table::Commands;
+use crate::replies::Replies;
+use crate::replies::admission::Concurrency;
+use crate::replies::inbox::Ticket;
+use crate::state::ListenerState;
+use bytes::Bytes;
+use outboard_resp::{Protocol, Writer};
+use outboard_wire::client::RequestBody;
+use outboard_wire::context::Context;
+use outboard_wire::gateway::Submission;
+use outboard_wire::limits::redis::REPLY_BYTES_COPIED;
+use std::time::Instant;
+
+/// The parts of a connection and of the listener that one command uses, when it starts and again
+/// when its response has arrived.
+pub(crate) struct Call<'a> {
+    pub(crate) listener: &'a ListenerState,
+    pub(crate) commands: &'a Commands,
+    pub(crate) info: &'a mut ConnectionInfo,
+    pub(crate) session: &'a mut Session,
+    pub(crate) replies: &'a mut Replies<Expected>,
+    /// The requests of this turn.
+    pub(crate) requests: &'a mut Vec<Submission>,
+    /// The bytes of the command that starts, for SLOWLOG and for a read that has to be repeated.
+    pub(crate) received: &'a mut Bytes,
+    /// Whether the node has applied all writes that preceded the commands received so far.
+    pub(crate) has_caught_up: &'a mut bool,
+    pub(crate) now: Instant,
+    /// Whether the command that starts gets no reply, because of CLIENT REPLY.
+    pub(crate) is_muted: bool,
+}
+
+impl Call<'_> {
+    // ---- A command that is answered when it starts
+
+    /// Writes a reply in its place, after the replies that have not arrived yet.
+    pub(super) fn reply(&mut self, reply: impl FnOnce(&mut Writer<'_>)) {
+        if !self.is_muted {
+            self.push(reply);
+        }
+    }
+
+    /// Like [`Self::reply`], for what CLIENT REPLY does not turn off.
+    pub(super) fn push(&mut self, reply: impl FnOnce(&mut Writer<'_>)) {
+        let protocol = self.session.protocol;
+        self.replies.append(|out| reply(&mut Writer::new(out, protocol)));
+    }
+
+    /// Replies with what `answer` writes, which may be long.
+    pub(super) fn reply_with(&mut self, answer: impl FnOnce(&mut Self, &mut Writer<'_>)) {
+        let mut reply = self.listener.reply_buffer.take();
+        reply.clear();
+        let protocol = self.session.protocol;
+        answer(self, &mut Writer::new(&mut reply, protocol));
+        if reply.len() >= REPLY_BYTES_COPIED && self.replies.order.is_empty() && !self.is_muted {
+            return self.replies.output.large(reply.into());
+        }
+        self.reply(|writer| writer.raw(&reply));
+        // Do not keep a long buffer forever.
+        if reply.capacity() <= REPLY_BYTES_COPIED {
+            self.listener.reply_buffer.replace(reply);
+        }
+    }
+
+    /// Answers with an error, and aborts the transaction that is being queued.
+    pub(super) fn reply_error(&mut self, error: &[u8]) {
+        self.session.mark_aborted();
+        self.reply_harmless_error(error);
+    }
+
+    /// Answers with an error that, as in Redis, does not abort a transaction.
+    pub(crate) fn reply_harmless_error(&mut self, error: &[u8]) {
+        self.listener.counters.count_error(error);
+        self.reply(|writer| writer.error(error));
+    }
+
+    // ---- A command that gets a response later
+
+    /// Sends a request to the node.
+    pub(super) fn send_request(&mut self, body: RequestBody, kind: ReplyKind, concurrency: Concurrency) {
+        let is_read = matches!(kind, ReplyKind::Read(..)) && !self.is_muted;
+        // The client's command follows one whose reply is ignored.
+        let timed = (!matches!(kind, ReplyKind::Ignored)).then(|| Timed {
+            command: std::mem::take(self.received),
+            name: self.session.last,
+            began: self.now,
+        });
+        let ticket = self.start(Expected { kind, timed }, concurrency, body.argument_bytes());
+        self.requests.push(self.replies.request(ticket, body, is_read, self.listener.options.timeout_ms));
+    }
+
+    /// Records that another task answers the command, and returns the ticket for its response.
+    pub(super) fn expect(&mut self, kind: ReplyKind, concurrency: Concurrency, argument_bytes: usize) -> Ticket {
+        self.start(Expected { kind, timed: None }, concurrency, argument_bytes)
+    }
+
+    fn start(&mut self, mut expected: Expected, concurrency: Concurrency, argument_bytes: usize) -> Ticket {
+        if self.is_muted {
+            expected.kind = ReplyKind::Muted(Box::new(expected.kind));
+        }
+        self.replies.start(expected, concurrency, argument_bytes, self.now)
+    }
+
+    /// Returns the context of an engine's command in this database. An engine that does not know
+    /// contexts gets none in database 0, and the node rejects its commands in any other.
+    pub(super) fn context(&self, database: u8) -> Context {
+        if database == 0 && !self.commands.manifest().is_some_and(|manifest| manifest.has_context) {
+            return Context::default();
+        }
+        let is_resp2 = self.session.protocol == Protocol::Resp2;
+        Context { database, is_resp2, keeps_going: self.listener.options.keeps_going, ..Context::default() }
+    }
+
+    // ---- A command whose response has arrived, and is the next in order
+
+    /// Writes a reply after all earlier ones.
+    pub(super) fn write(&mut self, reply: impl FnOnce(&mut Writer<'_>)) {
+        reply(&mut Writer::new(self.replies.output.small(), self.session.protocol));
+    }
+
+    pub(super) fn write_error(&mut self, error: &str) {
+        self.listener.counters.count_error(error.as_bytes());
+        self.write(|writer| writer.error(error));
+    }
+
+    /// Runs `write` for its other effects, and drops the reply.
+    pub(super) fn without_output(&mut self, write: impl FnOnce(&mut Self)) {
+        let output = std::mem::take(&mut self.replies.output);
+        write(self);
+        self.replies.output = output;
+    }
+}

@@ -1,0 +1,268 @@
+//! The start of a command: [`prepare`] decides whether it may start now, and [`execute`] checks
+//! that the client may run it, and then calls its handler or sends it to the node.
+
+use super::call::Call;
+use super::errors::LOADING;
+use super::expected::ReplyKind;
+use super::respond::end_wait;
+use super::session::ReplyMode;
+use super::spec::{Handler, IfRefused, Spec, flag};
+use super::table::ParsedCommand;
+use super::{acl, login, pubsub, tracking, transaction};
+use crate::features::blocking::BlockingCommand;
+use crate::features::command_stats::CommandName;
+use crate::features::discovery::is_master_name;
+use crate::features::transaction::QueuedCommand;
+use crate::replies::admission::Concurrency;
+use crate::state::log_throttle::LogTopic;
+use bytes::Bytes;
+use outboard_resp::Writer;
+use outboard_wire::client::{CommandRequest, Consistency, RequestBody, TransactionRequest, argument_bytes};
+use outboard_wire::context::Context;
+use std::time::Duration;
+
+const NO_MEMORY: &str = "TRYAGAIN this node currently has no memory for such a large command; nothing was changed";
+
+/// Why a command can't start yet.
+pub(crate) enum Delay {
+    /// It waits for commands in progress.
+    EarlierCommands,
+    /// Its preparation needs another turn.
+    NextTurn,
+}
+
+/// What the connection has to do after a command has started.
+pub(crate) enum Then {
+    Continue,
+    /// Watch the socket, because the client may wait for any time.
+    Watch,
+    /// Answer this command and the rest of the pipeline with an error that invites a retry.
+    Refuse(&'static str),
+    Close,
+}
+
+/// Does what has to precede a command. Returns which other commands may be in progress beside it.
+pub(crate) fn prepare(call: &mut Call<'_>, command: &ParsedCommand) -> Result<Concurrency, Delay> {
+    let concurrency = concurrency_of(call, command);
+    if !call.replies.admission.admits(concurrency) {
+        return Err(Delay::EarlierCommands);
+    }
+    if let ParsedCommand::Builtin { spec, arguments } = command
+        && spec.has(flag::RECEIVERS)
+        && call.session.is_logged_in()
+        && !call.listener.subscriptions.count_receivers(&arguments[1], &mut call.session.receivers)
+    {
+        return Err(Delay::NextTurn);
+    }
+    if let ParsedCommand::Engine { writes: false, arguments, .. } = command
+        && tracking::has_to_catch_up(call)
+    {
+        if call.replies.admission.is_idle() {
+            tracking::catch_up(call, arguments);
+        }
+        return Err(Delay::EarlierCommands);
+    }
+    Ok(concurrency)
+}
+
+fn concurrency_of(call: &Call<'_>, command: &ParsedCommand) -> Concurrency {
+    match (command, &call.session.transaction) {
+        (ParsedCommand::Engine { waits: true, .. }, None) => Concurrency::Blocking,
+        (ParsedCommand::Engine { writes: true, .. }, None) => Concurrency::Write,
+        (ParsedCommand::Engine { takes_one_key, .. }, None) => {
+            // Other reads may concern much data, which would take too long in the log.
+            let may_go_through_log = *takes_one_key && call.session.consistency() == Consistency::Linearizable;
+            if may_go_through_log { call.replies.admission.place_of_read() } else { Concurrency::Read }
+        }
+        (ParsedCommand::Builtin { spec, .. }, _) if spec.has(flag::BARRIER) => Concurrency::Alone,
+        (ParsedCommand::Builtin { spec, .. }, None) if spec.has(flag::ALONE) => Concurrency::Alone,
+        (ParsedCommand::Builtin { spec, .. }, None) if spec.has(flag::WRITE) => Concurrency::Write,
+        (ParsedCommand::Builtin { spec, .. }, Some(queue)) if spec.has(flag::EXEC) => queue.concurrency(),
+        _ => Concurrency::Any,
+    }
+}
+
+/// Executes a command that [`prepare`] has admitted.
+pub(crate) fn execute(call: &mut Call<'_>, command: ParsedCommand, concurrency: Concurrency) -> Then {
+    call.listener.counters.commands.add(1);
+    let uses_exception = call.session.tracking.is_some_and(|options| options.is_exception)
+        && !matches!(command, ParsedCommand::Builtin { spec, .. } if spec.has(flag::CACHING));
+    call.is_muted = call.session.reply_mode.mutes_next();
+    let mut then = Then::Continue;
+    match command {
+        ParsedCommand::Engine { place, writes, arguments, .. } => {
+            then = execute_engine(call, place, writes, arguments, concurrency);
+        }
+        ParsedCommand::Builtin { spec, arguments } => then = execute_builtin(call, spec, arguments),
+        ParsedCommand::Rejected { error, exec } => reject(call, &error, exec),
+        ParsedCommand::NoEngineYet if !call.session.is_logged_in() => call.reply_error(login::NO_LOGIN.as_bytes()),
+        ParsedCommand::NoEngineYet => then = fail_for_now(call, LOADING),
+        ParsedCommand::NoMemory => then = fail_for_now(call, NO_MEMORY),
+        ParsedCommand::HttpRequest => {
+            let what = format_args!("disconnected: HTTP content on the Redis port");
+            call.listener.log_event(LogTopic::Http, call.info.peer, what);
+            then = Then::Close;
+        }
+    }
+    if uses_exception && let Some(options) = &mut call.session.tracking {
+        options.is_exception = call.session.transaction.is_some();
+    }
+    then
+}
+
+fn execute_engine(
+    call: &mut Call<'_>,
+    place: usize,
+    writes: bool,
+    arguments: Vec<Bytes>,
+    concurrency: Concurrency,
+) -> Then {
+    if call.session.expects_only_messages() {
+        call.reply_error(pubsub::not_while_subscribed(&String::from_utf8_lossy(&arguments[0])).as_bytes());
+        return Then::Continue;
+    }
+    if writes && acl::is_reader(call.session) {
+        let name = call.commands.engine_command(place).map_or("", |spec| &spec.name);
+        call.reply_error(acl::no_permission(call.session, name).as_bytes());
+        return Then::Continue;
+    }
+    count(call, CommandName::Engine(place));
+    if !call.session.is_logged_in() {
+        call.reply_error(login::NO_LOGIN.as_bytes());
+        return Then::Continue;
+    }
+    if call.session.transaction.is_some() {
+        transaction::queue(call, QueuedCommand::Engine(arguments));
+        return Then::Continue;
+    }
+    tracking::track(call, place, &arguments);
+    let context = Context { may_wait: concurrency == Concurrency::Blocking, ..call.context(call.session.database) };
+    let arguments = context.attach(arguments);
+    let consistency = call.session.consistency();
+    let command = |arguments| RequestBody::Command(CommandRequest { arguments, consistency, id: None });
+    let (body, kind) = match concurrency {
+        Concurrency::Blocking => return start_blocking(call, arguments, writes),
+        Concurrency::Read => (command(arguments), ReplyKind::Read(context, consistency)),
+        Concurrency::ReadInLog => {
+            let commands = vec![arguments];
+            let transaction = TransactionRequest { commands, watcher: None, id: None };
+            (RequestBody::Transaction(transaction), ReplyKind::ReadInLog)
+        }
+        Concurrency::Write | Concurrency::Any | Concurrency::Alone => (command(arguments), ReplyKind::Write),
+    };
+    call.send_request(body, kind, concurrency);
+    Then::Continue
+}
+
+/// Hands a command that may let its client wait to a task of its own. It has its context word.
+fn start_blocking(call: &mut Call<'_>, arguments: Vec<Bytes>, writes: bool) -> Then {
+    let bytes = argument_bytes(&arguments);
+    let Some(wait) = call.listener.shared.blocked.begin(bytes) else {
+        call.reply_error(b"ERR this node has no memory for another blocking command of this size");
+        return Then::Continue;
+    };
+    let ticket = call.expect(ReplyKind::Blocking { writes }, Concurrency::Blocking, bytes);
+    let signal = call.session.wait.insert(wait).signal.clone();
+    let (consistency, client) = (call.session.consistency(), call.replies.client());
+    call.listener.blocking.push(BlockingCommand { ticket, arguments, writes, consistency, client, signal });
+    Then::Watch
+}
+
+fn execute_builtin(call: &mut Call<'_>, spec: &'static Spec, arguments: Vec<Bytes>) -> Then {
+    if call.session.expects_only_messages() && !spec.has(flag::SUBSCRIBER) {
+        call.reply_error(pubsub::not_while_subscribed(spec.name).as_bytes());
+        return Then::Continue;
+    }
+    if acl::is_reader(call.session) && !spec.has(flag::READER) {
+        call.reply_error(acl::no_permission(call.session, spec.name).as_bytes());
+        return Then::Continue;
+    }
+    count(call, CommandName::Builtin(spec.name));
+    if !call.session.is_logged_in() && !spec.has(flag::NO_AUTH) {
+        reject(call, login::NO_LOGIN.as_bytes(), spec.has(flag::EXEC));
+        return Then::Continue;
+    }
+    let queues = call.session.transaction.is_some();
+    match spec.handler.expect("a container without a handler was rejected") {
+        _ if queues && spec.has(flag::NO_MULTI) => call.reply_error(b"ERR Command not allowed inside a transaction"),
+        Handler::Answer(_) | Handler::Either(..) if queues => {
+            transaction::queue(call, QueuedCommand::Builtin(spec, arguments));
+        }
+        Handler::Answer(_) => call.reply_with(|call, writer| answer(call, spec, &arguments, writer)),
+        Handler::Start(start) | Handler::Either(start, _) => start(call, arguments),
+    }
+    if spec.has(flag::CLOSES) { Then::Close } else { Then::Continue }
+}
+
+/// Writes the reply to a command that needs nothing from the node, alone or in a transaction.
+pub(super) fn answer(call: &mut Call<'_>, spec: &Spec, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    let Some(Handler::Answer(handler) | Handler::Either(_, handler)) = spec.handler else {
+        unreachable!("{} is never answered at once", spec.name)
+    };
+    if spec.has(flag::CLUSTERED) && !call.listener.options.is_cluster {
+        writer.error("ERR This instance has cluster support disabled");
+    } else if spec.has(flag::MASTER) && !is_master_name(&arguments[2]) {
+        writer.error("ERR No such master with that name");
+    } else {
+        handler(call, arguments, writer);
+    }
+}
+
+fn count(call: &mut Call<'_>, name: CommandName) {
+    call.session.last = name;
+    call.commands.stats.add(name, 1, Duration::ZERO);
+}
+
+fn reject(call: &mut Call<'_>, error: &[u8], is_exec: bool) {
+    if is_exec { transaction::abort(call, error) } else { call.reply_error(error) }
+}
+
+/// Answers with an error that invites a retry.
+fn fail_for_now(call: &mut Call<'_>, error: &'static str) -> Then {
+    if call.is_muted {
+        call.reply_error(error.as_bytes());
+        return Then::Continue;
+    }
+    call.session.mark_aborted();
+    Then::Refuse(error)
+}
+
+/// A command that was refused with the rest of its pipeline.
+pub(crate) struct Refused {
+    /// Whether the client expects an error for it.
+    pub(crate) has_reply: bool,
+    pub(crate) effect: IfRefused,
+}
+
+/// Skips a command instead of executing it, and keeps the session as the client expects it.
+pub(crate) fn refuse(call: &mut Call<'_>, command: &ParsedCommand) -> Refused {
+    let mut has_reply = !call.session.reply_mode.mutes_next();
+    call.session.receivers.cancel();
+    call.session.mark_aborted();
+    call.session.tracking.iter_mut().for_each(|options| options.is_exception = false);
+    let ParsedCommand::Builtin { spec, arguments } = command else {
+        return Refused { has_reply, effect: IfRefused::Nothing };
+    };
+    match spec.if_refused {
+        IfRefused::EndsTransaction => {
+            call.session.transaction = None;
+            transaction::clear_watch(call);
+        }
+        IfRefused::BreaksWatch => transaction::break_watch(call),
+        IfRefused::ChoosesReplies => {
+            if call.session.reply_mode.choose(&arguments[2]) {
+                has_reply = call.session.reply_mode == ReplyMode::On;
+            }
+        }
+        IfRefused::Nothing | IfRefused::OpensTransaction | IfRefused::EndsConnection => {}
+    }
+    Refused { has_reply, effect: spec.if_refused }
+}
+
+/// Releases what the commands of a session hold in the listener and in the cluster.
+pub(crate) fn end_session(call: &mut Call<'_>) {
+    transaction::clear_watch(call);
+    tracking::end(call);
+    call.listener.subscriptions.remove_all(&mut call.session.subscribed, call.info.id, None);
+    end_wait(call);
+}

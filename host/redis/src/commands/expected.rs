@@ -1,0 +1,77 @@
+//! What a connection remembers about a command in progress, to turn its response into the reply.
+
+use super::info::Sections;
+use super::login::Hello;
+use super::transaction::TransactionPlan;
+use crate::features::command_stats::CommandName;
+use crate::protocol::input;
+use bytes::Bytes;
+use outboard_wire::client::{CommandRequest, Consistency, RequestBody};
+use outboard_wire::context::Context;
+use std::time::Instant;
+
+/// A command in progress.
+#[derive(Debug)]
+pub(crate) struct Expected {
+    pub(crate) kind: ReplyKind,
+    /// Set if the node runs the command.
+    pub(crate) timed: Option<Timed>,
+}
+
+/// A command whose duration is measured.
+#[derive(Debug)]
+pub(crate) struct Timed {
+    /// The command as it was received.
+    pub(crate) command: Bytes,
+    pub(crate) name: CommandName,
+    pub(crate) began: Instant,
+}
+
+/// How to handle a response.
+#[derive(Debug)]
+pub(crate) enum ReplyKind {
+    /// The reply to a command that writes.
+    Write,
+    /// The reply to a command that reads, which is repeated if there was no memory for its reply.
+    Read(Context, Consistency),
+    /// The reply to PUBLISH, which has this many receivers on this node.
+    Publish(usize),
+    /// A list of channels that the listener has created.
+    Channels,
+    /// The response to a request that the client has not made.
+    Ignored,
+    /// The reply to a command that reads, from a transaction with only this command.
+    ReadInLog,
+    /// The replies to a transaction.
+    Transaction(TransactionPlan),
+    /// The reply to WATCH.
+    Watch,
+    /// The number of keys from the engine, for INFO.
+    Info(Sections),
+    /// The result of a login as this user, for AUTH, or for HELLO with its other options.
+    Login(Bytes, Option<Hello>),
+    /// A text that the listener has created.
+    Text,
+    /// The end of a command that may have let its client wait.
+    Blocking { writes: bool },
+    /// Like the inner kind, but the client does not want the reply.
+    Muted(Box<ReplyKind>),
+}
+
+impl ReplyKind {
+    /// Returns whether the reply may describe the engine, and so needs the current command table.
+    pub(crate) fn describes_engine(&self) -> bool {
+        matches!(self, ReplyKind::Transaction(_) | ReplyKind::Info(_) | ReplyKind::Login(..) | ReplyKind::Muted(_))
+    }
+}
+
+impl Expected {
+    /// Returns the request that repeats this read.
+    pub(crate) fn repeated_read(&self) -> RequestBody {
+        let Expected { kind: ReplyKind::Read(context, consistency), timed: Some(timed) } = self else {
+            unreachable!("only reads are asked again")
+        };
+        let arguments = context.attach(input::parse(timed.command.clone()));
+        RequestBody::Command(CommandRequest { arguments, consistency: *consistency, id: None })
+    }
+}

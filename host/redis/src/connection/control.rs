@@ -1,0 +1,225 @@
+//! What other tasks, on any thread, do to a connection: they send it messages, check its timeouts,
+//! take its memory, and disconnect it.
+
+use super::Connection;
+use super::Stage;
+use super::memory::charged;
+use crate::features::blocking::Stop;
+use crate::features::subscriptions::message::Message;
+use crate::features::subscriptions::unread::Offer;
+use crate::features::tracking::write_invalidation;
+use crate::memory::Need;
+use crate::protocol::output::Output;
+use crate::state::ListenerState;
+use crate::state::log_throttle::LogTopic;
+use outboard_resp::{Protocol, Writer};
+use outboard_wire::limits::redis::{
+    HALF_COMMAND_TIMEOUT, HANDSHAKE_TIMEOUT, LINGER, MEMORY_WAIT_TIMEOUT, STUCK_READER_TIMEOUT, UNFINISHED_TIMEOUT,
+    UNREAD_PIPELINE_TIMEOUT,
+};
+use std::task::Waker;
+use std::time::{Duration, Instant};
+
+const TOO_LONG: &str = "ERR this command was not executed, because too many commands of this connection are waiting; \
+                        read replies before you send more, or send shorter pipelines";
+
+/// What a connection has done with a message.
+pub(crate) enum Pushed {
+    /// It has taken it, or does not want it. The task has to be woken to write it.
+    Done(Option<Waker>),
+    /// There is no room for it now.
+    Later,
+}
+
+impl Connection {
+    // ---- Messages
+
+    /// Sends a message for one subscription: these words, and then the channel and the text.
+    pub(crate) fn push_message(&mut self, words: &[&[u8]], message: &Message, listener: &ListenerState) -> Pushed {
+        self.push(Some(message), listener, |writer| {
+            writer.push(words.len() + 2);
+            words.iter().for_each(|word| writer.bulk(word));
+        })
+    }
+
+    /// Sends an invalidation of some keys or, without a message, of all.
+    pub(crate) fn push_invalidation(&mut self, keys: Option<&Message>, listener: &ListenerState) -> Pushed {
+        let protocol = self.session.protocol;
+        // Such a client could not tell it from a reply.
+        if protocol == Protocol::Resp2 && self.session.subscribed.count() == 0 {
+            return Pushed::Done(None);
+        }
+        self.session.wait.iter_mut().for_each(|wait| wait.is_overtaken = true);
+        self.push(keys, listener, |writer| write_invalidation(writer, protocol, keys.is_none()))
+    }
+
+    /// Tells the client that the connection for its invalidations has ended.
+    pub(crate) fn push_broken_redirect(&mut self, id: u64, listener: &ListenerState) -> Pushed {
+        if self.session.protocol == Protocol::Resp2 {
+            return Pushed::Done(None);
+        }
+        self.push(None, listener, |writer| {
+            writer.push(2);
+            writer.bulk("tracking-redir-broken");
+            writer.integer(id.cast_signed());
+        })
+    }
+
+    /// Sends what `start` writes, and then the end of the message. Disconnects a client that reads
+    /// too slowly.
+    fn push(&mut self, end: Option<&Message>, listener: &ListenerState, start: impl FnOnce(&mut Writer<'_>)) -> Pushed {
+        if self.stage != Stage::Open {
+            return Pushed::Done(None);
+        }
+        let protocol = self.session.protocol;
+        let start = |out: &mut Vec<u8>| start(&mut Writer::new(out, protocol));
+        match self.messages.offer(&mut self.replies, listener.reply_memory(), self.socket.is_full, start, end) {
+            Offer::Taken { is_first } => {
+                self.account(listener);
+                Pushed::Done(if is_first { self.task.clone() } else { None })
+            }
+            Offer::Later => Pushed::Later,
+            Offer::TooSlow => {
+                self.disconnect(LogTopic::SlowReader, "it reads its messages too slowly", listener);
+                Pushed::Done(None)
+            }
+        }
+    }
+
+    // ---- Timeouts
+
+    /// Disconnects the client if it has exceeded a timeout.
+    pub(crate) fn check_timeouts(&mut self, now: Instant, listener: &ListenerState) {
+        let over = |since: Instant, limit| now.saturating_duration_since(since) >= limit;
+        self.check_waiting_client();
+        self.check_backlog(now, listener);
+        match self.stage {
+            Stage::Open | Stage::Ending { .. } => {
+                if self.socket.transport.is_handshaking() && over(self.info.opened, HANDSHAKE_TIMEOUT) {
+                    self.disconnect(LogTopic::Tls, "the client did not complete its TLS handshake", listener);
+                } else if self.socket.stuck_since.is_some_and(|since| over(since, STUCK_READER_TIMEOUT)) {
+                    let seconds = STUCK_READER_TIMEOUT.as_secs();
+                    let why = format!("the client has not read its replies for {seconds} s");
+                    self.disconnect(LogTopic::SlowReader, &why, listener);
+                } else if self.intake.needs_input
+                    && self.intake.input.is_half()
+                    && over(self.info.active, HALF_COMMAND_TIMEOUT)
+                {
+                    self.disconnect(LogTopic::IdleClient, "the client did not complete its command", listener);
+                }
+            }
+            Stage::Lingering { since } if over(since, LINGER) => {
+                self.stage = Stage::Over;
+                self.wake();
+            }
+            Stage::Lingering { .. } | Stage::Over => {}
+        }
+    }
+
+    /// Stops the blocking command if its client has left, even behind data that was not read.
+    pub(crate) fn check_waiting_client(&self) {
+        if let Some(wait) = &self.session.wait
+            && (self.stage == Stage::Over || self.socket.transport.is_closed_by_peer())
+        {
+            wait.signal.send(Stop::Left);
+        }
+    }
+
+    /// Refuses the pipeline of a client that can neither finish sending it, nor reads.
+    fn check_backlog(&mut self, now: Instant, listener: &ListenerState) {
+        if !self.is_parked() || !self.socket.transport.has_input() {
+            return;
+        }
+        if self.has_memory_for_backlog(listener) {
+            self.wake();
+        } else if self.has_stuck_commands(now) {
+            self.refuse_long_pipeline(listener);
+        }
+    }
+
+    /// Returns whether commands have been waiting for a long time: behind a blocking one, or
+    /// because the client does not read.
+    fn has_stuck_commands(&self, now: Instant) -> bool {
+        let is_long = |since| now.saturating_duration_since(since) >= UNREAD_PIPELINE_TIMEOUT;
+        self.is_parked()
+            && (self.socket.stuck_since.is_some_and(is_long)
+                || self.session.wait.is_some() && is_long(self.info.active))
+    }
+
+    /// Refuses the waiting commands, because they need too much memory.
+    fn refuse_long_pipeline(&mut self, listener: &ListenerState) {
+        let what = format_args!("refused the rest of a pipeline: its waiting commands need too much memory");
+        listener.log_event(LogTopic::Memory, self.info.peer, what);
+        self.refuse_pipeline(TOO_LONG.to_owned());
+    }
+
+    // ---- Giving way to others
+
+    /// Returns whether the connection has to give way to new ones.
+    pub(crate) fn is_newcomer(&self, listener: &ListenerState) -> bool {
+        if listener.options.users.is_empty() { !self.standing.has_commanded } else { !self.session.is_logged_in() }
+    }
+
+    /// Returns the memory that the connection has to give up for others with this need, in bytes:
+    /// that of a request or transaction that the client should have completed by now, or of
+    /// commands that may wait for any time.
+    pub(crate) fn overdue_bytes(&self, now: Instant, need: Need) -> usize {
+        if self.stage == Stage::Over {
+            return 0;
+        }
+        if self.has_stuck_commands(now) {
+            return charged(self.intake.held_bytes());
+        }
+        self.memory.overdue_bytes(&self.info, &self.intake, &self.session, now, need)
+    }
+
+    /// Drops what [`Connection::overdue_bytes`] has counted, because other connections need the
+    /// memory.
+    pub(crate) fn discard_request(&mut self, listener: &ListenerState) {
+        if self.has_stuck_commands(Instant::now()) {
+            return self.refuse_long_pipeline(listener);
+        }
+        listener.log_event(
+            LogTopic::Memory,
+            self.info.peer,
+            format_args!("refused a large incomplete request: other clients need the memory"),
+        );
+        self.session.mark_aborted();
+        if !self.intake.input.is_half() || self.session.is_logged_in() && self.intake.input.discard_request() {
+            self.memory.cancel_reservation();
+            self.account(listener);
+            self.wake();
+        } else {
+            self.disconnect(LogTopic::Memory, "its request is incomplete, and other clients need the memory", listener);
+        }
+    }
+
+    /// Returns the size of the unread replies if the connection has to give way to others, which
+    /// have `waited` for memory, and 0 otherwise. A client that is still sending its pipeline reads
+    /// nothing for a while, but a subscriber always reads.
+    pub(crate) fn overdue_reply_bytes(&self, now: Instant, waited: Duration) -> usize {
+        let unread = self.replies.unread_bytes();
+        let time = if self.messages.are_most_of(unread) { MEMORY_WAIT_TIMEOUT } else { UNREAD_PIPELINE_TIMEOUT };
+        let is_stuck = self.socket.stuck_since.is_some_and(|since| now.saturating_duration_since(since) >= time);
+        if is_stuck || waited >= time + UNFINISHED_TIMEOUT { unread } else { 0 }
+    }
+
+    /// Closes the connection at once and logs the reason. Any thread may call this.
+    pub(crate) fn disconnect(&mut self, topic: LogTopic, why: &str, listener: &ListenerState) {
+        // Its memory may have been released, and must not count again.
+        if self.stage == Stage::Over {
+            return;
+        }
+        let output_bytes = self.replies.output.bytes();
+        listener.log_event(
+            topic,
+            self.info.peer,
+            format_args!("disconnected: {why} ({output_bytes} bytes of replies unread)"),
+        );
+        listener.counters.cut_off.add(1);
+        self.stage = Stage::Over;
+        self.replies.output = Output::default();
+        self.account(listener);
+        self.wake();
+    }
+}

@@ -1,0 +1,74 @@
+//! What a client has sent and the connection has not started yet.
+
+use crate::commands::session::Session;
+use crate::commands::table::{Commands, ParsedCommand};
+use crate::protocol::input::{InputBuffer, Request};
+use crate::protocol::request::{Bounds, ProtocolError, TooLarge};
+use crate::state::ListenerState;
+use bytes::Bytes;
+
+/// The first byte of a TLS handshake. No command begins with it.
+const TLS_HANDSHAKE: u8 = 0x16;
+
+/// The received bytes, and the next command.
+pub(super) struct Intake {
+    pub(super) input: InputBuffer,
+    /// A command that has to wait for commands in progress.
+    pub(super) waiting: Option<ParsedCommand>,
+    /// The bytes of the command that was parsed last, until it has started.
+    pub(super) received: Bytes,
+    /// Whether all received bytes are used up and more are needed.
+    pub(super) needs_input: bool,
+    /// Whether the node has applied all writes that preceded the commands received so far.
+    pub(super) has_caught_up: bool,
+    /// Whether nothing has been received yet.
+    is_new: bool,
+}
+
+/// Why the received bytes are no commands.
+pub(super) enum Fault {
+    /// They begin a TLS handshake.
+    Tls,
+    Http,
+    Protocol(ProtocolError),
+}
+
+impl Intake {
+    pub(super) fn new() -> Intake {
+        let (input, received) = (InputBuffer::default(), Bytes::new());
+        Intake { input, waiting: None, received, needs_input: true, has_caught_up: false, is_new: true }
+    }
+
+    /// Parses the next command. Returns `None` if it has not been received completely.
+    pub(super) fn next(
+        &mut self,
+        session: &Session,
+        commands: &Commands,
+        listener: &ListenerState,
+    ) -> Result<Option<ParsedCommand>, Fault> {
+        if std::mem::take(&mut self.is_new) && self.input.unused().first() == Some(&TLS_HANDSHAKE) {
+            return Err(Fault::Tls);
+        }
+        let bounds =
+            Bounds { queued_bytes: session.held_bytes(), ..Bounds::new(&commands.limits, session.is_logged_in()) };
+        let Some(request) = self.input.next(&bounds).map_err(Fault::Protocol)? else { return Ok(None) };
+        Ok(Some(match request {
+            Request::Command(arguments) => {
+                self.received = self.input.last_command();
+                commands.parse_command(arguments)
+            }
+            Request::Refused(TooLarge::NoMemory) => ParsedCommand::NoMemory,
+            // The node does not know the limits yet.
+            Request::Refused(TooLarge::Limit(_)) if commands.manifest().is_none() => ParsedCommand::NoEngineYet,
+            Request::Refused(TooLarge::Limit(how)) => {
+                ParsedCommand::Rejected { error: commands.refusal(how, listener).into_bytes(), exec: false }
+            }
+            Request::Http => return Err(Fault::Http),
+        }))
+    }
+
+    /// Returns the memory of the received bytes and of the waiting command, in bytes.
+    pub(super) fn held_bytes(&self) -> usize {
+        self.input.held_bytes() + self.waiting.as_ref().map_or(0, ParsedCommand::held_bytes)
+    }
+}

@@ -1,0 +1,22 @@
+//! The state behind what the listener offers beside the engine's commands. Each type has its own
+//! methods and takes what it needs as arguments. None knows a connection or the command table.
+//!
+//! | file | job |
+//! | --- | --- |
+//! | `transaction` | the commands since MULTI, and the state of WATCH |
+//! | `blocking` `request_ids` | clients that wait for data |
+//! | `subscriptions/` | who is subscribed to what, and the messages for them |
+//! | `tracking` | the keys that clients with a cache have read |
+//! | `discovery` | what SENTINEL and CLUSTER have in common |
+//! | `counters` `command_stats` `expiry_counts` `slow_log` | the numbers of INFO and SLOWLOG |
+
+pub(crate) mod blocking;
+pub(crate) mod command_stats;
+pub(crate) mod counters;
+pub(crate) mod discovery;
+pub(crate) mod expiry_counts;
+pub(crate) mod request_ids;
+pub(crate) mod slow_log;
+pub(crate) mod subscriptions;
+pub(crate) mod tracking;
+pub(crate) mod transaction;

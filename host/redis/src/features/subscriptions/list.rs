@@ -1,0 +1,30 @@
+//! A list of the channels that fit a pattern. It may be long, so it is created in steps.
+
+use super::{Subscriptions, Topic};
+use bytes::Bytes;
+use outboard_resp::Writer;
+
+/// The reply to PUBSUB CHANNELS or SHARDCHANNELS while it is being created.
+pub(crate) struct ChannelList {
+    topic: Topic,
+    pattern: Vec<u8>,
+    next: Bytes,
+    found: Vec<Bytes>,
+}
+
+impl ChannelList {
+    pub(crate) fn new(topic: Topic, pattern: &[u8]) -> ChannelList {
+        ChannelList { topic, pattern: pattern.to_vec(), next: Bytes::new(), found: Vec::new() }
+    }
+
+    /// Looks at some more channels. Returns true at the end.
+    pub(crate) fn step(&mut self, subscriptions: &Subscriptions) -> bool {
+        let next = subscriptions.channels(self.topic, &self.pattern, &self.next, |it| self.found.push(it.clone()));
+        next.map(|next| self.next = next).is_none()
+    }
+
+    pub(crate) fn write(&self, writer: &mut Writer<'_>) {
+        writer.array(self.found.len());
+        self.found.iter().for_each(|channel| writer.bulk(channel));
+    }
+}

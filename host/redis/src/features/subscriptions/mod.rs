@@ -1,0 +1,471 @@
+//! Which connections are subscribed to what.
+//!
+//! PUBLISH is a log entry, and so is every write. All nodes therefore see messages and changes of
+//! keys in the same order. While there are subscribers, the listener follows the changes that its
+//! node applies, and turns each into messages (`tasks/follow`): those of PUBLISH, Redis' keyspace
+//! notifications, and invalidations for clients with a cache.
+//!
+//! The tables are those of all threads, so that counts and lists are complete. Each thread that has
+//! subscribers follows the changes itself and writes only to its own connections.
+//!
+//! Subscriptions last for any time, so they have a memory budget of their own. Every search
+//! continues from a name or an ID, so that it can pause while the tables change.
+
+pub(crate) mod event_mask;
+pub(crate) mod events;
+pub(crate) mod list;
+pub(crate) mod message;
+pub(crate) mod unread;
+
+use crate::lock::Lock;
+use crate::memory::{Claim, MemoryQuota};
+use crate::protocol::glob::{fits_exactly, literal_prefix};
+use bytes::Bytes;
+use event_mask::EventMask;
+use outboard_wire::limits::redis::SUBSCRIPTION_BYTES_MAX;
+use std::cell::Cell;
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use tokio::sync::Notify;
+
+/// Channels with this prefix get messages about keys: `__keyspace@N__:KEY` and
+/// `__keyevent@N__:EVENT`. Redis sends these only if it is configured to, so `PSUBSCRIBE *` does
+/// not include them until a client sets a mask.
+const KEY_CHANNELS: &[u8] = b"__key";
+/// SPUBLISH is a PUBLISH on the channel with this prefix, also in the scripts of the engine
+/// `redis`.
+pub(crate) const SHARD_PREFIX: &[u8] = b"\0shard\0";
+/// Memory for each subscription in addition to its name, in bytes.
+const OVERHEAD: usize = 400;
+/// Number of bytes after which a search pauses.
+pub(crate) const STEP_BYTES: usize = 128 << 10;
+
+/// What a subscription names.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(crate) enum Topic {
+    Channel,
+    Pattern,
+    /// A channel of SSUBSCRIBE.
+    Shard,
+    /// The keys with a prefix, for CLIENT TRACKING with BCAST.
+    Prefix,
+    /// Changes of all keys, for CLIENT TRACKING. The name is empty.
+    Flush,
+}
+
+impl Topic {
+    const ALL: [Topic; 5] = [Topic::Channel, Topic::Pattern, Topic::Shard, Topic::Prefix, Topic::Flush];
+    /// The topics of SUBSCRIBE and its relatives.
+    const OF_MESSAGES: [Topic; 3] = [Topic::Channel, Topic::Pattern, Topic::Shard];
+
+    /// Returns the key of a name in the tables. It is a copy, so that it does not keep the buffer
+    /// of a request alive. The key of a pattern or prefix begins with two bytes for the length of
+    /// its literal prefix, so that those which can fit a name are found without trying the others.
+    fn key(self, name: &[u8]) -> Bytes {
+        let literal = match self {
+            Topic::Channel | Topic::Shard | Topic::Flush => return Bytes::copy_from_slice(name),
+            Topic::Pattern => literal_prefix(name),
+            Topic::Prefix => name,
+        };
+        [&length_bytes(literal.len()), name].concat().into()
+    }
+
+    /// The opposite of [`Topic::key`].
+    pub(crate) fn name(self, key: &[u8]) -> &[u8] {
+        if matches!(self, Topic::Pattern | Topic::Prefix) { &key[2..] } else { key }
+    }
+}
+
+fn length_bytes(length: usize) -> [u8; 2] {
+    u16::try_from(length).unwrap_or(u16::MAX).to_be_bytes()
+}
+
+/// Which of the patterns that fit a channel get a message.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(crate) enum Audience {
+    All,
+    /// Those that begin with [`KEY_CHANNELS`].
+    AboutKeys,
+}
+
+impl Audience {
+    /// Returns the audience of PUBLISH.
+    pub(crate) fn of(channel: &[u8]) -> Audience {
+        if channel.starts_with(KEY_CHANNELS) { Audience::AboutKeys } else { Audience::All }
+    }
+}
+
+/// The subscriptions of one connection.
+#[derive(Debug, Default)]
+pub(crate) struct Subscribed {
+    /// The keys, by topic. Most connections have none.
+    keys: Option<Box<[BTreeSet<Bytes>; Topic::ALL.len()]>>,
+    /// The memory that they use, in bytes.
+    bytes: usize,
+}
+
+impl Subscribed {
+    pub(crate) fn count_of(&self, topic: Topic) -> usize {
+        self.keys.as_ref().map_or(0, |keys| keys[topic as usize].len())
+    }
+
+    /// Returns the number of subscriptions to channels and patterns.
+    pub(crate) fn count(&self) -> usize {
+        Topic::OF_MESSAGES.iter().map(|topic| self.count_of(*topic)).sum()
+    }
+
+    pub(crate) fn names(&self, topic: Topic) -> Vec<Bytes> {
+        let keys = self.keys.iter().flat_map(|keys| &keys[topic as usize]);
+        keys.map(|key| key.slice_ref(topic.name(key))).collect()
+    }
+
+    /// Returns the memory that the subscriptions use, in bytes.
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns how much more memory they would use with these names, in bytes.
+    fn bytes_for(&self, topic: Topic, names: &[Bytes]) -> usize {
+        let mut keys: BTreeSet<Bytes> = names.iter().map(|name| topic.key(name)).collect();
+        keys.retain(|key| self.keys.as_ref().is_none_or(|known| !known[topic as usize].contains(key)));
+        keys.iter().map(|key| key.len() + OVERHEAD).sum()
+    }
+}
+
+/// The threads and IDs of subscribed connections, each with the index of the first log entry that
+/// concerns it.
+type Subscribers = BTreeMap<(usize, u64), u64>;
+/// The subscribers by the keys of one topic.
+type Table = BTreeMap<Bytes, Subscribers>;
+
+/// The subscriptions of all threads.
+pub(crate) struct SubscriptionTables {
+    by_topic: [RwLock<Table>; Topic::ALL.len()],
+    memory: MemoryQuota,
+    /// What CONFIG SET has chosen for `notify-keyspace-events`.
+    mask: Lock<Option<EventMask>>,
+}
+
+impl SubscriptionTables {
+    pub(crate) fn new(bytes_max: usize) -> SubscriptionTables {
+        SubscriptionTables { by_topic: Default::default(), memory: MemoryQuota::new(bytes_max), mask: Lock::default() }
+    }
+
+    // Like the other locks, these ignore poisoning.
+    fn read(&self, topic: Topic) -> RwLockReadGuard<'_, Table> {
+        self.by_topic[topic as usize].read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn write(&self, topic: Topic) -> RwLockWriteGuard<'_, Table> {
+        self.by_topic[topic as usize].write().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The subscriptions, as one thread uses them.
+pub(crate) struct Subscriptions {
+    tables: Arc<SubscriptionTables>,
+    thread: usize,
+    /// Number of this thread's subscriptions, by topic.
+    own: [Cell<usize>; Topic::ALL.len()],
+    /// Number of those whose names begin with [`KEY_CHANNELS`].
+    about_keys: Cell<usize>,
+    /// Index of the first log entry that concerns them.
+    from: Cell<u64>,
+    has_begun: Notify,
+}
+
+/// Where a search for the patterns or prefixes that fit a name continues.
+#[derive(Debug)]
+pub(crate) struct Search(Option<Bound<Vec<u8>>>);
+
+impl Search {
+    pub(crate) fn new() -> Search {
+        Search(Some(Bound::Unbounded))
+    }
+
+    pub(crate) fn is_over(&self) -> bool {
+        self.0.is_none()
+    }
+}
+
+/// A count of the subscriptions that get a message, which may take several turns.
+#[derive(Debug, Default)]
+pub(crate) struct ReceiverCount {
+    /// Set while the count needs another turn: its search, and the receivers so far.
+    unfinished: Option<Box<(Search, usize)>>,
+    /// The result of the last count that has ended.
+    pub(crate) total: usize,
+}
+
+impl ReceiverCount {
+    /// Forgets a count whose command is not executed.
+    pub(crate) fn cancel(&mut self) {
+        self.unfinished = None;
+    }
+}
+
+impl Subscriptions {
+    pub(crate) fn new(tables: Arc<SubscriptionTables>, thread: usize) -> Subscriptions {
+        let (about_keys, from) = (Cell::new(0), Cell::new(0));
+        Subscriptions { tables, thread, own: Default::default(), about_keys, from, has_begun: Notify::new() }
+    }
+
+    pub(crate) fn memory(&self) -> &MemoryQuota {
+        &self.tables.memory
+    }
+
+    /// Returns what CONFIG SET has chosen for `notify-keyspace-events`.
+    pub(crate) fn mask(&self) -> Option<EventMask> {
+        *self.tables.mask.lock()
+    }
+
+    pub(crate) fn set_mask(&self, mask: EventMask) {
+        *self.tables.mask.lock() = Some(mask);
+    }
+
+    /// Adds a subscription of a connection of this thread, unless it has it already. `applied` is
+    /// the last entry that the node has applied. Returns the additional memory, in bytes.
+    pub(crate) fn add(&self, subscribed: &mut Subscribed, id: u64, topic: Topic, name: &[u8], applied: u64) -> usize {
+        let key = topic.key(name);
+        if !subscribed.keys.get_or_insert_default()[topic as usize].insert(key.clone()) {
+            return 0;
+        }
+        let bytes = key.len() + OVERHEAD;
+        subscribed.bytes += bytes;
+        self.memory().change(0, bytes);
+        self.about_keys.update(|count| count + usize::from(name.starts_with(KEY_CHANNELS)));
+        if self.is_empty() {
+            self.from.set(applied + 1);
+            self.has_begun.notify_one();
+        }
+        self.own[topic as usize].update(|count| count + 1);
+        self.tables.write(topic).entry(key).or_default().insert((self.thread, id), applied + 1);
+        bytes
+    }
+
+    /// Removes a subscription of a connection of this thread, if it has it.
+    pub(crate) fn remove(&self, subscribed: &mut Subscribed, id: u64, topic: Topic, name: &[u8]) {
+        let key = topic.key(name);
+        if !subscribed.keys.as_mut().is_some_and(|keys| keys[topic as usize].remove(&key)) {
+            return;
+        }
+        subscribed.bytes -= key.len() + OVERHEAD;
+        self.memory().change(key.len() + OVERHEAD, 0);
+        self.about_keys.update(|count| count - usize::from(name.starts_with(KEY_CHANNELS)));
+        self.own[topic as usize].update(|count| count - 1);
+        let mut table = self.tables.write(topic);
+        let subscribers = table.get_mut(&key).expect("the subscription was added");
+        subscribers.remove(&(self.thread, id));
+        if subscribers.is_empty() {
+            table.remove(&key);
+        }
+    }
+
+    /// Removes the connection's subscriptions with one topic or, with `None`, with any.
+    pub(crate) fn remove_all(&self, subscribed: &mut Subscribed, id: u64, only: Option<Topic>) {
+        for topic in Topic::ALL.into_iter().filter(|topic| only.is_none_or(|only| only == *topic)) {
+            subscribed.names(topic).iter().for_each(|name| self.remove(subscribed, id, topic, name));
+        }
+    }
+
+    /// Waits for the first subscription of this thread, and returns the index of the first log
+    /// entry that concerns it.
+    pub(crate) async fn until_first(&self) -> u64 {
+        self.has_begun.notified().await;
+        self.from.get()
+    }
+
+    /// Returns whether a subscription of this thread may get messages about keys.
+    pub(crate) fn wants_keys(&self) -> bool {
+        self.about_keys.get() > 0 || self.has(Topic::Pattern) && self.mask().is_some()
+    }
+
+    /// Claims the memory for more subscriptions of a connection, or returns the error.
+    pub(crate) fn claim_room(
+        &self,
+        subscribed: &Subscribed,
+        topic: Topic,
+        names: &[Bytes],
+    ) -> Result<Claim<'_>, String> {
+        let (held, more) = (subscribed.held_bytes(), subscribed.bytes_for(topic, names));
+        if held + more > SUBSCRIPTION_BYTES_MAX {
+            return Err("ERR the subscriptions of this connection are too long".into());
+        }
+        // Repeating a subscription is always allowed.
+        let claim = self.memory().claim(if more > 0 { held } else { 0 }, more);
+        claim.ok_or_else(|| "ERR this node has no memory for more subscriptions; end some, or use another node".into())
+    }
+
+    /// Returns whether this thread has a subscription with this topic.
+    pub(crate) fn has(&self, topic: Topic) -> bool {
+        self.own[topic as usize].get() > 0
+    }
+
+    /// Returns whether this thread has no subscription.
+    pub(crate) fn is_empty(&self) -> bool {
+        !Topic::ALL.into_iter().any(|topic| self.has(topic))
+    }
+
+    /// Returns the number of names with subscribers.
+    pub(crate) fn count(&self, topic: Topic) -> usize {
+        self.tables.read(topic).len()
+    }
+
+    /// Returns the number of connections that are subscribed to a channel by its name.
+    pub(crate) fn subscribers(&self, topic: Topic, channel: &[u8]) -> usize {
+        self.tables.read(topic).get(channel).map_or(0, BTreeMap::len)
+    }
+
+    /// Continues to count the receivers of PUBLISH. Returns false if that needs another turn.
+    pub(crate) fn count_receivers(&self, channel: &[u8], receivers: &mut ReceiverCount) -> bool {
+        let (mut search, mut count) = receivers.unfinished.take().map_or_else(|| (Search::new(), 0), |it| *it);
+        if let Some(channel) = channel.strip_prefix(SHARD_PREFIX) {
+            receivers.total = self.subscribers(Topic::Shard, channel);
+            return true;
+        }
+        self.search(Topic::Pattern, channel, Audience::of(channel), &mut search, |_, found| count += found.len());
+        if search.is_over() {
+            receivers.total = count + self.subscribers(Topic::Channel, channel);
+        } else {
+            receivers.unfinished = Some(Box::new((search, count)));
+        }
+        receivers.unfinished.is_none()
+    }
+
+    /// Visits some of the channels from `start` on that fit a pattern. Returns the channel at which
+    /// to continue, or `None` at the end.
+    pub(crate) fn channels(
+        &self,
+        topic: Topic,
+        pattern: &[u8],
+        start: &[u8],
+        mut found: impl FnMut(&Bytes),
+    ) -> Option<Bytes> {
+        let prefix = literal_prefix(pattern);
+        let table = self.tables.read(topic);
+        let from_start = table.range::<[u8], _>((Bound::Included(start.max(prefix)), Bound::Unbounded));
+        let mut bytes = 0;
+        for (channel, _) in from_start.take_while(|(channel, _)| channel.starts_with(prefix)) {
+            if bytes >= STEP_BYTES {
+                return Some(channel.clone());
+            }
+            bytes += match_cost(pattern, channel);
+            if fits_exactly(pattern, channel) {
+                found(channel);
+            }
+        }
+        None
+    }
+
+    /// Visits the keys of some of the patterns or prefixes that fit a name.
+    pub(crate) fn search(
+        &self,
+        topic: Topic,
+        name: &[u8],
+        audience: Audience,
+        search: &mut Search,
+        mut found: impl FnMut(&Bytes, &Subscribers),
+    ) {
+        let table = self.tables.read(topic);
+        let mut bytes = 0;
+        while let Some(start) = search.0.take() {
+            for (key, subscribers) in table.range::<[u8], _>((start.as_ref().map(Vec::as_slice), Bound::Unbounded)) {
+                let (length, pattern) = (usize::from(u16::from_be_bytes([key[0], key[1]])), topic.name(key));
+                let Some(wanted) = name.get(..length) else { return };
+                let next = match pattern[..length].cmp(wanted) {
+                    Ordering::Less => [&key[..2], wanted].concat(),
+                    Ordering::Greater => length_bytes(length + 1).to_vec(),
+                    Ordering::Equal if bytes >= STEP_BYTES => return search.0 = Some(Bound::Included(key.to_vec())),
+                    Ordering::Equal => {
+                        let is_meant = audience == Audience::All || pattern.starts_with(KEY_CHANNELS);
+                        bytes += match_cost(pattern, name);
+                        if is_meant && (topic == Topic::Prefix || fits_exactly(pattern, name)) {
+                            found(key, subscribers);
+                        }
+                        continue;
+                    }
+                };
+                search.0 = Some(Bound::Included(next));
+                break;
+            }
+        }
+    }
+
+    /// Returns the first ID from `start` on of a connection of this thread whose subscription is
+    /// older than the log entry.
+    pub(crate) fn next_subscriber(&self, topic: Topic, key: &[u8], start: u64, index: u64) -> Option<u64> {
+        let table = self.has(topic).then(|| self.tables.read(topic))?;
+        let mut own = table.get(key)?.range((self.thread, start)..=(self.thread, u64::MAX));
+        own.find(|(_, from)| **from <= index).map(|((_, id), _)| *id)
+    }
+}
+
+/// Estimates the work of matching a pattern, in bytes.
+fn match_cost(pattern: &[u8], text: &[u8]) -> usize {
+    text.len() + pattern.len() * text.len().clamp(1, 256) / 8 + 16
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    fn with(topic: Topic, names: impl IntoIterator<Item = String>) -> (Subscriptions, Subscribed) {
+        let (subscriptions, mut subscribed) =
+            (Subscriptions::new(Arc::new(SubscriptionTables::new(usize::MAX)), 0), Subscribed::default());
+        names.into_iter().for_each(|name| _ = subscriptions.add(&mut subscribed, 0, topic, name.as_bytes(), 0));
+        (subscriptions, subscribed)
+    }
+
+    /// Returns the number of receivers, and of the turns that counting them took.
+    fn counted(subscriptions: &Subscriptions, channel: &str) -> (usize, usize) {
+        let mut receivers = ReceiverCount::default();
+        let turns = (1..).find(|_| subscriptions.count_receivers(channel.as_bytes(), &mut receivers));
+        (receivers.total, turns.expect("the count ends"))
+    }
+
+    #[test]
+    fn patterns_with_another_prefix_are_not_tried_and_the_others_are_tried_in_turns() {
+        let (subscriptions, _) = with(Topic::Pattern, (0..10_000).map(|number| format!("user:{number}:*")));
+        assert_eq!(counted(&subscriptions, "user:777:mail"), (1, 1));
+        let (subscriptions, _) = with(Topic::Pattern, (0..500).map(|number| format!("*b{number}")));
+        assert_eq!(counted(&subscriptions, &format!("{}b7", "a".repeat(STEP_BYTES))), (1, 500));
+    }
+
+    #[test]
+    fn messages_about_keys_have_to_be_asked_for() {
+        let (subscriptions, _) = with(Topic::Pattern, ["*", "__keyspace@0__:*"].map(String::from));
+        assert_eq!(counted(&subscriptions, "__keyspace@0__:a").0, 1);
+    }
+
+    #[test]
+    fn a_subscription_gets_no_older_message_and_keeps_no_request_alive() {
+        let (subscriptions, mut subscribed) = with(Topic::Channel, []);
+        let request = Bytes::from(vec![b'x'; 1 << 20]);
+        subscriptions.add(&mut subscribed, 3, Topic::Channel, &request.slice(..2), 5);
+        assert!(request.is_unique());
+        assert_eq!([5, 6].map(|index| subscriptions.next_subscriber(Topic::Channel, b"xx", 0, index)), [None, Some(3)]);
+        subscriptions.remove_all(&mut subscribed, 3, None);
+        assert!(subscriptions.is_empty() && subscriptions.memory().used() == 0 && subscribed.held_bytes() == 0);
+    }
+
+    proptest! {
+        #[test]
+        fn a_search_finds_what_trying_every_pattern_finds(
+            names in vec("[ab*?\\\\]{0,4}", 0..30),
+            text in "[ab*]{0,5}",
+        ) {
+            let distinct: BTreeSet<&String> = names.iter().collect();
+            let (subscriptions, _) = with(Topic::Pattern, names.clone());
+            let fitting = distinct.iter().filter(|pattern| fits_exactly(pattern.as_bytes(), text.as_bytes()));
+            prop_assert_eq!(counted(&subscriptions, &text).0, fitting.count());
+            let (subscriptions, _) = with(Topic::Prefix, names.clone());
+            let mut count = 0;
+            subscriptions.search(Topic::Prefix, text.as_bytes(), Audience::All, &mut Search::new(), |_, _| count += 1);
+            prop_assert_eq!(count, distinct.iter().filter(|prefix| text.starts_with(**prefix)).count());
+        }
+    }
+}

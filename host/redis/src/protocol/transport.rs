@@ -1,0 +1,226 @@
+//! The byte stream of a connection, with or without TLS. No method blocks: an operation that is not
+//! possible now is repeated when the socket is ready.
+
+use bytes::{BufMut, BytesMut};
+use outboard_wire::limits::redis::READ_BYTES;
+use rustls::ServerConnection;
+use std::io::{self, BufRead, ErrorKind, IoSlice, Write};
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, Waker, ready};
+use tokio::io::{AsyncReadExt, AsyncWrite, Interest};
+use tokio::net::TcpStream;
+
+/// Maximum number of bytes that one read takes from a TLS socket: about one TLS record.
+const TLS_READ_BYTES: usize = 17 << 10;
+
+/// A plain or encrypted connection.
+pub(crate) enum Transport {
+    /// Without TLS.
+    Plain(TcpStream),
+    /// With TLS.
+    Tls(Box<Tls>),
+}
+
+/// A socket with its TLS session.
+pub(crate) struct Tls {
+    stream: TcpStream,
+    session: ServerConnection,
+}
+
+impl Transport {
+    pub(crate) fn plain(stream: TcpStream) -> Transport {
+        Transport::Plain(stream)
+    }
+
+    pub(crate) fn tls(stream: TcpStream, session: ServerConnection) -> Transport {
+        Transport::Tls(Box::new(Tls { stream, session }))
+    }
+
+    /// Reads once into the free part of the buffer: up to `bytes_max` bytes, or the content of one
+    /// TLS record. Returns 0 at the end of the stream.
+    pub(crate) fn poll_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        into: &mut BytesMut,
+        bytes_max: usize,
+    ) -> Poll<io::Result<usize>> {
+        match self {
+            Transport::Plain(stream) => pin!(stream.read_buf(&mut into.limit(bytes_max))).poll(cx),
+            Transport::Tls(tls) => tls.poll_read(cx, into),
+        }
+    }
+
+    /// Writes as much as the socket accepts. Returns `WouldBlock` if it accepts nothing.
+    pub(crate) fn write(&mut self, buffers: &[IoSlice<'_>]) -> io::Result<usize> {
+        match self {
+            Transport::Plain(stream) => match buffers {
+                [one] => stream.try_write(one),
+                several => stream.try_write_vectored(several),
+            },
+            Transport::Tls(tls) => tls.write(buffers),
+        }
+    }
+
+    /// Returns whether TLS has data of its own to send.
+    pub(crate) fn wants_write(&self) -> bool {
+        match self {
+            Transport::Plain(_) => false,
+            Transport::Tls(tls) => tls.session.wants_write(),
+        }
+    }
+
+    /// Sends pending TLS data.
+    pub(crate) fn flush(&mut self) -> io::Result<()> {
+        match self {
+            Transport::Plain(_) => Ok(()),
+            Transport::Tls(tls) => tls.flush(),
+        }
+    }
+
+    /// Ready when a write may succeed again.
+    pub(crate) fn poll_write_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.stream().poll_write_ready(cx)
+    }
+
+    /// Closes the sending side of the connection.
+    pub(crate) fn poll_shutdown(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if let Transport::Tls(tls) = self {
+            tls.session.send_close_notify();
+            match tls.flush() {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                    ready!(tls.stream.poll_write_ready(cx))?;
+                    cx.waker().wake_by_ref();
+                    return Poll::Pending;
+                }
+                Err(error) => return Poll::Ready(Err(error)),
+                Ok(()) => {}
+            }
+        }
+        Pin::new(self.stream_mut()).poll_shutdown(cx)
+    }
+
+    /// Returns whether the end of the stream has arrived, even if data before it is still unread.
+    pub(crate) fn is_closed_by_peer(&self) -> bool {
+        match pin!(self.stream().ready(Interest::READABLE)).poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(Ok(ready)) => ready.is_read_closed(),
+            Poll::Ready(Err(_)) => true,
+            Poll::Pending => false,
+        }
+    }
+
+    /// Returns whether the socket has data that has not been read.
+    pub(crate) fn has_input(&self) -> bool {
+        rustix::io::ioctl_fionread(self.stream()).is_ok_and(|count| count > 0)
+    }
+
+    /// Returns whether the TLS handshake is still in progress.
+    pub(crate) fn is_handshaking(&self) -> bool {
+        match self {
+            Transport::Plain(_) => false,
+            Transport::Tls(tls) => tls.session.is_handshaking(),
+        }
+    }
+
+    fn stream(&self) -> &TcpStream {
+        match self {
+            Transport::Plain(stream) => stream,
+            Transport::Tls(tls) => &tls.stream,
+        }
+    }
+
+    fn stream_mut(&mut self) -> &mut TcpStream {
+        match self {
+            Transport::Plain(stream) => stream,
+            Transport::Tls(tls) => &mut tls.stream,
+        }
+    }
+}
+
+impl Tls {
+    fn poll_read(&mut self, cx: &mut Context<'_>, into: &mut BytesMut) -> Poll<io::Result<usize>> {
+        let before = into.len();
+        loop {
+            let ended = self.take_plaintext(into)?;
+            if into.len() > before || ended {
+                return Poll::Ready(Ok(into.len() - before));
+            }
+            let mut encrypted = BytesMut::with_capacity(TLS_READ_BYTES);
+            if ready!(pin!(self.stream.read_buf(&mut encrypted)).poll(cx))? == 0 {
+                return Poll::Ready(Ok(0));
+            }
+            self.decrypt(&encrypted, into)?;
+        }
+    }
+
+    fn decrypt(&mut self, mut encrypted: &[u8], into: &mut BytesMut) -> io::Result<()> {
+        while !encrypted.is_empty() {
+            let taken = self.session.read_tls(&mut encrypted)?;
+            if let Err(error) = self.session.process_new_packets() {
+                // Send the alert, which tells the client the reason.
+                self.flush().unwrap_or_default();
+                return Err(io::Error::new(ErrorKind::InvalidData, error));
+            }
+            if self.take_plaintext(into)? || taken == 0 {
+                break;
+            }
+        }
+        match self.flush() {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(()),
+            result => result,
+        }
+    }
+
+    /// Copies the decrypted data. Returns true at the end of the stream.
+    fn take_plaintext(&mut self, into: &mut BytesMut) -> io::Result<bool> {
+        let mut reader = self.session.reader();
+        loop {
+            match reader.fill_buf() {
+                Ok([]) => return Ok(true),
+                Ok(plain) => {
+                    into.extend_from_slice(plain);
+                    let count = plain.len();
+                    reader.consume(count);
+                }
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(false),
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    fn write(&mut self, buffers: &[IoSlice<'_>]) -> io::Result<usize> {
+        self.flush()?;
+        // rustls accepts data up to the limit of its buffer and returns how much it took.
+        let written = self.session.writer().write_vectored(buffers)?;
+        match self.flush() {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+            result => result?,
+        }
+        if written == 0 { Err(ErrorKind::WouldBlock.into()) } else { Ok(written) }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        while self.session.wants_write() {
+            self.session.write_tls(&mut Socket(&self.stream))?;
+        }
+        Ok(())
+    }
+}
+
+/// Writes to the socket on behalf of rustls.
+struct Socket<'a>(&'a TcpStream);
+
+impl Write for Socket<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.try_write(bytes)
+    }
+
+    fn write_vectored(&mut self, buffers: &[IoSlice<'_>]) -> io::Result<usize> {
+        self.0.try_write_vectored(buffers)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+const _: () = assert!(TLS_READ_BYTES < READ_BYTES, "the content of one TLS record fits into the shared buffer");

@@ -1,0 +1,58 @@
+//! The way from the node back to a connection.
+
+use super::inbox::{Inbox, Ticket};
+use outboard_wire::client::Response;
+use outboard_wire::gateway::{ReplySink, ReplyTo};
+use std::sync::Arc;
+
+/// The way back to one connection, which all its requests share. The tag of a request is twice its
+/// sequence number, plus one if it is a read.
+pub(crate) struct ReplyRoute {
+    queue: Arc<Inbox>,
+    connection: u64,
+}
+
+impl ReplyRoute {
+    pub(crate) fn new(queue: &Arc<Inbox>, connection: u64) -> Arc<ReplyRoute> {
+        Arc::new(ReplyRoute { queue: queue.clone(), connection })
+    }
+
+    pub(crate) fn connection(&self) -> u64 {
+        self.connection
+    }
+
+    pub(crate) fn ticket(&self, sequence: u64) -> Ticket {
+        Ticket { connection: self.connection, sequence }
+    }
+
+    /// Returns where the response to a request goes. A read changes nothing, and can therefore be
+    /// repeated.
+    pub(crate) fn reply_to(self: &Arc<Self>, sequence: u64, is_read: bool) -> ReplyTo {
+        ReplyTo::sink(self.clone(), 2 * sequence + u64::from(is_read))
+    }
+
+    /// Like [`Self::reply_to`], for the second attempt of a read whose reply has this many bytes.
+    /// The budget must have room for them.
+    pub(crate) fn reply_to_retry(self: &Arc<Self>, sequence: u64, bytes: usize) -> ReplyTo {
+        self.queue.quota.change(0, bytes);
+        ReplyTo::sink(Arc::new(Reserved { route: self.clone(), bytes }), sequence)
+    }
+}
+
+impl ReplySink for ReplyRoute {
+    fn take(&self, tag: u64, response: Response) {
+        self.queue.answer(self.ticket(tag / 2), response, tag % 2 == 1, 0);
+    }
+}
+
+/// The way back for one read, with the memory that is reserved for its reply.
+struct Reserved {
+    route: Arc<ReplyRoute>,
+    bytes: usize,
+}
+
+impl ReplySink for Reserved {
+    fn take(&self, sequence: u64, response: Response) {
+        self.route.queue.answer(self.route.ticket(sequence), response, true, self.bytes);
+    }
+}

@@ -1,0 +1,132 @@
+//! The tasks of one thread: serving its connections, submitting their requests, delivering the
+//! responses, and closing connections that time out.
+
+use super::accept::{Arrivals, Entrance, accept};
+use crate::replies::inbox::{Completion, Ticket};
+use crate::tasks::blocking::run_blocking;
+use crate::tasks::caches::keep_caches_right;
+use crate::tasks::discovery::follow_master;
+use crate::tasks::follow::follow;
+use crate::tasks::key_counts::{count_expiries, count_keys};
+use crate::tasks::lists::{list_channels, list_clients};
+use crate::tasks::reclaim::reclaim_memory;
+use crate::tasks::reload::reload;
+use crate::worker::Worker;
+use crate::worker::connections::ConnectionRef;
+use outboard_wire::limits::redis::SWEEP_EVERY;
+use std::convert::Infallible;
+use std::future::{Future, poll_fn};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+use std::time::Instant;
+use tokio::net::TcpListener;
+use tokio::task::{JoinSet, LocalSet, spawn_local};
+
+/// Runs the tasks of a thread until the future is dropped. The first thread has the socket and the
+/// entrances of all threads, and also runs the tasks that the listener has only once.
+pub(crate) async fn run(
+    worker: Worker,
+    arrivals: Arrivals,
+    socket: Option<(TcpListener, Vec<Entrance>)>,
+) -> Infallible {
+    let worker = Rc::new(worker);
+    let tasks = LocalSet::new();
+    let mut running = JoinSet::new();
+    if let Some((listener, entrances)) = socket {
+        running.spawn_local_on(accept(worker.clone(), listener, entrances), &tasks);
+        running.spawn_local_on(count_expiries(worker.clone()), &tasks);
+        running.spawn_local_on(reload(worker.clone()), &tasks);
+        running.spawn_local_on(reclaim_memory(worker.clone()), &tasks);
+    }
+    running.spawn_local_on(adopt(worker.clone(), arrivals), &tasks);
+    running.spawn_local_on(deliver(worker.clone()), &tasks);
+    running.spawn_local_on(submit(worker.clone()), &tasks);
+    running.spawn_local_on(follow(worker.clone()), &tasks);
+    running.spawn_local_on(keep_caches_right(worker.clone()), &tasks);
+    running.spawn_local_on(list_clients(worker.clone()), &tasks);
+    running.spawn_local_on(list_channels(worker.clone()), &tasks);
+    running.spawn_local_on(count_keys(worker.clone()), &tasks);
+    running.spawn_local_on(run_blocking(worker.clone()), &tasks);
+    running.spawn_local_on(follow_master(worker.clone()), &tasks);
+    running.spawn_local_on(sweep(worker.clone()), &tasks);
+    // Dropped before the tasks, and so before the connections.
+    let _last = LastDelivery(worker);
+    // Fail loudly: the listener must not seem to run after one of its tasks has panicked.
+    let Err(panicked) = tasks.run_until(running.join_next()).await.expect("there are tasks");
+    std::panic::resume_unwind(panicked.into_panic())
+}
+
+/// Starts a task for each new connection.
+async fn adopt(worker: Rc<Worker>, mut arrivals: Arrivals) -> Infallible {
+    while let Some((id, connection)) = arrivals.recv().await {
+        worker.adopt(id, connection.clone());
+        spawn_local(Serving { worker: worker.clone(), id, connection });
+    }
+    // The first thread has ended, and is about to stop this one.
+    std::future::pending().await
+}
+
+/// The task of one connection.
+struct Serving {
+    worker: Rc<Worker>,
+    id: u64,
+    connection: ConnectionRef,
+}
+
+impl Future for Serving {
+    type Output = ();
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        let mut connection = self.connection.lock();
+        self.worker.turn(|turn| connection.poll(cx, turn))
+    }
+}
+
+impl Drop for Serving {
+    fn drop(&mut self) {
+        self.worker.remove(self.id);
+    }
+}
+
+/// Submits requests to the node. The task runs after the connections that were ready when the first
+/// request was made.
+async fn submit(worker: Rc<Worker>) -> Infallible {
+    loop {
+        worker.listener.wait_for_submitted().await;
+        worker.listener.flush_submitted();
+    }
+}
+
+/// Delivers all responses that have arrived, in a loop. This cannot starve the other tasks, because
+/// they make the requests that are answered here.
+async fn deliver(worker: Rc<Worker>) -> Infallible {
+    let mut completions: Vec<(Ticket, Completion)> = Vec::new();
+    loop {
+        poll_fn(|cx| worker.listener.inbox.poll_take(cx, &mut completions)).await;
+        worker.deliver(&mut completions);
+    }
+}
+
+async fn sweep(worker: Rc<Worker>) -> Infallible {
+    let mut last = Instant::now();
+    loop {
+        tokio::time::sleep(SWEEP_EVERY).await;
+        let now = Instant::now();
+        worker.listener.counters.measure(now - last);
+        last = now;
+        for connection in worker.connections() {
+            connection.lock().check_timeouts(now, &worker.listener);
+        }
+    }
+}
+
+/// Writes the responses that arrive after the delivery task has stopped.
+struct LastDelivery(Rc<Worker>);
+
+impl Drop for LastDelivery {
+    fn drop(&mut self) {
+        // Requests that this starts are never submitted.
+        self.0.deliver(&mut self.0.listener.inbox.take());
+    }
+}

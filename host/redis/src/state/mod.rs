@@ -1,0 +1,157 @@
+//! The state that commands, connections and tasks work on: [`ListenerState`] is the listener as one
+//! thread sees it, and `shared` is what all threads have in common.
+
+pub(crate) mod clients;
+mod jobs;
+pub(crate) mod log_throttle;
+pub(crate) mod shared;
+
+use crate::backend::{Backend, DynBackend, Erased};
+use crate::features::blocking::BlockingCommand;
+use crate::features::counters::Counters;
+use crate::features::subscriptions::Subscriptions;
+use crate::features::subscriptions::list::ChannelList;
+use crate::features::tracking::Tracking;
+use crate::memory::MemoryQuota;
+use crate::options::Options;
+use crate::replies::inbox::{Inbox, Ticket};
+use bytes::BytesMut;
+use clients::Wanted;
+use jobs::Jobs;
+use log_throttle::LogTopic;
+use outboard_wire::client::{RequestBody, Response, UpdateRequest};
+use outboard_wire::gateway::{ReplyTo, Submission};
+use outboard_wire::limits::redis::READ_BYTES;
+use shared::SharedState;
+use std::cell::RefCell;
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::{Arc, Weak};
+use std::time::Instant;
+use tokio::sync::{Notify, oneshot};
+
+/// Maximum number of requests for which a new batch has room from the start.
+const BATCH_CAPACITY_MAX: usize = 1_024;
+
+/// The state of one thread.
+pub(crate) struct ListenerState {
+    pub(crate) shared: Arc<SharedState>,
+    /// The index of this thread in [`SharedState::threads`].
+    pub(crate) thread: usize,
+    pub(crate) backend: Box<dyn DynBackend>,
+    pub(crate) options: Options,
+    pub(crate) inbox: Arc<Inbox>,
+    pub(crate) counters: Arc<Counters>,
+    /// Buffer into which all connections read.
+    pub(crate) scratch: RefCell<BytesMut>,
+    /// Buffer for replies that the listener writes itself.
+    pub(crate) reply_buffer: RefCell<Vec<u8>>,
+    pub(crate) client_lists: Jobs<(Ticket, Wanted)>,
+    pub(crate) channel_lists: Jobs<(Ticket, ChannelList)>,
+    /// The INFO commands that wait for the numbers of keys.
+    pub(crate) key_counts: Jobs<Ticket>,
+    pub(crate) subscriptions: Subscriptions,
+    pub(crate) tracking: Tracking,
+    /// The blocking commands that have no task yet.
+    pub(crate) blocking: Jobs<BlockingCommand>,
+    /// Requests of this turn, which are submitted together.
+    submitted: RefCell<Vec<Submission>>,
+    has_submitted: Notify,
+}
+
+impl ListenerState {
+    pub(crate) fn new(shared: Arc<SharedState>, thread: usize, backend: impl Backend) -> ListenerState {
+        let handle = &shared.threads[thread];
+        ListenerState {
+            thread,
+            backend: Box::new(Erased(backend)),
+            options: shared.options.clone(),
+            inbox: handle.inbox.clone(),
+            counters: handle.counters.clone(),
+            scratch: RefCell::new(BytesMut::with_capacity(READ_BYTES)),
+            reply_buffer: RefCell::default(),
+            client_lists: Jobs::new(),
+            channel_lists: Jobs::new(),
+            key_counts: Jobs::new(),
+            subscriptions: Subscriptions::new(shared.subscriptions.clone(), thread),
+            tracking: Tracking::new(shared.tracking.clone(), thread),
+            blocking: Jobs::new(),
+            submitted: RefCell::default(),
+            has_submitted: Notify::new(),
+            shared,
+        }
+    }
+
+    // ---- Requests
+
+    /// Lets `make` append requests to the queue. They are handed to the node after all connections
+    /// that are ready now have had their turn. `make` must not queue requests in another way.
+    pub(crate) fn submit<T>(&self, make: impl FnOnce(&mut Vec<Submission>) -> T) -> T {
+        let mut requests = self.submitted.borrow_mut();
+        let was_empty = requests.is_empty();
+        let result = make(&mut requests);
+        if was_empty && !requests.is_empty() {
+            self.has_submitted.notify_one();
+        }
+        result
+    }
+
+    /// Queues a request that belongs to no connection, and returns its future response.
+    pub(crate) fn ask(&self, body: RequestBody, timeout_ms: u32) -> impl Future<Output = Response> + use<> {
+        let (sender, response) = oneshot::channel();
+        // An error means that the listener has ended.
+        let reply = ReplyTo::callback(Box::new(|response| drop(sender.send(response))));
+        self.submit(|requests| requests.push(Submission { body, timeout_ms, client: Weak::new(), reply }));
+        async { response.await.unwrap_or_else(|_| Response::Unknown("the node did not respond".into())) }
+    }
+
+    /// Waits until requests are queued.
+    pub(crate) async fn wait_for_submitted(&self) {
+        self.has_submitted.notified().await;
+    }
+
+    /// Submits the queued requests together, so that the node is woken once and can put them into
+    /// the log together.
+    pub(crate) fn flush_submitted(&self) {
+        let count = self.submitted.borrow().len();
+        if count > 0 {
+            // The next batch is probably as large.
+            let next = Vec::with_capacity(count.min(BATCH_CAPACITY_MAX).next_power_of_two());
+            self.backend.submit(self.submitted.replace(next));
+        }
+    }
+
+    /// Ends a watch that is no longer needed. If this request is lost, the watch expires.
+    pub(crate) fn unwatch(&self, watcher: u64, requests: &mut Vec<Submission>) {
+        let body = RequestBody::Update(UpdateRequest::Unwatch { watcher });
+        requests.push(Submission {
+            body,
+            timeout_ms: self.options.timeout_ms,
+            client: Weak::new(),
+            reply: ReplyTo::callback(Box::new(|_| ())),
+        });
+    }
+
+    // ---- The whole listener
+
+    /// Returns the memory budget for replies, which counts them until they are read.
+    pub(crate) fn reply_memory(&self) -> &MemoryQuota {
+        &self.inbox.quota
+    }
+
+    /// Returns the memory that the connections of all threads hold, in bytes.
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.shared.request_memory.used()
+            + self.reply_memory().used()
+            + self.subscriptions.memory().used()
+            + self.tracking.held_bytes()
+    }
+
+    /// Logs a warning about a client, unless there was one on the same topic a moment ago.
+    pub(crate) fn log_event(&self, topic: LogTopic, peer: SocketAddr, what: fmt::Arguments<'_>) {
+        let allowed = self.shared.log_throttle.lock().allow(topic, Instant::now());
+        if let Some(unsaid) = allowed {
+            tracing::warn!(%peer, suppressed = unsaid, "Redis client: {what}");
+        }
+    }
+}

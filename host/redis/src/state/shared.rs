@@ -1,0 +1,134 @@
+//! The state that all threads of a listener share, so that clients see one server.
+//!
+//! A command of the engine on a plain connection takes none of its locks, unless it is slow. It
+//! only reads the memory budgets, and changes them if its connection holds more than
+//! [`SMALL_BYTES`](outboard_wire::limits::redis::SMALL_BYTES).
+
+use super::clients::Clients;
+use super::log_throttle::LogThrottle;
+use crate::access::credentials::Credentials;
+use crate::access::logins::Logins;
+use crate::access::newcomers::Newcomers;
+use crate::features::blocking::BlockedClients;
+use crate::features::command_stats::{CommandStats, Totals};
+use crate::features::counters::Counters;
+use crate::features::discovery::AskedNames;
+use crate::features::expiry_counts::ExpiryCounts;
+use crate::features::slow_log::SlowLog;
+use crate::features::subscriptions::SubscriptionTables;
+use crate::features::subscriptions::message::LongMessages;
+use crate::features::tracking::TrackingTables;
+use crate::lock::Lock;
+use crate::memory::{MemoryQuota, WaitingList};
+use crate::options::Options;
+use crate::replies::inbox::Inbox;
+use outboard_wire::manifest::Manifest;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// The state of the whole listener.
+pub(crate) struct SharedState {
+    pub(crate) options: Options,
+    /// The address of the listener.
+    pub(crate) address: SocketAddr,
+    pub(crate) threads: Box<[ThreadHandle]>,
+    pub(crate) clients: Arc<dyn Clients>,
+    pub(crate) newcomers: Lock<Newcomers>,
+    pub(crate) logins: Logins,
+    pub(crate) credentials: Credentials,
+    /// Memory budget for requests, from their first byte until they are answered.
+    pub(crate) request_memory: MemoryQuota,
+    /// Connections that wait for memory to read the rest of a request.
+    pub(crate) requests_waiting: WaitingList,
+    /// Connections that wait for memory to repeat a read whose reply was dropped.
+    pub(crate) replies_waiting: WaitingList,
+    pub(crate) subscriptions: Arc<SubscriptionTables>,
+    pub(crate) long_messages: Arc<LongMessages>,
+    pub(crate) tracking: Arc<TrackingTables>,
+    pub(crate) blocked: BlockedClients,
+    pub(crate) asked_names: AskedNames,
+    pub(crate) expiry_counts: ExpiryCounts,
+    pub(crate) slow_log: SlowLog,
+    /// The values that CONFIG SET has given to the settings that only tune Redis, by their index.
+    pub(crate) tuning: Lock<BTreeMap<usize, String>>,
+    pub(crate) log_throttle: Lock<LogThrottle>,
+}
+
+/// What other threads use of one thread.
+pub(crate) struct ThreadHandle {
+    pub(crate) inbox: Arc<Inbox>,
+    pub(crate) counters: Arc<Counters>,
+    /// The counts of the thread's latest command table.
+    pub(crate) command_stats: Lock<Arc<CommandStats>>,
+}
+
+impl SharedState {
+    /// `time_us` is the log's time.
+    pub(crate) fn new(
+        options: Options,
+        address: SocketAddr,
+        threads: usize,
+        time_us: u64,
+        clients: Arc<dyn Clients>,
+    ) -> SharedState {
+        let reply_memory = Arc::new(MemoryQuota::new(options.reply_bytes_max));
+        let handle = |_| ThreadHandle {
+            inbox: Arc::new(Inbox::new(reply_memory.clone())),
+            counters: Arc::default(),
+            command_stats: Lock::default(),
+        };
+        SharedState {
+            address,
+            threads: (0..threads).map(handle).collect(),
+            clients,
+            newcomers: Lock::default(),
+            logins: Logins::new(options.users.clone()),
+            credentials: Credentials::new(options.tls.clone(), options.users.clone()),
+            request_memory: MemoryQuota::new(options.request_bytes_max),
+            requests_waiting: WaitingList::default(),
+            replies_waiting: WaitingList::default(),
+            subscriptions: Arc::new(SubscriptionTables::new(options.subscription_bytes_max)),
+            long_messages: Arc::new(LongMessages::new(reply_memory)),
+            tracking: Arc::new(TrackingTables::new(options.tracking_bytes_max, threads)),
+            blocked: BlockedClients::new(time_us, options.request_bytes_max / 2),
+            asked_names: AskedNames::default(),
+            expiry_counts: ExpiryCounts::default(),
+            slow_log: SlowLog::default(),
+            tuning: Lock::default(),
+            log_throttle: Lock::default(),
+            options,
+        }
+    }
+
+    /// Adds up a number of all threads.
+    pub(crate) fn sum(&self, number: impl Fn(&Counters) -> u64) -> u64 {
+        self.threads.iter().map(|thread| number(&thread.counters)).sum()
+    }
+
+    /// Returns the number of error replies by their codes.
+    pub(crate) fn errors_by_code(&self) -> BTreeMap<String, u64> {
+        let mut counts = BTreeMap::new();
+        self.threads.iter().for_each(|thread| thread.counters.add_errors_to(&mut counts));
+        counts
+    }
+
+    /// Returns the commands that were called since this engine became active, by their
+    /// names in lower case.
+    pub(crate) fn called_commands(&self, manifest: Option<&Arc<Manifest>>) -> BTreeMap<String, Totals> {
+        let mut all = BTreeMap::new();
+        let stats = self.threads.iter().map(|thread| thread.command_stats.lock().clone());
+        stats.filter(|stats| stats.is_for(manifest)).for_each(|stats| stats.add_to(&mut all));
+        all.retain(|_, totals| totals.calls > 0);
+        all
+    }
+
+    /// Resets all counters, for CONFIG RESETSTAT.
+    pub(crate) fn reset_counters(&self) {
+        for thread in &self.threads {
+            thread.counters.reset();
+            let stats = thread.command_stats.lock().clone();
+            stats.reset();
+        }
+    }
+}

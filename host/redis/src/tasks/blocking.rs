@@ -1,0 +1,284 @@
+//! Commands that may let their client wait. Each has a task, which follows the steps of
+//! [`outboard_wire::waiting`] and sleeps between them. Its connection sees one request with one
+//! response.
+//!
+//! Invariants:
+//!
+//! - Nothing is sent again for a client that has left.
+//! - An attempt that may have written is sent again with the same id until it is decided. Neither
+//!   the client's timeout nor CLIENT UNBLOCK ends it, because it may have taken an element.
+
+use crate::features::blocking::{BlockedClient, BlockingCommand, Stop};
+use crate::features::request_ids::HeldId;
+use crate::replies::inbox::Completion;
+use crate::worker::Worker;
+use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, UpdateRequest};
+use outboard_wire::context::words;
+use outboard_wire::gateway::{ReplyTo, Submission};
+use outboard_wire::limits::REQUEST_TIMEOUT_MS_MAX;
+use outboard_wire::waiting::{Blocked, Waiter};
+use std::convert::Infallible;
+use std::rc::Rc;
+use std::sync::Weak;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
+
+/// The first pause before a request is sent again. Each further one is twice as long.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+/// The longest pause before a request is sent again.
+const PAUSE_MAX: Duration = Duration::from_millis(320);
+/// Time within which a command is still sent once if its client has closed its side. As in Redis,
+/// such a client gets an element that is already there.
+const FIRST_SEND_WITHIN: Duration = Duration::from_secs(1);
+
+const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
+
+/// Starts a task for each blocking command.
+pub(crate) async fn run_blocking(worker: Rc<Worker>) -> Infallible {
+    let listener = &worker.listener;
+    let mut tasks = JoinSet::new();
+    loop {
+        tokio::select! {
+            biased;
+            Some(ended) = tasks.join_next() => {
+                if let Err(error) = ended {
+                    std::panic::resume_unwind(tokio::task::JoinError::into_panic(error));
+                }
+            }
+            commands = listener.blocking.take() => {
+                for command in commands {
+                    let number = listener.shared.blocked.next_number();
+                    tasks.spawn_local(Task { worker: worker.clone(), command }.run(number));
+                }
+            }
+        }
+    }
+}
+
+/// How an attempt has ended.
+enum Outcome {
+    /// The connection has the engine's reply.
+    Delivered,
+    Blocked(Blocked),
+    /// With this final error.
+    Failed(Response),
+    /// The client has left, or its time was over before the attempt was executed. The response is
+    /// the last one.
+    GivenUp(Response),
+}
+
+struct Task {
+    worker: Rc<Worker>,
+    command: BlockingCommand,
+}
+
+impl Task {
+    async fn run(self, number: u64) {
+        let began = Instant::now();
+        // Only the engine can tell the client's timeout, so that of any request applies until then.
+        let deadline = began + Duration::from_millis(self.worker.listener.options.timeout_ms.into());
+        let (keys, mut waiter) = match self.attempt(None, Some(deadline)).await {
+            Outcome::Delivered => return,
+            Outcome::Failed(response) => return self.answer(response),
+            Outcome::GivenUp(response) => return self.give_up(response),
+            Outcome::Blocked(blocked) => {
+                (blocked.queues.keys.clone(), Waiter::new(&self.command.arguments, blocked, number))
+            }
+        };
+        let deadline = waiter.timeout_ms().and_then(|timeout_ms| began.checked_add(Duration::from_millis(timeout_ms)));
+        if !self.has_left() {
+            let needs_keys = words(&self.command.arguments)[0].eq_ignore_ascii_case(b"XREADGROUP");
+            let client = BlockedClient { signal: self.command.signal.clone(), keys, needs_keys };
+            self.worker.listener.shared.blocked.add(self.command.ticket.connection, client);
+        }
+        loop {
+            tokio::select! {
+                biased;
+                () = self.until_over(deadline) => break self.give_up(Response::Reply(waiter.reply().clone())),
+                () = self.until_turn(&waiter) => {}
+            }
+            match self.attempt(Some(&waiter), deadline).await {
+                Outcome::Delivered => break,
+                Outcome::Failed(response) => break self.answer(response),
+                Outcome::GivenUp(_) => break self.give_up(Response::Reply(waiter.reply().clone())),
+                Outcome::Blocked(blocked) => waiter.on_blocked(blocked),
+            }
+        }
+        // If this request is lost, the leader passes the turn on when the client does not take it.
+        self.submit(waiter.leave(), self.worker.listener.options.timeout_ms, Weak::new(), drop);
+    }
+
+    async fn until_turn(&self, waiter: &Waiter) {
+        let mut pause = PAUSE_MIN;
+        loop {
+            let response = self.ask(waiter.turn(), REQUEST_TIMEOUT_MS_MAX, self.command.client.clone()).await;
+            let Response::Turn(is_turn) = response else {
+                rest(&mut pause).await;
+                continue;
+            };
+            if is_turn {
+                return;
+            }
+            pause = PAUSE_MIN;
+        }
+    }
+
+    /// Makes the first attempt, or the next one of a waiter.
+    async fn attempt(&self, waiter: Option<&Waiter>, deadline: Option<Instant>) -> Outcome {
+        let ids = &self.worker.listener.shared.blocked.ids;
+        let mut id: Option<HeldId<'_>> = None;
+        let mut is_first_send = waiter.is_none();
+        let mut may_have_written = false;
+        let mut pause = PAUSE_MIN;
+        let mut last = Response::NotDone("the cluster did not respond in time; nothing was changed".into());
+        loop {
+            let mut refusal = None;
+            if self.command.writes && id.is_none() {
+                let over = async {
+                    if is_first_send {
+                        sleep(FIRST_SEND_WITHIN).await;
+                    }
+                    self.until_over(deadline).await;
+                };
+                tokio::select! {
+                    biased;
+                    () = over => return Outcome::GivenUp(last),
+                    taken = ids.take(async || self.open_session().await) => match taken {
+                        Ok(taken) => id = Some(taken),
+                        Err(response) => refusal = Some(response),
+                    },
+                }
+            }
+            if !std::mem::take(&mut is_first_send) && self.has_left() {
+                return Outcome::GivenUp(last);
+            }
+            let response = match refusal {
+                Some(response) => Some(response),
+                None => self.send(waiter, id.as_ref()).await,
+            };
+            match response {
+                None => return Outcome::Delivered,
+                Some(Response::Blocked(blocked)) => return Outcome::Blocked(*blocked),
+                Some(response @ (Response::NotDone(_) | Response::Overloaded)) => last = response,
+                Some(response @ Response::Unknown(_)) => {
+                    may_have_written = self.command.writes;
+                    last = response;
+                }
+                Some(Response::SessionExpired) => {
+                    id.take().into_iter().for_each(HeldId::expire);
+                    if may_have_written {
+                        return Outcome::Failed(Response::Unknown("the session of this node has expired".into()));
+                    }
+                }
+                Some(Response::ReplyEvicted) => {
+                    return Outcome::Failed(Response::Unknown("the cluster no longer has the reply".into()));
+                }
+                Some(response) => return Outcome::Failed(response),
+            }
+            tokio::select! {
+                biased;
+                () = self.command.signal.until(|stop| stop == Stop::Left), if may_have_written => {
+                    return Outcome::GivenUp(last);
+                }
+                () = self.until_over(deadline), if !may_have_written => return Outcome::GivenUp(last),
+                () = rest(&mut pause) => {}
+            }
+        }
+    }
+
+    /// Sends the command once. Returns `None` if the response is a reply. That goes straight to the
+    /// connection, so that a listener that is stopping still writes it.
+    async fn send(&self, waiter: Option<&Waiter>, id: Option<&HeldId<'_>>) -> Option<Response> {
+        let (arguments, consistency) = match waiter {
+            None => (self.command.arguments.clone(), self.command.consistency),
+            // A stale read could miss what has woken the client.
+            Some(waiter) => (waiter.retry(), Consistency::Linearizable),
+        };
+        let body = RequestBody::Command(CommandRequest { arguments, consistency, id: id.map(|held| held.id) });
+        let (sender, response) = oneshot::channel();
+        let (queue, ticket) = (self.worker.listener.inbox.clone(), self.command.ticket);
+        self.submit(body, self.worker.listener.options.timeout_ms, self.command.client.clone(), move |response| {
+            let other = if matches!(response, Response::Reply(_)) {
+                queue.answer_once(ticket, response);
+                None
+            } else {
+                Some(response)
+            };
+            drop(sender.send(other));
+        });
+        response.await.unwrap_or_else(|_| Some(no_response()))
+    }
+
+    async fn open_session(&self) -> Response {
+        let body = RequestBody::Update(UpdateRequest::SessionOpen);
+        let response = self.ask(body, self.worker.listener.options.timeout_ms, Weak::new()).await;
+        // The client's command was not sent, whatever has become of the session.
+        if let Response::Unknown(text) = response { Response::NotDone(text) } else { response }
+    }
+
+    async fn ask(&self, body: RequestBody, timeout_ms: u32, client: Weak<()>) -> Response {
+        let (sender, response) = oneshot::channel();
+        self.submit(body, timeout_ms, client, |response| drop(sender.send(response)));
+        response.await.unwrap_or_else(|_| no_response())
+    }
+
+    fn submit(
+        &self,
+        body: RequestBody,
+        timeout_ms: u32,
+        client: Weak<()>,
+        reply: impl FnOnce(Response) + Send + 'static,
+    ) {
+        let request = Submission { body, timeout_ms, client, reply: ReplyTo::callback(Box::new(reply)) };
+        self.worker.listener.submit(|requests| requests.push(request));
+    }
+
+    /// Returns when the client no longer wants to wait.
+    async fn until_over(&self, deadline: Option<Instant>) {
+        let timeout = async {
+            match deadline {
+                Some(deadline) if deadline <= Instant::now() => {}
+                Some(deadline) => sleep_until(deadline).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            () = self.command.signal.until(|_| true) => {}
+            () = timeout => {}
+        }
+    }
+
+    /// Looks at the socket too, because the connection may not have read up to its end.
+    fn has_left(&self) -> bool {
+        if let Some(connection) = self.worker.connection(self.command.ticket.connection) {
+            connection.lock().check_waiting_client();
+        }
+        self.command.signal.has_left()
+    }
+
+    /// Ends the command without a result: with `at_timeout`, unless it was stopped otherwise.
+    fn give_up(&self, at_timeout: Response) {
+        match self.command.signal.get() {
+            Some(Stop::Left) => self.worker.listener.inbox.push(self.command.ticket, Completion::Abandoned),
+            Some(Stop::Error) => self.answer(Response::Rejected(UNBLOCKED.into())),
+            Some(Stop::Timeout) | None => self.answer(at_timeout),
+        }
+    }
+
+    fn answer(&self, response: Response) {
+        self.worker.listener.inbox.push(self.command.ticket, Completion::Answer(response));
+    }
+}
+
+fn no_response() -> Response {
+    Response::Unknown("the node did not respond".into())
+}
+
+/// Sleeps for `pause`, and makes the next one longer.
+async fn rest(pause: &mut Duration) {
+    sleep(*pause).await;
+    *pause = (*pause * 2).min(PAUSE_MAX);
+}

@@ -1,0 +1,112 @@
+//! Follows the changes that the node applies, and decides which messages each of them causes.
+
+use super::sender::Sender;
+use crate::features::subscriptions::events::event;
+use crate::features::subscriptions::{Audience, Topic};
+use crate::state::log_throttle::LogTopic;
+use crate::worker::Worker;
+use bytes::Bytes;
+use outboard_wire::changes::{Change, ChangeFilter, Effect, KeyEvent, KeyFilter};
+use outboard_wire::client::{LocalRequest, RequestBody, Response};
+use outboard_wire::limits::CHANGES_WAIT_MAX;
+use std::convert::Infallible;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// Pause after the node could not tell the changes.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// Follows the changes of the cluster while this thread has subscribers.
+pub(crate) async fn follow(worker: Rc<Worker>) -> Infallible {
+    let subscriptions = &worker.listener.subscriptions;
+    loop {
+        let mut next = subscriptions.until_first().await;
+        let mut was_answered = true;
+        while !subscriptions.is_empty() {
+            let filter = ChangeFilter { keys: KeyFilter::Prefix(Bytes::new()), messages: true };
+            let body = RequestBody::Local(LocalRequest::Events { from: Some(next), filter });
+            let response = worker.listener.ask(body, CHANGES_WAIT_MAX.as_millis() as u32).await;
+            let mut sender = Sender::new(&worker);
+            let is_answered = matches!(response, Response::Changes(_));
+            // Clients must not rely on their caches while they learn of no writes.
+            if std::mem::replace(&mut was_answered, is_answered) && !is_answered {
+                sender.invalidate_all(u64::MAX).await;
+            }
+            if let Response::Changes(changes) = response {
+                next = changes.next;
+                for change in &changes.changes {
+                    send_messages(&worker, &mut sender, change).await;
+                    send_invalidations(&worker, &mut sender, change).await;
+                }
+            } else if let Response::ChangesGone { oldest } = response {
+                next = oldest;
+                sender.invalidate_all(u64::MAX).await;
+                disconnect_subscribers(&worker);
+            } else {
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+    }
+}
+
+/// Subscribers notice only by this that they have missed messages.
+fn disconnect_subscribers(worker: &Worker) {
+    for connection in worker.connections() {
+        let mut connection = connection.lock();
+        if connection.session().subscribed.count() > 0 {
+            connection.disconnect(
+                LogTopic::SlowReader,
+                "this node does not know all messages for it",
+                &worker.listener,
+            );
+        }
+    }
+}
+
+async fn send_messages(worker: &Worker, sender: &mut Sender<'_>, change: &Change) {
+    let wants_keys = worker.listener.subscriptions.wants_keys();
+    match &change.effect {
+        Effect::Message { channel, text } => sender.publish(change.index, channel, text).await,
+        Effect::Events { database, events } if wants_keys => {
+            for KeyEvent { event, key } in events.iter().filter(|it| !it.event.is_empty()) {
+                send_event(worker, sender, change.index, *database, event, key).await;
+            }
+        }
+        Effect::Keys(keys) if wants_keys => {
+            for (place, key) in keys.iter().enumerate() {
+                let Some(event) = event(&change.command, place) else { continue };
+                send_event(worker, sender, change.index, 0, event.as_bytes(), key).await;
+            }
+        }
+        Effect::Events { .. } | Effect::Keys(_) | Effect::AnyKey | Effect::Database(_) => {}
+    }
+}
+
+async fn send_event(worker: &Worker, sender: &mut Sender<'_>, index: u64, database: u8, event: &[u8], key: &[u8]) {
+    let mask = worker.listener.subscriptions.mask();
+    for (kind, word, name, text) in [(b'K', "space", key, event), (b'E', "event", event, key)] {
+        let audience = match mask.map(|mask| mask.selects(kind, event)) {
+            Some(true) => Audience::All,
+            Some(false) if worker.commands().is_redis() => continue,
+            // The clients of other engines rely on getting the events that they subscribe to.
+            Some(false) | None => Audience::AboutKeys,
+        };
+        let channel = [format!("__key{word}@{database}__:").as_bytes(), name].concat();
+        sender.send(index, &channel, text, audience).await;
+    }
+}
+
+/// As in Redis, a cached key belongs to no database.
+async fn send_invalidations(worker: &Worker, sender: &mut Sender<'_>, change: &Change) {
+    if !worker.listener.subscriptions.has(Topic::Flush) {
+        return;
+    }
+    let mut keys: Vec<&Bytes> = match &change.effect {
+        Effect::Keys(keys) => keys.iter().collect(),
+        Effect::Events { events, .. } => events.iter().map(|event| &event.key).collect(),
+        Effect::AnyKey | Effect::Database(_) => return sender.invalidate_all(change.index).await,
+        Effect::Message { .. } => return,
+    };
+    keys.dedup();
+    sender.invalidate(change.index, &keys).await;
+}

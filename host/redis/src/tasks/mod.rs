@@ -1,0 +1,21 @@
+//! The tasks beside the connections: work that takes several turns, or concerns many clients.
+//!
+//! | file | job |
+//! | --- | --- |
+//! | `blocking` | runs the commands whose clients wait for data |
+//! | `lists` `key_counts` | creates the replies to CLIENT LIST, PUBSUB CHANNELS and INFO |
+//! | `follow` `sender` | turns the node's changes into messages, and hands them to subscribers |
+//! | `caches` | tells clients when they can no longer rely on their caches |
+//! | `discovery` | tells clients when they should use another node |
+//! | `reclaim` | takes memory from the connections that hold the most |
+//! | `reload` | takes over a new certificate and new users |
+
+pub(crate) mod blocking;
+pub(crate) mod caches;
+pub(crate) mod discovery;
+pub(crate) mod follow;
+pub(crate) mod key_counts;
+pub(crate) mod lists;
+pub(crate) mod reclaim;
+pub(crate) mod reload;
+mod sender;

@@ -1,0 +1,140 @@
+//! One thread of the listener with its connections: hands them their responses and messages.
+
+pub(crate) mod connections;
+
+use crate::backend::Backend;
+use crate::commands::active::ActiveCommands;
+use crate::commands::table::Commands;
+use crate::connection::Turn;
+use crate::connection::control::Pushed;
+use crate::features::subscriptions::message::Message;
+use crate::options::Options;
+use crate::replies::inbox::{Completion, Ticket};
+use crate::state::ListenerState;
+use crate::state::shared::SharedState;
+use connections::{AllConnections, ConnectionRef};
+use outboard_wire::client::Response;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// What the workers of a listener have in common.
+#[derive(Clone)]
+pub(crate) struct Common {
+    pub(crate) shared: Arc<SharedState>,
+    clients: Arc<AllConnections>,
+}
+
+impl Common {
+    /// `time_us` is the log's time.
+    pub(crate) fn new(options: Options, address: SocketAddr, threads: usize, time_us: u64) -> Common {
+        let clients = Arc::new(AllConnections::new(threads));
+        Common { shared: Arc::new(SharedState::new(options, address, threads, time_us, clients.clone())), clients }
+    }
+}
+
+/// One thread, which all its tasks share.
+pub(crate) struct Worker {
+    pub(crate) listener: ListenerState,
+    /// The connections of all threads.
+    pub(crate) clients: Arc<AllConnections>,
+    commands: ActiveCommands,
+    /// The connections of this thread, by their IDs.
+    served: RefCell<BTreeMap<u64, ConnectionRef>>,
+}
+
+impl Worker {
+    pub(crate) fn new(Common { shared, clients }: Common, thread: usize, backend: impl Backend) -> Worker {
+        let listener = ListenerState::new(shared, thread, backend);
+        Worker { commands: ActiveCommands::new(&listener), listener, clients, served: RefCell::default() }
+    }
+
+    /// Returns the command table for the active engine.
+    pub(crate) fn commands(&self) -> Rc<Commands> {
+        self.commands.current(&self.listener)
+    }
+
+    /// Gives a connection a turn, and queues the requests that it makes.
+    pub(crate) fn turn<T>(&self, work: impl FnOnce(&mut Turn<'_>) -> T) -> T {
+        let listener = &self.listener;
+        listener.submit(|requests| work(&mut Turn { listener, commands: &self.commands, requests }))
+    }
+
+    /// Delivers responses to their connections. Each connection is written to once, and the
+    /// requests that can start now are queued.
+    pub(crate) fn deliver(&self, completions: &mut Vec<(Ticket, Completion)>) {
+        let (listener, now) = (&self.listener, Instant::now());
+        let served = self.served.borrow();
+        let mut touched = Vec::with_capacity(completions.len().min(served.len()));
+        let mut bytes = 0;
+        let mut completions = completions.drain(..).peekable();
+        listener.submit(|requests| {
+            while let Some(id) = completions.peek().map(|(ticket, _)| ticket.connection) {
+                let mut open = served.get(&id).map(|connection| (connection, connection.lock()));
+                while let Some((ticket, completion)) = completions.next_if(|(ticket, _)| ticket.connection == id) {
+                    bytes += completion.counted_bytes();
+                    if let Some((connection, locked)) = &mut open {
+                        if locked.on_completion(ticket.sequence, completion, now, listener) {
+                            touched.push(*connection);
+                        }
+                    } else if let Completion::Answer(Response::Watching { watcher }) = completion {
+                        listener.unwatch(watcher, requests);
+                    }
+                }
+            }
+            let mut turn = Turn { listener, commands: &self.commands, requests };
+            touched.into_iter().for_each(|connection| connection.lock().process_completions(&mut turn));
+        });
+        // The connections count these bytes now.
+        listener.reply_memory().change(bytes, 0);
+    }
+
+    /// Begins to serve a connection that was accepted for this thread.
+    pub(crate) fn adopt(&self, id: u64, connection: ConnectionRef) {
+        self.served.borrow_mut().insert(id, connection);
+    }
+
+    /// Releases everything that a connection of this thread holds, and forgets it.
+    pub(crate) fn remove(&self, id: u64) {
+        let connection = self.served.borrow_mut().remove(&id).expect("a connection is removed once");
+        self.turn(|turn| connection.lock().release(turn));
+        self.clients.remove(self.listener.thread, id);
+    }
+
+    /// Returns the connections of this thread.
+    pub(crate) fn connections(&self) -> Vec<ConnectionRef> {
+        self.served.borrow().values().cloned().collect()
+    }
+
+    /// Returns a connection of this thread, if it is still open.
+    pub(crate) fn connection(&self, id: u64) -> Option<ConnectionRef> {
+        self.served.borrow().get(&id).cloned()
+    }
+
+    /// Sends a message that begins with these words to a subscriber on this thread.
+    pub(crate) fn push_message(&self, id: u64, words: &[&[u8]], message: &Message) -> Pushed {
+        self.served
+            .borrow()
+            .get(&id)
+            .map_or(Pushed::Done(None), |it| it.lock().push_message(words, message, &self.listener))
+    }
+
+    /// Tells a client of this thread that some keys have changed or, without a message, that all
+    /// may have. The connection to which it redirects may belong to any thread.
+    pub(crate) fn push_invalidation(&self, id: u64, keys: Option<&Message>) -> Pushed {
+        let Some(connection) = self.connection(id) else { return Pushed::Done(None) };
+        let Some(options) = connection.lock().session().tracking else { return Pushed::Done(None) };
+        let pushed = match options.redirect.map(|other| (other, self.clients.with_id(other))) {
+            None => connection.lock().push_invalidation(keys, &self.listener),
+            Some((_, Some(other))) => other.lock().push_invalidation(keys, &self.listener),
+            Some((other, None)) => connection.lock().push_broken_redirect(other, &self.listener),
+        };
+        if keys.is_none() && matches!(pushed, Pushed::Done(_)) {
+            self.listener.tracking.remove_all(id);
+        }
+        pushed
+    }
+}
