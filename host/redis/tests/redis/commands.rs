@@ -131,10 +131,25 @@ fn time_returns_the_time_of_the_cluster_and_wait_counts_the_other_replicas() {
 fn wait_comes_behind_the_writes_before_it() {
     let server = Server::start(Fake::start(Order::Held), Options::default());
     let mut client = server.client();
-    client.send("SET a 1\r\nWAIT 1 0\r\n");
-    server.fake.wait_for(1);
+    // A command that does not wait lets the next write start at once.
+    client.send("SET a 1\r\nPING\r\nSET b 1\r\n");
+    server.fake.wait_for(2);
     server.fake.release(None);
-    assert_eq!((client.text(), client.text()), ("+OK\r\n".into(), ":1\r\n".into()));
+    assert_eq!([client.text(), client.text(), client.text()], ["+OK\r\n", "+PONG\r\n", "+OK\r\n"]);
+    for (wait, reply) in [("WAIT 1 0", ":1\r\n"), ("WAITAOF 0 1 0", "*2\r\n:1\r\n:1\r\n")] {
+        let submitted = || server.fake.state().requests.lock().expect("no panics").len();
+        let before = submitted();
+        client.send(format!("SET a 2\r\n{wait}\r\nSET b 2\r\n"));
+        server.fake.wait_for(1);
+        // The listener has had time to go on when it has served another client.
+        assert_eq!(server.client().ask("PING"), "+PONG\r\n");
+        assert_eq!(submitted(), before + 1, "{wait} has run before the first write was acknowledged");
+        server.fake.release(None);
+        assert_eq!([client.text(), client.text()], ["+OK\r\n", reply]);
+        server.fake.wait_for(1);
+        server.fake.release(None);
+        assert_eq!(client.text(), "+OK\r\n");
+    }
 }
 
 #[test]
