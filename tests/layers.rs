@@ -35,7 +35,8 @@ const TESTS: [&str; 6] = ["tests", "tests/engines", "tests/model", "tests/sim", 
 const EXCLUSIVE: [(&str, &str); 3] = [("wasmtime", "host/sandbox"), ("lsm-tree", "host/store"), ("quinn", "host/net")];
 
 /// The crates whose header lists their modules, from the highest down.
-const LAYERED_CRATES: &[&str] = &["host/state", "host/replica", "host/node", "host/interchange", "host/cli"];
+const LAYERED_CRATES: &[&str] =
+    &["host/state", "host/replica", "host/node", "host/redis", "host/interchange", "host/cli"];
 
 /// What the code of a crate must not name, outside its tests.
 const NEVER: [(&str, &[&str]); 2] = [
