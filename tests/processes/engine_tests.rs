@@ -30,7 +30,7 @@ static DESK: LazyLock<Vec<u8>> = LazyLock::new(|| {
     for file in ["Cargo.lock", "rust-toolchain.toml"] {
         std::fs::copy(sdk.join("..").join(file), folder.path().join(file)).expect("the file can be copied");
     }
-    let target_dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("sdk-examples");
+    let target_dir = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("engines");
     let built = Build { manifest, packages: Vec::new(), target_dir, locked: false }.run();
     built.expect("the engine can be built").remove(0).component
 });

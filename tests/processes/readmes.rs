@@ -73,7 +73,7 @@ fn check_demo(text: &str) {
     occupy_default_port();
     let home = tempfile::tempdir().expect("a temporary directory can be created");
     for mut example in examples("README.md", text) {
-        example.line = example.line.replace("cargo run --release --", "outboard");
+        example.line = example.line.replace("cargo run --", "outboard");
         Host::new(home.path()).check(&example);
     }
 }

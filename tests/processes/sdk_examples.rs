@@ -44,7 +44,7 @@ impl Examples {
         let build = Build {
             manifest: folder.join("Cargo.toml"),
             packages: names.map(str::to_owned).to_vec(),
-            target_dir: Path::new(env!("CARGO_TARGET_TMPDIR")).join("sdk-examples"),
+            target_dir: Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("engines"),
             locked: false,
         };
         for built in build.run().expect("the examples can be built") {

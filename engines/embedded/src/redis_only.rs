@@ -1,5 +1,5 @@
 //! The commands that `redis` has and `kv` lacks. Reading them from the manifest would mean compiling
-//! the engine; `host/sandbox/tests/redis.rs` compares the two.
+//! the engine; `host/sandbox/tests/sandbox/redis.rs` compares the two.
 
 /// Their names in capitals, separated by white space.
 const NAMES: &str = "

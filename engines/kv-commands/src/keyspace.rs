@@ -30,7 +30,7 @@ const SWEEP_KEYS_MAX: u32 = 128;
 
 /// The most that FLUSHALL and FLUSHDB remove: a number of keys, and the total length of these keys
 /// in bytes. At these limits, and if every key has an expiry, the command uses most of an entry's
-/// fuel. A test of the sandbox (`host/sandbox/tests/kv.rs`) checks that it is enough.
+/// fuel. A test of the sandbox (`host/sandbox/tests/sandbox/kv.rs`) checks that it is enough.
 const CLEAR_KEYS_MAX: usize = 15_000;
 const CLEAR_BYTES_MAX: usize = 8 << 20;
 

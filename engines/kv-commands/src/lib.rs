@@ -4,7 +4,7 @@
 //! can [extend](outboard_sdk::extension) [`ENGINE`](static@ENGINE), and call them as the functions
 //! of this crate.
 //!
-//! Replies and error texts are the same as those of Redis 7.0, in RESP3 notation. `tests/redis/`
+//! Replies and error texts are the same as those of Redis 7.0, in RESP3 notation. `tests/kv/redis/`
 //! compares them with a real redis-server, with thousands of random sequences of commands. These
 //! differences are intended:
 //!

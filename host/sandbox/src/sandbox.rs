@@ -124,6 +124,11 @@ impl Sandbox {
         &self.inner.spares
     }
 
+    /// Whether the compiled form of a component is saved.
+    pub fn has_compiled(&self, digest: Digest) -> bool {
+        self.inner.cache.as_ref().is_some_and(|cache| cache.file_bytes(digest) > 0)
+    }
+
     /// Deletes the saved compiled form of a component.
     pub fn delete_compiled(&self, digest: Digest) {
         if let Some(cache) = &self.inner.cache {

@@ -2,7 +2,8 @@
 //! second to compile `kv` and five for `redis`, which hundreds of nodes would otherwise repeat.
 //!
 //! The sandbox names and checks each file by its engine and by the compiler's settings, so a file of
-//! an earlier build is either right or ignored.
+//! an earlier build is either right or ignored. The cache is where `target/debug/outboard` looks for
+//! the compiled engines of a package, so the commands and demos that tests start use it too.
 
 use outboard_sandbox::{Digest, Limits, Sandbox};
 use std::fs::{self, DirBuilder};

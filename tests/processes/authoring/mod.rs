@@ -31,7 +31,7 @@ impl Project {
         let tools = [("CARGO_HOME", ".cargo"), ("RUSTUP_HOME", ".rustup")]
             .map(|(name, usual)| (name, std::env::var_os(name).map_or_else(|| home.join(usual), PathBuf::from)));
         let shared = Path::new(env!("CARGO_TARGET_TMPDIR"));
-        let caches = [("CARGO_TARGET_DIR", shared.join("sdk-examples")), ("XDG_CACHE_HOME", shared.join("caches"))];
+        let caches = [("CARGO_TARGET_DIR", shared.join("projects")), ("XDG_CACHE_HOME", shared.join("caches"))];
         let mut line = ["-c", "cd \"$0\" && exec env \"$@\""].map(str::to_owned).to_vec();
         line.push(self.folder.display().to_string());
         line.extend(tools.iter().chain(&caches).map(|(name, path)| format!("{name}={}", path.display())));

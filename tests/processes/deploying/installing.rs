@@ -32,6 +32,14 @@ fn outside_the_readme_leads_from_the_package_to_three_nodes_with_the_data_of_a_r
             ls share/zsh/*/_outboard share/fish/*/outboard.fish"
         ));
     }
+    // Neither program compiles its engine, unless others could have changed the package's files.
+    let compiles = |prefix: &str| {
+        let demo = machine.sh(&format!("{prefix}/bin/outboard -v demo --nodes 1 --exec 'set a 1' 2>&1"));
+        demo.text().contains("compiling an engine")
+    };
+    assert_eq!(["local", "root/usr"].map(compiles), [false, false]);
+    machine.sh("chmod o+w local/lib/outboard/*");
+    assert!(compiles("local"));
     assert_eq!(machine.sh("stat -c %a root/etc/default/outboard").text(), "600", "it may hold a token");
 
     // The machine has its own ports, so the commands run exactly as the page has them.

@@ -18,6 +18,7 @@ pub(crate) mod limits;
 pub(crate) mod manual;
 pub(crate) mod member;
 mod mixed_versions;
+pub(crate) mod precompile;
 pub(crate) mod recover;
 pub(crate) mod redis;
 pub(crate) mod repairs;

@@ -106,6 +106,9 @@ pub(crate) enum Command {
     Completions(manual::CompletionsArgs),
     /// Print the manual page, or write those of all commands to a directory
     Man(manual::ManArgs),
+    /// Compile the embedded engines for a package, so that new nodes start at once
+    #[command(hide = true)]
+    Precompile(crate::commands::precompile::PrecompileArgs),
 }
 
 /// Parses a command line.

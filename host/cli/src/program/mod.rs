@@ -70,6 +70,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
         Command::Explain(args) => return commands::explain::run(&args, &mut out),
         Command::Completions(args) => return commands::manual::completions(&args, Cli::command(), &mut out),
         Command::Man(args) => return commands::manual::man(&args, Cli::command(), &mut out),
+        Command::Precompile(args) => return commands::precompile::run(&args),
         Command::Start(args) => return commands::start::run(args, None, &global),
         Command::Join(args) => return commands::join::run(&global, args, &mut out),
         Command::Demo(_)
@@ -144,6 +145,7 @@ async fn dispatch(global: &Global, command: Command, out: &mut Output) -> Result
         Command::Explain(args) => commands::explain::run(&args, out),
         Command::Completions(args) => commands::manual::completions(&args, Cli::command(), out),
         Command::Man(args) => commands::manual::man(&args, Cli::command(), out),
+        Command::Precompile(args) => commands::precompile::run(&args),
         Command::Start(args) => commands::start::run(args, None, global),
         Command::Join(args) => commands::join::run(global, args, out),
     }
