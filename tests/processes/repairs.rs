@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 /// Starts three nodes whose SET stores a static counter, and restarts a follower, so that its
 /// counter differs. Returns that follower.
 fn cluster_with_a_restarted_node() -> (Cluster, usize) {
-    let cluster = Cluster::create(OUTBOARD, 3);
+    // With more memory the limits would rise, which gives every node a new instance.
+    let cluster = Cluster::create(OUTBOARD, 3).with_arguments(["--memory", "512MiB"].map(str::to_owned));
     let file = cluster.engine_file("counts", &outboard_test_engines::misbehaving(b"counts"));
     let mut cluster = cluster.with_engine(&file).started();
     cluster.run(["put", "secret-key", "secret-value"]).ok();

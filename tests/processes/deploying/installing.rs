@@ -6,6 +6,8 @@ use crate::OUTBOARD;
 use crate::readmes::{examples, without_numbers};
 use outboard_tests::{TEST_TIMEOUT, wait_for};
 
+const DEMO: &str = "demo --engine redis --nodes 1 --exec 'set a 1'";
+
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_the_readme_leads_from_the_package_to_three_nodes_with_the_data_of_a_redis() {
@@ -34,7 +36,7 @@ fn outside_the_readme_leads_from_the_package_to_three_nodes_with_the_data_of_a_r
     }
     // Neither program compiles its engine, unless others could have changed the package's files.
     let compiles = |prefix: &str| {
-        let demo = machine.sh(&format!("{prefix}/bin/outboard -v demo --nodes 1 --exec 'set a 1' 2>&1"));
+        let demo = machine.sh(&format!("OUTBOARD_LOG=info {prefix}/bin/outboard {DEMO} 2>&1"));
         demo.text().contains("compiling an engine")
     };
     assert_eq!(["local", "root/usr"].map(compiles), [false, false]);

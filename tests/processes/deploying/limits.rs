@@ -42,13 +42,18 @@ fn outside_an_engine_that_would_exceed_the_memory_of_the_container_fails_only_it
     wait_for_log(&mut node, "listens on");
     machine.outboard("put a 1").finish().ok();
 
+    // With a custom section of one letter, these are engines that nobody has compiled yet.
+    for (name, engine) in [(b'a', outboard_embedded::REDB), (b'b', outboard_embedded::KV_BASIC)] {
+        let file = machine.home().join(format!("{}.wasm", char::from(name)));
+        std::fs::write(file, [engine, &[0, 2, 1, name]].concat()).expect("the file can be written");
+    }
     set_used(2_000);
-    let refused = machine.outboard("engine push redb").finish();
+    let refused = machine.outboard("engine push a.wasm").finish();
     assert_ne!(refused.code, Some(0), "{refused}");
     refused.assert_stderr(["memory limit of 2048 MiB"]);
     assert_eq!(machine.outboard("call incr a").finish().ok().text(), "2");
     set_used(300);
-    machine.outboard("engine push kv-basic").finish().ok();
+    machine.outboard("engine push b.wasm").finish().ok();
 }
 
 #[test]

@@ -498,6 +498,8 @@ impl Core {
         self.announcements.send_soon();
         out.push(self.send_clock(peer));
         out.push(Action::SendPeer { to: peer, message: PeerMessage::Program(self.format_levels.own_program()) });
+        // The peer's program may have arrived before this node could answer.
+        self.send_capacity(peer, out);
     }
 
     /// The connection to a peer was lost. Retries or answers the requests that were forwarded to

@@ -7,6 +7,7 @@ mod workspace;
 
 use std::num::NonZeroU8;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
 use crate::commands::engine::component::{self, Component};
@@ -65,15 +66,26 @@ pub(crate) async fn run(global: &Global, args: DemoArgs, out: &mut Output) -> Re
     if !args.keep.as_deref().is_some_and(workspace::holds_demo) {
         check_first_engine(&engine)?;
     }
-    if !global.quiet && args.engine == DEFAULT_ENGINE {
-        hint!("starting the nodes; compiling their engine takes about ten seconds");
-    }
+    let waiting = (!global.quiet && args.engine == DEFAULT_ENGINE).then(explain_a_long_start);
     let prepare = || DemoWorkspace::prepare(args.keep.as_deref(), args.nodes.get(), Some(PORT));
     let mut nodes = start(prepare, args.keep.as_deref(), &engine, args.durability.into()).await?;
+    drop(waiting);
     let client = Client::new(&nodes.context, Options { timeout: global.timeout, ..session::options(global) })?;
     let ended = serve(global, &args, &mut nodes, client, &engine, began, out).await;
     let stopped = nodes.stop_all(args.keep.is_some()).await;
     ended.and(stopped)
+}
+
+/// Says why the start takes long, unless the result is dropped soon. A program from a package has
+/// its engines compiled already.
+fn explain_a_long_start() -> Sender<()> {
+    let (waiting, started) = channel();
+    std::thread::spawn(move || {
+        if started.recv_timeout(Duration::from_secs(2)) == Err(RecvTimeoutError::Timeout) {
+            hint!("starting the nodes; compiling their engine takes about ten seconds");
+        }
+    });
+    waiting
 }
 
 /// Starts the nodes in `folder`, or a new cluster of three there. A cluster keeps the ports of its

@@ -21,10 +21,11 @@ fn are_long(machine: &mut TestMachine) -> Vec<bool> {
 #[test]
 fn a_granted_write_behind_a_deferred_one_is_still_known_to_be_long() {
     let mut machine = machine();
-    for command in [engine_command(&LONG), Command::Grant, engine_command(&LONG), engine_command(&LONG)] {
-        machine.push(1_000, command);
-    }
-    assert_eq!(are_long(&mut machine), [true, true, false]);
+    assert_eq!(machine.call(&LONG), Response::Overloaded);
+    machine.apply(Command::Grant);
+    machine.push(1_000, engine_command(&LONG));
+    machine.push(1_000, engine_command(&LONG));
+    assert_eq!(are_long(&mut machine), [true, false]);
 }
 
 #[test]
