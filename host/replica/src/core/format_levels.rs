@@ -55,6 +55,17 @@ impl FormatLevels {
         self.peers.get(&peer).is_some_and(|supported| *supported >= level) && self.own >= level
     }
 
+    /// Like [`FormatLevels::supports`], but also true if the peer has not told its level.
+    pub(super) fn may_support(&self, peer: NodeId, level: u8) -> bool {
+        self.peers.get(&peer).is_none_or(|supported| *supported >= level) && self.own >= level
+    }
+
+    /// A peer has sent a message that needs this level. It does not repeat its level if only this
+    /// node's connection to it was lost.
+    pub(super) fn on_message_of_level(&mut self, peer: NodeId, level: u8) {
+        self.peers.entry(peer).or_insert(level);
+    }
+
     pub(super) fn on_peer_down(&mut self, peer: NodeId) {
         self.peers.remove(&peer);
     }

@@ -197,13 +197,22 @@ impl Core {
     pub(super) fn tend_limits(&mut self, is_pulse: bool, out: &mut Vec<Action>) {
         self.fit_limits();
         if self.note_refusals() || is_pulse {
-            for &peer in &self.connected_peers {
-                self.send_capacity(peer, out);
-                // A new node tells its capacity only if this message has arrived.
-                if self.may_be_too_small_to_join(peer) {
-                    let message = PeerMessage::Program(self.format_levels.own_program());
-                    out.push(Action::SendPeer { to: peer, message });
-                }
+            self.connected_peers.iter().for_each(|peer| self.send_capacity(*peer, out));
+        }
+        if is_pulse {
+            self.repeat_program(out);
+        }
+    }
+
+    /// A peer tells its capacity once it knows this node's format level. If it has not, it may have
+    /// missed that message.
+    fn repeat_program(&mut self, out: &mut Vec<Action>) {
+        for &peer in &self.connected_peers {
+            if self.memory_of(peer).is_none() && self.format_levels.may_support(peer, ENTRY_LIMITS_LEVEL) {
+                let message = PeerMessage::Program(self.format_levels.own_program());
+                out.push(Action::SendPeer { to: peer, message });
+                // The peer takes the message for a restart, and forgets this node's listener.
+                self.announcements.send_soon();
             }
         }
     }
@@ -231,6 +240,9 @@ impl Core {
             self.lifecycle.end();
             self.pending.end("the node is stopping", &mut self.replies);
             out.push(Action::Owner(OwnerAction::End(StopReason::TooLittleMemory(needed))));
+        }
+        if self.connected_peers.contains(&from) {
+            self.format_levels.on_message_of_level(from, ENTRY_LIMITS_LEVEL);
         }
         self.capacities.peers.insert(from, capacity);
     }

@@ -97,8 +97,9 @@ fn seed_82_two_long_writes_do_not_defer_each_other_for_ever() {
 }
 
 #[test]
-fn seed_305_a_new_node_joins_although_the_first_message_of_the_leader_is_lost() {
+fn seeds_305_and_3804_a_lost_message_about_a_format_level_is_repeated() {
     assert_holds(305);
+    assert_holds(3804);
 }
 
 /// Test in the network crate:
