@@ -295,6 +295,7 @@ impl Simulation<'_> {
             if let Err(reason) = live.on_snapshot(NodeId(from as u64 + 1), term, meta, frames, now) {
                 return violation("snapshots", reason);
             }
+            self.queues.on_snapshot();
             self.trace.note(&[12, self.now, to as u64, at.index.0]);
             self.trace.line(self.now, || format!("n{} receives a snapshot at {at}", to + 1));
             let epoch = self.nodes[to].epoch;

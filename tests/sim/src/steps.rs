@@ -9,6 +9,7 @@ use crate::plan::{Fault, MILLI, SECOND};
 use crate::simulation::{Simulation, Step};
 use outboard_node::Halt;
 use outboard_raft::{NodeId, Payload};
+use outboard_wire::client::ResponseFrame;
 use outboard_wire::peer::PeerMessage;
 
 /// Time after its timeout at which a request without a response violates an invariant, in
@@ -16,6 +17,16 @@ use outboard_wire::peer::PeerMessage;
 const RESPONSE_LATE_US: u64 = 2 * SECOND;
 /// How long a node may wait after the leader has said that it still works on a long write.
 const STILL_WORKING_US: u64 = 5 * SECOND;
+/// How long a node may wait to apply a write itself, if the leader has left out its long reply.
+const OWN_REPLY_US: u64 = 30 * SECOND;
+
+/// How long the requests of a node may wait after this message, whatever their timeouts.
+fn patience_us(message: PeerMessage) -> Option<u64> {
+    if let PeerMessage::ForwardReply { response, .. } = &message {
+        return ResponseFrame::is_reply_evicted(response).then_some(OWN_REPLY_US);
+    }
+    matches!(message, PeerMessage::StillWorking { .. }).then_some(STILL_WORKING_US)
+}
 
 impl Simulation<'_> {
     pub(crate) fn on_tick(&mut self, number: usize, epoch: u64) -> Checked {
@@ -130,8 +141,8 @@ impl Simulation<'_> {
         match input {
             Input::Frame { from, bytes } => {
                 let sender = NodeId(from as u64 + 1);
-                if matches!(PeerMessage::decode(&bytes, sender, node.id), Ok(PeerMessage::StillWorking { .. })) {
-                    let late = now.mono_us + STILL_WORKING_US + RESPONSE_LATE_US;
+                if let Some(patience_us) = PeerMessage::decode(&bytes, sender, node.id).ok().and_then(patience_us) {
+                    let late = now.mono_us + patience_us + RESPONSE_LATE_US;
                     node.waiting.iter_mut().for_each(|(.., late_at)| *late_at = late.max(*late_at));
                 }
                 if !live.on_frame(sender, &bytes, now) {

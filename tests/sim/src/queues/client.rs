@@ -62,9 +62,23 @@ struct Attempt {
     id: Option<RequestId>,
     /// An earlier request with this id may have been applied.
     maybe_done: bool,
+    /// A node has received a snapshot meanwhile, so it may never apply the request.
+    maybe_skipped: bool,
+}
+
+impl Attempt {
+    fn may_lose_long_reply(&self) -> bool {
+        self.maybe_done || self.maybe_skipped
+    }
 }
 
 impl QueueClient {
+    pub(super) fn on_snapshot(&mut self) {
+        if let Some(attempt) = self.job.as_mut().and_then(|job| job.attempt.as_mut()) {
+            attempt.maybe_skipped = true;
+        }
+    }
+
     pub(super) fn new(role: Role) -> QueueClient {
         QueueClient { role, round: 0, renewals: 0, node: None, session: None, ticket: 0, job: None }
     }
@@ -184,7 +198,9 @@ impl Simulation<'_> {
                     self.abandon_attempt(client);
                 }
             }
-            Response::ReplyEvicted if is_attempting && state.job().attempt.as_ref().is_some_and(|it| it.maybe_done) => {
+            Response::ReplyEvicted
+                if is_attempting && state.job().attempt.as_ref().is_some_and(Attempt::may_lose_long_reply) =>
+            {
                 self.abandon_attempt(client);
             }
             Response::NotDone(_) | Response::Overloaded | Response::Unknown(_) => {

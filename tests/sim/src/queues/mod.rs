@@ -9,7 +9,8 @@
 //!
 //! An element may be missing only if a client died during an attempt. So a client that leaves while
 //! it waits must take nothing. In some schedules, elements are larger than the replies that a session
-//! keeps. Such a reply may be gone only after the client's node has said that it knows no outcome.
+//! keeps. Such a reply may be gone only after the client's node has said that it knows no outcome,
+//! or if a snapshot has replaced the entry.
 //!
 //! A later push or a new consumer would hide a lost wake-up. So the queues close while the faults
 //! still last: from then on no client begins a command, and those that wait do so forever.
@@ -65,6 +66,11 @@ pub(crate) enum QueueStep {
 }
 
 impl Queues {
+    /// A node has received a snapshot.
+    pub(crate) fn on_snapshot(&mut self) {
+        self.clients.iter_mut().for_each(QueueClient::on_snapshot);
+    }
+
     pub(crate) fn new(plan: &Plan) -> Queues {
         let mut random = Random::of(plan.seed, "queue clients");
         let counts = [(Role::Producer, 1, 2), (Role::Consumer, 1, 4), (Role::Reader, 0, 1)];
