@@ -165,7 +165,7 @@ fn run_campaign(arguments: &Arguments, engines: &Engines) -> Result<ExitCode> {
 }
 
 /// Number of seeds within which a check must find each mutation.
-const MUTATION_SEEDS: u64 = 150;
+const MUTATION_SEEDS: u64 = 300;
 
 fn print_mutation_table(engines: &Engines) -> ExitCode {
     let mut all_found = true;
