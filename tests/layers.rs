@@ -11,17 +11,31 @@ use std::process::Command;
 
 /// The guest side of the engine contract, from the lowest layer up. None of it depends on the host.
 const GUESTS: [&[&str]; 5] = [
-    &["sdk/macros"],
+    &["sdk/macros", "sdk/tables"],
     &["sdk"],
     &[
         "engines/kv-commands",
         "engines/kv-basic",
+        "tests/engines/any-tables",
+        "tests/engines/shop-versions",
         "tests/engines/chaos",
         "tests/engines/chaos-2",
         "tests/engines/chaos-cache",
+        "tests/engines/notary",
+        "tests/engines/chores",
+        "tests/engines/stock",
     ],
     &["engines/redis-commands", "engines/examples/ledger", "engines/examples/ledger-2", "engines/examples/job-queue"],
-    &["engines/kv", "engines/redb", "engines/redis", "engines/examples/rate-limiter"],
+    &[
+        "engines/kv",
+        "engines/redb",
+        "engines/redis",
+        "engines/examples/orders",
+        "engines/examples/rate-limiter",
+        "tests/engines/notary-redis",
+        "tests/engines/chores-kv",
+        "tests/engines/stock-kv",
+    ],
 ];
 
 /// The tool that makes components, and the components that the program carries. Only the highest
@@ -78,7 +92,8 @@ fn a_crate_depends_on_lower_layers_only() {
             for used in workspace.dependencies_of(name) {
                 // The program runs the scripts of an engine's tests with the code of the SDK.
                 let is_tool = tools.contains(&used) || used == "sdk" && name == "host/cli";
-                assert!(below.contains(used) || is_tool, "{name} is not above {used}");
+                // The text that describes an engine's tables is part of the contract.
+                assert!(below.contains(used) || is_tool || used == "sdk/tables", "{name} is not above {used}");
             }
         }
     }

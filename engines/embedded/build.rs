@@ -15,15 +15,19 @@ const ENGINES: [(&str, &str); 4] =
     [("redis-engine", "redis"), ("kv", "kv"), ("kv-basic", "kv-basic"), ("redb-engine", "redb")];
 /// What several engines use.
 const SHARED: [&str; 2] = ["kv-commands", "redis-commands"];
+/// The name of each engine, and the directory of the crate with its `engine!`.
+const DEFINITIONS: [(&str, &str); 4] =
+    [("redis", "redis-commands"), ("kv", "kv-commands"), ("kv-basic", "kv-basic"), ("redb", "redb")];
 /// The crates that an author's engine can depend on.
-const CARRIED_CRATES: [&str; 4] = ["sdk", "sdk/macros", "engines/kv-commands", "engines/redis-commands"];
+const CARRIED_CRATES: [&str; 5] = ["sdk", "sdk/macros", "sdk/tables", "engines/kv-commands", "engines/redis-commands"];
 /// The other files and directories that the program carries.
-const CARRIED: [&str; 18] = [
+const CARRIED: [&str; 20] = [
     "Cargo.toml",
     "Cargo.lock",
     "engines/examples/job-queue/src",
     "engines/examples/ledger/src",
     "engines/examples/ledger-2/src",
+    "engines/examples/orders/src",
     "engines/examples/rate-limiter/src",
     "sdk/LICENSE",
     "sdk/README.md",
@@ -32,6 +36,7 @@ const CARRIED: [&str; 18] = [
     "sdk/LANGUAGES.md",
     "sdk/REFERENCE.md",
     "sdk/REPLACING.md",
+    "sdk/TABLES.md",
     "sdk/TESTING.md",
     "sdk/engine.wit",
     "sdk/js",
@@ -46,6 +51,7 @@ fn main() -> Result<()> {
     let out_dir = PathBuf::from(std::env::var_os("OUT_DIR").context("cargo sets OUT_DIR")?);
     rerun_when_sources_change();
     list_sources(&workspace, &out_dir)?;
+    list_versions(&workspace, &out_dir)?;
 
     let build = Build {
         manifest: workspace.join("Cargo.toml"),
@@ -84,6 +90,17 @@ fn list_sources(workspace: &Path, out_dir: &Path) -> Result<()> {
     }
     entries.sort();
     Ok(std::fs::write(out_dir.join("sources.rs"), format!("&[\n{}]", entries.concat()))?)
+}
+
+/// Writes the expression for `VERSIONS`.
+fn list_versions(workspace: &Path, out_dir: &Path) -> Result<()> {
+    let mut versions = Vec::new();
+    for (name, folder) in DEFINITIONS {
+        let source = std::fs::read_to_string(workspace.join("engines").join(folder).join("src/lib.rs"))?;
+        let version = source.lines().find_map(|line| line.trim().strip_prefix("version: \"")?.split('"').next());
+        versions.push((name, version.with_context(|| format!("{folder} has no line with its version"))?.to_owned()));
+    }
+    Ok(std::fs::write(out_dir.join("versions.rs"), format!("{versions:?}"))?)
 }
 
 /// Returns the target directory for engines. `OUT_DIR` is `<target>/<profile>/build/<package>/out`.

@@ -18,6 +18,10 @@ declare module "outboard:engine/changes@0.4.0" {
   export function publish(channel: Uint8Array, text: Uint8Array): void;
 }
 
+declare module "outboard:engine/callers@0.4.0" {
+  export function current(): { tag: "user" | "client"; val: string } | undefined;
+}
+
 declare module "outboard:engine/log@0.4.0" {
   export function write(level: "trace" | "debug" | "info" | "warn" | "error", message: string): void;
 }

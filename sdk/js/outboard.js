@@ -5,6 +5,7 @@
 // the log, `Math.random` is seeded anew for each command, and `console` writes to the node's log.
 
 /// <reference path="./contract.d.ts" />
+import * as callers from "outboard:engine/callers@0.4.0";
 import * as changes from "outboard:engine/changes@0.4.0";
 import * as log from "outboard:engine/log@0.4.0";
 import * as tables from "outboard:engine/tables@0.4.0";
@@ -42,6 +43,16 @@ export class View {
   constructor(nowMs) {
     /** The time of the log, in milliseconds since 1970. */
     this.nowMs = nowMs;
+  }
+
+  /**
+   * Returns who has sent the command: `user:NAME` for a Redis user, `client:NAME` for a native
+   * client, and nothing for what a node runs itself.
+   * @returns {string | undefined}
+   */
+  caller() {
+    const caller = callers.current();
+    return caller && `${caller.tag}:${caller.val}`;
   }
 
   /**
@@ -161,7 +172,7 @@ export function engine({ name, version, layout, reads = [], commands }) {
   };
 
   return {
-    commands: { describe: () => manifest, open() {}, apply: run, query: run },
+    commands: { describe: () => manifest, describeTables: () => "", open() {}, apply: run, query: run },
     conversion: {
       convert() {
         throw "this engine converts no tables";

@@ -19,7 +19,7 @@ from typing import ClassVar, NewType, get_type_hints
 from componentize_py_types import Err
 from wit_world import exports
 from wit_world.exports import conversion
-from wit_world.imports import changes, log, tables, types
+from wit_world.imports import callers, changes, log, tables, types
 
 Key = NewType("Key", bytes)
 """An argument that is a key. Keys come before all other arguments."""
@@ -50,6 +50,13 @@ class View:
     def __init__(self, now_ms: int) -> None:
         self.now_ms = now_ms
         """The time of the log, in milliseconds since 1970."""
+
+    def caller(self) -> str | None:
+        """Returns `user:NAME` for a Redis user, `client:NAME` for a native client, and `None` for a node itself."""
+        caller = callers.current()
+        if caller is None:
+            return None
+        return f"{'user' if isinstance(caller, callers.Caller_User) else 'client'}:{caller.value}"
 
     def get(self, table: int, key: bytes) -> bytes | None:
         """Returns the value of a key."""
@@ -238,6 +245,9 @@ class Commands(exports.Commands):
 
     def describe(self) -> types.Manifest:
         return Engine.current.manifest
+
+    def describe_tables(self) -> str:
+        return ""
 
     def open(self) -> None:
         sys.stdout = _Log()

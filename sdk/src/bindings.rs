@@ -220,6 +220,19 @@ pub mod outboard {
                 /// `HOUSEKEEPING-WATCH key…` (a write) runs before a client begins to watch keys. It removes
                 /// those that have expired, and returns the last millisecond in which all others exist, or nil.
                 /// A transaction of that client fails after this time.
+                ///
+                /// An engine that has `HOUSEKEEPING-PATTERNS patterns name argument…` (a write) and
+                /// `HOUSEKEEPING-PATTERNS_RO` (a read) gets every command of a user with key patterns through
+                /// them: the first in `apply`, the second in `query`. They run the command in their arguments
+                /// so that it uses and reveals only keys and channels that match one of the `patterns`, which
+                /// are globs separated by spaces. With other engines, such a user can run only commands that
+                /// declare their `keys`.
+                ///
+                /// `HOUSEKEEPING-RULES rules name argument…` and `HOUSEKEEPING-RULES_RO` get the scripts of a
+                /// user that is limited to certain commands in the same way, before those two. The script may
+                /// call only what the `rules` allow. They are separated by spaces, as in `-@all +get +@read`,
+                /// and the last one that names a command, its first word or its category decides. With other
+                /// engines, such a user cannot run scripts.
                 pub commands: _rt::Vec<CommandSpec>,
             }
             impl ::core::fmt::Debug for Manifest {
@@ -295,6 +308,68 @@ pub mod outboard {
                         _ => _rt::invalid_enum_discriminant(),
                     };
                     result7
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Like `get`, for a key that a client wants to read. It also counts a hit if there is a value, and
+            /// a miss if there is none. INFO shows the sums of the commands that have replied.
+            #[allow(async_fn_in_trait)]
+            pub fn get_counted(table: u32, key: &[u8]) -> Option<Bytes> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea([::core::mem::MaybeUninit<u8>; 3 * ::core::mem::size_of::<*const u8>()]);
+                    let mut ret_area =
+                        RetArea([::core::mem::MaybeUninit::uninit(); 3 * ::core::mem::size_of::<*const u8>()]);
+                    let vec0 = key;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.4.0")]
+                    unsafe extern "C" {
+                        #[link_name = "get-counted"]
+                        fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import2(_rt::as_i32(&table), ptr0.cast_mut(), len0, ptr1);
+                    let l3 = i32::from(*ptr1.add(0).cast::<u8>());
+                    let result7 = match l3 {
+                        0 => None,
+                        1 => {
+                            let e = {
+                                let l4 = *ptr1.add(::core::mem::size_of::<*const u8>()).cast::<*mut u8>();
+                                let l5 = *ptr1.add(2 * ::core::mem::size_of::<*const u8>()).cast::<usize>();
+                                let len6 = l5;
+                                <_ as From<_rt::Vec<_>>>::from(_rt::Vec::from_raw_parts(l4.cast(), len6, len6))
+                            };
+                            Some(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result7
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Changes the hits and the misses of the running command. (-1, 1) turns a hit of `get-counted`
+            /// into a miss, for example because the record has expired.
+            #[allow(async_fn_in_trait)]
+            pub fn count_lookups(hits: i8, misses: i8) -> () {
+                unsafe {
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/tables@0.4.0")]
+                    unsafe extern "C" {
+                        #[link_name = "count-lookups"]
+                        fn wit_import0(_: i32, _: i32);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import0(_: i32, _: i32) {
+                        unreachable!()
+                    }
+                    wit_import0(_rt::as_i32(&hits), _rt::as_i32(&misses));
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
@@ -567,7 +642,7 @@ pub mod outboard {
             /// Reports that something has happened to a key, for clients that watch it or follow the changes.
             /// `event` has up to 64 bytes, such as `set` or `expired`. With an empty event, only transactions
             /// that watch the key notice the change. If the reports of a log entry exceed 4 MiB, the host
-            /// assumes that any key may have changed.
+            /// assumes that any key may have changed. INFO counts the events `expired`.
             #[allow(async_fn_in_trait)]
             pub fn report(database: u32, key: &[u8], event: &str) -> () {
                 unsafe {
@@ -591,7 +666,9 @@ pub mod outboard {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// Reports that any key of a database may have changed. It also wakes all who wait there.
+            /// Reports that any key of a database may have changed. It also wakes all who wait there. If the
+            /// command has emptied the database, it may report the event `flushed` for each of its keys just
+            /// before. Clients that follow the changes then get these keys in place of "any key".
             #[allow(async_fn_in_trait)]
             pub fn report_all(database: u32) -> () {
                 unsafe {
@@ -654,6 +731,30 @@ pub mod outboard {
                         unreachable!()
                     }
                     wit_import2(ptr0.cast_mut(), len0, ptr1.cast_mut(), len1);
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Returns how many subscriptions on all nodes get a message to this channel: those to the channel,
+            /// and those to patterns that fit it, of which at most 1,000 are tried. The number is replicated
+            /// state. It includes the subscribers of a node that has ended until the leader notices that.
+            #[allow(async_fn_in_trait)]
+            pub fn subscribers(channel: &[u8]) -> u64 {
+                unsafe {
+                    let vec0 = channel;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/changes@0.4.0")]
+                    unsafe extern "C" {
+                        #[link_name = "subscribers"]
+                        fn wit_import1(_: *mut u8, _: usize) -> i64;
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8, _: usize) -> i64 {
+                        unreachable!()
+                    }
+                    let ret = wit_import1(ptr0.cast_mut(), len0);
+                    ret as u64
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
@@ -840,6 +941,94 @@ pub mod outboard {
                         unreachable!()
                     }
                     wit_import1(_rt::as_i32(&database), ptr0.cast_mut(), len0, _rt::as_i32(&count));
+                }
+            }
+        }
+        /// Who has sent a command. Log entries have their callers only for engines that import this
+        /// interface.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod callers {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            /// A client that a node has authenticated, with its name.
+            #[derive(Clone)]
+            pub enum Caller {
+                /// A user of the Redis listener. Without a users file, it is `default`.
+                User(_rt::String),
+                /// A client of the native protocol, with the name in its certificate.
+                Client(_rt::String),
+            }
+            impl ::core::fmt::Debug for Caller {
+                fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+                    match self {
+                        Caller::User(e) => f.debug_tuple("Caller::User").field(e).finish(),
+                        Caller::Client(e) => f.debug_tuple("Caller::Client").field(e).finish(),
+                    }
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Returns the caller of the running command, which is the same on every node. It is none for
+            /// what a node runs itself, such as housekeeping, and outside of `apply` and `query`.
+            #[allow(async_fn_in_trait)]
+            pub fn current() -> Option<Caller> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea([::core::mem::MaybeUninit<u8>; 4 * ::core::mem::size_of::<*const u8>()]);
+                    let mut ret_area =
+                        RetArea([::core::mem::MaybeUninit::uninit(); 4 * ::core::mem::size_of::<*const u8>()]);
+                    let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "outboard:engine/callers@0.4.0")]
+                    unsafe extern "C" {
+                        #[link_name = "current"]
+                        fn wit_import1(_: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import1(ptr0);
+                    let l2 = i32::from(*ptr0.add(0).cast::<u8>());
+                    let result11 = match l2 {
+                        0 => None,
+                        1 => {
+                            let e = {
+                                let l3 = i32::from(*ptr0.add(::core::mem::size_of::<*const u8>()).cast::<u8>());
+                                let v10 = match l3 {
+                                    0 => {
+                                        let e10 = {
+                                            let l4 =
+                                                *ptr0.add(2 * ::core::mem::size_of::<*const u8>()).cast::<*mut u8>();
+                                            let l5 = *ptr0.add(3 * ::core::mem::size_of::<*const u8>()).cast::<usize>();
+                                            let len6 = l5;
+                                            let bytes6 = _rt::Vec::from_raw_parts(l4.cast(), len6, len6);
+                                            _rt::string_lift(bytes6)
+                                        };
+                                        Caller::User(e10)
+                                    }
+                                    n => {
+                                        debug_assert_eq!(n, 1, "invalid enum discriminant");
+                                        let e10 = {
+                                            let l7 =
+                                                *ptr0.add(2 * ::core::mem::size_of::<*const u8>()).cast::<*mut u8>();
+                                            let l8 = *ptr0.add(3 * ::core::mem::size_of::<*const u8>()).cast::<usize>();
+                                            let len9 = l8;
+                                            let bytes9 = _rt::Vec::from_raw_parts(l7.cast(), len9, len9);
+                                            _rt::string_lift(bytes9)
+                                        };
+                                        Caller::Client(e10)
+                                    }
+                                };
+                                v10
+                            };
+                            Some(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result11
                 }
             }
         }
@@ -1241,6 +1430,32 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[allow(non_snake_case, unused_unsafe)]
+                pub unsafe fn _export_describe_tables_cabi<T_: Guest>() -> *mut u8 {
+                    unsafe {
+                        #[cfg(target_arch = "wasm32")]
+                        _rt::run_ctors_once();
+                        let result0 = { T_::describe_tables() };
+                        let ptr1 = (&raw mut _RET_AREA.0).cast::<u8>();
+                        let vec2 = (result0.into_bytes()).into_boxed_slice();
+                        let ptr2 = vec2.as_ptr().cast::<u8>();
+                        let len2 = vec2.len();
+                        ::core::mem::forget(vec2);
+                        *ptr1.add(::core::mem::size_of::<*const u8>()).cast::<usize>() = len2;
+                        *ptr1.add(0).cast::<*mut u8>() = ptr2.cast_mut();
+                        ptr1
+                    }
+                }
+                #[doc(hidden)]
+                #[allow(non_snake_case)]
+                pub unsafe fn __post_return_describe_tables<T_: Guest>(arg0: *mut u8) {
+                    unsafe {
+                        let l0 = *arg0.add(0).cast::<*mut u8>();
+                        let l1 = *arg0.add(::core::mem::size_of::<*const u8>()).cast::<usize>();
+                        _rt::cabi_dealloc(l0, l1, 1);
+                    }
+                }
+                #[doc(hidden)]
+                #[allow(non_snake_case, unused_unsafe)]
                 pub unsafe fn _export_open_cabi<T_: Guest>() {
                     unsafe {
                         #[cfg(target_arch = "wasm32")]
@@ -1415,6 +1630,12 @@ pub mod exports {
                     /// only if the call fails.
                     #[allow(async_fn_in_trait)]
                     fn describe() -> Manifest;
+                    /// Continues the manifest with a description of the engine's tables: their names, numbers, fields
+                    /// and indexes, in at most 256 KiB of the text that `sdk/tables` defines. A cluster keeps it with
+                    /// the data, and refuses a change of the engine that would lose or misread rows. If the text is
+                    /// empty, or the component lacks this export, the tables are not checked.
+                    #[allow(async_fn_in_trait)]
+                    fn describe_tables() -> _rt::String;
                     /// Prepares a new instance, for example by filling caches from the tables. Called once, before
                     /// the first command. The tables are read-only. The call has its own budget of instructions.
                     #[allow(async_fn_in_trait)]
@@ -1443,28 +1664,37 @@ pub mod exports {
                         "cabi_post_outboard:engine/commands@0.4.0#describe")] unsafe
                         extern "C" fn _post_return_describe(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_describe::<$ty > (arg0) } }
-                        #[unsafe (export_name = "outboard:engine/commands@0.4.0#open")]
-                        unsafe extern "C" fn export_open() { unsafe {
-                        $($path_to_types)*:: _export_open_cabi::<$ty > () } } #[unsafe
-                        (export_name = "outboard:engine/commands@0.4.0#apply")] unsafe
-                        extern "C" fn export_apply(arg0 : i64, arg1 : i64, arg2 : i64,
-                        arg3 : i32, arg4 : i32, arg5 : i32, arg6 : i32, arg7 : i32, arg8
-                        : * mut u8, arg9 : usize,) -> * mut u8 { unsafe {
-                        $($path_to_types)*:: _export_apply_cabi::<$ty > (arg0, arg1,
-                        arg2, arg3, arg4, arg5, arg6, arg7, arg8, arg9) } } #[unsafe
-                        (export_name = "cabi_post_outboard:engine/commands@0.4.0#apply")]
-                        unsafe extern "C" fn _post_return_apply(arg0 : * mut u8,) {
-                        unsafe { $($path_to_types)*:: __post_return_apply::<$ty > (arg0)
-                        } } #[unsafe (export_name =
-                        "outboard:engine/commands@0.4.0#query")] unsafe extern "C" fn
-                        export_query(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4
+                        #[unsafe (export_name =
+                        "outboard:engine/commands@0.4.0#describe-tables")] unsafe extern
+                        "C" fn export_describe_tables() -> * mut u8 { unsafe {
+                        $($path_to_types)*:: _export_describe_tables_cabi::<$ty > () } }
+                        #[unsafe (export_name =
+                        "cabi_post_outboard:engine/commands@0.4.0#describe-tables")]
+                        unsafe extern "C" fn _post_return_describe_tables(arg0 : * mut
+                        u8,) { unsafe { $($path_to_types)*::
+                        __post_return_describe_tables::<$ty > (arg0) } } #[unsafe
+                        (export_name = "outboard:engine/commands@0.4.0#open")] unsafe
+                        extern "C" fn export_open() { unsafe { $($path_to_types)*::
+                        _export_open_cabi::<$ty > () } } #[unsafe (export_name =
+                        "outboard:engine/commands@0.4.0#apply")] unsafe extern "C" fn
+                        export_apply(arg0 : i64, arg1 : i64, arg2 : i64, arg3 : i32, arg4
                         : i32, arg5 : i32, arg6 : i32, arg7 : i32, arg8 : * mut u8, arg9
                         : usize,) -> * mut u8 { unsafe { $($path_to_types)*::
-                        _export_query_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
+                        _export_apply_cabi::<$ty > (arg0, arg1, arg2, arg3, arg4, arg5,
                         arg6, arg7, arg8, arg9) } } #[unsafe (export_name =
-                        "cabi_post_outboard:engine/commands@0.4.0#query")] unsafe extern
-                        "C" fn _post_return_query(arg0 : * mut u8,) { unsafe {
-                        $($path_to_types)*:: __post_return_query::<$ty > (arg0) } } };
+                        "cabi_post_outboard:engine/commands@0.4.0#apply")] unsafe extern
+                        "C" fn _post_return_apply(arg0 : * mut u8,) { unsafe {
+                        $($path_to_types)*:: __post_return_apply::<$ty > (arg0) } }
+                        #[unsafe (export_name = "outboard:engine/commands@0.4.0#query")]
+                        unsafe extern "C" fn export_query(arg0 : i64, arg1 : i64, arg2 :
+                        i64, arg3 : i32, arg4 : i32, arg5 : i32, arg6 : i32, arg7 : i32,
+                        arg8 : * mut u8, arg9 : usize,) -> * mut u8 { unsafe {
+                        $($path_to_types)*:: _export_query_cabi::<$ty > (arg0, arg1,
+                        arg2, arg3, arg4, arg5, arg6, arg7, arg8, arg9) } } #[unsafe
+                        (export_name = "cabi_post_outboard:engine/commands@0.4.0#query")]
+                        unsafe extern "C" fn _post_return_query(arg0 : * mut u8,) {
+                        unsafe { $($path_to_types)*:: __post_return_query::<$ty > (arg0)
+                        } } };
                     };
                 }
                 #[doc(hidden)]
@@ -2050,6 +2280,13 @@ mod _rt {
             self as i64
         }
     }
+    pub unsafe fn string_lift(bytes: Vec<u8>) -> String {
+        if cfg!(debug_assertions) {
+            String::from_utf8(bytes).unwrap()
+        } else {
+            unsafe { String::from_utf8_unchecked(bytes) }
+        }
+    }
     #[cfg(target_arch = "wasm32")]
     pub fn run_ctors_once() {
         wit_bindgen::rt::run_ctors_once();
@@ -2062,13 +2299,6 @@ mod _rt {
         unsafe {
             let layout = alloc::Layout::from_size_align_unchecked(size, align);
             alloc::dealloc(ptr, layout);
-        }
-    }
-    pub unsafe fn string_lift(bytes: Vec<u8>) -> String {
-        if cfg!(debug_assertions) {
-            String::from_utf8(bytes).unwrap()
-        } else {
-            unsafe { String::from_utf8_unchecked(bytes) }
         }
     }
     extern crate alloc as alloc_crate;
@@ -2107,10 +2337,10 @@ macro_rules! __export_engine_impl {
         const _ : () = { #[cfg(target_arch = "wasm32")] #[unsafe (link_section =
         "component-type:wit-bindgen:0.60.0:outboard:engine@0.4.0:engine:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2177] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2375] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x84\x10\x01A\x02\x01\
-A\x15\x01B\x1a\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xca\x11\x01A\x02\x01\
+A\x17\x01B\x1a\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\
 \x03\x05indexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databa\
 sey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07c\
 ontext\x03\0\x06\x01r\x03\x05firsty\x04lastz\x04stepy\x04\0\x0dkey-positions\x03\
@@ -2122,46 +2352,51 @@ ts-miny\x0darguments-max\x0a\x04keys\x09\x04\0\x0ccommand-spec\x03\0\x0b\x01r\x0
 \x0b\x04names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\x09publishe\
 s\x16\x06caches\x7f\x09databasesy\x0creports-keys\x7f\x0elong-arguments\x7f\x08c\
 ommands\x17\x04\0\x08manifest\x03\0\x18\x03\0\x1boutboard:engine/types@0.4.0\x05\
-\0\x02\x03\0\0\x05bytes\x02\x03\0\0\x06packed\x01B\x19\x02\x03\x02\x01\x01\x04\0\
+\0\x02\x03\0\0\x05bytes\x02\x03\0\0\x06packed\x01B\x1c\x02\x03\x02\x01\x01\x04\0\
 \x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\x02\x01k\x01\x01@\x02\
-\x05tabley\x03key\x01\0\x04\x04\0\x03get\x01\x05\x01@\x03\x05tabley\x03key\x01\x05\
-value\x01\x01\0\x04\0\x03put\x01\x06\x01@\x02\x05tabley\x03key\x01\0\x7f\x04\0\x06\
-delete\x01\x07\x01@\x02\x05tabley\x03key\x01\x01\0\x04\0\x06remove\x01\x08\x01@\x01\
-\x05tabley\x01\0\x04\0\x05clear\x01\x09\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04\
-swap\x01\x0a\x01@\x05\x05tabley\x05start\x01\x03end\x04\x05limity\x07reverse\x7f\
-\0\x03\x04\0\x04scan\x01\x0b\x01@\x01\x05tabley\0w\x04\0\x05count\x01\x0c\x01kw\x01\
-o\x02\x03\x0d\x01@\x03\x05tabley\x08positionw\x05limity\0\x0e\x04\0\x09list-keys\
-\x01\x0f\x03\0\x1coutboard:engine/tables@0.4.0\x05\x03\x02\x03\0\0\x06change\x02\
-\x03\0\0\x06layout\x01B\x12\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\
-\x01\x04\x04\0\x06change\x03\0\x02\x02\x03\x02\x01\x05\x04\0\x06layout\x03\0\x04\
-\x01@\x03\x08databasey\x03key\x01\x05events\x01\0\x04\0\x06report\x01\x06\x01@\x01\
-\x08databasey\x01\0\x04\0\x0areport-all\x01\x07\x01@\x01\x03key\x01\x01\0\x04\0\x0a\
-report-key\x01\x08\x01@\x02\x07channel\x01\x04text\x01\x01\0\x04\0\x07publish\x01\
-\x09\x01@\x01\x06layout\x05\x01\0\x04\0\x0dreport-layout\x01\x0a\x01@\x01\x06cha\
-nge\x03\x01\0\x04\0\x0dreport-record\x01\x0b\x03\0\x1doutboard:engine/changes@0.\
-4.0\x05\x06\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\
-\x04\0\x06packed\x03\0\x02\x01@\x04\x04keys\x03\x05class\x01\x0atimeout-msw\x05r\
-etry\x03\x01\0\x04\0\x04wait\x01\x04\x01@\x03\x08databasey\x03key\x01\x05county\x01\
-\0\x04\0\x04wake\x01\x05\x03\0\x1doutboard:engine/waiting@0.4.0\x05\x07\x01B\x04\
+\x05tabley\x03key\x01\0\x04\x04\0\x03get\x01\x05\x04\0\x0bget-counted\x01\x05\x01\
+@\x02\x04hits~\x06misses~\x01\0\x04\0\x0dcount-lookups\x01\x06\x01@\x03\x05table\
+y\x03key\x01\x05value\x01\x01\0\x04\0\x03put\x01\x07\x01@\x02\x05tabley\x03key\x01\
+\0\x7f\x04\0\x06delete\x01\x08\x01@\x02\x05tabley\x03key\x01\x01\0\x04\0\x06remo\
+ve\x01\x09\x01@\x01\x05tabley\x01\0\x04\0\x05clear\x01\x0a\x01@\x02\x03oney\x05o\
+thery\x01\0\x04\0\x04swap\x01\x0b\x01@\x05\x05tabley\x05start\x01\x03end\x04\x05\
+limity\x07reverse\x7f\0\x03\x04\0\x04scan\x01\x0c\x01@\x01\x05tabley\0w\x04\0\x05\
+count\x01\x0d\x01kw\x01o\x02\x03\x0e\x01@\x03\x05tabley\x08positionw\x05limity\0\
+\x0f\x04\0\x09list-keys\x01\x10\x03\0\x1coutboard:engine/tables@0.4.0\x05\x03\x02\
+\x03\0\0\x06change\x02\x03\0\0\x06layout\x01B\x14\x02\x03\x02\x01\x01\x04\0\x05b\
+ytes\x03\0\0\x02\x03\x02\x01\x04\x04\0\x06change\x03\0\x02\x02\x03\x02\x01\x05\x04\
+\0\x06layout\x03\0\x04\x01@\x03\x08databasey\x03key\x01\x05events\x01\0\x04\0\x06\
+report\x01\x06\x01@\x01\x08databasey\x01\0\x04\0\x0areport-all\x01\x07\x01@\x01\x03\
+key\x01\x01\0\x04\0\x0areport-key\x01\x08\x01@\x02\x07channel\x01\x04text\x01\x01\
+\0\x04\0\x07publish\x01\x09\x01@\x01\x07channel\x01\0w\x04\0\x0bsubscribers\x01\x0a\
+\x01@\x01\x06layout\x05\x01\0\x04\0\x0dreport-layout\x01\x0b\x01@\x01\x06change\x03\
+\x01\0\x04\0\x0dreport-record\x01\x0c\x03\0\x1doutboard:engine/changes@0.4.0\x05\
+\x06\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\
+\0\x06packed\x03\0\x02\x01@\x04\x04keys\x03\x05class\x01\x0atimeout-msw\x05retry\
+\x03\x01\0\x04\0\x04wait\x01\x04\x01@\x03\x08databasey\x03key\x01\x05county\x01\0\
+\x04\0\x04wake\x01\x05\x03\0\x1doutboard:engine/waiting@0.4.0\x05\x07\x01B\x05\x01\
+q\x02\x04user\x01s\0\x06client\x01s\0\x04\0\x06caller\x03\0\0\x01k\x01\x01@\0\0\x02\
+\x04\0\x07current\x01\x03\x03\0\x1doutboard:engine/callers@0.4.0\x05\x08\x01B\x04\
 \x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05level\x03\0\0\x01@\
 \x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x19outboard:eng\
-ine/log@0.4.0\x05\x08\x02\x03\0\0\x06moment\x02\x03\0\0\x07context\x02\x03\0\0\x08\
-manifest\x01B\x12\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\
-\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\x09\x04\0\x06moment\x03\0\x04\x02\x03\
-\x02\x01\x0a\x04\0\x07context\x03\0\x06\x02\x03\x02\x01\x0b\x04\0\x08manifest\x03\
-\0\x08\x01@\0\0\x09\x04\0\x08describe\x01\x0a\x01@\0\x01\0\x04\0\x04open\x01\x0b\
-\x01j\x01\x01\x01s\x01@\x03\x02at\x05\x07context\x07\x07command\x03\0\x0c\x04\0\x05\
-apply\x01\x0d\x04\0\x05query\x01\x0d\x04\0\x1eoutboard:engine/commands@0.4.0\x05\
-\x0c\x01B\x15\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x05\x04\
-\0\x06layout\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x06change\x03\0\x04\x01m\x03\x07\
-rebuilt\x07altered\x07dropped\x04\0\x04fate\x03\0\x06\x01r\x02\x05tabley\x04fate\
-\x07\x04\0\x09exception\x03\0\x08\x01p\x05\x01j\0\x01s\x01@\x03\x06source\x03\x06\
-target\x03\x07changes\x0a\0\x0b\x04\0\x07convert\x01\x0c\x01o\x02y\x01\x01k\x0d\x01\
-@\x02\x05after\x0e\x05limity\0\x0a\x04\0\x07records\x01\x0f\x01p\x09\x01@\x02\x06\
-source\x03\x06target\x03\0\x10\x04\0\x0aexceptions\x01\x11\x04\0\x20outboard:eng\
-ine/conversion@0.4.0\x05\x0d\x04\0\x1coutboard:engine/engine@0.4.0\x04\0\x0b\x0c\
-\x01\0\x06engine\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-componen\
-t\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+ine/log@0.4.0\x05\x09\x02\x03\0\0\x06moment\x02\x03\0\0\x07context\x02\x03\0\0\x08\
+manifest\x01B\x14\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\
+\x04\0\x06packed\x03\0\x02\x02\x03\x02\x01\x0a\x04\0\x06moment\x03\0\x04\x02\x03\
+\x02\x01\x0b\x04\0\x07context\x03\0\x06\x02\x03\x02\x01\x0c\x04\0\x08manifest\x03\
+\0\x08\x01@\0\0\x09\x04\0\x08describe\x01\x0a\x01@\0\0s\x04\0\x0fdescribe-tables\
+\x01\x0b\x01@\0\x01\0\x04\0\x04open\x01\x0c\x01j\x01\x01\x01s\x01@\x03\x02at\x05\
+\x07context\x07\x07command\x03\0\x0d\x04\0\x05apply\x01\x0e\x04\0\x05query\x01\x0e\
+\x04\0\x1eoutboard:engine/commands@0.4.0\x05\x0d\x01B\x15\x02\x03\x02\x01\x01\x04\
+\0\x05bytes\x03\0\0\x02\x03\x02\x01\x05\x04\0\x06layout\x03\0\x02\x02\x03\x02\x01\
+\x04\x04\0\x06change\x03\0\x04\x01m\x03\x07rebuilt\x07altered\x07dropped\x04\0\x04\
+fate\x03\0\x06\x01r\x02\x05tabley\x04fate\x07\x04\0\x09exception\x03\0\x08\x01p\x05\
+\x01j\0\x01s\x01@\x03\x06source\x03\x06target\x03\x07changes\x0a\0\x0b\x04\0\x07\
+convert\x01\x0c\x01o\x02y\x01\x01k\x0d\x01@\x02\x05after\x0e\x05limity\0\x0a\x04\
+\0\x07records\x01\x0f\x01p\x09\x01@\x02\x06source\x03\x06target\x03\0\x10\x04\0\x0a\
+exceptions\x01\x11\x04\0\x20outboard:engine/conversion@0.4.0\x05\x0e\x04\0\x1cou\
+tboard:engine/engine@0.4.0\x04\0\x0b\x0c\x01\0\x06engine\x03\0\0\0G\x09producers\
+\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60\
+.0";
         };
     };
 }
@@ -2171,9 +2406,9 @@ pub use __export_engine_impl as export_component;
 #[unsafe(link_section = "component-type:wit-bindgen:0.60.0:outboard:engine@0.4.0:engine-with-all-of-its-exports-removed:encoded world")]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 1709] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x90\x0c\x01A\x02\x01\
-A\x0e\x01B\x1a\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 1882] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xbd\x0d\x01A\x02\x01\
+A\x10\x01B\x1a\x01p}\x04\0\x05bytes\x03\0\0\x01p}\x04\0\x06packed\x03\0\x02\x01r\
 \x03\x05indexw\x07time-msw\x04seedw\x04\0\x06moment\x03\0\x04\x01r\x05\x08databa\
 sey\x08protocol}\x0bkeeps-going\x7f\x08may-wait\x7f\x0ahas-waited\x7f\x04\0\x07c\
 ontext\x03\0\x06\x01r\x03\x05firsty\x04lastz\x04stepy\x04\0\x0dkey-positions\x03\
@@ -2185,30 +2420,34 @@ ts-miny\x0darguments-max\x0a\x04keys\x09\x04\0\x0ccommand-spec\x03\0\x0b\x01r\x0
 \x0b\x04names\x07versions\x06layout\x0e\x05reads\x14\x08converts\x15\x09publishe\
 s\x16\x06caches\x7f\x09databasesy\x0creports-keys\x7f\x0elong-arguments\x7f\x08c\
 ommands\x17\x04\0\x08manifest\x03\0\x18\x03\0\x1boutboard:engine/types@0.4.0\x05\
-\0\x02\x03\0\0\x05bytes\x02\x03\0\0\x06packed\x01B\x19\x02\x03\x02\x01\x01\x04\0\
+\0\x02\x03\0\0\x05bytes\x02\x03\0\0\x06packed\x01B\x1c\x02\x03\x02\x01\x01\x04\0\
 \x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\0\x06packed\x03\0\x02\x01k\x01\x01@\x02\
-\x05tabley\x03key\x01\0\x04\x04\0\x03get\x01\x05\x01@\x03\x05tabley\x03key\x01\x05\
-value\x01\x01\0\x04\0\x03put\x01\x06\x01@\x02\x05tabley\x03key\x01\0\x7f\x04\0\x06\
-delete\x01\x07\x01@\x02\x05tabley\x03key\x01\x01\0\x04\0\x06remove\x01\x08\x01@\x01\
-\x05tabley\x01\0\x04\0\x05clear\x01\x09\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04\
-swap\x01\x0a\x01@\x05\x05tabley\x05start\x01\x03end\x04\x05limity\x07reverse\x7f\
-\0\x03\x04\0\x04scan\x01\x0b\x01@\x01\x05tabley\0w\x04\0\x05count\x01\x0c\x01kw\x01\
-o\x02\x03\x0d\x01@\x03\x05tabley\x08positionw\x05limity\0\x0e\x04\0\x09list-keys\
-\x01\x0f\x03\0\x1coutboard:engine/tables@0.4.0\x05\x03\x02\x03\0\0\x06change\x02\
-\x03\0\0\x06layout\x01B\x12\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\
-\x01\x04\x04\0\x06change\x03\0\x02\x02\x03\x02\x01\x05\x04\0\x06layout\x03\0\x04\
-\x01@\x03\x08databasey\x03key\x01\x05events\x01\0\x04\0\x06report\x01\x06\x01@\x01\
-\x08databasey\x01\0\x04\0\x0areport-all\x01\x07\x01@\x01\x03key\x01\x01\0\x04\0\x0a\
-report-key\x01\x08\x01@\x02\x07channel\x01\x04text\x01\x01\0\x04\0\x07publish\x01\
-\x09\x01@\x01\x06layout\x05\x01\0\x04\0\x0dreport-layout\x01\x0a\x01@\x01\x06cha\
-nge\x03\x01\0\x04\0\x0dreport-record\x01\x0b\x03\0\x1doutboard:engine/changes@0.\
-4.0\x05\x06\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\
-\x04\0\x06packed\x03\0\x02\x01@\x04\x04keys\x03\x05class\x01\x0atimeout-msw\x05r\
-etry\x03\x01\0\x04\0\x04wait\x01\x04\x01@\x03\x08databasey\x03key\x01\x05county\x01\
-\0\x04\0\x04wake\x01\x05\x03\0\x1doutboard:engine/waiting@0.4.0\x05\x07\x01B\x04\
+\x05tabley\x03key\x01\0\x04\x04\0\x03get\x01\x05\x04\0\x0bget-counted\x01\x05\x01\
+@\x02\x04hits~\x06misses~\x01\0\x04\0\x0dcount-lookups\x01\x06\x01@\x03\x05table\
+y\x03key\x01\x05value\x01\x01\0\x04\0\x03put\x01\x07\x01@\x02\x05tabley\x03key\x01\
+\0\x7f\x04\0\x06delete\x01\x08\x01@\x02\x05tabley\x03key\x01\x01\0\x04\0\x06remo\
+ve\x01\x09\x01@\x01\x05tabley\x01\0\x04\0\x05clear\x01\x0a\x01@\x02\x03oney\x05o\
+thery\x01\0\x04\0\x04swap\x01\x0b\x01@\x05\x05tabley\x05start\x01\x03end\x04\x05\
+limity\x07reverse\x7f\0\x03\x04\0\x04scan\x01\x0c\x01@\x01\x05tabley\0w\x04\0\x05\
+count\x01\x0d\x01kw\x01o\x02\x03\x0e\x01@\x03\x05tabley\x08positionw\x05limity\0\
+\x0f\x04\0\x09list-keys\x01\x10\x03\0\x1coutboard:engine/tables@0.4.0\x05\x03\x02\
+\x03\0\0\x06change\x02\x03\0\0\x06layout\x01B\x14\x02\x03\x02\x01\x01\x04\0\x05b\
+ytes\x03\0\0\x02\x03\x02\x01\x04\x04\0\x06change\x03\0\x02\x02\x03\x02\x01\x05\x04\
+\0\x06layout\x03\0\x04\x01@\x03\x08databasey\x03key\x01\x05events\x01\0\x04\0\x06\
+report\x01\x06\x01@\x01\x08databasey\x01\0\x04\0\x0areport-all\x01\x07\x01@\x01\x03\
+key\x01\x01\0\x04\0\x0areport-key\x01\x08\x01@\x02\x07channel\x01\x04text\x01\x01\
+\0\x04\0\x07publish\x01\x09\x01@\x01\x07channel\x01\0w\x04\0\x0bsubscribers\x01\x0a\
+\x01@\x01\x06layout\x05\x01\0\x04\0\x0dreport-layout\x01\x0b\x01@\x01\x06change\x03\
+\x01\0\x04\0\x0dreport-record\x01\x0c\x03\0\x1doutboard:engine/changes@0.4.0\x05\
+\x06\x01B\x08\x02\x03\x02\x01\x01\x04\0\x05bytes\x03\0\0\x02\x03\x02\x01\x02\x04\
+\0\x06packed\x03\0\x02\x01@\x04\x04keys\x03\x05class\x01\x0atimeout-msw\x05retry\
+\x03\x01\0\x04\0\x04wait\x01\x04\x01@\x03\x08databasey\x03key\x01\x05county\x01\0\
+\x04\0\x04wake\x01\x05\x03\0\x1doutboard:engine/waiting@0.4.0\x05\x07\x01B\x05\x01\
+q\x02\x04user\x01s\0\x06client\x01s\0\x04\0\x06caller\x03\0\0\x01k\x01\x01@\0\0\x02\
+\x04\0\x07current\x01\x03\x03\0\x1doutboard:engine/callers@0.4.0\x05\x08\x01B\x04\
 \x01m\x05\x05trace\x05debug\x04info\x04warn\x05error\x04\0\x05level\x03\0\0\x01@\
 \x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x19outboard:eng\
-ine/log@0.4.0\x05\x08\x04\0<outboard:engine/engine-with-all-of-its-exports-remov\
+ine/log@0.4.0\x05\x09\x04\0<outboard:engine/engine-with-all-of-its-exports-remov\
 ed@0.4.0\x04\0\x0b,\x01\0&engine-with-all-of-its-exports-removed\x03\0\0\0G\x09p\
 roducers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\
 \x060.60.0";

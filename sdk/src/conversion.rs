@@ -19,6 +19,7 @@ pub use rows::RowTable;
 use crate::engine::Layout;
 use crate::error::{Error, Result};
 use crate::extension::TableRange;
+use crate::rows::Schema;
 use crate::store::Tables;
 use crate::table::TableValue;
 use merge::Piece;
@@ -44,6 +45,8 @@ pub struct Converted {
     records: Vec<Record>,
     counts: Vec<(u32, Vec<u8>, i64)>,
     pieces: Vec<Piece>,
+    /// The tables that have received rows, for messages.
+    row_types: Vec<(u32, Schema)>,
     /// The plan that has converted the record. A [`Conversion`] has only a function, so this is how
     /// native tests learn what it declares.
     #[cfg(not(target_family = "wasm"))]
@@ -145,15 +148,15 @@ impl Conversion {
             }
             return Ok(());
         }
-        self.sort(&mut old.records)?;
-        self.sort(&mut new.records)?;
+        self.sort(&mut old)?;
+        self.sort(&mut new)?;
         for record in old.records.iter().filter(|record| find(&new.records, record).is_none()) {
             tables.remove(record.table, &record.key);
         }
         for record @ Record { table, key, value } in &new.records {
             match find(&old.records, record) {
                 Some(before) if before.value == *value => {}
-                None if tables.get(*table, key).is_some() => return Err(self.same_key(*table, key)),
+                None if tables.get(*table, key).is_some() => return Err(self.same_key(&new, *table, key)),
                 Some(_) | None => tables.put(*table, key, value),
             }
         }
@@ -171,14 +174,15 @@ impl Conversion {
     }
 
     /// Sorts converted records. Fails if two of them have the same table and key.
-    fn sort(&self, records: &mut [Record]) -> Result<()> {
-        records.sort_unstable();
-        let same = records.windows(2).find(|pair| place(&pair[0]) == place(&pair[1]));
-        same.map_or(Ok(()), |pair| Err(self.same_key(pair[0].table, &pair[0].key)))
+    fn sort(&self, converted: &mut Converted) -> Result<()> {
+        converted.records.sort_unstable();
+        let same = converted.records.windows(2).find(|pair| place(&pair[0]) == place(&pair[1]));
+        same.map_or(Ok(()), |pair| Err(self.same_key(converted, pair[0].table, &pair[0].key)))
     }
 
-    fn same_key(&self, table: u32, key: &[u8]) -> Error {
-        self.error(&format!("gives two records the same key in table {table}: {}", quoted(key)))
+    fn same_key(&self, converted: &Converted, table: u32, key: &[u8]) -> Error {
+        let in_bytes = || format!("gives two records the same key in table {table}: {}", quoted(key));
+        self.error(&converted.shared_fields(table, key).unwrap_or_else(in_bytes))
     }
 
     fn error(&self, what: &str) -> Error {

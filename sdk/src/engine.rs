@@ -6,9 +6,10 @@
 use crate::args::Args;
 use crate::context::Context;
 use crate::conversion::Conversion;
-use crate::dispatch::{self, find};
+use crate::dispatch;
 use crate::error::{Error, Result};
 use crate::extension::{Scope, TableRange};
+use crate::housekeeping::find;
 use crate::shape::ArgumentSpec;
 use crate::storage::Storage;
 use crate::store::{Moment, ReadAccess, ReadTables, Store, Tables, View};
@@ -96,7 +97,7 @@ pub trait CommandDefinition {
 
 /// Limits of the host, which rejects engines with longer names or more commands.
 const NAME_BYTES_MAX: usize = 64;
-const COMMANDS_MAX: usize = 1024;
+pub(crate) const COMMANDS_MAX: usize = 1024;
 
 impl Engine {
     /// Checks at compile time what the host would otherwise reject when the engine is pushed.
@@ -220,8 +221,8 @@ impl Command {
         self.code & WAITS != 0
     }
 
-    /// Runs the command within another one. `words` are those for which [`find`] has returned it.
-    /// An `Err` does not undo its writes unless the outer command fails too.
+    /// Runs the command within another one. `words` are those for which [`find`](dispatch::find)
+    /// has returned it. An `Err` does not undo its writes unless the outer command fails too.
     pub fn apply(&self, store: &mut Store<'_>, words: Vec<Vec<u8>>) -> Result<Vec<u8>> {
         self.run_with(store, self.args(words))
     }

@@ -3,8 +3,10 @@
 //! ```
 //! # mod shop {
 //! #     use outboard_sdk::{Key, Result, Store, Table, command};
-//! #     outboard_sdk::engine! { name: "shop", version: "0.1.0", layout: "shop/1", commands: [order] }
-//! #     const ORDERS: Table<i64> = Table::new(0);
+//! #     outboard_sdk::engine! {
+//! #         name: "shop", version: "0.1.0", layout: "shop/1",
+//! #         tables: { ORDERS: Table<i64> = 0 }, commands: [order],
+//! #     }
 //! #     /// ORDER item -- orders an item.
 //! #     #[command(write)]
 //! #     fn order(store: &mut Store, item: Key) -> Result<i64> {
@@ -15,10 +17,12 @@
 //! # }
 //! use outboard_sdk::{Key, Result, Store, Table, command};
 //!
-//! outboard_sdk::engine! { name: "gifts", version: "0.1.0", extends: shop::ENGINE, commands: [gift] }
-//!
-//! /// Item -> who gets it. This is not the table 0 of `shop`.
-//! const RECEIVERS: Table<String> = Table::new(0);
+//! outboard_sdk::engine! {
+//!     name: "gifts", version: "0.1.0", extends: shop::ENGINE,
+//!     // Item -> who gets it. This is not the table 0 of `shop`.
+//!     tables: { RECEIVERS: Table<String> = 0 },
+//!     commands: [gift],
+//! }
 //!
 //! /// GIFT item receiver -- orders an item for somebody.
 //! #[command(write)]
@@ -55,8 +59,12 @@
 //! # fn main() {}
 //! ```
 //!
-//! The exceptions are `HOUSEKEEPING`, `HOUSEKEEPING-DUE` and `HOUSEKEEPING-WATCH`. These run in
-//! both engines, in one transaction, and return the earlier time. If one fails, both do.
+//! The exceptions are `HOUSEKEEPING`, `HOUSEKEEPING-DUE` and `HOUSEKEEPING-WATCH`. The leader runs
+//! the first two for each engine on its own, so the base goes on if those of the extension fail.
+//! Called by its name, each of the three runs in both engines, in one transaction, and returns the
+//! earlier time.
+//!
+//! A [timer](crate::timers) of the extension can run its own commands and those of the base.
 //!
 //! The Lua scripts of `redis` can call the commands of an extension. If one of them fails after it
 //! has written something, the whole script fails and keeps nothing, even with `redis.pcall`.
@@ -67,9 +75,9 @@
 //! other engine: the node stores them in a range between 500,000,000 and 990,000,000 that follows
 //! from the name of the layout. A base must not use such numbers itself.
 //!
-//! The base does not know these tables. They belong to no database, and `FLUSHALL`, `SWAPDB`,
-//! expiry and `outboard export` leave them alone. Backups have them. Data that should behave like a
-//! key belongs into a key of the base.
+//! The base does not know these tables. They belong to no database, and `FLUSHALL`, `SWAPDB` and
+//! expiry leave them alone. Backups have them, and `outboard export` has those that `tables`
+//! declares. Data that should behave like a key belongs into a key of the base.
 //!
 //! The extension has the databases of its base, and the commands of the base report their changes
 //! as always. A command that writes to a table of the extension also counts as a change of its
@@ -85,7 +93,7 @@
 //! | --- | --- |
 //! | from the base, or from another extension of it | are used as they are |
 //! | to the base or another extension, and rollback | those of the extension stay, unseen, until it returns |
-//! | to another number of the layout | need `reads` or `converts`, also if another engine has run in between. A conversion copies the tables of the base |
+//! | to another number of the layout | need `reads` or `converts`, also if another engine has run in between. The tables of the base stay in place |
 //! | to another layout of the base | go to the old base, to the new base, and to the extension of that. The base's conversion must copy unknown tables, as it does without a rule `_` |
 //!
 //! To remove the tables for good, [`clear`](crate::Store::clear) them in a command before the
@@ -102,6 +110,7 @@
 pub mod definition;
 mod range;
 mod run;
+pub(crate) mod version;
 
 pub(crate) use range::TableRange;
-pub(crate) use run::{Scope, Trace};
+pub(crate) use run::{Scope, Trace, keys};

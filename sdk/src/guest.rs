@@ -12,7 +12,10 @@ use crate::context::{Context, Protocol};
 use crate::conversion::plan::{Fate, Plan};
 use crate::conversion::{Change, Conversion, Record};
 use crate::engine::{Command, Engine, Layout};
+use crate::extension::definition::has_housekeeping;
 use crate::host::HostTables;
+use crate::housekeeping::{PART, PROVIDED};
+use crate::rows::import;
 use crate::store::{Moment, View};
 
 pub use crate::deprecated::Exported;
@@ -23,19 +26,34 @@ pub trait ExportedEngine {
     const ENGINE: &'static Engine;
     /// The number of databases that clients can select.
     const DATABASES: u32 = 1;
+    /// The tables that `outboard import` can write.
+    #[doc(hidden)]
+    const IMPORTS: Option<&'static import::Part> = None;
     /// Whether the commands report every change of a key.
     const REPORTS_KEYS: bool = false;
     /// Whether the commands accept arguments of more than 1 MiB.
     const LONG_ARGUMENTS: bool = false;
     /// Whether the engine's crate leaves it to another one to export a component.
     const IS_LIBRARY: bool = false;
+    /// Where the engine is defined, and what it extends.
+    const MARK: Option<&'static crate::marks::EngineMark> = None;
+    /// Which engines have housekeeping: the lowest bit for the base, and one for each extension.
+    const HOUSEKEEPERS: u64 = has_housekeeping(Self::ENGINE.commands) as u64;
     /// The plans of the engine's conversions, in the same order.
     const PLANS: &'static [Plan] = &[];
+
+    /// Appends the description of the tables, after those of a base.
+    fn describe_own_tables(_out: &mut String) {}
 }
 
 impl<T: ExportedEngine> commands::Guest for T {
     fn describe() -> types::Manifest {
+        crate::marks::keep::<T>();
         manifest::<T>()
+    }
+
+    fn describe_tables() -> String {
+        crate::describe::of::<T>()
     }
 
     fn open() {
@@ -47,6 +65,13 @@ impl<T: ExportedEngine> commands::Guest for T {
     }
 
     fn apply(at: types::Moment, chosen: types::Context, command: Vec<u8>) -> Result<Vec<u8>, String> {
+        if let Some(part) = const { import::offered(T::IMPORTS) }
+            && import::is_called(&command)
+        {
+            return part
+                .apply(T::ENGINE, &mut HostTables, moment(at), words(&command))
+                .map_err(crate::Error::into_text);
+        }
         let reply = T::ENGINE.apply_in(&mut HostTables, moment(at), context(chosen), words(&command));
         reply.map_err(crate::Error::into_text)
     }
@@ -161,9 +186,10 @@ fn manifest<T: ExportedEngine>() -> types::Manifest {
     let from_records = engine
         .storage
         .map(|storage| types::Conversion { source: layout(storage.layout), target: layout(engine.layout) });
+    let commands = engine.commands.iter().chain(import::listed(engine, T::IMPORTS));
     types::Manifest {
         name: engine.name.to_owned(),
-        version: engine.version.to_owned(),
+        version: crate::extension::version::with_bases(engine.version, T::MARK.and_then(|mark| mark.base)),
         layout: layout(engine.layout),
         reads: engine.reads.iter().copied().map(layout).collect(),
         converts: engine.conversions.iter().map(conversion).chain(from_records).collect(),
@@ -172,8 +198,19 @@ fn manifest<T: ExportedEngine>() -> types::Manifest {
         databases: T::DATABASES,
         reports_keys: T::REPORTS_KEYS,
         long_arguments: T::LONG_ARGUMENTS,
-        commands: engine.commands.iter().map(command_spec).collect(),
+        commands: commands.map(command_spec).chain(provided(T::HOUSEKEEPERS)).collect(),
     }
+}
+
+/// The commands that the SDK provides for the leader.
+fn provided(housekeepers: u64) -> Vec<types::CommandSpec> {
+    let mut specs = Vec::new();
+    for command in &PROVIDED {
+        let levels = (0..u64::BITS).filter(|level| (housekeepers >> level) & 1 == 1);
+        let part = |level| types::CommandSpec { name: format!("{PART}|{level}"), ..command_spec(command) };
+        if command.name == PART { specs.extend(levels.map(part)) } else { specs.push(command_spec(command)) }
+    }
+    specs
 }
 
 fn command_spec(command: &Command) -> types::CommandSpec {

@@ -10,7 +10,8 @@ use crate::testing::lent;
 
 /// The tables that the node stores for this engine. Commands receive a [`Store`](crate::Store) or a
 /// [`View`](crate::View) instead; only a [`Storage`](crate::Storage) and callbacks that can't be
-/// given a store need this type. The tables are accessible while a command runs.
+/// given a store need this type. The tables are accessible while a command runs. A timer does not
+/// see these writes, so one that makes them and then fails has to panic, or write to its store too.
 #[derive(Copy, Clone, Debug)]
 pub struct HostTables;
 
@@ -42,6 +43,14 @@ mod node {
 
         fn wait(&self, wait: Wait) {
             waiting::wait(&packed(&wait.keys), &wait.class, wait.timeout_ms, &packed(&wait.retry));
+        }
+
+        fn get_counted(&self, table: u32, key: &[u8]) -> Option<Vec<u8>> {
+            tables::get_counted(table, key)
+        }
+
+        fn count_lookups(&self, hits: i8, misses: i8) {
+            tables::count_lookups(hits, misses);
         }
     }
 
@@ -80,6 +89,10 @@ mod node {
 
         fn publish(&mut self, channel: &[u8], text: &[u8]) {
             changes::publish(channel, text);
+        }
+
+        fn subscribers(&self, channel: &[u8]) -> u64 {
+            changes::subscribers(channel)
         }
 
         fn wake(&mut self, database: u32, key: &[u8], count: u32) {

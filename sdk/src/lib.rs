@@ -11,11 +11,10 @@
 //! use outboard_sdk::{Key, Result, Store, Table, View, command};
 //!
 //! outboard_sdk::engine! {
-//!     name: "visits", version: "0.1.0", layout: "visits/1", commands: [visit, visits],
+//!     name: "visits", version: "0.1.0", layout: "visits/1",
+//!     tables: { TOTALS: Table<i64> = 0 },
+//!     commands: [visit, visits],
 //! }
-//!
-//! /// Page -> number of visits.
-//! const TOTALS: Table<i64> = Table::new(0);
 //!
 //! /// VISIT page -- counts a visit and returns the new total.
 //! #[command(write)]
@@ -46,6 +45,7 @@
 //! - [`reply`]: the types that a command can return.
 //! - [`Store`] and [`View`]: tables, time, random numbers, events and messages.
 //! - [`Wait`]: commands that let their client wait.
+//! - [`timers`]: commands that run later.
 //! - [`extension`]: engines that add commands to another one, such as `redis`.
 //! - [`testing`]: scripts, native tests and random tests.
 //! - [`log`] and [`mod@print`]: the engine's log, which also receives `println!` and panics.
@@ -64,16 +64,18 @@
 //!
 //! # Housekeeping
 //!
-//! Commands run when a client sends them. Some engines also have work that becomes due with time,
-//! such as removing expired records. They define two more commands, without arguments, and the
-//! leader runs them:
+//! Commands run when a client sends them, or as [`timers`]. An engine can also find its own work
+//! that becomes due with time, such as removing expired records. It then defines two more commands,
+//! without arguments, and the leader runs them:
 //!
 //! - `HOUSEKEEPING-DUE` reads. It returns when the next work is due, in milliseconds since 1970, or
 //!   nil (`Option<u64>`). The leader runs it about once a second, on its own tables.
 //! - `HOUSEKEEPING` writes. It does a small part of the work, because other commands wait
 //!   meanwhile, and then returns the same as `HOUSEKEEPING-DUE`. When work is due, the leader puts
-//!   this command into the log, and repeats it until nothing is due. If it fails, the leader tries
-//!   again after a minute.
+//!   this command into the log, and repeats it until nothing is due.
+//!
+//! If one of them fails, or `HOUSEKEEPING` does the same again and again while work stays due, the
+//! leader backs off and `outboard status` warns: see "Background work" in `sdk/REFERENCE.md`.
 //!
 //! Both are optional. `engines/kv` removes expired keys in this way. An engine whose keys expire
 //! also defines `HOUSEKEEPING-WATCH key [key ...]`, a write that runs before a client watches keys.
@@ -99,9 +101,12 @@ pub mod bindings;
 
 pub mod args;
 pub mod call;
+mod caller;
 mod context;
 mod conversion;
 mod deprecated;
+#[doc(hidden)]
+pub mod describe;
 mod dispatch;
 #[doc(hidden)]
 pub mod engine;
@@ -112,7 +117,10 @@ pub mod glob;
 pub mod guest;
 mod hash;
 mod host;
+mod housekeeping;
 pub mod log;
+#[doc(hidden)]
+pub mod marks;
 // An allocator can't be written without unsafe code. The module's header says what it gains.
 #[cfg(any(target_family = "wasm", test))]
 #[allow(unsafe_code)]
@@ -127,11 +135,13 @@ pub mod store;
 pub mod table;
 #[cfg(not(target_family = "wasm"))]
 pub mod testing;
+pub mod timers;
 #[doc(hidden)]
 pub mod usage;
 mod waiting;
 
 pub use args::{Args, FromArgs, Key, OneOrMore, Value};
+pub use caller::Caller;
 pub use context::{Context, Protocol};
 #[doc(hidden)]
 pub use conversion::plan;
@@ -256,6 +266,7 @@ pub use outboard_sdk_macros::engine;
 /// | `#[index]` before the field `owner` | the table gets `by_owner(store, selection)` |
 /// | `#[unique]` before `email` | `by_email` and `get_by_email`; no two rows have the same value |
 /// | `#[index(by_x: a, b)]` or `#[unique(…)]` before the struct | an index of several fields |
+/// | `#[added]` or `#[added(default = 3)]` before a field | its value in [existing rows](rows#changing-a-type) |
 ///
 /// An index leaves out the rows in which one of its fields is `None`. The methods belong to a
 /// trait, here `JobIndexes`, which other modules import.

@@ -1,5 +1,5 @@
-//! Messages for the node's diagnostic log. The host truncates them to 4 KiB and keeps the first 16
-//! of a command. They are never part of the replicated state.
+//! Messages for `outboard engine logs` and the node's log. The host truncates them to 4 KiB and
+//! keeps the first 16 of a command. They are never part of the replicated state.
 
 #[cfg(target_family = "wasm")]
 use crate::bindings::outboard::engine::log as host;

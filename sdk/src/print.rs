@@ -1,5 +1,5 @@
 //! `println!` and its relatives for an engine, which has no stdout. Each call is one line of the
-//! engine's [log](crate::log), which `outboard engine test` and the nodes show.
+//! engine's [log](crate::log), which `outboard engine logs`, `dev` and `test` show.
 //!
 //! Within a `#[command]` function, `println!`, `eprintln!`, `print!`, `eprint!` and `dbg!` already
 //! mean these macros. Elsewhere, those of the standard library print nothing on a node, so import

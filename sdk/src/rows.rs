@@ -37,11 +37,30 @@
 //!
 //! # Changing a type
 //!
-//! Every row is stored with a hash of its type: the names, types and order of the fields, the key
-//! and the indexes. The name of the struct is not part of it. An engine compares the hash with the
-//! first row of each table when it opens, so a cluster refuses an upgrade that would misread rows.
-//! The type of an empty table can change, and tables can be added. Any other change needs a new
-//! layout and a conversion: see `rows(function)` in [`engine!`](crate::engine!).
+//! The cluster keeps the names, numbers and types of an engine's tables, and compares them with
+//! those of the next engine. These changes need no code and no new layout. The cluster converts the
+//! rows by itself, also for a rollback:
+//!
+//! ```
+//! # use outboard_sdk::Row;
+//! #[derive(Row)]
+//! struct Order {
+//!     #[key] id: u64,
+//!     #[index] total: i64,                 // a new index
+//!     note: Option<String>,                // a new optional field: `None` in existing rows
+//!     #[added] discount: i64,              // `Default::default()` in existing rows
+//!     #[added(default = 3)] priority: u8,  // 3 in existing rows
+//! }
+//! ```
+//!
+//! The same holds for a variant at the end of an enum, another order of the fields, a removed index,
+//! a new table, and any change of an empty table. Everything else needs a new layout and a
+//! conversion: see `rows(function)` in [`engine!`](crate::engine!). Without one, the cluster refuses
+//! the upgrade.
+//!
+//! Every row is also stored with a hash of its type: the names, types and order of the fields, the
+//! key and the indexes. The name of the struct is not part of it. An engine compares the hash with
+//! the first row of each table when it opens.
 //!
 //! # Stored format
 //!
@@ -56,6 +75,8 @@ mod counter;
 #[doc(hidden)]
 pub mod declared;
 mod field;
+#[doc(hidden)]
+pub mod import;
 mod range;
 mod select;
 
@@ -92,6 +113,12 @@ pub trait Row: Sized {
     fn write_index(&self, position: u8, out: &mut Vec<u8>) -> bool;
     #[doc(hidden)]
     fn read(key: &mut &[u8], value: &mut &[u8]) -> Option<Self>;
+    /// The names of all fields, separated by spaces.
+    #[doc(hidden)]
+    const FIELDS: &'static str = "";
+    /// Appends the fields and the lines of the indexes.
+    #[doc(hidden)]
+    fn describe(_out: &mut String) {}
 }
 
 /// What `#[derive(Row)]` knows about a struct.

@@ -125,6 +125,10 @@ macro_rules! read_from_records {
             fn wait(&self, wait: Wait) {
                 self.node.wait(wait);
             }
+
+            fn count_lookups(&self, hits: i8, misses: i8) {
+                self.node.count_lookups(hits, misses);
+            }
         }
     )*};
 }
@@ -167,6 +171,10 @@ impl Tables for Watched<'_> {
 
     fn publish(&mut self, channel: &[u8], text: &[u8]) {
         self.node.publish(channel, text);
+    }
+
+    fn subscribers(&self, channel: &[u8]) -> u64 {
+        self.node.subscribers(channel)
     }
 
     fn wake(&mut self, database: u32, key: &[u8], count: u32) {

@@ -79,6 +79,10 @@ impl<'a> View<'a> {
     /// All commands of the running engine, with those of extensions, for an interpreter of scripts.
     /// `None` for a view that [`View::new`] or [`Store::new`] has created.
     pub fn commands(&self) -> Option<&'static [Command]> {
+        if self.scope.timer().is_some() {
+            // An interpreter writes through stores of its own, which the timer does not see.
+            self.scope.note_effect();
+        }
         self.scope.engine.map(|engine| engine.commands)
     }
 
@@ -97,6 +101,23 @@ impl<'a> View<'a> {
     /// Returns the value of `key`.
     pub fn get(&self, table: u32, key: &[u8]) -> Option<Vec<u8>> {
         self.tables.get(self.scope.tables.stored(table), key)
+    }
+
+    /// Like [`View::get`], for a key that a client wants to read. It counts for `keyspace_hits` or
+    /// `keyspace_misses` in INFO. `decode` returns `None` for a record that counts as missing, such
+    /// as one that has expired.
+    #[inline]
+    pub fn look_up<T>(&self, table: u32, key: &[u8], decode: impl FnOnce(Vec<u8>) -> Option<T>) -> Option<T> {
+        let found = decode(self.tables.get_counted(self.scope.tables.stored(table), key)?);
+        if found.is_none() {
+            self.tables.count_lookups(-1, 1);
+        }
+        found
+    }
+
+    /// Counts a hit or a miss for a key that was read in another way than with [`View::look_up`].
+    pub fn count_lookup(&self, is_hit: bool) {
+        self.tables.count_lookups(is_hit.into(), (!is_hit).into());
     }
 
     /// Returns up to `limit` records with `start <= key < end`, in the order of their keys. Without
@@ -252,7 +273,8 @@ impl<'a> Store<'a> {
     }
 
     /// Reports that any key of the selected database may have changed, and wakes all who wait
-    /// there.
+    /// there. A command that has emptied the database may first report the event `flushed` for each
+    /// of its keys, which `outboard watch` then lists.
     pub fn notify_all(&mut self) {
         self.scope.note_effect();
         self.tables.notify_all(self.context.database);
@@ -262,6 +284,12 @@ impl<'a> Store<'a> {
     pub fn publish(&mut self, channel: impl AsRef<[u8]>, text: impl AsRef<[u8]>) {
         self.scope.note_effect();
         self.tables.publish(channel.as_ref(), text.as_ref());
+    }
+
+    /// The number of subscriptions on all nodes that get a message to this channel, which is the
+    /// same on every node. In tests without a cluster it is 0.
+    pub fn subscribers(&self, channel: impl AsRef<[u8]>) -> u64 {
+        self.tables.subscribers(channel.as_ref())
     }
 
     /// Reports that the command stores a record which only engines that know `layout` can read.
@@ -293,6 +321,10 @@ impl<'a> Store<'a> {
     /// If a command without such keys writes and reports nothing, the host assumes that it has
     /// changed every key. It assumes nothing about an engine that declares `reports_keys`.
     pub fn changed(&mut self, key: &[u8]) {
+        if let Some(command) = self.scope.timer() {
+            // The node knows neither the command of a timer nor its database.
+            return self.notify(&command.to_ascii_lowercase(), key);
+        }
         self.scope.note_effect();
         self.tables.changed(key);
     }

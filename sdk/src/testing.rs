@@ -40,9 +40,10 @@
 //! | `GET name => "Ana"` | a command and its reply, both as in `redis-cli` |
 //! | `\| 2) "Bo"` | a further line of the reply above |
 //! | `# text` | a comment |
-//! | `.sleep 500` | 500 ms pass: waits time out, and `HOUSEKEEPING` runs whenever it is due |
-//! | `.wait 500` | the same without `HOUSEKEEPING`, as on a node that has not got to it yet |
+//! | `.sleep 500` | 500 ms pass: waits time out, and timers and `HOUSEKEEPING` run when due |
+//! | `.wait 500` | the same without these two, as on a node that has not got to them yet |
 //! | `.select 3` | selects a database for the following commands |
+//! | `.caller user:ana` | sets the [`Caller`], at first `user:default`; or `client:ana`, `none` |
 //! | `.repeat 99 SET k{n} 1 => OK` | `{n}` goes from 1 to 99; without `=>`, only an error fails |
 //! | `.limits full` | the following commands have a cluster's default [limits](#limits); `tight` ends that |
 //! | `@ana TAKE jobs 500 => (waits)` | a command of the client `ana`, which can wait |
@@ -53,7 +54,7 @@
 //!
 //! A command without a client's name never waits: it has the reply of its timeout at once. A script
 //! can expect a failure as a client gets it, such as `(error) ERR ENGINE trapped`. Of messages and
-//! events, the last 1,024 are kept. A node runs `HOUSEKEEPING` up to a second later than a test.
+//! events, the last 1,024 are kept. A node runs background work up to a second later than a test.
 //!
 //! # Limits
 //!
@@ -71,6 +72,7 @@
 pub mod backend;
 mod checks;
 mod deprecated;
+mod described;
 mod driver;
 mod effects;
 mod limits;
@@ -80,6 +82,7 @@ mod notation;
 mod panics;
 mod random;
 mod script;
+mod script_file;
 mod template;
 mod waiters;
 
@@ -92,11 +95,13 @@ pub use notation::{show, words};
 pub(crate) use panics::is_quiet;
 pub use random::{RandomTest, Step};
 
+use crate::caller::Caller;
 use crate::context::Context;
 use crate::conversion::{Change, Conversion};
 use crate::engine::{Engine, Layout};
 use backend::Backend;
 use checks::RoundTrip;
+use described::Described;
 use driver::{Driver, Problem};
 use limits::{Replies, Sizes};
 use std::path::Path;
@@ -112,6 +117,8 @@ pub struct TestEngine {
     previous: Result<Previous, String>,
     /// Whether each write runs twice, to find a result that depends on the engine's memory.
     repeats_writes: bool,
+    /// The description that a cluster would keep with the tables.
+    described: outboard_tables::Description,
 }
 
 struct Previous {
@@ -119,6 +126,7 @@ struct Previous {
     /// Its tables, which are updated with every write, and the conversions from and to them; `None`
     /// if both engines use the same tables.
     converted: Option<(MemoryTables, RoundTrip)>,
+    described: Described,
 }
 
 impl TestEngine {
@@ -132,6 +140,7 @@ impl TestEngine {
             sizes: Sizes::TIGHT,
             previous: no_way_back(),
             repeats_writes: false,
+            described: Default::default(),
         }
     }
 
@@ -139,6 +148,11 @@ impl TestEngine {
     /// has a name, a command that would wait replies at once: see [`Effects::wait`].
     pub fn context_mut(&mut self) -> &mut Context {
         &mut self.driver.context
+    }
+
+    /// Sets who sends the next commands. At first it is the Redis user `default`.
+    pub fn set_caller(&mut self, caller: Option<Caller>) {
+        self.driver.caller = caller;
     }
 
     /// Runs a command. Returns its reply in RESP3 notation, or the text of its error. After an
@@ -182,15 +196,15 @@ impl TestEngine {
         result
     }
 
-    /// Lets a number of milliseconds pass as on a node: waits time out, and `HOUSEKEEPING` runs
-    /// whenever it is due. Panics if that fails or never ends.
+    /// Lets a number of milliseconds pass as on a node: waits time out, and timers and
+    /// `HOUSEKEEPING` run when they are due. Panics if one of them fails or never ends.
     #[track_caller]
     pub fn sleep_ms(&mut self, by: u64) {
         or_panic(self.drive(|driver, engine| driver.sleep(engine, by)));
     }
 
     /// Advances the clock by a number of milliseconds. Unlike [`TestEngine::sleep_ms`], it does not
-    /// run `HOUSEKEEPING`, so that a test can see what is due and not done yet.
+    /// run timers or `HOUSEKEEPING`, so that a test can see what is due and not done yet.
     pub fn advance_ms(&mut self, by: u64) {
         self.driver.set_time(self.now_ms() + by);
     }
@@ -211,7 +225,7 @@ impl TestEngine {
     /// or if one of the engines has a [`Storage`](crate::Storage).
     ///
     /// It makes the checks of a cluster, and panics with the table and key of a record that fails
-    /// one. With a conversion back, converting there and back must result in the same tables.
+    /// one. No declared table may be lost or misread. With a conversion back, converting there and back must result in the same tables.
     /// Without one, every record must be converted to something. Tables that the conversion
     /// declares as `dropped`, `altered` or `rebuilt` are the exceptions.
     ///
@@ -234,12 +248,16 @@ impl TestEngine {
         self.repeats_writes = !engine.caches;
         let conversion = find(engine, old, from, to);
         if engine.can_use(from) && (old.can_use(to) || conversion.is_none()) {
+            let described = self.plan_tables([old, engine], [None, None]);
+            if described.is_automatic {
+                described::reshaped(&described.forward, &mut self.tables).unwrap_or_else(|reason| panic!("{reason}"));
+            }
             // This checks the types of the tables. Caches would be shared with other tests.
             if let Some(open) = engine.open.filter(|_| !engine.caches) {
                 or_panic(self.open(open).map_err(Problem::Failed));
             }
             self.previous = match old.can_use(to) {
-                true => Ok(Previous { engine: old, converted: None }),
+                true => Ok(Previous { engine: old, converted: None, described }),
                 false => Err(format!("{} cannot use tables of the layout {to}", old.name)),
             };
             return;
@@ -247,13 +265,15 @@ impl TestEngine {
         let Some(forward) = conversion else {
             panic!("{} can neither use nor convert tables of the layout {from}", engine.name);
         };
+        let back = find(engine, old, to, from);
+        let described = self.plan_tables([old, engine], [conversion, back]);
         let converted = checks::converted(forward, &self.tables);
         let tables = std::mem::replace(&mut self.tables, converted);
-        self.previous = match find(engine, old, to, from) {
+        self.previous = match back {
             Some(back) => {
                 let trip = RoundTrip { forward, back };
                 trip.assert_old_comes_back(&tables, &self.tables);
-                Ok(Previous { engine: old, converted: Some((tables, trip)) })
+                Ok(Previous { engine: old, converted: Some((tables, trip)), described })
             }
             None => {
                 checks::assert_all_are_converted(forward, &tables);
@@ -267,10 +287,11 @@ impl TestEngine {
     ///
     /// Like a cluster, it checks that no record is lost. Each one must exist again after a
     /// conversion back and forward, unless its table is `dropped` on the way back. Its value may
-    /// differ, but converting it back once more must have the same result as the first time.
+    /// differ, but not in a field that both engines declare, and converting it back once more must
+    /// have the same result as the first time.
     pub fn rollback(&mut self) {
         let previous = std::mem::replace(&mut self.previous, no_way_back());
-        let Previous { engine, converted } =
+        let Previous { engine, converted, described } =
             previous.unwrap_or_else(|reason| panic!("a rollback is not possible: {reason}"));
         if let Some(later) =
             self.tables.reported_layouts().iter().find(|it| converted.is_none() && !engine.can_use(**it))
@@ -278,15 +299,24 @@ impl TestEngine {
             panic!("a rollback is not possible: {} cannot use tables of the layout {later}", engine.name);
         }
         if let Some((tables, trip)) = converted {
-            trip.assert_new_comes_back(&self.tables);
+            trip.assert_new_comes_back(&self.tables, &described.back);
             self.tables = tables;
+        } else if described.is_automatic {
+            let returned = described::reshaped(&described.back, &mut self.tables);
+            returned.unwrap_or_else(|reason| panic!("a rollback is not possible: {reason}"));
         }
+        self.described = described.returned;
         self.engine = engine;
         self.repeats_writes = false;
     }
 
     /// Applies changes to the tables of the previous engine.
     fn mirror(&mut self, changes: Vec<Change>) {
+        if let Some(reason) =
+            self.previous.as_ref().ok().and_then(|it| described::misplaced(&it.described.back, &changes))
+        {
+            self.previous = Err(reason);
+        }
         let Ok(Previous { converted: Some((tables, trip)), .. }) = &mut self.previous else { return };
         match checks::apply(trip.back, changes, tables) {
             Ok(()) => trip.assert_old_is_current(tables, &self.tables),
@@ -342,7 +372,8 @@ pub fn run_scripts(engine: &'static Engine, folder: impl AsRef<Path>) {
     let folder = folder.as_ref();
     let paths = backend::scripts_in(folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
     assert!(!paths.is_empty(), "{} has no script *.txt", folder.display());
-    let failure = |path: &std::path::PathBuf| match std::fs::read_to_string(path) {
+    let read = |path: &Path| backend::script_text(&std::fs::read(path).map_err(|error| error.to_string())?);
+    let failure = |path: &std::path::PathBuf| match read(path) {
         Ok(story) => {
             let error = script::play(&mut Driver::default(), &mut TestEngine::new(engine), &story).err()?;
             Some(format!("{}:{}: {error}", path.display(), error.line))

@@ -7,9 +7,11 @@
 /// ```
 /// use outboard_sdk::{Key, Result, Store, Table, Wait, command};
 ///
-/// outboard_sdk::engine! { name: "tickets", version: "0.1.0", layout: "tickets/1", commands: [give, take] }
-///
-/// const TICKETS: Table<u64> = Table::new(0);
+/// outboard_sdk::engine! {
+///     name: "tickets", version: "0.1.0", layout: "tickets/1",
+///     tables: { TICKETS: Table<u64> = 0 },
+///     commands: [give, take],
+/// }
 ///
 /// /// GIVE counter -- adds a ticket.
 /// #[command(write)]

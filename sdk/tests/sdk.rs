@@ -4,3 +4,4 @@ mod bench;
 mod conversions;
 mod readme;
 mod rows;
+mod timers;

@@ -6,10 +6,32 @@ use outboard_component::Build;
 use std::path::PathBuf;
 
 /// The packages of the engines, which are also their directories.
-const ENGINES: [&str; 3] = ["chaos", "chaos-2", "chaos-cache"];
+const ENGINES: [&str; 11] = [
+    "any-tables",
+    "shop-versions",
+    "chaos",
+    "chaos-2",
+    "chaos-cache",
+    "chores",
+    "chores-kv",
+    "notary",
+    "notary-redis",
+    "stock",
+    "stock-kv",
+];
 /// What they depend on, from the top of the workspace.
-const SHARED: [&str; 7] =
-    ["Cargo.toml", "Cargo.lock", "rust-toolchain.toml", "sdk/Cargo.toml", "sdk/engine.wit", "sdk/macros", "sdk/src"];
+const SHARED: [&str; 10] = [
+    "Cargo.toml",
+    "Cargo.lock",
+    "rust-toolchain.toml",
+    "sdk/Cargo.toml",
+    "sdk/engine.wit",
+    "sdk/macros",
+    "sdk/src",
+    "sdk/tables",
+    "engines/kv-commands",
+    "engines/redis-commands",
+];
 
 fn main() -> Result<()> {
     // Relative paths, so that a copy of a checkout with its target directory watches its own files.

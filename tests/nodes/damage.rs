@@ -3,6 +3,7 @@
 use super::reply;
 use crate::harness::TestCluster;
 use outboard_node::{LogOptions, RecoverError, RecoveryPlan, StartError};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -30,12 +31,13 @@ async fn filled(nodes: u64) -> TestCluster {
     cluster
 }
 
-/// Flips a bit in the middle of the written part of a segment.
+/// Flips a bit in the middle of the written part of a segment. It writes in place, because a
+/// running node that reads a truncated file would see an error of the disk instead.
 fn damage(segment: &Path) {
-    let mut bytes = std::fs::read(segment).expect("a segment can be read");
+    let bytes = std::fs::read(segment).expect("a segment can be read");
     let end = bytes.iter().rposition(|byte| *byte != 0).expect("it is written");
-    bytes[end / 2] ^= 0x20;
-    std::fs::write(segment, bytes).expect("a segment can be written");
+    let file = std::fs::File::options().write(true).open(segment).expect("a segment can be opened");
+    file.write_all_at(&[bytes[end / 2] ^ 0x20], (end / 2) as u64).expect("a segment can be written");
 }
 
 /// Checks that a repaired node has all rights again: the cluster works with only this node and one
@@ -236,7 +238,7 @@ async fn a_node_that_was_recovered_alone_is_not_affected_by_an_old_node_that_ret
     assert_eq!(cluster.ask(1, &["SET", "after", "1"]).await, reply("+OK\r\n"));
     let term = cluster.status(1).await.term;
     cluster.restart(3).await;
+    assert_eq!(cluster.until_ended(3).await.kind, outboard_node::HaltKind::Fenced);
     assert_eq!(cluster.ask(1, &["GET", "after"]).await, reply("$1\r\n1\r\n"));
-    assert_eq!(cluster.status(3).await.leader, None);
     assert_eq!(cluster.status(1).await.term, term);
 }

@@ -145,3 +145,58 @@ async fn a_record_with_a_valid_checksum_and_a_wrong_value_is_repaired_although_n
         assert_eq!(cluster.status(number).await.diverged, None);
     }
 }
+
+/// Repairs damaged tables and then diverged ones of a node whose tables `relocate` has put in `disk`.
+async fn repair_on_another_disk<T>(relocate: impl FnOnce(&Path) -> (PathBuf, T)) {
+    let comparing = LogOptions { compare_pause: Duration::from_millis(200), ..LogOptions::default() };
+    let mut cluster = TestCluster::start_with_log(3, outboard_embedded::KV, comparing).await;
+    overwrite(&mut cluster, 2).await;
+    cluster.stop(2);
+    flip_newest_value(cluster.dir(2));
+    let (disk, _mount) = relocate(&cluster.dir(2).join("tables"));
+    fs::create_dir(disk.join("lost+found")).expect("writable");
+    let assert_one_database = || {
+        let mut names =
+            Vec::from_iter(fs::read_dir(&disk).expect("it stays").map(|it| it.expect("listed").file_name()));
+        names.retain(|name| name != "lost+found");
+        assert!(matches!(&names[..], [name] if disk.join(name).join("tree").exists()), "{names:?}");
+    };
+    cluster.restart(2).await;
+    until_repaired(&mut cluster, 2).await;
+    cluster.stop(2);
+    assert_one_database();
+
+    cluster.corrupt(2, "k", "wrong");
+    cluster.restart(2).await;
+    let is_restored = |stage| stage == Some(DivergenceStage::Restored);
+    cluster.until(2, "restored", |status| is_restored(status.diverged.as_ref().map(|found| found.stage))).await;
+    until_repaired(&mut cluster, 2).await;
+    cluster.stop(2);
+    assert_one_database();
+    assert_eq!(cluster.dir(2).join("tables").canonicalize().ok(), disk.canonicalize().ok());
+}
+
+#[tokio::test]
+async fn tables_that_are_a_link_stay_one_through_repairs() {
+    repair_on_another_disk(|tables| {
+        let folder = tempfile::tempdir().expect("a directory");
+        let disk = folder.path().join("tables");
+        fs::rename(tables, &disk).and_then(|()| std::os::unix::fs::symlink(&disk, tables)).expect("linked");
+        (disk, folder)
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "needs outside programs"]
+async fn outside_tables_that_are_a_mount_point_stay_one_through_repairs() {
+    repair_on_another_disk(|tables| {
+        let before = tables.parent().and_then(Path::parent).expect("a directory above").join("before");
+        fs::rename(tables, &before).expect("moved");
+        let mount = outboard_tests::Tmpfs::mount(tables, 64);
+        let copied = std::process::Command::new("cp").arg("-a").arg(before.join(".")).arg(tables).status();
+        assert!(copied.is_ok_and(|status| status.success()));
+        (tables.to_owned(), mount)
+    })
+    .await;
+}

@@ -174,3 +174,31 @@ fn an_export_is_sorted_and_an_import_of_it_restores_every_byte_and_expiry() {
     cluster.run(["engine", "upgrade", "redb", "--trial", "0s", "--timeout", "60s"]).ok();
     assert!(exports() == from_kv);
 }
+
+#[test]
+fn a_backup_in_gzip_is_read_and_one_in_another_format_gets_the_command_that_unpacks_it() {
+    use std::io::Write;
+    let cluster = Cluster::start(OUTBOARD, 1);
+    cluster.run(["put", "k", "v"]).ok();
+    let (file, dir) = (cluster.folder().join("nightly.obk"), cluster.folder().join("restored"));
+    let saved = cluster.run(["backup", "save", text(&file), "-o", "json"]).ok().document();
+    let gzip = |bytes: &[u8]| {
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        encoder.write_all(bytes).and_then(|()| encoder.finish()).expect("memory")
+    };
+    let packed = gzip(&std::fs::read(&file).expect("it was saved"));
+    let verify = |bytes: &[u8]| cluster.run_with_input(["backup", "verify", "-"], bytes);
+    let restore = |bytes: &[u8]| {
+        cluster.run_with_input(["backup", "restore", "-", "--data-dir", text(&dir), "-o", "json"], bytes)
+    };
+    // Without its last byte, the file has the whole backup, but not the whole checksum of gzip.
+    for length in [5, packed.len() / 2, packed.len() - 1] {
+        verify(&packed[..length]).assert_exit(8).assert_stderr(["gzip file is cut short or damaged"]);
+        restore(&packed[..length]).assert_exit(8);
+        assert!(!dir.exists());
+    }
+    verify(&gzip(&packed)).assert_exit(8).assert_stderr(["gunzip -c FILE | outboard backup verify -"]);
+    verify(b"\x28\xb5\x2f\xfd and more").assert_exit(8).assert_stderr(["compressed with zstd", "zstd -dc"]);
+    verify(&packed).ok();
+    assert_eq!(restore(&packed).ok().document()["content"], saved["content"]);
+}

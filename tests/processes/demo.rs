@@ -1,6 +1,6 @@
 //! `outboard demo`, the first command that a new user runs.
 
-use crate::OUTBOARD;
+use crate::{OUTBOARD, title};
 use outboard_tests::{Program, occupy_default_port};
 
 #[test]
@@ -11,7 +11,7 @@ fn a_demo_script_survives_a_leader_failure_and_replaces_the_engine() {
     let script = "put hello world; get hello; :kill leader; get hello; :upgrade kv; incr visits; :status";
     let result = program.run(["demo", "--engine", "kv-basic", "--exec", script]).ok();
     assert_eq!(result.text().lines().filter(|line| line.starts_with("world")).count(), 2, "{result}");
-    assert!(result.text().contains("kv-basic 0.1.0 -> kv 0.1.0 at index "), "{result}");
+    assert!(result.text().contains(&format!("{} -> {} at index ", title("kv-basic"), title("kv"))), "{result}");
     assert!(result.text().contains("state equal"), "{result}");
 }
 

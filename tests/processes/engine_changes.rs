@@ -1,6 +1,6 @@
 //! Changes of the engine while clients write and read.
 
-use crate::OUTBOARD;
+use crate::{OUTBOARD, title};
 use outboard_client::{Client, ClientError, Reply};
 use outboard_tests::{Cluster, Writer, runtime, wait_for};
 use outboard_wire::client::Upgraded;
@@ -19,12 +19,16 @@ fn a_database_in_the_sandbox_and_kv_follow_each_other() {
         assert_eq!(cluster.run(["call", "INCR", "visits"]).ok().text(), visits.to_string());
     };
     count();
-    for (engine, title) in [("redb", "redb 0.1.0"), ("kv", "kv 0.1.0")] {
+    for engine in ["redb", "kv"] {
         let upgraded = cluster.run(["engine", "upgrade", engine, "--trial", "0s"]).ok();
-        assert!(upgraded.text().contains(&format!("-> {title}")), "{}", upgraded.text());
+        assert!(upgraded.text().contains(&format!("-> {}", title(engine))), "{}", upgraded.text());
         count();
     }
-    assert!(cluster.run(["engine", "rollback"]).ok().text().starts_with("kv 0.1.0 -> redb 0.1.0"));
+    assert!(cluster.run(["engine", "rollback"]).ok().text().starts_with(&format!(
+        "{} -> {}",
+        title("kv"),
+        title("redb")
+    )));
     count();
     assert_eq!(cluster.run(["call", "DBSIZE"]).ok().text(), "501");
     cluster.settled();

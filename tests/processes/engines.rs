@@ -1,6 +1,6 @@
 //! Which components the cluster accepts as engines, and how it handles a malicious one.
 
-use crate::OUTBOARD;
+use crate::{OUTBOARD, title};
 use outboard_tests::{Cluster, skip, wait_for};
 use std::path::{Path, PathBuf};
 
@@ -125,25 +125,27 @@ fn clients_notice_neither_a_conversion_nor_a_new_engine_that_fails() {
     for key in ["trap", "b", "c"] {
         cluster.run(["put", key, "old"]).ok();
     }
-    upgrade().assert_stderr(["engine rollback", "kv 0.1.0"]);
+    upgrade().assert_stderr(["engine rollback", &title("kv")]);
     cluster.run(["put", "b", "new"]).ok();
     assert_eq!(cluster.run(["call", "DBSIZE"]).ok().text(), "3");
 
     // This engine fails to run any command with the key `trap`. The first one is answered by `kv`,
     // which the cluster then uses again.
     cluster.run(["put", "trap", "set by kv"]).ok();
-    assert!(cluster.run(["engine", "status"]).ok().text().contains("returned to kv 0.1.0: SET failed"));
+    assert!(
+        cluster.run(["engine", "status"]).ok().text().contains(&format!("returned to {}: SET failed", title("kv")))
+    );
     assert_eq!(cluster.run(["get", "b"]).ok().text(), "new", "writes since the upgrade are kept");
     upgrade();
     assert_eq!(cluster.run(["get", "trap"]).ok().text(), "set by kv");
     wait_for("the cluster to use kv again", || {
         let status = cluster.run(["engine", "status"]).ok();
-        status.text().contains("returned to kv 0.1.0: GET failed").then_some(())
+        status.text().contains(&format!("returned to {}: GET failed", title("kv"))).then_some(())
     });
 
     upgrade();
     cluster.run(["put", "d", "v"]).ok();
-    assert!(cluster.run(["engine", "rollback"]).ok().text().starts_with("chaos-2 0.1.0 -> kv 0.1.0"));
+    assert!(cluster.run(["engine", "rollback"]).ok().text().starts_with(&format!("chaos-2 0.1.0 -> {}", title("kv"))));
     assert_eq!(["b", "d"].map(|key| cluster.run(["get", key]).ok().text().to_owned()), ["new", "v"]);
     upgrade();
     cluster.run(["engine", "finalize"]).ok();

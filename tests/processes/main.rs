@@ -8,6 +8,7 @@
 mod access;
 mod authoring;
 mod authority;
+mod background;
 mod backups;
 mod clocks;
 mod command_line;
@@ -17,7 +18,10 @@ mod demo;
 mod deploying;
 mod disks;
 mod engine_changes;
+mod engine_commands;
+mod engine_logs;
 mod engine_tests;
+mod engine_versions;
 mod engines;
 mod extensions;
 mod fixtures;
@@ -30,22 +34,32 @@ mod moving;
 mod nemesis;
 mod opening;
 mod operators;
+mod owners;
 mod positions;
 mod readmes;
 mod redis;
 mod releases;
 mod repairs;
+mod rows;
 mod sdk_examples;
+mod second_masters;
 mod sessions;
 mod signals;
 mod size;
 mod space;
 mod speed;
+mod table_changes;
 mod typed_input;
 mod unauthorized;
+mod undeclared;
 mod upgrades;
 mod versions;
 mod watching;
 
 /// The program under test.
 const OUTBOARD: &str = env!("CARGO_BIN_EXE_outboard");
+
+/// The name and the version of an embedded engine, as the program prints them.
+fn title(engine: &str) -> String {
+    format!("{engine} {}", outboard_embedded::version(engine).expect("the engine is embedded"))
+}

@@ -1,7 +1,7 @@
 //! Upgrades to engines with the ordinary mistakes of their authors, while clients write.
 
-use crate::OUTBOARD;
 use crate::engine_changes::broken_engine;
+use crate::{OUTBOARD, title};
 use outboard_tests::{Cluster, CommandResult, Program, Writer, require_program, wait_for};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -66,7 +66,11 @@ fn a_conversion_that_loses_or_changes_records_is_refused_with_their_table_and_ke
             let found = format!("records of table 0 {what}, such as \"");
             for flags in [["--trial", "0s"], ["--allow-loss", "7"]] {
                 let refused = cluster.run(["engine", "upgrade", &engine].iter().chain(&flags));
-                refused.assert_exit(7).assert_stderr([&found, "kv 0.1.0 keeps running", "--allow-loss 0"]);
+                refused.assert_exit(7).assert_stderr([
+                    &found,
+                    &format!("{} keeps running", title("kv")),
+                    "--allow-loss 0",
+                ]);
             }
             assert!(cluster.run(["engine", "status"]).ok().text().contains(&found));
         }
@@ -116,7 +120,10 @@ fn no_rollback_loses_a_record_that_was_written_after_the_switch_unless_it_is_giv
         // The mistake does not show in these records.
         under_load(&cluster, &[&["SET", "k", "v"]], || {
             cluster.run(["engine", "upgrade", &engine, "--trial", "0s"]).ok();
-            assert_eq!(cluster.run(["engine", "rollback", "--dry-run"]).ok().text(), "would return to kv 0.1.0");
+            assert_eq!(
+                cluster.run(["engine", "rollback", "--dry-run"]).ok().text(),
+                format!("would return to {}", title("kv"))
+            );
             cluster.run(["put", key, "ab"]).ok();
         });
         cluster.kill_all();
@@ -125,7 +132,13 @@ fn no_rollback_loses_a_record_that_was_written_after_the_switch_unless_it_is_giv
         let found = [&format!("the record \"{key}\" of table indexed-0"), what, "--allow-loss indexed-0"];
         cluster.run(["engine", "rollback"]).assert_exit(7).assert_stderr(found);
         cluster.run(["engine", "rollback", "--dry-run"]).assert_exit(7).assert_stderr(found);
-        assert!(cluster.run(["engine", "status"]).ok().text().contains("a return to kv 0.1.0 would lose data"));
+        assert!(
+            cluster
+                .run(["engine", "status"])
+                .ok()
+                .text()
+                .contains(&format!("a return to {} would lose data", title("kv")))
+        );
         // Nor does the cluster return by itself.
         cluster.run(["put", "trap", "v"]).assert_stderr(["the engine failed"]);
         assert_eq!(cluster.run(["get", key]).ok().text(), "ab");
@@ -138,8 +151,13 @@ fn no_rollback_loses_a_record_that_was_written_after_the_switch_unless_it_is_giv
 fn an_engine_that_lacks_a_command_in_use_is_refused_before_anything_changes() {
     let cluster = Cluster::start(OUTBOARD, 3);
     let plan = cluster.run(["engine", "upgrade", "kv-basic", "--dry-run"]).ok();
-    let shown =
-        ["kv 0.1.0 (kv/1) -> kv-basic 0.1.0 (kv/1)", " APPEND ", "(not called since", "no more space", "return to kv"];
+    let shown = [
+        &format!("{} (kv/1) -> {} (kv/1)", title("kv"), title("kv-basic")),
+        " APPEND ",
+        "(not called in the",
+        "no more space",
+        "return to kv",
+    ];
     assert!(shown.iter().all(|part| plan.text().contains(part)), "{}", plan.text());
     // Only this follower knows of the read.
     let follower = cluster.address(cluster.leader() % 3 + 1).to_string();

@@ -51,6 +51,11 @@ fn nodes_are_ready_while_they_have_a_leader_and_alive_without_one() {
         assert!(!bundle.text().contains(secret), "the bundle contains {secret}");
     }
 
+    let other = Cluster::create(OUTBOARD, 1);
+    let line = ["debug", "bundle", "-", "-o", "json", "--timeout", "5s", "--page", &pages[0].to_string()];
+    let bundle = other.run(line).ok().assert_stderr(["belongs to another cluster"]);
+    assert!(!bundle.text().contains("outboard_term") && !bundle.text().contains("node_view"), "{bundle}");
+
     cluster.kill(1);
     cluster.kill(2);
     wait_for("the last node to notice", || (get(pages[2], "/readyz")?.0 == 503).then_some(()));
@@ -58,6 +63,53 @@ fn nodes_are_ready_while_they_have_a_leader_and_alive_without_one() {
     let (_, status) = get(pages[2], "/status").expect("it responds");
     let status: Value = serde_json::from_str(&status).expect("JSON");
     assert_eq!(status["headline"]["text"], "There is no leader");
+}
+
+#[test]
+fn the_metrics_have_redis_clients_keys_the_last_backup_and_the_expiry_of_certificates() {
+    let page = free_addresses(1)[0];
+    let http = ["--http".to_owned(), page.to_string()];
+    let mut cluster = Cluster::create(OUTBOARD, 1).with_engine("redis").with_redis().with_arguments(http).started();
+    let metric = |name: &str| {
+        let (_, metrics) = get(page, "/metrics")?;
+        metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse::<u64>().ok())
+    };
+    let (mut writer, mut waiter) = (cluster.redis_client(1), cluster.redis_client(1));
+    for command in ["MSET a 1 b 2", "SELECT 3", "SET c 3", "NONSENSE"] {
+        writer.call(command.split(' '));
+    }
+    waiter.send(b"BLPOP nothing 0\r\n").expect("it is connected");
+    for (name, value) in [
+        ("outboard_keys{db=\"0\"}", 2),
+        ("outboard_keys{db=\"3\"}", 1),
+        ("outboard_redis_clients", 2),
+        ("outboard_redis_blocked_clients", 1),
+    ] {
+        wait_for(name, || (metric(name) == Some(value)).then_some(()));
+    }
+    assert!(metric("outboard_redis_commands_total") > Some(4) && metric("outboard_redis_errors_total") > Some(0));
+
+    let backup = "outboard_backup_time_seconds";
+    cluster.run(["export", "-"]).ok();
+    // The end of a pipe that nobody reads.
+    let mut failing = cluster.program().command();
+    failing.arg("-c").arg(cluster.context()).args(["backup", "save", "-"]).stdout(std::io::pipe().expect("a pipe").1);
+    failing.output().expect("the program runs");
+    assert_eq!(metric(backup), None, "neither an export nor a failed attempt is a backup");
+    cluster.run(["backup", "save", &cluster.folder().join("backup").display().to_string()]).ok();
+    let taken = wait_for("the time of the backup", || metric(backup));
+    assert!(metric("outboard_start_time_seconds").is_none_or(|started| started <= taken + 1));
+    assert_eq!(cluster.terminate(1), Some(0));
+
+    // Any certificate works for the Redis listener.
+    let [certificate, key] = ["certificate.pem", "key.pem"].map(|name| cluster.dir(1).join("identity").join(name));
+    let flags = ["--redis-cert".as_ref(), certificate.as_os_str(), "--redis-key".as_ref(), key.as_os_str()];
+    let _cluster = cluster.with_arguments(flags).started();
+    let expiry =
+        |of| wait_for(of, || metric(&format!("outboard_certificate_expiry_time_seconds{{certificate=\"{of}\"}}")));
+    assert!((80..=90).contains(&((expiry("node") - taken) / 86_400)));
+    assert!(expiry("redis") == expiry("node") && expiry("authority") > expiry("node"));
+    assert_eq!(metric(backup), Some(taken), "the time outlasts a restart");
 }
 
 /// Kills the process when a test ends.

@@ -9,7 +9,7 @@ fn dir(cluster: &Cluster, n: usize) -> String {
 }
 
 #[test]
-fn one_of_three_nodes_is_recovered_and_rejects_an_old_node_that_returns() {
+fn one_of_three_nodes_is_recovered_and_stops_the_old_majority_when_it_returns() {
     let mut cluster = Cluster::start(OUTBOARD, 3);
     for number in 0..20 {
         cluster.run(["put", &format!("k{number}"), "kept"]).ok();
@@ -23,10 +23,7 @@ fn one_of_three_nodes_is_recovered_and_rejects_an_old_node_that_returns() {
         .assert_exit(4)
         .assert_stderr(["OB4020", "2 of 3 voters"]);
 
-    // Two directories are lost for good; a copy of one reappears later.
-    let copy = cluster.folder().join("copy");
-    std::fs::rename(cluster.dir(3), &copy).expect("the directory can be moved");
-    std::fs::remove_dir_all(cluster.dir(2)).expect("the directory exists");
+    // Two machines seem to be lost for good.
     let plan = cluster.run(["recover", "plan", &dir(&cluster, 1)]).ok();
     for text in ["3 voters, 1 left", "missing: n2, n3", "lost:", "incarnation 1"] {
         assert!(plan.text().contains(text), "{plan}");
@@ -43,9 +40,16 @@ fn one_of_three_nodes_is_recovered_and_rejects_an_old_node_that_returns() {
     cluster.run(["put", "after", "kept", "--timeout", "60s"]).ok();
     let before = cluster.status();
 
-    std::fs::rename(&copy, cluster.dir(3)).expect("the directory can be moved");
-    cluster.start_node(3);
-    cluster.wait_for_log(3, "recovered without one of them");
+    cluster.start_all();
+    for n in [2, 3] {
+        assert_eq!(cluster.wait_for_end(n), Some(6));
+        cluster.wait_for_log(n, "n1 says that the cluster was recovered without this node");
+        assert!(cluster.dir(n).join("ca").exists() && cluster.dir(n).join("tables").exists(), "nothing is deleted");
+    }
     cluster.run(["put", "later", "kept", "--timeout", "60s"]).ok();
-    assert_eq!(cluster.status().0["term"], before.0["term"], "the old node does not cause an election");
+    assert_eq!(cluster.status().0["term"], before.0["term"], "the old nodes cause no election");
+    // They remember it while the new cluster is down.
+    cluster.kill(1);
+    cluster.try_start(2).assert_exit(6).assert_stderr(["OB6006", "fenced"]);
+    cluster.run(["recover", "apply", &dir(&cluster, 2), "--yes"]).assert_exit(6).assert_stderr(["OB6006"]);
 }

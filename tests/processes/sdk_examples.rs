@@ -34,10 +34,16 @@ impl Examples {
         for (name, source) in engines {
             std::fs::create_dir(folder.join(name)).expect("the folder can be created");
             let (source, sdk) = (root.join(source), root.join("sdk"));
-            let kv = root.join("engines/kv-commands");
+            let [kv, redis] = ["kv", "redis"].map(|base| root.join(format!("engines/{base}-commands")));
+            let is_for_redis = std::fs::read_to_string(&source).is_ok_and(|text| text.contains("redis_commands"));
+            let base = if is_for_redis {
+                format!("redis-commands = {{ path = {redis:?} }}")
+            } else {
+                format!("kv-commands = {{ path = {kv:?} }}")
+            };
             let manifest = format!(
                 "[package]\nname = {name:?}\nedition = \"2024\"\n[lib]\ncrate-type = [\"cdylib\"]\npath = {source:?}\n\
-                 [dependencies]\noutboard-sdk = {{ path = {sdk:?} }}\nkv-commands = {{ path = {kv:?} }}\n"
+                 [dependencies]\noutboard-sdk = {{ path = {sdk:?} }}\n{base}\n"
             );
             write(&format!("{name}/Cargo.toml"), manifest.as_bytes());
         }

@@ -6,8 +6,10 @@
 //!
 //! `SPEED_PROGRAM` names another program to measure.
 
+mod additive;
 mod collections;
 mod conversions;
+mod expiry;
 mod scan;
 
 use crate::OUTBOARD;

@@ -1,6 +1,6 @@
 //! Replaces the engine while the cluster is running.
 
-use crate::OUTBOARD;
+use crate::{OUTBOARD, title};
 use outboard_tests::{Cluster, Writer, wait_for};
 use serde_json::json;
 
@@ -67,6 +67,6 @@ fn an_upgrade_is_rejected_while_a_voter_does_not_have_the_engine() {
         let result = cluster.run(["engine", "upgrade", "kv"]);
         (result.code == Some(0)).then_some(result)
     });
-    assert!(upgraded.text().starts_with("kv-basic 0.1.0 -> kv 0.1.0 at index "), "{upgraded}");
+    assert!(upgraded.text().starts_with(&format!("{} -> {} at index ", title("kv-basic"), title("kv"))), "{upgraded}");
     cluster.settled();
 }

@@ -26,6 +26,15 @@ pub const KV_BASIC: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/kv_basic.w
 /// The commands of [`KV`] on the embedded database redb.
 pub const REDB: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/redb_engine.wasm"));
 
+/// The name and the version of each engine. Reading them from the manifests would mean compiling
+/// the engines; `tests/processes/releases/engine_sources.rs` compares the two.
+pub const VERSIONS: [(&str, &str); 4] = include!(concat!(env!("OUT_DIR"), "/versions.rs"));
+
+/// Returns the version of the engine with this name.
+pub fn version(name: &str) -> Option<&'static str> {
+    VERSIONS.iter().find(|(known, _)| *known == name).map(|(_, version)| *version)
+}
+
 /// Returns an engine that users can select by name.
 pub fn by_name(name: &str) -> Option<&'static [u8]> {
     match name {

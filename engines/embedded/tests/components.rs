@@ -39,6 +39,7 @@ fn surface(component: &[u8]) -> (BTreeSet<String>, BTreeSet<String>) {
 
 #[test]
 fn engines_import_only_what_the_contract_offers() {
+    // With `callers`, every log entry would be longer.
     let offered = ["types", "tables", "changes", "waiting", "log"].map(|name| format!("outboard:engine/{name}@0.4.0"));
     for (name, component) in ALL {
         let (imports, _) = surface(component);

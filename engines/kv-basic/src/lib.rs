@@ -6,14 +6,14 @@
 
 // A command that writes receives a `Store`, one that only reads a `View`. The other types describe
 // arguments and replies.
-use outboard_sdk::{Key, OneOrMore, ReadAccess, Result, Store, Table, Value, View, command, glob::Glob, stable_hash};
+use outboard_sdk::{Key, OneOrMore, Result, Store, Table, Value, View, command, glob::Glob, stable_hash};
 
 // This macro turns the crate into an engine. `layout` names the table layout below: engines with
 // the same layout can replace each other without converting any data. (Another engine would choose
 // a name of its own; this one shares the layout of `kv`.) `commands` lists functions of this file.
 outboard_sdk::engine! {
     name: "kv-basic",
-    version: "0.1.0",
+    version: "0.2.0",
     layout: "kv/1",
     reads: ["kv-basic/1"], // the name of the same layout in the first release
     commands: [set, get, del, exists, keys],
@@ -76,7 +76,7 @@ fn del(store: &mut Store, keys: OneOrMore<Key>) -> Result<i64> {
     let mut found = 0;
     let mut removed = 0;
     for key in keys {
-        found += i64::from(find(store, &key).is_some());
+        found += i64::from(store.get(RECORDS, &key).is_some_and(|record| value_of(&record, store.now_ms()).is_some()));
         if store.delete(RECORDS, &key) {
             store.delete(ORDER, &order_key(&key));
             removed += 1;
@@ -105,10 +105,9 @@ fn keys(store: &View, pattern: Value) -> Result<Vec<Vec<u8>>> {
     Ok(live.map(|(key, _)| key).filter(|key| pattern.matches(key)).collect())
 }
 
-/// The value of a key. Both a `View` and a `Store` give read access.
-fn find(store: &impl ReadAccess, key: &[u8]) -> Option<Vec<u8>> {
-    let view = store.view();
-    value_of(&view.get(RECORDS, key)?, view.now_ms()).map(<[u8]>::to_vec)
+/// The value of a key. Unlike `get`, `look_up` counts a hit or a miss, which INFO shows.
+fn find(store: &View, key: &[u8]) -> Option<Vec<u8>> {
+    store.look_up(RECORDS, key, |record| value_of(&record, store.now_ms()).map(<[u8]>::to_vec))
 }
 
 /// The value of a record, unless it has expired.

@@ -4,7 +4,8 @@
 use outboard_sdk::reply::LongArray;
 use outboard_sdk::{Key, OneOrMore, Random, Result, SimpleString, Store, Value, View, command, glob::Glob};
 
-use crate::keyspace::{Keyspace, live};
+use crate::ExpiredBacklog;
+use crate::keyspace::{Keyspace, backlog, is_live, live};
 use crate::record::{COUNT, ORDER, PLACES, RECORDS, Record, place_bytes, split_order_key};
 
 /// DEL key [key ...] -- removes keys and returns how many there were.
@@ -71,9 +72,18 @@ pub(crate) fn keys(store: &View, pattern: Value) -> Result<LongArray> {
 #[command(read)]
 pub(crate) fn randomkey(store: &View) -> Result<Option<Vec<u8>>> {
     let seed = store.random().next_u64() ^ store.now_ms();
-    let start = place_bytes(Random::new(seed).below(PLACES));
+    let mut random = Random::new(seed);
+    let start = place_bytes(random.below(PLACES));
     let behind = store.pages(ORDER, &start, None);
     let before = store.pages(ORDER, b"", Some(&start));
-    let mut keys = behind.chain(before).map(|(entry, _)| split_order_key(&entry).1.to_vec());
-    Ok(keys.find(|key| live(store, key).is_some()))
+    for (tried, (entry, _)) in (1..).zip(behind.chain(before)) {
+        let key = split_order_key(&entry).1.to_vec();
+        if is_live(store, &key) {
+            return Ok(Some(key));
+        } else if tried == ExpiredBacklog::TRIES {
+            let is_live = |_: &[u8], bytes| Record::from_table(bytes).is_live(store.now_ms());
+            return Ok(backlog(store)?.any_key(key, &mut random, is_live));
+        }
+    }
+    Ok(None)
 }

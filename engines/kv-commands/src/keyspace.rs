@@ -14,11 +14,11 @@
 
 use outboard_sdk::{Error, ReadAccess, Result, Store, View};
 
-use crate::ExpiredKeys;
 use crate::record::{
     COUNT, EXPIRY, KEY_BYTES_MAX, ORDER, RECORDS, Record, SWEPT, VALUE_BYTES_MAX, expiry_key, order_key,
     split_expiry_key, split_order_key,
 };
+use crate::{ExpiredBacklog, ExpiredKeys};
 
 /// One in this many commands that write also removes expired keys. The command's seed decides
 /// which. Not every command does, because with tables on disk, even a search that finds nothing
@@ -34,11 +34,16 @@ const SWEEP_KEYS_MAX: u32 = 128;
 const CLEAR_KEYS_MAX: usize = 15_000;
 const CLEAR_BYTES_MAX: usize = 8 << 20;
 
-/// Returns the record of a key, unless it has expired.
+/// Returns the record of a key that a client reads, unless it has expired. Counts a hit or a miss.
 pub(crate) fn live(store: &impl ReadAccess, key: &[u8]) -> Option<Record> {
     let view = store.view();
-    let record = Record::from_table(view.get(RECORDS, key)?);
-    record.is_live(view.now_ms()).then_some(record)
+    view.look_up(RECORDS, key, |bytes| Some(Record::from_table(bytes)).filter(|record| record.is_live(view.now_ms())))
+}
+
+/// Returns whether a key exists, without counting the lookup.
+pub(crate) fn is_live(store: &impl ReadAccess, key: &[u8]) -> bool {
+    let view = store.view();
+    view.get(RECORDS, key).is_some_and(|bytes| Record::from_table(bytes).is_live(view.now_ms()))
 }
 
 /// Rejects a value that is longer than a client could send.
@@ -126,6 +131,11 @@ impl<'a, 's> Keyspace<'a, 's> {
             self.remove(&mut slot, "expired");
         }
         slot
+    }
+
+    /// Counts a hit or a miss, for a command that returns the value of the slot.
+    pub(crate) fn count_read(&self, slot: &Slot<'_>) {
+        self.store.view().count_lookup(slot.record.is_some());
     }
 
     /// Stores a value in the slot and reports the event. `expires_ms` is the new expiry, if any.
@@ -240,6 +250,12 @@ pub(crate) fn next_removal_ms(store: &impl ReadAccess) -> Option<u64> {
 /// Returns the keys that have expired and are still stored, for a page of this many keys.
 pub(crate) fn expired_keys(view: &View, page_keys: usize) -> ExpiredKeys {
     ExpiredKeys::read(view, EXPIRY, swept_to(view), page_keys)
+}
+
+/// Returns the keys, for a search among many that have expired.
+pub(crate) fn backlog<'a>(view: &View<'a>) -> Result<ExpiredBacklog<'a>> {
+    let keys = COUNT.get(view, b"")?.unwrap_or(0);
+    Ok(ExpiredBacklog { view: *view, records: RECORDS, expiries: EXPIRY, swept_ms: swept_to(view), keys })
 }
 
 /// Counts some expiries from the cursor on, and returns the next cursor.

@@ -42,6 +42,7 @@
 //! The tests are in `engines/kv/tests`: scripts for each command, and comparisons of random
 //! commands with a model and with Redis.
 
+mod backlog;
 mod copy_rename;
 mod expired;
 mod expiry;
@@ -58,12 +59,14 @@ mod set;
 mod strings;
 
 #[doc(hidden)]
+pub use backlog::ExpiredBacklog;
+#[doc(hidden)]
 pub use expired::ExpiredKeys;
 pub use keyspace::count_records;
 
 outboard_sdk::engine! {
     name: "kv",
-    version: "0.1.0",
+    version: "0.2.0",
     layout: "kv/1",
     // The first release of `kv-basic` named its layout after itself, although it is the same.
     reads: ["kv-basic/1"],

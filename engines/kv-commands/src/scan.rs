@@ -6,7 +6,7 @@ use outboard_sdk::args::parse_i64;
 use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Result, View, command, glob::Glob};
 
 use crate::keys::TYPE_OF_VALUES;
-use crate::keyspace::{expired_keys, live};
+use crate::keyspace::{expired_keys, is_live};
 use crate::record::{ORDER, PLACE_MAX, place_bytes, split_order_key};
 
 /// SCAN cursor [MATCH pattern] [COUNT number] [TYPE type] -- a page of keys, and the cursor of the
@@ -28,7 +28,7 @@ pub(crate) fn scan(store: &View, cursor: Cursor, options: ScanOptions) -> Result
             return Ok((place.to_string(), found));
         }
         last = Some(place);
-        if options.wants(key) && (!expired.may_contain(key) || live(store, key).is_some()) {
+        if options.wants(key) && (!expired.may_contain(key) || is_live(store, key)) {
             found.push(key.to_vec());
         }
     }

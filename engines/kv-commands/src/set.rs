@@ -13,7 +13,10 @@ pub(crate) fn set(store: &mut Store, key: Key, value: Value, options: SetOptions
     let mut keyspace = Keyspace::open(store);
     let expires_ms = options.expires_ms(keyspace.now_ms())?;
     let mut slot = keyspace.find(&key);
-    let before = options.returns_old.then(|| slot.record.clone());
+    let before = options.returns_old.then(|| {
+        keyspace.count_read(&slot);
+        slot.record.clone()
+    });
     if options.must_exist.is_some_and(|must_exist| must_exist != slot.record.is_some()) {
         return Ok(Answer::Value(before.flatten()));
     }
@@ -67,6 +70,7 @@ pub(crate) fn setnx(store: &mut Store, key: Key, value: Value) -> Result<i64> {
 pub(crate) fn getset(store: &mut Store, key: Key, value: Value) -> Result<Option<Record>> {
     let mut keyspace = Keyspace::open(store);
     let mut slot = keyspace.find(&key);
+    keyspace.count_read(&slot);
     let before = slot.record.clone();
     keyspace.write(&mut slot, &value, None, "set")?;
     Ok(before)

@@ -2,7 +2,7 @@
 
 use outboard_sdk::{Key, OneOrMore, Result, Store, Value, View, command};
 
-use crate::keyspace::{Keyspace, live};
+use crate::keyspace::{Keyspace, is_live, live};
 use crate::options::{GetexOption, Lifetime};
 use crate::record::Record;
 
@@ -33,7 +33,7 @@ pub(crate) fn mset(store: &mut Store, pairs: OneOrMore<(Key, Value)>) -> Result<
 /// stored, else 0.
 #[command(write)]
 pub(crate) fn msetnx(store: &mut Store, pairs: OneOrMore<(Key, Value)>) -> Result<i64> {
-    if pairs.iter().any(|(key, _)| live(store, key).is_some()) {
+    if pairs.iter().any(|(key, _)| is_live(store, key)) {
         return Ok(0);
     }
     mset(store, pairs)?;
@@ -61,6 +61,7 @@ pub(crate) fn cas(store: &mut Store, key: Key, expected: Value, new: Value) -> R
 pub(crate) fn getdel(store: &mut Store, key: Key) -> Result<Option<Record>> {
     let mut keyspace = Keyspace::open(store);
     let mut slot = keyspace.find(&key);
+    keyspace.count_read(&slot);
     Ok(keyspace.remove(&mut slot, "del"))
 }
 
@@ -71,6 +72,7 @@ pub(crate) fn getex(store: &mut Store, key: Key, option: GetexOption) -> Result<
     let mut keyspace = Keyspace::open(store);
     let now_ms = keyspace.now_ms();
     let mut slot = keyspace.find(&key);
+    keyspace.count_read(&slot);
     let Some(record) = slot.record.clone() else { return Ok(None) };
     match option.0 {
         Lifetime::Keep => {}

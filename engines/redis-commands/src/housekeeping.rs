@@ -7,8 +7,10 @@ use crate::keyspace::{DATABASES, Database, sweep};
 pub(crate) const COMMANDS: &[Command] =
     commands![housekeeping, housekeeping_due, housekeeping_expires, housekeeping_watch];
 
-/// Number of expired keys, and of parts of deleted values, that one HOUSEKEEPING removes.
-const STEP_RECORDS: u32 = 2_000;
+/// What one HOUSEKEEPING removes. Together they fit into the fuel that a node gives the instance
+/// that it keeps between commands; beyond that, the node would run the step a second time. Writes
+/// wait for a step, which takes a few milliseconds.
+const STEP: sweep::Step = sweep::Step { keys: 400, parts: 1_000 };
 
 /// HOUSEKEEPING -- frees some expired and deleted data, and returns when more is due. The leader
 /// runs it.
@@ -16,9 +18,9 @@ const STEP_RECORDS: u32 = 2_000;
 fn housekeeping(store: &mut Store) -> Result<Option<u64>> {
     // Each database is the first now and then, so that none waits for a busy one.
     let first = store.random().below(DATABASES.into()) as u32;
-    let mut left = STEP_RECORDS;
+    let mut left = STEP;
     for database in (first..DATABASES).chain(0..first) {
-        left = left.saturating_sub(sweep::sweep(&mut store.select(database), left));
+        sweep::sweep(&mut store.select(database), &mut left);
     }
     housekeeping_due(&store.view())
 }

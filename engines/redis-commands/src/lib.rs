@@ -27,6 +27,7 @@
 //! and `engines/redis/tests` compares random commands with a real server.
 //!
 //! - `keyspace` finds, writes and removes keys, and frees what expired and deleted keys leave.
+//! - `patterns` keeps a user with key patterns away from other keys.
 //! - `tree` holds the elements of a collection, however many there are.
 //! - Each data type has a module with its encoding and its commands.
 //!
@@ -52,6 +53,7 @@ mod long_double;
 mod long_string;
 mod numbers;
 mod output;
+mod patterns;
 mod rest;
 mod scripts;
 mod set;
@@ -107,4 +109,6 @@ pub const COMMANDS: &[Command] = concat_commands![
     sort::COMMANDS,
     housekeeping::COMMANDS,
     transfer::COMMANDS,
+    patterns::COMMANDS,
+    scripts::rules::COMMANDS,
 ];

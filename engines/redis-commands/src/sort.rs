@@ -68,7 +68,7 @@ impl Options {
 
     /// Returns the selected elements of a key in their order.
     fn elements(&self, view: View<'_>, key: &[u8]) -> Result<Vec<Vec<u8>>> {
-        let mut elements = match keyspace::live(&view, key).map(|record| record.kind) {
+        let mut elements = match keyspace::peek(&view, key).map(|record| record.kind) {
             Some(Kind::SortedSet) => crate::sorted_set::members_of(view, key)?,
             Some(Kind::Set) => {
                 // Scripts and STORE get this order from Redis if there is no other one.

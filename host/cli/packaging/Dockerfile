@@ -3,7 +3,8 @@
 #   docker build -f host/cli/packaging/Dockerfile -t outboard .
 #   docker run --read-only -v outboard:/data -p 4410:4410/udp outboard
 #
-# The program needs no home directory, runs as any user, and writes only to /data.
+# The program needs no home directory, runs as any user, and writes only to /data. With a second volume at /member and
+# `--cluster-file /member/cluster`, the loss of the first never leads to a second cluster.
 
 FROM rust:1.95.0-slim-bookworm AS build
 # The tools for profile-guided optimization.
@@ -21,14 +22,14 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     && "$program" precompile --out /image/lib/outboard
 
 FROM debian:bookworm-slim
-RUN install -d -o 10001 -g 10001 -m 0700 /data
+RUN install -d -o 10001 -g 10001 -m 0700 /data /member
 COPY --from=build /image /usr
 USER 10001:10001
 ENV OUTBOARD_DATA_DIR=/data \
     OUTBOARD_LOG_FORMAT=json
 VOLUME /data
-# Nodes and clients use UDP. The other ports are for Redis clients (--redis), and for metrics and probes (--http).
-EXPOSE 4410/udp 6379/tcp 9410/tcp
+# Nodes and clients use UDP. The other ports are for Redis clients (--redis, --redis-sentinel), and for metrics and probes (--http).
+EXPOSE 4410/udp 6379/tcp 26379/tcp 9410/tcp
 # The node transfers leadership before it stops.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["outboard"]

@@ -2,12 +2,14 @@
 #
 #   docker compose -f host/cli/packaging/compose.yaml up --build --detach --wait
 #
-# Redis clients connect to 127.0.0.1:6381, 6382 or 6383, and other services of this project to n1:6379, n2:6379 or n3:6379. They need a password:
+# Clients on the host connect to 127.0.0.1:6381, 6382 or 6383, and other services of this project to n1:6379, n2:6379 or n3:6379. The Sentinel ports are
+# 127.0.0.1:26381 to 26383, and n1:26379 to n3:26379. Each client is sent to a master that it can reach. Clients need a password:
 #
 #   docker compose -f host/cli/packaging/compose.yaml exec n1 cat /data/redis/password
 #   docker compose -f host/cli/packaging/compose.yaml exec n1 outboard status
 #
-# The service `init` creates the password and the data directories of all nodes before their first start, and does nothing later.
+# The service `init` creates the password and the data directories of all nodes before their first start, and does nothing later. The volume `member`
+# remembers the cluster, so that the loss of `data`, or of a directory in it, never leads to a new and empty one.
 
 name: outboard
 
@@ -18,7 +20,7 @@ x-container: &container
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  volumes: ["data:/data"]
+  volumes: ["data:/data", "member:/member"]
 
 x-node: &node
   <<: *container
@@ -46,6 +48,7 @@ x-environment: &environment
   OUTBOARD_LISTEN: 0.0.0.0:4410
   OUTBOARD_CONTEXT: /data/cluster/admin.toml
   OUTBOARD_REDIS: 0.0.0.0:6379
+  OUTBOARD_REDIS_SENTINEL: 0.0.0.0:26379
   OUTBOARD_REDIS_USERS_FILE: /data/redis/users
 
 services:
@@ -62,6 +65,10 @@ services:
         cd /data
         rm -rf cluster.new redis.new
         if [ ! -e cluster ]; then
+          if ls /member | grep -q .; then
+            echo "the volume data is empty, but a cluster has run here; to begin anew: docker compose down --volumes" >&2
+            exit 6
+          fi
           outboard cluster init --nodes n1=n1:4410,n2=n2:4410,n3=n3:4410 --out cluster.new
           mv cluster.new cluster
         fi
@@ -76,22 +83,29 @@ services:
     environment:
       <<: *environment
       OUTBOARD_DATA_DIR: /data/cluster/n1
-      OUTBOARD_REDIS_ADVERTISE: 127.0.0.1:6381
-    ports: ["127.0.0.1:6381:6379", "127.0.0.1:9410:9410"]
+      OUTBOARD_CLUSTER_FILE: /member/n1
+      OUTBOARD_REDIS_FORWARDED: 127.0.0.1:6381
+      OUTBOARD_REDIS_SENTINEL_FORWARDED: 127.0.0.1:26381
+    ports: ["127.0.0.1:6381:6381", "127.0.0.1:26381:26381", "127.0.0.1:9410:9410"]
   n2:
     <<: *node
     environment:
       <<: *environment
       OUTBOARD_DATA_DIR: /data/cluster/n2
-      OUTBOARD_REDIS_ADVERTISE: 127.0.0.1:6382
-    ports: ["127.0.0.1:6382:6379", "127.0.0.1:9411:9410"]
+      OUTBOARD_CLUSTER_FILE: /member/n2
+      OUTBOARD_REDIS_FORWARDED: 127.0.0.1:6382
+      OUTBOARD_REDIS_SENTINEL_FORWARDED: 127.0.0.1:26382
+    ports: ["127.0.0.1:6382:6382", "127.0.0.1:26382:26382", "127.0.0.1:9411:9410"]
   n3:
     <<: *node
     environment:
       <<: *environment
       OUTBOARD_DATA_DIR: /data/cluster/n3
-      OUTBOARD_REDIS_ADVERTISE: 127.0.0.1:6383
-    ports: ["127.0.0.1:6383:6379", "127.0.0.1:9412:9410"]
+      OUTBOARD_CLUSTER_FILE: /member/n3
+      OUTBOARD_REDIS_FORWARDED: 127.0.0.1:6383
+      OUTBOARD_REDIS_SENTINEL_FORWARDED: 127.0.0.1:26383
+    ports: ["127.0.0.1:6383:6383", "127.0.0.1:26383:26383", "127.0.0.1:9412:9410"]
 
 volumes:
   data:
+  member:

@@ -16,6 +16,7 @@ spec:
   ports:
     - { name: quic, port: 4410, protocol: UDP }
     - { name: redis, port: 6379, protocol: TCP }
+    - { name: sentinel, port: 26379, protocol: TCP }
     - { name: http, port: 9410, protocol: TCP }
 ---
 # For applications. It leads to the nodes that are ready, and each of them accepts every command.
@@ -28,6 +29,7 @@ spec:
   selector: { app: outboard }
   ports:
     - { name: redis, port: 6379, protocol: TCP }
+    - { name: sentinel, port: 26379, protocol: TCP }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -108,6 +110,8 @@ spec:
               value: 0.0.0.0:6379
             - name: OUTBOARD_REDIS_ADVERTISE
               value: $(OUTBOARD_NAME).outboard.$(NAMESPACE).svc:6379
+            - name: OUTBOARD_REDIS_SENTINEL
+              value: 0.0.0.0:26379
             - name: OUTBOARD_REDIS_USERS_FILE
               value: /run/outboard/users
             - name: OUTBOARD_REDIS_CERT_FILE
@@ -120,6 +124,7 @@ spec:
           ports:
             - { name: quic, containerPort: 4410, protocol: UDP }
             - { name: redis, containerPort: 6379, protocol: TCP }
+            - { name: sentinel, containerPort: 26379, protocol: TCP }
             - { name: http, containerPort: 9410, protocol: TCP }
           # After a crash, the node reads its log before it serves, which can take long.
           startupProbe:

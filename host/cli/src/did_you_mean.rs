@@ -8,6 +8,11 @@ pub(crate) fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a s
     scored.filter(near).min().map(|(_, candidate)| candidate)
 }
 
+/// [`nearest`] as a plain function, for other crates.
+pub(crate) fn nearest_of(word: &str, candidates: &[&str]) -> Option<String> {
+    nearest(word, candidates.iter().copied()).map(str::to_owned)
+}
+
 /// Returns the number of characters to insert, delete, replace or swap with their neighbour to turn
 /// one word into the other. Case is ignored.
 pub(crate) fn distance(a: &str, b: &str) -> usize {

@@ -13,20 +13,31 @@ use bytes::Bytes;
 use outboard_net::{BulkStream, ClientConnection, NetError};
 use outboard_wire::bulk::{BulkHeader, BulkReply, KeyPrefix};
 use outboard_wire::client::Consistency;
+use outboard_wire::table_change::{TablePlan, TablePlanRequest};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 /// Pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(100);
+/// Another node is asked for a plan after this time.
+const PLAN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum time without any data from the node.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The bytes of a backup, as `outboard_node::backup` describes them.
 #[derive(Debug)]
 pub struct BackupStream {
-    stream: BulkStream,
+    pub(crate) stream: BulkStream,
 }
 
 impl BackupStream {
+    /// Tells the node that a backup of [`Client::backup_to_save`] is saved.
+    pub async fn confirm(&mut self) -> Result<(), ClientError> {
+        match timeout(SILENCE_TIMEOUT, self.stream.finish()).await {
+            Ok(told) => told.map_err(|error| ClientError::Unavailable(error.to_string())),
+            Err(_) => Err(ClientError::Timeout(SILENCE_TIMEOUT.as_millis() as u64)),
+        }
+    }
+
     /// Returns the next bytes, or `None` at the end. An error means that the backup is incomplete.
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
         match timeout(SILENCE_TIMEOUT, self.stream.read_chunk()).await {
@@ -48,6 +59,13 @@ impl Client {
         self.download(BulkHeader::Backup { may_be_stale, only }).await
     }
 
+    /// Requests a whole backup. The node's metrics count it only after [`BackupStream::confirm`],
+    /// and one of [`Client::backup`] as soon as it is sent.
+    pub async fn backup_to_save(&self) -> Result<BackupStream, ClientError> {
+        let may_be_stale = self.options().consistency == Consistency::Stale;
+        self.begin_download(BulkHeader::Backup { may_be_stale, only: None }).await
+    }
+
     /// Like [`Client::backup`], but requests the keys with a prefix and their values as the engine
     /// lists them: see [`BulkHeader::Export`]. Without a `database`, it has the keys of all.
     pub async fn export(&self, prefix: Vec<u8>, database: Option<u8>) -> Result<BackupStream, ClientError> {
@@ -55,20 +73,44 @@ impl Client {
         self.download(BulkHeader::Export { may_be_stale, prefix, database }).await
     }
 
+    /// Asks what an upgrade would do with the tables that engines describe. Returns `None` if the
+    /// node cannot tell, for example because it runs an earlier release.
+    pub async fn table_plan(&self, request: &TablePlanRequest) -> Result<Option<TablePlan>, ClientError> {
+        let deadline = Instant::now() + self.options().timeout;
+        while Instant::now() + PAUSE < deadline {
+            let asked = self.inner.request_bulk(&BulkHeader::TablePlan, Some(request.encode().into()), deadline);
+            match timeout_at(deadline.min(Instant::now() + PLAN_TIMEOUT), asked).await {
+                Ok(Ok((BulkReply::TablePlan(plan), _))) => return Ok(Some(*plan)),
+                Ok(Ok(_)) => return Ok(None),
+                Ok(Err(Attempt::End(error))) => return Err(error),
+                Ok(Err(Attempt::Again(_))) | Err(_) => sleep_until(Instant::now() + PAUSE).await,
+            }
+        }
+        Ok(None)
+    }
+
     async fn download(&self, header: BulkHeader) -> Result<BackupStream, ClientError> {
+        let mut stream = self.begin_download(header).await?;
+        // Reading reports a lost connection.
+        stream.confirm().await.unwrap_or_default();
+        Ok(stream)
+    }
+
+    /// Leaves the direction to the node open. Its end is the confirmation.
+    async fn begin_download(&self, header: BulkHeader) -> Result<BackupStream, ClientError> {
+        match self.open_stream(header).await? {
+            (BulkReply::Backup, stream) => Ok(BackupStream { stream }),
+            (other, _) => Err(refusal(other)),
+        }
+    }
+
+    /// Tries the nodes until one responds to the header.
+    pub(crate) async fn open_stream(&self, header: BulkHeader) -> Result<(BulkReply, BulkStream), ClientError> {
         let time_limit = self.options().timeout;
         let deadline = Instant::now() + time_limit;
         loop {
-            let why = match timeout_at(deadline, self.inner.request_backup(&header, deadline)).await {
-                Ok(Ok((BulkReply::Backup, stream))) => return Ok(BackupStream { stream }),
-                Ok(Ok((BulkReply::Refused(why), _))) => return Err(ClientError::Unavailable(why)),
-                Ok(Ok((BulkReply::Forbidden(why), _))) => return Err(ClientError::Forbidden(why)),
-                Ok(Ok((other, _))) => {
-                    let what = other.into_refusal();
-                    return Err(ClientError::Protocol(format!(
-                        "unexpected response to a request for a backup: {what}"
-                    )));
-                }
+            let why = match timeout_at(deadline, self.inner.request_bulk(&header, None, deadline)).await {
+                Ok(Ok(response)) => return Ok(response),
                 Ok(Err(Attempt::End(error))) => return Err(error),
                 Ok(Err(Attempt::Again(why))) => why,
                 Err(_) => return Err(ClientError::Timeout(time_limit.as_millis() as u64)),
@@ -81,15 +123,27 @@ impl Client {
     }
 }
 
+/// The error for a response that is not the expected one.
+pub(crate) fn refusal(reply: BulkReply) -> ClientError {
+    if let BulkReply::Refused(why) = reply {
+        ClientError::Unavailable(why)
+    } else if let BulkReply::Forbidden(why) = reply {
+        ClientError::Forbidden(why)
+    } else {
+        ClientError::Protocol(format!("unexpected response to a request for data: {}", reply.into_refusal()))
+    }
+}
+
 enum Attempt {
     Again(String),
     End(ClientError),
 }
 
 impl Inner {
-    async fn request_backup(
+    async fn request_bulk(
         self: &Arc<Self>,
         header: &BulkHeader,
+        frame: Option<Bytes>,
         deadline: Instant,
     ) -> Result<(BulkReply, BulkStream), Attempt> {
         let (pick, link, others) = self.pick();
@@ -102,7 +156,7 @@ impl Inner {
             Some(why) => Attempt::End(ClientError::Auth(why)),
             None => Attempt::Again(error.into_text()),
         })?;
-        let (frame, stream) = request(&connection, header).await.map_err(|error| lost(error.to_string()))?;
+        let (frame, stream) = request(&connection, header, frame).await.map_err(|error| lost(error.to_string()))?;
         let frame = frame.ok_or_else(|| lost("the node closed the stream without a response".to_owned()))?;
         link.on_response();
         let reply =
@@ -111,8 +165,15 @@ impl Inner {
     }
 }
 
-async fn request(connection: &ClientConnection, header: &BulkHeader) -> Result<(Option<Bytes>, BulkStream), NetError> {
+async fn request(
+    connection: &ClientConnection,
+    header: &BulkHeader,
+    frame: Option<Bytes>,
+) -> Result<(Option<Bytes>, BulkStream), NetError> {
     let mut stream = connection.open_bulk(Bytes::from(header.encode())).await?;
-    stream.finish().await?;
+    if let Some(frame) = frame {
+        // A node that refuses the header stops reading, and has sent the reason.
+        stream.write_frame(frame).await.unwrap_or_default();
+    }
     Ok((stream.read_frame().await?, stream))
 }

@@ -108,6 +108,7 @@ fn decide_on_response(response: Response, perhaps_done: impl FnOnce(String) -> N
         | Response::Engines(_)
         | Response::EngineChanges(_)
         | Response::EngineCommands(_)
+        | Response::EngineLogs(_)
         | Response::EngineConverting(_)
         | Response::Upgraded(_)
         | Response::Transferred { .. }
@@ -122,6 +123,7 @@ fn decide_on_response(response: Response, perhaps_done: impl FnOnce(String) -> N
         | Response::Changes(_)
         | Response::Blocked(_)
         | Response::Turn(_)
+        | Response::HousekeepingFaults(_)
         | Response::Reports(_)
         | Response::Limits(_)
         | Response::LogTime(_)

@@ -232,6 +232,72 @@ tests:
               description: 'The node applies nothing until it has fetched the component from another node.'
   - interval: 1m
     input_series:
+      - series: 'outboard_cluster_info{job="outboard", instance="n1", cluster="c-1"}'
+        values: '1x60'
+      - series: 'outboard_cluster_info{job="outboard", instance="n2", cluster="c-2"}'
+        values: '1x60'
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: OutboardTwoClusters
+        exp_alerts:
+          - exp_labels: { severity: critical, job: outboard }
+            exp_annotations:
+              summary: 'The nodes of outboard belong to different clusters'
+              description: 'Each cluster accepts writes of its own. See outboard explain OB6006.'
+  - interval: 1m
+    input_series:
+      - series: 'outboard_keys{job="outboard", instance="n1", db="0"}'
+        values: '5000x25 3x35'
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: OutboardKeysVanished
+        exp_alerts:
+          - exp_labels: { severity: warning, job: outboard, instance: n1 }
+            exp_annotations:
+              summary: 'n1 has lost nine tenths of its keys in ten minutes'
+              description: 'A backlog was worked off, many keys have expired, or a client has flushed a database.'
+  - interval: 1m
+    input_series:
+      - series: 'outboard_redis_clients{job="outboard", instance="n1"}'
+        values: '900x60'
+      - series: 'outboard_redis_clients_limit{job="outboard", instance="n1"}'
+        values: '1000x60'
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: OutboardRedisClientsNearLimit
+        exp_alerts:
+          - exp_labels: { severity: warning, job: outboard, instance: n1 }
+            exp_annotations:
+              summary: 'n1 is about to refuse Redis clients'
+              description: 'An application may leak connections. CLIENT LIST shows them.'
+  - interval: 1m
+    input_series:
+      - series: 'outboard_backup_time_seconds{job="outboard", instance="n1"}'
+        values: '-100000x60'
+      - series: 'outboard_start_time_seconds{job="outboard", instance="n1"}'
+        values: '0x60'
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: OutboardBackupOld
+        exp_alerts:
+          - exp_labels: { severity: warning, job: outboard }
+            exp_annotations:
+              summary: 'outboard has had no backup for more than a day'
+              description: 'Check the job that runs outboard backup save.'
+  - interval: 1m
+    input_series:
+      - series: 'outboard_certificate_expiry_time_seconds{job="outboard", instance="n1", certificate="redis"}'
+        values: '86400x60'
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: OutboardCertificateExpires
+        exp_alerts:
+          - exp_labels: { severity: warning, job: outboard, instance: n1, certificate: redis }
+            exp_annotations:
+              summary: 'The redis certificate of n1 expires within two weeks'
+              description: 'A node renews its own, so its log says why that fails. Replace that of the Redis listener and send SIGHUP; for the authority see outboard cluster authority.'
+  - interval: 1m
+    input_series:
       - series: 'up{job="outboard", instance="n1"}'
         values: '1x60'
       - series: 'outboard_has_leader{job="outboard", instance="n1"}'
@@ -276,6 +342,24 @@ tests:
         values: '0.01x60'
       - series: 'outboard_engine_missing{job="outboard", instance="n1"}'
         values: '0x60'
+      - series: 'outboard_cluster_info{job="outboard", instance="n1", cluster="c-1"}'
+        values: '1x60'
+      - series: 'outboard_cluster_info{job="outboard", instance="n2", cluster="c-1"}'
+        values: '1x60'
+      - series: 'outboard_keys{job="outboard", instance="n1", db="0"}'
+        values: '5000-10x60'
+      - series: 'outboard_redis_clients{job="outboard", instance="n1"}'
+        values: '50x60'
+      - series: 'outboard_redis_clients_limit{job="outboard", instance="n1"}'
+        values: '1000x60'
+      - series: 'outboard_start_time_seconds{job="outboard", instance="n1"}'
+        values: '-900000x60'
+      - series: 'outboard_backup_time_seconds{job="outboard", instance="n1"}'
+        values: '-900000x60'
+      - series: 'outboard_backup_time_seconds{job="outboard", instance="n2"}'
+        values: '-3600x60'
+      - series: 'outboard_certificate_expiry_time_seconds{job="outboard", instance="n1", certificate="node"}'
+        values: '2600000x60'
     alert_rule_test:
       - { eval_time: 30m, alertname: OutboardNoLeader, exp_alerts: [] }
       - { eval_time: 30m, alertname: OutboardNodeDown, exp_alerts: [] }
@@ -293,3 +377,8 @@ tests:
       - { eval_time: 30m, alertname: OutboardQueueNearlyFull, exp_alerts: [] }
       - { eval_time: 30m, alertname: OutboardClockWrong, exp_alerts: [] }
       - { eval_time: 30m, alertname: OutboardEngineMissing, exp_alerts: [] }
+      - { eval_time: 30m, alertname: OutboardTwoClusters, exp_alerts: [] }
+      - { eval_time: 30m, alertname: OutboardKeysVanished, exp_alerts: [] }
+      - { eval_time: 30m, alertname: OutboardRedisClientsNearLimit, exp_alerts: [] }
+      - { eval_time: 30m, alertname: OutboardBackupOld, exp_alerts: [] }
+      - { eval_time: 30m, alertname: OutboardCertificateExpires, exp_alerts: [] }

@@ -152,3 +152,46 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} lacks the active engine'
           description: 'The node applies nothing until it has fetched the component from another node.'
+      - alert: OutboardTwoClusters
+        expr: >-
+          count by (job) (count by (job, cluster) (outboard_cluster_info)) > 1
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The nodes of {{ $labels.job }} belong to different clusters'
+          description: 'Each cluster accepts writes of its own. See outboard explain OB6006.'
+      - alert: OutboardKeysVanished
+        expr: >-
+          sum by (job, instance) (outboard_keys) < 0.1 * (sum by (job, instance) (outboard_keys offset 10m) > 1000)
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} has lost nine tenths of its keys in ten minutes'
+          description: 'A backlog was worked off, many keys have expired, or a client has flushed a database.'
+      - alert: OutboardRedisClientsNearLimit
+        expr: >-
+          outboard_redis_clients / outboard_redis_clients_limit > 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} is about to refuse Redis clients'
+          description: 'An application may leak connections. CLIENT LIST shows them.'
+      - alert: OutboardBackupOld
+        expr: >-
+          time() - (max by (job) (outboard_backup_time_seconds) or min by (job) (outboard_start_time_seconds)) > 26 * 3600
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }} has had no backup for more than a day'
+          description: 'Check the job that runs outboard backup save.'
+      - alert: OutboardCertificateExpires
+        expr: >-
+          outboard_certificate_expiry_time_seconds - time() < 14 * 86400
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within two weeks'
+          description: 'A node renews its own, so its log says why that fails. Replace that of the Redis listener and send SIGHUP; for the authority see outboard cluster authority.'

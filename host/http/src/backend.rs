@@ -3,6 +3,7 @@
 
 use outboard_net::Counters;
 use outboard_wire::gateway::GatewayRequest;
+use outboard_wire::manifest::Manifest;
 use outboard_wire::metrics::{Metrics, NodeReport};
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +16,9 @@ pub trait Backend: 'static {
     /// What the node measures about its requests and its disk.
     fn metrics(&self) -> &Metrics;
 
+    /// The manifest of the active engine, if the node has it.
+    fn manifest(&self) -> Option<Arc<Manifest>>;
+
     /// The state that the node has published last. `None` while it starts.
     fn state(&self) -> Option<NodeState>;
 }
@@ -22,6 +26,8 @@ pub trait Backend: 'static {
 /// The state that a node has published.
 #[derive(Clone, Debug)]
 pub struct NodeState {
+    /// The id of the node's cluster.
+    pub cluster: String,
     /// The state of the node.
     pub report: Arc<NodeReport>,
     /// The counters of its network layer.

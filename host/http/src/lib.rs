@@ -8,19 +8,21 @@
 //! | `/status` | the data of the page, in JSON |
 //!
 //! The listener only reads. It runs on its own thread, and everything except the status of the
-//! other nodes comes from what the node's event loop has published, so requests do not slow the
-//! node and are also answered while there is no leader.
+//! other nodes and the number of keys comes from what the node's event loop has published, so
+//! requests do not slow the node and are also answered while there is no leader.
 //!
 //! Nothing here contains keys, values, or names of clients.
 //!
 //! `serve` accepts connections, `routes` answers requests, `metrics` and `exposition` write the
-//! metrics, `health` decides the checks, `history` remembers the last 15 minutes, and `status` and
-//! `page.html` make the page. The folder `monitoring` has a Grafana dashboard and alert rules.
+//! metrics, `keys` counts the keys, `health` decides the checks, `history` remembers the last 15
+//! minutes, and `status` and `page.html` make the page. The folder `monitoring` has a Grafana
+//! dashboard and alert rules.
 
 mod backend;
 mod exposition;
 mod health;
 mod history;
+mod keys;
 mod metrics;
 mod process;
 mod routes;

@@ -8,17 +8,23 @@ use crate::status::differs;
 use outboard_net::Counters;
 use outboard_wire::entry_limits::Limit;
 use outboard_wire::limits::{MemoryBudget, PENDING_REQUESTS_MAX};
-use outboard_wire::metrics::{Metrics, NodeReport, ResponseKind};
+use outboard_wire::metrics::{Metrics, Moment, NodeReport, ResponseKind};
+use std::time::UNIX_EPOCH;
 
-/// Writes all metrics.
-pub(crate) fn page(state: &NodeState, metrics: &Metrics, memory: MemoryBudget) -> String {
+/// Writes all metrics. `keys` has the number of keys in each database.
+pub(crate) fn page(state: &NodeState, metrics: &Metrics, keys: &[u64], memory: MemoryBudget) -> String {
     let mut page = Exposition::default();
+    page.gauge("outboard_cluster_info", "Always 1. The label is the id of the node's cluster.")
+        .with(&[("cluster", &state.cluster)], 1.0);
     node(&mut page, &state.report, metrics);
     log(&mut page, &state.report);
     requests(&mut page, &state.report, metrics);
     limits(&mut page, &state.report, metrics);
     disk(&mut page, &state.report, metrics);
     engine(&mut page, &state.report);
+    databases(&mut page, keys);
+    redis(&mut page, metrics);
+    times(&mut page, metrics);
     network(&mut page, &state.counters);
     process(&mut page, &state.report, &state.counters, memory);
     page.into_text()
@@ -175,7 +181,7 @@ fn engine(page: &mut Exposition, report: &NodeReport) {
     let status = &report.status;
     if let Some(engine) = &status.engine {
         let digest = engine.digest.short();
-        let labels = [("name", engine.name.as_str()), ("version", &engine.version), ("digest", &digest)];
+        let labels = [("name", engine.name.as_str()), ("version", engine.own_version()), ("digest", &digest)];
         page.gauge("outboard_engine_info", "Always 1. The labels describe the active engine.").with(&labels, 1.0);
     }
     page.gauge(
@@ -183,6 +189,9 @@ fn engine(page: &mut Exposition, report: &NodeReport) {
         "Whether the node waits for the component of the engine and applies nothing.",
     )
     .value(flag(status.missing_engine.is_some()));
+    let help =
+        "Parts of the engine's housekeeping and timers that fail or do not advance. Only the leader counts them.";
+    page.gauge("outboard_housekeeping_faults", help).value(report.housekeeping_faults as f64);
     let progress = status.conversion.as_ref();
     page.gauge("outboard_engine_change_in_progress", "Whether the cluster prepares a change of the engine.")
         .value(flag(progress.is_some()));
@@ -193,6 +202,50 @@ fn engine(page: &mut Exposition, report: &NodeReport) {
         .with(&[("result", "equal")], trial.commands.saturating_sub(trial.failed + trial.different) as f64)
         .with(&[("result", "failed")], trial.failed as f64)
         .with(&[("result", "different")], trial.different as f64);
+}
+
+fn databases(page: &mut Exposition, keys: &[u64]) {
+    if keys.is_empty() {
+        return;
+    }
+    let help = "Keys in database 0 and in the others that have any, if the engine has DBSIZE.";
+    let mut family = page.gauge("outboard_keys", help);
+    for (database, count) in keys.iter().enumerate().filter(|(database, count)| *database == 0 || **count > 0) {
+        family = family.with(&[("db", &database.to_string())], *count as f64);
+    }
+}
+
+fn redis(page: &mut Exposition, metrics: &Metrics) {
+    let Some(redis) = metrics.redis() else { return };
+    page.gauge("outboard_redis_clients", "Open connections of Redis clients.").value(redis.clients as f64);
+    page.gauge("outboard_redis_clients_limit", "Number of these connections from which on new ones are refused.")
+        .value(redis.clients_max as f64);
+    page.gauge("outboard_redis_blocked_clients", "Redis clients that wait in a blocking command.")
+        .value(redis.blocked as f64);
+    page.counter("outboard_redis_connections_total", "Connections of Redis clients, accepted or refused.")
+        .with(&[("result", "accepted")], redis.accepted as f64)
+        .with(&[("result", "refused")], redis.refused as f64);
+    page.counter("outboard_redis_commands_total", "Commands of Redis clients.").value(redis.commands as f64);
+    page.counter("outboard_redis_errors_total", "Error replies to Redis clients.").value(redis.errors as f64);
+}
+
+fn times(page: &mut Exposition, metrics: &Metrics) {
+    let time = |moment| Some(metrics.time(moment)?.duration_since(UNIX_EPOCH).ok()?.as_secs() as f64);
+    if let Some(taken) = time(Moment::Backup) {
+        let help = "When the last backup that a client has saved from this node was taken, in seconds since 1970.";
+        page.gauge("outboard_backup_time_seconds", help).value(taken);
+    }
+    let help = "When the certificates of the node, its authority and its Redis listener expire, in seconds since 1970.";
+    let mut family = page.gauge("outboard_certificate_expiry_time_seconds", help);
+    for (name, moment) in [
+        ("node", Moment::NodeCertificateExpiry),
+        ("authority", Moment::AuthorityExpiry),
+        ("redis", Moment::RedisCertificateExpiry),
+    ] {
+        if let Some(expiry) = time(moment) {
+            family = family.with(&[("certificate", name)], expiry);
+        }
+    }
 }
 
 fn network(page: &mut Exposition, net: &Counters) {

@@ -41,7 +41,8 @@ pub(crate) async fn answer<B: Backend>(method: &Method, path: &str, query: &str,
         }
         ("/metrics" | "/status", None) => text(503, "the node is starting\n".into()),
         ("/metrics", Some(node)) => {
-            let page = metrics::page(&node, state.backend.metrics(), state.options.memory);
+            let keys = state.keys.get(&state.backend).await;
+            let page = metrics::page(&node, state.backend.metrics(), &keys, state.options.memory);
             typed(200, METRICS_TYPE, page.into())
         }
         ("/status", Some(node)) => {

@@ -3,6 +3,7 @@
 
 use crate::backend::Backend;
 use crate::history::{History, SAMPLE_EVERY};
+use crate::keys::KeyCounts;
 use crate::routes::{answer, is_foreign_page};
 use crate::status::ClusterView;
 use http_body_util::Full;
@@ -39,6 +40,7 @@ pub(crate) struct State<B> {
     pub(crate) options: Options,
     pub(crate) history: RefCell<History>,
     pub(crate) cluster: ClusterView,
+    pub(crate) keys: KeyCounts,
     /// Whether only programs on this machine can connect.
     is_local: bool,
 }
@@ -49,8 +51,8 @@ pub(crate) struct State<B> {
 /// delay the event loop of the node.
 pub async fn serve(listener: TcpListener, options: Options, backend: impl Backend) -> Infallible {
     let is_local = listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
-    let state =
-        Rc::new(State { backend, options, history: RefCell::default(), cluster: ClusterView::default(), is_local });
+    let (history, cluster, keys) = Default::default();
+    let state = Rc::new(State { backend, options, history, cluster, keys, is_local });
     let tasks = LocalSet::new();
     tasks.spawn_local(take_samples(state.clone()));
     tasks.run_until(accept(listener, state)).await

@@ -70,7 +70,7 @@ pub(crate) fn document(
     };
     let engine = own.engine.as_ref().map(|engine| {
         let digest = engine.digest.short();
-        json!({ "name": engine.name, "version": engine.version, "digest": digest, "since": own.engine_since })
+        json!({ "name": engine.name, "version": engine.own_version(), "digest": digest, "since": own.engine_since })
     });
     let trial = own
         .trial
@@ -80,7 +80,7 @@ pub(crate) fn document(
     json!({
         "$type": "node_view",
         "at_ms": own.wall_ms,
-        "cluster": cluster.map(|cluster| &cluster.cluster),
+        "cluster": node.cluster,
         "node": own.node,
         "headline": { "level": level, "text": headline },
         "leader": own.leader,

@@ -54,6 +54,7 @@ pub(crate) fn report() -> NodeReport {
         },
         leader_since_ms: 1_700_000_010_000,
         leader_changes: 1,
+        housekeeping_faults: 0,
         log_time: Some(outboard_wire::status::LogTime { log_ms: 1_000, real_ms: 1_000 }),
         clock_ahead_ms: Some(-3),
         behind_ms: Some(40),
@@ -72,5 +73,6 @@ pub(crate) fn report() -> NodeReport {
 
 /// This state, as published a moment ago.
 pub(crate) fn state(report: NodeReport) -> NodeState {
-    NodeState { report: Arc::new(report), counters: Default::default(), age: Duration::from_millis(20) }
+    let age = Duration::from_millis(20);
+    NodeState { cluster: "c-1".into(), report: Arc::new(report), counters: Default::default(), age }
 }

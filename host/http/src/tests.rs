@@ -8,7 +8,7 @@ use outboard_wire::client::{LocalRequest, RequestBody, Response};
 use outboard_wire::gateway::GatewayRequest;
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::limits::http::CONNECTIONS_MAX;
-use outboard_wire::metrics::{Metrics, NodeReport};
+use outboard_wire::metrics::{Metrics, Moment, NodeReport};
 use outboard_wire::status::{ClusterStatus, MemberStatus};
 use std::collections::BTreeSet;
 use std::fs;
@@ -45,6 +45,10 @@ impl Backend for Fake {
 
     fn metrics(&self) -> &Metrics {
         &self.metrics
+    }
+
+    fn manifest(&self) -> Option<std::sync::Arc<outboard_wire::manifest::Manifest>> {
+        None
     }
 
     fn state(&self) -> Option<NodeState> {
@@ -205,7 +209,12 @@ fn outside_prometheus_accepts_the_metrics_the_rules_and_the_expressions_of_the_d
 }
 
 fn exposition() -> String {
-    crate::metrics::page(&state(report()), &Metrics::default(), MemoryBudget::default())
+    let metrics = Metrics::default();
+    metrics.set_redis(Default::default());
+    for moment in [Moment::Backup, Moment::NodeCertificateExpiry] {
+        metrics.set_time(moment, Some(std::time::SystemTime::now()));
+    }
+    crate::metrics::page(&state(report()), &metrics, &[7], MemoryBudget::default())
 }
 
 /// Name, type and description of every metric.

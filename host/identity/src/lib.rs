@@ -44,7 +44,7 @@ pub use files::CredentialsError;
 pub use node_verifier::{NodeCheck, NodeVerifier};
 pub use principal::{
     CLIENT_NAME_BYTES_MAX, CertificateIdentity, ClusterId, IdentityError, JOIN_SERVER_NAME, KeyHash, Principal, Serial,
-    cluster_server_name, date, node_server_name,
+    cluster_server_name, date, first_expiry, node_server_name, parse_node_server_name,
 };
 pub use proof::TokenPublicKey;
 pub use token::{AuthorityPin, Token, TokenError, TokenId};

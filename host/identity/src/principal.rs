@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime};
 use outboard_raft::NodeId;
 use outboard_wire::command::Owner;
 use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use serde::{Deserialize, Serialize};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
@@ -232,6 +233,12 @@ pub fn node_server_name(cluster: ClusterId, node: NodeId) -> String {
     format!("n{}.{cluster}.outboard", node.0)
 }
 
+/// Parses the result of [`node_server_name`].
+pub fn parse_node_server_name(name: &str) -> Option<(ClusterId, NodeId)> {
+    let (node, cluster) = name.strip_prefix('n')?.strip_suffix(".outboard")?.split_once('.')?;
+    Some((cluster.parse().ok()?, NodeId(node.parse().ok()?)))
+}
+
 /// The server name for a connection to any node of the cluster. The certificates of all nodes
 /// contain it.
 pub fn cluster_server_name(cluster: ClusterId) -> String {
@@ -258,6 +265,11 @@ pub(crate) fn validity(der: &[u8]) -> Result<(SystemTime, SystemTime), IdentityE
         SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)
     };
     Ok((time(certificate.validity().not_before), time(certificate.validity().not_after)))
+}
+
+/// Returns when the first of the certificates in a PEM text expires, or `None` if it has none.
+pub fn first_expiry(pem: &[u8]) -> Option<SystemTime> {
+    CertificateDer::pem_slice_iter(pem).filter_map(|der| Some(validity(&der.ok()?).ok()?.1)).min()
 }
 
 /// Formats a time in UTC, for messages.
@@ -337,6 +349,15 @@ mod tests {
         let foreign = format!("c-{}u", "0".repeat(25));
         for text in ["", "c-", "c-0", overflow.as_str(), foreign.as_str(), "0123456789abcdefghjkmnpqrst"] {
             assert!(text.parse::<ClusterId>().is_err(), "{text:?} was taken");
+        }
+    }
+
+    #[test]
+    fn only_the_server_name_of_a_node_names_one() {
+        let cluster = ClusterId::random();
+        assert_eq!(parse_node_server_name(&node_server_name(cluster, NodeId(12))), Some((cluster, NodeId(12))));
+        for other in [&cluster_server_name(cluster), JOIN_SERVER_NAME, "n1.example.outboard", "n.outboard", ""] {
+            assert_eq!(parse_node_server_name(other), None, "{other}");
         }
     }
 

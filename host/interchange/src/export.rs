@@ -6,14 +6,17 @@
 //! This works if it uses or publishes the layout `kv/1`, which `engines/kv-commands/src/record.rs`
 //! describes. The layout never changes: another one would have another name or number.
 
+use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Read, Write};
 
 use crate::piece::{Page, Piece, UnknownForm};
 use crate::types::Types;
 use bytes::Bytes;
-use outboard_client::{BackupStream, Client, ClientError, KeyPrefix, Reply};
+use outboard_client::{BackupStream, Client, ClientError, KeyPrefix, Reply, TablesView};
 use outboard_state::backup::{BackupError, BackupInfo, BackupReader};
+use outboard_wire::command::EngineRecord;
 use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
+use outboard_wire::tables::TablesRequest;
 
 /// The layouts that this module can read. The second is an older name of the first.
 const LAYOUTS: [&str; 2] = ["kv/1", "kv-basic/1"];
@@ -27,7 +30,7 @@ const PAGE_BYTES_MAX: usize = 3 * LONG_VALUE_BYTES_MAX;
 const FILE_BUFFER_BYTES: usize = 256 << 10;
 
 /// What an export has written.
-#[derive(Copy, Clone, Debug)]
+#[derive(Clone, Debug)]
 pub struct Exported {
     /// The number of keys.
     pub records: u64,
@@ -35,6 +38,8 @@ pub struct Exported {
     pub index: u64,
     /// The log's time at that entry, in milliseconds since 1970.
     pub time_ms: u64,
+    /// The extensions that have, or have left, tables. These lines have nothing of them.
+    pub extensions: BTreeSet<String>,
 }
 
 /// Why an export has failed.
@@ -60,18 +65,28 @@ pub enum ExportError {
 }
 
 /// Asks a node for the keys with this prefix, in one database or in all. The response may have
-/// further keys, which [`write()`] drops.
+/// further keys, which [`write()`] drops. With a view, they are as of its index.
 pub async fn request(
     client: &Client,
+    view: Option<TablesView>,
     types: Types,
     prefix: &[u8],
     database: Option<u8>,
 ) -> Result<BackupStream, ClientError> {
     let prefix = prefix[..prefix.len().min(SENT_PREFIX_BYTES_MAX)].to_vec();
-    match types {
-        Types::Strings => client.backup(Some(KeyPrefix { table: RECORDS, prefix })).await,
-        Types::All => client.export(prefix, database).await,
+    match (types, view) {
+        (Types::Strings, None) => client.backup(Some(KeyPrefix { table: RECORDS, prefix })).await,
+        (Types::All, None) => client.export(prefix, database).await,
+        (Types::Strings, Some(view)) => {
+            view.into_download(&TablesRequest::Backup(KeyPrefix { table: RECORDS, prefix })).await
+        }
+        (Types::All, Some(view)) => view.into_download(&TablesRequest::Export { prefix, database }).await,
     }
+}
+
+/// Whether the keys of this engine can be exported.
+pub fn has_keys(engine: &EngineRecord, types: Types) -> bool {
+    types == Types::All || LAYOUTS.contains(&engine.published_layout().base().to_string().as_str())
 }
 
 /// Turns the response to a [`request`] with the same types and prefix into lines.
@@ -87,6 +102,8 @@ pub fn write(
     }
     let index = reader.info().index;
     let time_ms = reader.info().time_ms;
+    let extensions = reader.info().layouts.iter().flat_map(|layout| layout.parts().skip(1));
+    let extensions = extensions.map(|extension| extension.name).collect();
     let mut lines = BufWriter::with_capacity(FILE_BUFFER_BYTES, target);
     let (mut records, mut page) = (0, Vec::new());
     let mut write = |piece: Piece| {
@@ -109,7 +126,7 @@ pub fn write(
         }
     }
     lines.into_inner().map_err(|error| ExportError::Write(error.into_error()))?;
-    Ok(Exported { records, index, time_ms })
+    Ok(Exported { records, index, time_ms, extensions })
 }
 
 fn check_layout(info: &BackupInfo) -> Result<(), ExportError> {

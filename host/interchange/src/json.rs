@@ -18,7 +18,7 @@ pub(crate) fn compact_bytes(value: &[u8]) -> Value {
     if 3 * value.iter().map(added).sum::<usize>() > value.len() { base64(value) } else { bytes(value) }
 }
 
-fn base64(bytes: &[u8]) -> Value {
+pub(crate) fn base64(bytes: &[u8]) -> Value {
     tagged("base64", encoding::to_base64(bytes))
 }
 

@@ -1,4 +1,4 @@
-//! Import and export: moves keys and values between a cluster and the formats of other programs.
+//! Import and export: moves keys and rows between a cluster and the formats of other programs.
 //!
 //! ```text
 //! JSON, CSV, TSV, RDB, a running Redis ──▶ import ──▶ pieces ──▶ writes of a client
@@ -12,8 +12,10 @@
 //! | --- | --- |
 //! | [`import`] | reads a file or a Redis server, and writes its keys to a cluster |
 //! | [`export`] | writes the keys of a cluster as JSON lines |
+//! | [`rows`] | the rows of declared tables in JSON |
 //! | [`types`] | asks an engine which types and databases it can export and import |
 //! | [`piece`] | values of every type, in pieces of bounded size |
+//! | [`packed`] | recognizes compressed files and archives |
 //! | [`json`] | keys and values in JSON |
 //! | [`encoding`] | hexadecimal, base64, and a readable form of bytes |
 //! | [`text`] | reads text in any common encoding, with any line ends |
@@ -24,6 +26,8 @@ pub mod encoding;
 pub mod export;
 pub mod import;
 pub mod json;
+pub mod packed;
 pub mod piece;
+pub mod rows;
 pub mod text;
 pub mod types;

@@ -100,6 +100,14 @@ impl BulkStream {
         read_frame(&mut self.receive, BULK_FRAME_BYTES_MAX).await
     }
 
+    /// Like [`BulkStream::read_frame`], for a frame of at most this length.
+    pub async fn read_frame_within(&mut self, bytes_max: usize) -> Result<Option<Bytes>, NetError> {
+        if let Some(account) = &self.account {
+            account.touch();
+        }
+        read_frame(&mut self.receive, bytes_max).await
+    }
+
     /// Writes all bytes. Waits while the other side does not read.
     pub async fn write_all(&mut self, bytes: Bytes) -> Result<(), NetError> {
         self.send.write_chunk(bytes).await.map_err(NetError::lost)

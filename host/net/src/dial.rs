@@ -89,7 +89,7 @@ async fn keep_connected(shared: &Shared, link: &Link) {
                 has_failed = false;
                 add(&shared.counters.peers_connected, 1);
                 add(&shared.counters.reconnects, usize::from(std::mem::replace(&mut connected_before, true)));
-                tracing::debug!(peer = %link.node, %address, "connected");
+                tracing::debug!(peer = %shared.name_of(link.node), %address, "connected");
                 shared.clear_removal(link.node);
                 shared.closed_ports.remove(address);
                 link.up(&connection);
@@ -104,7 +104,7 @@ async fn keep_connected(shared: &Shared, link: &Link) {
                 };
                 drop(guard);
                 link.down(&shared.counters);
-                tracing::debug!(peer = %link.node, %end, "connection ended");
+                tracing::debug!(peer = %shared.name_of(link.node), %end, "connection ended");
                 shared.send_event(NetEvent::PeerDown(link.node)).await;
                 missed_since = Instant::now();
                 if stood.elapsed() >= STABLE_CONNECTION_AGE {
@@ -113,12 +113,17 @@ async fn keep_connected(shared: &Shared, link: &Link) {
             }
             Err(error) => {
                 add(&shared.counters.dials_failed, 1);
-                tracing::debug!(peer = %link.node, %address, %error, "cannot connect to peer");
+                tracing::debug!(peer = %shared.name_of(link.node), %address, %error, "cannot connect to peer");
+                // The attempt has waited already. So a silent address gets a packet every second, and
+                // a node that has founded a cluster there by mistake soon hears of this one.
+                if matches!(error, NetError::NoAnswer { .. }) {
+                    backoff = Backoff::new();
+                }
                 let is_refusal = matches!(error, NetError::Refused { .. });
                 if (is_refusal || missed_since.elapsed() >= UNREACHABLE_WARN_AFTER)
                     && let Some(held) = shared.counters.dials.pass()
                 {
-                    tracing::warn!(peer = %link.node, %address, suppressed = held, "cannot connect to peer: {error}");
+                    tracing::warn!(peer = %shared.name_of(link.node), %address, suppressed = held, "cannot connect to peer: {error}");
                 }
             }
         }

@@ -22,6 +22,7 @@ use crate::link::{LinkStatus, PeerSender};
 use crate::options::Options;
 use crate::refusal::{CloseCode, RejectReason};
 use crate::revocation::RevocationList;
+use crate::rivals::Rivals;
 use crate::shared::Shared;
 use crate::{dial, serve};
 
@@ -114,6 +115,16 @@ impl Net {
     /// can be wrong or malicious, so rely only on a majority.
     pub fn removal_reports(&self) -> watch::Receiver<BTreeMap<NodeId, RejectReason>> {
         self.shared.removal_reports.subscribe()
+    }
+
+    /// The signs of other clusters that claim this node's place. Each new one is a change.
+    pub fn rivals(&self) -> watch::Receiver<Rivals> {
+        self.shared.reception.rivals.subscribe()
+    }
+
+    /// Sets the names by which the log calls the peers.
+    pub fn set_names(&self, names: BTreeMap<NodeId, String>) {
+        self.shared.set_names(names);
     }
 
     /// Whether the machine of this peer reports that its port is closed. See

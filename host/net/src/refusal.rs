@@ -36,10 +36,12 @@ pub(crate) enum CloseCode {
     TimedOut,
     /// The connection was idle, and its place is needed.
     Unused,
+    /// The cluster was recovered without the peer.
+    Recovered,
 }
 
 impl CloseCode {
-    const ALL: [CloseCode; 13] = [
+    const ALL: [CloseCode; 14] = [
         CloseCode::Done,
         CloseCode::Stopping,
         CloseCode::Replaced,
@@ -53,6 +55,7 @@ impl CloseCode {
         CloseCode::Removed,
         CloseCode::TimedOut,
         CloseCode::Unused,
+        CloseCode::Recovered,
     ];
 
     fn text(self) -> &'static str {
@@ -70,6 +73,7 @@ impl CloseCode {
             CloseCode::Removed => "this node was removed from the cluster",
             CloseCode::TimedOut => "the peer sent no data before the timeout",
             CloseCode::Unused => "there are too many connections, and this one was idle for longest",
+            CloseCode::Recovered => "the cluster was recovered without this node, which must not run again",
         }
     }
 
@@ -82,6 +86,7 @@ impl CloseCode {
             CloseCode::NoCertificate => Some(RejectReason::NoCertificate),
             CloseCode::Revoked => Some(RejectReason::Revoked),
             CloseCode::Removed => Some(RejectReason::Removed),
+            CloseCode::Recovered => Some(RejectReason::Protocol),
             CloseCode::Done
             | CloseCode::Stopping
             | CloseCode::Replaced
@@ -95,6 +100,11 @@ impl CloseCode {
 
     pub(crate) fn number(self) -> VarInt {
         VarInt::from_u32(self as u32)
+    }
+
+    /// Whether the other side has closed a connection with this code.
+    pub(crate) fn has_ended(self, error: &ConnectionError) -> bool {
+        matches!(error, ConnectionError::ApplicationClosed(close) if close.error_code == self.number())
     }
 
     /// Closes the connection, with the code's own text unless `detail` is given. A connection that

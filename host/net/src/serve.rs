@@ -182,7 +182,11 @@ async fn handshake(shared: Arc<Shared>, connecting: Connecting, from_peer: FromP
                 Err(reason) => reject(&shared, &connection, reason),
             }
         }
-        (Principal::Node(_) | Principal::Client { .. }, Purpose::Peer) => {
+        (Principal::Node(_), Purpose::EarlierPeer) => {
+            refuse(&shared, address, &CloseCause::Refused(RejectReason::Protocol));
+            CloseCode::Recovered.close(&connection, None);
+        }
+        (Principal::Node(_) | Principal::Client { .. }, Purpose::Peer | Purpose::EarlierPeer) => {
             reject(&shared, &connection, RejectReason::Role)
         }
         (_, Purpose::Client) => {
@@ -203,6 +207,8 @@ async fn handshake(shared: Arc<Shared>, connecting: Connecting, from_peer: FromP
 
 enum Purpose {
     Peer,
+    /// A peer of an earlier incarnation of the cluster.
+    EarlierPeer,
     Client,
     Join,
 }
@@ -218,7 +224,8 @@ fn identify(
         tls::ALPN_CLIENT => Purpose::Client,
         tls::ALPN_JOIN => Purpose::Join,
         protocol if protocol == shared.peer_protocol => Purpose::Peer,
-        _ => return Err(()),
+        // TLS accepts no other protocols.
+        _ => Purpose::EarlierPeer,
     };
     Ok((purpose, tls::peer_identity(connection)))
 }
@@ -244,7 +251,7 @@ async fn serve_peer(shared: Arc<Shared>, connection: Connection, from: NodeId, _
     let _open = Open::enter(shared.clone());
     add(&shared.counters.peers_accepted, 1);
     if let Some(older) = shared.replace_newest(from, &connection) {
-        tracing::debug!(%from, "the peer has opened a newer connection");
+        tracing::debug!(from = %shared.name_of(from), "the peer has opened a newer connection");
         CloseCode::Replaced.close(&older, None);
     }
     if let Some(link) = shared.links.get(from) {

@@ -20,11 +20,12 @@ use crate::fair_queue::EvictingSlots;
 use crate::join_server::JoinRequest;
 use crate::link::Links;
 use crate::options::{Limits, Listen, Options, TimeSource};
-use crate::refusal::{CloseCause, RejectReason};
+use crate::refusal::{CloseCause, CloseCode, RejectReason};
 use crate::revocation::ConnectionRegistry;
 use crate::serve::PendingHandshakes;
 use crate::socket::ClosedPorts;
 use crate::tasks::ClientTasks;
+use crate::tls::Reception;
 use crate::{socket, tls, transport};
 
 /// The state that all tasks of a node's network layer share.
@@ -35,7 +36,10 @@ pub(crate) struct Shared {
     pub(crate) peer_protocol: Vec<u8>,
     pub(crate) endpoint: Endpoint,
     pub(crate) closed_ports: ClosedPorts,
+    pub(crate) reception: Reception,
     identity: RwLock<Identity>,
+    /// The names of the peers, for the log.
+    names: RwLock<BTreeMap<NodeId, String>>,
     time: TimeSource,
     pub(crate) registry: Arc<ConnectionRegistry>,
     pub(crate) removal_reports: watch::Sender<BTreeMap<NodeId, RejectReason>>,
@@ -85,7 +89,8 @@ impl Shared {
         };
         let client_tasks = ClientTasks::start();
         let runtime = Arc::new(NodeRuntime(client_tasks.clone()));
-        let server = transport::server_config(&credentials, &peer_protocol, joins.is_some(), &time)?;
+        let reception = Reception { incarnation, accepts_joins: joins.is_some(), rivals: watch::Sender::default() };
+        let server = transport::server_config(&credentials, &reception, &time)?;
         let (endpoint, closed_ports) = endpoint(listen, &credentials, server, runtime)?;
         let counters = Arc::<AtomicCounters>::default();
         let clients = Clients::new(&limits, counters.clone());
@@ -94,6 +99,8 @@ impl Shared {
             cluster: credentials.cluster(),
             endpoint,
             closed_ports,
+            reception,
+            names: RwLock::default(),
             identity: RwLock::new(Identity::new(credentials, &peer_protocol, &time)?),
             time,
             peer_protocol,
@@ -125,7 +132,7 @@ impl Shared {
 
     /// Uses these credentials for all further connections.
     pub(crate) fn set_credentials(&self, credentials: Credentials) -> Result<(), NetError> {
-        let server = transport::server_config(&credentials, &self.peer_protocol, self.joins.is_some(), &self.time)?;
+        let server = transport::server_config(&credentials, &self.reception, &self.time)?;
         let next = Identity::new(credentials, &self.peer_protocol, &self.time)?;
         let mut identity = self.identity.write().expect("no thread panics while it holds this lock");
         identity
@@ -142,12 +149,25 @@ impl Shared {
         self.identity.read().expect("no thread panics while it holds this lock").client_config.clone()
     }
 
+    pub(crate) fn set_names(&self, names: BTreeMap<NodeId, String>) {
+        *self.names.write().expect("no thread panics while it holds this lock") = names;
+    }
+
+    /// The name of a peer, or its number as `#4`.
+    pub(crate) fn name_of(&self, node: NodeId) -> String {
+        let names = self.names.read().expect("no thread panics while it holds this lock");
+        names.get(&node).cloned().unwrap_or_else(|| format!("#{}", node.0))
+    }
+
     /// Called when a connection with a peer has ended. Records it if the peer reports that this
-    /// node was removed or revoked.
+    /// node was removed or revoked, or left out of a recovery.
     pub(crate) fn record_removal(&self, by: NodeId, error: &ConnectionError) {
+        if CloseCode::Recovered.has_ended(error) {
+            self.reception.rivals.send_if_modified(|rivals| rivals.survivors.insert(by));
+        }
         let Some(cause) = CloseCause::peer_reject_reason(error).filter(|cause| cause.is_permanent()) else { return };
         if self.removal_reports.send_if_modified(|reports| reports.insert(by, cause) != Some(cause)) {
-            tracing::error!(peer = %by, "{cause}");
+            tracing::error!(peer = %self.name_of(by), "{cause}");
         }
     }
 

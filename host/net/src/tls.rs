@@ -19,7 +19,9 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use outboard_identity::join::EXPORTER_LABEL;
-use outboard_identity::{CLOCK_SKEW_MAX, CertificateIdentity, Credentials, IdentityError, crypto};
+use outboard_identity::{
+    CLOCK_SKEW_MAX, CertificateIdentity, ClusterId, Credentials, IdentityError, crypto, parse_node_server_name,
+};
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -32,9 +34,11 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, RootCer
 
 use quinn::Connection;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
+use tokio::sync::watch;
 
 use crate::error::NetError;
 use crate::options::TimeSource;
+use crate::rivals::Rivals;
 
 /// The protocol between nodes.
 const ALPN_PEER: &str = "outboard-peer/1";
@@ -44,9 +48,12 @@ pub(crate) const ALPN_CLIENT: &[u8] = b"outboard-client/1";
 /// The protocol for joining a cluster.
 pub(crate) const ALPN_JOIN: &[u8] = b"outboard-join/1";
 
-/// Returns the protocol name for nodes of one incarnation of the cluster. Nodes of different
-/// incarnations have no protocol in common, so they cannot connect. The incarnation is 0 until the
-/// cluster is recovered from the loss of its majority.
+/// Maximum number of earlier incarnations whose nodes learn that the cluster was recovered.
+const EARLIER_INCARNATIONS_MAX: usize = 64;
+
+/// Returns the protocol name for nodes of one incarnation of the cluster. A node exchanges frames
+/// only with those of its own incarnation. That is 0 until the cluster is recovered from the loss
+/// of its majority.
 pub(crate) fn peer_protocol(incarnation: u64) -> Vec<u8> {
     match incarnation {
         0 => ALPN_PEER.into(),
@@ -54,14 +61,22 @@ pub(crate) fn peer_protocol(incarnation: u64) -> Vec<u8> {
     }
 }
 
+/// What a node accepts, whichever credentials it has.
+pub(crate) struct Reception {
+    pub(crate) incarnation: u64,
+    pub(crate) accepts_joins: bool,
+    /// Where to report a call of another cluster.
+    pub(crate) rivals: watch::Sender<Rivals>,
+}
+
 /// The configuration for incoming connections. Peers and clients use the same port.
 pub(crate) fn server_config(
     credentials: &Credentials,
-    peer_protocol: &[u8],
-    accepts_joins: bool,
+    reception: &Reception,
     time: &TimeSource,
 ) -> Result<QuicServerConfig, NetError> {
-    let shown = Arc::new(CertificateResolver::new(credentials)?);
+    let Reception { incarnation, accepts_joins, .. } = *reception;
+    let shown = Arc::new(CertificateResolver::new(credentials, reception.rivals.clone())?);
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots(credentials)?), crypto::provider());
     let verifier = if accepts_joins { verifier.allow_unauthenticated() } else { verifier };
     let verifier = verifier.build().map_err(|error| NetError::Tls { what: error.to_string() })?;
@@ -71,7 +86,9 @@ pub(crate) fn server_config(
             .map_err(not_tls)?
             .with_client_cert_verifier(Arc::new(WithoutIntermediates(verifier)))
             .with_cert_resolver(shown);
-    config.alpn_protocols = vec![peer_protocol.to_vec(), ALPN_CLIENT.to_vec()];
+    // A node of an earlier incarnation completes the handshake, so that it can trust the refusal.
+    let peers = (0..=incarnation).rev().take(1 + EARLIER_INCARNATIONS_MAX).map(peer_protocol);
+    config.alpn_protocols = peers.chain([ALPN_CLIENT.to_vec()]).collect();
     if accepts_joins {
         config.alpn_protocols.push(ALPN_JOIN.to_vec());
     }
@@ -188,23 +205,35 @@ impl TimeProvider for CertificateTime {
 
 /// Selects the certificate chain that a node presents. Only joining nodes and clients get the
 /// authority's certificate, because all others already have it.
+///
+/// It also reports the calls of other clusters. Only here is the name that they ask for known even
+/// if they have another incarnation.
 #[derive(Debug)]
 struct CertificateResolver {
     own: Arc<CertifiedKey>,
     with_authority: Arc<CertifiedKey>,
+    cluster: ClusterId,
+    rivals: watch::Sender<Rivals>,
 }
 
 impl CertificateResolver {
-    fn new(credentials: &Credentials) -> Result<CertificateResolver, NetError> {
+    fn new(credentials: &Credentials, rivals: watch::Sender<Rivals>) -> Result<CertificateResolver, NetError> {
         let (certificate, key, ca) = credentials.der();
         let own = CertifiedKey::from_der(vec![certificate.clone()], key, &crypto::provider()).map_err(not_tls)?;
         let with_authority = CertifiedKey::new(vec![certificate, ca], own.key.clone());
-        Ok(CertificateResolver { own: Arc::new(own), with_authority: Arc::new(with_authority) })
+        let cluster = credentials.cluster();
+        Ok(CertificateResolver { own: Arc::new(own), with_authority: Arc::new(with_authority), cluster, rivals })
     }
 }
 
 impl ResolvesServerCert for CertificateResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        if hello.alpn().is_some_and(|mut offered| offered.any(|protocol| protocol.starts_with(ALPN_PEER.as_bytes())))
+            && let Some((cluster, _)) = hello.server_name().and_then(parse_node_server_name)
+            && cluster != self.cluster
+        {
+            self.rivals.send_modify(|rivals| rivals.caller = Some(cluster));
+        }
         let joins = hello.alpn().is_some_and(|mut offered| offered.any(|protocol| protocol == ALPN_JOIN));
         Some(if joins { self.with_authority.clone() } else { self.own.clone() })
     }

@@ -102,11 +102,10 @@ fn client_config(idle: Duration, keep_alive: Duration) -> Arc<TransportConfig> {
 /// The settings for incoming connections.
 pub(crate) fn server_config(
     credentials: &Credentials,
-    peer_protocol: &[u8],
-    accepts_joins: bool,
+    reception: &tls::Reception,
     time: &TimeSource,
 ) -> Result<ServerConfig, NetError> {
-    let crypto = tls::server_config(credentials, peer_protocol, accepts_joins, time)?;
+    let crypto = tls::server_config(credentials, reception, time)?;
     let mut config = ServerConfig::with_crypto(Arc::new(crypto));
     let mut transport = common(SERVER_IDLE);
     transport.receive_window(VarInt::from_u32(CLIENT_WINDOW_BYTES));

@@ -8,6 +8,10 @@
 //! DIR/admin.toml   the administrator's context with its key (0600), on the node that created the
 //!                  cluster
 //! DIR/removed      why this node was removed from the cluster; it then refuses to start
+//! DIR/founded      exists while the cluster that this node has founded is new (`fence.rs`)
+//! DIR/fenced       why this node would be a second master; it then refuses to start
+//! DIR/last-backup  when this node has last sent a backup
+//! DIR/last-calls   when this node has last run each command (`last_calls.rs`)
 //! DIR/restoring    exists until the restore of a backup is complete (`backup/restore.rs`)
 //! DIR/listen       the address on which the node has last listened, if it was given one
 //! DIR/moving       exists until the cluster has confirmed a new address
@@ -48,8 +52,11 @@ pub(crate) mod addresses;
 pub(crate) mod create;
 pub(crate) mod damaged_tables;
 pub(crate) mod disk_space;
+pub(crate) mod fence;
 pub(crate) mod folder;
 pub(crate) mod incoming;
+pub(crate) mod last_backup;
+pub(crate) mod last_calls;
 pub(crate) mod last_voters;
 pub(crate) mod private_folder;
 pub(crate) mod repairs;

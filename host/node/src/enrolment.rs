@@ -50,7 +50,8 @@ pub use joiner::{EnrolError, JoinedClient, join_client, join_node};
 pub(crate) use joins::{JOINS_MAX, serve_joins};
 
 use crate::task_context::TaskContext;
-use std::path::PathBuf;
+use outboard_identity::first_expiry;
+use outboard_wire::metrics::Moment;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -66,7 +67,8 @@ const CHANGING_AUTHORITY: &str =
 
 /// Renews this node's certificate after two thirds of its lifetime, and ensures that this node has
 /// the authority's key exactly while it is a voter.
-pub(crate) async fn maintain_identity(context: TaskContext, dir: PathBuf) {
+pub(crate) async fn maintain_identity(context: TaskContext) {
+    publish_expiry(&context);
     // The holder of a leaked key can still connect to this node, so it must not get the new one.
     while context.net.credentials().is_changing_authority() {
         tracing::warn!("{CHANGING_AUTHORITY}");
@@ -74,12 +76,20 @@ pub(crate) async fn maintain_identity(context: TaskContext, dir: PathBuf) {
     }
     let mut control = context.control.clone();
     loop {
-        let renewed = certificates::renew(&context, &dir).await;
-        let settled = authority::maintain_key(&context, &dir).await;
+        let renewed = certificates::renew(&context, &context.dir).await;
+        publish_expiry(&context);
+        let settled = authority::maintain_key(&context, &context.dir).await;
         let pause = if renewed && settled { CHECK_INTERVAL } else { RETRY_INTERVAL };
         // A change of the control state may have made this node a voter, or no longer one.
         if let Ok(Err(_)) = timeout(pause, control.changed()).await {
             return;
         }
     }
+}
+
+/// Tells the metrics when the certificates of this node and of its authority expire.
+fn publish_expiry(context: &TaskContext) {
+    let credentials = context.net.credentials();
+    context.metrics.set_time(Moment::NodeCertificateExpiry, Some(credentials.valid_until()));
+    context.metrics.set_time(Moment::AuthorityExpiry, first_expiry(credentials.ca_pem().as_bytes()));
 }

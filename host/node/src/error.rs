@@ -46,6 +46,10 @@ pub enum StartError {
         /// Why the node was removed.
         why: String,
     },
+    /// The node would be a second master beside another cluster. What to do: join that cluster as a
+    /// new node.
+    #[error("{0}")]
+    Fenced(String),
     /// A newer version of Outboard has written the data. What to do: start that version, or a later
     /// one.
     #[error("{0}")]

@@ -5,4 +5,5 @@ pub use crate::data_dir::create::{
     FirstNodeSetup, NODES_MAX, NewCluster, NodeSpec, Signing, create_cluster, form_with, has_begun_join, is_empty,
     is_vacant,
 };
-pub use crate::data_dir::folder::{FormError, has_tables, holds_node};
+pub use crate::data_dir::fence::is_new_founder;
+pub use crate::data_dir::folder::{FormError, Resident, has_tables, holds_node, resident};

@@ -13,8 +13,9 @@ use outboard_sandbox::{Component, Digest, Manifest};
 use outboard_wire::client::Response;
 use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::gateway::{GatewayRequest, NodeSummary, Submission};
+use outboard_wire::key_stats::KeyStats;
 use outboard_wire::limits::{GATEWAY_TURN_BYTES, GATEWAY_TURN_REQUESTS, PENDING_REQUESTS_MAX};
-use outboard_wire::listeners::Advertised;
+use outboard_wire::listeners::{Advertised, FurtherPorts};
 use outboard_wire::metrics::{Metrics, NodeReport};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -51,6 +52,8 @@ struct GatewayState {
     manifest: Option<Arc<Manifest>>,
     /// The component and the limits for which `manifest` was published.
     engine: (Option<Digest>, Option<EntryLimits>),
+    /// Whether that component can count its lookups.
+    counts_lookups: bool,
     summary: Arc<NodeSummary>,
     /// When the event loop last updated `summary`.
     summary_at: Option<Instant>,
@@ -59,6 +62,7 @@ struct GatewayState {
     counters: Counters,
     /// The address of this node's Redis listener.
     advertised: Option<Advertised>,
+    ports: FurtherPorts,
     /// Whether a client of that listener has asked which node to use.
     has_lookups: bool,
 }
@@ -111,9 +115,20 @@ impl Gateway {
         NodeSummary { uptime_ms, time_us, applied, listeners, ..(*summary).clone() }
     }
 
+    /// What engines have counted on this node. `None` if the active one is too old to count.
+    pub fn key_stats(&self) -> Option<KeyStats> {
+        self.shared.state().counts_lookups.then(|| self.shared.metrics.key_stats.read())
+    }
+
     /// Tells the other members where this node serves Redis clients.
     pub fn advertise(&self, address: Advertised) {
         self.shared.state().advertised = Some(address);
+    }
+
+    /// Tells the other members about the further ports of the Redis listener. Call it before
+    /// [`Gateway::advertise`].
+    pub fn advertise_ports(&self, ports: FurtherPorts) {
+        self.shared.state().ports = ports;
     }
 
     /// Tells all members that a Redis client has asked which node to use.
@@ -211,11 +226,11 @@ impl GatewayReceiver {
         self.shared.queued.fetch_sub(into.len() - before, Ordering::Relaxed);
     }
 
-    /// The address of this node's Redis listener, and whether a client has asked it which node to
+    /// The addresses of this node's Redis listener, and whether a client has asked it which node to
     /// use.
-    pub(crate) fn listener(&self) -> (Option<Advertised>, bool) {
+    pub(crate) fn listener(&self) -> (Option<Advertised>, FurtherPorts, bool) {
         let state = self.shared.state();
-        (state.advertised.clone(), state.has_lookups)
+        (state.advertised.clone(), state.ports.clone(), state.has_lookups)
     }
 
     /// Publishes the manifest and the limits, if one of them has changed.
@@ -226,6 +241,7 @@ impl GatewayReceiver {
             return;
         }
         (state.engine, state.manifest) = (engine, component.map(|component| Arc::new(component.manifest().clone())));
+        state.counts_lookups = component.is_some_and(|component| component.can_count_lookups());
         drop(state);
         self.shared.manifest_version.fetch_add(1, Ordering::Release);
     }

@@ -20,6 +20,7 @@
 //! | `run` | the event loop: passes all input to the core, and carries out what it decides |
 //! | `assembly` | creates the core and the workers, and the queues between them |
 //! | `transfer` | what is too long for one message: snapshots, components, backups, exports |
+//! | `opening` | checks for `status` that the engine can open its tables |
 //! | [`enrolment`] | joining with a token, and issuing and renewing certificates |
 //! | `peers` | connections to the other nodes |
 //! | [`backup`] | creates a new cluster from a backup |
@@ -61,6 +62,7 @@ pub mod formation;
 mod gateway;
 mod loop_sender;
 mod node;
+mod opening;
 mod peers;
 mod protocols;
 mod published;
@@ -82,7 +84,7 @@ pub use gateway::Gateway;
 pub use node::Node;
 pub use outboard_replica::settings::Durability;
 pub use outboard_state::inspect::{AdmittedEngine, Inspection, inspect};
-pub use outboard_state::{Halt, HaltKind, rehearsal};
+pub use outboard_state::{Halt, HaltKind, described, rehearsal};
 pub use outboard_wire::gateway::{GatewayRequest, NodeSummary};
 pub use recovery::offline::{RecoverError, RecoveryPlan, Survivor};
 pub use settings::{LogOptions, NodeSettings};

@@ -6,8 +6,8 @@ mod startup;
 mod threads;
 
 use crate::clock::{Clock, RealTime};
-use crate::data_dir::addresses;
 use crate::data_dir::folder::DataFolder;
+use crate::data_dir::{addresses, fence};
 use crate::error::StartError;
 use crate::gateway::{Gateway, GatewayReceiver};
 use crate::loop_sender::{LoopMessage, LoopSender};
@@ -49,6 +49,7 @@ impl Node {
     /// This blocks while the end of the log is read.
     pub fn start(settings: NodeSettings) -> Result<Node, StartError> {
         let folder = DataFolder::open(&settings.data_dir)?;
+        fence::check(&folder.dir)?;
         let listen = addresses::listen_address(&folder.own.address, &settings)?;
         let parts = NodeParts::open(&folder, &settings)?;
         let id = folder.node;
@@ -300,6 +301,7 @@ fn not_restarted(error: StartError) -> Halt {
         StartError::DamagedTables(_) => HaltKind::DamagedTables,
         StartError::NewerFormat(_) => HaltKind::NewerFormat,
         StartError::Full(_) => HaltKind::Full,
+        StartError::Fenced(_) => HaltKind::Fenced,
         StartError::Locked { .. }
         | StartError::NotANode { .. }
         | StartError::OtherCluster { .. }

@@ -43,6 +43,7 @@ use crate::data_dir::incoming::{Staged, staged_path};
 use crate::enrolment;
 use crate::gateway::GatewayReceiver;
 use crate::loop_sender::LoopMessage;
+use crate::opening;
 use crate::peers::connections;
 use crate::protocols;
 use crate::reply_sender::client_handle;
@@ -229,8 +230,8 @@ impl EventLoop<'_> {
         let refused = rejected_count(&counters);
         let now = self.clock.now();
         self.core.on_event(Event::Tick { refused }, now, actions);
-        let (address, has_lookups) = self.gateway.listener();
-        self.core.announce_listener(address, has_lookups, actions);
+        let (address, ports, has_lookups) = self.gateway.listener();
+        self.core.announce_listener(address, ports, has_lookups, actions);
         self.context.real_time.set(self.core.real_us(), now.mono_us);
         self.gateway.set_summary(self.core.node_summary());
         self.gateway.set_report(self.core.node_report(), counters);
@@ -264,7 +265,10 @@ impl EventLoop<'_> {
                             }
                             self.core.on_event(Event::Peer { from, message }, now, actions);
                         }
-                        Err(error) => tracing::warn!(%from, %error, "dropped a peer message that cannot be decoded"),
+                        Err(error) => {
+                            let from = self.context.name_of(from);
+                            tracing::warn!(%from, %error, "dropped a peer message that cannot be decoded");
+                        }
                     }
                 }
             }
@@ -305,6 +309,11 @@ impl EventLoop<'_> {
                     let context = self.context.clone();
                     let principal = principal.clone();
                     return drop(tokio::spawn(enrolment::renew_client(context, principal, request, responder)));
+                }
+                if matches!(request.body, RequestBody::Local(LocalRequest::EngineOpens)) {
+                    let (context, replies) = (self.context.clone(), self.jobs.replies.clone());
+                    let check = async move { replies.send(client_handle(responder), opening::check(&context).await) };
+                    return drop(tokio::spawn(check));
                 }
                 if let RequestBody::Local(LocalRequest::CheckPermission { request }) = &request.body {
                     let response = match Request::decode(request) {
@@ -403,9 +412,10 @@ impl EventLoop<'_> {
     fn probe(&self, peer: NodeId) {
         let has_stopped = self.context.net.has_peer_stopped(peer);
         let loop_sender = self.context.loop_sender.clone();
+        let name = self.context.name_of(peer);
         tokio::spawn(async move {
             if has_stopped.await {
-                tracing::info!(%peer, "the leader is silent, and its machine reports that its port is closed");
+                tracing::info!(peer = %name, "the leader is silent, and its machine reports that its port is closed");
                 loop_sender.event(Event::PeerStopped(peer));
             }
         });

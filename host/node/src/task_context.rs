@@ -14,6 +14,7 @@ use outboard_state::component_store::ComponentStore;
 use outboard_state::control::Control;
 use outboard_wire::bulk::{BulkHeader, BulkReply};
 use outboard_wire::client::{Owner, Request, RequestBody, Response};
+use outboard_wire::metrics::Metrics;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +31,9 @@ pub(crate) struct TaskContext {
     pub(crate) cluster: ClusterId,
     /// How often the cluster was recovered.
     pub(crate) incarnation: u64,
+    /// The data directory.
+    pub(crate) dir: PathBuf,
+    pub(crate) metrics: Arc<Metrics>,
     pub(crate) net: Arc<Net>,
     pub(crate) component_store: ComponentStore,
     pub(crate) component_turns: Arc<ComponentTurns>,
@@ -47,6 +51,8 @@ pub(crate) struct TaskContext {
     pub(crate) receiving: Arc<tokio::sync::Mutex<()>>,
     /// A permit for each backup that may be sent at the same time.
     pub(crate) backups: Arc<Semaphore>,
+    /// A permit for each client that may read declared tables at the same time.
+    pub(crate) table_views: Arc<Semaphore>,
 }
 
 /// Permits that are held while a whole component is in memory, because it can be large: one that a
@@ -55,11 +61,18 @@ pub(crate) struct ComponentTurns {
     pub(crate) pushing: Semaphore,
     pub(crate) fetching: Semaphore,
     pub(crate) sending: Semaphore,
+    /// Held while an instance is opened for `status`.
+    pub(crate) opening: Semaphore,
 }
 
 impl Default for ComponentTurns {
     fn default() -> ComponentTurns {
-        ComponentTurns { pushing: Semaphore::new(1), fetching: Semaphore::new(1), sending: Semaphore::new(1) }
+        ComponentTurns {
+            pushing: Semaphore::new(1),
+            fetching: Semaphore::new(1),
+            sending: Semaphore::new(1),
+            opening: Semaphore::new(1),
+        }
     }
 }
 
@@ -69,6 +82,11 @@ impl Default for ComponentTurns {
 pub(crate) struct Stopping;
 
 impl TaskContext {
+    /// The name of a node, for messages.
+    pub(crate) fn name_of(&self, node: NodeId) -> String {
+        self.control.borrow().directory.name_of(node)
+    }
+
     /// The nodes that this one connects to.
     pub(crate) fn peers(&self) -> Vec<NodeId> {
         self.net.links().into_iter().map(|link| link.peer).collect()

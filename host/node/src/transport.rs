@@ -59,9 +59,11 @@ pub(crate) fn send_other(transport: &dyn PeerTransport, to: NodeId, message: &Pe
         | PeerMessage::StateHashes(_)
         | PeerMessage::StateReport(_)
         | PeerMessage::DiskSpace(_) => Lane::Append,
-        PeerMessage::Clock(_) | PeerMessage::Program(_) | PeerMessage::Listener(_) | PeerMessage::Capacity(_) => {
-            Lane::Control
-        }
+        PeerMessage::Clock(_)
+        | PeerMessage::Program(_)
+        | PeerMessage::Listener(_)
+        | PeerMessage::Ports(_)
+        | PeerMessage::Capacity(_) => Lane::Control,
     };
     transport.send(to, lane, message.encode_in_parts())
 }

@@ -2,7 +2,9 @@
 
 use outboard_wire::entry_limits::Limit;
 use outboard_wire::gateway::{GatewayRequest, NodeSummary, Submission};
+use outboard_wire::key_stats::KeyStats;
 use outboard_wire::manifest::Manifest;
+use outboard_wire::metrics::RedisReport;
 use std::sync::Arc;
 
 /// The node, as the listener uses it. The methods are called on the listener's threads and must
@@ -27,10 +29,16 @@ pub trait Backend: Clone + 'static {
     }
     /// Returns the data about the node and its cluster that INFO, SENTINEL and CLUSTER show.
     fn summary(&self) -> NodeSummary;
+    /// Returns what the engine has counted on this node, if it counts.
+    fn key_stats(&self) -> Option<KeyStats> {
+        None
+    }
     /// Reports that a client has asked which node to use.
     fn on_lookup(&self) {}
     /// Reports that the listener has refused a command because it exceeds this limit.
     fn on_refusal(&self, _limit: Limit) {}
+    /// Reports the numbers of clients and commands, about once a second.
+    fn report(&self, _report: RedisReport) {}
     /// Gives the node a function that tells by how many bytes the unread replies exceed their
     /// budget. The node should then produce long replies only as fast as clients read them.
     fn watch_unread_replies(&self, _excess: Box<dyn Fn() -> usize + Send + Sync>) {}
@@ -42,8 +50,10 @@ pub(crate) trait DynBackend {
     fn manifest(&self) -> Option<Arc<Manifest>>;
     fn manifest_version(&self) -> Option<u64>;
     fn summary(&self) -> NodeSummary;
+    fn key_stats(&self) -> Option<KeyStats>;
     fn on_lookup(&self);
     fn on_refusal(&self, limit: Limit);
+    fn report(&self, report: RedisReport);
 }
 
 /// Hides the type of a backend.
@@ -66,11 +76,19 @@ impl<B: Backend> DynBackend for Erased<B> {
         self.0.summary()
     }
 
+    fn key_stats(&self) -> Option<KeyStats> {
+        self.0.key_stats()
+    }
+
     fn on_lookup(&self) {
         self.0.on_lookup();
     }
 
     fn on_refusal(&self, limit: Limit) {
         self.0.on_refusal(limit);
+    }
+
+    fn report(&self, report: RedisReport) {
+        self.0.report(report);
     }
 }

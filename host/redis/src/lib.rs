@@ -29,10 +29,10 @@
 //! | `connection` | one client: reads, starts commands in order, writes, and ends |
 //! | `commands` | the command table, what a command does, and the listener's own commands |
 //! | `state` | the state of one thread, and that of all threads |
-//! | `features` | transactions, blocking, subscriptions, tracking, discovery, statistics |
+//! | `features` | transactions, blocking, subscriptions, tracking, monitors, discovery, statistics |
 //! | `replies` | the way of a reply: which commands overlap, and the order of their responses |
 //! | `options` | the options of the listener |
-//! | `access` | users, logins, and clients without a login |
+//! | `access` | users, their key patterns and commands, logins, and clients without a login |
 //! | `protocol` | bytes to commands and back, with or without TLS |
 //! | `backend` | the node, as the listener uses it |
 //! | `memory` | memory budgets, and the connections that wait for them |
@@ -46,6 +46,7 @@
 //! - Bytes from clients cause errors, never panics.
 //! - Everything that a client can make grow has a bound in [`limits`].
 //! - A turn of one connection is short, whatever the client sends.
+//! - A user with key patterns learns no other key or channel (`commands/permission.rs`).
 //! - HTTP requests are never executed as commands, and passwords are never shown.
 //!
 //! Tests: unit tests are in the source files. `tests/` runs the listener with a fake node that
@@ -69,10 +70,13 @@ mod testing;
 mod worker;
 
 pub use access::credentials::Reloads;
+pub use access::patterns::{Patterns, PatternsError};
+pub use access::rules::{Rules, RulesError};
 pub use access::users::{Role, Users, UsersError, user_line};
 pub use backend::Backend;
+pub use commands::table::is_answered_by_listener;
 pub use features::discovery::is_master_name;
 pub use options::{InsecureListener, Options, TlsConfig, TlsError, UpgradeHint, check_exposure, tls_from_pem};
 pub use outboard_wire::limits::redis as limits;
 pub use protocol::input::fuzz_requests;
-pub use server::{default_threads, serve, serve_on_threads};
+pub use server::{default_threads, serve, serve_on_ports, serve_on_threads};

@@ -147,8 +147,8 @@ pub enum TlsError {
     Pair(String),
 }
 
-/// Returns a TLS 1.3 configuration for a certificate chain and its key, both in PEM format. Clients
-/// do not need a certificate; they can log in as users.
+/// Returns a configuration for TLS 1.2 and 1.3 with a certificate chain and its key, both in PEM
+/// format. Clients do not need a certificate; they can log in as users.
 pub fn tls_from_pem(certificates: &[u8], key: &[u8]) -> Result<Arc<ServerConfig>, TlsError> {
     let chain: Result<Vec<CertificateDer<'static>>, _> = CertificateDer::pem_slice_iter(certificates).collect();
     let chain = chain.map_err(|error| TlsError::Certificate(error.to_string()))?;
@@ -158,7 +158,7 @@ pub fn tls_from_pem(certificates: &[u8], key: &[u8]) -> Result<Arc<ServerConfig>
     let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| TlsError::Key)?;
     let pair = |error: rustls::Error| TlsError::Pair(error.to_string());
     let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .with_protocol_versions(&[&rustls::version::TLS13])
+        .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
         .map_err(pair)?
         .with_no_client_auth()
         .with_single_cert(chain, key)

@@ -7,11 +7,11 @@
 //! | role | permissions |
 //! | --- | --- |
 //! | any | see the status of the cluster, its engines and members; renew its own certificate |
-//! | reader | commands that read |
+//! | reader | commands that read; the declared tables of the engine |
 //! | writer | also commands that write, transactions, watches, sessions |
 //! | operator | change the membership, transfer leadership |
 //! | deployer | push and upgrade engines |
-//! | admin | all of the above; tokens, roles of other clients, revocations; backups and exports |
+//! | admin | all of the above; tokens, roles of other clients, revocations; backups, exports, row imports |
 //!
 //! Sessions and watchers belong to the client that opened them. This is checked when the entry is
 //! applied (`state/src/control/leases.rs`).
@@ -19,7 +19,7 @@
 //! Unit tests are below. `tests/processes/access/` has a table of forbidden actions and their
 //! errors, which it checks against real nodes.
 
-use crate::rules::{ADMINISTER, DEPLOY, RequiredRole, Rule, rule};
+use crate::rules::{ADMINISTER, DEPLOY, READ, RequiredRole, Rule, rule};
 use outboard_identity::Principal;
 use outboard_sandbox::Component;
 use outboard_state::control::Control;
@@ -45,6 +45,11 @@ pub fn push_denial_reason(control: &Control, principal: &Principal) -> Option<St
 /// Returns an error text if `principal` may not take a backup, or export records.
 pub fn backup_denial_reason(control: &Control, principal: &Principal) -> Option<String> {
     check(control, principal, ADMINISTER, "copy all data")
+}
+
+/// Returns an error text if `principal` may not read the declared tables of the engine.
+pub fn tables_denial_reason(control: &Control, principal: &Principal) -> Option<String> {
+    check(control, principal, READ, "read tables")
 }
 
 /// Returns an error text if `principal` does not have the required role.
@@ -144,12 +149,17 @@ mod tests {
             (RequestBody::Local(LocalRequest::EngineList), "RWODA"),
             (RequestBody::Local(LocalRequest::EngineChanges), "RWDA"),
             (RequestBody::Local(LocalRequest::EngineCommands), "RWODA"),
+            (RequestBody::Local(LocalRequest::EngineOpens), "RWODA"),
+            (RequestBody::Local(LocalRequest::EngineLogs(Default::default())), "A"),
+            (RequestBody::Local(LocalRequest::NodeEngineLog(Default::default())), "A"),
             (RequestBody::Local(LocalRequest::StatusWithReasons), "RWDA"),
             (RequestBody::Local(LocalRequest::NodeStatusWithReasons), "RWDA"),
             (RequestBody::Local(LocalRequest::Reports(ReportRequest::default())), "RWODA"),
             (RequestBody::Local(LocalRequest::Reports(ReportRequest { with_keys: true, engine: None })), "RWDA"),
             (RequestBody::Admin(AdminRequest::EngineAllowLoss { change: 1, is_rollback: false, tables: vec![] }), "DA"),
             (RequestBody::Admin(AdminRequest::MemberList), "RWODA"),
+            (RequestBody::Admin(AdminRequest::HousekeepingFaults { with_details: false }), "RWODA"),
+            (RequestBody::Admin(AdminRequest::HousekeepingFaults { with_details: true }), "RWDA"),
             (RequestBody::Admin(AdminRequest::LogTime), "RWODA"),
             (RequestBody::Admin(AdminRequest::StepTimeBack), "A"),
             (

@@ -82,8 +82,8 @@ pub fn has_left_listener(client: &Weak<()>) -> bool {
 /// A request that the core has made itself.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub enum OwnRequest {
-    /// A command for the engine's housekeeping.
-    Housekeeping,
+    /// A command for the part of the engine's background work that has this id.
+    Housekeeping(u32),
     /// The step of a change of the engine that has this number.
     ChangeStep(u64),
 }
@@ -99,6 +99,8 @@ pub enum ClientId {
     Remote(NodeId, u64),
     /// This node itself.
     Own,
+    /// A part of the engine's background work. A long write of one holds up no other.
+    Housekeeping(u32),
 }
 
 impl ClientId {
@@ -110,7 +112,7 @@ impl ClientId {
             ClientId::Connection(id) => id as u64,
             ClientId::Listener(id) => id as u64 | 1 << 63,
             ClientId::Remote(_, client) => client,
-            ClientId::Own => 0,
+            ClientId::Own | ClientId::Housekeeping(_) => 0,
         }
     }
 }
@@ -153,6 +155,7 @@ impl ReplyHandle {
             ReplyHandle::Client(connection) => ClientId::Connection(connection.id()),
             ReplyHandle::Gateway(reply) => ClientId::Listener(reply.client.as_ptr() as usize),
             ReplyHandle::Peer(reply) => ClientId::Remote(reply.to, reply.client),
+            ReplyHandle::Core(OwnRequest::Housekeeping(id)) => ClientId::Housekeeping(*id),
             ReplyHandle::Local(_) | ReplyHandle::Core(_) | ReplyHandle::Discard => ClientId::Own,
         }
     }

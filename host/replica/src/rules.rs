@@ -5,7 +5,8 @@ use outboard_wire::access::{AccessCommand, Role};
 use outboard_wire::client::{
     AdminRequest, CommandRequest, LocalRequest, RequestBody, TransactionRequest, UpdateRequest,
 };
-use outboard_wire::context::words;
+use outboard_wire::context::{name, words};
+use outboard_wire::tables::ROWS_COMMAND;
 use outboard_wire::waiting::{Queues, WaitRequest};
 
 /// The role that a request requires.
@@ -20,7 +21,7 @@ pub(crate) enum RequiredRole {
 }
 
 const ANY: RequiredRole = RequiredRole::Any;
-const READ: RequiredRole = RequiredRole::One(&[Role::Reader, Role::Writer]);
+pub(crate) const READ: RequiredRole = RequiredRole::One(&[Role::Reader, Role::Writer]);
 const WRITE: RequiredRole = RequiredRole::One(&[Role::Writer]);
 const OPERATE: RequiredRole = RequiredRole::One(&[Role::Operator]);
 pub(crate) const DEPLOY: RequiredRole = RequiredRole::One(&[Role::Deployer]);
@@ -80,6 +81,7 @@ fn command_rule(command: &CommandRequest, component: Option<&Component>) -> Rule
     let spec = component.and_then(|component| component.find(words(&command.arguments)));
     let retry = if command.id.is_some() { RetryPolicy::Deduplicated } else { RetryPolicy::IfNotDone };
     match spec {
+        _ if imports_rows(&command.arguments) => Rule::new(ADMINISTER, "import rows", retry),
         Some(spec) if !spec.writes => Rule::new(READ, "run a command that reads", RetryPolicy::Idempotent),
         Some(_) => Rule::new(WRITE, "run a command that writes", retry),
         // A command that this node does not know may be a write on a node with a newer engine.
@@ -90,7 +92,15 @@ fn command_rule(command: &CommandRequest, component: Option<&Component>) -> Rule
 /// What a transaction requires.
 fn transaction_rule(transaction: &TransactionRequest) -> Rule {
     let retry = if transaction.id.is_some() { RetryPolicy::Deduplicated } else { RetryPolicy::IfNotDone };
+    if transaction.commands.iter().any(|command| imports_rows(command)) {
+        return Rule::new(ADMINISTER, "import rows", retry);
+    }
     Rule::new(WRITE, "run transactions", retry)
+}
+
+/// Whether a command writes rows past the rules of the engine.
+fn imports_rows(command: &[impl AsRef<[u8]>]) -> bool {
+    name(command).eq_ignore_ascii_case(ROWS_COMMAND.as_bytes())
 }
 
 /// What a request that becomes one entry requires.
@@ -118,6 +128,7 @@ fn update_rule(update: &UpdateRequest) -> Rule {
             // example with an error.
             Rule::new(role, action, RetryPolicy::IfNotDone)
         }
+        UpdateRequest::Subscribers { .. } => Rule::new(NODE, "report subscribers", RetryPolicy::Idempotent),
         UpdateRequest::EngineStage(_) => Rule::new(NODE, "register engines", RetryPolicy::Never),
     }
 }
@@ -135,6 +146,9 @@ fn admin_rule(request: &AdminRequest) -> Rule {
         AdminRequest::EngineChangeEnd { .. } => Rule::new(DEPLOY, "end a change of the engine", RetryPolicy::IfNotDone),
         AdminRequest::EngineAllowLoss { .. } => Rule::new(DEPLOY, "give up records", RetryPolicy::Idempotent),
         AdminRequest::EngineRemove { .. } => Rule::new(DEPLOY, "remove an engine", RetryPolicy::IfNotDone),
+        AdminRequest::HousekeepingFaults { with_details } => {
+            Rule::new(if *with_details { DATA } else { ANY }, "see why housekeeping fails", RetryPolicy::Idempotent)
+        }
         AdminRequest::LogTime => Rule::new(ANY, "see the log's time", RetryPolicy::Idempotent),
         AdminRequest::SetLimit { .. } => Rule::new(ADMINISTER, "change the limits", RetryPolicy::Idempotent),
         AdminRequest::StepTimeBack => Rule::new(ADMINISTER, "step the time back", RetryPolicy::IfNotDone),
@@ -149,6 +163,11 @@ fn local_rule(request: &LocalRequest) -> Rule {
         LocalRequest::Status | LocalRequest::NodeStatus => "see the cluster's status",
         LocalRequest::EngineList => "list the engines",
         LocalRequest::EngineCommands => "list the commands",
+        LocalRequest::EngineOpens => "see the cluster's status",
+        // Messages can quote keys and values.
+        LocalRequest::EngineLogs(_) | LocalRequest::NodeEngineLog(_) => {
+            return Rule::new(ADMINISTER, "read the engine's messages", RetryPolicy::Idempotent);
+        }
         // The reason why a change has ended can contain a key.
         LocalRequest::EngineChanges | LocalRequest::StatusWithReasons | LocalRequest::NodeStatusWithReasons => {
             return Rule::new(DATA, "see changes of the engine", RetryPolicy::Idempotent);

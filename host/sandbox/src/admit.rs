@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use outboard_tables::Description;
 use outboard_wire::command::Conversion;
 use wasmparser::{Parser, Payload};
 use wasmtime::component::types::ComponentItem;
@@ -18,6 +19,7 @@ use wasmtime::{Engine, OutOfMemory, Store};
 use crate::cache::Cache;
 use crate::compile::{NotCompiled, compile_apart, compile_here};
 use crate::component::{Code, Component, Digest, Exceptions, Fate};
+use crate::contract::CALLERS;
 use crate::contract::{
     CommandParams, CommandParamsV1, CommandParamsV2, CommandResults, Contract, ConvertParams, ConvertResults,
     DescribeParams, DescribeResults, DescribeResultsV1, DescribeResultsV2, DescribeResultsV3, ExceptionsParams,
@@ -253,11 +255,13 @@ fn check(
             Contract::V0_1 | Contract::V0_2 => None,
             Contract::V0_3 | Contract::V0_4 => exported("conversion", "exceptions").ok(),
         },
+        describe_tables: exported("commands", "describe-tables").ok().filter(|_| contract == Contract::V0_4),
+        asks_for_callers: compiled.component_type().get_import(engine, &contract.interface(CALLERS)).is_some(),
         contract,
         pre,
     };
-    let (manifest, exceptions) = describe(&code, limits)?;
-    Ok(Component::new(digest, bytes_len, manifest, exceptions, code))
+    let (manifest, exceptions, tables) = describe(&code, limits)?;
+    Ok(Component::new(digest, bytes_len, manifest, exceptions, tables, code))
 }
 
 /// Checks size and header before the bytes are hashed and compiled.
@@ -345,9 +349,9 @@ fn export(
     compiled.get_export_index(Some(&interface), function).ok_or_else(missing)
 }
 
-/// Checks the types of the exports, and calls `describe` twice and then `exceptions` on a temporary
-/// instance.
-fn describe(code: &Code, limits: &Limits) -> Result<(Manifest, Exceptions), AdmissionError> {
+/// Checks the types of the exports, and calls `describe` twice and then `exceptions` and
+/// `describe-tables` on a temporary instance.
+fn describe(code: &Code, limits: &Limits) -> Result<(Manifest, Exceptions, Description), AdmissionError> {
     let mut store = instance::store(code.pre.engine(), Arc::from("(unnamed)"), 1, limits);
     store.set_fuel(limits.open_fuel).expect("fuel is configured");
     let instance = match code.pre.instantiate(&mut store) {
@@ -399,7 +403,23 @@ fn describe(code: &Code, limits: &Limits) -> Result<(Manifest, Exceptions), Admi
             exceptions.push(call_exceptions(&mut store, instance, export, conversion, limits)?);
         }
     }
-    Ok((manifest, exceptions))
+    let text = code.describe_tables.map(|export| call_describe_tables(&mut store, instance, export, limits));
+    let tables = manifest::checked_tables(&text.transpose()?.unwrap_or_default(), &manifest);
+    Ok((manifest, exceptions, tables.map_err(|detail| AdmissionError::Manifest { detail })?))
+}
+
+fn call_describe_tables(
+    store: &mut Store<Host>,
+    instance: Instance,
+    export: ComponentExportIndex,
+    limits: &Limits,
+) -> Result<String, AdmissionError> {
+    check_type::<(), (String,)>(store, instance, export, "describe-tables")?;
+    store.set_fuel(limits.apply_fuel).expect("fuel is configured");
+    store.data_mut().log.lines_left = limits.log_lines_max;
+    let function = instance.get_typed_func::<(), (String,)>(&mut *store, export).expect("its type was checked before");
+    let described = function.call(&mut *store, ()).map(|(text,)| text);
+    described.map_err(|error| broken(store, "`describe-tables` failed", &error, limits, limits.apply_fuel))
 }
 
 fn check_type<P: ComponentNamedList + Lower, R: ComponentNamedList + Lift>(

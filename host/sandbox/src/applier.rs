@@ -21,6 +21,7 @@
 //! `tests/sandbox/determinism.rs` and `tests/sandbox/transactions.rs`.
 
 use crate::component::Component;
+use crate::engine_log::{EngineLog, Messages, failure_line};
 use crate::host::Tables;
 use crate::instance::{CallBudget, Instance};
 use crate::level_zero;
@@ -31,6 +32,7 @@ use crate::spares::{Spare, Spares};
 use bytes::Bytes;
 use outboard_store::{Change, RangeIter, RecordIter, StoreError, Table, Transaction, View};
 use outboard_wire::context::{Context, words};
+use outboard_wire::engine_log::Source;
 use outboard_wire::entry_limits::{EntryLimits, Limit};
 use outboard_wire::manifest::CommandSpec;
 use std::sync::Arc;
@@ -50,6 +52,9 @@ pub struct Applier {
     cancel: Option<Arc<AtomicBool>>,
     warm: Option<Box<Instance>>,
     spares: Arc<Spares>,
+    log: Arc<EngineLog>,
+    /// What the last attempt at a transaction has logged.
+    messages: Messages,
     /// Takes the place of the caller's transaction while the instance uses that one.
     placeholder: Option<Transaction>,
     fuel_spent: u64,
@@ -87,6 +92,8 @@ impl Applier {
             cancel: None,
             warm: None,
             spares: sandbox.spares().clone(),
+            log: sandbox.engine_log().clone(),
+            messages: Messages::default(),
             placeholder: None,
             fuel_spent: 0,
             fuel_by_command: Vec::new(),
@@ -171,6 +178,12 @@ impl Applier {
     /// one, which can contain keys and values. The text is the same on every node.
     pub fn describe(&self, failure: Failure) -> String {
         failure.with(self.detail.as_deref())
+    }
+
+    /// Takes what the last transaction has logged, in the attempt whose outcome counts.
+    #[inline]
+    pub fn take_messages(&mut self) -> Messages {
+        std::mem::take(&mut self.messages)
     }
 
     /// Like [`Applier::describe`] for a failure of `open`, with the limit that it has hit.
@@ -327,6 +340,10 @@ impl Applier {
             Ok(fresh) => Ok(self.run(fresh, txn, self.limits.apply_fuel, calls)?.outcome),
             Err(CallError::Failure(failure)) => {
                 self.detail.get_or_insert_with(|| failure.short().to_owned());
+                self.messages = Messages::default();
+                if let Some(Call { at, command }) = calls.first() {
+                    self.messages.add(&self.component, (Source::Write, *at, command), failure_line(Failure::Open));
+                }
                 Ok(TransactionOutcome::Failed(0, Failure::Open))
             }
             Err(CallError::Fault(fault)) => Err(fault),
@@ -337,7 +354,10 @@ impl Applier {
     fn open(&mut self, txn: &mut Transaction, spare: Option<Spare>) -> Result<Box<Instance>, CallError> {
         self.detail = None;
         let mut instance = match spare {
-            Some(Spare { instance, is_open: true }) => return Ok(instance.adopted(self.generation, &self.limits)),
+            Some(Spare { mut instance, is_open: true }) => {
+                self.log.add_lines(&self.component, &Source::Open, instance.take_lines());
+                return Ok(instance.adopted(self.generation, &self.limits));
+            }
             Some(Spare { instance, is_open: false }) => instance.adopted(self.generation, &self.limits),
             None => Instance::start(&self.component, self.generation, &self.limits)?,
         };
@@ -347,6 +367,7 @@ impl Applier {
         restore_tables(&mut self.placeholder, txn, tables);
         self.fuel_spent += self.limits.open_fuel - instance.fuel_left();
         self.detail = instance.take_panic();
+        self.log.add_lines(&self.component, &Source::Open, instance.take_lines());
         opened.map(|()| instance)
     }
 
@@ -369,6 +390,7 @@ impl Applier {
             deadline_ticks = 1;
         }
         let is_level_zero = self.is_level_zero;
+        self.messages = Messages::default();
         instance.begin_entry();
         for (place, call) in calls.iter().enumerate() {
             let changes = txn.changes();
@@ -377,6 +399,7 @@ impl Applier {
                 txn.set_savepoint();
             }
             let ended = self.call(&mut instance, txn, CallBudget { fuel: fuel_left, deadline_ticks }, place, call);
+            self.messages.add(&self.component, (Source::Write, call.at, call.command), instance.take_lines());
             let used = fuel_left - instance.fuel_left();
             self.fuel_spent += used;
             match self.fuel_by_command.get_mut(place) {
@@ -398,6 +421,13 @@ impl Applier {
                 Ok(Outcome::Rejected(text)) => Err(TransactionOutcome::Rejected(place, text)),
                 Ok(Outcome::Failed(failure)) | Err(CallError::Failure(failure)) => {
                     self.detail = instance.take_panic();
+                    if self.detail.is_none() {
+                        self.messages.add(
+                            &self.component,
+                            (Source::Write, call.at, call.command),
+                            failure_line(failure),
+                        );
+                    }
                     Err(TransactionOutcome::Failed(place, failure))
                 }
                 Err(CallError::Fault(fault)) => {

@@ -9,7 +9,9 @@ use wasmtime::component::{ComponentExportIndex, InstancePre};
 
 use crate::contract::Contract;
 use crate::host::Host;
-use outboard_wire::command::Conversion;
+use outboard_tables::Description;
+use outboard_wire::command::{Conversion, ENTRY_LIMITS_LEVEL};
+use outboard_wire::context::{PATTERN_COMMANDS, RULE_COMMANDS, sender};
 use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
 
 /// The BLAKE3 hash of a component, which identifies it.
@@ -60,7 +62,10 @@ pub struct Component {
     pub(crate) digest: Digest,
     pub(crate) bytes_len: usize,
     pub(crate) manifest: Manifest,
+    /// The commands that only the leader calls. They are taken out of the manifest.
+    for_leader: Vec<CommandSpec>,
     exceptions: Exceptions,
+    tables: Description,
     /// Name of the engine, which every instance uses for its log lines.
     pub(crate) name: Arc<str>,
     /// Index of each command in the manifest, by the [`name_hash`] of its name.
@@ -72,6 +77,8 @@ pub struct Component {
 pub(crate) struct Code {
     pub(crate) pre: InstancePre<Host>,
     pub(crate) contract: Contract,
+    /// Whether it imports the interface `callers`.
+    pub(crate) asks_for_callers: bool,
     pub(crate) describe: ComponentExportIndex,
     pub(crate) open: ComponentExportIndex,
     pub(crate) apply: ComponentExportIndex,
@@ -80,6 +87,8 @@ pub(crate) struct Code {
     pub(crate) conversion: Option<[ComponentExportIndex; 2]>,
     /// The export is optional.
     pub(crate) exceptions: Option<ComponentExportIndex>,
+    /// This one is optional too.
+    pub(crate) describe_tables: Option<ComponentExportIndex>,
 }
 
 /// Maximum length of a command name, in bytes.
@@ -101,17 +110,20 @@ impl Component {
     pub(crate) fn new(
         digest: Digest,
         bytes_len: usize,
-        manifest: Manifest,
+        mut manifest: Manifest,
         exceptions: Exceptions,
+        tables: Description,
         code: Code,
     ) -> Component {
+        let is_hidden = |spec: &mut CommandSpec| code.contract.is_for_leader(&spec.name);
+        let for_leader = manifest.commands.extract_if(.., is_hidden).collect();
         let name = Arc::from(manifest.name.as_str());
         let hash = |place: &usize| name_hash(manifest.commands[*place].name.bytes());
         let mut places = HashTable::with_capacity(manifest.commands.len());
         for place in 0..manifest.commands.len() {
             places.insert_unique(hash(&place), place, hash);
         }
-        Component { digest, bytes_len, manifest, exceptions, name, places, code }
+        Component { digest, bytes_len, manifest, for_leader, exceptions, tables, name, places, code }
     }
 
     /// The digest, which identifies the component.
@@ -129,9 +141,46 @@ impl Component {
         self.code.contract.format_level()
     }
 
+    /// Whether the engine keeps a command within the key patterns of its client.
+    pub fn checks_patterns(&self) -> bool {
+        self.has_wrappers(PATTERN_COMMANDS)
+    }
+
+    /// Whether the engine keeps a script within the commands that its client may run.
+    pub fn checks_rules(&self) -> bool {
+        self.has_wrappers(RULE_COMMANDS)
+    }
+
+    fn has_wrappers(&self, names: [&str; 2]) -> bool {
+        self.format_level() >= ENTRY_LIMITS_LEVEL
+            && names.iter().all(|name| self.engine_command(name.as_bytes()).is_some())
+    }
+
+    /// Whether the engine checks the key patterns and the rules of a command, if it has any.
+    pub fn honours_sender<A: AsRef<[u8]>>(&self, command: &[A]) -> bool {
+        sender(command).is_none_or(|sender| {
+            (sender.patterns.is_none() || self.checks_patterns()) && (sender.rules.is_none() || self.checks_rules())
+        })
+    }
+
+    /// Whether the engine can ask who has sent a command.
+    pub fn asks_for_callers(&self) -> bool {
+        self.code.asks_for_callers
+    }
+
+    /// Whether the contract of the component lets it count its lookups.
+    pub fn can_count_lookups(&self) -> bool {
+        self.code.contract == Contract::V0_4
+    }
+
     /// The engine's description of itself.
     pub fn manifest(&self) -> &Manifest {
         &self.manifest
+    }
+
+    /// The tables that the engine declares. It has no parts if the engine describes none.
+    pub fn tables(&self) -> &Description {
+        &self.tables
     }
 
     /// The tables of its source layout that a conversion does not keep as they are. `None` if the
@@ -153,6 +202,19 @@ impl Component {
     /// Finds the command or subcommand of the engine that these words call.
     pub fn find_in_engine<A: AsRef<[u8]>>(&self, words: &[A]) -> Option<&CommandSpec> {
         self.place_of(words).map(|place| &self.manifest.commands[place])
+    }
+
+    /// Finds the command or subcommand that these words call among those that only the leader may.
+    pub fn leader_command<A: AsRef<[u8]>>(&self, words: &[A]) -> Option<&CommandSpec> {
+        self.for_leader.iter().find(|spec| {
+            let is_word = |(at, word): (usize, &str)| words.get(at).is_some_and(|it| it.as_ref() == word.as_bytes());
+            spec.name.split('|').enumerate().all(is_word)
+        })
+    }
+
+    /// Like [`Component::find_in_engine`], including the commands that only the leader may call.
+    pub fn find_for_leader<A: AsRef<[u8]>>(&self, words: &[A]) -> Option<&CommandSpec> {
+        self.find_in_engine(words).or_else(|| self.leader_command(words))
     }
 
     /// The index in the manifest of the command or subcommand that these words call.

@@ -7,6 +7,7 @@
 
 use crate::applier::{restore_tables, take_tables};
 use crate::component::Component;
+use crate::engine_log::EngineLog;
 use crate::index;
 use crate::instance::{CallBudget, Instance, one_line};
 use crate::limits::{Limits, WARM_FUEL_PART, WARM_MEMORY_BYTES_MAX};
@@ -16,6 +17,7 @@ use crate::spares::Spares;
 use crate::table_map::{Stored, TableMap};
 use outboard_store::{Change, StoreError, Transaction};
 use outboard_wire::command::Conversion;
+use outboard_wire::engine_log::Source;
 use std::sync::Arc;
 
 /// Converts records into the tables of one generation. It owns an instance that runs no commands,
@@ -27,6 +29,7 @@ pub struct Converter {
     limits: Limits,
     warm: Option<Box<Instance>>,
     spares: Arc<Spares>,
+    log: Arc<EngineLog>,
     placeholder: Option<Transaction>,
     fuel_spent: u64,
     is_out_of_fuel: bool,
@@ -43,6 +46,7 @@ impl Converter {
             limits,
             warm: None,
             spares: sandbox.spares().clone(),
+            log: sandbox.engine_log().clone(),
             placeholder: None,
             fuel_spent: 0,
             is_out_of_fuel: false,
@@ -101,6 +105,7 @@ impl Converter {
         let (tables, ended) = instance.convert(component, tables, budget, conversion, changes);
         restore_tables(&mut self.placeholder, txn, tables);
         self.fuel_spent += fuel - instance.fuel_left();
+        self.log.add_lines(component, &Source::Conversion, instance.take_lines());
         self.is_out_of_fuel = matches!(ended, Err(CallError::Failure(Failure::OutOfFuel)));
         let refused = match ended {
             // The engine may have reacted to the refusal. A fresh instance decides.

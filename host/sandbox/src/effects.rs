@@ -2,6 +2,7 @@
 
 use crate::host::key_hash;
 use outboard_wire::command::Layout;
+use outboard_wire::key_stats::KeyStats;
 
 /// The reports of a command, in their order. They share one buffer, because nearly every write has
 /// one.
@@ -12,6 +13,8 @@ pub struct Effects {
     pub lacks_events: bool,
     /// The later layouts of which the command has stored records.
     pub layouts: Vec<Layout>,
+    /// Its lookups and expired keys. They are not part of the replicated state.
+    pub stats: KeyStats,
 }
 
 /// One report. `wit/engine.wit` explains them.
@@ -56,9 +59,10 @@ impl Effects {
         self.encoded.shrink_to(crate::limits::REUSED_BYTES_MAX);
         self.lacks_events = false;
         self.layouts.clear();
+        self.stats = KeyStats::default();
     }
 
-    /// Whether the command has reported nothing.
+    /// Whether the command has reported nothing but its `stats`.
     pub fn is_empty(&self) -> bool {
         self.encoded.is_empty() && !self.lacks_events && self.layouts.is_empty()
     }

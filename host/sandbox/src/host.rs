@@ -11,6 +11,7 @@ use outboard_wire::limits::ENGINE_MEMORY_BYTES_MAX;
 use outboard_wire::waiting::Blocked;
 use wasmtime::ResourceLimiter;
 
+use crate::contract::WitCaller;
 use crate::effects::Effects;
 use crate::large_reads::LargeTurn;
 use crate::limits::{CORE_INSTANCES_MAX, FUNCTION_TABLES_MAX, Limits, MEMORIES_MAX, TABLE_ELEMENTS_MAX};
@@ -35,6 +36,8 @@ pub(crate) struct Host {
     pub(crate) later_layouts: Vec<Layout>,
     /// The context of the current command.
     pub(crate) context: Context,
+    /// The caller of the current command, if the engine can ask for it.
+    pub(crate) caller: Option<WitCaller>,
     /// What the current command has reported.
     pub(crate) effects: Effects,
     /// What the current command waits for.
@@ -193,6 +196,8 @@ pub(crate) struct Memory {
 pub(crate) struct Log {
     pub(crate) lines_left: u32,
     pub(crate) lines_dropped: u32,
+    /// What it has written.
+    pub(crate) lines: crate::engine_log::Lines,
     /// The last error that the current call has logged, which is usually the message of a panic. In
     /// `describe`, the last line of any level.
     pub(crate) last_line: Option<String>,
@@ -211,11 +216,12 @@ impl Host {
             databases: 1,
             later_layouts: Vec::new(),
             context: Context::default(),
+            caller: None,
             effects: Effects::default(),
             blocked: None,
             entry: EntryUsage::default(),
             memory: Memory { bytes: 0, refused: false, refused_elements: false, turn: None },
-            log: Log { lines_left: 1, lines_dropped: 0, last_line: None },
+            log: Log { lines_left: 1, lines_dropped: 0, lines: Vec::new(), last_line: None },
             changed: ChangedKeys::default(),
             reported: None,
             looked_up: None,

@@ -13,6 +13,7 @@ use crate::contract::{
     OpenParams, OpenResults, RecordsParams, RecordsResults, WitChange, WitChangeRef, pack,
 };
 use crate::effects::Effects;
+use crate::engine_log::Lines;
 use crate::host::{CHANGED_BYTES_MAX, EntryUsage, Host, Phase, REPORTED_BYTES_MAX, Tables};
 use crate::large_reads::LargeTurn;
 use crate::limits::{Limits, REJECTION_BYTES_MAX, REUSED_BYTES_MAX};
@@ -21,7 +22,10 @@ use crate::prefetch::FirstLookups;
 use bytes::Bytes;
 use outboard_store::Change;
 use outboard_wire::command::Conversion;
-use outboard_wire::context::Context;
+use outboard_wire::context::{Context, PATTERN_COMMANDS, PATTERNS_UNCHECKED, RULE_COMMANDS, RULES_UNCHECKED, sender};
+use outboard_wire::engine_log::Level;
+use outboard_wire::key_stats::KeyStats;
+use outboard_wire::sender::Sender;
 
 /// It is boxed, because its owners move it for every command.
 pub(crate) struct Instance {
@@ -34,6 +38,9 @@ pub(crate) struct Instance {
     convert: Option<TypedFunc<ConvertParams<'static>, ConvertResults>>,
     /// Space for the arguments of a command, which is reused.
     packed: Vec<u8>,
+    checks_patterns: bool,
+    checks_rules: bool,
+    asks_for_callers: bool,
 }
 
 /// An export that runs a command.
@@ -94,7 +101,19 @@ impl Instance {
         };
         let apply = command(code.apply);
         let query = command(code.query);
-        Ok(Box::new(Instance { store, open, apply, query, instance, convert: None, packed: Vec::new() }))
+        let checks_patterns = component.checks_patterns();
+        Ok(Box::new(Instance {
+            store,
+            open,
+            apply,
+            query,
+            instance,
+            convert: None,
+            packed: Vec::new(),
+            checks_patterns,
+            checks_rules: component.checks_rules(),
+            asks_for_callers: component.asks_for_callers(),
+        }))
     }
 
     /// Selects the tables and the limits of an instance that has not accessed any tables yet.
@@ -207,6 +226,11 @@ impl Instance {
         Done { reply, wrote, changed: self.take_changed(), effects, blocked: None }
     }
 
+    /// What the last call has counted.
+    pub(crate) fn stats(&self) -> KeyStats {
+        self.store.data().effects.stats
+    }
+
     /// Takes the buffer of earlier effects for those of the next command.
     pub(crate) fn reuse(&mut self, mut effects: Effects) {
         effects.clear();
@@ -232,6 +256,12 @@ impl Instance {
     /// node.
     pub(crate) fn take_panic(&mut self) -> Option<String> {
         self.store.data_mut().log.last_line.take().map(|message| one_line(&message))
+    }
+
+    /// What the last call has logged.
+    #[inline]
+    pub(crate) fn take_lines(&mut self) -> Lines {
+        std::mem::take(&mut self.store.data_mut().log.lines)
     }
 
     /// Linear memory of the instance, in bytes. It never shrinks.
@@ -262,10 +292,14 @@ impl Instance {
         command: &[&[u8]],
     ) -> (Tables, Result<Outcome, CallError>) {
         self.begin(phase, tables, budget);
+        let sender = sender(command);
         let (context, command) = Context::split(command);
         if u32::from(context.database) >= self.store.data().databases {
             let rejected = Outcome::Rejected("ERR DB index is out of range".to_owned());
             return (std::mem::take(&mut self.store.data_mut().tables), Ok(rejected));
+        }
+        if let Some(Err(error)) = sender.map(|sender| self.pass_on(sender, phase)) {
+            return (std::mem::take(&mut self.store.data_mut().tables), Ok(Outcome::Rejected(error.to_owned())));
         }
         self.store.data_mut().context = context;
         self.store.data_mut().first_lookups.on_command(command);
@@ -287,6 +321,7 @@ impl Instance {
                 function.call(&mut self.store, (at.into(), context.into(), &self.packed))
             }
         };
+        self.store.data_mut().caller = None;
         self.packed.clear();
         self.packed.shrink_to(REUSED_BYTES_MAX);
         let (tables, ended) = self.end(called);
@@ -302,6 +337,25 @@ impl Instance {
         (tables, outcome)
     }
 
+    /// Prepares what the engine learns about the sender of the next command. Returns the client's
+    /// error if the engine would ignore its limits.
+    fn pass_on(&mut self, sender: Sender<'_>, phase: Phase) -> Result<(), &'static str> {
+        if sender.patterns.is_some() && !self.checks_patterns {
+            return Err(PATTERNS_UNCHECKED);
+        }
+        if sender.rules.is_some() && !self.checks_rules {
+            return Err(RULES_UNCHECKED);
+        }
+        for (wrappers, limits) in [(RULE_COMMANDS, sender.rules), (PATTERN_COMMANDS, sender.patterns)] {
+            if let Some(limits) = limits {
+                pack(wrappers[usize::from(phase == Phase::Query)].as_bytes(), &mut self.packed);
+                pack(limits, &mut self.packed);
+            }
+        }
+        self.store.data_mut().caller = sender.caller.filter(|_| self.asks_for_callers).map(Into::into);
+        Ok(())
+    }
+
     fn begin(&mut self, phase: Phase, tables: Tables, budget: CallBudget) {
         self.store.set_fuel(budget.fuel).expect("fuel is configured");
         self.store.set_epoch_deadline(budget.deadline_ticks);
@@ -314,15 +368,20 @@ impl Instance {
         host.looked_up = None;
         host.log.lines_left = host.limits.log_lines_max;
         host.log.lines_dropped = 0;
+        host.log.lines.clear();
         host.log.last_line = None;
     }
 
     fn end<T>(&mut self, called: wasmtime::Result<T>) -> (Tables, Result<T, CallError>) {
         let host = self.store.data_mut();
         if host.log.lines_dropped > 0 {
+            let dropped = host.log.lines_dropped - u32::from(called.is_err() && host.log.last_line.is_some());
+            let notice = format!("({dropped} more messages of this call were dropped)");
+            host.log.lines.extend((dropped > 0).then_some((Level::Warn, notice)));
             // The message of a panic is the last line of its call.
             if let (Err(_), Some(line)) = (&called, &host.log.last_line) {
                 tracing::error!(target: "outboard::engine", engine = &*host.engine, "{line}");
+                host.log.lines.push((Level::Error, line.clone()));
             }
             tracing::warn!(
                 engine = &*host.engine,

@@ -19,8 +19,10 @@
 //! | `config` `limits` | settings, limits, deadlines |
 //! | `contract` `index` `host` `instance` `spares` | the guest interface, and instances |
 //! | `large_reads` | lets one read at a time use much memory |
+//! | `engine_log` | the latest messages of engines |
 //! | `exceeded` | names the limit that an engine has hit |
 //! | `prefetch` | guesses the records that the next commands look up |
+//! | `subscribers` | the table with the subscribers of all nodes |
 //! | `table_map` | where cleared and swapped tables are stored |
 //! | `applier` `querier` `converter` `outcome` `effects` | commands, conversions and their outcomes |
 //!
@@ -41,6 +43,7 @@ mod container;
 mod contract;
 mod converter;
 mod effects;
+mod engine_log;
 mod exceeded;
 mod host;
 mod index;
@@ -55,6 +58,7 @@ mod prefetch;
 mod querier;
 mod sandbox;
 mod spares;
+mod subscribers;
 mod table_map;
 
 pub use admit::AdmissionError;
@@ -64,6 +68,7 @@ pub use component::{Component, Digest, Fate};
 pub use container::Container;
 pub use converter::{Converter, copy_changes};
 pub use effects::{Effects, Report, queue_key};
+pub use engine_log::{EngineLog, Messages};
 pub use host::key_hash;
 pub use index::is_index;
 pub use limits::{
@@ -74,4 +79,5 @@ pub use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
 pub use outcome::{Done, Failure, Moment, NodeFault, Outcome, Part, TransactionOutcome};
 pub use querier::{Querier, processor_time};
 pub use sandbox::{Sandbox, SandboxError};
-pub use table_map::TableMap;
+pub use subscribers::SubscriberList;
+pub use table_map::{TableMap, merged};

@@ -31,6 +31,8 @@ pub(crate) const EVENT_BYTES_MAX: usize = 64;
 pub(crate) const WAIT_CLASS_BYTES_MAX: usize = 64 << 10;
 /// Maximum size of the keys, the class and the next command of a waiting client, in bytes.
 pub(crate) const WAIT_BYTES_MAX: usize = 1 << 20;
+/// Maximum number of patterns that are tried to count the subscribers of a channel.
+pub(crate) const PATTERNS_TRIED_MAX: usize = 1_000;
 /// Maximum length of a log line, in bytes. Longer lines are truncated.
 pub const LOG_LINE_BYTES_MAX: usize = 4 << 10;
 /// Maximum stack size of a guest, in bytes. `config.rs` explains the value.
@@ -63,6 +65,10 @@ pub(crate) mod price {
     pub(crate) const RECORD: u64 = 800;
     /// An event, a message, a wake, or a word of a wait.
     pub(crate) const REPORT: u64 = 400;
+    /// Changing the counts of lookups.
+    pub(crate) const COUNT: u64 = 50;
+    /// Each byte of the work of matching a pattern.
+    pub(crate) const MATCHED_BYTE: u64 = 4;
     /// Each moved table, when a table is cleared or swapped.
     pub(crate) const MAPPED_TABLE: u64 = 100;
     /// Writing a log line.

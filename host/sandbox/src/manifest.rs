@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::component::{COMMAND_NAME_BYTES_MAX, Fate};
 use crate::contract::{Contract, WitCommandSpec, WitException, WitKeyPositions, WitManifest};
+use outboard_tables::{DESCRIPTION_BYTES_MAX, Description, Malformed, Part, range_of};
 use outboard_wire::command::{Conversion, Layout};
 use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
 
@@ -13,6 +14,13 @@ const SUMMARY_BYTES_MAX: usize = 512;
 const LAYOUTS_MAX: usize = 64;
 const COMMANDS_MAX: usize = 1024;
 const EXCEPTIONS_MAX: usize = 4096;
+
+impl Contract {
+    /// Whether a component of this contract offers the command only to the leader.
+    pub(crate) fn is_for_leader(self, name: &str) -> bool {
+        self == Contract::V0_4 && outboard_wire::housekeeping::is_for_leader(name.as_bytes())
+    }
+}
 
 /// Returns the converted manifest, or a description of the first error.
 pub(crate) fn checked(manifest: WitManifest, contract: Contract) -> Result<Manifest, String> {
@@ -52,8 +60,11 @@ pub(crate) fn checked(manifest: WitManifest, contract: Contract) -> Result<Manif
         })?;
     }
     check((1..=256).contains(&databases), || format!("it has {databases} databases instead of 1 to 256"))?;
-    check(!commands.is_empty(), || "it has no commands".into())?;
-    check(commands.len() <= COMMANDS_MAX, || format!("it has more than {COMMANDS_MAX} commands"))?;
+    let for_clients = commands.iter().filter(|spec| !contract.is_for_leader(&spec.name)).count();
+    check(for_clients > 0, || "it has no commands".into())?;
+    check(for_clients <= COMMANDS_MAX && commands.len() <= 2 * COMMANDS_MAX, || {
+        format!("it has more than {COMMANDS_MAX} commands")
+    })?;
     let mut names = BTreeSet::new();
     for spec in &commands {
         check_command(spec, has_context)?;
@@ -94,6 +105,22 @@ pub(crate) fn checked_exceptions(
         })?;
     }
     Ok(exceptions)
+}
+
+/// Returns the description of the tables, or its first error.
+pub(crate) fn checked_tables(text: &str, manifest: &Manifest) -> Result<Description, String> {
+    check(text.len() <= DESCRIPTION_BYTES_MAX, || {
+        format!("the description of its tables has more than {DESCRIPTION_BYTES_MAX} bytes")
+    })?;
+    let tables: Description = text.parse().map_err(|error: Malformed| error.to_string())?;
+    for Part { name, first, tables, .. } in &tables.parts {
+        let mut extensions = manifest.layout.parts().skip(1);
+        check(*first == 0 || extensions.any(|own| range_of(&own.name) == *first), || {
+            format!("it describes the tables of {name}, which is not part of its layout")
+        })?;
+        check(tables.iter().all(|table| !table.is_left), || format!("it describes a table of {name} as left"))?;
+    }
+    Ok(tables)
 }
 
 fn check_command(spec: &WitCommandSpec, has_subcommands: bool) -> Result<(), String> {

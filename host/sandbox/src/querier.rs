@@ -15,10 +15,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use outboard_store::View;
+use outboard_wire::engine_log::Source;
 use outboard_wire::entry_limits::EntryLimits;
+use outboard_wire::key_stats::KeyStats;
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::component::Component;
+use crate::engine_log::{Messages, failure_line};
 use crate::host::Tables;
 use crate::instance::{CallBudget, ContinueCheck, Instance};
 use crate::limits::{Limits, WARM_MEMORY_BYTES_MAX};
@@ -38,6 +41,9 @@ pub struct Querier {
     /// More about the last failure: the message of the engine's panic, or why it could not open.
     detail: Option<String>,
     fuel_spent: u64,
+    stats: KeyStats,
+    /// What the last attempt at a command has logged.
+    messages: Messages,
 }
 
 struct Warm {
@@ -59,6 +65,8 @@ impl Querier {
             warm: None,
             detail: None,
             fuel_spent: 0,
+            stats: KeyStats::default(),
+            messages: Messages::default(),
         }
     }
 
@@ -90,6 +98,17 @@ impl Querier {
     /// Fuel that the last attempt at a command has used, without the fuel of the engine's `open`.
     pub fn fuel_spent(&self) -> u64 {
         self.fuel_spent
+    }
+
+    /// What the last attempt at a command has counted.
+    pub fn stats(&self) -> KeyStats {
+        self.stats
+    }
+
+    /// Takes what the last attempt at a command has logged.
+    #[inline]
+    pub fn take_messages(&mut self) -> Messages {
+        std::mem::take(&mut self.messages)
     }
 
     /// Describes the last failure on one line, with the message of the engine's panic if there was
@@ -192,6 +211,7 @@ impl Querier {
                 (Ok(_) | Err(CallError::Failure(_)), _) => self.warm = None,
             }
         }
+        self.messages = Messages::default();
         let fresh = self.fresh(view, cost())?;
         self.run(fresh, view, cost(), at, command).0
     }
@@ -210,7 +230,9 @@ impl Querier {
         // `open` has no time limit: otherwise, a cache that takes longer to fill than a query may
         // take would never be filled.
         let fuel = if let Cost::Fuel(fuel) = cost { fuel } else { self.limits.open_fuel };
-        match instance.open(Tables::View(view.clone()), CallBudget::fuel(fuel)).1 {
+        let (_, opened) = instance.open(Tables::View(view.clone()), CallBudget::fuel(fuel));
+        self.sandbox.engine_log().add_lines(&self.component, &Source::Open, instance.take_lines());
+        match opened {
             Ok(()) => Ok(Warm { instance, opened_at: view.applied() }),
             Err(CallError::Failure(Failure::OutOfFuel)) if fuel < self.limits.open_fuel => {
                 Err(Failure::OutOfFuel.into())
@@ -242,7 +264,13 @@ impl Querier {
         };
         let (_, outcome) = warm.instance.query(Tables::View(view.clone()), meter, at, command);
         self.fuel_spent = meter.fuel - warm.instance.fuel_left();
+        self.stats = warm.instance.stats();
         self.detail = warm.instance.take_panic();
+        self.messages = Messages::default();
+        self.messages.add(&self.component, (Source::Read, at, command), warm.instance.take_lines());
+        if let (Err(CallError::Failure(failure)), None) = (&outcome, &self.detail) {
+            self.messages.add(&self.component, (Source::Read, at, command), failure_line(*failure));
+        }
         let refused_memory = warm.instance.was_refused_memory();
         // The memory of an instance never shrinks, so a large one is not kept.
         if outcome.is_ok() && warm.instance.memory_bytes() <= WARM_MEMORY_BYTES_MAX {

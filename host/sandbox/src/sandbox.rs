@@ -4,6 +4,7 @@
 use crate::admit::{self, AdmissionError};
 use crate::cache::Cache;
 use crate::component::{Component, Digest};
+use crate::engine_log::EngineLog;
 use crate::host::Host;
 use crate::large_reads::{LargeReads, LargeTurn};
 use crate::limits::{Limits, VALUE_BYTES_MAX};
@@ -32,6 +33,7 @@ struct Inner {
     compiles_apart: bool,
     spares: Arc<Spares>,
     large_reads: Arc<LargeReads>,
+    engine_log: Arc<EngineLog>,
     /// These stop when the last clone is dropped.
     _tickers: [Ticker; 2],
 }
@@ -77,6 +79,7 @@ impl Sandbox {
                 compiles_apart: false,
                 spares,
                 large_reads: Arc::default(),
+                engine_log: Arc::new(EngineLog::new()),
                 _tickers,
             }),
         })
@@ -114,6 +117,11 @@ impl Sandbox {
     /// [`Applier::open_now`](crate::Applier::open_now) does not wait for it.
     pub fn prepare(&self, component: &Arc<Component>) {
         self.inner.spares.request(component);
+    }
+
+    /// The latest messages of the engines.
+    pub fn engine_log(&self) -> &Arc<EngineLog> {
+        &self.inner.engine_log
     }
 
     pub(crate) fn large_turn(&self) -> LargeTurn {

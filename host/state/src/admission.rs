@@ -29,10 +29,12 @@ pub fn request_limits(component: &Component, entry: Option<EntryLimits>) -> Requ
     RequestLimits { entry, long_arguments: component.manifest().long_arguments }
 }
 
-/// Whether an engine has a command, and accepts the length of its arguments.
+/// Whether an engine has a command, and accepts its sender and the length of its arguments.
 pub fn can_run<A: AsRef<[u8]>>(component: &Component, command: &[A]) -> bool {
     let fits = || command.iter().all(|word| word.as_ref().len() <= VALUE_BYTES_MAX);
-    component.find_in_engine(words(command)).is_some() && (component.manifest().long_arguments || fits())
+    component.find_in_engine(words(command)).is_some()
+        && component.honours_sender(command)
+        && (component.manifest().long_arguments || fits())
 }
 
 /// Checks one command, in a cluster with these limits. Returns whether it writes.

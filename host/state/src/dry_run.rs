@@ -69,7 +69,7 @@ impl DryRunner {
         // The node runs PUBLISH itself if the engine does not.
         let commands = write.commands.iter().enumerate();
         let (places, commands): (Vec<usize>, Vec<Vec<&[u8]>>) = commands
-            .filter(|(_, command)| component.find_in_engine(words(command)).is_some())
+            .filter(|(_, command)| component.find_for_leader(words(command)).is_some())
             .map(|(place, command)| (place, command.iter().map(|word| &word[..]).collect()))
             .unzip();
         let at = |place: usize| Moment { index, time_ms, seed: SplitMix64::mix(index ^ place as u64) };

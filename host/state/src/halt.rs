@@ -6,7 +6,7 @@ use outboard_store::StoreError;
 /// A running node stopped by itself, because continuing could lose or corrupt data, or because it
 /// was removed from the cluster. The other nodes continue without it.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("the node {}: {reason}", if *kind == HaltKind::Removed { "stopped" } else { "halted" })]
+#[error("the node {}: {reason}", if matches!(kind, HaltKind::Removed | HaltKind::Fenced) { "stopped" } else { "halted" })]
 pub struct Halt {
     /// The kind of error, which determines the exit code.
     pub kind: HaltKind,
@@ -33,6 +33,8 @@ pub enum HaltKind {
     TooLittleMemory,
     /// The node was removed from the cluster permanently.
     Removed,
+    /// The node would be a second master beside another cluster.
+    Fenced,
 }
 
 impl Halt {

@@ -54,9 +54,14 @@ impl AdmittedEngine {
 
     /// The description of the engine.
     pub fn inspection(&self) -> Inspection {
-        let commands = self.component.manifest().commands.iter();
+        let commands = self.component.manifest().listed_commands();
         let commands = commands.map(|c| (c.name.clone(), c.summary.clone(), c.writes)).collect();
         Inspection { record: record(&self.component), commands }
+    }
+
+    /// The description of the engine's tables.
+    pub fn tables(&self) -> &outboard_tables::Description {
+        self.component.tables()
     }
 
     /// Calls the engine's `open` on empty tables, with the fuel and the memory that a node gives

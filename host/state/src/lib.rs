@@ -16,6 +16,7 @@
 //! | [`state_machine`] | applies committed entries in batches |
 //! | [`inspect`] | checks a component without a node |
 //! | [`conversion`] | checks that a conversion of the tables loses no record |
+//! | [`described`] | keeps the description of the tables, and compares it with a new engine's |
 //! | [`trial`] | results of trying a new engine beside the old one |
 //! | [`admission`] | checks commands against the limits and the engine's manifest |
 //! | [`control`] | replicated state besides the engine's data: engines, members, sessions, roles |
@@ -23,6 +24,7 @@
 //! | [`backup`] | the format of backups |
 //! | [`snapshot`] | the format of snapshots |
 //! | [`command_costs`] | the fuel that commands have used on this node |
+//! | [`housekeeping`] | what the latest steps of background work have done on this node |
 //! | [`awaited`] | the replies that this node keeps for its own clients |
 //! | [`usage`] | when each command was last called on this node |
 //! | [`reuse`] | keeps the memory of lists from one command to the next |
@@ -40,8 +42,10 @@ pub mod command_costs;
 pub mod component_store;
 pub mod control;
 pub mod conversion;
+pub mod described;
 pub mod dry_run;
 mod halt;
+pub mod housekeeping;
 pub mod inspect;
 mod keys;
 pub mod rehearsal;

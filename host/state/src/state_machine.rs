@@ -16,6 +16,7 @@
 //! | `deferral` | the limits of entries, and writes that exceed them |
 //! | `layouts` | records of a later layout, which end the way back |
 //! | `effects` | watched keys, events, messages and wakes |
+//! | `subscribers` | the subscribers of each node, which engines can count |
 //! | `garbage` | the tables that are in use, and the deletion of all others |
 //! | `engines` | the active engine: activation of the first one, missing components |
 //! | `engine_change` | switches, and returns to the old engine |
@@ -42,6 +43,8 @@ mod layouts;
 mod level_zero;
 mod mirror;
 mod running;
+mod subscribers;
+mod tables;
 mod time_step;
 mod trial;
 
@@ -53,6 +56,7 @@ use crate::control::content::{RecordPosition, Slice};
 use crate::control::level_zero::LevelZero;
 use crate::control::{AppliedState, Chain, Control, InitialMembers, Sessions, Watchers};
 use crate::halt::Halt;
+use crate::housekeeping::Steps;
 use crate::reuse::emptied;
 use crate::trial::{Trial, TrialTime};
 use crate::usage::Usage;
@@ -67,6 +71,7 @@ use outboard_wire::client::Response;
 use outboard_wire::command::{Command, EngineRecord, TimestampedCommand};
 use outboard_wire::engine_change::LogMoment;
 use outboard_wire::entry_limits::EntryLimits;
+use outboard_wire::key_stats::KeyStats;
 use outboard_wire::status::StateHash;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -139,6 +144,8 @@ pub struct Applied {
     pub refused: Vec<Refused>,
     /// The size of the replies that were left in [`AwaitedReplies`], in bytes, if any were.
     pub awaited_bytes: Option<usize>,
+    /// What the successful commands have counted.
+    pub key_stats: KeyStats,
 }
 
 /// A monotonic clock in microseconds, to measure how long an upgrade takes. A simulator provides
@@ -163,6 +170,7 @@ pub struct StateMachine {
     level_zero: LevelZero,
     /// What commands cost on this node, for the core.
     command_costs: Arc<CommandCosts>,
+    housekeeping_steps: Arc<Steps>,
     usage: Arc<Usage>,
     awaited: Arc<AwaitedReplies>,
     /// The running instance of the engine; `None` while its component is missing, and before the
@@ -212,6 +220,7 @@ impl StateMachine {
             watchers,
             level_zero: LevelZero::load(&*view)?,
             command_costs: Arc::default(),
+            housekeeping_steps: Arc::default(),
             usage: Arc::default(),
             awaited: Arc::default(),
             applier: None,
@@ -270,6 +279,11 @@ impl StateMachine {
     /// The fuel that commands have used on this node.
     pub fn command_costs(&self) -> Arc<CommandCosts> {
         self.command_costs.clone()
+    }
+
+    /// What the latest steps of the engine's background work have done.
+    pub fn housekeeping_steps(&self) -> Arc<Steps> {
+        self.housekeeping_steps.clone()
     }
 
     /// The state that queries use from now on.
@@ -441,6 +455,9 @@ impl StateMachine {
                 batch.control_changed = true;
                 Ok((outcome::CONTROL, self.access_command(command, &mut batch.txn)?))
             }
+            Command::Subscribers { node, update } => {
+                Ok((outcome::CONTROL, self.update_subscribers(*node, update, batch)?))
+            }
             Command::FullDisks { nodes } => {
                 self.set_full_disks(nodes);
                 batch.control_changed = true;
@@ -528,6 +545,7 @@ impl StateMachine {
             deferred: batch.deferred,
             refused: batch.refused,
             awaited_bytes,
+            key_stats: batch.key_stats,
         })
     }
 
@@ -587,6 +605,7 @@ impl StateMachine {
             deferred: Vec::new(),
             refused: Vec::new(),
             awaited_bytes: None,
+            key_stats: KeyStats::default(),
         })
     }
 }

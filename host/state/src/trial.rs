@@ -11,8 +11,8 @@
 use outboard_wire::report::TrialCounts;
 use outboard_wire::status::TrialReport;
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A trial uses at most one part in this many of a thread's time.
 const TIME_PART: u64 = 5;
@@ -32,6 +32,8 @@ pub struct Trial {
     /// Whether this node also tries commands that write.
     tries_writes: AtomicBool,
     result: Mutex<TrialResult>,
+    /// Number of commands that are being tried.
+    running: AtomicU64,
     /// The last change that converts the tables, and about how many records they have.
     records_total: Mutex<Option<(u64, u64)>>,
     /// The last change that this node has checked, and how many records it has read for that.
@@ -46,6 +48,16 @@ struct TrialResult {
     different: u64,
     /// What some commands do, and details, which can contain keys and values.
     samples: Vec<(String, String)>,
+}
+
+/// Counts a command as begun until it is dropped. An upgrade waits for its result, which takes
+/// longest if the new engine loops.
+pub struct Running(Option<Arc<Trial>>);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.iter().for_each(|trial| _ = trial.running.fetch_sub(1, Ordering::SeqCst));
+    }
 }
 
 /// Decides which tries also run on a fresh instance.
@@ -135,12 +147,21 @@ impl Trial {
         if checked == change { records } else { 0 }
     }
 
+    /// A command begins to run on the new engine.
+    pub fn begin(self: &Arc<Trial>, command: &[u8]) -> Running {
+        if is_housekeeping(command) {
+            return Running(None);
+        }
+        self.running.fetch_add(1, Ordering::SeqCst);
+        Running(Some(self.clone()))
+    }
+
     /// Records the result for one command of this change.
     pub fn record(&self, change: u64, command: &[u8], comparison: Comparison) {
         let name = String::from_utf8_lossy(command).to_ascii_uppercase();
         let is_failure = matches!(comparison, Comparison::Failed(_) | Comparison::DependsOnMemory);
         // Each engine has its own way of doing background work, and no client has asked for it.
-        if name.starts_with("HOUSEKEEPING") && !is_failure {
+        if is_housekeeping(command) && !is_failure {
             return;
         }
         let mut result = self.lock();
@@ -181,9 +202,12 @@ impl Trial {
         }
     }
 
-    /// The numbers of the trial for this change, if any command was tried.
+    /// The numbers of the trial for this change, if any command was tried. Unlike a report, they
+    /// count the commands that have only begun.
     pub fn counts(&self, change: u64) -> Option<TrialCounts> {
-        Some(self.lock().counts).filter(|counts| counts.change == change && counts.commands > 0)
+        let running = self.running.load(Ordering::SeqCst);
+        let ended = Some(self.lock().counts).filter(|counts| counts.change == change).unwrap_or_default();
+        Some(TrialCounts { change, commands: ended.commands + running, ..ended }).filter(|counts| counts.commands > 0)
     }
 
     /// The result of the trial for this change, if any command was tried.
@@ -204,6 +228,10 @@ impl Trial {
         // Every call leaves a valid result, so it can be used after a panic.
         self.result.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn is_housekeeping(command: &[u8]) -> bool {
+    command.get(..12).is_some_and(|start| start.eq_ignore_ascii_case(b"HOUSEKEEPING"))
 }
 
 impl TrialTime {
@@ -242,6 +270,15 @@ mod tests {
         let without = trial.report(2, false).expect("commands were tried");
         assert_eq!(without.samples, ["SET fails", "TTL is answered differently", "DEL writes something else"]);
         assert_eq!(trial.report(1, true), None, "a new change has a new report");
+    }
+
+    #[test]
+    fn a_command_that_still_runs_is_counted_and_not_reported() {
+        let trial = Arc::new(Trial::default());
+        let running = [trial.begin(b"GET"), trial.begin(b"housekeeping-due")];
+        assert_eq!((trial.counts(1).map(|counts| counts.commands), trial.report(1, false)), (Some(1), None));
+        drop(running);
+        assert_eq!(trial.counts(1), None);
     }
 
     #[test]

@@ -75,6 +75,9 @@ pub struct DiskStore {
 }
 
 impl DiskStore {
+    /// The name of a directory in the store's folder that the store leaves alone.
+    pub const ASIDE: &str = directory::ASIDE;
+
     /// Opens the tables in `folder`, and creates them if the directory is missing or empty. The
     /// tables stay locked until the store and all its views are dropped.
     pub fn open(folder: impl AsRef<Path>, options: Options) -> Result<DiskStore, StoreError> {
@@ -93,6 +96,12 @@ impl DiskStore {
     /// Whether `folder` contains tables, so that [`DiskStore::open`] would not create any.
     pub fn exists(folder: impl AsRef<Path>) -> Result<bool, StoreError> {
         directory::has_database(folder.as_ref())
+    }
+
+    /// The directories in `folder` that belong to a closed store. Moving or deleting them in this
+    /// order empties it, and never brings back an older state.
+    pub fn parts(folder: impl AsRef<Path>) -> Result<Vec<PathBuf>, StoreError> {
+        directory::databases(folder.as_ref())
     }
 
     fn latest(&self) -> Arc<DiskView> {

@@ -12,6 +12,7 @@
 use std::{
     cell::{Cell, RefCell},
     cmp::Ordering,
+    hash::{DefaultHasher, Hash, Hasher},
     sync::Arc,
 };
 
@@ -43,6 +44,8 @@ struct State {
     writes: Writes,
     scans: RefCell<Scans>,
     changes: u64,
+    /// The sum of the hashes of the keys that were read, while somebody wants to know it.
+    reads: Cell<Option<u64>>,
 }
 
 /// What scans have found out.
@@ -76,11 +79,32 @@ impl Transaction {
     pub fn with_capacity(base: Arc<dyn View>, writes: usize) -> Self {
         let (kept, command) = (Order::new(Layer::Kept), Order::new(Layer::Command));
         let scans = RefCell::new(Scans { kept, command, cache: ScanCache::default() });
-        Transaction { base, state: Box::new(State { writes: Writes::with_capacity(writes), scans, changes: 0 }) }
+        let state = State { writes: Writes::with_capacity(writes), scans, changes: 0, reads: Cell::new(None) };
+        Transaction { base, state: Box::new(state) }
+    }
+
+    /// Begins to hash the keys that are read, and those at which scans begin.
+    pub fn begin_hashing_reads(&mut self) {
+        self.state.reads.set(Some(0));
+    }
+
+    /// Ends that, and returns the hash.
+    pub fn end_hashing_reads(&mut self) -> u64 {
+        self.state.reads.take().unwrap_or(0)
+    }
+
+    #[inline]
+    fn on_read(&self, table: Table, key: &[u8]) {
+        if let Some(sum) = self.state.reads.get() {
+            let mut hasher = DefaultHasher::new();
+            (table, key).hash(&mut hasher);
+            self.state.reads.set(Some(sum.wrapping_add(hasher.finish())));
+        }
     }
 
     /// Returns the value of `key`, including the writes of this transaction.
     pub fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.on_read(table, key);
         match self.state.writes.get(Hashed::new(table, key)) {
             Some((value, _)) => Ok(value.map(Lent::to_bytes)),
             None => self.base.get(table, key),
@@ -90,6 +114,7 @@ impl Transaction {
     /// Works like [`View::read`] and includes the writes of this transaction. Returns the same as
     /// [`Transaction::is_written`].
     pub fn read(&self, table: Table, key: &[u8], read: &mut dyn FnMut(&[u8])) -> Result<bool, StoreError> {
+        self.on_read(table, key);
         let Some((value, layer)) = self.state.writes.get(Hashed::new(table, key)) else {
             return self.base.read(table, key, read).map(|()| false);
         };
@@ -148,6 +173,7 @@ impl Transaction {
         limit: usize,
         reverse: bool,
     ) -> Result<(Vec<(Bytes, Bytes)>, usize), StoreError> {
+        self.on_read(table, end.filter(|_| reverse).unwrap_or(start));
         let Some(span) = Span::of(table, start, end) else { return Ok((Vec::new(), 0)) };
         let writes = &self.state.writes;
         let Scans { kept, command, cache } = &mut *self.state.scans.borrow_mut();

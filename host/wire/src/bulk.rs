@@ -4,6 +4,8 @@
 use crate::codec::{self, CodecError};
 use crate::command::{Digest, EngineRecord};
 use crate::peer::WireSnapshotMeta;
+use crate::table_change::TablePlan;
+use crate::tables::TablesInfo;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -56,6 +58,16 @@ pub enum BulkHeader {
         prefix: Vec<u8>,
         /// If set, only the keys of this database are exported.
         database: Option<u8>,
+    },
+    /// A client asks what an upgrade would do with the tables. A frame with a
+    /// [`TablePlanRequest`](crate::table_change::TablePlanRequest) follows. The response is
+    /// [`BulkReply::TablePlan`].
+    TablePlan,
+    /// A client requests a view of the declared tables: see [`crate::tables`]. The response is
+    /// [`BulkReply::Tables`]. [`BulkReply::Refused`] means that the node does not know this header.
+    Tables {
+        /// As for a backup.
+        may_be_stale: bool,
     },
 }
 
@@ -141,6 +153,10 @@ pub enum BulkReply {
     NoVoter,
     /// The bytes of the backup follow.
     Backup,
+    /// What an upgrade would do with the tables.
+    TablePlan(Box<TablePlan>),
+    /// The view of the tables, or why the node has none.
+    Tables(Result<Box<TablesInfo>, String>),
 }
 
 /// A private key in PEM. Its `Debug` output does not contain the key.
@@ -209,6 +225,8 @@ impl BulkReply {
             | BulkReply::Certified { .. }
             | BulkReply::Authority { .. }
             | BulkReply::Wanted { .. }
+            | BulkReply::TablePlan(_)
+            | BulkReply::Tables(_)
             | BulkReply::Backup => "it sent an unexpected response".to_owned(),
         }
     }

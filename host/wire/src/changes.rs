@@ -73,6 +73,18 @@ pub struct KeyEvent<B = Bytes> {
     pub key: B,
 }
 
+/// The event of a key whose whole database was emptied. A change with this event lists all keys
+/// that the database had, in place of an [`Effect::Database`].
+pub const FLUSHED: &[u8] = b"flushed";
+
+impl<B: AsRef<[u8]>> Effect<B> {
+    /// The database, if the events end with its keys being [`FLUSHED`].
+    pub fn flushed_database(&self) -> Option<u8> {
+        let Effect::Events { database, events } = self else { return None };
+        (events.last()?.event.as_ref() == FLUSHED).then_some(*database)
+    }
+}
+
 impl Change {
     /// The change for a client that knows neither events nor other databases than 0.
     pub fn without_events(self) -> Option<Change> {

@@ -10,9 +10,12 @@ use crate::command::{Digest, EngineReadiness, EngineRecord};
 pub use crate::command::{Owner, RequestId};
 use crate::conversion_check::TableName;
 use crate::engine_change::{ConversionProgress, EngineChange};
+use crate::engine_log::{LogPage, LogRequest};
 use crate::entry_limits::{Limit, LimitsReport};
+use crate::housekeeping::HousekeepingFault;
 use crate::report::{NodeReport, ReportRequest};
 use crate::status::{ClusterStatus, LogTime, NodeStatus};
+use crate::subscribers::ListUpdate;
 use crate::waiting::{Blocked, WaitRequest};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -115,6 +118,13 @@ pub enum UpdateRequest {
         /// The keys to watch.
         keys: Vec<Bytes>,
     },
+    /// Changes the counts of the subscribers on one node. Only its listener sends this.
+    Subscribers {
+        /// The node id.
+        node: u64,
+        /// The change.
+        update: ListUpdate,
+    },
 }
 
 /// A request to manage the cluster.
@@ -197,6 +207,11 @@ pub enum AdminRequest {
         /// Only checks whether the value would be accepted.
         dry_run: bool,
     },
+    /// Lists the engine's background work that fails or does not advance.
+    HousekeepingFaults {
+        /// Whether to include the engine's errors, which can contain keys and values.
+        with_details: bool,
+    },
 }
 
 /// A request that any node can process.
@@ -250,6 +265,14 @@ pub enum LocalRequest {
     NodeReport(ReportRequest),
     /// Returns the limits of log entries, as the node that is asked knows them.
     Limits,
+    /// Returns the engine's next messages on all nodes that respond, collected by the node that is
+    /// asked.
+    EngineLogs(LogRequest),
+    /// Returns those of the node that is asked.
+    NodeEngineLog(LogRequest),
+    /// Opens a fresh instance of the active engine. The response is [`Response::Done`], or
+    /// [`Response::Failed`] with a reason that quotes no data.
+    EngineOpens,
 }
 
 impl LocalRequest {
@@ -405,6 +428,10 @@ pub enum Response {
     Reports(Vec<NodeReport>),
     /// The limits of log entries.
     Limits(Box<LimitsReport>),
+    /// The messages of the engine, by node.
+    EngineLogs(Vec<LogPage>),
+    /// The background work that does not get done.
+    HousekeepingFaults(Vec<HousekeepingFault>),
 }
 
 /// The first variant of [`Response`], borrowing its bytes. Decoding any other variant fails.

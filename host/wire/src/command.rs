@@ -10,6 +10,7 @@ use crate::access::AccessCommand;
 use crate::codec::{self, Blob, CodecError};
 use crate::conversion_check::{CONVERSION_CHECK_LEVEL, Census, Losses, TableName};
 use crate::entry_limits::{Limit, LimitChange};
+use crate::subscribers::{ListUpdate, SUBSCRIBERS_LEVEL};
 use crate::{level_zero, numbered};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -34,12 +35,16 @@ pub struct Digest(pub [u8; 32]);
 ///   Commands have a [`crate::context`], transactions can be longer, and a watcher ends when one of
 ///   its keys expires. Conversions are checked ([`crate::conversion_check`]).
 /// - Level 5: the limits of an entry are a replicated setting ([`crate::entry_limits`]), and engines
-///   can have contract 0.4.
+///   can have contract 0.4. Commands can have a [`crate::sender`].
+///   Listeners report their [`crate::subscribers`].
 pub const FORMAT_LEVEL: u8 = 5;
 
 /// The format level from which the limits of an entry can be set, and which engines of contract 0.4
 /// need.
 pub const ENTRY_LIMITS_LEVEL: u8 = 5;
+
+/// The format level from which a command can have a [`crate::sender`].
+pub const SENDER_LEVEL: u8 = 5;
 
 /// The format level from which nodes compare the content of their tables.
 pub const CONTENT_CHECK_LEVEL: u8 = 4;
@@ -220,6 +225,13 @@ pub enum Command<'a> {
         /// The limit, and what the client is told.
         exceeded: Exceeded,
     },
+    /// Changes the counts of the subscribers on one node.
+    Subscribers {
+        /// The node id.
+        node: u64,
+        /// The change.
+        update: ListUpdate,
+    },
 }
 
 /// A command has exceeded a limit that an admin can raise.
@@ -261,6 +273,7 @@ numbered!(Command<'a> {
     24 => Grant,
     25 => Resume,
     26 => Refusal { id, watcher, owner, exceeded },
+    27 => Subscribers { node, update },
 });
 
 /// Command numbers that are recognized in an entry without decoding it.
@@ -304,6 +317,7 @@ impl Command<'_> {
             | Command::Limits(_)
             | Command::Grant
             | Command::Resume
+            | Command::Subscribers { .. }
             | Command::StepTimeBack { .. } => None,
         }
     }
@@ -321,6 +335,7 @@ impl Command<'_> {
             Command::StepTimeBack { .. } => 4,
             Command::Limits(_) | Command::Grant | Command::Resume | Command::Refusal { .. } => ENTRY_LIMITS_LEVEL,
             Command::WatchIn { .. } => CONTEXT_LEVEL,
+            Command::Subscribers { .. } => SUBSCRIBERS_LEVEL,
             Command::EngineChecked { .. } | Command::EngineAllowLoss { .. } => CONVERSION_CHECK_LEVEL,
             Command::Engine(_)
             | Command::InitEngine(_)
@@ -547,6 +562,7 @@ impl TimestampedCommand<'_> {
             | Command::Grant
             | Command::Resume
             | Command::Refusal { .. }
+            | Command::Subscribers { .. }
             | Command::EngineRemove(_) => 128,
         }
     }
@@ -591,7 +607,7 @@ impl EngineRecord {
 
     /// The name and version, for example `kv 0.1.0`.
     pub fn title(&self) -> String {
-        format!("{} {}", self.name, self.version)
+        format!("{} {}", self.name, self.own_version())
     }
 
     /// The layout in which other engines receive the records of this one.

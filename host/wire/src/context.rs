@@ -4,7 +4,11 @@
 //! of the database. No command's name begins with zero. So requests, forwarded requests and log
 //! entries carry the context of each command without another format. A cluster takes the word for
 //! an unknown command unless it has format level 4 or an engine of contract 0.3.
+//!
+//! The word can continue with a [`Sender`]. Only an engine that has the [`PATTERN_COMMANDS`] runs a
+//! command with key patterns, and only one that has the [`RULE_COMMANDS`] a command with rules.
 
+use crate::sender::{Caller, Sender};
 use bytes::Bytes;
 
 /// What a client has chosen for a command. `wit/engine.wit` explains the fields. The default needs
@@ -25,12 +29,36 @@ pub struct Context {
 
 const FLAGS: usize = 16;
 
-/// All context words, so that none needs an allocation.
-static WORDS: [[u8; 3]; 256 * FLAGS] = {
-    let mut words = [[0; 3]; 256 * FLAGS];
+/// Size of a context word without a sender, in bytes.
+const START_BYTES: usize = 3;
+
+/// The optional commands of an engine that run another command within key patterns: the one that
+/// writes, and the one that reads. `wit/engine.wit` describes them.
+pub const PATTERN_COMMANDS: [&str; 2] = ["HOUSEKEEPING-PATTERNS", "HOUSEKEEPING-PATTERNS_RO"];
+
+/// The error for a command with key patterns, if the engine lacks the [`PATTERN_COMMANDS`].
+pub const PATTERNS_UNCHECKED: &str =
+    "NOPERM the cluster has changed to an engine that does not check key patterns; nothing was changed";
+
+/// The same for a script of a user that is limited to certain commands.
+pub const RULE_COMMANDS: [&str; 2] = ["HOUSEKEEPING-RULES", "HOUSEKEEPING-RULES_RO"];
+
+/// The error for a command with rules, if the engine lacks the [`RULE_COMMANDS`].
+pub const RULES_UNCHECKED: &str =
+    "NOPERM the cluster has changed to an engine that does not check the commands of scripts; nothing was changed";
+
+/// The sender of the most common word, and that word in database 0 without flags.
+const DEFAULT_USER: Sender<'_> = Sender { patterns: None, rules: None, caller: Some(Caller::User(b"default")) };
+const DEFAULT_WORD: [u8; 12] = *b"\0\0\0\0udefault";
+
+/// All context words of the default user. They begin with those without a sender, so none of these
+/// needs an allocation.
+static WORDS: [[u8; DEFAULT_WORD.len()]; 256 * FLAGS] = {
+    let mut words = [DEFAULT_WORD; 256 * FLAGS];
     let mut at = 0;
     while at < words.len() {
-        words[at] = [0, (at % FLAGS) as u8, (at / FLAGS) as u8];
+        words[at][1] = (at % FLAGS) as u8;
+        words[at][2] = (at / FLAGS) as u8;
         at += 1;
     }
     words
@@ -40,7 +68,9 @@ impl Context {
     /// Separates a command into its context and its name with the arguments.
     pub fn split<A: AsRef<[u8]>>(command: &[A]) -> (Context, &[A]) {
         match command.first().map(AsRef::as_ref) {
-            Some(&[0, flags, database]) if usize::from(flags) < FLAGS => {
+            Some(&[0, flags, database, ref sender @ ..])
+                if usize::from(flags) < FLAGS && Sender::can_decode(sender) =>
+            {
                 let [is_resp2, keeps_going, may_wait, has_waited] = [1, 2, 4, 8].map(|flag| flags & flag != 0);
                 (Context { database, is_resp2, keeps_going, may_wait, has_waited }, &command[1..])
             }
@@ -52,12 +82,79 @@ impl Context {
     pub fn attach(self, mut command: Vec<Bytes>) -> Vec<Bytes> {
         // A name that looks like a context word must stay a name.
         if self != Context::default() || has_context(&command) {
-            let flags = [self.has_waited, self.may_wait, self.keeps_going, self.is_resp2];
-            let flags = flags.into_iter().fold(0, |flags, flag| 2 * flags + usize::from(flag));
-            command.insert(0, Bytes::from_static(&WORDS[usize::from(self.database) * FLAGS + flags]));
+            command.insert(0, Bytes::from_static(&self.default_word()[..START_BYTES]));
         }
         command
     }
+
+    /// Like [`Context::attach`], with a sender.
+    pub fn attach_from(self, sender: Sender<'_>, mut command: Vec<Bytes>) -> Vec<Bytes> {
+        if sender == Sender::default() {
+            return self.attach(command);
+        }
+        command.insert(0, self.word(sender));
+        command
+    }
+
+    /// The context word with this sender.
+    pub fn word(self, sender: Sender<'_>) -> Bytes {
+        let word = self.default_word();
+        if sender == DEFAULT_USER {
+            Bytes::from_static(word)
+        } else if sender == Sender::default() {
+            Bytes::from_static(&word[..START_BYTES])
+        } else {
+            sender.encode_after(&word[..START_BYTES]).into()
+        }
+    }
+
+    fn default_word(self) -> &'static [u8] {
+        let flags = [self.has_waited, self.may_wait, self.keeps_going, self.is_resp2];
+        let flags = flags.into_iter().fold(0, |flags, flag| 2 * flags + usize::from(flag));
+        &WORDS[usize::from(self.database) * FLAGS + flags]
+    }
+}
+
+/// The key patterns in the context word of a command, separated by spaces.
+pub fn patterns<A: AsRef<[u8]>>(command: &[A]) -> Option<&[u8]> {
+    sender(command)?.patterns
+}
+
+/// The sender in the context word of a command, if the word continues after its context.
+#[inline]
+pub fn sender<A: AsRef<[u8]>>(command: &[A]) -> Option<Sender<'_>> {
+    match command.first()?.as_ref() {
+        word @ [0, _, _, _, ..] if has_context(command) => Some(Sender::decode(&word[START_BYTES..])),
+        _ => None,
+    }
+}
+
+/// Gives a command this caller in place of any that it has. Returns whether that has changed it.
+#[inline]
+pub fn set_caller(command: &mut Vec<Bytes>, caller: Option<Caller<'_>>) -> bool {
+    let old = sender(command).unwrap_or_default();
+    if old.caller == caller {
+        return false;
+    }
+    let word = Context::split(command).0.word(Sender { caller, ..old });
+    if has_context(command) {
+        command[0] = word;
+    } else {
+        command.insert(0, word);
+    }
+    true
+}
+
+/// Splits a command into the context word that it needs without its caller, and the other words.
+#[inline]
+pub fn without_caller<A: AsRef<[u8]>>(command: &[A]) -> (Option<&[u8]>, &[A]) {
+    let words = words(command);
+    if words.len() == command.len() {
+        return (None, command);
+    }
+    let word = command[0].as_ref();
+    let word = &word[..START_BYTES + Sender::bytes_before_caller(&word[START_BYTES..])];
+    ((word != [0; START_BYTES] || has_context(words)).then_some(word), words)
 }
 
 /// The name and the arguments of a command that may begin with a context word.
@@ -89,6 +186,57 @@ mod tests {
             let command = context.attach(get());
             assert_eq!(command[0], word[..]);
             assert_eq!(Context::split(&command), (context, &get()[..]));
+        }
+    }
+
+    #[test]
+    fn key_patterns_have_fixed_bytes_and_come_back() {
+        let (context, get) = (Context { database: 2, ..Context::default() }, vec![Bytes::from("GET")]);
+        let command = context.attach_from(Sender { patterns: Some(b"a:* b"), ..Sender::default() }, get.clone());
+        assert_eq!(command[0], b"\0\0\x02~a:* b"[..]);
+        assert_eq!((Context::split(&command), patterns(&command)), ((context, &get[..]), Some(&b"a:* b"[..])));
+        assert_eq!(patterns(&context.attach_from(Sender::default(), get)), None);
+        assert_eq!(patterns(&Context::default().attach(command)), None, "such a name stays a name");
+    }
+
+    #[test]
+    fn a_sender_has_fixed_bytes_and_comes_back() {
+        let (context, get) = (Context { database: 2, ..Context::default() }, || vec![Bytes::from("GET")]);
+        let all = Sender { patterns: Some(b"a*"), rules: Some(b"-@all +get"), caller: Some(Caller::User(b"ana")) };
+        for (from, word) in [
+            (all, &b"\0\0\x02~a*\x01-@all +get\0uana"[..]),
+            (Sender { patterns: None, caller: None, ..all }, b"\0\0\x02\x01-@all +get"),
+            (Sender { caller: Some(Caller::Client(b"~\x01")), ..Sender::default() }, b"\0\0\x02\0c~\x01"),
+            (DEFAULT_USER, b"\0\0\x02\0udefault"),
+        ] {
+            let command = context.attach_from(from, get());
+            assert_eq!(command[0], word);
+            assert_eq!((Context::split(&command), sender(&command)), ((context, &get()[..]), Some(from)));
+        }
+    }
+
+    #[test]
+    fn a_caller_is_replaced_or_left_out_and_all_else_stays() {
+        let limited = Sender { patterns: Some(b"a*"), rules: Some(b"-@all"), caller: None };
+        let resp2 = Context { is_resp2: true, ..Context::default() };
+        let claim = Some(Caller::User(b"root"));
+        for (context, from) in [(Context::default(), Sender::default()), (resp2, Sender::default()), (resp2, limited)] {
+            for words in [vec![Bytes::from("GET")], vec![Bytes::from_static(b"\0\0\0\0uroot"), "GET".into()]] {
+                let anonymous = context.attach_from(from, words.clone());
+                let real = Sender { caller: Some(Caller::Client(b"ana")), ..from };
+                for mut command in
+                    [anonymous.clone(), context.attach_from(Sender { caller: claim, ..from }, words.clone())]
+                {
+                    assert!(set_caller(&mut command, real.caller) && !set_caller(&mut command, real.caller));
+                    assert_eq!(command, context.attach_from(real, words.clone()));
+                    let (word, rest) = without_caller(&command);
+                    assert!(
+                        word.into_iter()
+                            .chain(rest.iter().map(|word| &word[..]))
+                            .eq(anonymous.iter().map(|word| &word[..]))
+                    );
+                }
+            }
         }
     }
 

@@ -140,6 +140,12 @@ impl Loss {
 
     /// Describes the loss on one line, with a key.
     pub fn describe(&self, table: TableName) -> String {
+        let (table, key) = (format!("table {table}"), quote(&self.key));
+        self.describe_as(&table, &if self.records == 1 { format!("the record {key} of {table}") } else { key })
+    }
+
+    /// Like [`Loss::describe`], with these words for the table and for the record with the key.
+    pub fn describe_as(&self, table: &str, record: &str) -> String {
         let is_one = self.records == 1;
         let what = match self.kind {
             LossKind::Unexplained | LossKind::Changed => "would come back changed",
@@ -148,12 +154,11 @@ impl Loss {
             LossKind::NotConverted if is_one => "is not converted",
             LossKind::NotConverted => "are not converted",
         };
-        let key = quote(&self.key);
         let error = self.error.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();
         if is_one {
-            format!("the record {key} of table {table} {what}{error}")
+            format!("{record} {what}{error}")
         } else {
-            format!("{} records of table {table} {what}, such as {key}{error}", self.records)
+            format!("{} records of {table} {what}, such as {record}{error}", self.records)
         }
     }
 }
@@ -193,8 +198,13 @@ impl Losses {
 
     /// Why the step is refused, if it is. It describes the first few tables.
     pub fn refusal(&self) -> Option<String> {
+        self.refusal_with(|table, loss| loss.describe(table))
+    }
+
+    /// Like [`Losses::refusal`], with a function that describes a loss.
+    pub fn refusal_with(&self, describe: impl Fn(TableName, &Loss) -> String) -> Option<String> {
         const DESCRIBED_MAX: usize = 3;
-        let described = self.forbidden().take(DESCRIBED_MAX).map(|(table, loss)| loss.describe(table));
+        let described = self.forbidden().take(DESCRIBED_MAX).map(|(table, loss)| describe(table, loss));
         let others = self.forbidden().count().saturating_sub(DESCRIBED_MAX);
         let parts: Vec<_> = described.chain((others > 0).then(|| format!("and more in {others} tables"))).collect();
         (!parts.is_empty()).then(|| parts.join("; "))

@@ -4,7 +4,9 @@
 use crate::client::{NodeAddress, RequestBody, Response};
 use crate::command::EngineRecord;
 use crate::entry_limits::EntryLimits;
-use crate::listeners::Listeners;
+use crate::listeners::{Endpoint, Listeners, Port};
+use crate::subscribers::OwnList;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 /// A request to the cluster.
@@ -131,6 +133,12 @@ pub struct NodeSummary {
     pub engine: Option<EngineRecord>,
     /// The Redis listeners of the cluster.
     pub listeners: Arc<Listeners>,
+    /// The further ports of those listeners, by node id.
+    pub ports: Arc<BTreeMap<(u64, Port), Endpoint>>,
     /// The limits of entries; `None` until an entry has set them.
     pub limits: Option<EntryLimits>,
+    /// The format level of the cluster.
+    pub format_level: u8,
+    /// The node's list of subscribers; `None` while the cluster's format level has no such lists.
+    pub subscribers: Option<OwnList>,
 }

@@ -231,6 +231,9 @@ pub const UNREAD_REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of backups and exports that one node sends at the same time. Further ones are
 /// refused.
 pub const BACKUPS_MAX: usize = 2;
+/// Maximum number of clients that read declared tables from one node at the same time. Further ones
+/// wait for a few seconds.
+pub const TABLE_VIEWS_MAX: usize = 8;
 /// Time for which the receiver of a backup or an export may accept nothing. After that, it is
 /// cancelled.
 pub const UNREAD_BACKUP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -475,6 +478,19 @@ pub mod redis {
     /// Maximum length of a pattern of `PSUBSCRIBE` or `PUBSUB`, and of a prefix of `CLIENT
     /// TRACKING`, in bytes. A longer one is refused.
     pub const PATTERN_BYTES_MAX: usize = 256;
+    /// Maximum size of the key patterns of one user together, in bytes. They are part of each of
+    /// its commands. A users file with longer ones is refused.
+    pub const USER_PATTERNS_BYTES_MAX: usize = 1_024;
+    /// Maximum size of the rules for the commands of one user, in bytes. They are part of each of
+    /// its scripts. A users file with longer ones is refused.
+    pub const USER_RULES_BYTES_MAX: usize = 4_096;
+    /// Maximum length of an argument that `MONITOR` shows, in bytes. A longer one is cut.
+    pub const MONITOR_ARGUMENT_BYTES_MAX: usize = 1_024;
+    /// Length from which a line of `MONITOR` shows no further arguments, in bytes.
+    pub const MONITOR_LINE_BYTES_MAX: usize = 16 << 10;
+    /// Maximum size of the lines of `MONITOR` that wait for the threads of their clients, in bytes.
+    /// Beyond it, the oldest are skipped.
+    pub const MONITOR_BACKLOG_BYTES_MAX: usize = 4 << 20;
     /// Maximum number of commands that `SLOWLOG` keeps. A higher `slowlog-max-len` is refused.
     pub const SLOWLOG_ENTRIES_MAX: usize = 512;
     /// Expected size of a connection's first replies, in bytes, until some have been measured.
@@ -531,6 +547,11 @@ pub mod redis {
     pub const MASTER_NAMES_MAX: usize = 64;
     /// Maximum length of a master name. A longer name is that of no master.
     pub const MASTER_NAME_BYTES_MAX: usize = 128;
+    /// Maximum number of subscriptions of one connection to the Sentinel port. Further ones are
+    /// refused.
+    pub const SENTINEL_SUBSCRIPTIONS_MAX: usize = 64;
+    /// Maximum length of their names together, in bytes. It is so small that they need no budget.
+    pub const SENTINEL_SUBSCRIPTION_BYTES_MAX: usize = SMALL_BYTES;
 
     /// Maximum number of passwords that wait to be checked. At the limit, the oldest one from the
     /// source address with the most is answered with `-TRYAGAIN`.

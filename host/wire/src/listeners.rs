@@ -2,11 +2,46 @@
 //! address is known exactly as long as its node is running with it.
 
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 /// The format level from which a program understands an [`Announcement`].
 pub const ANNOUNCEMENT_LEVEL: u8 = 4;
+/// The format level from which a program understands [`FurtherPorts`].
+pub const PORTS_LEVEL: u8 = 5;
+
+/// What a port of a Redis listener is for.
+#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug, Default, Serialize, Deserialize)]
+pub enum Port {
+    /// All commands, including those of a Sentinel. Every listener has this port.
+    #[default]
+    Redis,
+    /// Only the commands and events of a Sentinel.
+    Sentinel,
+    /// Like `Redis`, for clients that reach the nodes through forwarded ports.
+    ForwardedRedis,
+    /// Like `Sentinel`, for those clients.
+    ForwardedSentinel,
+}
+
+impl Port {
+    /// Returns whether the port serves no data.
+    pub fn is_sentinel(self) -> bool {
+        matches!(self, Port::Sentinel | Port::ForwardedSentinel)
+    }
+
+    /// Returns the port of the master to which the clients of this port are sent.
+    pub fn for_data(self) -> Port {
+        match self {
+            Port::Redis | Port::Sentinel => Port::Redis,
+            Port::ForwardedRedis | Port::ForwardedSentinel => Port::ForwardedRedis,
+        }
+    }
+}
+
+/// The addresses that a node advertises for its ports other than [`Port::Redis`].
+pub type FurtherPorts = BTreeMap<Port, Advertised>;
 
 /// A host and a TCP port.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]

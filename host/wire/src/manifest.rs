@@ -8,7 +8,7 @@ use crate::command::{Conversion, Layout};
 pub struct Manifest {
     /// Name of the engine: lowercase letters, digits and dashes.
     pub name: String,
-    /// Semantic version, for display only.
+    /// Semantic version. That of an extension also names its bases: see [`crate::engine_version`].
     pub version: String,
     /// The layout of the records that the engine writes.
     pub layout: Layout,
@@ -33,6 +33,11 @@ pub struct Manifest {
 }
 
 impl Manifest {
+    /// The commands that users are shown: all but the one for imports, which the SDK adds.
+    pub fn listed_commands(&self) -> impl Iterator<Item = &CommandSpec> {
+        self.commands.iter().filter(|command| command.name != crate::tables::ROWS_COMMAND)
+    }
+
     /// Whether a transaction can continue after a rejected command. The instance of an engine with
     /// caches or published records might remember its writes.
     pub fn can_keep_going(&self) -> bool {

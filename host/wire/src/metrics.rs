@@ -6,11 +6,13 @@
 
 use crate::client::Response;
 use crate::entry_limits::{EntryLimits, Limit};
+use crate::key_stats::KeyTotals;
 use crate::peer::ForwardOutcome;
 use crate::status::{LogTime, NodeStatus};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
+use std::time::SystemTime;
 
 /// Maximum number of events that a node remembers for its status page.
 const EVENTS_MAX: usize = 32;
@@ -138,11 +140,48 @@ pub struct Metrics {
     pub forwards: Histogram,
     /// Syncs of the log to the disk.
     pub log_syncs: Histogram,
+    /// What engines have reported in the commands that this node has run.
+    pub key_stats: KeyTotals,
     outcomes: [AtomicU64; ResponseKind::ALL.len()],
     repairs: AtomicU64,
     /// For each [`Limit`], the number of commands that it has refused, and the name of the last.
     refusals: Mutex<[(u64, String); Limit::ALL.len()]>,
     events: Mutex<VecDeque<NodeEvent>>,
+    times: Mutex<BTreeMap<Moment, SystemTime>>,
+    redis: Mutex<Option<RedisReport>>,
+}
+
+/// A point in time that an operator watches.
+#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
+#[non_exhaustive]
+pub enum Moment {
+    /// The last whole backup that this node has sent was taken.
+    Backup,
+    /// The node's certificate expires.
+    NodeCertificateExpiry,
+    /// The certificate of the cluster's authority expires.
+    AuthorityExpiry,
+    /// The first certificate in the chain of the Redis listener expires.
+    RedisCertificateExpiry,
+}
+
+/// What the Redis listener reports about its clients. CONFIG RESETSTAT resets the totals.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Default)]
+pub struct RedisReport {
+    /// Open connections.
+    pub clients: u64,
+    /// Number of connections from which on new ones are refused.
+    pub clients_max: u64,
+    /// Clients that wait in a blocking command.
+    pub blocked: u64,
+    /// Total of the accepted connections.
+    pub accepted: u64,
+    /// Total of the refused connections.
+    pub refused: u64,
+    /// Total of the commands.
+    pub commands: u64,
+    /// Total of the error replies.
+    pub errors: u64,
 }
 
 /// The durations of reads that one thread has run. It adds them to the [`Metrics`] together, so
@@ -164,6 +203,26 @@ impl ReadDurations {
 }
 
 impl Metrics {
+    /// Sets the time of a moment, if it is known.
+    pub fn set_time(&self, moment: Moment, time: Option<SystemTime>) {
+        self.times.lock().unwrap_or_else(PoisonError::into_inner).extend(time.map(|time| (moment, time)));
+    }
+
+    /// The time of a moment, if it is known.
+    pub fn time(&self, moment: Moment) -> Option<SystemTime> {
+        self.times.lock().unwrap_or_else(PoisonError::into_inner).get(&moment).copied()
+    }
+
+    /// Replaces the report of the Redis listener.
+    pub fn set_redis(&self, report: RedisReport) {
+        *self.redis.lock().unwrap_or_else(PoisonError::into_inner) = Some(report);
+    }
+
+    /// The last report of the Redis listener, if the node has one.
+    pub fn redis(&self) -> Option<RedisReport> {
+        *self.redis.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Counts a command that has exceeded a limit.
     pub fn count_refusal(&self, limit: Limit, command: String) {
         let (count, last) = &mut self.refusals.lock().unwrap_or_else(PoisonError::into_inner)[limit as usize];
@@ -314,10 +373,12 @@ impl From<&Response> for ResponseKind {
             | Response::AccessLists(_)
             | Response::Certificate { .. }
             | Response::EngineCommands(_)
+            | Response::EngineLogs(_)
             | Response::Changes(_)
             | Response::LogTime(_)
             | Response::Blocked(_)
             | Response::Turn(_)
+            | Response::HousekeepingFaults(_)
             | Response::Reports(_)
             | Response::Limits(_)
             | Response::ChangesGone { .. } => ResponseKind::Ok,
@@ -366,6 +427,8 @@ pub struct NodeReport {
     pub connected_peers: usize,
     /// The limits of an entry.
     pub limits: EntryLimits,
+    /// Number of parts of the background work that fail or do not advance; 0 unless the node leads.
+    pub housekeeping_faults: usize,
     /// The requests that wait.
     pub pending: PendingCounts,
     /// Size of the arguments of the writes that wait for expensive ones, in bytes.

@@ -5,7 +5,7 @@ use crate::client::Response;
 use crate::codec::{self, Blob, CodecError, Parts};
 use crate::command::Owner;
 use crate::entry_limits::Capacity;
-use crate::listeners::Announcement;
+use crate::listeners::{Announcement, FurtherPorts};
 use crate::status::{DiskSpace, StateHash};
 use bytes::Bytes;
 use outboard_raft::{Entry, Envelope, Index, Membership, Message, NodeId, Payload, Position, SnapshotMeta, Term};
@@ -70,6 +70,9 @@ pub enum PeerMessage {
         /// The receiver's number for the client.
         client: u64,
     },
+    /// The further ports of the sender's Redis listener, if it has any. It precedes each
+    /// `Listener`, for programs that support format level 5.
+    Ports(FurtherPorts),
 }
 
 /// What a node tells its peers about its state, so that they can compare theirs with it.
@@ -169,6 +172,7 @@ impl PeerMessage {
             | PeerMessage::Program(_)
             | PeerMessage::Capacity(_)
             | PeerMessage::StillWorking { .. }
+            | PeerMessage::Ports(_)
             | PeerMessage::Listener(_) => Vec::new(),
         };
         codec::encode_in_parts(&Frame::from(self), self.size_hint(), long)
@@ -185,7 +189,7 @@ impl PeerMessage {
             PeerMessage::StateHashes(marks) => marks.len() * 40 + 8,
             PeerMessage::StateReport(report) => (report.chain.len() + report.content.len()) * 40 + 16,
             PeerMessage::DiskSpace(_) | PeerMessage::Capacity(_) | PeerMessage::StillWorking { .. } => 32,
-            PeerMessage::Clock(_) | PeerMessage::Program(_) | PeerMessage::Listener(_) => 40,
+            PeerMessage::Clock(_) | PeerMessage::Program(_) | PeerMessage::Listener(_) | PeerMessage::Ports(_) => 40,
         }
     }
 
@@ -222,6 +226,7 @@ impl PeerMessage {
             Frame::Listener(announcement) => PeerMessage::Listener(announcement),
             Frame::Capacity(capacity) => PeerMessage::Capacity(capacity),
             Frame::StillWorking { client } => PeerMessage::StillWorking { client },
+            Frame::Ports(ports) => PeerMessage::Ports(ports),
         })
     }
 }
@@ -262,6 +267,7 @@ enum Frame<'a> {
     StillWorking {
         client: u64,
     },
+    Ports(FurtherPorts),
 }
 
 impl<'a> From<&'a PeerMessage> for Frame<'a> {
@@ -287,6 +293,7 @@ impl<'a> From<&'a PeerMessage> for Frame<'a> {
             PeerMessage::Listener(announcement) => Frame::Listener(announcement.clone()),
             PeerMessage::Capacity(capacity) => Frame::Capacity(capacity.clone()),
             PeerMessage::StillWorking { client } => Frame::StillWorking { client: *client },
+            PeerMessage::Ports(ports) => Frame::Ports(ports.clone()),
         }
     }
 }

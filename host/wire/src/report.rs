@@ -24,7 +24,7 @@ pub struct NodeReport {
     pub node: u64,
     /// The index up to which the node has applied the log.
     pub applied: u64,
-    /// Time since the node started, in milliseconds. It may not know of earlier calls.
+    /// Time since the node started, in milliseconds.
     pub uptime_ms: u64,
     /// Size of the node's tables on disk, in bytes.
     pub tables_bytes: u64,
@@ -48,7 +48,7 @@ pub struct NodeReport {
 pub struct TrialCounts {
     /// The change, identified by the index of its first entry.
     pub change: u64,
-    /// Commands that were tried.
+    /// Commands that were tried, including those that still run.
     pub commands: u64,
     /// Commands that only the new engine failed to run, or whose writes depend on its memory.
     pub failed: u64,

@@ -14,7 +14,7 @@
 //! [`Waiter`] keeps the state of these steps.
 
 use crate::client::RequestBody;
-use crate::context::{Context, words};
+use crate::context::{Context, sender, words};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -74,7 +74,8 @@ pub enum WaitRequest {
 #[derive(Clone, Debug)]
 pub struct Waiter {
     place: Place,
-    context: Context,
+    /// The context word of further attempts.
+    word: Bytes,
     last: Blocked,
 }
 
@@ -86,7 +87,8 @@ impl Waiter {
             blocked.retry = words(command).to_vec();
         }
         let context = Context { has_waited: true, ..Context::split(command).0 };
-        Waiter { place: Place { index: blocked.index, number }, context, last: blocked }
+        let word = context.word(sender(command).unwrap_or_default());
+        Waiter { place: Place { index: blocked.index, number }, word, last: blocked }
     }
 
     /// Another attempt has found nothing.
@@ -109,7 +111,7 @@ impl Waiter {
 
     /// The command of the next attempt, with its context word.
     pub fn retry(&self) -> Vec<Bytes> {
-        self.context.attach(self.last.retry.clone())
+        std::iter::once(&self.word).chain(&self.last.retry).cloned().collect()
     }
 
     /// The request that waits for the next turn.

@@ -193,6 +193,25 @@ pub(crate) fn expand(
     (quote!(&[#(#list),*]), items)
 }
 
+/// Statements that append the description of the conversions to `out`.
+pub(crate) fn describe(conversions: &[Conversion]) -> TokenStream {
+    let sdk = quote!(::outboard_sdk::describe);
+    let plans = conversions.iter().flat_map(|conversion| std::iter::once(&conversion.forward).chain(&conversion.back));
+    let described = plans.enumerate().map(|(at, Plan { rules, others })| {
+        let others = if others.is_some() { "other" } else { "copies" };
+        let rules = rules.iter().enumerate().map(|(number, rule)| {
+            let action = match (&rule.action, &rule.fate) {
+                (Action::Copy, None) => quote!("copies"),
+                (Action::Rows(function), _) => quote!(&#sdk::rows_action(#function)),
+                _ => quote!("other"),
+            };
+            quote!(#sdk::rule(out, OUTBOARD_PLANS[#at].rules[#number].tables, #action);)
+        });
+        quote!(#sdk::conversion(out, &ENGINE.conversions[#at], #others); #(#rules)*)
+    });
+    described.collect()
+}
+
 fn optional(value: Option<TokenStream>) -> TokenStream {
     value.map_or_else(|| quote!(::core::option::Option::None), |value| quote!(::core::option::Option::Some(#value)))
 }

@@ -121,13 +121,36 @@ impl Engine {
         }
     }
 
+    /// The method that describes the tables and the conversions, after those of a base.
+    fn describe(&self) -> TokenStream {
+        let base = self.extends.iter();
+        let commands = match self.extends {
+            Some(_) => quote!(<OutboardExtension as ::outboard_sdk::extension::definition::Extension>::COMMANDS),
+            None => quote!(&[]),
+        };
+        let tables = self.tables.as_ref().map(Tables::describe);
+        let conversions = self.converts.as_deref().map(conversion::describe);
+        quote! {
+            fn describe_own_tables(out: &mut ::std::string::String) {
+                #(<#base as ::outboard_sdk::guest::ExportedEngine>::describe_own_tables(out);)*
+                ::outboard_sdk::describe::part(out, ENGINE.layout, #commands);
+                #tables
+                #conversions
+            }
+        }
+    }
+
     /// Generates the static `ENGINE` and, for the Wasm target, the exports of the component.
     pub(crate) fn expand(mut self) -> TokenStream {
+        let description = self.describe();
+        let imports = crate::import::expand(self.tables.as_ref(), self.caches.as_ref(), self.extends.as_ref());
         // This comes first, because it replaces the function `open` that the author has written.
         let tables = self.tables.take().map(|tables| tables.expand(&mut self.open));
         let extension = extension::expand(&mut self);
         let name = self.name;
         let version = self.version;
+        let converts = self.converts.as_ref().map_or(0, Vec::len);
+        let mark = crate::mark::expand(&name, &version, self.extends.as_ref(), tables.is_some(), converts);
         let layout = self.layout.map(ToTokens::into_token_stream).or_else(|| self.schemas.layout(&name));
         let reads = self.reads.into_iter().flatten().map(ToTokens::into_token_stream).chain(self.schemas.reads(&name));
         let reads = extension::reads(self.extends.as_ref(), &reads.collect::<Vec<_>>());
@@ -142,8 +165,18 @@ impl Engine {
         let databases = self.databases.map_or_else(|| quote!(1), |databases| quote!(#databases));
         let reports_keys = self.reports_keys.map_or_else(|| quote!(false), |reports| quote!(#reports));
         let long_arguments = self.long_arguments.map_or_else(|| quote!(false), |long| quote!(#long));
-        let open = optional(self.open);
+        let open = match self.open {
+            Some(open) => quote! {
+                ::core::option::Option::Some(|view| if !::outboard_sdk::describe::answers::<ENGINE>() { #open(view) })
+            },
+            None => optional(None),
+        };
         let storage = optional(self.storage);
+        let housekeepers = self.extends.is_some().then(|| {
+            quote!(
+                const HOUSEKEEPERS: u64 = ::outboard_sdk::extension::definition::housekeepers::<OutboardExtension>();
+            )
+        });
         let is_library = self.library.is_some_and(|library| library.value);
         let export =
             (!is_library).then(|| quote!(#[cfg(not(feature = "outboard-library"))] ::outboard_sdk::export!(ENGINE);));
@@ -179,10 +212,14 @@ impl Engine {
             impl ::outboard_sdk::guest::ExportedEngine for ENGINE {
                 const IS_LIBRARY: bool = #is_library | cfg!(feature = "outboard-library");
                 const ENGINE: &'static ::outboard_sdk::Engine = &ENGINE;
+                #mark
+                #housekeepers
                 const DATABASES: u32 = OUTBOARD_DATABASES;
+                const IMPORTS: ::core::option::Option<&'static ::outboard_sdk::rows::import::Part> = #imports;
                 const REPORTS_KEYS: bool = OUTBOARD_REPORTS_KEYS;
                 const LONG_ARGUMENTS: bool = #long_arguments;
                 const PLANS: &'static [::outboard_sdk::plan::Plan] = &OUTBOARD_PLANS;
+                #description
             }
 
             #[allow(unexpected_cfgs)]

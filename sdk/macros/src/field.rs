@@ -39,6 +39,7 @@ pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
         let read = quote!(::core::option::Option::Some(#path { #(#members: #sdk::Field::read(input, encoding)?),* }));
         reads.push(if variant.is_some() { quote!(#position => #read,) } else { read });
     }
+    let notation = notation(&variants);
     let read = match input.data {
         Data::Struct(_) => quote!(#(#reads)*),
         Data::Enum(_) | Data::Union(_) => {
@@ -54,6 +55,8 @@ pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
         impl #parameters #sdk::Field for #name #arguments #conditions {
             const HASH: u64 = #sdk::type_hash(#description, &[#(#hashes),*]);
 
+            fn describe(out: &mut ::std::string::String) { #notation }
+
             fn write(&self, out: &mut ::std::vec::Vec<u8>, encoding: #sdk::Encoding) {
                 match self { #(#writes)* }
             }
@@ -61,4 +64,29 @@ pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
             fn read(input: &mut &[u8], encoding: #sdk::Encoding) -> ::core::option::Option<Self> { #read }
         }
     })
+}
+
+/// Statements that append `struct{a:u64}` or `enum{Open,Paid{0:u64}}`.
+fn notation(variants: &[(Option<&Ident>, &Fields)]) -> TokenStream {
+    let members = |fields: &Fields| {
+        let described = fields.members().zip(fields).enumerate().map(|(position, (member, field))| {
+            let name = match member {
+                Member::Named(name) => name.unraw().to_string(),
+                Member::Unnamed(place) => place.index.to_string(),
+            };
+            let (label, kind) = (format!("{}{name}:", if position == 0 { "" } else { "," }), &field.ty);
+            quote!(::outboard_sdk::describe::field::<#kind>(out, #label, ::core::option::Option::None);)
+        });
+        quote!(out.push('{'); #(#described)* out.push('}');)
+    };
+    if let [(None, fields)] = variants {
+        let members = members(fields);
+        return quote!(out.push_str("struct"); #members);
+    }
+    let described = variants.iter().enumerate().map(|(position, (variant, fields))| {
+        let name = variant.map(|variant| variant.unraw().to_string()).unwrap_or_default();
+        let (label, members) = (format!("{}{name}", if position == 0 { "enum{" } else { "," }), members(fields));
+        quote!(out.push_str(#label); #members)
+    });
+    quote!(#(#described)* out.push('}');)
 }

@@ -10,7 +10,9 @@ mod deprecated;
 mod engine;
 mod extension;
 mod field;
+mod import;
 mod layout;
+mod mark;
 mod names;
 mod options;
 mod print;
@@ -45,7 +47,7 @@ pub fn engine(input: TokenStream) -> TokenStream {
 }
 
 /// Lets a table hold a struct. See `outboard_sdk`.
-#[proc_macro_derive(Row, attributes(key, index, unique))]
+#[proc_macro_derive(Row, attributes(key, index, unique, added))]
 pub fn row(item: TokenStream) -> TokenStream {
     derive(item, row::expand)
 }

@@ -1,4 +1,4 @@
-//! Implements `#[derive(Row)]`, with the attributes `key`, `index` and `unique`.
+//! Implements `#[derive(Row)]`, with the attributes `key`, `index`, `unique` and `added`.
 
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote, quote_spanned};
@@ -6,7 +6,7 @@ use syn::ext::IdentExt;
 use syn::parse::ParseStream;
 use syn::punctuated::Punctuated;
 use syn::spanned::Spanned;
-use syn::{Attribute, Data, DataStruct, DeriveInput, Error, Fields, Ident, Result, Token, Type};
+use syn::{Attribute, Data, DataStruct, DeriveInput, Error, Expr, Fields, Ident, Meta, Result, Token, Type};
 
 use crate::names::{words, wrapped};
 
@@ -20,6 +20,7 @@ struct Column<'a> {
     name: &'a Ident,
     kind: &'a Type,
     is_key: bool,
+    added: Option<&'a Attribute>,
 }
 
 struct Index<'a> {
@@ -41,7 +42,7 @@ pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
         quote!(#(#sdk::Field::write(&self.#names, out, #encoding);)*)
     };
     let (write_key, write_value) = (write(&key, &sorted), write(&others, &compact));
-    let reads = columns.iter().map(|Column { name, kind, is_key }| match is_key {
+    let reads = columns.iter().map(|Column { name, kind, is_key, .. }| match is_key {
         true => quote!(#name: <#kind as #sdk::Field>::read(key, #sorted)?),
         false => quote!(#name: <#kind as #sdk::Field>::read(value, #compact)?),
     });
@@ -53,6 +54,7 @@ pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
     let (name, key_names, hash) = (words(row, ' '), names(&key), hash(&columns, &indexes));
     let key_type = nested(key.iter().map(|column| column.kind));
     let methods = methods(input, &key, &indexes);
+    let description = describe(&columns, &indexes)?;
     Ok(quote! {
         #[automatically_derived]
         #[allow(unused_variables)]
@@ -73,6 +75,8 @@ pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
             fn read(key: &mut &[u8], value: &mut &[u8]) -> ::core::option::Option<Self> {
                 ::core::option::Option::Some(#row { #(#reads),* })
             }
+
+            #description
         }
 
         #methods
@@ -90,7 +94,11 @@ fn parse(input: &DeriveInput) -> Result<(Vec<Column<'_>>, Vec<Index<'_>>)> {
     for (field, name) in fields.named.iter().filter_map(|field| Some((field, field.ident.as_ref()?))) {
         let key = field.attrs.iter().find(|attribute| attribute.path().is_ident("key"));
         key.map(|key| key.meta.require_path_only()).transpose()?;
-        let column = Column { name, kind: &field.ty, is_key: key.is_some() };
+        let added = field.attrs.iter().find(|attribute| attribute.path().is_ident("added"));
+        if let Some((added, _)) = added.zip(key) {
+            return Err(Error::new_spanned(added, "a field of the key has no default; a new key needs a conversion"));
+        }
+        let column = Column { name, kind: &field.ty, is_key: key.is_some(), added };
         columns.push(column);
         for (attribute, is_unique) in index_attributes(&field.attrs) {
             attribute.meta.require_path_only().map_err(|_| Error::new_spanned(attribute, FORMS))?;
@@ -155,18 +163,68 @@ fn hash(columns: &[Column<'_>], indexes: &[Index<'_>]) -> TokenStream {
     for Column { name, is_key, .. } in columns {
         description += &format!(" {}{}", if *is_key { "#" } else { "" }, name.unraw());
     }
-    for Index { columns, is_unique, .. } in indexes {
-        description += if *is_unique { "; unique" } else { "; index" };
-        for Column { name, kind, .. } in columns {
-            description += &format!(" {}{}", name.unraw(), if wrapped(kind, "Option").is_some() { "?" } else { "" });
-        }
+    for index in indexes {
+        description += &format!("; {}{}", index.kind(), index.marked_fields());
     }
     let types =
         columns.iter().map(|Column { kind, .. }| quote_spanned!(kind.span()=> <#kind as ::outboard_sdk::Field>::HASH));
     quote!(::outboard_sdk::rows::type_hash(#description, &[#(#types),*]))
 }
 
+/// The items that describe the fields and the indexes.
+fn describe(columns: &[Column<'_>], indexes: &[Index<'_>]) -> Result<TokenStream> {
+    let mut fields = Vec::new();
+    for Column { name, kind, is_key, added } in columns {
+        let label = format!(" {}{}:", if *is_key { "#" } else { "" }, name.unraw());
+        let default = added.map(default).transpose()?;
+        let default = default.map_or_else(|| quote!(None), |default| quote!(Some(#default)));
+        fields.push(quote!(::outboard_sdk::describe::field::<#kind>(out, #label, ::core::option::Option::#default);));
+    }
+    let mut lines = "\n".to_owned();
+    for index in indexes {
+        lines += &format!("{} {}{}\n", index.kind(), index.method, index.marked_fields());
+    }
+    let names = columns.iter().map(|column| column.name.unraw().to_string()).collect::<Vec<_>>().join(" ");
+    Ok(quote! {
+        const FIELDS: &'static str = #names;
+
+        fn describe(out: &mut ::std::string::String) {
+            #(#fields)*
+            out.push_str(#lines);
+        }
+    })
+}
+
+/// The value that `#[added]` or `#[added(default = 3)]` gives a field in existing rows.
+fn default(added: &Attribute) -> Result<TokenStream> {
+    if let Meta::Path(_) = added.meta {
+        return Ok(quote_spanned!(added.span()=> ::core::default::Default::default()));
+    }
+    let parsed = added.parse_args_with(|input: ParseStream<'_>| {
+        input.parse::<Token![default]>()?;
+        input.parse::<Token![=]>()?;
+        input.parse::<Expr>()
+    });
+    let value = parsed.map_err(|_| Error::new_spanned(added, "expected #[added] or #[added(default = value)]"))?;
+    // A string literal also stands for a `String`.
+    let is_text = matches!(&value, Expr::Lit(syn::ExprLit { lit: syn::Lit::Str(_), .. }));
+    Ok(if is_text { quote!(::core::convert::From::from(#value)) } else { quote!(#value) })
+}
+
 impl<'a> Index<'a> {
+    fn kind(&self) -> &'static str {
+        if self.is_unique { "unique" } else { "index" }
+    }
+
+    /// Each field after a space, and with a question mark if it is optional.
+    fn marked_fields(&self) -> String {
+        let mark = |kind| if wrapped(kind, "Option").is_some() { "?" } else { "" };
+        self.columns
+            .iter()
+            .flat_map(|Column { name, kind, .. }| [format!(" {}", name.unraw()), mark(kind).into()])
+            .collect()
+    }
+
     /// The types of its fields. It has no row whose field is `None`, so they are not optional.
     fn types(&self) -> impl DoubleEndedIterator<Item = &'a Type> {
         self.columns.iter().map(|column| wrapped(column.kind, "Option").unwrap_or(column.kind))
@@ -235,6 +293,8 @@ mod tests {
             ("struct A<T> { #[key] a: T }", "generic"),
             ("struct A { #[key] a: u64, #[index(1)] b: u64 }", "before a field"),
             ("struct A { #[key] a: u64, #[index] #[unique] b: u64 }", "two indexes have the name `by_b`"),
+            ("struct A { #[key] #[added] a: u64 }", "a new key needs a conversion"),
+            ("struct A { #[key] a: u64, #[added(3)] b: u64 }", "#[added(default = value)]"),
             ("#[index(a, b)] struct A { #[key] a: u64, b: u64 }", "#[index(by_name: field, field)]"),
             ("#[index(by_c: c)] struct A { #[key] a: u64 }", "no field `c`"),
             ("#[index(get: a)] struct A { #[key] a: u64 }", "begins with `by_`"),

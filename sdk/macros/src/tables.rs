@@ -40,6 +40,19 @@ impl Parse for Table {
 }
 
 impl Tables {
+    /// Statements that append the description of the tables to `out`.
+    pub(crate) fn describe(&self) -> TokenStream {
+        let described = self.0.iter().enumerate().map(|(position, Table { kind, .. })| {
+            quote!(<#kind as ::outboard_sdk::rows::declared::TableType>::describe(out, &OUTBOARD_TABLES[#position]);)
+        });
+        described.collect()
+    }
+
+    /// The name, the type and the number of each table.
+    pub(crate) fn each(&self) -> impl Iterator<Item = (&Ident, &Type, &Expr)> {
+        self.0.iter().map(|table| (&table.name, &table.kind, &table.number))
+    }
+
     /// Returns a constant for each table, their list `OUTBOARD_TABLES`, and its checks. Replaces
     /// `open` by a function that first checks the types of the stored rows.
     pub(crate) fn expand(&self, open: &mut Option<Path>) -> TokenStream {

@@ -1,5 +1,6 @@
 //! Conversions between two layouts of an extension. Its functions see only its own tables, by its
-//! own numbers. The tables of the base and of other extensions are copied.
+//! own numbers. Only a cluster below format level 5, and a native test, also
+//! pass the records of the base and of other extensions, which are copied.
 
 use super::{Change, Conversion};
 use crate::error::Result;

@@ -140,7 +140,7 @@ pub(super) fn resolve(
                 pieces = noted;
             }
             if pieces.is_empty() {
-                return Err(conversion.same_key(table, key));
+                return Err(conversion.same_key(&Converted::default(), table, key));
             }
             *whole.merge(conversion, &whole.pieces(pieces.clone()), old)? = stored;
         }

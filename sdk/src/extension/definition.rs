@@ -145,6 +145,19 @@ pub const fn commands<E: Extension, const N: usize>() -> [Command; N] {
     all
 }
 
+/// Returns [`ExportedEngine::HOUSEKEEPERS`] of an extension.
+pub const fn housekeepers<E: Extension>() -> u64 {
+    let (mut level, mut name) = (0, E::LAYOUT.name.as_bytes());
+    while let [first, rest @ ..] = name {
+        (level, name) = (level + (*first == SEPARATOR) as u32, rest);
+    }
+    E::Base::HOUSEKEEPERS | ((has_housekeeping(E::COMMANDS) as u64) << level)
+}
+
+pub(crate) const fn has_housekeeping(commands: &[Command]) -> bool {
+    has(commands, "HOUSEKEEPING") && has(commands, "HOUSEKEEPING-DUE")
+}
+
 const fn has(mut commands: &[Command], name: &str) -> bool {
     while let [first, rest @ ..] = commands {
         if first.name.eq_ignore_ascii_case(name) {

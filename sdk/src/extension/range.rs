@@ -28,6 +28,12 @@ impl TableRange {
         TableRange::named(layout.name)
     }
 
+    /// The ranges of a layout's base and of each extension. Their positions are their *levels*.
+    pub(crate) fn levels(Layout { name, .. }: Layout) -> impl Iterator<Item = TableRange> {
+        let extension = move |(at, _)| TableRange::named(name.split_at(at).1.split('/').next().unwrap_or_default());
+        std::iter::once(TableRange::default()).chain(name.match_indices(SEPARATOR as char).map(extension))
+    }
+
     pub(super) const fn named(name: &str) -> TableRange {
         let name = name.as_bytes();
         let mut start = name.len();

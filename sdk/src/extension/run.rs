@@ -6,6 +6,7 @@ use super::TableRange;
 use super::definition::Extension;
 use crate::args::Args;
 use crate::call::{AnyReply, FromReply};
+use crate::dispatch::find;
 use crate::engine::{Command, Engine, Handler};
 use crate::error::{Error, Result};
 use crate::guest::ExportedEngine;
@@ -33,9 +34,42 @@ pub(crate) struct Trace {
     pub(crate) is_incomplete: Cell<bool>,
     /// The number of commands that it has called.
     pub(crate) calls: Cell<u64>,
+    /// The name of the command that a timer has started, if the command is or belongs to that one.
+    timer: Option<&'static str>,
+    /// The tables of the only engine whose housekeeping runs.
+    part: Option<TableRange>,
+    /// Finds a command of the extension that runs, or of its base.
+    pub(crate) find: Option<Find>,
+}
+
+type Find = fn(&[Vec<u8>]) -> Result<&'static Command>;
+
+impl Trace {
+    pub(crate) fn of_timer(command: &'static str) -> Trace {
+        Trace { timer: Some(command), ..Trace::default() }
+    }
+
+    pub(crate) fn of_part(tables: TableRange) -> Trace {
+        Trace { part: Some(tables), ..Trace::default() }
+    }
+
+    pub(crate) fn has_effects(&self) -> bool {
+        self.has_effects.get()
+    }
 }
 
 impl Scope<'_> {
+    /// The name of the command that a timer runs.
+    #[inline]
+    pub(crate) fn timer(&self) -> Option<&'static str> {
+        self.trace?.timer
+    }
+
+    /// Whether the housekeeping of only this extension runs, or of only another engine.
+    fn is_part_of<E: Extension>(&self) -> Option<bool> {
+        Some(self.trace?.part? == const { TableRange::of(E::LAYOUT) })
+    }
+
     #[inline]
     pub(crate) fn note_effect(&self) {
         if let Some(trace) = self.trace {
@@ -62,13 +96,23 @@ fn named(commands: &'static [Command], args: &Args) -> &'static Command {
     commands.iter().find(|command| command.name == args.command()).expect("the handler belongs to one of these")
 }
 
+fn find_in_both<E: Extension>(words: &[Vec<u8>]) -> Result<&'static Command> {
+    let is_own = words.first().is_some_and(|name| {
+        let first_word = |command: &Command| command.name.split('|').next().unwrap_or_default().as_bytes();
+        E::COMMANDS.iter().any(|command| first_word(command).eq_ignore_ascii_case(name))
+    });
+    find(E::COMMANDS, words)
+        .or_else(|own| find(E::Base::ENGINE.commands, words).map_err(|base| if is_own { own } else { base }))
+}
+
 /// The handler of all commands of an extension that write.
 pub(super) fn write<E: Extension>(store: &mut Store<'_>, args: Args) -> Result<Vec<u8>> {
     let command = named(E::COMMANDS, &args);
     // The node assumes nothing about the arguments of an engine that reports its keys.
     let must_report = E::Base::REPORTS_KEYS && !E::REPORTS_KEYS && !command.name.starts_with("HOUSEKEEPING");
     let keys = if must_report { keys(command.arguments.keys, args.remaining()) } else { Vec::new() };
-    let (outer, trace) = (store.scope(), Trace::default());
+    let outer = store.scope();
+    let trace = Trace { timer: outer.timer(), find: Some(find_in_both::<E>), ..Trace::default() };
     let reply = command.run_with(&mut store.within(scope::<E>(outer, &trace)), args);
     if let Some(outer) = outer.trace.filter(|_| trace.has_effects.get()) {
         outer.has_effects.set(true);
@@ -87,14 +131,22 @@ pub(super) fn read<E: Extension>(view: &View<'_>, args: Args) -> Result<Vec<u8>>
 
 /// The handler of a housekeeping command that both engines have, and that writes.
 pub(super) fn write_both<E: Extension>(store: &mut Store<'_>, args: Args) -> Result<Vec<u8>> {
-    let of_base = named(E::Base::ENGINE.commands, &args).run_with(store, args.duplicate())?;
-    earlier([of_base, write::<E>(store, args)?])
+    let base = named(E::Base::ENGINE.commands, &args);
+    match store.scope().is_part_of::<E>() {
+        Some(true) => write::<E>(store, args),
+        Some(false) => base.run_with(store, args),
+        None => earlier([base.run_with(store, args.duplicate())?, write::<E>(store, args)?]),
+    }
 }
 
 /// The handler of a housekeeping command that both engines have, and that reads.
 pub(super) fn read_both<E: Extension>(view: &View<'_>, args: Args) -> Result<Vec<u8>> {
-    let of_base = query(named(E::Base::ENGINE.commands, &args), view, args.duplicate())?;
-    earlier([of_base, read::<E>(view, args)?])
+    let base = named(E::Base::ENGINE.commands, &args);
+    match view.scope().is_part_of::<E>() {
+        Some(true) => read::<E>(view, args),
+        Some(false) => query(base, view, args),
+        None => earlier([query(base, view, args.duplicate())?, read::<E>(view, args)?]),
+    }
 }
 
 /// Fills the caches of both engines.
@@ -119,7 +171,7 @@ fn earlier(replies: [Vec<u8>; 2]) -> Result<Vec<u8>> {
 }
 
 /// The keys among the arguments of a command.
-fn keys(KeyPositions { first, last, step }: KeyPositions, arguments: &[Vec<u8>]) -> Vec<Vec<u8>> {
+pub(crate) fn keys(KeyPositions { first, last, step }: KeyPositions, arguments: &[Vec<u8>]) -> Vec<Vec<u8>> {
     let Some(skipped) = (first as usize).checked_sub(1) else { return Vec::new() };
     let end = usize::try_from(last).unwrap_or((arguments.len() + 1).saturating_sub(last.unsigned_abs() as usize));
     arguments.iter().take(end).skip(skipped).step_by(step.max(1) as usize).cloned().collect()

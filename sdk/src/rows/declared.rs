@@ -1,6 +1,7 @@
 //! The list that `tables` in `engine!` declares, and the checks that it makes possible.
 
 use super::{Counter, INDEX_TABLES, Row, Rows};
+use crate::describe::{line, text};
 use crate::host::HostTables;
 use crate::storage::Storage;
 use crate::store::View;
@@ -24,18 +25,34 @@ pub struct Declared {
 pub trait TableType {
     /// See [`Declared::hash`].
     const HASH: Option<u32>;
+
+    /// Appends the description of a table of this type.
+    fn describe(_out: &mut String, _table: &Declared) {}
 }
 
 impl<R: Row> TableType for Rows<R> {
     const HASH: Option<u32> = Some(R::SCHEMA.hash);
+
+    fn describe(out: &mut String, Declared { name, number, .. }: &Declared) {
+        text(out, format_args!("rows {name} {number} {:08x}", R::SCHEMA.hash));
+        R::describe(out);
+    }
 }
 
 impl TableType for Counter {
     const HASH: Option<u32> = Some(Counter::HASH);
+
+    fn describe(out: &mut String, Declared { name, number, .. }: &Declared) {
+        line(out, format_args!("counter {name} {number}"));
+    }
 }
 
 impl<T: TableValue> TableType for Table<T> {
     const HASH: Option<u32> = None;
+
+    fn describe(out: &mut String, Declared { name, number, .. }: &Declared) {
+        line(out, format_args!("values {name} {number} {}", T::DESCRIBED_AS));
+    }
 }
 
 /// Whether no earlier table has the number of the one at this position. Runs at compile time.
@@ -50,6 +67,11 @@ pub const fn has_own_number(tables: &[Declared], position: usize) -> bool {
 }
 
 impl Declared {
+    /// Whether it is a table of rows, which can have indexes.
+    pub(crate) const fn has_rows(&self) -> bool {
+        matches!(self.hash, Some(hash) if hash != Counter::HASH)
+    }
+
     /// Whether the value of a record was written with the type of this table.
     pub(crate) fn accepts(&self, value: &[u8]) -> bool {
         self.hash.is_none_or(|hash| value.starts_with(&hash.to_le_bytes()))

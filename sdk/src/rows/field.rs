@@ -1,6 +1,7 @@
 //! The encodings of the fields of rows.
 
 use crate::args::{Key, Value};
+use crate::describe::{generic, text};
 use crate::{Map, Set};
 
 /// How a field is written. Numbers have their full width in both encodings.
@@ -22,7 +23,8 @@ pub enum Encoding {
 ///
 /// Your own structs and enums use [`#[derive(Field)]`](macro@crate::Field). For a type of another
 /// crate, or one that serde encodes, implement this trait for a wrapper that writes its bytes as a
-/// `Vec<u8>`. Its [`Field::HASH`] is then a name and a version that you maintain.
+/// `Vec<u8>`. Its [`Field::HASH`] is then a name and a version that you maintain. A cluster cannot
+/// decode rows with such a field, so each change of them needs a conversion.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` can't be stored in a row",
     note = "add `#[derive(Field)]` to your own struct or enum; for `usize`, use `u64`"
@@ -36,6 +38,12 @@ pub trait Field: Sized {
 
     /// Takes a value from the front of `input`. Returns `None` if the bytes are not valid.
     fn read(input: &mut &[u8], encoding: Encoding) -> Option<Self>;
+
+    /// Appends the notation of the type.
+    #[doc(hidden)]
+    fn describe(out: &mut String) {
+        text(out, format_args!("custom<{:016x}>", Self::HASH));
+    }
 
     /// Writes a `Vec`, which lets bytes have an encoding of their own.
     #[doc(hidden)]
@@ -132,6 +140,10 @@ fn write_each<T>(
 impl Field for u8 {
     const HASH: u64 = type_hash("u8", &[]);
 
+    fn describe(out: &mut String) {
+        out.push_str("u8");
+    }
+
     #[inline]
     fn write(&self, out: &mut Vec<u8>, _: Encoding) {
         out.push(*self);
@@ -181,6 +193,10 @@ macro_rules! integers {
         impl Field for $type {
             const HASH: u64 = type_hash(stringify!($type), &[]);
 
+            fn describe(out: &mut String) {
+                out.push_str(stringify!($type));
+            }
+
             #[inline]
             fn write(&self, out: &mut Vec<u8>, encoding: Encoding) {
                 out.extend_from_slice(&match encoding {
@@ -209,6 +225,10 @@ fn float_order(bits: i64) -> i64 {
 impl Field for f64 {
     const HASH: u64 = type_hash("f64", &[]);
 
+    fn describe(out: &mut String) {
+        out.push_str("f64");
+    }
+
     fn write(&self, out: &mut Vec<u8>, encoding: Encoding) {
         const NAN: i64 = 0x7ff8 << 48;
         let bits = if self.is_nan() { NAN } else { self.to_bits().cast_signed() };
@@ -228,6 +248,10 @@ impl Field for f64 {
 impl Field for bool {
     const HASH: u64 = type_hash("bool", &[]);
 
+    fn describe(out: &mut String) {
+        out.push_str("bool");
+    }
+
     #[inline]
     fn write(&self, out: &mut Vec<u8>, _: Encoding) {
         out.push(u8::from(*self));
@@ -240,9 +264,13 @@ impl Field for bool {
 }
 
 macro_rules! strings {
-    ($($type:ty: $hash:expr, $from_bytes:expr;)*) => {$(
+    ($($type:ty: $name:literal, $hash:expr, $from_bytes:expr;)*) => {$(
         impl Field for $type {
             const HASH: u64 = $hash;
+
+            fn describe(out: &mut String) {
+                out.push_str($name);
+            }
 
             #[inline]
             fn write(&self, out: &mut Vec<u8>, encoding: Encoding) {
@@ -257,13 +285,17 @@ macro_rules! strings {
     )*};
 }
 strings! {
-    String: type_hash("string", &[]), |bytes| String::from_utf8(bytes).ok();
-    Key: Vec::<u8>::HASH, |bytes| Some(Key(bytes));
-    Value: Vec::<u8>::HASH, |bytes| Some(Value(bytes));
+    String: "string", type_hash("string", &[]), |bytes| String::from_utf8(bytes).ok();
+    Key: "bytes", Vec::<u8>::HASH, |bytes| Some(Key(bytes));
+    Value: "bytes", Vec::<u8>::HASH, |bytes| Some(Value(bytes));
 }
 
 impl<T: Field> Field for Option<T> {
     const HASH: u64 = type_hash("option", &[T::HASH]);
+
+    fn describe(out: &mut String) {
+        generic(out, "option", &[T::describe]);
+    }
 
     fn write(&self, out: &mut Vec<u8>, encoding: Encoding) {
         self.is_some().write(out, encoding);
@@ -280,6 +312,10 @@ impl<T: Field> Field for Option<T> {
 impl<T: Field> Field for Vec<T> {
     const HASH: u64 = type_hash("list", &[T::HASH]);
 
+    fn describe(out: &mut String) {
+        generic(out, "list", &[T::describe]);
+    }
+
     fn write(&self, out: &mut Vec<u8>, encoding: Encoding) {
         T::write_list(self, out, encoding);
     }
@@ -292,6 +328,10 @@ impl<T: Field> Field for Vec<T> {
 impl<T: Field + Ord> Field for Set<T> {
     const HASH: u64 = type_hash("set", &[T::HASH]);
 
+    fn describe(out: &mut String) {
+        generic(out, "set", &[T::describe]);
+    }
+
     fn write(&self, out: &mut Vec<u8>, encoding: Encoding) {
         write_each(self.iter(), out, encoding, |element, out| element.write(out, encoding));
     }
@@ -303,6 +343,10 @@ impl<T: Field + Ord> Field for Set<T> {
 
 impl<K: Field + Ord, V: Field> Field for Map<K, V> {
     const HASH: u64 = type_hash("map", &[K::HASH, V::HASH]);
+
+    fn describe(out: &mut String) {
+        generic(out, "map", &[K::describe, V::describe]);
+    }
 
     fn write(&self, out: &mut Vec<u8>, encoding: Encoding) {
         write_each(self.iter(), out, encoding, |(key, value), out| {
@@ -319,6 +363,10 @@ impl<K: Field + Ord, V: Field> Field for Map<K, V> {
 impl<T: Field, const N: usize> Field for [T; N] {
     const HASH: u64 = type_hash("array", &[T::HASH, N as u64]);
 
+    fn describe(out: &mut String) {
+        generic(out, "array", &[T::describe, |out| text(out, format_args!("{N}"))]);
+    }
+
     fn write(&self, out: &mut Vec<u8>, encoding: Encoding) {
         self.iter().for_each(|element| element.write(out, encoding));
     }
@@ -332,6 +380,10 @@ macro_rules! tuples {
     ($(($($name:ident $place:tt),*))*) => {$(
         impl<$($name: Field),*> Field for ($($name,)*) {
             const HASH: u64 = type_hash("tuple", &[$($name::HASH),*]);
+
+            fn describe(out: &mut String) {
+                generic(out, "tuple", &[$($name::describe),*]);
+            }
 
             fn write(&self, out: &mut Vec<u8>, encoding: Encoding) {
                 $(self.$place.write(out, encoding);)*

@@ -24,6 +24,14 @@ pub trait ReadTables {
     }
     /// Lets the client wait: see [`Wait`]. The default does not.
     fn wait(&self, _: Wait) {}
+    /// Like [`ReadTables::get`], and counts a hit or a miss.
+    fn get_counted(&self, table: u32, key: &[u8]) -> Option<Vec<u8>> {
+        let value = self.get(table, key);
+        self.count_lookups(value.is_some().into(), value.is_none().into());
+        value
+    }
+    /// Changes the counts of hits and misses. The default counts nothing.
+    fn count_lookups(&self, _hits: i8, _misses: i8) {}
 }
 
 fn all_keys(tables: &(impl ReadTables + ?Sized), table: u32) -> impl Iterator<Item = Vec<u8>> {
@@ -94,6 +102,10 @@ pub trait Tables: ReadTables {
     fn notify_all(&mut self, _database: u32) {}
     /// Sends a message to the subscribers of a channel.
     fn publish(&mut self, _channel: &[u8], _text: &[u8]) {}
+    /// The number of subscriptions that get a message to a channel. The default knows none.
+    fn subscribers(&self, _channel: &[u8]) -> u64 {
+        0
+    }
     /// Gives turns to clients that wait at a key.
     fn wake(&mut self, _database: u32, _key: &[u8], _count: u32) {}
     /// Reports that the command stores a record of a later layout.

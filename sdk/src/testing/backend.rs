@@ -1,11 +1,13 @@
 //! What a script needs of an engine. [`TestEngine`](super::TestEngine) implements it natively, and
 //! `outboard engine test` with a component in the sandbox, so that a script means the same on both.
 
+use crate::caller::Caller;
 use crate::context::Context;
 use crate::store::Moment;
 
 pub use super::driver::Driver;
 pub use super::script::{Cause, ScriptError, play, scripts_in};
+pub use super::script_file::script_text;
 
 /// The name of a command and its arguments.
 pub type Words = Vec<Vec<u8>>;
@@ -51,6 +53,8 @@ pub struct Call {
     pub at: Moment,
     /// What its client has chosen.
     pub context: Context,
+    /// Who has sent it.
+    pub caller: Option<Caller>,
     /// Its name and arguments.
     pub words: Words,
 }

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use outboard_tables::Passage;
+
 use super::{MemoryTables, show};
 use crate::conversion::plan::Fate;
 use crate::conversion::{Change, Conversion, Converted, Record, quoted};
@@ -38,14 +40,20 @@ impl RoundTrip {
     }
 
     /// Checks that a rollback loses at most fields that only the new layout has.
-    pub(super) fn assert_new_comes_back(self, new: &MemoryTables) {
+    pub(super) fn assert_new_comes_back(self, new: &MemoryTables, described: &Passage) {
         let Conversion { source, target, .. } = self.back;
         let old = converted(self.back, new);
         let again = converted(self.forward, &old);
         let exceptions = Exceptions::of(self.back, new);
         for (table, key, value) in exceptions.checked(new) {
+            let returned = again.get(table, key);
+            let exact = returned.as_deref().filter(|_| exceptions.fate(table) != Some(Fate::Altered));
+            let changed = exact.and_then(|returned| described.changed_field(table, key, [value, returned]));
+            if let Some((record, how)) = described.source().show_record(table, key).zip(changed) {
+                panic!("a rollback is not possible: {record} would come back changed: {how}");
+            }
             assert!(
-                again.get(table, key).is_some() || is_empty_counter(self.back, (table, key, value)),
+                returned.is_some() || is_empty_counter(self.back, (table, key, value)),
                 "a rollback is not possible: after a conversion from {source} to {target} and forward again, {} is \
                  lost; {CONVERT_OR_DROP}",
                 name(table, key)

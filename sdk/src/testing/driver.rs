@@ -1,12 +1,14 @@
 //! Plays the parts of a cluster around an engine: its clients, their transactions, and its clock.
 
 mod clock;
+mod timers;
 
 use std::collections::{BTreeMap, VecDeque};
 
 use super::backend::{Backend, Call, Done, Failure, Kind, Stop, Wake, Words};
 use super::notation::{quoted, show, split_reply, try_words};
 use super::waiters::Waiters;
+use crate::caller::Caller;
 use crate::context::Context;
 use crate::random::Random;
 use crate::store::Moment;
@@ -19,7 +21,7 @@ const TURNS_MAX: usize = 10_000;
 /// Number of the latest messages, and of the latest events, that are kept for a script.
 const REPORTS_MAX: usize = 1_024;
 /// The first words of lines that have no reply.
-pub(super) const DIRECTIVES: [&str; 5] = [".sleep", ".wait", ".select", ".repeat", ".limits"];
+pub(super) const DIRECTIVES: [&str; 6] = [".sleep", ".wait", ".select", ".caller", ".repeat", ".limits"];
 const WAITS: &str = "(waits)";
 const NONE: &str = "(none)";
 
@@ -27,8 +29,9 @@ const NONE: &str = "(none)";
 pub struct Driver {
     pub(super) moment: Moment,
     pub(super) context: Context,
+    pub(super) caller: Option<Caller>,
     pub(super) clients: Clients,
-    /// Whether `.wait` has advanced an engine's clock without its housekeeping.
+    /// Whether `.wait` has advanced an engine's clock without its housekeeping or its timers.
     pub(super) has_skipped_housekeeping: bool,
 }
 
@@ -48,6 +51,8 @@ pub(super) struct Clients {
 struct Queued {
     commands: Vec<(Context, Words)>,
     is_aborted: bool,
+    /// The caller of MULTI.
+    caller: Option<Caller>,
 }
 
 /// The reason why a line has no usual reply.
@@ -70,6 +75,7 @@ impl Default for Driver {
         Driver {
             moment: Moment { index: 0, time_ms: START_MS, seed: 0 },
             context: Context { may_wait: true, ..Context::default() },
+            caller: Some(Caller::User("default".to_owned())),
             clients: Clients::default(),
             has_skipped_housekeeping: false,
         }
@@ -83,10 +89,12 @@ impl Driver {
         match first {
             ".sleep" => self.sleep(backend, number(first, rest)?)?,
             ".wait" => {
-                self.has_skipped_housekeeping |= clock::has_housekeeping(backend);
+                self.has_skipped_housekeeping |=
+                    clock::has_housekeeping(backend) || self.timers_due(backend)?.is_some();
                 self.set_time(self.after(number(first, rest)?)?);
             }
             ".select" => self.context.database = number(first, rest)?,
+            ".caller" => self.caller = caller(rest)?,
             ".repeat" => self.repeat(backend, rest)?,
             ".limits" if rest == "full" || rest == "tight" => backend.set_limits(rest == "full"),
             ".limits" => return Err(Problem::Syntax(".limits needs the word full or tight".to_owned())),
@@ -138,7 +146,9 @@ impl Driver {
                 reply
             }
             None if is(b"MULTI") => {
-                self.clients.transactions.insert(client.to_owned(), Queued::default());
+                self.clients
+                    .transactions
+                    .insert(client.to_owned(), Queued { caller: self.caller.clone(), ..Queued::default() });
                 Ok("OK".to_owned())
             }
             None if is(b"EXEC") => Err(Stop::Rejected("ERR EXEC without MULTI".to_owned())),
@@ -155,7 +165,16 @@ impl Driver {
         if kind.writes {
             self.next_entry();
         }
-        Call { at: self.moment, context: Context { may_wait: context.may_wait && kind.waits, ..context }, words }
+        let context = Context { may_wait: context.may_wait && kind.waits, ..context };
+        Call { at: self.moment, context, caller: self.caller.clone(), words }
+    }
+
+    /// Runs commands of another caller than that of the script's next lines.
+    fn with_caller<T>(&mut self, caller: Option<Caller>, run: impl FnOnce(&mut Driver) -> T) -> T {
+        let before = std::mem::replace(&mut self.caller, caller);
+        let result = run(self);
+        self.caller = before;
+        result
     }
 
     fn next_entry(&mut self) {
@@ -197,7 +216,8 @@ impl Driver {
             if messages[place].is_none() {
                 places.push(place);
                 let at = Moment { seed: seeds.next_u64(), ..self.moment };
-                calls.push(Call { at, context: Context { may_wait: false, ..context }, words });
+                let context = Context { may_wait: false, ..context };
+                calls.push(Call { at, context, caller: queued.caller.clone(), words });
             }
         }
         let done = if calls.is_empty() { Ok(Vec::new()) } else { backend.transaction(calls) };
@@ -233,7 +253,9 @@ impl Driver {
         for _ in 0..TURNS_MAX {
             let Some(waiter) = self.clients.waiters.next_turn() else { return Ok(()) };
             let (client, context, retry) = (waiter.client.clone(), waiter.context, waiter.retry.clone());
-            let Some(reply) = self.attempt(backend, &client, context, retry).transpose() else { continue };
+            let reply =
+                self.with_caller(waiter.caller.clone(), |driver| driver.attempt(backend, &client, context, retry));
+            let Some(reply) = reply.transpose() else { continue };
             self.clients.waiters.leave(&client);
             let reply = reply_or_problem(reply.map(|reply| show(&reply)));
             let reply = reply.map_err(|problem| problem.during(&format!("the next attempt of {client}")))?;
@@ -326,6 +348,16 @@ pub(super) fn first_word(line: &str) -> (&str, &str) {
     let line = line.trim_ascii();
     let (first, rest) = line.split_once([' ', '\t']).unwrap_or((line, ""));
     (first, rest.trim_ascii_start())
+}
+
+fn caller(text: &str) -> Result<Option<Caller>, Problem> {
+    match text.split_once(':').filter(|(_, name)| !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic()))
+    {
+        Some(("user", name)) => Ok(Some(Caller::User(name.to_owned()))),
+        Some(("client", name)) => Ok(Some(Caller::Client(name.to_owned()))),
+        None if text == "none" => Ok(None),
+        Some(_) | None => Err(Problem::Syntax(format!(".caller needs user:NAME, client:NAME or none, not {text:?}"))),
+    }
 }
 
 fn number<T: std::str::FromStr>(directive: &str, text: &str) -> Result<T, Problem> {

@@ -236,6 +236,7 @@ pub(super) fn hash(number: u32, key: &[u8]) -> u64 {
 pub(crate) struct Limited {
     pub(super) tables: MemoryTables,
     pub(super) usage: Usage,
+    pub(crate) caller: Option<crate::Caller>,
 }
 
 impl Limited {

@@ -26,12 +26,12 @@ type Answer = Result<Vec<u8>, String>;
 impl TestEngine {
     fn command(&self, words: &[Vec<u8>]) -> Option<&'static Command> {
         let named = words.first().and_then(|name| self.engine.command(name));
-        named.or_else(|| crate::find_command(self.engine.commands, words).ok())
+        named.or_else(|| crate::housekeeping::find(self.engine.commands, words).ok())
     }
 
     /// Runs a command, and neither keeps nor discards its writes unless the engine fails.
     fn attempt(&mut self, call: Call, usage: &mut Usage) -> Result<Answer, Failure> {
-        let Call { at, context, words } = call;
+        let Call { at, context, caller, words } = call;
         let (engine, command) = (self.engine, self.command(&words));
         let writes = command.is_some_and(Command::writes);
         if writes {
@@ -40,6 +40,7 @@ impl TestEngine {
         self.tables.effects = Effects::default();
         let admitted = self.sizes.admit(&words, command.map(|command| command.arguments.keys));
         let answer = self.lend(usage, || {
+            lent(|limited| limited.caller = caller);
             let answer = match writes {
                 true => engine.apply_in(&mut HostTables, at, context, words),
                 false => engine.query_in(&HostTables, at, context, words),
@@ -63,9 +64,9 @@ impl TestEngine {
     /// Makes the tables accessible as [`HostTables`] while a function runs. If it panics, the
     /// writes are discarded.
     fn lend<T>(&mut self, usage: &mut Usage, run: impl FnOnce() -> T) -> Result<T, Failure> {
-        LENT.set(Limited { tables: take(&mut self.tables), usage: take(usage) });
+        LENT.set(Limited { tables: take(&mut self.tables), usage: take(usage), caller: None });
         let result = panics::catch(run);
-        Limited { tables: self.tables, usage: *usage } = LENT.take();
+        Limited { tables: self.tables, usage: *usage, .. } = LENT.take();
         result.map_err(|panic| {
             self.tables.discard();
             match usage.exceeded {

@@ -84,7 +84,7 @@ pub fn play(driver: &mut Driver, backend: &mut dyn Backend, script: &str) -> Res
     Ok(())
 }
 
-const SKIPPED: &str = "`.wait` has advanced the clock without HOUSEKEEPING; `.sleep` runs it when it is due";
+const SKIPPED: &str = "`.wait` has advanced the clock without a timer or HOUSEKEEPING; `.sleep` runs it when it is due";
 
 /// Writes a line of a script that expects this reply.
 pub(super) fn line(command: &str, reply: &str) -> String {
@@ -97,7 +97,9 @@ pub(super) fn line(command: &str, reply: &str) -> String {
 /// Lists the scripts in a folder, which are its files `*.txt`, in the order of their names.
 pub fn scripts_in(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     let mut paths = std::fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect::<std::io::Result<Vec<_>>>()?;
-    paths.retain(|path| path.extension().is_some_and(|extension| extension == "txt") && !path.is_dir());
+    paths.retain(|path| {
+        path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("txt")) && !path.is_dir()
+    });
     paths.sort();
     Ok(paths)
 }

@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 
 use super::backend::{Blocked, Call, Wake, Words};
+use crate::caller::Caller;
 use crate::context::Context;
 
 /// A client whose command has found nothing yet.
 pub(super) struct Waiter {
     pub(super) client: String,
     pub(super) context: Context,
+    pub(super) caller: Option<Caller>,
     /// The command of its next attempt.
     pub(super) retry: Words,
     /// Its reply at the timeout.
@@ -44,6 +46,7 @@ impl Waiters {
         let waiter = Waiter {
             client: client.to_owned(),
             context: Context { has_waited: true, ..attempt.context },
+            caller: attempt.caller,
             retry: if retry.is_empty() { attempt.words } else { retry },
             reply,
             deadline_ms: (timeout_ms != 0).then(|| attempt.at.time_ms.saturating_add(timeout_ms)),

@@ -1,5 +1,7 @@
 //! Compiles and runs the code in the READMEs.
 
+#[rustfmt::skip]
+mod added;
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod bank;
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
@@ -97,6 +99,7 @@ fn the_readmes_show_only_tested_code() {
         include_str!("../../../engines/redis/tests/redis/extending/visits.rs"),
         include_str!("visits_2.rs"),
         include_str!("bank_2.rs"),
+        include_str!("added.rs"),
     ];
     let blocks = pages.iter().flat_map(|page| page.split("```rust").skip(1));
     for block in blocks {

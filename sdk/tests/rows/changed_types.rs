@@ -20,6 +20,7 @@ rows! {
     OtherIndex { #[key] id: u64, #[unique] name: String, #[unique] city: String, role: Role }
     OtherEnum { #[key] id: u64, #[unique] name: String, #[index] city: String, role: Reordered }
     Aged { #[key] id: u64, #[unique] name: String, city: String, role: Role, #[index] age: u32 }
+    Noted { #[key] id: u64, #[unique] name: String, city: String, role: Role, #[index] #[added(default = 7)] age: u32 }
     Name { #[key] id: u64, #[unique] name: String }
     City { #[key] id: u64, #[index] city: String }
 }
@@ -75,6 +76,7 @@ version!(signed, Signed, layout: "users/1");
 version!(other_key, OtherKey, layout: "users/1");
 version!(other_index, OtherIndex, layout: "users/1");
 version!(other_enum, OtherEnum, layout: "users/1");
+version!(noted, Noted, |id, name, city| Noted { id, name, city, role: Role::Guest, age: 40 }, layout: "users/1");
 version!(reads, Aged, layout: "users/2", reads: ["users/1"]);
 version!(no_rule, Aged, layout: "users/2", converts: ["users/1" => { forward: {} }]);
 version!(wrong_old, Aged, layout: "users/2", converts: ["users/1" => { forward: { USERS => rows(|old: Aged| old) } }]);
@@ -141,11 +143,17 @@ fn refusal(next: &'static Engine) -> String {
 
 #[test]
 fn a_changed_type_without_a_conversion_is_refused() {
-    for next in [&swapped::ENGINE, &signed::ENGINE, &other_key::ENGINE, &other_index::ENGINE, &other_enum::ENGINE] {
-        assert!(refusal(next).contains("the records of USERS (table 0) were written with other fields"));
+    for (next, reason) in [
+        (&signed::ENGINE, "its field id changes from u64 to i64"),
+        (&other_key::ENGINE, "its key changes from id to id and city"),
+        (&other_enum::ENGINE, "its field role changes from enum{Guest,Admin} to enum{Admin,Guest}"),
+        (&reads::ENGINE, "its new field age has no default"),
+        (&no_rule::ENGINE, "add a rule `USERS => rows(function)`"),
+        (&other_index::ENGINE, "the row id 2 of USERS cannot be converted: another row has the same city"),
+        (&swapped::ENGINE, "the index by_city is unique"),
+    ] {
+        assert!(refusal(next).contains(reason), "{}", refusal(next));
     }
-    assert!(refusal(&reads::ENGINE).contains("the records of USERS"));
-    assert!(refusal(&no_rule::ENGINE).contains("add a rule `USERS => rows(function)`"));
     assert!(refusal(&wrong_old::ENGINE).contains("than the aged that the conversion takes"));
 }
 
@@ -156,6 +164,17 @@ fn a_struct_can_be_renamed_and_an_empty_table_can_change() {
     engine.run("REMOVE");
     engine.upgrade(&signed::ENGINE);
     assert_eq!(engine.run("PUT 0 a b"), "OK");
+}
+
+#[test]
+fn a_field_with_a_default_and_other_indexes_need_no_conversion() {
+    let mut engine = with_users();
+    engine.upgrade(&noted::ENGINE);
+    assert_eq!(engine.run("PUT 3 ana oslo"), "(error) EXISTS another noted has this name");
+    assert_eq!(engine.run("PUT 2 bea oslo"), "OK");
+    engine.rollback();
+    let expected = run_script(&first::ENGINE, "PUT 1 ana rome => OK \n PUT 2 bea oslo => OK");
+    assert!(engine.tables().records().eq(expected.tables().records()));
 }
 
 #[test]
@@ -188,5 +207,5 @@ fn indexes_need_no_declaration_without_a_way_back_or_with_a_lost_field() {
 
 #[test]
 fn a_new_unique_index_is_refused_if_rows_share_a_value() {
-    assert!(refusal(&unique_city::ENGINE).contains("gives two records the same key in table 1000"));
+    assert!(refusal(&unique_city::ENGINE).contains("gives another other index the same city, which must be unique"));
 }

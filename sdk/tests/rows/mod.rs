@@ -2,6 +2,7 @@
 
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod changed_types;
+mod described;
 mod encodings;
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod indexes;

@@ -7,7 +7,7 @@ import { waitFor, waitForCount, waitForLine } from "./waiting.mjs";
 
 const [port, db = 0, jobs = 1_000] = process.argv.slice(2, 5).map(Number);
 const held = process.argv[5] === "hold" ? jobs - Math.floor(jobs / 4) : null;
-const connection = { host: "127.0.0.1", port, db };
+const connection = { host: "127.0.0.1", port, db, password: process.env.REDIS_PASSWORD };
 const attemptsNeeded = (number) => (number % 20 === 7 ? 2 : 1);
 
 // Counts the attempt and the completion, and returns a square.

@@ -15,11 +15,57 @@ pub const CHAOS_2: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/chaos_2.was
 /// The engine that answers from a cache of the tables of [`CHAOS_2`].
 pub const CHAOS_CACHE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/chaos_cache.wasm"));
 
+/// The engine whose commands ask for their callers.
+pub const NOTARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/notary.wasm"));
+
+/// The commands of [`NOTARY`] as an extension of `redis`.
+pub const NOTARY_REDIS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/notary_redis.wasm"));
+
+/// Returns [`NOTARY`] or [`NOTARY_REDIS`] with the commands RESET and SUBSCRIBE NOW, which the
+/// Redis listener answers itself.
+pub fn with_names_of_listener(notary: &[u8]) -> Vec<u8> {
+    let mut component = notary.to_vec();
+    for (old, new) in [(&b"QZQZQ"[..], &b"RESET"[..]), (b"QXQXQXQXQ|", b"SUBSCRIBE|")] {
+        let at = component.windows(old.len()).position(|part| part == old).expect("the source has this name");
+        component[at..][..new.len()].copy_from_slice(new);
+    }
+    component
+}
+
+/// The engine with timers, whose housekeeping fails on command.
+pub const CHORES: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/chores.wasm"));
+
+/// The same commands as an extension of an extension of `kv`.
+pub const CHORES_KV: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/chores_kv.wasm"));
+
+/// The engine with every kind of declared table.
+pub const STOCK: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stock.wasm"));
+
+/// The extension of `kv` that has the tables of [`STOCK`].
+pub const STOCK_KV: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stock_kv.wasm"));
+
 /// Returns [`CHAOS_2`] with another misbehaviour, which must be one of those that its source lists.
 pub fn misbehaving(misbehaviour: &[u8; 6]) -> Vec<u8> {
-    const MARKER: &[u8] = b"misbehaviour: ";
-    let mut component = CHAOS_2.to_vec();
-    let marker = component.windows(MARKER.len()).position(|part| part == MARKER).expect("the source has this text");
-    component[marker + MARKER.len()..][..misbehaviour.len()].copy_from_slice(misbehaviour);
+    patched(CHAOS_2, "misbehaviour: ", misbehaviour)
+}
+
+/// Returns a version of the shop in `shop-versions`, such as `plain::first`.
+pub fn shop(version: &str) -> Vec<u8> {
+    let component = include_bytes!(concat!(env!("OUT_DIR"), "/shop_versions.wasm"));
+    patched(component, "the chosen shop: ", format!("{version:47}").as_bytes())
+}
+
+/// Returns `any-tables` with this name of its layout and this description of its tables.
+pub fn declaring(layout: &str, tables: &str) -> Vec<u8> {
+    assert!(tables.len() < 4_000, "the engine has no room for this description");
+    let component = include_bytes!(concat!(env!("OUT_DIR"), "/any_tables.wasm"));
+    patched(component, "the declaration: ", format!("{layout}\n{tables}").as_bytes())
+}
+
+/// Replaces the bytes after a marker.
+fn patched(component: &[u8], marker: &str, text: &[u8]) -> Vec<u8> {
+    let mut component = component.to_vec();
+    let at = component.windows(marker.len()).position(|part| part == marker.as_bytes()).expect("the source has it");
+    component[at + marker.len()..][..text.len()].copy_from_slice(text);
     component
 }

@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 /// all. Then the arguments, and a part of the error for all other roles.
 type CommandAccess = (&'static str, &'static [&'static str], &'static str);
 
-const COMMANDS: [CommandAccess; 33] = [
+const COMMANDS: [CommandAccess; 34] = [
     ("RWOD", &["status"], ""),
     ("RWOD", &["engine", "list"], ""),
     ("RWOD", &["member", "list"], ""),
@@ -53,6 +53,7 @@ const COMMANDS: [CommandAccess; 33] = [
     ("", &["token", "list"], "list tokens and clients: that takes an admin"),
     ("", &["token", "revoke", "t-0000000000000"], "create or revoke tokens"),
     ("", &["backup", "save", "-"], "copy all data: that takes an admin"),
+    ("", &["call", "--idempotent", "HOUSEKEEPING-ROWS"], "import rows: that takes an admin"),
     ("", &["export", "-"], "copy all data: that takes an admin"),
     ("", &["client", "list"], "list tokens and clients"),
     ("", &["client", "role", "reader", "admin"], "change the roles of clients: that takes an admin"),

@@ -49,6 +49,14 @@ impl Project {
         fs::write(file, change(text)).expect("the file can be written");
     }
 
+    /// Lets VISIT write to an undeclared table, and builds the project.
+    fn count_in_table(&self, number: u32) -> CommandResult {
+        self.replace("src/lib.rs", "-> Result<i64> {", "-> Result<i64> {\n    TOTALS.put(store, b\"all\", &1);");
+        let table = format!("use outboard_sdk::Table;\nconst TOTALS: Table<i64> = Table::new({number});\n");
+        self.edit("src/lib.rs", |text| text + &table);
+        self.run(&["engine", "build"])
+    }
+
     fn replace(&self, file: &str, old: &str, new: &str) {
         self.edit(file, |text| {
             assert!(text.contains(old), "{file} lacks {old}");
@@ -95,7 +103,12 @@ fn a_new_project_runs_on_three_nodes_and_keeps_its_data_through_every_saved_chan
         });
     });
     assert_eq!(call(&["ERASE", "other"]).ok().text(), "0");
-    until_said(&mut dev, "unlucky", || drop(call(&["VISIT", "home", "13"]).assert_exit(7)));
+    until_said(&mut dev, "\n  | unlucky", || drop(call(&["VISIT", "home", "13"]).assert_exit(7)));
+    dev.type_line("help erase; :rollback; FORGET other => 0; help get");
+    wait_for("the old engine", || dev.stdout_text().contains("get KEY -- print").then_some(()));
+    assert!(dev.stdout_text().contains("\nERASE -- FORGET page [page ...] -- removes"), "{}", dev.stdout_text());
+    assert_eq!(dev.stderr_text().matches("unlucky").count(), 1, "{}", dev.stderr_text());
+    until_said(&mut dev, "is live after", || project.edit(LIB, |text| text + "\n"));
 
     let said = until_said(&mut dev, "keeps running; save", || project.replace(LIB, "count != 13", "count != missing"));
     assert!(said.contains("cannot find value `missing`"), "{said}");
@@ -105,7 +118,10 @@ fn a_new_project_runs_on_three_nodes_and_keeps_its_data_through_every_saved_chan
     assert!(said.contains("shop/2") && said.contains("--reset"), "{said}");
     assert_eq!(call(&["VISITS", "home"]).ok().text(), "6");
     let engines = project.run(&["-c", "dev", "engine", "list", "-o", "json"]).ok().document();
-    assert_eq!(engines["engines"].as_array().map(Vec::len), Some(1), "{engines}");
+    assert_eq!(engines["engines"].as_array().map(Vec::len), Some(2), "{engines}");
+    project.run(&["-c", "dev", "engine", "rollback"]).ok();
+    assert_eq!(call(&["FORGET", "other"]).ok().text(), "0");
+    project.run(&["-c", "dev", "engine", "rollback"]).assert_exit(7);
     dev.interrupt();
     dev.finish().ok();
     assert!(redis.try_call(["PING"]).is_err(), "the nodes have ended");
@@ -115,16 +131,27 @@ fn a_new_project_runs_on_three_nodes_and_keeps_its_data_through_every_saved_chan
     fs::remove_dir_all(project.folder.join(".outboard/sdk")).expect("the SDK was unpacked");
     project.run(&["engine", "dev", "--exec", "VISIT home 13 => 19"]).ok();
     project.run(&["engine", "dev", "--reset", "--exec", "VISITS home => (nil)"]).ok();
-    let built = project.run(&["engine", "build", "-o", "json"]).ok().document();
+    project.edit(LIB, |text| text.replace("erase", "reset"));
+    let built = project.run(&["engine", "build", "-o", "json"]).ok().assert_stderr(["WARNING", "RESET"]).document();
+    assert_eq!(built["warnings"].as_array().map(Vec::len), Some(1), "{built}");
     let bytes = fs::metadata(project.folder.join("target/engine.wasm")).expect("it was built").len();
     assert_eq!((&built["path"], &built["engine"]["bytes"]), (&"target/engine.wasm".into(), &bytes.into()));
-    project.edit(LIB, |text| text.replace("erase", "forget"));
+    project.edit(LIB, |text| text.replace("reset", "forget"));
     project.run(&["engine", "test", "--scripts-only"]).ok();
+    project.count_in_table(0).assert_exit(7).assert_stderr(["TOTALS = Table::new(0) at src/lib.rs:", "table PAGES"]);
 }
 
 #[test]
-fn a_project_that_extends_kv_passes_its_script() {
-    Project::new("counter", &["--extends", "kv"]).run(&["engine", "test", "--scripts-only"]).ok();
+fn a_project_that_extends_kv_passes_its_script_and_is_told_about_undeclared_tables() {
+    let project = Project::new("counter", &["--extends", "kv"]);
+    let script = project.folder.join("tests/commands.txt");
+    let text = format!("\u{feff}{}", fs::read_to_string(&script).expect("it exists").replace('\n', "\r\n"));
+    fs::write(&script, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()).expect("it is written");
+    let tested = project.run(&["engine", "test", "--scripts-only"]).ok();
+    assert!(!tested.stderr.contains("warning"), "{tested}");
+    project.count_in_table(1).ok().assert_stderr(["is not declared", "tables: { TOTALS: Table<i64> = 1 }"]);
+    project.replace("src/lib.rs", "Table::new(1)", "Table::new(0)");
+    project.run(&["engine", "build"]).assert_exit(7).assert_stderr(["TOTALS = Table::new(0)", "table LAST_VISITS"]);
 }
 
 /// Optimizing and compiling all of `redis` would take minutes, so this runs natively.

@@ -19,5 +19,6 @@ export const more = [
   },
   { help: "STAMPED -- whether FILL has run.", read: (store) => store.get(1, "time") !== undefined },
   { help: "KINDS text -- a reply of each kind.", read: (_, text) => [text, null, true, 1.5, { field: -1 }] },
+  { help: "WHO -- the caller.", read: (store) => store.caller() },
   { help: "BROKEN -- throws.", write: () => null.length },
 ];

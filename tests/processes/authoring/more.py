@@ -37,6 +37,12 @@ def kinds(store: View, text: str) -> Reply:
     return [text, None, True, 1.5, {"field": -1}]
 
 
+@engine.read
+def who(store: View) -> str | None:
+    """WHO -- the caller."""
+    return store.caller()
+
+
 @engine.write
 def broken(store: Store) -> int:
     """BROKEN -- throws."""

@@ -59,16 +59,63 @@ fn outside_compose_gives_three_nodes_with_a_password_that_are_healthy_only_with_
     for (count, (name, node)) in (1..).zip(names.iter().zip(&nodes)) {
         let ports = words(&node.definition["ports"]);
         assert!(ports.iter().all(|port| port.starts_with("127.0.0.1:")), "other machines reach {ports:?}");
-        let published = ports.iter().find_map(|port| port.strip_suffix(":6379")).expect("Redis is published");
-        assert_eq!(node.definition["environment"]["OUTBOARD_REDIS_ADVERTISE"], published);
         assert!(redis("", &format!("-h {name} incr visits")).starts_with("NOAUTH"));
         assert_eq!(redis(&login, &format!("-h {name} incr visits")), count.to_string());
     }
+
+    // Where a client on the host, or in another container, arrives if it connects to `HOST:PORT`.
+    let from_host = |address: &str| {
+        names.iter().zip(&nodes).find_map(|(name, node)| {
+            let ports = words(&node.definition["ports"]);
+            ports.iter().find_map(|port| Some(format!("-h {name} -p {}", port.strip_prefix(&format!("{address}:"))?)))
+        })
+    };
+    let from_container = |address: &str| {
+        let (host, port) = address.split_once(':')?;
+        names.contains(&host).then(|| format!("-h {host} -p {port}"))
+    };
+    let check = |sentinel: &str, route: &dyn Fn(&str) -> Option<String>| {
+        let ask = |address: &str, line: &str| {
+            let arrival = route(address).unwrap_or_else(|| panic!("a client of {sentinel} cannot reach {address}"));
+            redis(&login, &format!("{arrival} {line}"))
+        };
+        let master = wait_for("a master", || {
+            let named = ask(sentinel, "sentinel get-master-addr-by-name mymaster");
+            named.split_once('\n').map(|(host, port)| format!("{host}:{port}"))
+        });
+        assert_eq!(ask(&master, "get visits"), "3");
+        let others = wait_for("the other Sentinels", || {
+            let listed = ask(sentinel, "sentinel sentinels mymaster");
+            let lines: Vec<&str> = listed.lines().collect();
+            let others = lines.windows(4).filter(|it| it[0] == "ip").map(|it| format!("{}:{}", it[1], it[3]));
+            Some(others.collect::<Vec<_>>()).filter(|others| others.len() == 2)
+        });
+        let role = |address: &str| ask(address, "role").lines().next().map(str::to_owned);
+        others.iter().for_each(|other| assert_eq!(role(other), role(sentinel), "{other}"));
+    };
+    check("127.0.0.1:6381", &from_host);
+    check("127.0.0.1:26382", &from_host);
+    check("n2:6379", &from_container);
+    check("n3:26379", &from_container);
 
     // A second `up` runs `init` again.
     init.start().finish().ok();
     assert!(login.ends_with(&password()));
     assert_eq!(nodes[0].container.exec("outboard get visits").ok().text(), "3");
-    drop(others);
+
+    // A node that has lost its directory founds no cluster, and one command replaces it.
+    let [second, third] = others;
+    drop(third);
+    std::fs::remove_dir_all(network.path("data/cluster/n3")).expect("the directory exists");
+    nodes[2].start().finish().assert_exit(6).assert_stderr(["OB6006"]);
+    nodes[1].container.exec("outboard member replace n3 --out /data/cluster/n3").ok();
+    let third = nodes[2].start();
+    wait_for("the new node", || nodes[2].is_healthy().then_some(()));
+    assert_eq!(redis(&login, "-h n3 get visits"), "3");
+
+    drop([second, third]);
     wait_for("the last node to be unhealthy", || (!nodes[0].is_healthy()).then_some(()));
+    drop(first);
+    std::fs::remove_dir_all(network.path("data/cluster")).expect("the directory exists");
+    init.start().finish().assert_exit(6).assert_stderr(["a cluster has run here"]);
 }

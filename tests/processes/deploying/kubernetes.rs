@@ -35,7 +35,7 @@ impl Kubernetes {
             self.reconcile();
             (!running.is_running()).then_some(())
         });
-        running.finish().ok()
+        running.finish()
     }
 
     fn set(&self) -> &Value {
@@ -169,10 +169,10 @@ impl Kubernetes {
 
 #[test]
 #[ignore = "needs outside programs"]
-fn outside_a_cluster_in_kubernetes_serves_redis_and_survives_new_pods_and_a_lost_volume() {
+fn outside_a_cluster_in_kubernetes_serves_redis_and_survives_new_pods_and_lost_volumes() {
     let network = container::network(&["curl", "redis-cli"]);
     let mut cluster = Kubernetes { pods: BTreeMap::new(), objects: Vec::new(), network };
-    let printed = cluster.up().to_string();
+    let printed = cluster.up().ok().to_string();
     cluster.wait_until_healthy();
     for kind in ["startupProbe", "livenessProbe"] {
         assert!(cluster.pods.keys().all(|pod| cluster.probe(pod, kind)), "{kind}");
@@ -192,6 +192,10 @@ fn outside_a_cluster_in_kubernetes_serves_redis_and_survives_new_pods_and_a_lost
     wait_for("Sentinel to name a pod", || {
         cluster.redis("sentinel get-master-addr-by-name mymaster").ends_with(".outboard.shop.svc\n6379").then_some(())
     });
+    wait_for("the Sentinel ports of the other pods", || {
+        let listed = cluster.redis("-p 26379 sentinel sentinels mymaster");
+        (listed.matches(".outboard.shop.svc\nport\n26379\n").count() == 2).then_some(())
+    });
 
     // All pods come back with other addresses.
     for pod in ["outboard-0", "outboard-1", "outboard-2"] {
@@ -204,10 +208,19 @@ fn outside_a_cluster_in_kubernetes_serves_redis_and_survives_new_pods_and_a_lost
     std::fs::remove_dir_all(cluster.network.path("data-outboard-0")).expect("the volume can be deleted");
     cluster.reconcile();
     wait_for_log(&mut cluster.pods.get_mut("outboard-0").expect("it is back").process, "waiting for kubernetes-up");
-    assert!(cluster.up().text().contains("outboard-0 has lost its volume"));
+    assert!(cluster.up().ok().text().contains("outboard-0 has lost its volume"));
     cluster.wait_until_healthy();
     assert_eq!(read(secret.join("password")), password);
     assert_eq!(cluster.redis("incr visits"), "3");
     let local = "outboard get visits -e 127.0.0.1:4410 --consistency follower";
     assert_eq!(cluster.pods["outboard-0"].container.exec(local).ok().text(), "3");
+
+    // The loss of all volumes leads to no empty cluster with the same password.
+    for pod in ["outboard-0", "outboard-1", "outboard-2"] {
+        cluster.delete_pod(pod);
+        std::fs::remove_dir_all(cluster.network.path(&format!("data-{pod}"))).expect("the volume can be deleted");
+    }
+    cluster.reconcile();
+    cluster.up().assert_exit(1).assert_stderr(["all volumes are empty", "delete configmap outboard-cluster"]);
+    assert!(!cluster.network.path("data-outboard-0/node").exists());
 }

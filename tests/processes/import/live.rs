@@ -125,4 +125,10 @@ fn outside_a_server_with_tls_is_imported_only_if_its_certificate_is_trusted() {
     assert_eq!(cluster.run(["get", "a"]).ok().text(), "1");
     assert_eq!(import("127.0.0.1", &[&identity[..], &["--from-ca", &ca]].concat(), &other), Ok(()));
     assert_eq!(import("localhost", &[&identity[..], &["--from-ca", &certificate]].concat(), &other), Ok(()));
+
+    server.run("CONFIG SET tls-protocols TLSv1.2; SET a 2");
+    assert!(import("127.0.0.1", &identity, &other).expect_err("another authority").contains("--from-ca"));
+    assert!(import("127.0.0.1", &[], &ca).expect_err("no certificate").contains("--from-cert"));
+    assert_eq!(import("127.0.0.1", &identity, &ca), Ok(()));
+    assert_eq!(cluster.run(["get", "a"]).ok().text(), "2");
 }

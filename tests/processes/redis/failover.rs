@@ -2,7 +2,7 @@
 //! programs are in `tests/clients/`, and the README.md there describes them.
 
 use super::engine;
-use super::finding::{wait_for_master, wait_for_members};
+use super::finding::{wait_for_master, wait_for_members, without};
 use super::installation::{self, Client};
 use super::libraries::wait_for_acknowledged;
 use crate::OUTBOARD;
@@ -37,6 +37,30 @@ fn outside_ioredis_keeps_writing_through_sentinel() {
 fn outside_ioredis_keeps_writing_in_cluster_mode() {
     let node = installation::node();
     test_failover(one_shard(), &node, &["failover.mjs"], "cluster");
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_the_subscriber_of_node_redis_moves_to_each_new_master() {
+    let node = installation::node();
+    let mut cluster = sentinels();
+    wait_for_members(&cluster, &cluster.all());
+    let leader = wait_for_master(&cluster, &cluster.all());
+    // The library asks its first Sentinel, and would also notice if that one failed.
+    let (sentinel, last) = (without(&cluster, leader)[0], without(&cluster, leader)[1]);
+    let addresses = [sentinel, last, leader].map(|n| cluster.redis(n).to_string().into());
+    let arguments = [node.folder.join("subscriber.mjs").into_os_string(), "sentinel".into()];
+    let mut subscriber = Program::new(&node.program, cluster.folder()).spawn(arguments.into_iter().chain(addresses));
+    let mut wait_for_message = |cluster: &Cluster, text: &str| {
+        wait_for(&format!("the message {text}"), || {
+            assert!(subscriber.is_running(), "{}", subscriber.stderr_text());
+            cluster.redis_client(sentinel).call(["PUBLISH", "news", text]);
+            subscriber.stdout_text().contains(text).then_some(())
+        });
+    };
+    wait_for_message(&cluster, "before");
+    cluster.kill(leader);
+    wait_for_message(&cluster, "after");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::OUTBOARD;
 use outboard_tests::{Cluster, LinkConditions, Program, Redis, Reply, free_addresses, wait_for};
 use std::collections::{BTreeMap, BTreeSet};
 
-fn text(reply: &Reply) -> String {
+pub(super) fn text(reply: &Reply) -> String {
     match reply {
         Reply::Bulk(bytes) => String::from_utf8_lossy(bytes).into_owned(),
         Reply::Integer(number) => number.to_string(),
@@ -17,12 +17,12 @@ fn text(reply: &Reply) -> String {
     }
 }
 
-fn items(reply: Reply) -> Vec<Reply> {
+pub(super) fn items(reply: Reply) -> Vec<Reply> {
     let Reply::Array(items) = reply else { panic!("expected an array, got {reply:?}") };
     items
 }
 
-fn map(reply: Reply) -> BTreeMap<String, String> {
+pub(super) fn map(reply: Reply) -> BTreeMap<String, String> {
     items(reply).chunks(2).map(|pair| (text(&pair[0]), text(&pair[1]))).collect()
 }
 
@@ -32,7 +32,7 @@ fn connect(cluster: &Cluster, n: usize) -> Redis {
 }
 
 /// Returns the address of a node as Sentinel writes it.
-fn address(cluster: &Cluster, n: usize) -> String {
+pub(super) fn address(cluster: &Cluster, n: usize) -> String {
     cluster.redis(n).to_string().replace(':', " ")
 }
 
@@ -61,7 +61,7 @@ pub(super) fn wait_for_master(cluster: &Cluster, nodes: &[usize]) -> usize {
     })
 }
 
-fn without(cluster: &Cluster, n: usize) -> Vec<usize> {
+pub(super) fn without(cluster: &Cluster, n: usize) -> Vec<usize> {
     cluster.all().into_iter().filter(|other| *other != n).collect()
 }
 

@@ -6,11 +6,15 @@
 //! - `any_node.rs`: every node serves clients in the same way, also without a leader.
 //! - `transactions.rs`: MULTI and WATCH across nodes.
 //! - `subscriptions.rs`, `tracking.rs`: publish and subscribe, and clients with a cache.
+//! - `subscriber_counts.rs`: scripts that act on the reply of PUBLISH, as those of Redisson do.
 //! - `engine.rs`, `blocking.rs`: the engine `redis`, and its commands that wait.
 //! - `transfer.rs`: exports, imports and other commands of the program with all types.
 //! - `listeners.rs`: passwords, TLS, and listeners that would be open to everyone.
 //! - `users.rs`: users that only read, and the reloading of users and certificates.
+//! - `patterns.rs`: applications that share a cluster, each within its key patterns.
+//! - `callers.rs`, `command_rules.rs`: commands know their callers, and users are limited to some.
 //! - `finding.rs`: Sentinel and cluster mode while members fail, move and leave.
+//! - `sentinels.rs`: what libraries, also those for Java and .NET, send to their Sentinels.
 //! - `foreign_protocols.rs`: clients that violate the protocol.
 //! - `many_connections.rs`: thousands of connections.
 //! - `libraries.rs`: three client libraries while the leader fails.
@@ -21,11 +25,14 @@
 //! - `limits.rs`, `long_commands.rs`, `long_values.rs`: the limits of a command, and commands and
 //!   values that come near them.
 //! - `pops.rs`: large replies while the leader is killed.
+//! - `scripts_of_releases.rs`: what scripts for earlier releases expect of the program.
 //! - `rolling.rs`: a queue during an upgrade from a released program.
 
 mod any_node;
 mod backlogs;
 mod blocking;
+mod callers;
+mod command_rules;
 pub(crate) mod engine;
 mod failover;
 mod finding;
@@ -37,9 +44,13 @@ mod listeners;
 mod long_commands;
 mod long_values;
 mod many_connections;
+mod patterns;
 mod pops;
 mod programs;
 mod rolling;
+mod scripts_of_releases;
+mod sentinels;
+mod subscriber_counts;
 mod subscriptions;
 mod tools;
 mod tracking;

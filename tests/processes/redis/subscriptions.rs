@@ -10,7 +10,7 @@ fn texts(parts: &[&str]) -> Reply {
 }
 
 /// Subscribes and reads the confirmations.
-fn subscriber(cluster: &Cluster, node: usize, command: &str, names: &[&str]) -> Redis {
+pub(super) fn subscriber(cluster: &Cluster, node: usize, command: &str, names: &[&str]) -> Redis {
     let mut client = cluster.redis_client(node);
     client.send(&encode([&[command], names].concat())).expect("the node is reachable");
     for (count, name) in (1..).zip(names) {

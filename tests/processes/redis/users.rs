@@ -10,11 +10,11 @@ fn user_line(cluster: &Cluster, name: &str, password: &str, role: &str) -> Strin
     format!("{}\n", made.text())
 }
 
-fn write_users(cluster: &Cluster, text: &str) {
+pub(super) fn write_users(cluster: &Cluster, text: &str) {
     fs::write(cluster.folder().join("users"), text).expect("the file can be written");
 }
 
-fn start_with_users(cluster: Cluster, text: &str) -> Cluster {
+pub(super) fn start_with_users(cluster: Cluster, text: &str) -> Cluster {
     write_users(&cluster, text);
     let users = cluster.folder().join("users");
     cluster.with_redis().with_arguments(["--redis-users".as_ref(), users.as_os_str()]).started()
@@ -26,7 +26,7 @@ fn log_in(cluster: &Cluster, name: &str, password: &str) -> Option<Redis> {
 }
 
 /// Sends SIGHUP, and waits until the node logs `text` once more.
-fn reload(cluster: &Cluster, text: &str) {
+pub(super) fn reload(cluster: &Cluster, text: &str) {
     let before = cluster.log(1).matches(text).count();
     cluster.hang_up(1);
     wait_for(text, || (cluster.log(1).matches(text).count() > before).then_some(()));

@@ -1,6 +1,7 @@
 //! What was written against a release keeps working. `tests/fixtures/releases/README.md` describes
 //! the fixtures.
 
+mod engine_sources;
 mod interface;
 mod programs;
 mod protocol_1;
@@ -21,4 +22,9 @@ pub(crate) fn built_redis(release: &str) -> Vec<u8> {
     let mut component = Vec::new();
     flate2::read::GzDecoder::new(file).read_to_end(&mut component).expect("the fixture is intact");
     component
+}
+
+/// Returns the engine `kv-basic` that a release has built.
+pub(crate) fn built_kv_basic(release: &str) -> Vec<u8> {
+    std::fs::read(fixture(release, "kv-basic.wasm")).expect("the fixture exists")
 }

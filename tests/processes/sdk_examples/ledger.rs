@@ -56,13 +56,13 @@ fn each_command_costs_at_most_30_percent_more_fuel_than_on_raw_tables() {
 #[test]
 fn a_changed_type_is_refused_and_the_second_layout_passes_all_checks() {
     let examples = Examples::new();
-    let swapped = examples.folder.path().join("swapped.rs");
+    let renamed = examples.folder.path().join("renamed.rs");
     let source = std::fs::read_to_string(super::root().join(SOURCE)).expect("the example");
-    let source = source.replace("    balance: i64,\n    overdraft: u32,", "    overdraft: u32,\n    balance: i64,");
-    std::fs::write(&swapped, source).expect("the file can be written");
-    let [first, swapped, second] = &examples.build([
+    let source = source.replace("overdraft", "credit");
+    std::fs::write(&renamed, source).expect("the file can be written");
+    let [first, renamed, second] = &examples.build([
         ("ledger", SOURCE),
-        ("swapped_ledger", swapped.to_str().expect("a plain path")),
+        ("renamed_ledger", renamed.to_str().expect("a plain path")),
         ("ledger_2", "engines/examples/ledger-2/src/lib.rs"),
     ]);
     let cluster = Cluster::start_with(OUTBOARD, 1, first);
@@ -71,8 +71,8 @@ fn a_changed_type_is_refused_and_the_second_layout_passes_all_checks() {
         call(line).ok();
     }
 
-    let refused = cluster.run(["engine", "upgrade", swapped]);
-    refused.assert_exit(7).assert_stderr(["the records of ACCOUNTS (table 0) were written with other fields"]);
+    let refused = cluster.run(["engine", "upgrade", renamed]);
+    refused.assert_exit(7).assert_stderr(["ACCOUNTS has records, but its field overdraft is gone, and credit is new"]);
 
     under_load(&cluster, &[&["TRANSFER", "bank", "giro", "1"]], || {
         passes(&cluster, second);

@@ -204,7 +204,8 @@ impl Simulation<'_> {
             | HaltKind::Machine
             | HaltKind::NewerFormat
             | HaltKind::Removed
-            | HaltKind::TooLittleMemory => false,
+            | HaltKind::TooLittleMemory
+            | HaltKind::Fenced => false,
         };
         if !explained {
             return violation("halts", format!("{} halts although no fault explains it: {}", node.id, halt.reason));

@@ -127,6 +127,7 @@ impl Simulation<'_> {
             | PeerMessage::Program(_)
             | PeerMessage::Capacity(_)
             | PeerMessage::StillWorking { .. }
+            | PeerMessage::Ports(_)
             | PeerMessage::Listener(_) => Ok(()),
         }
     }

@@ -1,21 +1,19 @@
 //! Queues of jobs. A worker takes a job for the time of a lease, and waits if there is none. A job
 //! that is not done when its lease ends goes to another worker, so each one runs at least once.
 
-use outboard_sdk::{
-    Counter, Error, Key, Options, ReadAccess, Reply, Result, Row, Rows, Store, Value, View, Wait, command,
-};
+use outboard_sdk::{Counter, Error, Key, Options, Reply, Result, Row, Rows, Store, Value, Wait, command};
 
 outboard_sdk::engine! {
     name: "job-queue",
-    version: "1.0.0",
-    layout: "job-queue/1",
+    version: "2.0.0",
+    layout: "job-queue/2",
     tables: {
         JOBS: Rows<Job> = 0,
         /// A table of their own, so that a lease does not write a large payload again.
         PAYLOADS: Rows<Payload> = 1,
         JOB_IDS: Counter = 2,
     },
-    commands: [push, take, renew, done, housekeeping, housekeeping_due],
+    commands: [push, take, renew, done, wake],
 }
 
 #[derive(Row)]
@@ -29,14 +27,13 @@ struct Job {
     attempt: u64,
     /// When a worker can take the job: at the end of its delay or of its lease.
     due_ms: u64,
-    /// When waiting workers have to be woken. Jobs without such a time are not in the index.
-    #[index]
-    wake_ms: Option<u64>,
 }
 
 impl Job {
-    fn postpone(&mut self, until_ms: u64) {
-        (self.due_ms, self.wake_ms) = (until_ms, Some(until_ms));
+    /// The job's timer is named after its id, so a new one replaces the last.
+    fn postpone(&mut self, store: &mut Store, by_ms: u32) -> Result<()> {
+        self.due_ms = store.now_ms() + u64::from(by_ms);
+        store.schedule_as(self.id, self.due_ms, ("WAKE", &self.queue))
     }
 }
 
@@ -55,8 +52,6 @@ struct Lease {
 }
 
 const LEASE_LOST: Error = Error::constant("LOST the job is done, or another worker has taken it");
-/// Other commands wait during housekeeping, so it handles only so many jobs at a time.
-const WAKES_MAX: usize = 100;
 
 #[derive(Options)]
 struct PushOptions {
@@ -68,19 +63,22 @@ struct PushOptions {
 #[command(write)]
 fn push(store: &mut Store, queue: Key, payload: Value, options: PushOptions) -> Result<u64> {
     let id = JOB_IDS.next(store);
-    let mut job = Job { queue, id, attempt: 0, due_ms: store.now_ms(), wake_ms: None };
+    let mut job = Job { queue, id, attempt: 0, due_ms: store.now_ms() };
     match options.delay_ms {
-        Some(delay_ms) => job.postpone(store.now_ms() + u64::from(delay_ms)),
-        None => wake_workers(store, &job.queue),
+        Some(delay_ms) => job.postpone(store, delay_ms)?,
+        None => wake(store, job.queue.clone())?,
     }
     JOBS.insert(store, &job)?;
     PAYLOADS.put(store, &Payload { id, payload })?;
     Ok(id)
 }
 
-/// Workers try in the order of their arrival, until one finds nothing.
-fn wake_workers(store: &mut Store, queue: &Key) {
-    store.wake(queue, u64::MAX);
+/// WAKE queue -- lets waiting workers try in the order of their arrival, until one finds nothing. A
+/// timer runs it when a job becomes due.
+#[command(write)]
+fn wake(store: &mut Store, queue: Key) -> Result<()> {
+    store.wake(&queue, u64::MAX);
+    Ok(())
 }
 
 #[derive(Options)]
@@ -101,7 +99,7 @@ fn take(store: &mut Store, queue: Key, options: TakeOptions) -> Result<Option<Le
         return Ok(None);
     };
     job.attempt += 1;
-    job.postpone(store.now_ms() + u64::from(options.lease_ms));
+    job.postpone(store, options.lease_ms)?;
     JOBS.put(store, &job)?;
     let Payload { id, payload } = PAYLOADS.get(store, job.id).expect("every job has a payload");
     Ok(Some(Lease { id, attempt: job.attempt, payload }))
@@ -111,7 +109,7 @@ fn take(store: &mut Store, queue: Key, options: TakeOptions) -> Result<Option<Le
 #[command(write)]
 fn renew(store: &mut Store, queue: Key, id: u64, attempt: u64, lease_ms: u32) -> Result<()> {
     let mut job = leased(store, &queue, id, attempt)?;
-    job.postpone(store.now_ms() + u64::from(lease_ms));
+    job.postpone(store, lease_ms)?;
     JOBS.put(store, &job)
 }
 
@@ -121,26 +119,10 @@ fn done(store: &mut Store, queue: Key, id: u64, attempt: u64) -> Result<()> {
     leased(store, &queue, id, attempt)?;
     JOBS.remove(store, (queue, id));
     PAYLOADS.remove(store, id);
+    store.cancel_timer(id);
     Ok(())
 }
 
 fn leased(store: &Store, queue: &Key, id: u64, attempt: u64) -> Result<Job> {
     JOBS.get(store, (queue, id)).filter(|job| job.attempt == attempt && attempt > 0).ok_or(LEASE_LOST)
-}
-
-/// HOUSEKEEPING -- wakes workers for jobs that have become due. The leader runs it.
-#[command(write)]
-fn housekeeping(store: &mut Store) -> Result<Option<u64>> {
-    let due: Vec<Job> = JOBS.by_wake_ms(store, ..=store.now_ms()).take(WAKES_MAX).collect();
-    for job in due {
-        wake_workers(store, &job.queue);
-        JOBS.put(store, &Job { wake_ms: None, ..job })?;
-    }
-    housekeeping_due(&store.view())
-}
-
-/// HOUSEKEEPING-DUE -- when the next delay or lease ends, or nil. The leader runs it.
-#[command(read, name = "HOUSEKEEPING-DUE")]
-fn housekeeping_due(store: &View) -> Result<Option<u64>> {
-    Ok(JOBS.by_wake_ms(store, ..).first().and_then(|job| job.wake_ms))
 }

@@ -32,7 +32,6 @@ fn a_job_belongs_to_one_worker_until_its_lease_ends() {
         DONE mail 1 2        => OK
         .wait 60000
         TAKE mail            => (nil)
-        HOUSEKEEPING-DUE     => (nil)
     "#;
     let engine = run_script(&job_queue::ENGINE, script);
     assert_eq!(engine.tables().records().count(), 1, "only the counter is left");
@@ -55,12 +54,9 @@ fn workers_wait_until_a_job_is_due() {
     run_scripts(&job_queue::ENGINE, "tests");
 }
 
+/// The jobs of that layout have no timers, so their workers would wait forever.
 #[test]
-fn housekeeping_handles_a_bounded_number_of_jobs() {
-    let mut engine = run_script(&job_queue::ENGINE, ".repeat 150 PUSH mail soon DELAY 0");
-    let wakes = |()| {
-        engine.run("HOUSEKEEPING");
-        engine.tables().effects().wakes.len()
-    };
-    assert_eq!([(); 3].map(wakes), [100, 50, 0]);
+fn the_tables_of_the_first_layout_are_refused() {
+    let first = outboard_sdk::Layout { name: "job-queue", number: 1 };
+    assert!(!job_queue::ENGINE.can_use(first) && job_queue::ENGINE.conversions.is_empty());
 }

@@ -16,11 +16,12 @@ outboard_sdk::engine! {
     name: "rate-limiter",
     version: "0.1.0",
     extends: redis::ENGINE,
+    tables: {
+        /// Name -> rule.
+        RULES: Table<Rule> = 0,
+    },
     commands: [define, show, remove, take],
 }
-
-/// Name -> rule.
-const RULES: Table<Rule> = Table::new(0);
 
 const NO_RULE: Error = Error::constant("ERR no such rule; create it with RATE DEFINE");
 const NS_PER_MS: u64 = 1_000_000;

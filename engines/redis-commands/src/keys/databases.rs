@@ -1,10 +1,12 @@
-//! Commands on whole databases. They take the same time for any number of keys.
+//! Commands on whole databases. Without key patterns, their time is bounded, whatever the number of
+//! keys.
 
 use outboard_sdk::args::parse_i64;
 use outboard_sdk::{Args, Command, Error, ReadAccess, Result, Store, Value, command, commands};
 
 use crate::keyspace::{DATABASES, DatabaseTables};
 use crate::numbers::integer;
+use crate::patterns;
 use crate::rest::Rest;
 
 pub(super) const COMMANDS: &[Command] = commands![flushdb, flushall, swapdb];
@@ -29,7 +31,7 @@ fn has_keys(store: &Store, database: u32) -> bool {
 #[command(write)]
 fn flushdb(store: &mut Store, mode: Rest<0>) -> Result<()> {
     check_mode(mode.0)?;
-    flush(store);
+    flush(store, &mut Listing::new());
     Ok(())
 }
 
@@ -37,7 +39,8 @@ fn flushdb(store: &mut Store, mode: Rest<0>) -> Result<()> {
 #[command(write)]
 fn flushall(store: &mut Store, mode: Rest<0>) -> Result<()> {
     check_mode(mode.0)?;
-    (0..DATABASES).for_each(|database| flush(&mut store.select(database)));
+    let listing = &mut Listing::new();
+    (0..DATABASES).for_each(|database| flush(&mut store.select(database), listing));
     Ok(())
 }
 
@@ -49,9 +52,42 @@ fn check_mode(mut args: Args) -> Result<()> {
     }
 }
 
-fn flush(store: &mut Store) {
+/// How many keys a flush can still name for clients that follow the changes, and their size in
+/// bytes.
+struct Listing {
+    keys: u64,
+    bytes: usize,
+}
+
+impl Listing {
+    /// As many keys as `kv` can flush. With what the node adds to each, they are within the 4 MiB
+    /// that it keeps of an entry's changes.
+    fn new() -> Listing {
+        Listing { keys: 15_000, bytes: 1 << 20 }
+    }
+
+    /// Reports all keys of the selected database, or none if there are too many.
+    fn report(&mut self, store: &mut Store) {
+        let table = DatabaseTables::of(store.context().database).keys;
+        let count = store.view().count(table);
+        if count > self.keys {
+            return;
+        }
+        let (keys, next) = store.view().list_keys(table, 0, count as u32);
+        let bytes = keys.iter().map(Vec::len).sum();
+        if next.is_none() && bytes <= self.bytes {
+            keys.iter().for_each(|key| store.notify("flushed", key));
+        }
+        (self.keys, self.bytes) = (self.keys - count, self.bytes.saturating_sub(bytes));
+    }
+}
+
+fn flush(store: &mut Store, listing: &mut Listing) {
     let database = store.context().database;
-    if has_keys(store, database) {
+    if patterns::are_set() {
+        patterns::databases::flush(store);
+    } else if has_keys(store, database) {
+        listing.report(store);
         DatabaseTables::of(database).all().into_iter().for_each(|table| store.clear(table));
         store.notify_all();
     }
@@ -60,6 +96,7 @@ fn flush(store: &mut Store) {
 /// SWAPDB index1 index2 -- exchanges the keys of two databases.
 #[command(write)]
 fn swapdb(store: &mut Store, one: Value, other: Value) -> Result<()> {
+    patterns::refuse("SWAPDB")?;
     let parse = |text: &[u8]| i32::try_from(parse_i64(text)?).ok();
     let one = parse(&one).ok_or(Error::constant("ERR invalid first DB index"))?;
     let other = parse(&other).ok_or(Error::constant("ERR invalid second DB index"))?;

@@ -6,15 +6,17 @@ mod object;
 
 use std::cell::LazyCell;
 
+use kv_commands::ExpiredBacklog;
 use outboard_sdk::glob::Glob;
 use outboard_sdk::reply::LongArray;
 use outboard_sdk::{
-    Command, Error, Key, OneOrMore, Random, Result, SimpleString, Store, Value, View, command, commands,
+    Command, Error, Key, OneOrMore, Pair, Random, Result, SimpleString, Store, Value, View, command, commands,
     concat_commands,
 };
 
 use crate::elements::Cursor;
 use crate::keyspace::{self, Database, DatabaseTables, Record};
+use crate::patterns;
 use crate::rest::Rest;
 
 pub(crate) const COMMANDS: &[Command] = concat_commands![
@@ -78,6 +80,9 @@ fn r#type(store: &View, key: Key) -> Result<SimpleString> {
 /// DBSIZE -- how many keys there are, including expired keys that are not removed yet.
 #[command(read)]
 fn dbsize(store: &View) -> Result<u64> {
+    if patterns::are_set() {
+        return Ok(patterns::databases::records(*store, b"").count() as u64);
+    }
     Ok(store.count(keys_table(store)))
 }
 
@@ -85,8 +90,12 @@ fn dbsize(store: &View) -> Result<u64> {
 #[command(read)]
 fn keys(store: &View, pattern: Value) -> Result<LongArray> {
     let pattern = Glob::new(&pattern);
-    let records = store.prefixed(keys_table(store), pattern.literal_prefix()).filter(|(key, _)| pattern.matches(key));
-    Ok(records.filter_map(|(key, bytes)| Record::decode(bytes).is_live(store.now_ms()).then_some(key)).collect())
+    let found =
+        |(key, bytes): Pair| (pattern.matches(&key) && Record::decode(bytes).is_live(store.now_ms())).then_some(key);
+    if patterns::are_set() {
+        return Ok(patterns::databases::records(*store, pattern.literal_prefix()).filter_map(found).collect());
+    }
+    Ok(store.prefixed(keys_table(store), pattern.literal_prefix()).filter_map(found).collect())
 }
 
 /// SCAN cursor [MATCH pattern] [COUNT number] [TYPE type] -- a page of keys, and the cursor of the
@@ -109,24 +118,32 @@ fn scan(store: &View, cursor: Cursor, options: Rest<0>) -> Result<(String, LongA
     if cursor.0 >= POSITIONS {
         return Ok(("0".to_owned(), LongArray::default()));
     }
-    let (keys, next) = store.list_keys(keys_table(store), cursor.0, count.min(SCAN_COUNT_MAX) as u32);
+    let count = count.min(SCAN_COUNT_MAX) as u32;
+    let (keys, next) = if patterns::are_set() {
+        patterns::databases::list_keys(store, cursor.0, count)
+    } else {
+        store.list_keys(keys_table(store), cursor.0, count)
+    };
     let fits =
         |record: Record| kind.as_ref().is_none_or(|kind| kind.eq_ignore_ascii_case(record.kind.name().as_bytes()));
     let matching = keys.iter().filter(|key| pattern.as_ref().is_none_or(|pattern| pattern.matches(key)));
     let expired = LazyCell::new(|| keyspace::sweep::expired_keys(store, keys.len()));
     let needs_record = |key: &[u8]| kind.is_some() || expired.may_contain(key);
-    let found = matching.filter(|key| !needs_record(key) || keyspace::live(store, key).is_some_and(fits));
+    let found = matching.filter(|key| !needs_record(key) || keyspace::peek(store, key).is_some_and(fits));
     Ok((next.unwrap_or(0).to_string(), found.collect()))
 }
 
 /// RANDOMKEY -- a random key, or nil if there is none.
 #[command(read)]
 fn randomkey(store: &View) -> Result<Option<Vec<u8>>> {
+    if patterns::are_set() {
+        return Ok(patterns::databases::random_key(store));
+    }
     // The seed of a read changes only when something is written.
     let mut random = Random::new(store.random().next_u64() ^ store.now_ms());
     let mut position = random.below(POSITIONS);
     let mut unseen = store.count(keys_table(store));
-    let mut window = Vec::new();
+    let (mut window, mut tried) = (Vec::new(), 0);
     while unseen > 0 {
         let (keys, next) = store.list_keys(keys_table(store), position, SAMPLE_WINDOW);
         let new = unseen.min(keys.len() as u64);
@@ -138,8 +155,12 @@ fn randomkey(store: &View) -> Result<Option<Vec<u8>>> {
         }
         while !window.is_empty() {
             let key = window.swap_remove(random.below(window.len() as u64) as usize);
-            if keyspace::live(store, &key).is_some() {
+            tried += 1;
+            if keyspace::peek(store, &key).is_some() {
                 return Ok(Some(key));
+            } else if tried == ExpiredBacklog::TRIES {
+                let is_live = |_: &[u8], bytes| Record::decode(bytes).is_live(store.now_ms());
+                return Ok(keyspace::sweep::backlog(store).any_key(key, &mut random, is_live));
             }
         }
     }

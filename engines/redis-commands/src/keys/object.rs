@@ -73,7 +73,9 @@ fn object_help(_store: &View) -> Result<Vec<SimpleString>> {
 /// MEMORY HELP -- describes the subcommands of MEMORY.
 #[command(read, name = "MEMORY|HELP")]
 fn memory_help(_store: &View) -> Result<Vec<SimpleString>> {
-    Ok(help("MEMORY <subcommand> [<arg> ...]. Subcommands are:", MEMORY))
+    let mut lines = help("MEMORY <subcommand> [<arg> ...]. Subcommands are:", MEMORY);
+    lines.push(SimpleString("MEMORY STATS -- the memory of the node, which its Redis listener reports."));
+    Ok(lines)
 }
 
 fn help(title: &'static str, subcommands: &[Command]) -> Vec<SimpleString> {
@@ -91,7 +93,7 @@ fn usage(store: &View, key: Key, options: Rest<0>) -> Result<Option<u64>> {
         }
     }
     let bytes = |record: Record| KEY_BYTES + (key.len() + record.bytes().len()) as u64 + bytes_of_parts(&record);
-    Ok(keyspace::live(store, &key).map(bytes))
+    Ok(keyspace::peek(store, &key).map(bytes))
 }
 
 /// Estimates the size of a value's parts from its record alone.

@@ -11,6 +11,7 @@ pub(crate) mod sweep;
 use outboard_sdk::{Error, ReadAccess, Result, Store, View};
 
 use crate::codec::Reader;
+use crate::patterns;
 pub use layout::DATABASES;
 pub(crate) use layout::{
     DatabaseTables, FIRST_SHARED_TABLE, KEY_BYTES_MAX, Kind, RECORD_BYTES_MAX, Record, VALUE_BYTES_MAX, expiry_key,
@@ -38,8 +39,21 @@ pub(crate) fn check_value(value: &[u8]) -> Result<()> {
     if value.len() > VALUE_BYTES_MAX { Err(TOO_LONG) } else { Ok(()) }
 }
 
-/// Returns the record of a key, unless it has expired.
+/// Returns the record of a key that a client reads, unless it has expired. Counts a hit or a miss.
 pub(crate) fn live(store: &impl ReadAccess, key: &[u8]) -> Option<Record> {
+    if !patterns::admits(key) {
+        return None;
+    }
+    let view = store.view();
+    let keys = DatabaseTables::of(view.context().database).keys;
+    view.look_up(keys, key, |bytes| Some(Record::decode(bytes)).filter(|record| record.is_live(view.now_ms())))
+}
+
+/// Like [`live`], without counting the lookup.
+pub(crate) fn peek(store: &impl ReadAccess, key: &[u8]) -> Option<Record> {
+    if !patterns::admits(key) {
+        return None;
+    }
     let view = store.view();
     let record = Record::decode(view.get(DatabaseTables::of(view.context().database).keys, key)?);
     record.is_live(view.now_ms()).then_some(record)
@@ -48,8 +62,13 @@ pub(crate) fn live(store: &impl ReadAccess, key: &[u8]) -> Option<Record> {
 /// Returns the value of a key and its parts, or an error if it has another type.
 pub(crate) fn read<'a, C: Collection>(view: View<'a>, key: &[u8]) -> Result<Option<(C, Parts<'a>)>> {
     let Some(record) = live(&view, key) else { return Ok(None) };
+    Ok(Some((collection(&record)?, Parts::new(view, record.owner))))
+}
+
+/// Returns the value in a record, or an error if it has another type.
+pub(crate) fn collection<C: Collection>(record: &Record) -> Result<C> {
     record.expect(C::KIND)?;
-    Ok(Some((C::decode(&mut Reader(record.body())), Parts::new(view, record.owner))))
+    Ok(C::decode(&mut Reader(record.body())))
 }
 
 /// The selected database, for a command that writes.
@@ -130,6 +149,9 @@ impl<'a, 's> Database<'a, 's> {
 
     /// Looks up a key that the command does not create. Removes it if it has expired.
     pub(crate) fn find_existing<'k>(&mut self, key: &'k [u8]) -> Slot<'k> {
+        if !patterns::admits(key) {
+            return Slot { key, record: None };
+        }
         let mut slot = Slot { key, record: self.store.get(self.tables.keys, key).map(Record::decode) };
         if slot.record.as_ref().is_some_and(|record| !record.is_live(self.store.now_ms())) {
             self.remove(&mut slot);
@@ -142,8 +164,7 @@ impl<'a, 's> Database<'a, 's> {
     pub(crate) fn collection<'k, C: Collection>(&mut self, key: &'k [u8]) -> Result<Open<'k, C>> {
         let slot = self.find(key)?;
         let Some(record) = &slot.record else { return Ok(Open::replacing(slot)) };
-        record.expect(C::KIND)?;
-        let value = C::decode(&mut Reader(record.body()));
+        let value = collection(record)?;
         Ok(Open { value, owner: record.owner, expires_ms: record.expires_ms, slot })
     }
 

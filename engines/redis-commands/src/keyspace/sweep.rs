@@ -86,7 +86,7 @@ pub(super) fn on_expiry(store: &mut Store<'_>, expires_ms: u64) {
 /// more.
 pub(super) fn now_and_then(store: &mut Store<'_>) {
     if store.moment().seed.is_multiple_of(ONE_IN) && State::load(store).swept_index != store.moment().index {
-        sweep(store, RECORDS_PER_WRITE);
+        sweep(store, &mut Step { keys: RECORDS_PER_WRITE, parts: RECORDS_PER_WRITE });
     }
 }
 
@@ -99,15 +99,21 @@ pub(super) fn make_room(store: &mut Store<'_>, bytes: usize) {
     }
 }
 
-/// Removes up to `limit` expired keys of the selected database, the oldest first, and up to `limit`
-/// parts. Returns the larger of the two numbers.
-pub(crate) fn sweep(store: &mut Store<'_>, limit: u32) -> u32 {
+/// How many expired keys and how many parts a step may still remove.
+pub(crate) struct Step {
+    pub(crate) keys: u32,
+    pub(crate) parts: u32,
+}
+
+/// Removes expired keys of the selected database, the oldest first, and parts.
+pub(crate) fn sweep(store: &mut Store<'_>, left: &mut Step) {
     let mut state = State::load(store);
-    let removed = remove_expired(store, &mut state, limit).max(remove_garbage(store, &mut state, limit));
-    if removed > 0 {
+    let keys = remove_expired(store, &mut state, left.keys);
+    let parts = remove_garbage(store, &mut state, left.parts);
+    *left = Step { keys: left.keys.saturating_sub(keys), parts: left.parts.saturating_sub(parts) };
+    if keys + parts > 0 {
         State { swept_index: store.moment().index, ..state }.save(store);
     }
-    removed
 }
 
 /// The number of records that one search returns. Records may be long, and fuel pays for bytes.
@@ -186,6 +192,13 @@ pub(crate) fn due_ms(store: &impl ReadAccess) -> Option<u64> {
 /// this many keys.
 pub(crate) fn expired_keys(view: &View, page_keys: usize) -> kv_commands::ExpiredKeys {
     kv_commands::ExpiredKeys::read(view, tables(view).expiries, State::load(view).swept_ms, page_keys)
+}
+
+/// Returns the keys of the selected database, for a search among many that have expired.
+pub(crate) fn backlog<'a>(view: &View<'a>) -> kv_commands::ExpiredBacklog<'a> {
+    let DatabaseTables { keys: records, expiries, .. } = tables(view);
+    let (swept_ms, keys) = (State::load(view).swept_ms, view.count(records));
+    kv_commands::ExpiredBacklog { view: *view, records, expiries, swept_ms, keys }
 }
 
 /// Counts some expiries of the selected database from the cursor on, and returns the next cursor.

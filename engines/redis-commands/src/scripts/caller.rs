@@ -6,8 +6,10 @@
 use outboard_sdk::reply::encode;
 use outboard_sdk::{Command, Context, Error, HostTables, Moment, Protocol, Random, SimpleString, Store, View};
 
+use super::rules;
 use crate::keyspace::DATABASES;
 use crate::numbers::integer;
+use crate::patterns;
 
 /// The version of Redis that scripts see.
 pub(super) const REDIS_VERSION: &str = "7.2.4";
@@ -18,9 +20,9 @@ pub(super) const REDIS_VERSION_NUMBER: u32 = 0x07_02_04;
 const SHARD_PREFIX: &[u8] = b"\0shard\0";
 
 /// Commands that exist, but not for scripts.
-const FORBIDDEN: &str = "ACL ASKING AUTH BGREWRITEAOF BGSAVE CLIENT CLUSTER COMMAND CONFIG DEBUG DISCARD EVAL EVALSHA \
-    EVALSHA_RO EVAL_RO EXEC FAILOVER FCALL FCALL_RO FUNCTION HELLO LASTSAVE LATENCY MODULE MONITOR MULTI PSUBSCRIBE \
-    PSYNC PUBSUB PUNSUBSCRIBE QUIT READONLY READWRITE REPLCONF REPLICAOF RESET ROLE SAVE SCRIPT SHUTDOWN SLAVEOF \
+const FORBIDDEN: &str = "ACL AUTH BGREWRITEAOF BGSAVE CLIENT COMMAND CONFIG DEBUG DISCARD EVAL EVALSHA \
+    EVALSHA_RO EVAL_RO EXEC FAILOVER FCALL FCALL_RO FUNCTION HELLO LATENCY MODULE MONITOR MULTI PSUBSCRIBE \
+    PSYNC PUBSUB PUNSUBSCRIBE QUIT REPLCONF REPLICAOF RESET ROLE SAVE SCRIPT SHUTDOWN SLAVEOF \
     SLOWLOG SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE SYNC UNSUBSCRIBE UNWATCH WAITAOF WATCH";
 
 /// Why a call has failed.
@@ -41,6 +43,7 @@ const UNKNOWN: Failure = Failure::Refused("Unknown Redis command called from scr
 const WRONG_COUNT: Failure = Failure::Refused("Wrong number of args calling Redis command from script");
 const NOT_ALLOWED: Failure = Failure::Refused("This Redis command is not allowed from script");
 const READ_ONLY: Failure = Failure::Refused("Write commands are not allowed from read-only scripts.");
+const NO_CLUSTER: Error = Error::constant("ERR This instance has cluster support disabled");
 const NESTED: Error = Error::constant("ERR a command that a script has called cannot run a script");
 
 /// The client that a script acts as.
@@ -79,8 +82,8 @@ impl Caller {
         self.has_written
     }
 
-    /// The error of an extension's command that has failed after a write. Only the failure of the
-    /// whole script undoes that write.
+    /// The error of a command that has failed after a write: one of an extension, or one that has
+    /// left its key patterns. Only the failure of the whole script undoes that write.
     pub(super) fn take_incomplete(&mut self) -> Option<Error> {
         self.incomplete.take()
     }
@@ -103,21 +106,27 @@ impl Caller {
         };
         match command.name.as_bytes() {
             b"EVAL" | b"EVALSHA" | b"EVAL_RO" | b"EVALSHA_RO" => return Err(NOT_ALLOWED),
+            b"SCRIPT|HELP" => {}
             name if name.starts_with(b"HOUSEKEEPING") || name.starts_with(b"SCRIPT|") => return Err(NOT_ALLOWED),
             _ if command.writes() && !self.may_write => return Err(READ_ONLY),
             b"XREAD" | b"XREADGROUP" => refuse_block(command, &words)?,
             _ => {}
         }
+        rules::check(command).and_then(|()| patterns::check(command, &words)).map_err(denied)?;
         let moment = Moment { seed: self.next_seed(), ..self.moment };
         if command.writes() {
             self.has_written = true;
             let reply = command.attempt(&mut Store::new(&mut HostTables, moment).with_context(self.context), words);
+            if patterns::has_strayed() {
+                return Err(self.incomplete.insert(patterns::NO_KEY).clone().into());
+            }
             reply.map_err(|failure| {
                 self.incomplete = failure.is_incomplete.then(|| failure.error.clone());
                 failure.error.into()
             })
         } else {
-            Ok(command.query(&View::new(&HostTables, moment).with_context(self.context), words)?)
+            let query = || Ok(command.query(&View::new(&HostTables, moment).with_context(self.context), words));
+            Ok(patterns::attempt(query).map_err(denied)??)
         }
     }
 
@@ -141,13 +150,17 @@ impl Caller {
     /// Runs a command that normally belongs to the node.
     fn answer(&mut self, words: &[Vec<u8>]) -> Result<Vec<u8>, Failure> {
         let name = words[0].to_ascii_uppercase();
+        check_answered(&name).map_err(denied)?;
         Ok(match (&name[..], &words[1..]) {
             (b"PUBLISH" | b"SPUBLISH", [_, _]) if !self.may_write => return Err(READ_ONLY),
             (b"PUBLISH" | b"SPUBLISH", [channel, text]) => {
+                patterns::check_channel(channel).map_err(denied)?;
                 self.has_written = true;
                 let prefix = if name == b"SPUBLISH" { SHARD_PREFIX } else { b"" };
-                Store::new(&mut HostTables, self.moment).publish([prefix, channel].concat(), text);
-                encode(&0)
+                let (mut tables, channel) = (HostTables, [prefix, channel].concat());
+                let mut store = Store::new(&mut tables, self.moment);
+                store.publish(&channel, text);
+                encode(&store.subscribers(&channel))
             }
             (b"TIME", []) => {
                 let now_ms = self.moment.time_ms;
@@ -163,6 +176,9 @@ impl Caller {
             (b"PING", _) => return Err(Error::wrong_count("ping").into()),
             (b"WAIT", [replicas, timeout]) => integer(replicas).and(integer(timeout)).map(|_| encode(&0))?,
             (b"INFO", sections) => info(sections),
+            (b"LASTSAVE", []) => encode(&(self.moment.time_ms / 1000)),
+            // As in INFO, scripts see a single server.
+            (b"CLUSTER", [_, ..]) | (b"ASKING" | b"READONLY" | b"READWRITE", []) => return Err(NO_CLUSTER.into()),
             _ => return Err(WRONG_COUNT),
         })
     }
@@ -171,6 +187,16 @@ impl Caller {
     pub(super) fn exists(&self, words: &[Vec<u8>]) -> bool {
         let name = words[0].to_ascii_uppercase();
         self.named(words).is_some() || is_answered_here(&name) || is_forbidden(&name)
+    }
+
+    /// Whether the rules and the key patterns of the user let a command with these words start.
+    pub(super) fn is_permitted(&self, words: &[Vec<u8>]) -> bool {
+        match (self.named(words), &words[0].to_ascii_uppercase()[..], words.get(1)) {
+            (Some(command), ..) => rules::check(command).is_ok() && patterns::check(command, words).is_ok(),
+            (None, name, _) if check_answered(name).is_err() => false,
+            (None, b"PUBLISH" | b"SPUBLISH", Some(channel)) => patterns::check_channel(channel).is_ok(),
+            (None, ..) => true,
+        }
     }
 
     /// The engine's command with this name. Without a second word, any of its subcommands.
@@ -183,6 +209,17 @@ impl Caller {
 
 fn is_answered_here(name: &[u8]) -> bool {
     matches!(name, b"PUBLISH" | b"SPUBLISH" | b"TIME" | b"SELECT" | b"PING" | b"ECHO" | b"WAIT" | b"INFO")
+        || matches!(name, b"LASTSAVE" | b"CLUSTER" | b"ASKING" | b"READONLY" | b"READWRITE")
+}
+
+/// Fails if the rules of the user do not allow a command that normally belongs to the node.
+fn check_answered(name: &[u8]) -> Result<(), Error> {
+    rules::check_name(name, if name.ends_with(b"PUBLISH") { "@pubsub" } else { rules::CONNECTION })
+}
+
+/// Returns the error of Redis for a call that the rules or the key patterns do not allow.
+fn denied(error: Error) -> Failure {
+    Error::new(error.text().replacen("NOPERM", "ERR ACL failure in script:", 1)).into()
 }
 
 fn is_forbidden(name: &[u8]) -> bool {

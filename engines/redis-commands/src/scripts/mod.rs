@@ -5,11 +5,13 @@
 //!
 //! - `catalog` stores the scripts.
 //! - `caller` runs the commands that a script calls.
+//! - `rules` keeps the script of a limited user to the commands that it may run.
 //! - `lua` is the interpreter with its libraries. No other module knows which interpreter it is.
 
 mod caller;
 mod catalog;
 mod lua;
+pub(crate) mod rules;
 mod shebang;
 
 use outboard_sdk::reply::{Encoded, KeptError, encode};
@@ -165,6 +167,7 @@ fn script_exists(store: &View, shas: OneOrMore<Value>) -> Result<Vec<i64>> {
 /// SCRIPT FLUSH [ASYNC | SYNC] -- removes all scripts.
 #[command(write, name = "SCRIPT|FLUSH")]
 fn script_flush(store: &mut Store, options: Vec<Value>) -> Result<()> {
+    crate::patterns::refuse("SCRIPT|FLUSH")?;
     match &options[..] {
         [] => {}
         [mode] if mode.eq_ignore_ascii_case(b"ASYNC") || mode.eq_ignore_ascii_case(b"SYNC") => {}

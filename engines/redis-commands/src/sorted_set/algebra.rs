@@ -8,8 +8,8 @@ use outboard_sdk::{Args, Command, Error, Key, ReadAccess, Result, Store, View, c
 use super::encoding::sort;
 use super::{Scored, SortedSet, reply, store_result};
 use crate::compare::ByWords;
-use crate::elements::{Rest, intersection_limit, position, read};
-use crate::keyspace::Parts;
+use crate::elements::{Rest, intersection_limit, position};
+use crate::keyspace::{self, Kind, Parts};
 use crate::numbers::{integer, parse_double};
 use crate::output::Output;
 use crate::set::{Probe, Set};
@@ -35,9 +35,17 @@ struct Input<'a> {
 
 impl<'a> Input<'a> {
     fn read(view: View<'a>, key: &[u8]) -> Result<Input<'a>> {
-        let sorted = read(view, key).map(|(set, parts)| (Source::Sorted(set), parts));
-        let (source, parts) = sorted.or_else(|_| read(view, key).map(|(set, parts)| (Source::Plain(set), parts)))?;
-        Ok(Input { source, parts, weight: 1.0 })
+        let record = keyspace::live(&view, key);
+        let source = match &record {
+            None => Source::Sorted(SortedSet::default()),
+            Some(record) if record.kind == Kind::Set => Source::Plain(keyspace::collection(record)?),
+            Some(record) => Source::Sorted(keyspace::collection(record)?),
+        };
+        Ok(Input {
+            source,
+            parts: Parts::new(view, record.map(|record| record.owner).unwrap_or_default()),
+            weight: 1.0,
+        })
     }
 
     fn len(&self) -> u64 {

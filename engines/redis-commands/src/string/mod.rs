@@ -36,7 +36,9 @@ impl Text {
         Ok(Text(long_string::gathered(view, &record)))
     }
 
+    /// The value that a write returns. As in Redis, this counts as a hit or a miss.
     fn of_slot(view: View<'_>, slot: &Slot<'_>) -> Result<Option<Text>> {
+        view.count_lookup(slot.record().is_some());
         slot.record().map(|record| Text::of(view, record.clone())).transpose()
     }
 }

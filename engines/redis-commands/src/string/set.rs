@@ -121,7 +121,7 @@ fn mset(store: &mut Store, pairs: OneOrMore<(Key, Value)>) -> Result<()> {
 /// stored, else 0.
 #[command(write)]
 fn msetnx(store: &mut Store, pairs: OneOrMore<(Key, Value)>) -> Result<i64> {
-    if pairs.iter().any(|(key, _)| keyspace::live(store, key).is_some()) {
+    if pairs.iter().any(|(key, _)| keyspace::peek(store, key).is_some()) {
         return Ok(0);
     }
     mset(store, pairs).map(|()| 1)

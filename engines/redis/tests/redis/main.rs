@@ -16,6 +16,7 @@ mod hyperloglog;
 mod keys;
 mod list;
 mod long_values;
+mod patterns;
 mod scripts;
 mod set;
 mod sort;

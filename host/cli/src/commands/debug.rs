@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use crate::commands::status;
-use crate::error::{CliError, unwritable};
+use crate::error::{CliError, Code, unwritable};
 use crate::hint::hint;
 use crate::input::address;
 use crate::input::global::Global;
@@ -40,9 +40,10 @@ pub(crate) struct BundleArgs {
 
 pub(crate) async fn run(global: &Global, command: DebugCommand, out: &mut Output) -> Result<(), CliError> {
     let DebugCommand::Bundle(args) = command;
+    let own = session::context(global).ok().map(|context| context.cluster.to_string());
     let mut nodes = Vec::new();
     for page in &args.pages {
-        nodes.push(node(page, global.timeout).await);
+        nodes.push(node(page, own.as_deref(), global.timeout).await);
     }
     let cluster = match session::connect(global).await {
         Ok(client) => cluster(&client).await,
@@ -88,12 +89,23 @@ async fn cluster(client: &Client) -> Value {
     })
 }
 
-/// What a node shows at its status page.
-async fn node(page: &str, timeout: Duration) -> Value {
+/// What a node shows at its status page, unless it belongs to another cluster than `own`.
+async fn node(page: &str, own: Option<&str>, timeout: Duration) -> Value {
     let reason = |error: CliError| error.document();
+    let view = http::view(page, timeout).await;
+    match (view.as_ref().ok().and_then(|view| view["cluster"].as_str()), own) {
+        (Some(found), Some(own)) if found != own => {
+            let text = format!("the node at {page} belongs to another cluster than {own}, and is left out");
+            hint!("{text}; name the pages of your nodes with --page HOST:PORT");
+            let left_out = reason(CliError::new(Code::Conflict, text));
+            return json!({ "page": page, "status": left_out, "checks": left_out, "metrics": left_out });
+        }
+        (Some(found), None) => hint!("there is no context; the node at {page} belongs to {found}"),
+        (Some(_), Some(_)) | (None, _) => {}
+    }
     json!({
         "page": page,
-        "status": http::view(page, timeout).await.unwrap_or_else(reason),
+        "status": view.unwrap_or_else(reason),
         "checks": http::get(page, "/readyz?verbose", timeout).await.map_or_else(reason, Value::from),
         "metrics": http::get(page, "/metrics", timeout).await.map_or_else(reason, Value::from),
     })

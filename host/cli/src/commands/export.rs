@@ -1,24 +1,31 @@
-//! `export`: writes the keys, values and expiries of the cluster to a file or to stdout.
+//! `export`: writes the rows, keys, values and expiries of the cluster to a file or to stdout.
 
 use std::ffi::OsString;
-use std::io;
+use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use crate::commands::backup;
 use crate::error::{CliError, Code, unwritable};
-use crate::hint::hint;
+use crate::hint::{self, hint};
 use crate::input::Encoding;
 use crate::input::global::Global;
 use crate::output::Output;
 use crate::output::new_file::{NewFile, is_stdout};
 use crate::remote::download::{download, not_begun};
-use crate::remote::session;
+use crate::remote::{session, tables};
+use crate::terminal::printable_json;
 use crate::units;
 use clap::Args;
-use outboard_client::ClientError;
+use indicatif::ProgressBar;
+use outboard_client::{Client, ClientError, TablesView};
 use outboard_interchange::export::{self, ExportError, Exported};
+use outboard_interchange::rows::{Carried, NamedTable};
 use outboard_interchange::types::Types;
+use outboard_wire::incidental::incidental;
+use outboard_wire::tables::TableScan;
 use serde_json::json;
+
+const FILE_BUFFER_BYTES: usize = 256 << 10;
 
 /// Flags of `export`.
 #[derive(Args, Debug)]
@@ -29,11 +36,12 @@ Examples:
   outboard import users.jsonl
 
 Each line is a document such as {\"key\":{\"utf8\":\"user/42\"},\"value\":{\"base64\":\"/wA=\"},\"expires_ms\":…}.
-A collection has \"elements\" instead of a value, and may take several lines.")]
+A collection has \"elements\" instead of a value, and may take several lines.
+A row of a declared table is {\"table\":\"ORDERS\",\"row\":{\"id\":7,…}}.")]
 pub(crate) struct ExportArgs {
     /// File for the records, or - for stdout
     file: PathBuf,
-    /// Export only keys that start with this prefix
+    /// Export only keys that start with this prefix, and no tables
     #[arg(long, default_value = "")]
     prefix: OsString,
     #[command(flatten)]
@@ -43,7 +51,7 @@ pub(crate) struct ExportArgs {
 pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) -> Result<(), CliError> {
     let file = &args.file;
     let prefix = if args.prefix.is_empty() { Vec::new() } else { args.encoding.read(&args.prefix)? };
-    let mut target = NewFile::create(file)?;
+    let target = NewFile::create(file)?;
     let client = session::connect(global).await?;
     let types = match Types::of(&client, global.timeout).await {
         // The node says which role an export needs.
@@ -52,22 +60,30 @@ pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) ->
     };
     if global.database.is_some_and(|database| database != 0) {
         // This fails if the engine has no such database.
-        client.command(["EXISTS", ""]).idempotent(true).await?;
+        client.command([incidental("EXISTS"), "".into()]).idempotent(true).await?;
     }
-    let requested = prefix.clone();
-    let request = export::request(&client, types, &requested, global.database);
-    let write = move |mut source| export::write(&mut source, types, &prefix, &mut target).map(|done| (done, target));
     let bar = backup::bar(global, "export", Path::new(""));
-    let exported = download(request, &bar, write).await;
+    let written = write(global, &client, types, prefix, Lines::new(file, target, &bar)).await;
     bar.finish_and_clear();
-    let exported = exported.map_err(|error| error.with_context("nothing was exported"))?;
-    let (exported, target) = exported.map_err(|error| not_exported(file, error))?;
-    target.finish()?;
-    let Exported { records, index, time_ms } = exported;
-    let text = format!("{}  {} records at index {index}", file.display(), units::thousands(records));
+    tables::release(&client).await;
+    let Written { keys, rows, index, time_ms, left_out } = written?;
+    left_out.iter().for_each(|what| hint::say(&format!("left out: {what}")));
+    if !left_out.is_empty() {
+        hint!("a backup has everything: outboard backup save FILE");
+    }
+    let records = keys + rows;
+    let of_tables = if rows > 0 { format!(", {} of them in tables,", units::thousands(rows)) } else { String::new() };
+    let text = format!("{}  {} records{of_tables} at index {index}", file.display(), units::thousands(records));
     let document = || {
-        let file = file.display().to_string();
-        json!({ "$type": "exported", "file": file, "records": records, "index": index, "time_ms": time_ms })
+        json!({
+            "$type": "exported",
+            "file": file.display().to_string(),
+            "records": records,
+            "rows": rows,
+            "index": index,
+            "time_ms": time_ms,
+            "left_out": left_out,
+        })
     };
     match (is_stdout(file), out.format().is_json()) {
         (true, true) => hint!("{}", document()),
@@ -78,10 +94,101 @@ pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) ->
     Ok(())
 }
 
+/// What an export has written.
+#[derive(Default)]
+struct Written {
+    keys: u64,
+    rows: u64,
+    index: u64,
+    time_ms: u64,
+    left_out: Vec<String>,
+}
+
+/// Writes the rows and then the keys, both from one view of a node.
+async fn write(
+    global: &Global,
+    client: &Client,
+    types: Types,
+    prefix: Vec<u8>,
+    mut lines: Lines,
+) -> Result<Written, CliError> {
+    let (file, bar) = (lines.file.clone(), lines.bar.clone());
+    let incomplete = |error: CliError| error.with_context("nothing was exported");
+    let failed = |error: ClientError| incomplete(not_begun(error));
+    let mut view = match client.tables().await {
+        // The request for the keys says which role an export needs.
+        Err(ClientError::Forbidden(_)) => None,
+        view => view.map_err(failed)?,
+    };
+    let (mut written, is_earlier_release) = (Written::default(), view.is_none());
+    if let Some(view) = &mut view {
+        let used = view.used().await.map_err(failed)?;
+        let (info, declared) = (view.info().clone(), tables::declared(view)?);
+        let has_keys = export::has_keys(&info.engine, types);
+        let has_only_rows = !has_keys && !declared.is_empty() && info.engine.publishes.is_none();
+        let filter = (!prefix.is_empty()).then_some("--prefix").or(global.database.map(|_| "--database"));
+        let Carried { tables, left_out } = Carried::of(&info, declared, &used, has_keys, filter);
+        lines = tokio::select! {
+            lines = lines.add_tables(view, tables) => lines.map_err(incomplete)?,
+            // This removes the incomplete file.
+            _ = async { tokio::signal::ctrl_c().await }, if !is_stdout(&file) => {
+                return Err(incomplete(CliError::new(Code::Other, "interrupted")));
+            }
+        };
+        written = Written { keys: 0, rows: lines.rows, index: info.index, time_ms: info.time_ms, left_out };
+        if has_only_rows {
+            return lines.into_file()?.finish().map(|()| written);
+        }
+    }
+    let mut target = lines.into_file()?;
+    let mut stream = export::request(client, view, types, &prefix, global.database).await.map_err(failed)?;
+    let write = move |mut source| export::write(&mut source, types, &prefix, &mut target).map(|done| (done, target));
+    let exported = download(&mut stream, &bar, write).await.map_err(incomplete)?;
+    let (Exported { records, index, time_ms, extensions }, target) =
+        exported.map_err(|error| not_exported(&file, error))?;
+    target.finish()?;
+    let unread = |name| format!("any tables of the extension {name}, because the node is of an earlier release");
+    written.left_out.extend(extensions.into_iter().filter(|_| is_earlier_release).map(unread));
+    Ok(Written { keys: records, index, time_ms, ..written })
+}
+
+/// Writes the lines of rows.
+struct Lines {
+    file: PathBuf,
+    target: BufWriter<NewFile>,
+    bar: ProgressBar,
+    rows: u64,
+}
+
+impl Lines {
+    fn new(file: &Path, target: NewFile, bar: &ProgressBar) -> Lines {
+        let target = BufWriter::with_capacity(FILE_BUFFER_BYTES, target);
+        Lines { file: file.to_owned(), target, bar: bar.clone(), rows: 0 }
+    }
+
+    async fn add_tables(mut self, view: &mut TablesView, all: Vec<NamedTable>) -> Result<Lines, CliError> {
+        for table in all {
+            let whole = TableScan { table: table.table.number, ..TableScan::default() };
+            (self, _) = tables::scan(view, whole, (self, table), |(lines, table), key, value| {
+                lines.rows += 1;
+                lines.bar.inc((key.len() + value.len()) as u64);
+                let written = writeln!(lines.target, "{}", printable_json(&table.to_json(key, value)));
+                written.map_err(|error| not_exported(&lines.file, ExportError::Write(error)))
+            })
+            .await?;
+        }
+        Ok(self)
+    }
+
+    fn into_file(self) -> Result<NewFile, CliError> {
+        self.target.into_inner().map_err(|error| not_exported(&self.file, ExportError::Write(error.into_error())))
+    }
+}
+
 fn not_exported(file: &Path, error: ExportError) -> CliError {
     match error {
         ExportError::Layout { .. } => CliError::new(Code::EngineFailed, error.to_string())
-            .help("outboard scan --values -o jsonl, or: outboard backup save FILE"),
+            .help("outboard scan --values -o jsonl, or: outboard backup save FILE; or declare `tables` in engine!"),
         ExportError::Form(error) => error.into(),
         ExportError::Backup(error) => backup::unusable(file, error),
         // The reader of stdout may need only the first lines.

@@ -113,7 +113,7 @@ pub(crate) fn no_such_node<'a>(text: &str, names: impl Iterator<Item = &'a str>)
 /// Returns the name of a node.
 pub(crate) fn name_of(status: &ClusterStatus, node: u64) -> String {
     let member = status.members.iter().find(|member| member.node == node);
-    member.map_or_else(|| format!("n{node}"), |member| member.name.clone())
+    member.map_or_else(|| format!("#{node}"), |member| member.name.clone())
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use crate::error::{CliError, Code};
 use crate::output::Output;
 use clap::{Args, Subcommand};
 use outboard_interchange::text;
-use outboard_redis::Role;
+use outboard_redis::{Patterns, Role, Rules};
 use serde_json::json;
 
 /// Maximum length of a password, in bytes.
@@ -28,14 +28,36 @@ pub(crate) struct UserArgs {
     /// What the user may do: reader runs only commands that change nothing, writer runs all
     #[arg(long, value_name = "ROLE", default_value = "writer", value_parser = role)]
     role: Role,
+    /// Limit the user to the keys and channels that match a pattern such as 'app1:*'; repeatable
+    #[arg(long, value_name = "PATTERN")]
+    keys: Vec<String>,
+    /// Limit the user to commands such as order,get, or keep it from some, as in -flushall,-@admin
+    #[arg(long, value_name = "RULES", allow_hyphen_values = true)]
+    commands: Vec<String>,
 }
 
 fn role(name: &str) -> Result<Role, &'static str> {
     Role::named(name).ok_or("a Redis user is a reader or a writer")
 }
 
+/// Parses lists of rules, in which a name without a sign allows its command.
+fn rules(lists: &[String]) -> Result<Option<Rules>, CliError> {
+    let signed = |rule: &str| if rule.starts_with(['+', '-']) { rule.to_owned() } else { format!("+{rule}") };
+    let rules: Vec<String> =
+        lists.iter().flat_map(|list| list.split([',', ' '])).filter(|it| !it.is_empty()).map(signed).collect();
+    if rules.is_empty() && !lists.is_empty() {
+        return Err(CliError::new(Code::Input, "--commands names no command").help("for example: --commands order,get"));
+    }
+    Rules::new(&rules).map_err(|error| CliError::new(Code::Input, error.to_string()))
+}
+
 pub(crate) fn run(command: RedisCommand, out: &mut Output) -> Result<(), CliError> {
     let RedisCommand::User(args) = command;
+    let patterns = Patterns::new(&args.keys).map_err(|error| CliError::new(Code::Input, error.to_string()))?;
+    let rules = rules(&args.commands)?;
+    if args.keys.iter().any(|pattern| pattern.contains(',') || pattern.starts_with('~')) {
+        crate::hint::say("a comma or a leading ~ is part of the pattern; write --keys 'a:*' --keys 'b:*' for two");
+    }
     let password = password()?;
     if password.trim_ascii().len() < password.len() {
         crate::hint::say("the password begins or ends with a space, which clients have to send too");
@@ -49,6 +71,8 @@ pub(crate) fn run(command: RedisCommand, out: &mut Output) -> Result<(), CliErro
         Role::Reader => line + " reader",
         Role::Writer => line,
     };
+    let line = patterns.iter().fold(line, |line, patterns| format!("{line} {patterns}"));
+    let line = rules.iter().fold(line, |line, rules| format!("{line} {rules}"));
     if out.format().is_json() {
         out.document(&json!({ "$type": "redis_user", "line": line }))?;
     } else {

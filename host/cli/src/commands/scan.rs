@@ -18,6 +18,7 @@ use bytes::Bytes;
 use clap::Args;
 use outboard_client::{Client, Reply};
 use outboard_interchange::piece::Piece;
+use outboard_wire::incidental::incidental;
 use serde_json::json;
 use tokio::task::JoinSet;
 
@@ -179,7 +180,8 @@ impl Keys {
     /// Returns the keys of the next page, or `None` after the last page. A page can be empty.
     pub(crate) async fn page(&mut self) -> Result<Option<Vec<Bytes>>, CliError> {
         let Some(cursor) = self.cursor.take() else { return Ok(None) };
-        let command: [&[u8]; 6] = [b"SCAN", &cursor, b"MATCH", &self.pattern, b"COUNT", PAGE_KEYS.as_bytes()];
+        let command: [&[u8]; 6] =
+            [&incidental("SCAN"), &cursor, b"MATCH", &self.pattern, b"COUNT", PAGE_KEYS.as_bytes()];
         match self.client.command(command).idempotent(true).await {
             Ok(reply) => {
                 let (next, keys) = split_page(reply)?;
@@ -187,7 +189,7 @@ impl Keys {
                 Ok(Some(keys))
             }
             Err(error) if self.client.lacks_command("SCAN", &error).await => {
-                let command: [&[u8]; 2] = [b"KEYS", &self.pattern];
+                let command: [&[u8]; 2] = [&incidental("KEYS"), &self.pattern];
                 let reply = self.client.command(command).idempotent(true).await?;
                 Ok(Some(byte_strings(reply)?))
             }
@@ -206,7 +208,7 @@ async fn values(client: &Client, keys: Vec<Bytes>) -> Result<Vec<(Bytes, Found)>
             && let Some((place, key)) = waiting.pop_front()
         {
             let client = client.clone();
-            asked.spawn(async move { value::read(&client, &key).await.map(|found| (place, key, found)) });
+            asked.spawn(async move { value::read_listed(&client, &key).await.map(|found| (place, key, found)) });
         }
         let Some(answered) = asked.join_next().await else { break };
         found.push(answered.expect("asking doesn't panic")?);

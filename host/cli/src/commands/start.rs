@@ -2,7 +2,7 @@
 //! process exits with 0.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,10 +14,12 @@ use crate::hint::hint;
 use crate::input::address::{self, with_port};
 use crate::input::global::Global;
 use crate::logging::LogFormat;
+use crate::node::cluster_file::ClusterFile;
 use crate::node::config::{Config, DEFAULT_ENGINE};
 use crate::node::http::{HttpArgs, HttpListener};
 use crate::node::memory;
 use crate::node::new_node::{self, NewNode};
+use crate::node::owner::KeepOwner;
 use crate::node::redis::{Listener, RedisArgs};
 use crate::node::reload::Hangups;
 use crate::node::supervisor::{self, Watchdog};
@@ -34,6 +36,10 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// Interval at which to check whether the node halted.
 const WATCH: Duration = Duration::from_millis(100);
+/// How long the first node of a new cluster lets Redis clients wait. Another cluster that has a
+/// member at its address calls within a second, which stops the node. Other clients check its
+/// certificate.
+const CALL_WAIT: Duration = Duration::from_millis(1_250);
 /// A second signal within this time after the first is ignored. A supervisor and a terminal may
 /// both send one, or a user may press Ctrl-C twice.
 const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
@@ -48,6 +54,10 @@ pub(crate) struct StartArgs {
     /// --join
     #[arg(long, env = "OUTBOARD_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// File outside of the data directory in which the node records its cluster; once it exists, an
+    /// empty data directory no longer starts a new cluster
+    #[arg(long, env = "OUTBOARD_CLUSTER_FILE", value_name = "FILE")]
+    cluster_file: Option<PathBuf>,
     /// Engine of a new cluster: a file, redis, kv, kv-basic or redb [default: redis]
     #[arg(long, env = "OUTBOARD_ENGINE", value_name = "FILE|NAME")]
     engine: Option<String>,
@@ -111,6 +121,7 @@ impl StartArgs {
         };
         Ok(StartArgs {
             data_dir: self.data_dir.or_else(|| file.path_of("data-dir")),
+            cluster_file: self.cluster_file.or_else(|| file.path_of("cluster-file")),
             engine: self.engine.or_else(|| file.text("engine").map(str::to_owned)),
             listen: self.listen.map_or_else(|| file.address("listen"), |address| Ok(Some(address)))?,
             advertise: self
@@ -138,6 +149,7 @@ impl StartArgs {
     pub(crate) fn node_only(&self) -> Option<&'static str> {
         let set = [
             (self.data_dir.is_some(), "--data-dir"),
+            (self.cluster_file.is_some(), "--cluster-file"),
             (self.engine.is_some(), "--engine"),
             (self.listen.is_some(), "--listen"),
             (self.advertise.is_some(), "--advertise"),
@@ -208,23 +220,35 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
     let listener = Listener::prepare(&args.redis, memory)?;
     let http = HttpListener::prepare(&args.http, memory)?;
     let engine = component::named(args.engine.as_deref().unwrap_or(DEFAULT_ENGINE))?;
-    match (formation::holds_node(&data_dir), &token) {
-        (true, Some(token)) => new_node::check_same_cluster(&data_dir, token)?,
+    let _owner = KeepOwner::of(&data_dir);
+    let cluster_file = match args.cluster_file.as_deref().map(|path| ClusterFile::open(path, &data_dir)).transpose() {
+        Err(error) if error.code == Code::ReadFile => do_without(error, &data_dir).map(|()| None)?,
+        opened => opened?,
+    };
+    let is_new = !formation::holds_node(&data_dir);
+    match (is_new, &token) {
+        (false, Some(token)) => new_node::check_same_cluster(&data_dir, token)?,
         // The node has never run. The other nodes may have given the cluster another engine.
-        (true, None) if !formation::has_tables(&data_dir) => {
+        (false, None) if !formation::has_tables(&data_dir) => {
             check_first_engine(&engine).unwrap_or_else(|error| tracing::warn!("{}", error.message));
         }
-        (true, None) => {}
-        (false, _) => {
+        (false, None) => {}
+        (true, _) => {
             if args.join.is_none() {
+                cluster_file.iter().try_for_each(ClusterFile::check_founding)?;
                 check_first_engine(&engine)?;
             }
+            cluster_file.iter().try_for_each(ClusterFile::check_writable)?;
             let token = if token.is_none() && args.join.is_some() { args.token()? } else { token };
             let advertise = args.advertise.clone();
             let new = NewNode { dir: &data_dir, listen: args.listen, advertise, name: args.name };
             runtime.block_on(new.make(args.join.as_deref(), token, global.timeout))?;
         }
     }
+    if let Some(file) = cluster_file {
+        record_cluster(&file, &data_dir, is_new)?;
+    }
+    let may_be_second = listener.is_some() && formation::is_new_founder(&data_dir);
     let advertise = args.advertise.as_deref().map(with_port);
     let moved = formation::new_address(&data_dir, args.listen, advertise.as_deref());
     let settings = NodeSettings {
@@ -258,9 +282,13 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
             hint!("the address of this node changes from {before} to {after}; the cluster is told");
             new_node::update_contexts(&data_dir, &before, &after);
         }
-        hangups.serve(listener.as_ref().map(Listener::credential_files).unwrap_or_default());
-        if let Some(listener) = listener {
+        hangups.serve(listener.as_ref().map(Listener::credential_files).unwrap_or_default(), node.gateway());
+        if may_be_second {
+            tokio::time::sleep(CALL_WAIT).await;
+        }
+        if let Some(listener) = listener.filter(|_| !node.has_ended()) {
             hint!("Redis clients: {}", listener.address());
+            listener.further_addresses().for_each(|(clients, address)| hint!("{clients}: {address}"));
             listener.serve(&node);
         }
         if let Some(http) = http {
@@ -279,6 +307,25 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
         supervisor::stopping();
         stop(node, &mut signals).await
     })
+}
+
+/// Compares the node in the data directory with the cluster file, unless it was just created, and
+/// records it there.
+fn record_cluster(file: &ClusterFile, data_dir: &Path, is_new: bool) -> Result<(), CliError> {
+    let node = formation::resident(data_dir).map_err(not_started)?;
+    if !is_new {
+        file.check_resident(&node)?;
+    }
+    file.record(&node).or_else(|error| do_without(error, data_dir))
+}
+
+/// Lets a node with data start although its cluster file cannot be used. It is needed more urgently.
+fn do_without(error: CliError, data_dir: &Path) -> Result<(), CliError> {
+    if !formation::holds_node(data_dir) || !formation::has_tables(data_dir) {
+        return Err(error);
+    }
+    tracing::error!("{}; the loss of the data directory could lead to a second cluster", error.message);
+    Ok(())
 }
 
 /// Starts the node. Waits for its own name, which a platform may publish after it has started the

@@ -1,7 +1,10 @@
 //! `status`: shows the health of the cluster, the state of each node, and whether the replicas have
 //! diverged.
 
-use crate::commands::engine::changes;
+use crate::commands::engine::versions::Update;
+use crate::commands::engine::{changes, opening};
+use crate::commands::housekeeping;
+use crate::commands::leader::name_of;
 use crate::commands::repairs::{self, Repairs, Repeated};
 use crate::commands::time;
 use crate::commands::{limits, mixed_versions};
@@ -12,7 +15,7 @@ use crate::output::json;
 use crate::output::table::{Align, columns};
 use crate::remote::session;
 use crate::units;
-use outboard_client::Client;
+use outboard_client::{Client, HousekeepingFault};
 use outboard_wire::command::EngineRecord;
 use outboard_wire::entry_limits::LimitsReport;
 use outboard_wire::status::{
@@ -37,21 +40,30 @@ pub(crate) async fn run(global: &Global, out: &mut Output) -> Result<(), CliErro
 /// What `status` shows besides the status of the nodes. It takes further requests.
 #[derive(Default)]
 pub(crate) struct Details {
+    housekeeping: Option<Vec<HousekeepingFault>>,
     time: Option<LogTime>,
+    /// That the engine cannot open its tables.
+    unopened: Option<String>,
     repairs: Repairs,
     limits: Option<LimitsReport>,
 }
 
 impl Details {
     pub(crate) async fn of(client: &Client, status: &ClusterStatus) -> Details {
-        let (time, repairs, limits) =
-            tokio::join!(time::of(client, status), Repairs::of(client, status), limits::of(client, status));
-        Details { time, repairs, limits }
+        let (housekeeping, time, unopened, repairs, limits) = tokio::join!(
+            housekeeping::of(client, status),
+            time::of(client, status),
+            opening::alarm(client, status),
+            Repairs::of(client, status),
+            limits::of(client, status)
+        );
+        Details { housekeeping, time, unopened, repairs, limits }
     }
 
     /// The findings that leave a cluster healthy.
     fn warnings(&self, status: &ClusterStatus) -> impl Iterator<Item = String> {
-        warnings(status).into_iter().chain(self.limits.iter().flat_map(limits::warnings))
+        let housekeeping = self.housekeeping.iter().flatten().map(housekeeping::warning);
+        warnings(status).into_iter().chain(housekeeping).chain(self.limits.iter().flat_map(limits::warnings))
     }
 
     fn repeated_repairs<'a>(&'a self, status: &'a ClusterStatus) -> Option<Repeated<'a>> {
@@ -61,7 +73,7 @@ impl Details {
     /// The findings that make a cluster unhealthy although its nodes are well.
     fn alarms(&self, status: &ClusterStatus) -> Vec<String> {
         let repairs = self.repeated_repairs(status).map(|repeated| repeated.warning());
-        time::warning(self.time).into_iter().chain(repairs).collect()
+        self.unopened.clone().into_iter().chain(time::warning(self.time)).chain(repairs).collect()
     }
 
     /// The health of a cluster with these details.
@@ -77,7 +89,8 @@ pub(crate) enum Health {
     Healthy,
     /// The cluster serves requests, but a node does not respond, lacks its engine, or is restoring
     /// data that its disk has lost; or a disk is so full that the cluster refuses writes that add
-    /// data; or the log's time is ahead of the voters' clocks; or nodes diverge again and again.
+    /// data; or the log's time is ahead of the voters' clocks; or nodes diverge again and again; or
+    /// the engine cannot open its tables.
     Degraded,
     /// There is no leader, so the cluster does not accept writes.
     NoLeader,
@@ -138,7 +151,10 @@ fn exit_status(status: &ClusterStatus, details: &Details) -> Result<(), CliError
         }
         Health::NoLeader => Err(CliError::new(Code::Unhealthy, "there is no leader")),
         Health::Degraded if missing.is_empty() => unhealthy(problems(status, &details.repairs)),
-        Health::Degraded => unhealthy(vec![format!("no response from {}", missing.join(", "))]),
+        Health::Degraded => unhealthy(vec![format!("no response from {}", missing.join(", "))]).map_err(|error| {
+            let replace = || format!("start the node; if it is lost for good: outboard member replace {}", missing[0]);
+            CliError { help: error.help.or_else(|| Some(replace())), ..error }
+        }),
     }
 }
 
@@ -169,6 +185,7 @@ pub(crate) fn text(status: &ClusterStatus, details: &Details) -> Vec<String> {
         let amount = progress.map(|progress| format!("; converted {}", changes::amount(&progress)));
         lines.push(format!("change  {change}{}", amount.unwrap_or_default()));
     }
+    lines.extend(Update::of(status).map(|update| update.text()));
     lines.extend(problems(status, &details.repairs));
     lines.extend(details.alarms(status));
     lines.extend(details.repeated_repairs(status).map(|_| repairs::ADVICE.to_owned()));
@@ -193,7 +210,7 @@ fn problems(status: &ClusterStatus, repairs: &Repairs) -> Vec<String> {
             lines.push(format!("{name} cannot apply entries: it is still fetching engine {digest}"));
         }
         if let Some(found) = &node.diverged {
-            lines.push(divergence(name, found, repairs.cause(member.node, found)));
+            lines.push(divergence(name, &name_of(status, found.with), found, repairs.cause(member.node, found)));
         } else if node.suspended {
             lines.push(format!("{name} lost data; its acknowledgements do not count until peers restore it"));
         }
@@ -209,11 +226,7 @@ fn problems(status: &ClusterStatus, repairs: &Repairs) -> Vec<String> {
 fn refused_writes(status: &ClusterStatus) -> Option<String> {
     let nodes = status.members.iter().filter_map(|member| member.status.as_ref());
     let full = nodes.max_by_key(|node| node.applied).map(|node| &node.full_disks).filter(|full| !full.is_empty())?;
-    let name = |node: &u64| {
-        let member = status.members.iter().find(|member| member.node == *node);
-        member.map_or_else(|| format!("n{node}"), |member| member.name.clone())
-    };
-    let names = full.iter().map(name).collect::<Vec<_>>().join(", ");
+    let names = full.iter().map(|node| name_of(status, *node)).collect::<Vec<_>>().join(", ");
     Some(format!(
         "the disk of {names} is almost full, so writes that add data are refused; delete data or free up disk space"
     ))
@@ -232,13 +245,12 @@ fn low_disks(status: &ClusterStatus) -> Vec<String> {
     status.members.iter().filter_map(line).collect()
 }
 
-fn divergence(name: &str, found: &Divergence, cause: Option<String>) -> String {
+fn divergence(name: &str, with: &str, found: &Divergence, cause: Option<String>) -> String {
     let first = found.first_entry() + &cause.map(|cause| format!(", {cause}")).unwrap_or_default();
     let engine = &found.engine;
-    let with = found.with;
     match found.stage {
         DivergenceStage::Undecided => format!(
-            "{name} and n{with} have diverged since {first} (engine {engine}), and no majority agrees on a state; \
+            "{name} and {with} have diverged since {first} (engine {engine}), and no majority agrees on a state; \
              see outboard explain OB8002"
         ),
         DivergenceStage::Isolated => {
@@ -328,7 +340,7 @@ fn commit(status: &ClusterStatus) -> u64 {
 
 /// Returns the storage format level of the cluster, according to the node that has applied the most
 /// entries.
-fn format_level(status: &ClusterStatus) -> u8 {
+pub(crate) fn format_level(status: &ClusterStatus) -> u8 {
     let nodes = status.members.iter().filter_map(|member| member.status.as_ref());
     nodes.max_by_key(|node| node.applied).map_or(0, |node| node.format_level)
 }
@@ -355,9 +367,11 @@ pub(crate) fn document(status: &ClusterStatus, details: &Details) -> Value {
         "leader": status.leader().map(|leader| &leader.name),
         "engine": engine(status).map(json::engine),
         "engine_change": engine_change(status),
+        "engine_update": Update::of(status).map(|update| update.document()),
         "conversion": changes::progress(status).as_ref().map(changes::conversion),
         "state": { "comparison": state, "index": index.map(json::id) },
         "refuses_writes_that_add_data": refused_writes(status).is_some(),
+        "housekeeping_faults": details.housekeeping.as_deref().map(housekeeping::document),
         "log_time_ahead_ms": details.time.map(|time| time.ahead_ms()),
         "repeated_repairs": details.repeated_repairs(status).map(|repeated| repeated.document()),
         "warnings": details.alarms(status).into_iter().chain(details.warnings(status)).collect::<Vec<_>>(),

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use clap::Args;
 use outboard_client::{Change, ChangeFilter, ClientError, Effect, KeyEvent, KeyFilter};
 use outboard_interchange::encoding::show;
+use outboard_wire::changes::FLUSHED;
 use serde_json::{Value, json};
 
 /// Flags of `watch`.
@@ -64,8 +65,8 @@ pub(crate) async fn run(global: &Global, args: WatchArgs, out: &mut Output) -> R
         document["cluster"] = cluster.as_str().into();
         if let (true, Some((database, keys))) = (args.values, changed_keys(&change)) {
             let mut values = Vec::new();
-            for (key, line) in keys.iter().zip(&mut lines) {
-                let (text, value) = match value::read(&client.select(database), key).await {
+            for (place, (key, line)) in keys.iter().zip(&mut lines).enumerate() {
+                let (text, value) = match value::read_listed(&client.select(database), key).await {
                     Ok(Found::Plain(ref reply)) if let Some(value) = reply.as_bytes() => {
                         (show(value), json::bytes(value))
                     }
@@ -75,7 +76,7 @@ pub(crate) async fn run(global: &Global, args: WatchArgs, out: &mut Output) -> R
                     Err(error) => return Err(error.into()),
                 };
                 *line = format!("{line}  {text}");
-                values.push(value);
+                values.extend(is_listed(&change, place).then_some(value));
             }
             document["values"] = values.into();
         }
@@ -117,7 +118,7 @@ fn line(change: &Change) -> Vec<String> {
         Effect::Keys(keys) => keys.iter().map(|key| format!("{start}  {}", show(key))).collect(),
         Effect::Events { database, events } => {
             let line = |KeyEvent { event, key }: &KeyEvent| {
-                let is_plain = event.is_empty() || event.eq_ignore_ascii_case(&change.command);
+                let is_plain = event.is_empty() || event == FLUSHED || event.eq_ignore_ascii_case(&change.command);
                 let event = if is_plain { String::new() } else { format!("  ({})", show(event)) };
                 format!("{start}  {}{event}{}", show(key), place(*database))
             };
@@ -129,14 +130,27 @@ fn line(change: &Change) -> Vec<String> {
     }
 }
 
-/// `events` has the event of each of the `keys`. It is null if the engine reports none.
+/// Whether `keys` has the key at this place of a change. A command that stores a value with an
+/// expiry reports `set` and `expire` for one write, so its key is listed once. In a script, these
+/// events can be those of two commands.
+fn is_listed(change: &Change, place: usize) -> bool {
+    let Effect::Events { events, .. } = &change.effect else { return true };
+    let [.., before, last] = &events[..=place] else { return true };
+    change.command.starts_with(b"EVAL") || !(before.event == "set" && last.event == "expire" && before.key == last.key)
+}
+
+/// `events` has the event of each of the `keys`, and `all_events` each event with its key. Both are
+/// null if the engine reports none.
 fn document(change: &Change) -> Value {
-    let keys = changed_keys(change).map(|(_, keys)| Value::from_iter(keys.into_iter().map(|key| json::bytes(key))));
-    let events = if let Effect::Events { events, .. } = &change.effect {
-        Value::from_iter(events.iter().map(|event| String::from_utf8_lossy(&event.event)))
-    } else {
-        Value::Null
+    let listed = |all: Vec<Value>| {
+        Value::from_iter(all.into_iter().enumerate().filter(|(place, _)| is_listed(change, *place)).map(|(_, it)| it))
     };
+    let keys = changed_keys(change).map(|(_, keys)| listed(keys.into_iter().map(|key| json::bytes(key)).collect()));
+    let reported = if let Effect::Events { events, .. } = &change.effect { Some(events) } else { None };
+    let name = |event: &KeyEvent| Value::from(String::from_utf8_lossy(&event.event));
+    let events = reported.map(|events| listed(events.iter().map(name).collect()));
+    let with_key = |event: &KeyEvent| json!({ "event": name(event), "key": json::bytes(&event.key) });
+    let all_events = reported.map(|events| Value::from_iter(events.iter().map(with_key)));
     json!({
         "$type": "change",
         "index": json::id(change.index),
@@ -145,11 +159,12 @@ fn document(change: &Change) -> Value {
         "database": database_of(change),
         "keys": keys,
         "events": events,
+        "all_events": all_events,
     })
 }
 
 /// Formats a time as hours, minutes, seconds and milliseconds of its day in UTC.
-fn time_of_day(time_ms: u64) -> String {
+pub(crate) fn time_of_day(time_ms: u64) -> String {
     let seconds = time_ms / 1_000;
     let ms = time_ms % 1_000;
     format!("{:02}:{:02}:{:02}.{ms:03}Z", seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60)

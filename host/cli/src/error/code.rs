@@ -113,6 +113,10 @@ codes! {
     Token = "OB2008", "the token is invalid",
         "A token is one line: obt1_ and 72 characters. The message says whether the text is not a token, is damaged, \
          or is a token of another version. No node was contacted. `outboard token create` creates a new token.";
+    UnknownTable = "OB2009", "there is no such table or index",
+        "`outboard table list` lists the tables that the engine declares, and `outboard table describe` shows the \
+         fields and indexes of one. An engine describes only the tables in `tables` of its `engine!`, and only if it \
+         was built with a current SDK. The embedded engines have keys instead; `outboard scan` lists those.";
     KeyNotFound = "OB3001", "the key does not exist",
         "The read succeeded, but there is no value for this key.";
     EngineNotFound = "OB3002", "no engine has this digest",
@@ -172,7 +176,17 @@ codes! {
          new token.";
     NotJoined = "OB6005", "the cluster rejected the join request",
         "The token is unknown, expired, used up or from another cluster, or the name or the address is not available. \
-         The message says which. `outboard token create` creates a new token.";
+         The message says which. `outboard token create` creates a new token. `outboard member replace NODE` frees \
+         the name and the address of a dead node.";
+    SecondMaster = "OB6006", "the node would be a second master",
+        "Two clusters would accept the writes of the same clients, and grant the same lock twice. Usually this \
+         machine has lost its data directory, and an empty one founds a new cluster. It may also have a restored \
+         backup, or a node that was left out of `outboard recover apply`. Nothing was deleted. To bring the machine \
+         back into the living cluster, empty its data directory (keep a copy if clients have written there), delete \
+         the file of --cluster-file, and run `outboard member replace NODE` with a context of that cluster. If \
+         `outboard member list` no longer has the node, join with a token from `outboard token create`. If the \
+         other cluster is the wrong one, stop all its nodes for good, or remove this address from it with `outboard \
+         member remove NODE`; then delete the file that the message names.";
     Rejected = "OB7001", "the engine rejected the command",
         "The command had the same result on every node and changed nothing. The message comes from the engine. \
          `outboard engine inspect running` lists the commands of the engine.";
@@ -182,10 +196,10 @@ codes! {
          the engine.";
     NotAnEngine = "OB7003", "this is not an engine",
         "An engine is a WebAssembly component that exports outboard:engine/commands and outboard:engine/conversion, \
-         and imports nothing but outboard:engine/tables, outboard:engine/changes, outboard:engine/waiting and \
-         outboard:engine/log. A core module that was built with the SDK is converted to a component automatically. \
-         Build it for wasm32-unknown-unknown, not for WASI. The first engine of a cluster must also open on empty \
-         tables. `outboard engine inspect FILE` runs all these checks.";
+         and imports nothing but outboard:engine/tables, outboard:engine/changes, outboard:engine/waiting, \
+         outboard:engine/callers and outboard:engine/log. A core module that was built with the SDK is converted to \
+         a component automatically. Build it for wasm32-unknown-unknown, not for WASI. The first engine of a cluster \
+         must also open on empty tables. `outboard engine inspect FILE` runs all these checks.";
     UpgradeRefused = "OB7004", "the upgrade was rejected",
         "Every voter must be ready to run the new engine, and the new engine must be able to read the current table \
          layout. `outboard engine list` shows which nodes are ready. An upgrade or a rollback is also rejected if it \
@@ -200,8 +214,8 @@ codes! {
          node replaces a damaged log or damaged tables by itself if other voters exist, so this one is probably the \
          only voter. Do not delete anything. Check your newest backup with `outboard backup verify FILE`, and restore \
          it with `outboard backup restore FILE --data-dir NEW_DIR`. If there are other voters and the node fails to \
-         start again and again, remove it with `outboard member remove NODE`, keep its directory until the cluster is \
-         healthy, and add a new node with `outboard join` in another directory.";
+         start again and again, keep its directory until the cluster is healthy, and put a new node in another \
+         directory in its place with `outboard member replace NODE`.";
     Diverged = "OB8002", "the replicas have diverged",
         "The nodes applied the same log but have different data. The cause is an engine whose results depend on its \
          memory (a HashMap's order, a static), a disk or a processor that silently changed data, or a bug in Outboard. \

@@ -6,6 +6,9 @@ use outboard_node::formation::FormError;
 use outboard_node::{Halt, HaltKind, StartError};
 
 const REJOIN_HELP: &str = "to join again, delete the data directory and run: outboard join HOST:PORT TOKEN";
+const FENCED_HELP: &str = "to join the living cluster, empty the data directory, delete the file of --cluster-file, \
+                           and as an admin of that cluster run outboard member replace NODE, or outboard token create \
+                           if it no longer lists the node; see outboard explain OB6006";
 const NEWER: &str = "start the node with the version that the other nodes run, or with the one that wrote the data";
 const FREE_SPACE_HELP: &str = "free some disk space and start the node again";
 const MORE_MEMORY: &str = "start the node with that --memory; to use less, first run: outboard limits fit SIZE";
@@ -43,6 +46,7 @@ pub(crate) fn not_started(error: StartError) -> CliError {
             CliError::new(Code::NotANode, message).help("check that --data-dir is the right directory")
         }
         StartError::Removed { .. } => CliError::new(Code::Removed, message).help(REJOIN_HELP),
+        StartError::Fenced(_) => CliError::new(Code::SecondMaster, message).help(FENCED_HELP),
         StartError::Corrupt(_) => CliError::new(Code::Corrupt, message).help(DELETE_NOTHING),
         StartError::DamagedTables(_) => CliError::new(Code::Corrupt, message).help(RESTORE_BACKUP),
         StartError::NewerFormat(_) => unknown_format(message, NEWER),
@@ -68,6 +72,7 @@ pub(crate) fn halted(halt: Halt) -> CliError {
         HaltKind::Corruption => CliError::new(Code::Corrupt, message).help(DELETE_NOTHING),
         HaltKind::DamagedTables => CliError::new(Code::Corrupt, message).help(RESTORE_BACKUP),
         HaltKind::Removed => CliError::new(Code::Removed, message).help(REJOIN_HELP),
+        HaltKind::Fenced => CliError::new(Code::SecondMaster, message).help(FENCED_HELP),
         HaltKind::NewerFormat => unknown_format(message, NEWER),
         HaltKind::TooLittleMemory => CliError::new(Code::Usage, message).help(MORE_MEMORY),
         HaltKind::Full => CliError::new(Code::DiskFull, message).help(FREE_SPACE_HELP),

@@ -20,12 +20,12 @@ pub(crate) enum LogFormat {
 }
 
 /// Starts logging. `node` is the log format of a node, and `None` for all other commands.
-/// `OUTBOARD_LOG` (`info,outboard_net=debug`) overrides the flags. With `shows_engine`, the
-/// engine's lines appear as on a node.
-pub(crate) fn start(node: Option<LogFormat>, shows_engine: bool, verbose: u8, quiet: bool) {
+/// `OUTBOARD_LOG` (`info,outboard_net=debug`) overrides the flags. With `hides_engine`, the
+/// engine's lines are left out, because the command shows them itself.
+pub(crate) fn start(node: Option<LogFormat>, hides_engine: bool, verbose: u8, quiet: bool) {
     let format = node.unwrap_or_default();
     let usual = targets(level(node.is_some(), verbose, quiet), verbose);
-    let usual = if shows_engine { usual.with_target("outboard::engine", level(true, verbose, quiet)) } else { usual };
+    let usual = if hides_engine { usual.with_target("outboard::engine", LevelFilter::OFF) } else { usual };
     let requested = std::env::var("OUTBOARD_LOG").ok().map(|directives| directives.parse::<Targets>());
     let (filter, error) = match requested {
         Some(Ok(filter)) => (with_parts_of_node(&filter), None),

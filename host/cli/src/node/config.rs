@@ -34,8 +34,9 @@ pub(crate) struct Key {
 }
 
 /// All settings.
-pub(crate) const KEYS: [Key; 23] = [
+pub(crate) const KEYS: [Key; 28] = [
     Key { name: "data-dir", environment: "OUTBOARD_DATA_DIR", default: "" },
+    Key { name: "cluster-file", environment: "OUTBOARD_CLUSTER_FILE", default: "" },
     Key { name: "engine", environment: "OUTBOARD_ENGINE", default: DEFAULT_ENGINE },
     Key { name: "listen", environment: "OUTBOARD_LISTEN", default: "" },
     Key { name: "advertise", environment: "OUTBOARD_ADVERTISE", default: "" },
@@ -51,6 +52,10 @@ pub(crate) const KEYS: [Key; 23] = [
     Key { name: "http-public", environment: "OUTBOARD_HTTP_PUBLIC", default: "false" },
     Key { name: "redis", environment: "OUTBOARD_REDIS", default: "" },
     Key { name: "redis-advertise", environment: "OUTBOARD_REDIS_ADVERTISE", default: "" },
+    Key { name: "redis-sentinel", environment: "OUTBOARD_REDIS_SENTINEL", default: "" },
+    Key { name: "redis-sentinel-advertise", environment: "OUTBOARD_REDIS_SENTINEL_ADVERTISE", default: "" },
+    Key { name: "redis-forwarded", environment: "OUTBOARD_REDIS_FORWARDED", default: "" },
+    Key { name: "redis-sentinel-forwarded", environment: "OUTBOARD_REDIS_SENTINEL_FORWARDED", default: "" },
     Key { name: "redis-cluster", environment: "OUTBOARD_REDIS_CLUSTER", default: "false" },
     Key { name: "redis-master-names", environment: "OUTBOARD_REDIS_MASTER_NAMES", default: "mymaster,outboard" },
     Key { name: "redis-users", environment: "OUTBOARD_REDIS_USERS_FILE", default: "" },

@@ -3,6 +3,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::error::{CliError, Code};
@@ -11,9 +12,11 @@ use crate::input::address;
 use crate::units;
 use clap::Args;
 use outboard_http::{Backend, NodeState, Options};
+use outboard_identity::ClusterId;
 use outboard_node::{Gateway, Node};
 use outboard_wire::gateway::GatewayRequest;
 use outboard_wire::limits::MemoryBudget;
+use outboard_wire::manifest::Manifest;
 use outboard_wire::metrics::Metrics;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -106,7 +109,7 @@ impl HttpListener {
 
     /// Serves clients on a separate thread until the node stops.
     pub(crate) fn serve(self, node: &Node) {
-        let backend = NodeBackend(node.gateway());
+        let backend = NodeBackend(node.gateway(), node.cluster());
         let HttpListener { socket, address, options } = self;
         let not_served = move |error| tracing::error!(%address, %error, "cannot start the HTTP listener");
         let started = node.spawn("http", move || async move {
@@ -120,7 +123,7 @@ impl HttpListener {
 }
 
 /// Implements the backend of the HTTP listener with a node.
-struct NodeBackend(Gateway);
+struct NodeBackend(Gateway, ClusterId);
 
 impl Backend for NodeBackend {
     fn submit(&self, request: GatewayRequest) {
@@ -131,9 +134,13 @@ impl Backend for NodeBackend {
         self.0.metrics()
     }
 
+    fn manifest(&self) -> Option<Arc<Manifest>> {
+        self.0.manifest()
+    }
+
     fn state(&self) -> Option<NodeState> {
         let (report, counters, age) = self.0.report()?;
-        Some(NodeState { report, counters, age })
+        Some(NodeState { cluster: self.1.to_string(), report, counters, age })
     }
 }
 

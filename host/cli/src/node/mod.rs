@@ -1,10 +1,12 @@
 //! What a node needs around it in this process: its settings, its data directory, its listeners,
 //! and the service manager.
 
+pub(crate) mod cluster_file;
 pub(crate) mod config;
 pub(crate) mod http;
 pub(crate) mod memory;
 pub(crate) mod new_node;
+pub(crate) mod owner;
 pub(crate) mod redis;
 pub(crate) mod reload;
 pub(crate) mod supervisor;

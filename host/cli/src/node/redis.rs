@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::path::PathBuf;
 
 use crate::error::{CliError, Code};
+use crate::input::address;
 use crate::node::config::Config;
 use crate::node::reload::CredentialFiles;
 use clap::Args;
@@ -15,20 +16,35 @@ use outboard_redis::{Backend, Options, UpgradeHint};
 use outboard_sandbox::Manifest;
 use outboard_wire::entry_limits::Limit;
 use outboard_wire::gateway::{GatewayRequest, NodeSummary, Submission};
+use outboard_wire::key_stats::KeyStats;
 use outboard_wire::limits::MemoryBudget;
-use outboard_wire::listeners::{Advertised, Endpoint};
+use outboard_wire::listeners::{Advertised, Endpoint, Port};
 use std::sync::Arc;
 
 /// Flags of the Redis listener.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct RedisArgs {
     /// Serve Redis clients at this address; requires TLS or users unless it is a loopback address
-    #[arg(long, env = "OUTBOARD_REDIS", value_name = "IP:PORT", value_parser = crate::input::address::listener)]
+    #[arg(long, env = "OUTBOARD_REDIS", value_name = "IP:PORT", value_parser = address::listener)]
     pub(crate) redis: Option<SocketAddr>,
     /// Address to which clients of Sentinel and Redis Cluster are sent [default: that of --redis;
     /// for 0.0.0.0, the node's host]
     #[arg(long, env = "OUTBOARD_REDIS_ADVERTISE", value_name = "HOST:PORT", value_parser = advertised)]
     pub(crate) redis_advertise: Option<Endpoint>,
+    /// Also listen at this address as a Sentinel that serves no data, with the same TLS and users
+    #[arg(long, env = "OUTBOARD_REDIS_SENTINEL", value_name = "IP:PORT", value_parser = address::listener)]
+    pub(crate) redis_sentinel: Option<SocketAddr>,
+    /// Address at which clients reach the Sentinel port [default: its port, at the host of
+    /// --redis-advertise]
+    #[arg(long, env = "OUTBOARD_REDIS_SENTINEL_ADVERTISE", value_name = "HOST:PORT", value_parser = advertised)]
+    pub(crate) redis_sentinel_advertise: Option<Endpoint>,
+    /// Also serve Redis clients on this port, for those that reach it at this host, such as the
+    /// host of a container
+    #[arg(long, env = "OUTBOARD_REDIS_FORWARDED", value_name = "HOST:PORT", value_parser = advertised)]
+    pub(crate) redis_forwarded: Option<Endpoint>,
+    /// Also open the Sentinel port on this port, for the clients of --redis-forwarded
+    #[arg(long, env = "OUTBOARD_REDIS_SENTINEL_FORWARDED", value_name = "HOST:PORT", value_parser = advertised)]
+    pub(crate) redis_sentinel_forwarded: Option<Endpoint>,
     /// Appear to Redis clients as a Redis Cluster with one shard
     #[arg(long, env = "OUTBOARD_REDIS_CLUSTER")]
     pub(crate) redis_cluster: bool,
@@ -57,11 +73,17 @@ pub(crate) struct RedisArgs {
 impl RedisArgs {
     /// Takes settings from the configuration file if no flag or environment variable sets them.
     pub(crate) fn resolve(self, file: &Config) -> Result<RedisArgs, CliError> {
+        let endpoint =
+            |flag: Option<Endpoint>, key| flag.map_or_else(|| file.parsed(key, advertised), |at| Ok(Some(at)));
         Ok(RedisArgs {
             redis: self.redis.map_or_else(|| file.address("redis"), |address| Ok(Some(address)))?,
-            redis_advertise: self
-                .redis_advertise
-                .map_or_else(|| file.parsed("redis-advertise", advertised), |address| Ok(Some(address)))?,
+            redis_advertise: endpoint(self.redis_advertise, "redis-advertise")?,
+            redis_sentinel: self
+                .redis_sentinel
+                .map_or_else(|| file.address("redis-sentinel"), |address| Ok(Some(address)))?,
+            redis_sentinel_advertise: endpoint(self.redis_sentinel_advertise, "redis-sentinel-advertise")?,
+            redis_forwarded: endpoint(self.redis_forwarded, "redis-forwarded")?,
+            redis_sentinel_forwarded: endpoint(self.redis_sentinel_forwarded, "redis-sentinel-forwarded")?,
             redis_cluster: file.is_on("redis-cluster")? || self.redis_cluster,
             redis_master_names: self
                 .redis_master_names
@@ -103,12 +125,68 @@ fn master_names(text: &str) -> Result<MasterNames, String> {
     Ok(MasterNames(names))
 }
 
-/// A listener that is bound to its address but does not serve clients yet.
-pub(crate) struct Listener {
+/// One port of a listener.
+struct Socket {
+    port: Port,
     socket: TcpListener,
     address: SocketAddr,
     /// The address for clients, if it does not follow from `address`.
     advertised: Option<Endpoint>,
+}
+
+impl Socket {
+    fn bind(
+        port: Port,
+        address: SocketAddr,
+        advertised: Option<Endpoint>,
+        options: &Options,
+    ) -> Result<Socket, CliError> {
+        outboard_redis::check_exposure(address, options)
+            .map_err(|exposed| CliError::new(Code::Usage, exposed.to_string()).help(PROTECT))?;
+        let flag = match port {
+            Port::Redis => "--redis IP:PORT",
+            Port::Sentinel => "--redis-sentinel IP:PORT",
+            Port::ForwardedRedis => "--redis-forwarded HOST:PORT",
+            Port::ForwardedSentinel => "--redis-sentinel-forwarded HOST:PORT",
+        };
+        let taken = |error| {
+            CliError::new(Code::AddressInUse, format!("cannot listen for Redis clients on {address}: {error}"))
+                .help(format!("find the program with ss -ltnp, or use {flag}"))
+        };
+        let socket = TcpListener::bind(address).map_err(taken)?;
+        socket.set_nonblocking(true).map_err(taken)?;
+        Ok(Socket { port, address: socket.local_addr().map_err(taken)?, socket, advertised })
+    }
+
+    /// Binds the ports that the flags add to the Redis port at this address.
+    fn bind_further(args: &RedisArgs, redis: SocketAddr, options: &Options) -> Result<Vec<Socket>, CliError> {
+        let forwarded = |port, beside: SocketAddr, at: &Endpoint| {
+            Socket::bind(port, SocketAddr::new(beside.ip(), at.port), Some(at.clone()), options)
+        };
+        let mut sockets = Vec::new();
+        if let Some(at) = &args.redis_forwarded {
+            sockets.push(forwarded(Port::ForwardedRedis, redis, at)?);
+        }
+        let Some(address) = args.redis_sentinel else { return Ok(sockets) };
+        let mut sentinel = Socket::bind(Port::Sentinel, address, args.redis_sentinel_advertise.clone(), options)?;
+        let beside_redis = args.redis_advertise.clone().map(|at| Endpoint { port: sentinel.address.port(), ..at });
+        sentinel.advertised = sentinel.advertised.or(beside_redis);
+        sockets.push(sentinel);
+        if let Some(at) = &args.redis_sentinel_forwarded {
+            sockets.push(forwarded(Port::ForwardedSentinel, address, at)?);
+        }
+        Ok(sockets)
+    }
+
+    fn advertised(&self) -> Advertised {
+        self.advertised.clone().map_or_else(|| Advertised::of_listener(self.address), Advertised::At)
+    }
+}
+
+/// A listener that is bound to its address but does not serve clients yet.
+pub(crate) struct Listener {
+    redis: Socket,
+    further: Vec<Socket>,
     files: CredentialFiles,
     options: Options,
     /// The number of threads, if it does not follow from the cores.
@@ -119,10 +197,21 @@ impl Listener {
     /// Binds the listener that the flags describe, for a node with this memory budget. Returns
     /// `None` without `--redis`.
     pub(crate) fn prepare(args: &RedisArgs, memory: MemoryBudget) -> Result<Option<Listener>, CliError> {
+        if args.redis_sentinel.is_none()
+            && (args.redis_sentinel_advertise.is_some() || args.redis_sentinel_forwarded.is_some())
+        {
+            let text = "the settings of the Sentinel port need its address";
+            return Err(CliError::new(Code::Usage, text).help("use --redis-sentinel IP:PORT"));
+        }
+        if args.redis_sentinel_forwarded.is_some() && args.redis_forwarded.is_none() {
+            let text = "a forwarded Sentinel port sends its clients to a forwarded Redis port";
+            return Err(CliError::new(Code::Usage, text).help("use --redis-forwarded HOST:PORT"));
+        }
         let Some(address) = args.redis else {
             let stray = [&args.redis_users, &args.redis_cert, &args.redis_key].into_iter().any(Option::is_some);
             let stray = stray || args.redis_advertise.is_some() || args.redis_cluster;
             let stray = stray || args.redis_master_names.is_some() || args.redis_threads.is_some();
+            let stray = stray || args.redis_sentinel.is_some() || args.redis_forwarded.is_some();
             let without = || CliError::new(Code::Usage, "the settings of the Redis listener need its address");
             return if stray { Err(without().help("use --redis IP:PORT")) } else { Ok(None) };
         };
@@ -134,33 +223,34 @@ impl Listener {
         let master_names = args.redis_master_names.clone().map_or_else(|| usual.master_names.clone(), |names| names.0);
         let options =
             Options { keeps_going: args.redis_keep_going, is_cluster: args.redis_cluster, master_names, ..usual };
-        outboard_redis::check_exposure(address, &options)
-            .map_err(|exposed| CliError::new(Code::Usage, exposed.to_string()).help(PROTECT))?;
-        let (advertised, threads) = (args.redis_advertise.clone(), args.redis_threads);
-        Ok(Some(Listener { advertised, files, threads, ..Listener::bind(address, options)? }))
+        let redis = Socket::bind(Port::Redis, address, args.redis_advertise.clone(), &options)?;
+        let further = Socket::bind_further(args, address, &options)?;
+        Ok(Some(Listener { redis, further, files, options, threads: args.redis_threads }))
     }
 
     /// Binds a listener without TLS and users to a loopback address, for a node with the smallest
     /// memory budget.
     pub(crate) fn on_loopback(address: SocketAddr) -> Result<Listener, CliError> {
         assert!(address.ip().is_loopback(), "a listener without TLS and users must be on loopback");
-        Listener::bind(address, usual_options(MemoryBudget::new(MemoryBudget::MIN)))
+        let options = usual_options(MemoryBudget::new(MemoryBudget::MIN));
+        let redis = Socket::bind(Port::Redis, address, None, &options)?;
+        Ok(Listener { redis, further: Vec::new(), files: CredentialFiles::default(), options, threads: None })
     }
 
-    fn bind(address: SocketAddr, options: Options) -> Result<Listener, CliError> {
-        let taken = |error| {
-            CliError::new(Code::AddressInUse, format!("cannot listen for Redis clients on {address}: {error}"))
-                .help("find the program with ss -ltnp, or use --redis IP:PORT")
-        };
-        let socket = TcpListener::bind(address).map_err(taken)?;
-        socket.set_nonblocking(true).map_err(taken)?;
-        let address = socket.local_addr().map_err(taken)?;
-        Ok(Listener { socket, address, advertised: None, files: CredentialFiles::default(), options, threads: None })
-    }
-
-    /// Returns the address that the listener is bound to.
+    /// Returns the address that the Redis port is bound to.
     pub(crate) fn address(&self) -> SocketAddr {
-        self.address
+        self.redis.address
+    }
+
+    /// Returns the addresses of the further ports, each with the clients that it is for.
+    pub(crate) fn further_addresses(&self) -> impl Iterator<Item = (&'static str, SocketAddr)> {
+        let clients = |port| match port {
+            Port::Redis => "Redis clients",
+            Port::Sentinel => "Sentinel clients",
+            Port::ForwardedRedis => "forwarded Redis clients",
+            Port::ForwardedSentinel => "forwarded Sentinel clients",
+        };
+        self.further.iter().map(move |socket| (clients(socket.port), socket.address))
     }
 
     /// Returns the files that SIGHUP reloads.
@@ -171,20 +261,24 @@ impl Listener {
     /// Serves clients on separate threads until the node stops.
     pub(crate) fn serve(self, node: &Node) {
         let backend = NodeBackend(node.gateway());
-        let Listener { socket, address, advertised, options, threads, .. } = self;
+        let Listener { redis, further, options, threads, .. } = self;
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
         let threads = threads.unwrap_or_else(|| outboard_redis::default_threads(cores()));
-        let advertised = advertised.map_or_else(|| Advertised::of_listener(address), Advertised::At);
+        let address = redis.address;
         let not_served = move |error| tracing::error!(%address, %error, "cannot start the Redis listener");
+        let serve = move || async move {
+            let (advertised, ports) =
+                (redis.advertised(), further.iter().map(|it| (it.port, it.advertised())).collect());
+            let listener = tokio::net::TcpListener::from_std(redis.socket)?;
+            let further = further.into_iter().map(|it| Ok((it.port, tokio::net::TcpListener::from_std(it.socket)?)));
+            let further = further.collect::<std::io::Result<_>>()?;
+            backend.0.advertise_ports(ports);
+            backend.0.advertise(advertised);
+            outboard_redis::serve_on_ports(listener, further, options, backend, threads).await
+        };
         let started = node.spawn("redis", move || async move {
-            match tokio::net::TcpListener::from_std(socket) {
-                Ok(listener) => {
-                    backend.0.advertise(advertised);
-                    let Err(error) = outboard_redis::serve_on_threads(listener, options, backend, threads).await;
-                    not_served(error);
-                }
-                Err(error) => not_served(error),
-            }
+            let Err(error) = serve().await;
+            not_served(error);
         });
         started.unwrap_or_else(not_served);
     }
@@ -223,12 +317,20 @@ impl Backend for NodeBackend {
         self.0.summary()
     }
 
+    fn key_stats(&self) -> Option<KeyStats> {
+        self.0.key_stats()
+    }
+
     fn on_lookup(&self) {
         self.0.on_lookup();
     }
 
     fn on_refusal(&self, limit: Limit) {
         self.0.metrics().count_refusal(limit, "a command of a Redis client".to_owned());
+    }
+
+    fn report(&self, report: outboard_wire::metrics::RedisReport) {
+        self.0.metrics().set_redis(report);
     }
 
     fn watch_unread_replies(&self, excess: Box<dyn Fn() -> usize + Send + Sync>) {
@@ -269,6 +371,39 @@ mod tests {
             assert_eq!(threads(wrong), Err("expected a number of threads from 1 to 64".to_owned()), "{wrong}");
         }
         assert_eq!(options_error(RedisArgs { redis_threads: Some(2), ..RedisArgs::default() }).code, Code::Usage);
+    }
+
+    fn with_sentinel(address: [u8; 4]) -> RedisArgs {
+        let (redis, redis_sentinel) = (Some(([127, 0, 0, 1], 0).into()), Some((address, 0).into()));
+        RedisArgs { redis, redis_sentinel, ..RedisArgs::default() }
+    }
+
+    #[test]
+    fn further_ports_need_protection_and_the_ports_that_they_belong_to() {
+        let (at, usual) = (Endpoint::parse("db1:1"), with_sentinel([127, 0, 0, 1]));
+        for (args, advice) in [
+            (with_sentinel([0, 0, 0, 0]), "--redis-users"),
+            (RedisArgs { redis: None, ..usual.clone() }, "--redis IP:PORT"),
+            (RedisArgs { redis_forwarded: at.clone(), ..RedisArgs::default() }, "--redis IP:PORT"),
+            (RedisArgs { redis_sentinel_advertise: at.clone(), ..RedisArgs::default() }, "--redis-sentinel IP:PORT"),
+            (RedisArgs { redis_sentinel_forwarded: at, ..usual }, "--redis-forwarded"),
+        ] {
+            let error = options_error(args);
+            assert!(error.code == Code::Usage && error.help.is_some_and(|help| help.contains(advice)), "{advice}");
+        }
+    }
+
+    #[test]
+    fn the_sentinel_port_is_advertised_at_the_host_of_the_redis_port_unless_it_has_an_address() {
+        let advertised = |redis_sentinel_advertise| {
+            let redis_advertise = Endpoint::parse("db1:6379");
+            let args = RedisArgs { redis_advertise, redis_sentinel_advertise, ..with_sentinel([127, 0, 0, 1]) };
+            let listener = Listener::prepare(&args, MemoryBudget::default()).expect("free").expect("a listener");
+            (listener.further[0].advertised.clone(), listener.further[0].address.port())
+        };
+        let (at, port) = advertised(None);
+        assert_eq!(at, Endpoint::parse(&format!("db1:{port}")));
+        assert_eq!(advertised(Endpoint::parse("other:7")).0, Endpoint::parse("other:7"));
     }
 
     #[test]

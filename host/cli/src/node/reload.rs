@@ -3,10 +3,14 @@
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::SystemTime;
 
 use crate::error::{CliError, Code, unreadable};
 use outboard_interchange::text;
+use outboard_node::Gateway;
 use outboard_redis::{Options, Reloads, TlsConfig, TlsError, Users};
+use outboard_wire::metrics::Moment;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -17,11 +21,13 @@ pub(crate) struct CredentialFiles {
     tls: Option<(PathBuf, PathBuf)>,
     users: Option<PathBuf>,
     reloads: Reloads,
+    /// When the certificate in use expires.
+    expiry: Arc<Mutex<Option<SystemTime>>>,
 }
 
 impl CredentialFiles {
     pub(crate) fn new(tls: Option<(PathBuf, PathBuf)>, users: Option<PathBuf>) -> CredentialFiles {
-        CredentialFiles { tls, users, reloads: Reloads::default() }
+        CredentialFiles { tls, users, ..CredentialFiles::default() }
     }
 
     /// Reads the files, and returns the options with their content.
@@ -50,7 +56,15 @@ impl CredentialFiles {
             let path = if matches!(error, TlsError::Key) { key } else { certificate };
             CliError::new(Code::Credentials, format!("{}: {error}", path.display()))
         };
-        outboard_redis::tls_from_pem(&read_pem(certificate)?, &read_pem(key)?).map(take).map_err(unusable)
+        let chain = read_pem(certificate)?;
+        take(outboard_redis::tls_from_pem(&chain, &read_pem(key)?).map_err(unusable)?);
+        *self.expiry.lock().unwrap_or_else(PoisonError::into_inner) = outboard_identity::first_expiry(&chain);
+        Ok(())
+    }
+
+    fn publish_expiry(&self, node: &Gateway) {
+        let expiry = *self.expiry.lock().unwrap_or_else(PoisonError::into_inner);
+        node.metrics().set_time(Moment::RedisCertificateExpiry, expiry);
     }
 
     fn read_users(&self, take: impl FnOnce(Users)) -> Result<(), CliError> {
@@ -84,9 +98,15 @@ impl Hangups {
 
     /// Reloads the files after each signal, on a thread of its own: a read can hang, and must delay
     /// neither the watchdog nor the end of the process. Call it inside the runtime.
-    pub(crate) fn serve(mut self, files: CredentialFiles) {
+    pub(crate) fn serve(mut self, files: CredentialFiles, node: Gateway) {
+        files.publish_expiry(&node);
         let (wake, woken) = std::sync::mpsc::sync_channel(1);
-        let reload = move || woken.iter().for_each(|()| files.reload());
+        let reload = move || {
+            for () in woken {
+                files.reload();
+                files.publish_expiry(&node);
+            }
+        };
         if let Err(error) = std::thread::Builder::new().name("reload".into()).spawn(reload) {
             return tracing::error!(%error, "cannot start a thread; SIGHUP reloads nothing");
         }

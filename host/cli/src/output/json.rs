@@ -13,9 +13,11 @@ pub(crate) fn id(number: u64) -> Value {
 
 /// Encodes the description of an engine.
 pub(crate) fn engine(engine: &EngineRecord) -> Value {
+    let bases = engine.bases().into_iter().rev().map(|(name, version)| json!({ "name": name, "version": version }));
     json!({
         "name": engine.name,
-        "version": engine.version,
+        "version": engine.own_version(),
+        "bases": Value::from_iter(bases),
         "digest": engine.digest.to_string(),
         "layout": engine.layout.to_string(),
         "converts": engine.converts.iter().map(|it| format!("{} -> {}", it.source, it.target)).collect::<Vec<_>>(),

@@ -3,7 +3,7 @@
 
 use crate::commands::{
     backup, bench, client, cluster, config, data, debug, demo, engine, explain, export, import, join, leader, limits,
-    manual, member, recover, redis, scan, shell, start, time, token, top, watch,
+    manual, member, recover, redis, scan, shell, start, table, time, token, top, watch,
 };
 use crate::input::global::Global;
 use crate::input::home;
@@ -50,9 +50,12 @@ pub(crate) enum Command {
     Watch(watch::WatchArgs),
     /// Run any command of the engine
     Call(data::CallArgs),
-    /// Import keys and values from a file or from a Redis server
+    /// Show the tables that the engine declares, and their rows: list, describe, scan, get
+    #[command(subcommand)]
+    Table(table::TableCommand),
+    /// Import keys, values and rows from a file, or keys from a Redis server
     Import(import::ImportArgs),
-    /// Export keys, values and expiries to a file
+    /// Export keys, values, expiries and rows to a file
     Export(export::ExportArgs),
     /// Save, verify and restore backups
     #[command(subcommand)]

@@ -80,6 +80,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
         | Command::Scan(_)
         | Command::Watch(_)
         | Command::Call(_)
+        | Command::Table(_)
         | Command::Import(_)
         | Command::Export(_)
         | Command::Backup(_)
@@ -120,6 +121,7 @@ async fn dispatch(global: &Global, command: Command, out: &mut Output) -> Result
         Command::Call(args) => commands::data::call(global, args, out).await,
         Command::Scan(args) => commands::scan::run(global, args, out).await,
         Command::Watch(args) => commands::watch::run(global, args, out).await,
+        Command::Table(command) => commands::table::run(global, command, out).await,
         Command::Export(args) => commands::export::run(global, &args, out).await,
         Command::Backup(command) => commands::backup::run(global, command, out).await,
         Command::Import(args) => commands::import::run(global, args, out).await,

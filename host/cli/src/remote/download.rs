@@ -40,13 +40,12 @@ pub(crate) fn not_begun(error: ClientError) -> CliError {
     }
 }
 
-/// Waits for the response to a request, and runs `read` on its bytes in another thread.
+/// Runs `read` on the bytes of a stream in another thread.
 pub(crate) async fn download<T: Send + 'static>(
-    request: impl Future<Output = Result<BackupStream, ClientError>>,
+    stream: &mut BackupStream,
     bar: &ProgressBar,
     read: impl FnOnce(Download) -> T + Send + 'static,
 ) -> Result<T, CliError> {
-    let mut stream = request.await.map_err(not_begun)?;
     let (parts, received) = mpsc::channel(PARTS_WAITING_MAX);
     let reading = tokio::task::spawn_blocking(move || read(Download { received, part: Bytes::new() }));
     let passing = async {

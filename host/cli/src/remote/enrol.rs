@@ -22,6 +22,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub(crate) const RESOLVE_PAUSE: Duration = Duration::from_millis(500);
 /// Hint after a temporary error.
 const RUN_AGAIN: &str = "run the same command again; it continues where it stopped";
+/// Hint for a machine that may have been a member before it lost its data.
+pub(crate) const REPLACE_HELP: &str = "to take the place of a dead node: outboard member replace NODE";
 
 /// Parses a token from the command line; `-` reads it from stdin.
 pub(crate) fn token(argument: &str) -> Result<Token, CliError> {
@@ -144,16 +146,15 @@ pub(crate) fn not_joined(error: EnrolError) -> CliError {
             JoinError::TooLarge { .. } => CliError::new(Code::Usage, message),
             JoinError::Socket { .. } => CliError::new(Code::Other, message),
             JoinError::Refused(why) => match why {
-                JoinRejection::UnknownToken
-                | JoinRejection::WrongProof
-                | JoinRejection::Expired
-                | JoinRejection::UsedUp => refused(new_token),
+                JoinRejection::WrongProof => refused(new_token),
+                JoinRejection::UnknownToken | JoinRejection::Expired | JoinRejection::UsedUp => {
+                    refused(&format!("{new_token}; {REPLACE_HELP}"))
+                }
                 JoinRejection::Loopback { .. } => refused("use --advertise HOST:PORT"),
-                JoinRejection::Name { .. } => refused("use --name NAME"),
+                JoinRejection::Name { .. } => refused(&format!("use --name NAME; {REPLACE_HELP}")),
                 JoinRejection::Removed => refused("delete the data directory and join with a new token"),
-                JoinRejection::WrongCluster { .. }
-                | JoinRejection::Incompatible { .. }
-                | JoinRejection::Invalid { .. } => refused("outboard member list"),
+                JoinRejection::Incompatible { .. } => refused(&format!("outboard member list; {REPLACE_HELP}")),
+                JoinRejection::WrongCluster { .. } | JoinRejection::Invalid { .. } => refused("outboard member list"),
                 JoinRejection::NotLeader { .. } | JoinRejection::Unavailable { .. } => {
                     CliError::new(Code::Unavailable, message).help(RUN_AGAIN)
                 }

@@ -5,4 +5,5 @@ pub(crate) mod contexts;
 pub(crate) mod download;
 pub(crate) mod enrol;
 pub(crate) mod session;
+pub(crate) mod tables;
 pub(crate) mod value;

@@ -7,6 +7,7 @@ use outboard_client::{Client, ClientError, Reply};
 use outboard_interchange::encoding::show;
 use outboard_interchange::piece::{BITMAP, HASH, Page, Piece, SORTED_SET, STREAM, STRING};
 use outboard_wire::bulk::EXPORT_COMMAND;
+use outboard_wire::incidental::incidental;
 use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
 use serde_json::{Value, json};
 
@@ -33,7 +34,16 @@ pub(crate) struct Collection {
 
 /// Reads a key. The engine lists a value for which it refuses GET, if it can.
 pub(crate) async fn read(client: &Client, key: &[u8]) -> Result<Found, ClientError> {
-    let refusal = match client.command([b"GET", key]).idempotent(true).await {
+    read_with(client, b"GET", key).await
+}
+
+/// Like [`read`], for a key of a list that the program prints.
+pub(crate) async fn read_listed(client: &Client, key: &[u8]) -> Result<Found, ClientError> {
+    read_with(client, &incidental("GET"), key).await
+}
+
+async fn read_with(client: &Client, get: &[u8], key: &[u8]) -> Result<Found, ClientError> {
+    let refusal = match client.command([get, key]).idempotent(true).await {
         Err(refusal @ (ClientError::Rejected(_) | ClientError::Failed(_))) => refusal,
         reply => return reply.map(Found::Plain),
     };

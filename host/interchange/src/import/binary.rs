@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::error::ImportError;
+use crate::packed::{self, Packing};
 
 /// Number of bytes from which a text is told from other data.
 const SAMPLE_BYTES: usize = 8 << 10;
@@ -13,7 +14,7 @@ const UNPACK: &str = "unpack it, and import the file inside; import unpacks only
 const SAVE_AS_CSV: &str = "save a spreadsheet as \"CSV UTF-8\"; unpack an archive, and import the file inside";
 
 /// The bytes at an offset by which a format is known, its name, and what to do with it.
-const FORMATS: [(usize, &[u8], &str, &str); 16] = [
+const FORMATS: [(usize, &[u8], &str, &str); 6] = [
     (
         0,
         b"OUTBOARD-BACKUP",
@@ -22,17 +23,7 @@ const FORMATS: [(usize, &[u8], &str, &str); 16] = [
          them from there",
     ),
     (0, b"PK\x03\x04", "a zip archive or a spreadsheet (xlsx, ods)", SAVE_AS_CSV),
-    (0, b"PK\x05\x06", "an empty zip archive", UNPACK),
     (0, b"\xd0\xcf\x11\xe0", "an Office document (xls)", "save it as \"CSV UTF-8\""),
-    (0, b"\x1f\x8b", "compressed with gzip twice", "gunzip -c FILE | outboard import -"),
-    (0, b"\x28\xb5\x2f\xfd", "compressed with zstd", "zstd -dc FILE | outboard import -"),
-    (0, b"\xfd7zXZ\0", "compressed with xz", "xz -dc FILE | outboard import -"),
-    (0, b"\x04\x22\x4d\x18", "compressed with lz4", "lz4 -dc FILE | outboard import -"),
-    (4, b"1AY&SY", "compressed with bzip2", "bzip2 -dc FILE | outboard import -"),
-    (0, b"7z\xbc\xaf\x27\x1c", "a 7z archive", UNPACK),
-    (0, b"Rar!\x1a\x07", "a RAR archive", UNPACK),
-    (257, b"ustar\0", "a tar archive", UNPACK),
-    (257, b"ustar  \0", "a tar archive", UNPACK),
     (
         0,
         b"SQLite format 3\0",
@@ -50,11 +41,14 @@ const FORMATS: [(usize, &[u8], &str, &str); 16] = [
 
 /// Fails if a file that begins with these bytes has a known format that cannot be imported.
 pub(super) fn refuse_known(name: &Path, head: &[u8]) -> Result<(), ImportError> {
-    let matches = |offset: usize, magic: &[u8]| head.get(offset..).is_some_and(|rest| rest.starts_with(magic));
-    match FORMATS.iter().find(|(offset, magic, ..)| matches(*offset, magic)) {
-        Some(&(_, _, format, remedy)) => Err(ImportError::OtherFormat { name: name.to_owned(), format, remedy }),
-        None => Ok(()),
-    }
+    let known = FORMATS.iter().find(|(offset, magic, ..)| packed::has_at(head, *offset, magic));
+    let (format, remedy) = match (known, packed::recognize(head)) {
+        (Some(&(_, _, format, remedy)), _) => (format, remedy.to_owned()),
+        (None, Some(Packing { name, unpack: Some(unpack) })) => (name, format!("{unpack} FILE | outboard import -")),
+        (None, Some(Packing { name, unpack: None })) => (name, UNPACK.to_owned()),
+        (None, None) => return Ok(()),
+    };
+    Err(ImportError::OtherFormat { name: name.to_owned(), format, remedy })
 }
 
 /// Fails unless a decoded file begins like text, or with records that hold binary values.

@@ -30,7 +30,7 @@ pub enum ImportError {
         /// What the file is, such as `a tar archive`.
         format: &'static str,
         /// How to get at its keys.
-        remedy: &'static str,
+        remedy: String,
     },
     /// A file is neither a text nor of a known format.
     #[error("nothing was imported, because {} is binary data in an unknown format", .0.display())]

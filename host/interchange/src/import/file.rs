@@ -16,13 +16,13 @@ use super::error::ImportError;
 use super::progress::{Counted, Pass, Progress};
 use super::sink::Sink;
 use super::{binary, json, rdb, tsv};
+use crate::packed::GZIP;
 use crate::text::{self, has_extension};
 use crate::types::Types;
 use flate2::read::MultiGzDecoder;
 
 /// Maximum number of bytes from which the format is detected.
 const HEAD_BYTES: usize = 64 << 10;
-const GZIP: &[u8] = b"\x1f\x8b";
 
 /// How to read a text. What is not given is detected.
 #[derive(Copy, Clone, Debug)]

@@ -1,8 +1,9 @@
 //! Writes the keys and values of a file or a Redis server to a cluster.
 //!
 //! A source (`file` with one module for each format, or `live`) turns its input into pieces of
-//! values. `sink` carries them to `pipeline`, which writes them, and `tally` counts the result. No
-//! part holds more than a bounded number of bytes, whatever the input is.
+//! values. `sink` carries them to `pipeline`, which writes them or hands them to `rows`, and
+//! `tally` counts the result. No part holds more than a bounded number of bytes, whatever the input
+//! is.
 
 mod binary;
 mod collector;
@@ -16,6 +17,7 @@ mod pipeline;
 mod position;
 mod progress;
 mod rdb;
+mod rows;
 mod sink;
 mod tally;
 mod tsv;

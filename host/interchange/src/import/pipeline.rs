@@ -8,16 +8,21 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use super::error::ImportError;
+use super::rows::Rows;
 use super::sink::{Event, Events, Name, Share};
 use super::tally::{Size, Tally, UPGRADE};
 use super::write::{argument_bytes_max, write};
 use crate::encoding::show;
 use crate::piece::{Piece, STRING};
+use crate::rows::Nearest;
 use crate::types::Types;
 use bytes::Bytes;
 use outboard_client::{Client, ClientError};
 use outboard_wire::limits::VALUE_BYTES_MAX;
 use tokio::task::JoinSet;
+
+/// Rows wait for further ones as long as the source is not silent for this time.
+const ROWS_PAUSE: Duration = Duration::from_millis(50);
 
 /// A database and a key.
 type Place = (u8, Bytes);
@@ -35,6 +40,8 @@ pub struct Target {
     pub timeout: Duration,
     /// Says what to do about a record that the engine has not accepted.
     pub advice: fn(&ClientError) -> Option<String>,
+    /// Suggests a table or a field for a misspelled one.
+    pub nearest: Nearest,
 }
 
 pub(super) struct Pipeline<'a> {
@@ -47,6 +54,7 @@ pub(super) struct Pipeline<'a> {
     failed: HashSet<Place>,
     /// The cluster's limit for an argument, once a piece has needed more than the least one.
     argument_bytes_max: Option<usize>,
+    rows: Rows,
 }
 
 impl<'a> Pipeline<'a> {
@@ -58,6 +66,7 @@ impl<'a> Pipeline<'a> {
             in_flight: HashMap::new(),
             failed: HashSet::new(),
             argument_bytes_max: None,
+            rows: Rows::default(),
         }
     }
 
@@ -71,10 +80,18 @@ impl<'a> Pipeline<'a> {
                     continue;
                 }
                 event = events.next() => event,
+                () = async { tokio::time::sleep(ROWS_PAUSE).await }, if self.rows.is_waiting() => {
+                    self.rows.flush(self.target, self.tally).await?;
+                    continue;
+                }
             };
             match event {
                 None => break,
                 Some(Event::Piece { at, piece, share }) => self.on_piece(at, piece, share).await?,
+                Some(Event::Row { at, row, share }) => {
+                    self.rows.add(at, row, self.target, self.tally).await?;
+                    drop(share);
+                }
                 Some(Event::Refused { at, what, abandoned }) => {
                     self.tally.refuse(at, &what);
                     if let Some(place) = abandoned.map(|name| self.place(name)) {
@@ -87,6 +104,7 @@ impl<'a> Pipeline<'a> {
                 Some(Event::Note(text)) => self.tally.note(&text),
             }
         }
+        self.rows.flush(self.target, self.tally).await?;
         while let Some(done) = self.writes.join_next().await {
             self.on_done(done.expect("writing doesn't panic"))?;
         }

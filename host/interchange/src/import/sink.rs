@@ -32,6 +32,11 @@ pub(super) enum Event {
         piece: Piece,
         share: Share,
     },
+    Row {
+        at: u64,
+        row: RowLine,
+        share: Share,
+    },
     /// A line or a key is invalid. `abandoned` is a key whose further pieces will not come.
     Refused {
         at: u64,
@@ -43,6 +48,20 @@ pub(super) enum Event {
     Expired,
     /// Something that the user should know, although nothing is missing.
     Note(String),
+}
+
+/// A row of a declared table. Its fields are still JSON, because their types are the cluster's.
+pub(super) struct RowLine {
+    pub(super) table: String,
+    pub(super) layout: Option<String>,
+    pub(super) row: Option<String>,
+    pub(super) stored: Option<String>,
+}
+
+impl RowLine {
+    pub(super) fn bytes(&self) -> usize {
+        self.row.iter().chain(&self.stored).map(String::len).sum()
+    }
 }
 
 /// Something valid that the cluster cannot hold, or that the source does not deliver.
@@ -92,6 +111,12 @@ impl Sink {
             self.send(Event::Piece { at, piece, share });
             self.budget.wait_while_exceeded();
         }
+    }
+
+    pub(super) fn row(&self, at: u64, row: RowLine) {
+        let share = self.budget.take(row.bytes() + WORD_OVERHEAD_BYTES);
+        self.send(Event::Row { at, row, share });
+        self.budget.wait_while_exceeded();
     }
 
     pub(super) fn refuse(&self, at: u64, what: impl Into<String>) {

@@ -44,8 +44,10 @@ pub struct Tally {
     pub unit: &'static str,
     /// What the engine can hold. It is asked only when that matters.
     pub types: Option<Types>,
-    /// The number of keys that are complete.
+    /// The number of keys and rows that are complete.
     pub written: u64,
+    /// The number of rows among them.
+    pub rows: u64,
     /// The size of the keys and values that were written, in bytes.
     pub bytes: u64,
     /// The number of keys that had already expired.
@@ -73,6 +75,7 @@ impl Tally {
             unit,
             types,
             written: 0,
+            rows: 0,
             bytes: 0,
             expired: 0,
             refused: 0,
@@ -93,6 +96,11 @@ impl Tally {
             self.bytes += size.bytes;
         }
         self.progress.on_written(self.bytes);
+    }
+
+    pub(super) fn add_row(&mut self, bytes: usize) {
+        self.rows += 1;
+        self.add(Size { bytes: bytes as u64, is_last: true, is_expired: false });
     }
 
     pub(super) fn add_expired(&mut self) {

@@ -83,7 +83,22 @@ async fn only_nodes_of_the_same_incarnation_of_a_cluster_connect() {
     until(|| new.net.counters().refused_protocol > 0 && other.net.counters().refused_protocol > 0).await;
     until(|| old.net.counters().refused_protocol > 0).await;
     assert_eq!(old.net.counters().peers_connected, 0);
+    until(|| old.net.rivals().borrow().survivors.len() == 2).await;
+    assert_eq!(*new.net.rivals().borrow(), Default::default());
     assert!(old.events.try_recv().is_err() && new.events.try_recv().is_err(), "no frame from the other nodes arrives");
+}
+
+#[tokio::test]
+async fn a_node_learns_that_another_cluster_calls_it_as_a_peer_whatever_its_incarnation() {
+    for incarnation in [0, 1] {
+        let (own, other) = (authority(), authority());
+        let [one, two] = [socket(), socket()];
+        let peers = addresses(&[&one, &two]);
+        let called = Node::start_of(&own, 1, one, &Default::default(), 0).await;
+        let caller = Node::start_of(&other, 2, two, &peers, incarnation).await;
+        until(|| called.net.rivals().borrow().caller == Some(other.cluster())).await;
+        assert_eq!(*caller.net.rivals().borrow(), Default::default());
+    }
 }
 
 #[tokio::test]

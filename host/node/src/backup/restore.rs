@@ -11,8 +11,10 @@
 //! deletes what is there and begins again.
 
 use super::{BackupError, BackupReader, BackupSummary};
-use crate::data_dir::create::{FirstNodeSetup, NodeSpec};
+use crate::data_dir::create::{DISKS, FirstNodeSetup, NodeSpec};
+use crate::data_dir::fence::FOUNDED;
 use crate::data_dir::folder::{AUTHORITY, FormError, IDENTITY, holds_node};
+use crate::data_dir::private_folder::LOST_AND_FOUND;
 use crate::error::StartError;
 use outboard_identity::{ClusterId, Credentials};
 use outboard_raft::{HardState, Membership, NodeId, Position, Term};
@@ -32,7 +34,8 @@ const TABLES: &str = "tables";
 const LOG: &str = "log";
 const ENGINES: &str = "engines";
 /// Everything that a restore writes, except [`MARKER`].
-const PARTS: [&str; 8] = [TABLES, LOG, ENGINES, IDENTITY, AUTHORITY, "admin.toml", "admin.toml.new", "node.toml.new"];
+const PARTS: [&str; 9] =
+    [TABLES, LOG, ENGINES, IDENTITY, AUTHORITY, FOUNDED, "admin.toml", "admin.toml.new", "node.toml.new"];
 /// The term of the last entry before the log begins. The first election begins the next term.
 const TERM: Term = Term(1);
 
@@ -226,11 +229,26 @@ fn delete(dir: &Path, existed: bool) {
 fn delete_parts(dir: &Path) -> io::Result<()> {
     for name in PARTS.into_iter().chain([MARKER]) {
         let path = dir.join(name);
-        let deleted = if path.is_dir() { std::fs::remove_dir_all(&path) } else { std::fs::remove_file(&path) };
-        match deleted {
+        match if DISKS.contains(&name) { empty_disk(&path) } else { delete_entry(&path) } {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(()) | Err(_) => {}
         }
     }
+    Ok(())
+}
+
+fn delete_entry(path: &Path) -> io::Result<()> {
+    if path.is_dir() { std::fs::remove_dir_all(path) } else { std::fs::remove_file(path) }
+}
+
+/// Deletes a directory. Of a link or a mount point, deletes only the content.
+fn empty_disk(path: &Path) -> io::Result<()> {
+    for entry in std::fs::read_dir(path)? {
+        let entry = entry?;
+        if entry.file_name() != LOST_AND_FOUND {
+            delete_entry(&entry.path())?;
+        }
+    }
+    std::fs::remove_dir(path).unwrap_or_default();
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! The three ways to create a data directory: all directories of a new cluster at once (offline),
 //! that of the first node of a new cluster, and that of a node that joins.
 
+use super::fence::{FOUNDED, mark_founded};
 use super::folder::{AUTHORITY, FormError, IDENTITY, MemberFile, NodeFile, holds_node, wrote};
 use super::private_folder::{self, LOST_AND_FOUND};
 use outboard_identity::{Authority, ClusterId, Credentials, Principal};
@@ -12,7 +13,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// Files that a directory may contain before a node is created in it.
-const BEGINNINGS: [&str; 6] = [IDENTITY, AUTHORITY, "admin.toml", "admin.toml.new", "node.toml.new", LOST_AND_FOUND];
+const BEGINNINGS: [&str; 7] =
+    [IDENTITY, AUTHORITY, FOUNDED, "admin.toml", "admin.toml.new", "node.toml.new", LOST_AND_FOUND];
+/// The parts that may be links or mount points, and then exist before the node.
+pub(crate) const DISKS: [&str; 2] = ["log", "tables"];
 
 /// Maximum number of nodes in a cluster. More nodes would make it slower, but not safer.
 pub const NODES_MAX: usize = MEMBERS_MAX;
@@ -94,7 +98,7 @@ pub fn has_begun_join(dir: &Path) -> bool {
 }
 
 /// Whether a node can be created in this directory: it does not exist, is empty, or contains only
-/// the files of an interrupted creation.
+/// the files of an interrupted creation and empty disks.
 pub fn is_vacant(dir: &Path) -> Result<bool, FormError> {
     let entries = match std::fs::read_dir(dir) {
         Ok(entries) => entries,
@@ -103,7 +107,8 @@ pub fn is_vacant(dir: &Path) -> Result<bool, FormError> {
     };
     for entry in entries {
         let name = entry.map_err(wrote(dir))?.file_name();
-        if !BEGINNINGS.iter().any(|known| name == *known) {
+        let is_empty_disk = || DISKS.iter().any(|disk| name == *disk) && is_empty(&dir.join(&name)).unwrap_or(false);
+        if !BEGINNINGS.iter().any(|known| name == *known) && !is_empty_disk() {
             return Ok(false);
         }
     }
@@ -151,6 +156,7 @@ impl FirstNodeSetup {
 
     /// Writes `node.toml`. From now on the directory contains a node.
     pub fn finish(self) -> Result<(), FormError> {
+        mark_founded(&self.dir)?;
         NodeFile::new(self.cluster, self.member.clone(), vec![self.member], Vec::new()).write(&self.dir)
     }
 }

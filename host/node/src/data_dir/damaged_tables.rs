@@ -7,11 +7,16 @@
 //! DIR/damaged/tables-N/  the damaged tables; N rises if their replacement is damaged too
 //! ```
 //!
+//! If `DIR/tables` is a link or a mount point, it stays, and its content moves to
+//! `DIR/tables/damaged/tables-N/`.
+//!
 //! Each step is one rename, so a start after a crash continues with the next one. Tests:
 //! `tests/nodes/tables.rs`.
 
 use crate::error::StartError;
+use outboard_store::DiskStore;
 use std::fs::{self, File};
+use std::io::ErrorKind::{CrossesDevices, ResourceBusy};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
@@ -57,20 +62,40 @@ impl DamagedTables {
         if let Some(what) = read(&folder.join(FOUND)).map_err(failed)? {
             let tables = self.dir.join("tables");
             if tables.try_exists().map_err(failed)? {
-                let mut places = (1..=COPIES_MAX).map(|number| folder.join(format!("tables-{number}")));
-                let place = places.find(|place| !place.exists()).ok_or_else(|| {
-                    StartError::Corrupt(format!(
-                        "{what}; this has happened more than {COPIES_MAX} times during one repair, so the disk is \
-                         probably broken"
-                    ))
-                })?;
-                fs::rename(&tables, &place).map_err(failed)?;
+                let place = free_place(&folder, &what)?;
+                let moved = if tables.is_symlink() { Err(CrossesDevices.into()) } else { fs::rename(&tables, &place) };
+                let place = match moved {
+                    Err(error) if matches!(error.kind(), CrossesDevices | ResourceBusy) => {
+                        self.set_content_aside(&what)?
+                    }
+                    moved => moved.map(|()| place).map_err(failed)?,
+                };
                 sync(&folder).and_then(|()| sync(&self.dir)).map_err(failed)?;
                 tracing::warn!(to = %place.display(), "set the damaged tables aside; a snapshot will replace them");
             }
             fs::rename(folder.join(FOUND), folder.join(REASON)).and_then(|()| sync(&folder)).map_err(failed)?;
         }
         read(&folder.join(REASON)).map_err(failed)
+    }
+
+    /// Moves the content of the tables' directory within its disk. Returns where it is.
+    fn set_content_aside(&self, what: &str) -> Result<PathBuf, StartError> {
+        let tables = self.dir.join("tables");
+        let aside = tables.join(DiskStore::ASIDE);
+        let place = free_place(&aside, what)?;
+        let parts = DiskStore::parts(&tables).map_err(|error| StartError::store(error, &self.dir))?;
+        let move_all = || {
+            fs::create_dir_all(&place)?;
+            sync(&aside)?;
+            for part in &parts {
+                fs::rename(part, place.join(part.file_name().unwrap_or_default()))?;
+                sync(&place)?;
+                sync(&tables)?;
+            }
+            Ok(())
+        };
+        move_all().map_err(|source| StartError::Folder { path: aside.clone(), source })?;
+        Ok(place)
     }
 
     /// Deletes the tables that were set aside, because this node has all data again.
@@ -83,6 +108,10 @@ impl DamagedTables {
             }
             // New damage may have been recorded in the meantime.
             if folder.try_exists()? && !folder.join(FOUND).try_exists()? {
+                let aside = self.dir.join("tables").join(DiskStore::ASIDE);
+                if aside.try_exists()? {
+                    fs::remove_dir_all(aside)?;
+                }
                 fs::rename(&folder, &obsolete)?;
                 fs::remove_dir_all(&obsolete)?;
                 tracing::info!("the tables are repaired; deleted the damaged ones");
@@ -93,6 +122,16 @@ impl DamagedTables {
             tracing::warn!(%error, "cannot delete the damaged tables; the next start tries again");
         }
     }
+}
+
+/// The first name for damaged tables that is free in this directory.
+fn free_place(folder: &Path, what: &str) -> Result<PathBuf, StartError> {
+    let mut places = (1..=COPIES_MAX).map(|number| folder.join(format!("tables-{number}")));
+    places.find(|place| !place.exists()).ok_or_else(|| {
+        StartError::Corrupt(format!(
+            "{what}; this has happened more than {COPIES_MAX} times during one repair, so the disk is probably broken"
+        ))
+    })
 }
 
 /// Returns the text of a file, or `None` if it does not exist.

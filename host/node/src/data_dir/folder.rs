@@ -56,9 +56,23 @@ pub fn holds_node(dir: &Path) -> bool {
     dir.join(NODE_FILE).exists()
 }
 
+/// The node in a data directory.
+#[derive(Clone, Eq, PartialEq, Debug)]
+pub struct Resident {
+    /// The id of its cluster.
+    pub cluster: ClusterId,
+    /// Its name.
+    pub name: String,
+}
+
+/// Returns the node in this directory.
+pub fn resident(dir: &Path) -> Result<Resident, StartError> {
+    DataFolder::open(dir).map(|folder| Resident { cluster: folder.cluster, name: folder.own.name })
+}
+
 /// Whether the directory contains tables. A node creates them when it first starts.
 pub fn has_tables(dir: &Path) -> bool {
-    dir.join("tables").exists()
+    outboard_store::DiskStore::exists(dir.join("tables")).unwrap_or(true)
 }
 
 /// Records that this node was removed from its cluster. It refuses to start from now on.

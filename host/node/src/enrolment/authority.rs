@@ -23,7 +23,7 @@ pub(crate) fn on_authority(context: &TaskContext, from: NodeId) -> BulkReply {
     if !should_sign(&context.control.borrow(), from) {
         return BulkReply::NoVoter;
     }
-    tracing::info!(to = %from, "sending the certificate authority's key to a voter");
+    tracing::info!(to = %context.name_of(from), "sending the certificate authority's key to a voter");
     context.signer.on_other_copy();
     BulkReply::Authority { certificate: authority.certificate_pem().to_owned(), key: SecretPem(authority.key_pem()) }
 }
@@ -124,7 +124,10 @@ async fn get_authority(context: &TaskContext, dir: &Path) -> bool {
             Ok(Ok((BulkReply::Authority { certificate, key: SecretPem(key) }, _))) => {
                 match save_authority(context, dir, &certificate, &key) {
                     Ok(()) => return true,
-                    Err(why) => tracing::warn!(%peer, why, "the certificate authority's key could not be saved"),
+                    Err(why) => {
+                        let peer = context.name_of(peer);
+                        tracing::warn!(%peer, why, "the certificate authority's key could not be saved");
+                    }
                 }
             }
             Ok(Ok((BulkReply::NoAuthority, _))) => {}

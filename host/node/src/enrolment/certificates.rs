@@ -66,7 +66,8 @@ pub(super) async fn sign(
             }
             Ok(Ok((BulkReply::NoAuthority, _))) => {}
             Ok(Ok((other, _))) => {
-                error = SigningError { why: format!("{peer}: {}", other.into_refusal()), is_passing: true };
+                let why = format!("{}: {}", context.name_of(peer), other.into_refusal());
+                error = SigningError { why, is_passing: true };
             }
             // An unreachable node may be able to sign later.
             Ok(Err(_)) | Err(_) => error.is_passing = true,

@@ -141,13 +141,11 @@ fn discard_diverged(folder: &DataFolder) -> Result<(), StartError> {
     if folder.diverged.as_ref().is_none_or(|found| found.stage != DivergenceStage::Isolated) {
         return Ok(());
     }
-    let tables = folder.dir.join("tables");
-    match std::fs::remove_dir_all(&tables) {
-        Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
-            Err(StartError::Folder { path: tables, source })
-        }
-        Ok(()) | Err(_) => Ok(()),
-    }
+    // The directory itself stays, because it may be a link or a mount point.
+    let parts = DiskStore::parts(folder.dir.join("tables")).map_err(|error| StartError::store(error, &folder.dir))?;
+    parts
+        .into_iter()
+        .try_for_each(|path| std::fs::remove_dir_all(&path).map_err(|source| StartError::Folder { path, source }))
 }
 
 /// Opens the tables. If there are none, creates them only if they `may_be_missing`.

@@ -9,11 +9,11 @@ use crate::clock::{Clock, RealTime};
 use crate::data_dir::damaged_tables::DamagedTables;
 use crate::data_dir::disk_space::NodeDisk;
 use crate::data_dir::folder::{DataFolder, mark_removed};
-use crate::data_dir::{addresses, last_voters};
+use crate::data_dir::{addresses, last_backup, last_calls, last_voters};
 use crate::enrolment;
 use crate::error::StartError;
 use crate::loop_sender::LoopSender;
-use crate::peers::{connections, own_address};
+use crate::peers::{connections, own_address, rivals};
 use crate::run::{EventLoop, LoopExit};
 use crate::settings::NodeSettings;
 use crate::signer::Signer;
@@ -31,6 +31,7 @@ use outboard_wal::{FileDisk, Scrubber};
 use outboard_wire::entry_limits::{EntryLimits, Limit};
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use outboard_wire::limits::{BACKUPS_MAX, MemoryBudget, REQUESTS_BEFORE_LOOP_MAX};
+use outboard_wire::metrics::Moment;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
@@ -85,6 +86,7 @@ impl NodeParts {
             metrics: inputs.gateway.metrics().clone(),
             now: clock.now(),
         };
+        last_calls::keep(&folder.dir, &self.node.machine.usage(), clock.now().wall_ms);
         let (core, workers, jobs, published) = assemble(
             self.node,
             core_settings,
@@ -105,6 +107,8 @@ impl NodeParts {
             id: folder.node,
             cluster: folder.cluster,
             incarnation: folder.incarnation,
+            dir: folder.dir.clone(),
+            metrics: inputs.gateway.metrics().clone(),
             net: net.clone(),
             component_store,
             component_turns: Arc::default(),
@@ -119,11 +123,13 @@ impl NodeParts {
             incoming: self.incoming,
             receiving: Arc::default(),
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
+            table_views: Arc::new(Semaphore::new(outboard_wire::limits::TABLE_VIEWS_MAX)),
         };
         if let Err(why) = folder.credentials.check_date(SystemTime::now()) {
             tracing::warn!("{why}; correct this machine's clock, or renew the certificate if the clock is right");
         }
-        tracing::info!(node = %folder.node, address = %net.local_addr(), cluster = %folder.cluster, "listening");
+        tracing::info!(node = %folder.own.name, address = %net.local_addr(), cluster = %folder.cluster, "listening");
+        context.metrics.set_time(Moment::Backup, last_backup::load(&folder.dir));
         begin_tasks(&context, folder, net_inputs.joins);
         let Member { name, address } = folder.own.clone();
         let last = addresses::last_listen(&folder.dir);
@@ -215,8 +221,9 @@ fn start_maintenance(
 fn begin_tasks(context: &TaskContext, folder: &DataFolder, joins: mpsc::Receiver<JoinRequest>) {
     begin_task(context, "connections", connections::maintain_connections(context.clone(), folder.known.clone()));
     begin_task(context, "removal", connections::watch_for_removal(context.clone()));
+    begin_task(context, "rivals", rivals::watch_for_rivals(context.clone()));
     begin_task(context, "voters", last_voters::maintain(folder.dir.clone(), context.control.clone()));
-    begin_task(context, "identity", enrolment::maintain_identity(context.clone(), folder.dir.clone()));
+    begin_task(context, "identity", enrolment::maintain_identity(context.clone()));
     begin_task(context, "joins", enrolment::serve_joins(context.clone(), folder.initial_members.clone(), joins));
 }
 

@@ -12,7 +12,7 @@ use crate::peers::address::PeerAddress;
 use crate::task_context::TaskContext;
 use outboard_net::{RejectReason, RevocationList};
 use outboard_raft::NodeId;
-use outboard_state::control::{Control, InitialMembers};
+use outboard_state::control::{Control, InitialMembers, Member};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -30,12 +30,14 @@ pub(crate) fn revocations(control: &Control) -> RevocationList {
     }
 }
 
-/// The nodes to connect to, with their addresses.
-fn peers_to_dial(control: &Control, known: &InitialMembers, own: NodeId) -> BTreeMap<NodeId, String> {
-    let known = known.iter().map(|(node, member)| (*node, member.address.clone()));
-    let mut all: BTreeMap<NodeId, String> = known.collect();
-    all.extend(control.directory.iter().map(|(node, listed)| (node, listed.address.clone())));
-    all.retain(|node, _| *node != own && !control.directory.is_removed(*node));
+/// The nodes to connect to.
+fn peers_to_dial(control: &Control, known: &InitialMembers, own: NodeId) -> BTreeMap<NodeId, Member> {
+    let mut all = known.clone();
+    let listed = control.directory.iter();
+    all.extend(listed.map(|(node, it)| (node, Member { name: it.name.clone(), address: it.address.clone() })));
+    // Until a new node has caught up, it may still list the one whose address it has taken over.
+    let own = all.remove(&own).map(|own| own.address);
+    all.retain(|node, member| Some(&member.address) != own.as_ref() && !control.directory.is_removed(*node));
     all
 }
 
@@ -47,10 +49,11 @@ pub(crate) async fn maintain_connections(context: TaskContext, known: InitialMem
     let mut lookups = JoinSet::new();
     loop {
         let now = Instant::now();
-        let names = peers_to_dial(&control.borrow_and_update(), &known, context.id);
+        let members = peers_to_dial(&control.borrow_and_update(), &known, context.id);
+        context.net.set_names(members.iter().map(|(node, member)| (*node, member.name.clone())).collect());
         let links = context.net.links();
-        peers.retain(|node, _| names.contains_key(node));
-        for (node, name) in names {
+        peers.retain(|node, _| members.contains_key(node));
+        for (node, Member { address: name, .. }) in members {
             let peer = peers.entry(node).or_insert_with(|| PeerAddress::new(name.clone(), now));
             if peer.name() != name {
                 peer.rename(name, now);
@@ -72,7 +75,7 @@ pub(crate) async fn maintain_connections(context: TaskContext, known: InitialMem
                 if let Some(peer) = peers.get_mut(&node).filter(|peer| peer.name() == name)
                     && let Some(why) = peer.on_resolved(found, context.net.local_addr(), Instant::now())
                 {
-                    tracing::warn!(%node, why, "cannot find the address of a node; trying again");
+                    tracing::warn!(node = %context.name_of(node), why, "cannot find the address of a node; trying again");
                 }
             }
             () = tokio::time::sleep(CHECK_INTERVAL) => {}
@@ -92,7 +95,7 @@ pub(crate) async fn watch_for_removal(context: TaskContext) {
             let is_out = |node: &&NodeId| reports.get(node) == Some(&RejectReason::Removed);
             let count = others.iter().filter(is_out).count();
             if count * 2 > others.len() {
-                let name = |node: &NodeId| control.directory.get(*node).map_or(node.to_string(), |it| it.name.clone());
+                let name = |node: &NodeId| control.directory.name_of(*node);
                 let names: Vec<String> = others.iter().filter(is_out).map(name).collect();
                 return context.loop_sender.send(LoopMessage::Removed(removal_message(&names)));
             }

@@ -6,7 +6,7 @@
 //! term above all known ones and at an index above all that the old cluster has used. The other
 //! survivors get this state as a snapshot. All survivors get a new incarnation, which nodes compare
 //! when they connect. Lost nodes that reconnect are therefore refused and can't outvote the new
-//! cluster.
+//! cluster, and they stop (`peers/rivals.rs`).
 //!
 //! This can lose writes that only the lost nodes had, and it commits entries that the survivors did
 //! not know to be committed. No protocol can avoid this, so the decision is left to an operator.
@@ -20,6 +20,7 @@
 mod new_history;
 
 use super::Recovery;
+use crate::data_dir::fence;
 use crate::data_dir::folder::DataFolder;
 use crate::error::StartError;
 use crate::recovery::migration;
@@ -170,6 +171,8 @@ struct FolderReport {
 
 fn inspect_folder(dir: &Path) -> Result<FolderReport, StartError> {
     let folder = DataFolder::open(dir)?;
+    // Two recovered clusters would never hear of each other.
+    fence::check(dir)?;
     let log = open(dir, &folder)?;
     let failed = |error| StartError::store(error, dir);
     // A plan changes nothing, so old tables are not migrated for it.

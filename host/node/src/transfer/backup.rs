@@ -8,6 +8,7 @@
 use super::answer;
 use super::export::Pages;
 use super::snapshot::Frames;
+use crate::data_dir::last_backup;
 use crate::task_context::TaskContext;
 use crate::threads::lower_priority;
 use bytes::Bytes;
@@ -22,12 +23,13 @@ use outboard_wire::access::Role;
 use outboard_wire::bulk::{BulkReply, KeyPrefix};
 use outboard_wire::command::Layout;
 use outboard_wire::limits::{BACKUPS_MAX, CONVERT_RECORDS_MAX, UNREAD_BACKUP_TIMEOUT};
+use outboard_wire::metrics::Moment;
 use std::io::{self, Read};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tokio::time::timeout;
 
 /// Maximum time to wait until this node has every acknowledged write.
-const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(8);
+pub(super) const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Size of the slices in which a backup is sent, in bytes. The thread that sends them also
 /// replicates the log, and does nothing else meanwhile.
@@ -54,6 +56,24 @@ pub(super) async fn on_backup(
     may_be_stale: bool,
     wanted: Wanted,
 ) -> Result<(), NetError> {
+    send_view(context, stream, wanted, latest(context, may_be_stale)).await
+}
+
+/// The tables of this node. Unless they may be stale, they have every acknowledged write.
+pub(super) async fn latest(context: &TaskContext, may_be_stale: bool) -> Result<Published, String> {
+    if !may_be_stale && let Err(reason) = context.await_read_index(READ_INDEX_TIMEOUT).await {
+        return Err(format!("the node cannot confirm that it has the latest data: {reason}"));
+    }
+    Ok(context.published.get())
+}
+
+/// Sends a backup of the tables that `view` returns.
+pub(super) async fn send_view(
+    context: &TaskContext,
+    stream: &mut BulkStream,
+    wanted: Wanted,
+    view: impl Future<Output = Result<Published, String>>,
+) -> Result<(), NetError> {
     let denial = permission::backup_denial_reason(&context.control.borrow(), stream.from());
     if let Some(why) = denial {
         return answer(stream, BulkReply::Forbidden(why)).await;
@@ -62,11 +82,10 @@ pub(super) async fn on_backup(
         let text = format!("the node is already sending {BACKUPS_MAX} backups or exports; try again later");
         return answer(stream, BulkReply::Refused(text)).await;
     };
-    if !may_be_stale && let Err(reason) = context.await_read_index(READ_INDEX_TIMEOUT).await {
-        let text = format!("the node cannot confirm that it has the latest data: {reason}");
-        return answer(stream, BulkReply::Refused(text)).await;
-    }
-    let frames = match read(context, context.published.get(), wanted) {
+    let published = view.await;
+    let is_whole = matches!(wanted, Wanted::All);
+    let taken = context.real_time.now().unwrap_or_else(SystemTime::now);
+    let frames = match published.and_then(|published| read(context, published, wanted)) {
         Ok(frames) => frames,
         Err(reason) => return answer(stream, BulkReply::Refused(reason)).await,
     };
@@ -81,6 +100,12 @@ pub(super) async fn on_backup(
     drop(turn);
     if let Err(reason) = accepted(stream.finish()).await {
         tracing::debug!(%from, reason, "the client has not confirmed the end of the backup");
+    }
+    // A client that could not save the backup resets its direction of the stream.
+    if is_whole && matches!(timeout(UNREAD_BACKUP_TIMEOUT, stream.read_frame()).await, Ok(Ok(None))) {
+        let dir = context.dir.clone();
+        tokio::task::spawn_blocking(move || last_backup::save(&dir, taken)).await.unwrap_or_default();
+        context.metrics.set_time(Moment::Backup, Some(taken));
     }
     Ok(())
 }
@@ -137,7 +162,7 @@ fn read(context: &TaskContext, published: Published, wanted: Wanted) -> Result<F
 }
 
 /// Runs `work` on a thread with low priority, so that it hardly delays the requests of clients.
-fn at_low_priority(work: impl FnOnce() -> Result<(), String> + Send) -> Result<(), String> {
+pub(super) fn at_low_priority(work: impl FnOnce() -> Result<(), String> + Send) -> Result<(), String> {
     std::thread::scope(|scope| {
         let thread = scope.spawn(|| {
             lower_priority();
@@ -224,28 +249,46 @@ impl Iterator for Listing {
 /// Sends all frames.
 async fn send(context: &TaskContext, stream: &mut BulkStream, mut frames: Frames) -> Result<(), String> {
     accepted(stream.write_frame(BulkReply::Backup.encode().into())).await?;
-    let applied = || context.published.get().state.position;
-    let mut seen = applied();
-    let mut pauses = 0;
+    let mut pace = Pace::new(context);
     while let Some(mut frame) = frames.next().await {
         while !frame.is_empty() {
             // A short remainder is not worth a pause of its own.
             let length = frame.len() / (frame.len() / SLICE_BYTES).max(1);
             accepted(stream.write_all(frame.split_to(length))).await?;
-            if std::mem::replace(&mut seen, applied()) != seen {
-                pauses = PAUSES_AFTER_WRITE;
-            }
-            if pauses > 0 {
-                pauses -= 1;
-                tokio::time::sleep(SLICE_PAUSE).await;
-            }
+            pace.pause().await;
         }
     }
     frames.end().await
 }
 
+/// Slows a transfer down while clients write.
+pub(super) struct Pace<'a> {
+    context: &'a TaskContext,
+    /// The applied index after the last slice.
+    seen: u64,
+    pauses: u32,
+}
+
+impl Pace<'_> {
+    pub(super) fn new(context: &TaskContext) -> Pace<'_> {
+        Pace { context, seen: context.published.get().state.position.index.0, pauses: 0 }
+    }
+
+    /// Follows each slice.
+    pub(super) async fn pause(&mut self) {
+        let applied = self.context.published.get().state.position.index.0;
+        if std::mem::replace(&mut self.seen, applied) != applied {
+            self.pauses = PAUSES_AFTER_WRITE;
+        }
+        if self.pauses > 0 {
+            self.pauses -= 1;
+            tokio::time::sleep(SLICE_PAUSE).await;
+        }
+    }
+}
+
 /// Waits until the client has accepted more data.
-async fn accepted(sending: impl Future<Output = Result<(), NetError>>) -> Result<(), String> {
+pub(super) async fn accepted(sending: impl Future<Output = Result<(), NetError>>) -> Result<(), String> {
     match timeout(UNREAD_BACKUP_TIMEOUT, sending).await {
         Ok(sent) => sent.map_err(|error| error.to_string()),
         Err(_) => Err(format!("the client accepted nothing for {} s", UNREAD_BACKUP_TIMEOUT.as_secs())),

@@ -201,6 +201,10 @@ fn try_open(published: &Published, store: &ComponentStore, engine: &EngineRecord
             store.sandbox().prepare(&component);
             EngineCheck::Ready
         }
+        // The upgrade converts such rows, or says what is wrong with them.
+        Ok(Err(_)) if applier.layout_mismatch().is_some() && component.tables().tables().next().is_some() => {
+            EngineCheck::Ready
+        }
         // Everybody may see this reason, so it does not have the message of a panic.
         Ok(Err(failure)) => {
             let reason = applier.layout_mismatch().map_or_else(|| failure.to_string(), str::to_owned);
@@ -217,8 +221,8 @@ async fn fetch_and_try(context: &TaskContext, engine: &EngineRecord) -> EngineCh
         let fetched = tokio::time::timeout(FETCH_TIMEOUT, fetch(context, peer, engine)).await;
         match fetched {
             Ok(Ok(component)) => return check_locally(context.component_store.clone(), component).await,
-            Ok(Err(error)) => why = format!("{peer}: {error}"),
-            Err(_) => why = format!("{peer} did not send the component in time"),
+            Ok(Err(error)) => why = format!("{}: {error}", context.name_of(peer)),
+            Err(_) => why = format!("{} did not send the component in time", context.name_of(peer)),
         }
     }
     EngineCheck::NotFetched(why)

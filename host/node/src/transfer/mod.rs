@@ -6,6 +6,8 @@ mod backup;
 pub(crate) mod component;
 mod export;
 pub(crate) mod snapshot;
+mod table_plan;
+mod tables;
 
 use crate::enrolment;
 use crate::task_context::TaskContext;
@@ -35,6 +37,8 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
         (Ok(BulkHeader::Export { may_be_stale, prefix, database }), _) => {
             backup::on_backup(&context, &mut stream, may_be_stale, Wanted::Export { prefix, database }).await
         }
+        (Ok(BulkHeader::TablePlan), _) => table_plan::on_request(&context, &mut stream).await,
+        (Ok(BulkHeader::Tables { may_be_stale }), _) => tables::on_tables(&context, &mut stream, may_be_stale).await,
         (Ok(BulkHeader::Certify(certify)), Principal::Node(node)) => {
             let reply = enrolment::on_certify(&context, *node, certify).await;
             answer(&mut stream, reply).await

@@ -44,7 +44,7 @@ const FRAMES_WAITING: usize = 8;
 pub(crate) async fn send(context: TaskContext, request: SnapshotRequest) {
     let published = context.published.get();
     let meta = published.state.snapshot_meta();
-    let to = request.to;
+    let to = context.name_of(request.to);
     let at = meta.position;
     tracing::info!(%to, %at, "sending a snapshot");
     let sent = stream_out(&context, request, &meta, published).await;
@@ -54,7 +54,7 @@ pub(crate) async fn send(context: TaskContext, request: SnapshotRequest) {
         }
         Err(reason) => tracing::warn!(%to, %at, reason, "the snapshot could not be sent"),
     }
-    context.loop_sender.event(Event::SnapshotSent { to, at, ok: sent.is_ok() });
+    context.loop_sender.event(Event::SnapshotSent { to: request.to, at, ok: sent.is_ok() });
 }
 
 /// Sends the snapshot. Returns the number of chunks that were sent, and that of all chunks.
@@ -186,6 +186,7 @@ pub(super) async fn on_snapshot(
             answer(stream, BulkReply::Done).await
         }
         Err(reason) => {
+            let from = context.name_of(from);
             tracing::warn!(%from, reason, "a snapshot was not received completely; the received chunks are kept");
             answer(stream, BulkReply::Refused(reason)).await
         }

@@ -148,6 +148,7 @@ impl ApplyWorker {
         if let Some(slice) = applied.slice.take() {
             self.slices.send(slice);
         }
+        self.sender.metrics.key_stats.add(applied.key_stats);
         let changes = applied.changes.take();
         // Before the replies, so that a client that subscribes after it has received one does not
         // get the changes that the reply confirms.

@@ -164,6 +164,7 @@ impl QueryWorker {
     }
 
     fn send_replies(&mut self) {
+        self.reader.publish_stats();
         self.sender.metrics.add_reads(&std::mem::take(&mut self.durations));
         self.sender.send_all(self.replies.drain(..));
     }

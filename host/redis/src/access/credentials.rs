@@ -1,13 +1,16 @@
 //! The certificate and the users that the listener uses now, and their replacement while it runs.
 //!
 //! A new certificate applies to new connections. With new users, the connections of every user that
-//! was removed or has another hash or role are closed. A listener with TLS or users keeps having
-//! them, and one without never gets them.
+//! was removed or has other rights or another hash are closed. A listener with TLS or users keeps
+//! having them, and one without never gets them.
 
 use super::logins::LoginOutcome;
+use super::patterns::Patterns;
+use super::rules::Rules;
 use super::users::Users;
 use crate::lock::Lock;
 use rustls::ServerConfig;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
@@ -57,11 +60,13 @@ impl Reloads {
 pub(crate) struct Credentials {
     tls: Lock<Option<Arc<ServerConfig>>>,
     users: Lock<Users>,
+    /// Whether a user with key patterns has ever logged in.
+    has_patterns: AtomicBool,
 }
 
 impl Credentials {
     pub(crate) fn new(tls: Option<Arc<ServerConfig>>, users: Users) -> Credentials {
-        Credentials { tls: Lock::new(tls), users: Lock::new(users) }
+        Credentials { tls: Lock::new(tls), users: Lock::new(users), has_patterns: AtomicBool::new(false) }
     }
 
     pub(crate) fn tls(&self) -> Option<Arc<ServerConfig>> {
@@ -72,6 +77,11 @@ impl Credentials {
         self.users.lock().clone()
     }
 
+    /// Returns false if no connection of the calling thread can have key patterns.
+    pub(crate) fn has_patterns(&self) -> bool {
+        self.has_patterns.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn set_tls(&self, tls: Arc<ServerConfig>) {
         *self.tls.lock() = Some(tls);
     }
@@ -80,11 +90,24 @@ impl Credentials {
         *self.users.lock() = users;
     }
 
-    /// Returns the outcome of a login, which fails if its user has changed since the check began.
-    pub(crate) fn confirm(&self, name: &[u8], outcome: LoginOutcome) -> LoginOutcome {
+    /// Returns the outcome of a login, which fails if its user has changed since the check began,
+    /// and the key patterns and rules of that same user.
+    pub(crate) fn confirm(
+        &self,
+        name: &[u8],
+        outcome: LoginOutcome,
+    ) -> (LoginOutcome, Option<Patterns>, Option<Rules>) {
+        let users = self.users();
         match outcome {
-            LoginOutcome::Right(Some(checked)) if self.users().revision(name) != Some(checked) => LoginOutcome::Wrong,
-            LoginOutcome::Right(_) | LoginOutcome::Wrong | LoginOutcome::Busy => outcome,
+            LoginOutcome::Right(Some(checked)) if users.revision(name) != Some(checked) => {
+                (LoginOutcome::Wrong, None, None)
+            }
+            LoginOutcome::Right(_) => {
+                let patterns = users.patterns(name).cloned();
+                self.has_patterns.fetch_or(patterns.is_some(), Ordering::Relaxed);
+                (outcome, patterns, users.rules(name).cloned())
+            }
+            LoginOutcome::Wrong | LoginOutcome::Busy => (outcome, None, None),
         }
     }
 }
@@ -97,13 +120,14 @@ mod tests {
     fn a_login_fails_if_its_user_changes_while_the_password_is_checked() {
         const HASH: &str = "$argon2id$v=19$m=8,t=1,p=1$c2FsdHNhbHQ$L1jZpHRYzBAEr16xHrUFRY0ZYxPbUMBKvHPHKXAIxjQ";
         let users = |text: String| Users::parse(&text).expect("well-formed");
-        let before = users(format!("ana {HASH}\nbob {HASH}\neve {HASH}\nida {HASH}"));
-        let after = users(format!("ana {HASH} writer\nbob {HASH} reader\nida {}", HASH.replace("L1j", "M1j")));
+        let before = users(format!("ana {HASH}\nbob {HASH}\neve {HASH}\nida {HASH}\nuli {HASH} ~a*"));
+        let after =
+            users(format!("ana {HASH} writer\nbob {HASH} reader\nuli {HASH} ~b*\nida {}", HASH.replace("L1j", "M1j")));
         let credentials = Credentials::new(None, after);
         let is_confirmed = |name: &str| {
             let checked = LoginOutcome::Right(before.revision(name.as_bytes()));
-            credentials.confirm(name.as_bytes(), checked) == checked
+            credentials.confirm(name.as_bytes(), checked).0 == checked
         };
-        assert_eq!(["ana", "bob", "eve", "ida"].map(is_confirmed), [true, false, false, false]);
+        assert_eq!(["ana", "bob", "eve", "ida", "uli"].map(is_confirmed), [true, false, false, false, false]);
     }
 }

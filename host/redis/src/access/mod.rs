@@ -6,10 +6,14 @@
 //! | `logins` | the thread that checks passwords |
 //! | `newcomers` | connections without a login, which give way to others |
 //! | `users` | the users file |
+//! | `patterns` | the keys and channels of a user |
+//! | `rules` | the commands of a user |
 //! | `source` | the address by which these limits are counted |
 
 pub(crate) mod credentials;
 pub(crate) mod logins;
 pub(crate) mod newcomers;
+pub(crate) mod patterns;
+pub(crate) mod rules;
 pub(crate) mod source;
 pub(crate) mod users;

@@ -1,9 +1,11 @@
-//! The users file: names, argon2id hashes and roles, one user per line.
+//! The users file: names, argon2id hashes, roles, key patterns and rules, one user per line.
 //!
 //! ```text
-//! # name   hash in PHC format, as from `argon2`   role; writer if there is none
+//! # name   hash in PHC format, as from `argon2`   role, or writer   patterns and rules
 //! default  $argon2id$v=19$m=19456,t=2,p=1$…$…
 //! ana      $argon2id$v=19$m=19456,t=2,p=1$…$…     reader
+//! app      $argon2id$v=19$m=19456,t=2,p=1$…$…                       ~app:* ~shared
+//! shop     $argon2id$v=19$m=19456,t=2,p=1$…$…                       +order +get
 //! ```
 //!
 //! `AUTH password` without a name logs in as `default`. A check costs as much CPU time and memory
@@ -11,6 +13,8 @@
 //! much as the most expensive known one, so that the time does not reveal whether a name exists.
 //! Errors, `Debug` output and log lines never contain a hash or a password.
 
+use super::patterns::Patterns;
+use super::rules::Rules;
 use argon2::password_hash::PasswordVerifier;
 use argon2::password_hash::phc::PasswordHash;
 use argon2::{Algorithm, Argon2, Params, PasswordHasher, Version};
@@ -62,9 +66,11 @@ impl Role {
 struct User {
     hash: PasswordHash,
     revision: Revision,
+    patterns: Option<Patterns>,
+    rules: Option<Rules>,
 }
 
-/// Identifies the hash and the role of a user, and so changes when one of them does.
+/// Identifies a user with its hash, role, patterns and rules, and so changes when one of them does.
 #[derive(Copy, Clone, Eq, PartialEq)]
 pub(crate) struct Revision {
     digest: [u8; 16],
@@ -136,6 +142,14 @@ impl Users {
         self.find(name).map(|user| user.revision)
     }
 
+    pub(crate) fn patterns(&self, name: &[u8]) -> Option<&Patterns> {
+        self.find(name)?.patterns.as_ref()
+    }
+
+    pub(crate) fn rules(&self, name: &[u8]) -> Option<&Rules> {
+        self.find(name)?.rules.as_ref()
+    }
+
     fn find(&self, name: &[u8]) -> Option<&User> {
         self.known.get(str::from_utf8(name).ok()?)
     }
@@ -165,13 +179,23 @@ pub fn user_line(name: &str, password: &[u8], salt: &[u8]) -> Result<String, Use
 
 /// Parses one line. The errors never contain any part of the hash.
 fn user(line: &str) -> Result<(String, User), String> {
-    let mut words = line.split_whitespace();
-    let (name, hash, role) = (words.next(), words.next(), words.next().map_or(Some(Role::Writer), Role::named));
-    let (Some(name), Some(hash), Some(role), None) = (name, hash, role, words.next()) else {
-        return Err("expected a name and an argon2id hash, then reader, writer or nothing".to_owned());
+    let mut words = line.split_whitespace().peekable();
+    let (name, hash) = (words.next(), words.next());
+    let role = words.next_if(|word| !word.starts_with(['~', '+', '-'])).map_or(Some(Role::Writer), Role::named);
+    let (rules, patterns): (Vec<&str>, Vec<&str>) = words.partition(|word| word.starts_with(['+', '-']));
+    let patterns: Option<Vec<&str>> = patterns.iter().map(|word| word.strip_prefix('~')).collect();
+    let (Some(name), Some(hash), Some(role), Some(patterns)) = (name, hash, role, patterns) else {
+        return Err(
+            "expected a name and an argon2id hash, then reader, writer or nothing, then any key patterns such \
+                    as ~app:* and commands such as +get"
+                .to_owned(),
+        );
     };
     let mut revision = Revision { digest: [0; 16], role };
-    blake3::Hasher::new().update(&[role as u8]).update(hash.as_bytes()).finalize_xof().fill(&mut revision.digest);
+    let identity = format!("{name} {hash} {role:?} {}\n{}", patterns.join(" "), rules.join(" "));
+    blake3::Hasher::new().update(identity.as_bytes()).finalize_xof().fill(&mut revision.digest);
+    let patterns = Patterns::new(&patterns).map_err(|error| error.to_string())?;
+    let rules = Rules::new(&rules).map_err(|error| error.to_string())?;
     check_name(name)?;
     let not_a_hash = || format!("the hash of {name} is not an argon2id hash like $argon2id$v=19$m=…,t=…,p=…$salt$hash");
     let hash = PasswordHash::new(hash).map_err(|_| not_a_hash())?;
@@ -185,7 +209,7 @@ fn user(line: &str) -> Result<(String, User), String> {
             "the hash of {name} is too expensive: the limits are m={MEMORY_KIB_MAX}, t={PASSES_MAX} and p={LANES_MAX}"
         ));
     }
-    Ok((name.to_owned(), User { hash, revision }))
+    Ok((name.to_owned(), User { hash, revision, patterns, rules }))
 }
 
 fn check_name(name: &str) -> Result<(), String> {
@@ -249,6 +273,11 @@ mod tests {
             (format!("{good}\nbob x y"), 2, "expected a name and"),
             (format!("{good} admin"), 1, "reader, writer or nothing"),
             (format!("{good} reader x"), 1, "reader, writer or nothing"),
+            (format!("{good} app:*"), 1, "such as ~app:*"),
+            (format!("{good} ~app:* reader"), 1, "such as ~app:*"),
+            (format!("{good} ~"), 1, "a key pattern has 1 to"),
+            (format!("{good} +get set"), 1, "such as +get"),
+            (format!("{good} ~a* -@plaintext"), 1, "the categories of commands are"),
             (format!("{good}\n{good}"), 2, "ana appears twice"),
             (format!("bob {}", salted.replace("argon2id", "argon2i")), 1, "not an argon2id hash"),
             (format!("bob {}", salted.replace("v=19", "v=16")), 1, "not an argon2id hash"),

@@ -1,32 +1,50 @@
-//! ACL, and what a user with the role `reader` may do.
-//!
-//! A reader may run what the engine's manifest declares as a read, and the commands of the listener
-//! that concern only its own connection or show something. Commands are checked when they arrive,
-//! so a transaction cannot contain others.
+//! ACL: shows the users. It never shows a hash, and a user with key patterns sees only itself.
 
 use super::call::Call;
-use super::session::Session;
-use crate::access::users::{DEFAULT, Role};
+use crate::access::users::{DEFAULT, Role, Users};
 use bytes::Bytes;
 use outboard_resp::Writer;
 
 pub(super) fn users(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
-    let users = call.listener.shared.credentials.users();
-    let names: Vec<&str> = if users.is_empty() { vec![DEFAULT] } else { users.names().collect() };
-    writer.array(names.len());
-    names.iter().for_each(|name| writer.bulk(name));
+    write_each(call, writer, |_, name| name.to_owned());
+}
+
+pub(super) fn list(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    write_each(call, writer, rules);
 }
 
 pub(super) fn who_am_i(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
     writer.bulk(call.session.user.as_deref().unwrap_or(DEFAULT));
 }
 
-pub(super) fn is_reader(session: &Session) -> bool {
-    session.revision.is_some_and(|revision| revision.role == Role::Reader)
+fn write_each(call: &Call<'_>, writer: &mut Writer<'_>, describe: impl Fn(&Users, &str) -> String) {
+    let users = call.listener.shared.credentials.users();
+    let mut names: Vec<&str> = if users.is_empty() { vec![DEFAULT] } else { users.names().collect() };
+    if let Some(only) = call.session.only_user() {
+        names.retain(|name| users.revision(name.as_bytes()) == Some(only));
+    }
+    writer.array(names.len());
+    names.iter().for_each(|name| writer.bulk(describe(&users, name)));
 }
 
-/// Returns the error for a command that a reader may not run.
-pub(super) fn no_permission(session: &Session, command: &str) -> String {
-    let user = session.user.as_deref().unwrap_or(DEFAULT);
-    format!("NOPERM User {user} has no permissions to run the '{}' command", command.to_ascii_lowercase())
+/// Describes a user with the nearest rules of Redis.
+fn rules(users: &Users, name: &str) -> String {
+    let password = if users.is_empty() { " nopass" } else { "" };
+    let patterns = users.patterns(name.as_bytes());
+    let names = patterns.map_or_else(
+        || "~* &*".to_owned(),
+        |patterns| format!("{patterns} resetchannels &{}", patterns.iter().collect::<Vec<_>>().join(" &")),
+    );
+    let role = users.revision(name.as_bytes()).map_or(Role::Writer, |revision| revision.role);
+    let commands = match (role, patterns) {
+        (Role::Reader, _) => "-@all +@read",
+        (Role::Writer, Some(_)) => "+@all -@admin",
+        (Role::Writer, None) => "+@all",
+    };
+    let commands = users.rules(name.as_bytes()).map_or(commands.to_owned(), |rules| match (role, patterns) {
+        (Role::Reader, _) => format!("{rules} -@write -@admin"),
+        (Role::Writer, Some(_)) => format!("{rules} -@admin"),
+        (Role::Writer, None) => rules.to_string(),
+    });
+    format!("user {name} on{password} {names} {commands}")
 }

@@ -2,6 +2,7 @@
 
 use super::table::Commands;
 use crate::state::ListenerState;
+use outboard_wire::command::SENDER_LEVEL;
 use outboard_wire::entry_limits::RequestLimits;
 use outboard_wire::manifest::Manifest;
 use std::cell::{Cell, RefCell};
@@ -44,7 +45,9 @@ impl ActiveCommands {
 fn build(manifest: Option<Arc<Manifest>>, listener: &ListenerState) -> Rc<Commands> {
     let long_arguments = manifest.as_ref().is_some_and(|manifest| manifest.long_arguments);
     let mut commands = Commands::new(manifest, listener.options.upgrade_hint);
-    commands.limits = RequestLimits { entry: listener.backend.summary().limits, long_arguments };
+    let summary = listener.backend.summary();
+    commands.limits = RequestLimits { entry: summary.limits, long_arguments };
+    commands.has_callers = summary.format_level >= SENDER_LEVEL;
     *listener.shared.threads[listener.thread].command_stats.lock() = commands.stats.clone();
     Rc::new(commands)
 }

@@ -6,7 +6,8 @@ use super::spec::IfRefused::{BreaksWatch, ChoosesReplies, EndsConnection, EndsTr
 use super::spec::flag::*;
 use super::spec::{Spec, command, container};
 use super::{
-    acl, client, cluster, config, docs, help, info, login, pubsub, sentinel, server, slowlog, tracking, transaction,
+    acl, client, cluster, config, docs, help, info, login, memory, monitor, pause, pubsub, sentinel, server, slowlog,
+    tracking, transaction,
 };
 
 const CLUSTER: &str = "cluster";
@@ -24,6 +25,8 @@ pub(super) static BUILTINS: &[Spec] = &[
         .doc("", "A container for commands that show the users. Only the users file changes them.").with(&[
         command("acl|help", 2, SERVER, READER, Answer(help::from_specs))
             .doc("", "Lists the subcommands of ACL."),
+        command("acl|list", 2, SERVER, 0, Answer(acl::list))
+            .doc("", "Describes the users with their key patterns and commands, without passwords."),
         command("acl|users", 2, SERVER, 0, Answer(acl::users))
             .doc("", "Lists the names of the users."),
         command("acl|whoami", 2, SERVER, READER, Answer(acl::who_am_i))
@@ -31,7 +34,7 @@ pub(super) static BUILTINS: &[Spec] = &[
     ]),
     command("asking", 1, CLUSTER, READER | CLUSTERED | REPLACEABLE, Answer(server::ok))
         .doc("", "Accepted for compatibility; has no effect."),
-    command("auth", -2, CONNECTION, READER | NO_AUTH | NO_MULTI | ALONE, Start(login::auth))
+    command("auth", -2, CONNECTION, READER | NO_AUTH | NO_MULTI | ALONE | SECRET | NO_PAUSE, Start(login::auth))
         .doc("[username] password", "Authenticates the connection."),
     container("client", CONNECTION, 0)
         .doc("", "A container for commands about client connections.").with(&[
@@ -47,6 +50,10 @@ pub(super) static BUILTINS: &[Spec] = &[
             .doc("", "Returns the ID of this connection."),
         command("client|info", 2, CONNECTION, READER | SHORT | NAMES, Answer(client::info))
             .doc("", "Returns information about this connection."),
+        command("client|kill", -3, CONNECTION, NO_MULTI | ALONE, Start(client::kill))
+            .doc("[ip:port] [ID client-id] [TYPE NORMAL|MASTER|REPLICA|PUBSUB] [USER username] [ADDR ip:port] \
+                  [LADDR ip:port] [SKIPME YES|NO]",
+                 "Closes connections to this node."),
         command("client|list", -2, CONNECTION, READER | NO_MULTI | ALONE, Start(client::list))
             .doc("[TYPE NORMAL|MASTER|REPLICA|PUBSUB] [ID client-id [client-id ...]]",
                  "Lists the connections to this node."),
@@ -54,9 +61,11 @@ pub(super) static BUILTINS: &[Spec] = &[
             .doc("ON|OFF", "Accepted for compatibility; has no effect."),
         command("client|no-touch", 3, CONNECTION, READER | SHORT, Answer(client::switch))
             .doc("ON|OFF", "Accepted for compatibility; has no effect."),
+        command("client|pause", -3, CONNECTION, ADMIN | SHORT, Answer(pause::pause))
+            .doc("timeout [WRITE|ALL]", "Holds back the commands of this node's clients for some milliseconds."),
         command("client|reply", 3, CONNECTION, READER | NO_MULTI, Start(client::reply)).refused(ChoosesReplies)
             .doc("ON|OFF|SKIP", "Chooses which commands of this connection get a reply."),
-        command("client|setinfo", 4, CONNECTION, READER | SHORT, Answer(client::set_info))
+        command("client|setinfo", 4, CONNECTION, READER | SHORT | GREETS, Answer(client::set_info))
             .doc("LIB-NAME libname|LIB-VER libver", "Sets the name or the version of the client library."),
         command("client|setname", 3, CONNECTION, READER | SHORT, Answer(client::set_name))
             .doc("connection-name", "Sets the connection name."),
@@ -67,6 +76,8 @@ pub(super) static BUILTINS: &[Spec] = &[
             .doc("", "Returns the options of CLIENT TRACKING."),
         command("client|unblock", -3, CONNECTION, SHORT, Answer(client::unblock))
             .doc("client-id [TIMEOUT|ERROR]", "Ends the waiting of a blocked client of this node."),
+        command("client|unpause", 2, CONNECTION, ADMIN | SHORT | NO_PAUSE, Answer(pause::unpause))
+            .doc("", "Ends CLIENT PAUSE on this node."),
     ]),
     container("cluster", CLUSTER, REPLACEABLE)
         .doc("", "A container for commands that describe the nodes as a Redis Cluster.").with(&[
@@ -112,11 +123,11 @@ pub(super) static BUILTINS: &[Spec] = &[
             .doc("pattern [pattern ...]", "Returns matching settings."),
         command("config|help", 2, SERVER, READER, Answer(help::config))
             .doc("", "Lists the subcommands of CONFIG."),
-        command("config|resetstat", 2, SERVER, 0, Answer(config::reset_stat))
+        command("config|resetstat", 2, SERVER, ADMIN, Answer(config::reset_stat))
             .doc("", "Resets the counters of INFO."),
-        command("config|rewrite", 2, SERVER, 0, Answer(config::rewrite))
+        command("config|rewrite", 2, SERVER, ADMIN, Answer(config::rewrite))
             .doc("", "Not supported: settings are read-only."),
-        command("config|set", -4, SERVER, 0, Answer(config::set))
+        command("config|set", -4, SERVER, ADMIN | SECRET, Answer(config::set))
             .doc("parameter value [parameter value ...]",
                  "Accepts the tuning settings of Redis, which have no effect. Other settings are read-only."),
     ]),
@@ -133,18 +144,30 @@ pub(super) static BUILTINS: &[Spec] = &[
         command("function|help", 2, SCRIPTING, READER, Answer(help::function))
             .doc("", "Lists the subcommands of FUNCTION."),
     ]),
-    command("hello", -1, CONNECTION, READER | NO_AUTH | NO_MULTI | ALONE, Start(login::hello))
+    command("hello", -1, CONNECTION, READER | NO_AUTH | NO_MULTI | ALONE | SECRET | NO_PAUSE | GREETS,
+            Start(login::hello))
         .doc("[protover [AUTH username password] [SETNAME clientname]]",
              "Selects the protocol version and authenticates the connection."),
     command("info", -1, SERVER, READER | ALONE, Either(info::start, info::without_keys))
         .doc("[section ...]", "Returns information and statistics about this node."),
+    command("lastsave", 1, SERVER, READER | SHORT | REPLACEABLE, Answer(server::last_save))
+        .doc("", "Returns the time up to which all acknowledged writes are on disk."),
+    container("memory", SERVER, REPLACEABLE)
+        .doc("", "A container for commands about memory.").with(&[
+        command("memory|help", 2, SERVER, READER, Answer(help::from_specs))
+            .doc("", "Lists the subcommands of MEMORY."),
+        command("memory|stats", 2, SERVER, READER | ALONE | BESIDE_ENGINE, Either(memory::start, memory::without_keys))
+            .doc("", "Returns the memory of this node and its number of keys."),
+    ]),
+    command("monitor", -1, SERVER, NO_MULTI | ALONE | REPLACEABLE, Start(monitor::start))
+        .doc("[CLUSTER]", "Shows the commands of this node's clients, or the changes of the whole cluster."),
     command("multi", 1, TRANSACTIONS, READER, Start(transaction::multi)).refused(OpensTransaction)
         .doc("", "Starts a transaction."),
-    command("ping", -1, CONNECTION, READER | SHORT | SUBSCRIBER, Either(pubsub::ping, server::ping))
+    command("ping", -1, CONNECTION, READER | SHORT | SUBSCRIBER | GREETS, Either(pubsub::ping, server::ping))
         .doc("[message]", "Returns PONG, or the message."),
     command("psubscribe", -2, PUBSUB, READER | SUBSCRIBER | NO_MULTI, Start(pubsub::psubscribe))
         .doc("pattern [pattern ...]", "Receives the messages of all channels that match a pattern."),
-    command("publish", 3, PUBSUB, WRITE | RECEIVERS, Start(pubsub::publish))
+    command("publish", 3, PUBSUB, WRITE | RECEIVERS | PUBLISHES, Start(pubsub::publish))
         .doc("channel message",
              "Sends a message to the subscribers of a channel on all nodes. Returns how many there are on this node."),
     container("pubsub", PUBSUB, 0)
@@ -155,11 +178,11 @@ pub(super) static BUILTINS: &[Spec] = &[
             .doc("", "Lists the subcommands of PUBSUB."),
         command("pubsub|numpat", 2, PUBSUB, READER | SHORT, Answer(pubsub::count_patterns))
             .doc("", "Returns the number of patterns with subscribers."),
-        command("pubsub|numsub", -2, PUBSUB, READER, Answer(pubsub::count_subscribers))
+        command("pubsub|numsub", -2, PUBSUB, READER | CHANNELS, Answer(pubsub::count_subscribers))
             .doc("[channel ...]", "Returns the number of subscribers of channels."),
         command("pubsub|shardchannels", -2, PUBSUB, READER | ALONE, Either(pubsub::start_shards, pubsub::shards))
             .doc("[pattern]", "Lists the shard channels with subscribers."),
-        command("pubsub|shardnumsub", -2, PUBSUB, READER, Answer(pubsub::count_shard_subscribers))
+        command("pubsub|shardnumsub", -2, PUBSUB, READER | CHANNELS, Answer(pubsub::count_shard_subscribers))
             .doc("[shardchannel ...]", "Returns the number of subscribers of shard channels."),
     ]),
     command("punsubscribe", -1, PUBSUB, READER | SUBSCRIBER | NO_MULTI, Start(pubsub::punsubscribe))
@@ -202,20 +225,21 @@ pub(super) static BUILTINS: &[Spec] = &[
     ]),
     container("slowlog", SERVER, REPLACEABLE)
         .doc("", "A container for commands about the slow commands on this node.").with(&[
-        command("slowlog|get", -2, SERVER, READER, Answer(slowlog::get))
+        command("slowlog|get", -2, SERVER, READER | ADMIN, Answer(slowlog::get))
             .doc("[count]", "Returns the latest slow commands."),
         command("slowlog|help", 2, SERVER, READER, Answer(help::from_specs))
             .doc("", "Lists the subcommands of SLOWLOG."),
-        command("slowlog|len", 2, SERVER, READER | SHORT, Answer(slowlog::len))
+        command("slowlog|len", 2, SERVER, READER | ADMIN | SHORT, Answer(slowlog::len))
             .doc("", "Returns the number of slow commands."),
-        command("slowlog|reset", 2, SERVER, SHORT, Answer(slowlog::reset))
+        command("slowlog|reset", 2, SERVER, ADMIN | SHORT, Answer(slowlog::reset))
             .doc("", "Forgets the slow commands."),
     ]),
-    command("spublish", 3, PUBSUB, WRITE | REPLACEABLE, Start(pubsub::spublish))
+    command("spublish", 3, PUBSUB, WRITE | PUBLISHES | REPLACEABLE, Start(pubsub::spublish))
         .doc("shardchannel message", "Like PUBLISH, for the subscribers of a shard channel."),
-    command("ssubscribe", -2, PUBSUB, READER | SUBSCRIBER | NO_MULTI | REPLACEABLE, Start(pubsub::ssubscribe))
+    command("ssubscribe", -2, PUBSUB, READER | SUBSCRIBER | NO_MULTI | CHANNELS | REPLACEABLE,
+            Start(pubsub::ssubscribe))
         .doc("shardchannel [shardchannel ...]", "Receives the messages of shard channels."),
-    command("subscribe", -2, PUBSUB, READER | SUBSCRIBER | NO_MULTI, Start(pubsub::subscribe))
+    command("subscribe", -2, PUBSUB, READER | SUBSCRIBER | NO_MULTI | CHANNELS, Start(pubsub::subscribe))
         .doc("channel [channel ...]", "Receives the messages of channels."),
     command("sunsubscribe", -1, PUBSUB, READER | SUBSCRIBER | NO_MULTI | REPLACEABLE, Start(pubsub::sunsubscribe))
         .doc("[shardchannel ...]", "Ends subscriptions to shard channels, or all of them."),

@@ -1,8 +1,11 @@
 //! What a command works on, and the ways in which it replies.
 
-use super::expected::{Expected, ReplyKind, Timed};
+use super::expected::{Expected, ReplyKind, Timed, with_word};
+use super::permission::runs_script;
 use super::session::{ConnectionInfo, Session};
 use super::table::Commands;
+use crate::access::patterns::Patterns;
+use crate::access::rules::Rules;
 use crate::replies::Replies;
 use crate::replies::admission::Concurrency;
 use crate::replies::inbox::Ticket;
@@ -13,6 +16,7 @@ use outboard_wire::client::RequestBody;
 use outboard_wire::context::Context;
 use outboard_wire::gateway::Submission;
 use outboard_wire::limits::redis::REPLY_BYTES_COPIED;
+use outboard_wire::sender::{Caller, Sender};
 use std::time::Instant;
 
 /// The parts of a connection and of the listener that one command uses, when it starts and again
@@ -113,6 +117,46 @@ impl Call<'_> {
         }
         let is_resp2 = self.session.protocol == Protocol::Resp2;
         Context { database, is_resp2, keeps_going: self.listener.options.keeps_going, ..Context::default() }
+    }
+
+    /// Returns the user as the caller of commands, if all nodes can take it.
+    pub(super) fn caller(&self) -> Option<Caller<'_>> {
+        self.session.user.as_ref().filter(|_| self.commands.has_callers).map(|name| Caller::User(name.as_bytes()))
+    }
+
+    /// Returns the context word of an engine's command, if it needs one.
+    ///
+    /// It has the key patterns of the user if the engine checks them. If it does not, the listener
+    /// admits only commands that it has checked completely. Only a script needs the rules.
+    #[inline]
+    pub(super) fn word(&mut self, context: Context, arguments: &[Bytes]) -> Option<Bytes> {
+        let sender = Sender {
+            patterns: self
+                .session
+                .patterns
+                .as_ref()
+                .filter(|_| self.commands.checks_patterns())
+                .map(Patterns::as_bytes),
+            rules: self.session.rules.as_ref().filter(|_| runs_script(&arguments[0])).map(Rules::as_bytes),
+            caller: self.caller(),
+        };
+        let key = (context, [sender.patterns.is_some(), sender.rules.is_some(), sender.caller.is_some()]);
+        match &self.session.last_word {
+            Some((last, word)) if *last == key => Some(word.clone()),
+            // No name of an engine's command looks like a context word.
+            _ if key == Default::default() => None,
+            _ => {
+                let word = context.word(sender);
+                self.session.last_word = Some((key, word.clone()));
+                Some(word)
+            }
+        }
+    }
+
+    /// Returns an engine's command with its context word.
+    #[inline]
+    pub(super) fn attach(&mut self, context: Context, arguments: Vec<Bytes>) -> Vec<Bytes> {
+        with_word(self.word(context, &arguments), arguments)
     }
 
     // ---- A command whose response has arrived, and is the next in order

@@ -1,19 +1,20 @@
 //! CLIENT, and the other commands that change the session: SELECT, READONLY, RESET and QUIT.
 
 use super::call::Call;
-use super::errors::{NOT_AN_INTEGER, SYNTAX};
+use super::errors::{NOT_AN_INTEGER, SYNTAX, wrong_arguments};
 use super::execute::end_session;
 use super::expected::ReplyKind;
 use super::session::{ConnectionInfo, ReplyMode, Session};
 use super::table::Commands;
 use super::tracking;
+use crate::access::users::{DEFAULT, Revision};
 use crate::features::blocking::Stop;
 use crate::features::command_stats::CommandName;
 use crate::features::subscriptions::Topic;
 use crate::protocol::request::integer;
 use crate::replies::admission::Concurrency;
 use crate::state::ListenerState;
-use crate::state::clients::Wanted;
+use crate::state::clients::{ClientFacts, ClientType, KillReply, Wanted};
 use bytes::Bytes;
 use outboard_resp::Writer;
 use outboard_wire::limits::redis::{CLIENT_IDS_MAX, CLIENT_NAME_BYTES_MAX};
@@ -54,7 +55,9 @@ pub(super) fn read_write(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'
 
 pub(super) fn reset(call: &mut Call<'_>, _: Vec<Bytes>) {
     end_session(call);
+    let port = call.session.discovery.port;
     *call.session = Session::new(call.listener.options.users.is_empty());
+    call.session.discovery.port = port;
     call.push(|writer| writer.simple("RESET"));
 }
 
@@ -112,7 +115,7 @@ pub(super) fn set_info(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Wr
     } else if option.eq_ignore_ascii_case(b"lib-ver") {
         &mut call.session.library_version
     } else {
-        let text = [b"ERR Unrecognized option '", &option[..option.len().min(128)], b"'"].concat();
+        let text = [b"ERR Unrecognized option '", shortened(option), b"'"].concat();
         return writer.error(text);
     };
     match check_name(value) {
@@ -144,13 +147,11 @@ pub(super) fn unblock(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Wri
         [reason] if reason.eq_ignore_ascii_case(b"timeout") => Stop::Timeout,
         [reason] if reason.eq_ignore_ascii_case(b"error") => Stop::Error,
         [_] => return writer.error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"),
-        _ => {
-            let start = "ERR unknown subcommand or wrong number of arguments for";
-            return writer.error(format!("{start} '{}'. Try CLIENT HELP.", String::from_utf8_lossy(&arguments[1])));
-        }
+        _ => return writer.error(wrong_arguments("CLIENT", &arguments[1])),
     };
+    let (blocked, only_user) = (&call.listener.shared.blocked, call.session.only_user());
     match integer(&arguments[2]) {
-        Some(id) => writer.integer(call.listener.shared.blocked.unblock(id.cast_unsigned(), stop).into()),
+        Some(id) => writer.integer(blocked.unblock(id.cast_unsigned(), stop, only_user).into()),
         None => writer.error(NOT_AN_INTEGER),
     }
 }
@@ -158,34 +159,99 @@ pub(super) fn unblock(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Wri
 /// Answers CLIENT LIST. Another task creates the list, because there may be thousands of
 /// connections.
 pub(super) fn list(call: &mut Call<'_>, arguments: Vec<Bytes>) {
-    match wanted(&arguments[2..]) {
+    match parse_list(&arguments[2..], Wanted { user: call.session.only_user(), ..Wanted::default() }) {
         Ok(wanted) => call.listener.client_lists.push((call.expect(ReplyKind::Text, Concurrency::Alone, 0), wanted)),
         Err(error) => call.reply_error(&error),
     }
 }
 
-/// Parses the options of CLIENT LIST.
-fn wanted(options: &[Bytes]) -> Result<Wanted, Vec<u8>> {
+/// Parses the options of CLIENT LIST, which select among the visible connections.
+fn parse_list(options: &[Bytes], visible: Wanted) -> Result<Wanted, Vec<u8>> {
     match options {
-        [] => Ok(Wanted::All),
-        [option, kind] if option.eq_ignore_ascii_case(b"type") => kind_wanted(kind),
+        [] => Ok(visible),
+        [option, kind] if option.eq_ignore_ascii_case(b"type") => {
+            Ok(Wanted { kind: Some(parse_type(kind)?), ..visible })
+        }
         [option, ids @ ..] if option.eq_ignore_ascii_case(b"id") && !ids.is_empty() => {
             if ids.len() > CLIENT_IDS_MAX {
                 return Err(format!("ERR at most {CLIENT_IDS_MAX} client IDs are allowed at once").into());
             }
             let ids: Option<BTreeSet<u64>> = ids.iter().map(|id| integer(id).map(i64::cast_unsigned)).collect();
-            ids.map(Wanted::Ids).ok_or_else(|| b"ERR Invalid client ID".to_vec())
+            Ok(Wanted { ids: Some(ids.ok_or("ERR Invalid client ID")?), ..visible })
         }
         _ => Err(SYNTAX.into()),
     }
 }
 
-fn kind_wanted(kind: &[u8]) -> Result<Wanted, Vec<u8>> {
+fn parse_type(kind: &[u8]) -> Result<ClientType, Vec<u8>> {
     match kind.to_ascii_lowercase().as_slice() {
-        b"normal" => Ok(Wanted::All),
-        b"master" | b"replica" | b"slave" | b"pubsub" => Ok(Wanted::None),
-        _ => Err([b"ERR Unknown client type '", &kind[..kind.len().min(128)], b"'"].concat()),
+        b"normal" => Ok(ClientType::Normal),
+        b"pubsub" => Ok(ClientType::Subscriber),
+        b"master" | b"replica" | b"slave" => Ok(ClientType::Replication),
+        _ => Err([b"ERR Unknown client type '", shortened(kind), b"'"].concat()),
     }
+}
+
+/// Answers CLIENT KILL. Another task closes the connections, because a command cannot lock them.
+pub(super) fn kill(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    match parse_kill(call, &arguments[2..]) {
+        Ok((wanted, reply)) => {
+            call.listener.client_kills.push((call.expect(ReplyKind::Write, Concurrency::Alone, 0), wanted, reply));
+        }
+        Err(error) => call.reply_error(&error),
+    }
+}
+
+fn parse_kill(call: &Call<'_>, options: &[Bytes]) -> Result<(Wanted, KillReply), Vec<u8>> {
+    let address = |word: &[u8]| Some(String::from_utf8_lossy(shortened(word)).into_owned());
+    let mut wanted = Wanted { user: call.session.only_user(), ..Wanted::default() };
+    if let [peer] = options {
+        return Ok((Wanted { peer: address(peer), ..wanted }, KillReply::Status));
+    }
+    wanted.except_id = Some(call.info.id);
+    for pair in options.chunks(2) {
+        let [option, value] = pair else { return Err(SYNTAX.into()) };
+        match shortened(option).to_ascii_lowercase().as_slice() {
+            b"id" => {
+                let id = integer(value).filter(|id| *id > 0).ok_or("ERR client-id should be greater than 0")?;
+                wanted.ids = Some([id.cast_unsigned()].into());
+            }
+            b"type" => wanted.kind = Some(parse_type(value)?),
+            b"addr" => wanted.peer = address(value),
+            b"laddr" => wanted.local = address(value),
+            b"user" => wanted.user = parse_user(call, value)?,
+            b"skipme" if value.eq_ignore_ascii_case(b"yes") => wanted.except_id = Some(call.info.id),
+            b"skipme" if value.eq_ignore_ascii_case(b"no") => wanted.except_id = None,
+            _ => return Err(SYNTAX.into()),
+        }
+    }
+    Ok((wanted, KillReply::Count))
+}
+
+/// Returns the user with this name, if the client can see it. Without users, all connections are
+/// those of the default user.
+fn parse_user(call: &Call<'_>, name: &[u8]) -> Result<Option<Revision>, Vec<u8>> {
+    let users = call.listener.shared.credentials.users();
+    let user = users.revision(name).filter(|user| call.session.only_user().is_none_or(|only| only == *user));
+    if user.is_some() || users.is_empty() && name == DEFAULT.as_bytes() {
+        return Ok(user);
+    }
+    Err([b"ERR No such user '", shortened(name), b"'"].concat())
+}
+
+/// Returns the part of an argument that an error repeats.
+fn shortened(word: &[u8]) -> &[u8] {
+    &word[..word.len().min(128)]
+}
+
+fn is_subscriber(session: &Session) -> bool {
+    session.subscribed.count() + session.discovery.events.count() > 0
+}
+
+/// Returns the facts by which commands select a connection.
+pub(crate) fn facts(info: &ConnectionInfo, session: &Session) -> ClientFacts {
+    let kind = if is_subscriber(session) { ClientType::Subscriber } else { ClientType::Normal };
+    ClientFacts { id: info.id, kind, user: session.revision, peer: info.peer, local: info.local }
 }
 
 /// Describes a connection in the format of Redis. Fields that have no meaning here are included for
@@ -194,7 +260,8 @@ pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands
     let (flags, queued) = match &session.transaction {
         Some(queue) => ("x", i64::try_from(queue.commands.len()).unwrap_or(i64::MAX)),
         None if listener.shared.blocked.is_blocked(info.id) => ("b", -1),
-        None if session.subscribed.count() > 0 => ("P", -1),
+        None if session.is_monitor => ("O", -1),
+        None if is_subscriber(session) => ("P", -1),
         None if session.tracking.is_some() => ("t", -1),
         None => ("N", -1),
     };
@@ -218,8 +285,8 @@ pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands
         info.opened.elapsed().as_secs(),
         info.active.elapsed().as_secs(),
         session.database,
-        session.subscribed.count_of(Topic::Channel),
-        session.subscribed.count_of(Topic::Pattern),
+        session.subscribed.count_of(Topic::Channel) + session.discovery.events.names(Topic::Channel).len(),
+        session.subscribed.count_of(Topic::Pattern) + session.discovery.events.names(Topic::Pattern).len(),
         session.subscribed.count_of(Topic::Shard),
         info.input_bytes,
         session.held_bytes(),

@@ -5,7 +5,7 @@
 //! addresses. Every node still serves every command, so no reply is MOVED, ASK or CROSSSLOT.
 
 use super::call::Call;
-use crate::features::discovery::member_id;
+use crate::features::discovery::{member_id, seen_from};
 use bytes::Bytes;
 use crc_fast::{CrcAlgorithm, checksum};
 use outboard_resp::Writer;
@@ -57,7 +57,7 @@ pub(super) fn slots(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
 }
 
 fn with_shard(call: &Call<'_>, writer: &mut Writer<'_>, write: impl FnOnce(Shard<'_>, &mut Writer<'_>)) {
-    let summary = call.listener.backend.summary();
+    let summary = seen_from(call.session.discovery.port, call.listener.backend.summary());
     match summary.listeners.master() {
         Some(master) => write(Shard { summary: &summary, master }, writer),
         // A client would accept a cluster without slots as the truth. After an error, it asks

@@ -156,6 +156,9 @@ pub(super) fn set(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<
 
 pub(super) fn reset_stat(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
     call.listener.shared.reset_counters();
+    if let Some(stats) = call.listener.backend.key_stats() {
+        *call.listener.shared.key_stats_at_reset.lock() = stats;
+    }
     writer.ok();
 }
 

@@ -157,7 +157,11 @@ impl<'a> Listed<'a> {
         match self {
             Listed::Builtin(spec) => spec.subcommands.iter().map(Listed::Builtin).collect(),
             Listed::Engine(_) => Vec::new(),
-            Listed::Container(container, commands) => commands.subcommands(container).map(Listed::Engine).collect(),
+            Listed::Container(container, commands) => commands
+                .subcommands(container)
+                .map(Listed::Engine)
+                .chain(container.of_listener().map(Listed::Builtin))
+                .collect(),
         }
     }
 
@@ -305,15 +309,14 @@ fn step(name: &str, kind: &str, keyword: Option<&str>, numbers: &[(&str, i64)], 
 /// Writes a name and its entry of COMMAND DOCS.
 fn documentation(command: Listed<'_>, commands: &Commands, writer: &mut Writer<'_>) {
     let engine = || commands.manifest().expect("an engine command comes from a manifest");
+    let version = || outboard_wire::engine_version::own_version(&engine().version, &engine().layout);
     let (since, group, summary, usage) = match command {
         Listed::Builtin(spec) => (SINCE, spec.group, spec.summary, Some(spec.usage)),
         Listed::Engine(spec) => {
             let (usage, summary) = usage::split(&spec.name.replace('|', " "), &spec.summary);
-            (engine().version.as_str(), engine().name.as_str(), summary, usage)
+            (version(), engine().name.as_str(), summary, usage)
         }
-        Listed::Container(..) => {
-            (engine().version.as_str(), engine().name.as_str(), "A container for subcommands.", None)
-        }
+        Listed::Container(..) => (version(), engine().name.as_str(), "A container for subcommands.", None),
     };
     let subcommands = command.subcommands();
     let arguments = usage.and_then(usage::parse).unwrap_or_default();

@@ -17,6 +17,12 @@ pub(super) fn wrong_number(name: &str) -> Vec<u8> {
     format!("ERR wrong number of arguments for '{name}' command").into_bytes()
 }
 
+/// Returns the error of Redis for a subcommand with too many optional arguments.
+pub(super) fn wrong_arguments(container: &str, subcommand: &[u8]) -> String {
+    let subcommand = String::from_utf8_lossy(subcommand);
+    format!("ERR unknown subcommand or wrong number of arguments for '{subcommand}'. Try {container} HELP.")
+}
+
 /// Returns the client's error if it says that nothing was changed, and that a retry may succeed.
 pub(crate) fn retryable_error(kind: &ReplyKind, completion: &Completion, listener: &ListenerState) -> Option<String> {
     let reads = match kind {
@@ -26,7 +32,9 @@ pub(crate) fn retryable_error(kind: &ReplyKind, completion: &Completion, listene
         ReplyKind::Login(..) => {
             return matches!(completion, Completion::Login(LoginOutcome::Busy)).then(|| LOGINS_BUSY.to_owned());
         }
-        ReplyKind::Info(_) | ReplyKind::Text | ReplyKind::Muted(_) | ReplyKind::Ignored => return None,
+        ReplyKind::Info(_) | ReplyKind::MemoryStats | ReplyKind::Text | ReplyKind::Muted(_) | ReplyKind::Ignored => {
+            return None;
+        }
     };
     let Completion::Answer(response) = completion else { return None };
     (response.is_safe_to_retry() || reads && matches!(response, Response::Unknown(_)))
@@ -59,6 +67,7 @@ pub(super) fn failure(response: &Response, listener: &ListenerState) -> String {
         | Response::Engines(_)
         | Response::EngineChanges(_)
         | Response::EngineCommands(_)
+        | Response::EngineLogs(_)
         | Response::EngineConverting(_)
         | Response::Upgraded(_)
         | Response::UpgradeRefused(_)
@@ -81,6 +90,7 @@ pub(super) fn failure(response: &Response, listener: &ListenerState) -> String {
         | Response::ChangesGone { .. }
         | Response::Blocked(_)
         | Response::Turn(_)
+        | Response::HousekeepingFaults(_)
         | Response::Reports(_)
         | Response::Limits(_)
         | Response::Certificate { .. } => {

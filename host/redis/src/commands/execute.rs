@@ -3,12 +3,12 @@
 
 use super::call::Call;
 use super::errors::LOADING;
-use super::expected::ReplyKind;
+use super::expected::{ReplyKind, with_word};
 use super::respond::end_wait;
 use super::session::ReplyMode;
 use super::spec::{Handler, IfRefused, Spec, flag};
 use super::table::ParsedCommand;
-use super::{acl, login, pubsub, tracking, transaction};
+use super::{login, monitor, pause, permission, pubsub, sentinel, tracking, transaction};
 use crate::features::blocking::BlockingCommand;
 use crate::features::command_stats::CommandName;
 use crate::features::discovery::is_master_name;
@@ -29,6 +29,8 @@ pub(crate) enum Delay {
     EarlierCommands,
     /// Its preparation needs another turn.
     NextTurn,
+    /// It waits for the end of CLIENT PAUSE.
+    Pause,
 }
 
 /// What the connection has to do after a command has started.
@@ -46,6 +48,10 @@ pub(crate) fn prepare(call: &mut Call<'_>, command: &ParsedCommand) -> Result<Co
     let concurrency = concurrency_of(call, command);
     if !call.replies.admission.admits(concurrency) {
         return Err(Delay::EarlierCommands);
+    }
+    if pause::holds_back(call, command) {
+        call.listener.paused.add(call.info.id);
+        return Err(Delay::Pause);
     }
     if let ParsedCommand::Builtin { spec, arguments } = command
         && spec.has(flag::RECEIVERS)
@@ -121,9 +127,12 @@ fn execute_engine(
         call.reply_error(pubsub::not_while_subscribed(&String::from_utf8_lossy(&arguments[0])).as_bytes());
         return Then::Continue;
     }
-    if writes && acl::is_reader(call.session) {
-        let name = call.commands.engine_command(place).map_or("", |spec| &spec.name);
-        call.reply_error(acl::no_permission(call.session, name).as_bytes());
+    if call.session.is_monitor {
+        call.reply_error(monitor::NO_KEYSPACE.as_bytes());
+        return Then::Continue;
+    }
+    if let Err(error) = permission::check_engine(call.session, call.commands, writes, &arguments) {
+        call.reply_error(error.as_bytes());
         return Then::Continue;
     }
     count(call, CommandName::Engine(place));
@@ -131,18 +140,25 @@ fn execute_engine(
         call.reply_error(login::NO_LOGIN.as_bytes());
         return Then::Continue;
     }
-    if call.session.transaction.is_some() {
+    monitor::show_engine(call, &arguments);
+    if let Some(queue) = &mut call.session.transaction {
+        queue.writes |= writes;
         transaction::queue(call, QueuedCommand::Engine(arguments));
         return Then::Continue;
     }
     tracking::track(call, place, &arguments);
     let context = Context { may_wait: concurrency == Concurrency::Blocking, ..call.context(call.session.database) };
-    let arguments = context.attach(arguments);
+    let word = call.word(context, &arguments);
+    let has_word = word.is_some();
+    let arguments = with_word(word, arguments);
     let consistency = call.session.consistency();
     let command = |arguments| RequestBody::Command(CommandRequest { arguments, consistency, id: None });
     let (body, kind) = match concurrency {
         Concurrency::Blocking => return start_blocking(call, arguments, writes),
-        Concurrency::Read => (command(arguments), ReplyKind::Read(context, consistency)),
+        Concurrency::Read => {
+            let word = has_word.then(|| arguments[0].clone());
+            (command(arguments), ReplyKind::Read(word, consistency))
+        }
         Concurrency::ReadInLog => {
             let commands = vec![arguments];
             let transaction = TransactionRequest { commands, watcher: None, id: None };
@@ -164,7 +180,8 @@ fn start_blocking(call: &mut Call<'_>, arguments: Vec<Bytes>, writes: bool) -> T
     let ticket = call.expect(ReplyKind::Blocking { writes }, Concurrency::Blocking, bytes);
     let signal = call.session.wait.insert(wait).signal.clone();
     let (consistency, client) = (call.session.consistency(), call.replies.client());
-    call.listener.blocking.push(BlockingCommand { ticket, arguments, writes, consistency, client, signal });
+    let user = call.session.revision;
+    call.listener.blocking.push(BlockingCommand { ticket, arguments, writes, consistency, client, user, signal });
     Then::Watch
 }
 
@@ -173,8 +190,8 @@ fn execute_builtin(call: &mut Call<'_>, spec: &'static Spec, arguments: Vec<Byte
         call.reply_error(pubsub::not_while_subscribed(spec.name).as_bytes());
         return Then::Continue;
     }
-    if acl::is_reader(call.session) && !spec.has(flag::READER) {
-        call.reply_error(acl::no_permission(call.session, spec.name).as_bytes());
+    if let Err(error) = permission::check_builtin(call.session, spec, &arguments) {
+        call.reply_error(error.as_bytes());
         return Then::Continue;
     }
     count(call, CommandName::Builtin(spec.name));
@@ -182,6 +199,10 @@ fn execute_builtin(call: &mut Call<'_>, spec: &'static Spec, arguments: Vec<Byte
         reject(call, login::NO_LOGIN.as_bytes(), spec.has(flag::EXEC));
         return Then::Continue;
     }
+    if spec.has(flag::GREETS) && sentinel::greet(call, &arguments).is_break() {
+        return Then::Close;
+    }
+    monitor::show_builtin(call, spec, &arguments);
     let queues = call.session.transaction.is_some();
     match spec.handler.expect("a container without a handler was rejected") {
         _ if queues && spec.has(flag::NO_MULTI) => call.reply_error(b"ERR Command not allowed inside a transaction"),
@@ -263,6 +284,7 @@ pub(crate) fn refuse(call: &mut Call<'_>, command: &ParsedCommand) -> Refused {
 pub(crate) fn end_session(call: &mut Call<'_>) {
     transaction::clear_watch(call);
     tracking::end(call);
+    monitor::end(call);
     call.listener.subscriptions.remove_all(&mut call.session.subscribed, call.info.id, None);
     end_wait(call);
 }

@@ -7,7 +7,6 @@ use crate::features::command_stats::CommandName;
 use crate::protocol::input;
 use bytes::Bytes;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody};
-use outboard_wire::context::Context;
 use std::time::Instant;
 
 /// A command in progress.
@@ -32,8 +31,9 @@ pub(crate) struct Timed {
 pub(crate) enum ReplyKind {
     /// The reply to a command that writes.
     Write,
-    /// The reply to a command that reads, which is repeated if there was no memory for its reply.
-    Read(Context, Consistency),
+    /// The reply to a command that reads, which is repeated with this context word if there was no
+    /// memory for its reply.
+    Read(Option<Bytes>, Consistency),
     /// The reply to PUBLISH, which has this many receivers on this node.
     Publish(usize),
     /// A list of channels that the listener has created.
@@ -48,6 +48,8 @@ pub(crate) enum ReplyKind {
     Watch,
     /// The number of keys from the engine, for INFO.
     Info(Sections),
+    /// The same for MEMORY STATS.
+    MemoryStats,
     /// The result of a login as this user, for AUTH, or for HELLO with its other options.
     Login(Bytes, Option<Hello>),
     /// A text that the listener has created.
@@ -68,10 +70,19 @@ impl ReplyKind {
 impl Expected {
     /// Returns the request that repeats this read.
     pub(crate) fn repeated_read(&self) -> RequestBody {
-        let Expected { kind: ReplyKind::Read(context, consistency), timed: Some(timed) } = self else {
+        let Expected { kind: ReplyKind::Read(word, consistency), timed: Some(timed) } = self else {
             unreachable!("only reads are asked again")
         };
-        let arguments = context.attach(input::parse(timed.command.clone()));
+        let arguments = with_word(word.clone(), input::parse(timed.command.clone()));
         RequestBody::Command(CommandRequest { arguments, consistency: *consistency, id: None })
     }
+}
+
+/// Puts a context word, if there is one, before a command.
+#[inline]
+pub(super) fn with_word(word: Option<Bytes>, mut command: Vec<Bytes>) -> Vec<Bytes> {
+    if let Some(word) = word {
+        command.insert(0, word);
+    }
+    command
 }

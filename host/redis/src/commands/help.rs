@@ -12,12 +12,18 @@ const CLIENT: &[(&str, &str)] = &[
     ("GETREDIR", "Return the ID of the connection that gets the invalidations."),
     ("ID", "Return the ID of the current connection."),
     ("INFO", "Return information about the current client connection."),
+    ("KILL <ip:port>", "Close the connection from this address."),
+    (
+        "KILL <option> <value> [...]",
+        "Close the connections to this node that match ID, TYPE, USER, ADDR, LADDR and SKIPME.",
+    ),
     (
         "LIST [options ...]",
         "Return information about client connections: TYPE (NORMAL|MASTER|REPLICA|PUBSUB), ID (id ...).",
     ),
     ("NO-EVICT (ON|OFF)", "Accepted for compatibility; has no effect."),
     ("NO-TOUCH (ON|OFF)", "Accepted for compatibility; has no effect."),
+    ("PAUSE <timeout> [WRITE|ALL]", "Hold back the commands of this node's clients for <timeout> milliseconds."),
     ("REPLY (ON|OFF|SKIP)", "Choose which commands of the current connection get a reply."),
     ("SETINFO <option> <value>", "Set LIB-NAME or LIB-VER."),
     ("SETNAME <name>", "Assign the name <name> to the current connection."),
@@ -27,6 +33,7 @@ const CLIENT: &[(&str, &str)] = &[
     ),
     ("TRACKINGINFO", "Return the options of TRACKING."),
     ("UNBLOCK <clientid> [TIMEOUT|ERROR]", "End the waiting of a blocked client of this node."),
+    ("UNPAUSE", "End the pause on this node."),
     ("HELP", "Prints this help."),
 ];
 

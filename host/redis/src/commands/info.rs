@@ -197,6 +197,12 @@ fn stats(listener: &ListenerState, line: &mut Line<'_>) {
     line("rejected_connections", &shared.sum(|counters| counters.rejected.get()));
     line("total_error_replies", &shared.sum(|counters| counters.errors.get()));
     line("evicted_keys", &0);
+    if let Some(totals) = listener.backend.key_stats() {
+        let stats = totals.since(*shared.key_stats_at_reset.lock());
+        line("expired_keys", &stats.expired);
+        line("keyspace_hits", &stats.hits);
+        line("keyspace_misses", &stats.misses);
+    }
     line("pubsub_channels", &listener.subscriptions.count(Topic::Channel));
     line("pubsub_patterns", &listener.subscriptions.count(Topic::Pattern));
     line("pubsubshard_channels", &listener.subscriptions.count(Topic::Shard));
@@ -223,13 +229,13 @@ fn outboard(listener: &ListenerState, commands: &Commands, line: &mut Line<'_>) 
 }
 
 /// Returns the resident memory of the process, or 0 if the system has no `/proc`.
-fn resident_bytes() -> u64 {
+pub(super) fn resident_bytes() -> u64 {
     let pages = || std::fs::read_to_string("/proc/self/statm").ok()?.split(' ').nth(1)?.parse::<u64>().ok();
     pages().unwrap_or(0) * rustix::param::page_size() as u64
 }
 
 /// Reads a line such as `MemTotal: 1024 kB` from a file in `/proc`, if the system has it.
-fn system_bytes(path: &str, label: &str) -> Option<u64> {
+pub(super) fn system_bytes(path: &str, label: &str) -> Option<u64> {
     let text = std::fs::read_to_string(path).ok()?;
     Some(text.split_once(label)?.1.split_whitespace().next()?.parse::<u64>().ok()? * 1_024)
 }

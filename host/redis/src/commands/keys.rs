@@ -1,5 +1,5 @@
-//! Which arguments of a command are keys, for COMMAND GETKEYS and for the key specifications of
-//! COMMAND INFO. Cluster clients need to know this before they send a command.
+//! Which arguments of a command are keys, for key patterns, COMMAND GETKEYS and the key
+//! specifications of COMMAND INFO. Cluster clients need to know this before they send a command.
 //!
 //! A manifest has only fixed positions. Keys at other positions are found with the command's usage
 //! line, by the words that Redis uses there:
@@ -96,6 +96,25 @@ impl<'a> KeyRules<'a> {
                 }
                 // If an option is repeated, its last value counts.
                 KeyRule::Option(token) => keys.extend(self.after(token, arguments).last().and_then(<[Bytes]>::first)),
+            }
+        }
+        Some(keys)
+    }
+
+    /// Like [`Self::find`], but takes every word for an option that looks like one. The result has
+    /// all keys, however the engine parses the options.
+    pub(super) fn find_possible<'b>(&self, arguments: &'b [Bytes]) -> Option<Vec<&'b Bytes>> {
+        let after = |token: &'a str, from: usize| {
+            let places =
+                (from..arguments.len()).filter(move |at| arguments[*at].eq_ignore_ascii_case(token.as_bytes()));
+            places.map(|at| &arguments[at + 1..])
+        };
+        let mut keys = self.find(arguments)?;
+        for rule in &self.rules {
+            match *rule {
+                KeyRule::Streams => keys.extend(after(STREAMS, 1).flat_map(|rest| &rest[..rest.len() / 2])),
+                KeyRule::Option(token) => keys.extend(after(token, self.options_from).filter_map(<[Bytes]>::first)),
+                KeyRule::Fixed(_) | KeyRule::Counted(_) => {}
             }
         }
         Some(keys)

@@ -75,8 +75,12 @@ fn log_in(call: &mut Call<'_>, Login { name, password }: Login, hello: Option<He
 
 /// Logs the client in if its password was right, and writes the reply.
 pub(super) fn write_login(call: &mut Call<'_>, user: Bytes, outcome: LoginOutcome, hello: Option<Hello>) {
-    match call.listener.shared.credentials.confirm(&user, outcome) {
+    let (outcome, patterns, rules) = call.listener.shared.credentials.confirm(&user, outcome);
+    match outcome {
         LoginOutcome::Right(revision) => {
+            call.session.patterns = patterns;
+            call.session.rules = rules;
+            call.session.last_word = None;
             call.session.revision = revision;
             call.session.user = Some(String::from_utf8_lossy(&user).into_owned());
             match hello {
@@ -164,7 +168,10 @@ impl Hello {
         writer.integer(session.protocol.number());
         writer.bulk("id");
         writer.integer(call.info.id.cast_signed());
-        for (name, value) in [("mode", call.listener.options.mode()), ("role", "master")] {
+        let is_sentinel = session.discovery.port.is_sentinel();
+        let (mode, role) =
+            if is_sentinel { ("sentinel", "sentinel") } else { (call.listener.options.mode(), "master") };
+        for (name, value) in [("mode", mode), ("role", role)] {
             writer.bulk(name);
             writer.bulk(value);
         }

@@ -6,8 +6,10 @@
 //! | `builtins` `spec` | one line of facts for each command of the listener, and what the facts mean |
 //! | `table` `active` | finds a command of the listener or the engine, and checks its arguments |
 //! | `execute` | decides whether a command may start, and runs it or sends it to the node |
+//! | `permission` | what the role, the rules and the key patterns of a user allow |
 //! | `respond` `expected` `errors` | turns a response into the reply |
 //! | `call` `session` | what a command works on |
+//! | `sentinel_port` | the table and the commands of a port that is only a Sentinel |
 //! | the others | one family of commands each |
 
 mod acl;
@@ -25,9 +27,14 @@ mod help;
 mod info;
 mod keys;
 mod login;
+mod memory;
+mod monitor;
+mod pause;
+mod permission;
 mod pubsub;
 pub(crate) mod respond;
 mod sentinel;
+pub(crate) mod sentinel_port;
 mod server;
 pub(crate) mod session;
 mod slowlog;

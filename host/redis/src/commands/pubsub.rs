@@ -7,14 +7,18 @@ use super::call::Call;
 use super::errors::wrong_number;
 use super::expected::ReplyKind;
 use super::{server, transaction};
+use crate::access::patterns::Patterns;
 use crate::features::subscriptions::list::ChannelList;
-use crate::features::subscriptions::{SHARD_PREFIX, Subscriptions, Topic};
+use crate::features::subscriptions::{SHARD_PREFIX, Subscribed, Subscriptions, Terms, Topic};
 use crate::features::transaction::QueuedCommand;
 use crate::protocol::glob::check_pattern;
 use crate::replies::admission::Concurrency;
+use crate::replies::inbox::{Completion, Ticket};
 use bytes::Bytes;
 use outboard_resp::Writer;
-use outboard_wire::client::{CommandRequest, Consistency, RequestBody};
+use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
+use outboard_wire::context::set_caller;
+use outboard_wire::gateway::NodeSummary;
 
 /// Maximum number of steps of a list inside a transaction, where it can't pause.
 const STEPS_AT_ONCE_MAX: usize = 16;
@@ -57,15 +61,20 @@ fn add(call: &mut Call<'_>, topic: Topic, word: &str, names: &[Bytes]) {
         Err(error) => return call.reply_error(error.as_bytes()),
     };
     let applied = call.listener.backend.summary().applied;
+    let hold = hold_confirmations(call, |subscribed| names.iter().any(|name| !subscribed.has(topic, name)));
     for name in names {
-        claim.release(subscriptions.add(&mut call.session.subscribed, call.info.id, topic, name, applied));
+        let mut terms = Terms::after(applied);
+        terms.is_counted = topic != Topic::Pattern || call.session.patterns.as_ref().is_none_or(|own| own.cover(name));
+        claim.release(subscriptions.add(&mut call.session.subscribed, call.info.id, topic, name, terms));
         confirm(call, topic, word, Some(name));
     }
+    release_when_reported(call, hold);
 }
 
 /// Ends these subscriptions or, without names, all with this topic.
 fn remove(call: &mut Call<'_>, topic: Topic, word: &str, names: &[Bytes]) {
     let names = if names.is_empty() { &call.session.subscribed.names(topic) } else { names };
+    let hold = hold_confirmations(call, |subscribed| names.iter().any(|name| subscribed.has(topic, name)));
     for name in names {
         call.listener.subscriptions.remove(&mut call.session.subscribed, call.info.id, topic, name);
         confirm(call, topic, word, Some(name));
@@ -73,11 +82,42 @@ fn remove(call: &mut Call<'_>, topic: Topic, word: &str, names: &[Bytes]) {
     if names.is_empty() {
         confirm(call, topic, word, None);
     }
+    release_when_reported(call, hold);
+}
+
+/// Lets the next replies wait until the cluster counts the subscribers anew, if the command changes
+/// them and that can be expected soon.
+fn hold_confirmations(call: &mut Call<'_>, changes: impl FnOnce(&Subscribed) -> bool) -> Option<Ticket> {
+    if !changes(&call.session.subscribed) || !call.listener.subscriptions.unreported().take_turn() {
+        return None;
+    }
+    let NodeSummary { leader, subscribers, .. } = call.listener.backend.summary();
+    if leader.is_none() || subscribers.is_none() {
+        call.listener.subscriptions.unreported().add_turns(1);
+        return None;
+    }
+    // The command has started, so it joins the kind that is in progress. As a read, it also holds
+    // back the scripts that follow it.
+    let concurrency =
+        if call.replies.admission.admits(Concurrency::Read) { Concurrency::Read } else { Concurrency::Write };
+    Some(call.expect(ReplyKind::Ignored, concurrency, 0))
+}
+
+fn release_when_reported(call: &Call<'_>, hold: Option<Ticket>) {
+    let listener = call.listener;
+    if let Some(ticket) = hold.filter(|ticket| !listener.subscriptions.unreported().wait((listener.thread, *ticket))) {
+        listener.inbox.push(ticket, Completion::Answer(Response::Done));
+    }
 }
 
 fn confirm(call: &mut Call<'_>, topic: Topic, word: &str, name: Option<&Bytes>) {
     let shards = call.session.subscribed.count_of(Topic::Shard);
-    let count = if topic == Topic::Shard { shards } else { call.session.subscribed.count() - shards } as i64;
+    let count = if topic == Topic::Shard { shards } else { call.session.subscribed.count() - shards };
+    write_confirmation(call, word, name, count);
+}
+
+/// Confirms that a subscription has begun or ended, after which the client has `count` of them.
+pub(super) fn write_confirmation(call: &mut Call<'_>, word: &str, name: Option<&Bytes>, count: usize) {
     call.push(|writer| {
         writer.push(3);
         writer.bulk(word);
@@ -85,7 +125,7 @@ fn confirm(call: &mut Call<'_>, topic: Topic, word: &str, name: Option<&Bytes>) 
             Some(name) => writer.bulk(name),
             None => writer.nil(),
         }
-        writer.integer(count);
+        writer.integer(count as i64);
     });
 }
 
@@ -119,8 +159,15 @@ pub(super) fn publish(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     if call.session.transaction.is_some() {
         return transaction::queue(call, QueuedCommand::Publish(arguments, receivers));
     }
+    let arguments = with_caller(call, arguments);
     let body = RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
     call.send_request(body, ReplyKind::Publish(receivers), Concurrency::Write);
+}
+
+/// Returns a PUBLISH with its caller, for an engine that has this command itself.
+pub(super) fn with_caller(call: &Call<'_>, mut arguments: Vec<Bytes>) -> Vec<Bytes> {
+    set_caller(&mut arguments, call.caller());
+    arguments
 }
 
 pub(super) fn count_patterns(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
@@ -149,7 +196,7 @@ pub(super) fn start_channels(call: &mut Call<'_>, arguments: Vec<Bytes>) {
 }
 
 pub(super) fn channels(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
-    list_at_once(Topic::Channel, &arguments[2..], &call.listener.subscriptions, writer);
+    list_at_once(call, Topic::Channel, &arguments[2..], writer);
 }
 
 pub(super) fn start_shards(call: &mut Call<'_>, arguments: Vec<Bytes>) {
@@ -157,31 +204,31 @@ pub(super) fn start_shards(call: &mut Call<'_>, arguments: Vec<Bytes>) {
 }
 
 pub(super) fn shards(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
-    list_at_once(Topic::Shard, &arguments[2..], &call.listener.subscriptions, writer);
+    list_at_once(call, Topic::Shard, &arguments[2..], writer);
 }
 
 /// Answers PUBSUB CHANNELS and SHARDCHANNELS. Another task creates the list, which may be long.
 fn start_list(call: &mut Call<'_>, topic: Topic, options: &[Bytes]) {
-    match parse_list(topic, options) {
+    match parse_list(topic, options, call.session.patterns.clone()) {
         Ok(list) => call.listener.channel_lists.push((call.expect(ReplyKind::Channels, Concurrency::Alone, 0), list)),
         Err(error) => call.reply_error(&error),
     }
 }
 
 /// Answers PUBSUB CHANNELS and SHARDCHANNELS inside a transaction.
-fn list_at_once(topic: Topic, options: &[Bytes], subscriptions: &Subscriptions, writer: &mut Writer<'_>) {
-    let mut list = match parse_list(topic, options) {
+fn list_at_once(call: &Call<'_>, topic: Topic, options: &[Bytes], writer: &mut Writer<'_>) {
+    let mut list = match parse_list(topic, options, call.session.patterns.clone()) {
         Ok(list) => list,
         Err(error) => return writer.error(error),
     };
-    if (0..STEPS_AT_ONCE_MAX).any(|_| list.step(subscriptions)) {
+    if (0..STEPS_AT_ONCE_MAX).any(|_| list.step(&call.listener.subscriptions)) {
         list.write(writer);
     } else {
         writer.error("ERR there are too many channels to list them inside a transaction");
     }
 }
 
-fn parse_list(topic: Topic, options: &[Bytes]) -> Result<ChannelList, Vec<u8>> {
+fn parse_list(topic: Topic, options: &[Bytes], within: Option<Patterns>) -> Result<ChannelList, Vec<u8>> {
     let pattern = match options {
         [] => &b"*"[..],
         [pattern] => pattern,
@@ -189,5 +236,5 @@ fn parse_list(topic: Topic, options: &[Bytes]) -> Result<ChannelList, Vec<u8>> {
         _ => return Err(wrong_number("pubsub|channels")),
     };
     check_pattern(pattern)?;
-    Ok(ChannelList::new(topic, pattern))
+    Ok(ChannelList::new(topic, pattern, within))
 }

@@ -3,7 +3,7 @@
 use super::call::Call;
 use super::errors::{failure, read_failure};
 use super::expected::{Expected, ReplyKind, Timed};
-use super::{info, login, transaction};
+use super::{info, login, memory, transaction};
 use crate::features::tracking::write_invalidation;
 use crate::replies::inbox::Completion;
 use bytes::Bytes;
@@ -44,6 +44,10 @@ fn write_completion(call: &mut Call<'_>, kind: ReplyKind, completion: Completion
         (ReplyKind::Info(sections), Completion::KeyCounts(keys)) => {
             let text = info::text(&sections, call.listener, call.commands, &keys);
             call.write(|writer| writer.text(&text));
+        }
+        (ReplyKind::MemoryStats, Completion::KeyCounts(counts)) => {
+            let (listener, keys) = (call.listener, counts.values().map(|count| count.keys).sum());
+            call.write(|writer| memory::write_stats(listener, Some(keys), writer));
         }
         (ReplyKind::Login(user, hello), Completion::Login(outcome)) => login::write_login(call, user, outcome, hello),
         (ReplyKind::Text, Completion::Text(text)) => write_text(call, text),

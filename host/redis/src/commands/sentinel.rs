@@ -2,15 +2,48 @@
 //!
 //! The other members are the other Sentinels. There are no replicas, because a client would send
 //! them only reads, and every node serves all commands.
+//!
+//! A node that is cut off has to make its clients ask their next Sentinel. No one reply does that:
+//!
+//! | library | goes on after | so it gets |
+//! | --- | --- | --- |
+//! | redis-py | an empty list of masters | that list |
+//! | redis-rb 4 | nil, but no error | nil; it sends nothing before it asks |
+//! | Redisson, Predis 3 | the error IDONTKNOW | that error; they begin with PING or HELLO |
+//! | Lettuce | a failed handshake | a closed connection when it gives its name |
+//!
+//! The others go on after both nil and an error. A Sentinel port closes every connection instead.
 
 use super::call::Call;
-use crate::features::discovery::member_id;
+use crate::features::discovery::{Answer, is_cut_off, member_id, seen_from};
+use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
 use outboard_resp::Writer;
 use outboard_wire::gateway::NodeSummary;
-use outboard_wire::listeners::Listener;
+use outboard_wire::listeners::{Listener, Port};
+use std::ops::ControlFlow;
 
 const CUT_OFF: &str = "this node reaches neither a leader nor a majority; ask another node";
+
+/// Notes HELLO, PING or CLIENT SETINFO. Breaks if the connection has to be closed instead.
+pub(super) fn greet(call: &mut Call<'_>, arguments: &[Bytes]) -> ControlFlow<()> {
+    if !arguments[0].eq_ignore_ascii_case(b"client") {
+        call.session.discovery.has_greeted = true;
+    } else if arguments[2].eq_ignore_ascii_case(b"lib-name")
+        && arguments[3].starts_with(b"Lettuce")
+        && is_cut_off(&call.listener.backend.summary())
+    {
+        log_refusal(call);
+        return ControlFlow::Break(());
+    }
+    ControlFlow::Continue(())
+}
+
+/// Logs that a connection is closed so that its client asks another Sentinel.
+pub(super) fn log_refusal(call: &Call<'_>) {
+    let what = format_args!("disconnected: this node knows no master, and another Sentinel may");
+    call.listener.log_event(LogTopic::Moved, call.info.peer, what);
+}
 
 /// Answers ROLE.
 pub(super) fn role(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
@@ -37,15 +70,22 @@ pub(super) fn master(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writ
     let name = String::from_utf8_lossy(&arguments[2]);
     let summary = look_up(call, Some(&name));
     match summary.listeners.master() {
-        Some(master) => describe_master(&name, master, &summary, writer),
+        Some(master) => describe_master(&name, master, call.session.discovery.port, &summary, writer),
         None => writer.error(format!("CLUSTERDOWN {CUT_OFF}")),
     }
 }
 
 pub(super) fn master_address(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
-    let summary = look_up(call, Some(&String::from_utf8_lossy(&arguments[2])));
-    // After nil, and not after an error, all clients ask their next Sentinel.
-    let Some(master) = summary.listeners.master() else { return writer.nil_array() };
+    let name = String::from_utf8_lossy(&arguments[2]).into_owned();
+    let summary = look_up(call, Some(&name));
+    let master = match summary.listeners.master() {
+        Some(master) => master,
+        None if call.session.discovery.has_greeted => return writer.error(format!("IDONTKNOW {CUT_OFF}")),
+        None => return writer.nil_array(),
+    };
+    let port = call.session.discovery.port.for_data();
+    let answer = Answer { name, port, master: master.endpoint.clone(), at: call.now };
+    call.listener.answers.add(call.info.id, answer);
     writer.array(2);
     writer.bulk(&master.endpoint.host);
     writer.bulk(master.endpoint.port.to_string());
@@ -53,11 +93,10 @@ pub(super) fn master_address(call: &mut Call<'_>, arguments: &[Bytes], writer: &
 
 pub(super) fn masters(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
     let summary = look_up(call, None);
-    // After an empty list, and not after an error, all clients ask their next Sentinel.
     let Some(master) = summary.listeners.master() else { return writer.array(0) };
     let names = &call.listener.options.master_names;
     writer.array(names.len());
-    names.iter().for_each(|name| describe_master(name, master, &summary, writer));
+    names.iter().for_each(|name| describe_master(name, master, call.session.discovery.port, &summary, writer));
 }
 
 pub(super) fn replicas(_: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
@@ -66,8 +105,9 @@ pub(super) fn replicas(_: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
 
 pub(super) fn sentinels(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
     let summary = call.listener.backend.summary();
-    writer.array(others(&summary).count());
-    for other in others(&summary) {
+    let others = others(call.session.discovery.port, &summary);
+    writer.array(others.len());
+    for other in &others {
         describe(&member_id(&summary, other.node), "sentinel", other, &summary, &[], writer);
     }
 }
@@ -76,20 +116,25 @@ pub(super) fn sentinels(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_
 /// knows.
 fn look_up(call: &Call<'_>, name: Option<&str>) -> NodeSummary {
     call.listener.backend.on_lookup();
-    name.into_iter().for_each(|name| call.listener.shared.asked_names.add(name));
-    call.listener.backend.summary()
+    name.into_iter().for_each(|name| call.listener.shared.asked_names.add(name, call.session.discovery.port));
+    seen_from(call.session.discovery.port, call.listener.backend.summary())
 }
 
-fn others(summary: &NodeSummary) -> impl Iterator<Item = &Listener> {
-    summary.listeners.live.iter().filter(|other| other.node != summary.node)
+/// Returns the ports of this kind that the other members have.
+pub(super) fn others(port: Port, summary: &NodeSummary) -> Vec<Listener> {
+    let with_port = |Listener { node, endpoint }: &Listener| {
+        let endpoint = if port == Port::Redis { endpoint } else { summary.ports.get(&(*node, port))? };
+        Some(Listener { node: *node, endpoint: endpoint.clone() })
+    };
+    summary.listeners.live.iter().filter(|other| other.node != summary.node).filter_map(with_port).collect()
 }
 
-fn describe_master(name: &str, master: &Listener, summary: &NodeSummary, writer: &mut Writer<'_>) {
+fn describe_master(name: &str, master: &Listener, port: Port, summary: &NodeSummary, writer: &mut Writer<'_>) {
     let more = [
         ("role-reported", "master".to_owned()),
         ("config-epoch", summary.term.to_string()),
         ("num-slaves", "0".to_owned()),
-        ("num-other-sentinels", others(summary).count().to_string()),
+        ("num-other-sentinels", others(port, summary).len().to_string()),
         ("quorum", (summary.voters / 2 + 1).to_string()),
     ];
     describe(name, "master", master, summary, &more, writer);

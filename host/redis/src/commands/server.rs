@@ -1,4 +1,4 @@
-//! PING, ECHO, TIME, WAIT and the commands that are only accepted.
+//! PING, ECHO, TIME, LASTSAVE, WAIT and the commands that are only accepted.
 
 use super::call::Call;
 use super::errors::{NOT_AN_INTEGER, wrong_number};
@@ -38,6 +38,14 @@ pub(super) fn time(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
     writer.array(2);
     writer.bulk((now_us / 1_000_000).to_string());
     writer.bulk((now_us % 1_000_000).to_string());
+}
+
+/// Answers LASTSAVE. Every acknowledged write is on disk, so that is now. A node that does not sync
+/// can promise it only for its start.
+pub(super) fn last_save(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    let summary = call.listener.backend.summary();
+    let unsynced_ms = if summary.durability == "none" { summary.uptime_ms } else { 0 };
+    writer.integer(((summary.time_us / 1_000).saturating_sub(unsynced_ms) / 1_000).cast_signed());
 }
 
 /// Answers WAIT immediately: every acknowledged write is already on a majority of the voters, and

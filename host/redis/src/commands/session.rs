@@ -1,14 +1,19 @@
 //! What commands know about their connection: its description, and the session that they change.
 
 use super::spec::Spec;
+use crate::access::patterns::Patterns;
+use crate::access::rules::Rules;
 use crate::access::users::{DEFAULT, Revision};
 use crate::features::blocking::Wait;
 use crate::features::command_stats::CommandName;
+use crate::features::discovery::Discovery;
 use crate::features::subscriptions::{ReceiverCount, Subscribed};
 use crate::features::tracking::TrackingOptions;
 use crate::features::transaction::{Queue, Watch};
+use bytes::Bytes;
 use outboard_resp::Protocol;
 use outboard_wire::client::Consistency;
+use outboard_wire::context::Context;
 use std::net::SocketAddr;
 use std::time::Instant;
 
@@ -44,11 +49,21 @@ pub(crate) struct Session {
     pub(crate) user: Option<String>,
     /// The hash and the role with which it has logged in; `None` on a listener without users.
     pub(crate) revision: Option<Revision>,
+    /// The keys and channels of the user; `None` if it may use all.
+    pub(crate) patterns: Option<Patterns>,
+    /// The commands of the user; `None` if it may run all.
+    pub(crate) rules: Option<Rules>,
+    /// The last context word, with its context and with whether it has the user's patterns, rules
+    /// and name. Most commands can share it.
+    pub(crate) last_word: Option<((Context, [bool; 3]), Bytes)>,
+    /// Set by MONITOR.
+    pub(crate) is_monitor: bool,
     /// Whether reads may be stale.
     pub(crate) read_only: bool,
     pub(crate) transaction: Option<Queue<&'static Spec>>,
     pub(crate) watch: Watch,
     pub(crate) subscribed: Subscribed,
+    pub(crate) discovery: Discovery,
     pub(crate) tracking: Option<TrackingOptions>,
     /// Set while a command runs that may let the client wait for data.
     pub(crate) wait: Option<Wait>,
@@ -103,10 +118,15 @@ impl Session {
             library_version: String::new(),
             user: open.then(|| DEFAULT.to_owned()),
             revision: None,
+            patterns: None,
+            rules: None,
+            last_word: None,
+            is_monitor: false,
             read_only: false,
             transaction: None,
             watch: Watch::None,
             subscribed: Subscribed::default(),
+            discovery: Discovery::default(),
             tracking: None,
             wait: None,
             receivers: ReceiverCount::default(),
@@ -116,6 +136,11 @@ impl Session {
 
     pub(crate) fn is_logged_in(&self) -> bool {
         self.user.is_some()
+    }
+
+    /// Returns the only user whose connections this one may see and control, if it is limited so.
+    pub(crate) fn only_user(&self) -> Option<Revision> {
+        self.revision.filter(|_| self.patterns.is_some())
     }
 
     /// Marks the transaction as aborted, because a command was refused.
@@ -143,7 +168,7 @@ impl Session {
 
     /// Returns whether the client expects only messages, and could not tell a reply from them.
     pub(crate) fn expects_only_messages(&self) -> bool {
-        self.subscribed.count() > 0 && self.protocol == Protocol::Resp2
+        (self.subscribed.count() > 0 || self.discovery.events.count() > 0) && self.protocol == Protocol::Resp2
     }
 }
 

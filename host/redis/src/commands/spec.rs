@@ -83,6 +83,20 @@ pub(super) mod flag {
     pub(crate) const MASTER: Flags = 1 << 16;
     /// An engine can replace it with its own command of the same name.
     pub(crate) const REPLACEABLE: Flags = 1 << 17;
+    /// Libraries send it when they connect, which tells how they treat a Sentinel without a master.
+    pub(crate) const GREETS: Flags = 1 << 18;
+    /// It is also a subcommand of an engine's container that has replaced its own.
+    pub(crate) const BESIDE_ENGINE: Flags = 1 << 24;
+    /// It concerns all users, so a user with key patterns may not run it.
+    pub(crate) const ADMIN: Flags = 1 << 25;
+    /// Its first argument is a channel on which it publishes.
+    pub(crate) const PUBLISHES: Flags = 1 << 26;
+    /// All its arguments are channels.
+    pub(crate) const CHANNELS: Flags = 1 << 27;
+    /// Its arguments may contain a password, so MONITOR hides them.
+    pub(crate) const SECRET: Flags = 1 << 28;
+    /// It runs during CLIENT PAUSE.
+    pub(crate) const NO_PAUSE: Flags = 1 << 29;
 }
 
 /// What happens if a command is refused with the rest of its pipeline. The session has to stay as
@@ -137,7 +151,12 @@ impl Spec {
 
     /// Finds a subcommand by name.
     pub(super) fn subcommand(&self, name: &[u8]) -> Option<&'static Spec> {
-        self.subcommands.iter().find(|spec| spec.last_name().as_bytes().eq_ignore_ascii_case(name))
+        self.subcommands.iter().find(|spec| spec.is_called(name))
+    }
+
+    /// Returns whether this is the last word of the name, ignoring case.
+    pub(super) fn is_called(&self, name: &[u8]) -> bool {
+        self.last_name().as_bytes().eq_ignore_ascii_case(name)
     }
 
     /// Returns the name without that of the container.

@@ -3,6 +3,7 @@
 
 use super::builtins::BUILTINS;
 use super::errors::wrong_number;
+use super::keys::KeyRules;
 use super::spec::{Spec, flag};
 use super::{docs, info};
 use crate::features::command_stats::CommandStats;
@@ -12,8 +13,10 @@ use bytes::Bytes;
 use hashbrown::HashMap;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::client::argument_bytes;
+use outboard_wire::context::{PATTERN_COMMANDS, RULE_COMMANDS};
 use outboard_wire::entry_limits::{Oversize, RequestLimits};
 use outboard_wire::manifest::{CommandSpec, Manifest};
+use outboard_wire::tables::ROWS_COMMAND;
 use std::cell::OnceCell;
 use std::sync::Arc;
 
@@ -30,6 +33,12 @@ pub(crate) struct Commands {
     /// Replies that describe all commands, by kind and protocol version. They are long and stay the
     /// same until the engine changes, so they are cached.
     listings: [[OnceCell<Vec<u8>>; 2]; 2],
+    checks_patterns: bool,
+    checks_rules: bool,
+    /// Whether the cluster's format level lets a command name its caller.
+    pub(crate) has_callers: bool,
+    /// For each command of the engine, whether the positions of its keys depend on its arguments.
+    movable_keys: OnceCell<Vec<bool>>,
     pub(crate) stats: Arc<CommandStats>,
     /// How large a command may be.
     pub(crate) limits: RequestLimits,
@@ -47,6 +56,13 @@ impl Container {
     /// Returns the index in the manifest of the subcommand with this second word, ignoring case.
     pub(crate) fn find(&self, word: &[u8]) -> Option<usize> {
         self.subcommands.iter().find(|(name, _)| name.as_bytes().eq_ignore_ascii_case(word)).map(|(_, place)| *place)
+    }
+
+    /// Returns the subcommands that the listener adds to those of the engine.
+    pub(crate) fn of_listener(&self) -> impl Iterator<Item = &'static Spec> {
+        let own = BUILTINS.iter().filter(|spec| spec.name.eq_ignore_ascii_case(&self.name));
+        let is_added = |spec: &&Spec| spec.has(flag::BESIDE_ENGINE) && self.find(spec.last_name().as_bytes()).is_none();
+        own.flat_map(|spec| spec.subcommands).filter(is_added)
     }
 }
 
@@ -119,6 +135,8 @@ impl Commands {
                 containers[index].subcommands.push((second.to_owned(), place));
             }
         }
+        // It would let a client bypass the rules of the engine.
+        by_name.remove(ROWS_COMMAND.as_bytes());
         // The commands of the listener take precedence, because clients rely on them.
         for spec in BUILTINS {
             let name: Box<[u8]> = spec.name.to_ascii_uppercase().into_bytes().into();
@@ -128,6 +146,10 @@ impl Commands {
         }
         let stats = Arc::new(CommandStats::new(manifest.clone()));
         Commands {
+            checks_patterns: PATTERN_COMMANDS.iter().all(|name| by_name.contains_key(name.as_bytes())),
+            checks_rules: RULE_COMMANDS.iter().all(|name| by_name.contains_key(name.as_bytes())),
+            has_callers: false,
+            movable_keys: OnceCell::new(),
             manifest,
             by_name,
             containers,
@@ -146,6 +168,23 @@ impl Commands {
     /// Returns whether the engine is `redis` or one that builds on its commands.
     pub(crate) fn is_redis(&self) -> bool {
         self.manifest.as_ref().is_some_and(|manifest| manifest.layout.base().name == "redis")
+    }
+
+    /// Returns whether the engine keeps a command within the key patterns of its user.
+    pub(crate) fn checks_patterns(&self) -> bool {
+        self.checks_patterns
+    }
+
+    /// Returns whether the engine keeps a script within the commands that its user may run.
+    pub(crate) fn checks_rules(&self) -> bool {
+        self.checks_rules
+    }
+
+    /// Returns whether the command with this index in the manifest has keys at other than fixed
+    /// positions.
+    pub(crate) fn has_movable_keys(&self, place: usize) -> bool {
+        let specs = self.manifest.iter().flat_map(|manifest| &manifest.commands);
+        self.movable_keys.get_or_init(|| specs.map(|spec| KeyRules::of(spec).are_movable()).collect())[place]
     }
 
     /// Returns the version of Redis to report. Some clients choose their commands based on it.
@@ -215,6 +254,16 @@ impl Commands {
         self.manifest.as_ref()?.commands.get(place)
     }
 
+    /// Returns the command of the engine that these words call, and its index in the manifest.
+    pub(crate) fn spec_of(&self, words: &[Bytes]) -> Option<(usize, &CommandSpec)> {
+        let place = match self.find(words.first()?)? {
+            CommandRef::Engine(place) => place,
+            CommandRef::Container(index) => self.container(index).find(words.get(1)?)?,
+            CommandRef::Builtin(_) => return None,
+        };
+        Some((place, self.engine_command(place)?))
+    }
+
     /// Finds a command by name, ignoring case.
     pub(crate) fn find(&self, name: &[u8]) -> Option<CommandRef> {
         let mut capitals = [0; NAME_BYTES_MAX];
@@ -229,6 +278,10 @@ impl Commands {
     pub(crate) fn parse_command(&self, arguments: Vec<Bytes>) -> ParsedCommand {
         let name = &arguments[0];
         match self.find(name) {
+            Some(CommandRef::Builtin(spec)) if self.lacks_subcommand(spec, &arguments) => {
+                let error = self.with_hint(unknown_subcommand(spec.name, &arguments[1]), |_| true);
+                ParsedCommand::Rejected { error, exec: false }
+            }
             Some(CommandRef::Builtin(spec)) => builtin_call(spec, arguments),
             Some(CommandRef::Engine(place)) => self.engine_call(place, arguments),
             Some(CommandRef::Container(index)) => {
@@ -237,14 +290,15 @@ impl Commands {
                     None => wrong_number(&container.name.to_ascii_lowercase()),
                     Some(word) => match container.find(word) {
                         Some(place) => return self.engine_call(place, arguments),
-                        None => unknown_subcommand(&container.name, word),
+                        None => match container.of_listener().find(|spec| spec.is_called(word)) {
+                            Some(spec) => return builtin_call(spec, arguments),
+                            None => unknown_subcommand(&container.name, word),
+                        },
                     },
                 };
                 ParsedCommand::Rejected { error, exec: false }
             }
-            None if name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:") => {
-                ParsedCommand::HttpRequest
-            }
+            None if is_http(name) => ParsedCommand::HttpRequest,
             None if self.manifest.is_none() => ParsedCommand::NoEngineYet,
             None => {
                 let is_listed =
@@ -252,6 +306,14 @@ impl Commands {
                 ParsedCommand::Rejected { error: self.with_hint(unknown(&arguments), is_listed), exec: false }
             }
         }
+    }
+
+    /// Returns whether the listener lacks a subcommand of a container that the upgrade replaces.
+    fn lacks_subcommand(&self, spec: &Spec, arguments: &[Bytes]) -> bool {
+        let is_listed = |hint: UpgradeHint| hint.commands.iter().any(|it| it.eq_ignore_ascii_case(spec.name));
+        spec.handler.is_none()
+            && arguments.get(1).is_some_and(|word| spec.subcommand(word).is_none())
+            && self.hint.is_some_and(is_listed)
     }
 
     fn engine_call(&self, place: usize, arguments: Vec<Bytes>) -> ParsedCommand {
@@ -265,7 +327,18 @@ impl Commands {
     }
 }
 
-fn builtin_call(spec: &'static Spec, arguments: Vec<Bytes>) -> ParsedCommand {
+/// Returns whether Redis clients cannot reach an engine's command with this first word, because the
+/// listener answers it. It passes PUBLISH on.
+pub fn is_answered_by_listener(word: &str) -> bool {
+    BUILTINS.iter().any(|spec| spec.name.eq_ignore_ascii_case(word) && !spec.has(flag::REPLACEABLE | flag::PUBLISHES))
+}
+
+/// Returns whether the name of an unknown command is a word of an HTTP request.
+pub(super) fn is_http(name: &[u8]) -> bool {
+    name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
+}
+
+pub(super) fn builtin_call(spec: &'static Spec, arguments: Vec<Bytes>) -> ParsedCommand {
     let exec = spec.has(flag::EXEC);
     // As in Redis, an unknown subcommand takes precedence over a wrong number of arguments.
     if spec.takes(arguments.len())
@@ -283,14 +356,14 @@ fn builtin_call(spec: &'static Spec, arguments: Vec<Bytes>) -> ParsedCommand {
     }
 }
 
-fn unknown_subcommand(container: &str, name: &[u8]) -> Vec<u8> {
+pub(super) fn unknown_subcommand(container: &str, name: &[u8]) -> Vec<u8> {
     let container = container.to_ascii_uppercase();
     [b"ERR unknown subcommand '", c_string(name, 128), b"'. Try ", container.as_bytes(), b" HELP."].concat()
 }
 
 /// Returns the error for an unknown command. Like Redis, it shows up to 128 bytes of the arguments,
 /// including quotes and spaces.
-fn unknown(arguments: &[Bytes]) -> Vec<u8> {
+pub(super) fn unknown(arguments: &[Bytes]) -> Vec<u8> {
     let mut shown: Vec<u8> = Vec::new();
     for argument in &arguments[1..] {
         if shown.len() >= UNKNOWN_BYTES_SHOWN {

@@ -7,7 +7,7 @@ use super::call::Call;
 use super::errors::{NOT_AN_INTEGER, SYNTAX};
 use super::expected::ReplyKind;
 use super::session::Session;
-use crate::features::subscriptions::Topic;
+use crate::features::subscriptions::{Terms, Topic};
 use crate::features::tracking::{TrackedKeys, TrackingOptions};
 use crate::protocol::glob::check_pattern;
 use crate::protocol::request::integer;
@@ -59,9 +59,15 @@ fn start(call: &mut Call<'_>, options: TrackingOptions, mut prefixes: Vec<Bytes>
     let mut claim = call.listener.subscriptions.claim_room(&call.session.subscribed, Topic::Prefix, &prefixes)?;
     let applied = call.listener.backend.summary().applied;
     let subscribed = &mut call.session.subscribed;
-    call.listener.subscriptions.add(subscribed, call.info.id, Topic::Flush, b"", applied);
+    call.listener.subscriptions.add(subscribed, call.info.id, Topic::Flush, b"", Terms::after(applied));
     for prefix in &prefixes {
-        claim.release(call.listener.subscriptions.add(subscribed, call.info.id, Topic::Prefix, prefix, applied));
+        claim.release(call.listener.subscriptions.add(
+            subscribed,
+            call.info.id,
+            Topic::Prefix,
+            prefix,
+            Terms::after(applied),
+        ));
     }
     call.session.tracking = Some(options);
     Ok(())
@@ -123,7 +129,7 @@ pub(super) fn has_to_catch_up(call: &Call<'_>) -> bool {
 /// here. Those writes would otherwise invalidate the replies that already show them.
 pub(super) fn catch_up(call: &mut Call<'_>, read: &[Bytes]) {
     *call.has_caught_up = true;
-    let arguments = call.context(call.session.database).attach(read.to_vec());
+    let arguments = call.attach(call.context(call.session.database), read.to_vec());
     let body = RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Follower, id: None });
     call.send_request(body, ReplyKind::Ignored, Concurrency::Alone);
     let request = call.requests.last_mut().expect("the request was just added");

@@ -15,7 +15,7 @@ use super::expected::ReplyKind;
 use super::respond::{write_failure, write_published, write_read_failure, write_value};
 use super::spec::Spec;
 use super::table::ParsedCommand;
-use super::{client, tracking};
+use super::{client, permission, pubsub, tracking};
 use crate::features::transaction::{Queue, QueueError, Queueable, QueuedCommand, Watch};
 use crate::replies::admission::Concurrency;
 use bytes::Bytes;
@@ -43,13 +43,21 @@ pub(super) fn multi(call: &mut Call<'_>, _: Vec<Bytes>) {
     if call.session.transaction.is_some() {
         return call.reply_harmless_error(b"ERR MULTI calls can not be nested");
     }
-    call.session.transaction = Some(Queue::new());
+    let patterns_bytes = call.session.patterns.as_ref().map_or(0, |patterns| patterns.as_bytes().len());
+    // A short name fits into what the queue counts for keeping each word.
+    let name_bytes = call.session.user.as_ref().map_or(0, |name| name.len().saturating_sub(size_of::<Bytes>() / 2));
+    call.session.transaction.insert(Queue::new()).sender_bytes = patterns_bytes + name_bytes;
     call.reply(|writer| writer.ok());
 }
 
 /// Adds a command between MULTI and EXEC.
 pub(super) fn queue(call: &mut Call<'_>, command: QueuedCommand<&'static Spec>) {
     let queue = call.session.transaction.as_mut().expect("commands are queued only in a transaction");
+    if let (Some(rules), QueuedCommand::Engine(arguments)) = (&call.session.rules, &command)
+        && permission::runs_script(&arguments[0])
+    {
+        queue.add_bytes(rules.as_bytes().len());
+    }
     match queue.push(command, &call.commands.limits) {
         Ok(()) => call.reply(|writer| writer.simple("QUEUED")),
         Err(QueueError::Limit(how)) => call.reply_error(call.commands.refusal(how, call.listener).as_bytes()),
@@ -82,6 +90,10 @@ pub(super) fn exec(call: &mut Call<'_>, _: Vec<Bytes>) {
         clear_watch(call);
         return call.reply_error(ABORTED);
     }
+    if let Err(error) = check_again(call, &queue) {
+        clear_watch(call);
+        return abort(call, error.as_bytes());
+    }
     let concurrency = queue.concurrency();
     // The session changes its database only if the transaction succeeds.
     let mut database = call.session.database;
@@ -96,7 +108,7 @@ pub(super) fn exec(call: &mut Call<'_>, _: Vec<Bytes>) {
                 Step::Builtin(builtin, arguments)
             }
             QueuedCommand::Publish(arguments, receivers) => {
-                engine.push(arguments);
+                engine.push(pubsub::with_caller(call, arguments));
                 Step::Publish(receivers)
             }
             QueuedCommand::Engine(arguments) => {
@@ -105,7 +117,7 @@ pub(super) fn exec(call: &mut Call<'_>, _: Vec<Bytes>) {
                 {
                     tracking::track(call, place, &arguments);
                 }
-                engine.push(call.context(database).attach(arguments));
+                engine.push(call.attach(call.context(database), arguments));
                 Step::Engine
             }
         });
@@ -132,6 +144,18 @@ pub(super) fn exec(call: &mut Call<'_>, _: Vec<Bytes>) {
     call.send_request(body, ReplyKind::Transaction(plan), concurrency);
 }
 
+/// Checks the rules of queued commands, and their key patterns unless the engine does. It may have
+/// replaced one for which they were allowed.
+fn check_again(call: &Call<'_>, queue: &Queue<&'static Spec>) -> Result<(), String> {
+    if call.session.rules.is_none() && (call.session.patterns.is_none() || call.commands.checks_patterns()) {
+        return Ok(());
+    }
+    queue.commands.iter().try_for_each(|command| match command {
+        QueuedCommand::Engine(arguments) => permission::check_engine(call.session, call.commands, false, arguments),
+        QueuedCommand::Builtin(..) | QueuedCommand::Publish(..) => Ok(()),
+    })
+}
+
 pub(super) fn write_exec(call: &mut Call<'_>, plan: TransactionPlan, response: Response) {
     match response {
         Response::Replies(replies) => write_replies(call, plan, replies),
@@ -153,6 +177,7 @@ pub(super) fn write_exec(call: &mut Call<'_>, plan: TransactionPlan, response: R
         | Response::Engines(_)
         | Response::EngineChanges(_)
         | Response::EngineCommands(_)
+        | Response::EngineLogs(_)
         | Response::EngineConverting(_)
         | Response::Upgraded(_)
         | Response::UpgradeRefused(_)
@@ -173,6 +198,7 @@ pub(super) fn write_exec(call: &mut Call<'_>, plan: TransactionPlan, response: R
         | Response::ChangesGone { .. }
         | Response::Blocked(_)
         | Response::Turn(_)
+        | Response::HousekeepingFaults(_)
         | Response::Reports(_)
         | Response::Limits(_)
         | Response::Certificate { .. }) => write_failure(call, &response),

@@ -4,6 +4,7 @@
 use super::Connection;
 use super::Stage;
 use super::memory::charged;
+use crate::commands::expected::{Expected, ReplyKind};
 use crate::features::blocking::Stop;
 use crate::features::subscriptions::message::Message;
 use crate::features::subscriptions::unread::Offer;
@@ -42,6 +43,11 @@ impl Connection {
         })
     }
 
+    /// Sends a line of MONITOR.
+    pub(crate) fn push_line(&mut self, line: &Message, listener: &ListenerState) -> Pushed {
+        self.push(Some(line), listener, |_| {})
+    }
+
     /// Sends an invalidation of some keys or, without a message, of all.
     pub(crate) fn push_invalidation(&mut self, keys: Option<&Message>, listener: &ListenerState) -> Pushed {
         let protocol = self.session.protocol;
@@ -73,7 +79,10 @@ impl Connection {
         }
         let protocol = self.session.protocol;
         let start = |out: &mut Vec<u8>| start(&mut Writer::new(out, protocol));
-        match self.messages.offer(&mut self.replies, listener.reply_memory(), self.socket.is_full, start, end) {
+        // A request that the client has not made holds its messages back for a moment at most.
+        let is_held = matches!(self.replies.order.first_expected(), Some(Expected { kind: ReplyKind::Ignored, .. }));
+        let is_stuck = self.socket.is_full || self.replies.output.is_empty() && !is_held;
+        match self.messages.offer(&mut self.replies, listener.reply_memory(), is_stuck, start, end) {
             Offer::Taken { is_first } => {
                 self.account(listener);
                 Pushed::Done(if is_first { self.task.clone() } else { None })
@@ -93,6 +102,11 @@ impl Connection {
         let over = |since: Instant, limit| now.saturating_duration_since(since) >= limit;
         self.check_waiting_client();
         self.check_backlog(now, listener);
+        // A client that has given up during a pause does not expect its commands to run.
+        if listener.paused.has(self.info.id) && self.socket.transport.is_closed_by_peer() {
+            self.stage = Stage::Over;
+            self.wake();
+        }
         match self.stage {
             Stage::Open | Stage::Ending { .. } => {
                 if self.socket.transport.is_handshaking() && over(self.info.opened, HANDSHAKE_TIMEOUT) {
@@ -114,6 +128,13 @@ impl Connection {
             }
             Stage::Lingering { .. } | Stage::Over => {}
         }
+    }
+
+    /// Lets the connection try the command again that CLIENT PAUSE has held back. The pause does
+    /// not count against a command that is half received.
+    pub(crate) fn end_pause(&mut self) {
+        self.info.active = Instant::now();
+        self.wake();
     }
 
     /// Stops the blocking command if its client has left, even behind data that was not read.

@@ -1,5 +1,6 @@
 //! What a client has sent and the connection has not started yet.
 
+use crate::commands::sentinel_port;
 use crate::commands::session::Session;
 use crate::commands::table::{Commands, ParsedCommand};
 use crate::protocol::input::{InputBuffer, Request};
@@ -55,7 +56,11 @@ impl Intake {
         Ok(Some(match request {
             Request::Command(arguments) => {
                 self.received = self.input.last_command();
-                commands.parse_command(arguments)
+                if session.discovery.port.is_sentinel() {
+                    sentinel_port::parse_command(arguments, listener)
+                } else {
+                    commands.parse_command(arguments)
+                }
             }
             Request::Refused(TooLarge::NoMemory) => ParsedCommand::NoMemory,
             // The node does not know the limits yet.

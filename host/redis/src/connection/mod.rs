@@ -49,6 +49,7 @@ use intake::Intake;
 use memory::{MemoryUse, Room};
 use outboard_wire::gateway::Submission;
 use outboard_wire::limits::redis::{READ_BYTES, READS_PER_TURN, SMALL_BYTES};
+use outboard_wire::listeners::Port;
 use refusal::Refusal;
 use socket::Socket;
 use std::io;
@@ -138,12 +139,21 @@ impl Connection {
         }
     }
 
+    /// Records the port that has accepted the connection, before its first command.
+    pub(crate) fn set_port(&mut self, port: Port) {
+        self.session.discovery.port = port;
+    }
+
     pub(crate) fn connection_info(&self) -> &ConnectionInfo {
         &self.info
     }
 
     pub(crate) fn session(&self) -> &Session {
         &self.session
+    }
+
+    pub(crate) fn is_over(&self) -> bool {
+        self.stage == Stage::Over
     }
 
     /// Reads and writes as far as the socket is ready. Returns `Ready` when the connection has
@@ -347,7 +357,7 @@ impl Connection {
     // ---- The end
 
     /// Stops reading and begins to close the connection.
-    fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         self.stop_reading(Stage::Ending { by_client: false });
     }
 
@@ -369,6 +379,7 @@ impl Connection {
         if !self.session.is_logged_in() && !self.replies.order.is_empty() {
             listener.shared.logins.cancel(self.info.peer.into(), self.info.id);
         }
+        listener.paused.remove(self.info.id);
         self.standing.leave(&listener.shared.newcomers);
         self.memory.release(&mut self.info, listener);
         self.stage = Stage::Over;

@@ -28,7 +28,7 @@ use std::time::Instant;
 enum Stall {
     /// All received data is used up.
     NeedsInput,
-    /// A command has to wait for commands in progress.
+    /// A command has to wait for commands in progress, or for the end of a pause.
     Blocked,
     /// Too many commands are in progress, or too many replies are unread.
     Full,
@@ -127,7 +127,7 @@ impl Connection {
             Err(delay) => {
                 self.intake.waiting = Some(command);
                 return Some(match delay {
-                    Delay::EarlierCommands => Stall::Blocked,
+                    Delay::EarlierCommands | Delay::Pause => Stall::Blocked,
                     Delay::NextTurn => Stall::TimeSliceOver,
                 });
             }

@@ -1,11 +1,84 @@
-//! How clients find a node: the names of masters, the IDs of members, and when clients should move.
+//! How clients find a node: the names of masters, the IDs and addresses of members, what clients
+//! were told, and when they should move.
 
+use super::sentinel_events::EventSubscriptions;
 use crate::lock::Lock;
 use outboard_wire::gateway::NodeSummary;
 use outboard_wire::limits::redis::{LEADERLESS_TIMEOUT, MASTER_NAME_BYTES_MAX, MASTER_NAMES_MAX};
-use outboard_wire::listeners::Listeners;
-use std::collections::VecDeque;
-use std::time::Instant;
+use outboard_wire::listeners::{Endpoint, Listeners, Port};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+/// Time after an answer in which its client may still subscribe to `+switch-master`.
+const SUBSCRIBE_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// What Sentinel knows about one connection.
+#[derive(Debug, Default)]
+pub(crate) struct Discovery {
+    pub(crate) port: Port,
+    /// Whether the client has sent HELLO or PING.
+    pub(crate) has_greeted: bool,
+    /// Its subscriptions on a Sentinel port.
+    pub(crate) events: EventSubscriptions,
+}
+
+/// Returns the summary with the addresses at which the clients of a port get data. A member without
+/// a forwarded port keeps its usual address.
+pub(crate) fn seen_from(port: Port, mut summary: NodeSummary) -> NodeSummary {
+    if port.for_data() != Port::Redis {
+        for listener in &mut Arc::make_mut(&mut summary.listeners).live {
+            if let Some(endpoint) = summary.ports.get(&(listener.node, port.for_data())) {
+                listener.endpoint = endpoint.clone();
+            }
+        }
+    }
+    summary
+}
+
+/// Returns whether the node names no master although others may. A summary without voters says
+/// nothing about that.
+pub(crate) fn is_cut_off(summary: &NodeSummary) -> bool {
+    summary.listeners.master().is_none() && summary.voters > 1
+}
+
+/// The master that a connection was told.
+#[derive(Clone, Debug)]
+pub(crate) struct Answer {
+    pub(crate) name: String,
+    /// Which of the master's ports it names.
+    pub(crate) port: Port,
+    pub(crate) master: Endpoint,
+    pub(crate) at: Instant,
+}
+
+/// The last answers to the connections of one thread, by their IDs, while they may need a
+/// correction.
+#[derive(Default)]
+pub(crate) struct Answers(RefCell<BTreeMap<u64, Answer>>);
+
+impl Answers {
+    pub(crate) fn add(&self, id: u64, answer: Answer) {
+        self.0.borrow_mut().insert(id, answer);
+    }
+
+    /// Of the answers that name this port of a master, removes and returns those that `is_due`
+    /// chooses, and forgets the old ones.
+    pub(crate) fn take(&self, port: Port, now: Instant, is_due: impl Fn(u64, &Answer) -> bool) -> Vec<(u64, Answer)> {
+        let mut answers = self.0.borrow_mut();
+        let due = answers.extract_if(.., |id, answer| answer.port == port && is_due(*id, answer)).collect();
+        answers
+            .retain(|_, answer| answer.port != port || now.saturating_duration_since(answer.at) < SUBSCRIBE_TIME_MAX);
+        due
+    }
+
+    /// Forgets the answer to a connection that has ended.
+    pub(crate) fn remove(&self, id: u64) {
+        self.0.borrow_mut().remove(&id);
+    }
+}
 
 /// Returns whether a master can have this name. Spaces separate the parts of `+switch-master`.
 pub fn is_master_name(name: &[u8]) -> bool {
@@ -19,16 +92,25 @@ pub(crate) fn member_id(summary: &NodeSummary, node: u64) -> String {
 
 /// The master names that clients have asked this node for, the most recent last.
 #[derive(Default)]
-pub(crate) struct AskedNames(Lock<VecDeque<String>>);
+pub(crate) struct AskedNames {
+    names: Lock<VecDeque<String>>,
+    has_any_of_redis_port: AtomicBool,
+}
 
 impl AskedNames {
     pub(crate) fn all(&self) -> VecDeque<String> {
-        self.0.lock().clone()
+        self.names.lock().clone()
+    }
+
+    /// Returns whether a client has asked for a name on a port that also serves data.
+    pub(crate) fn has_any_of_redis_port(&self) -> bool {
+        self.has_any_of_redis_port.load(Ordering::Relaxed)
     }
 
     /// Remembers a name, because its client ignores `+switch-master` with other names.
-    pub(crate) fn add(&self, name: &str) {
-        let mut names = self.0.lock();
+    pub(crate) fn add(&self, name: &str, port: Port) {
+        self.has_any_of_redis_port.fetch_or(!port.is_sentinel(), Ordering::Relaxed);
+        let mut names = self.names.lock();
         names.retain(|known| known != name);
         if names.len() == MASTER_NAMES_MAX {
             names.pop_front();
@@ -71,10 +153,10 @@ mod tests {
     fn only_the_most_recent_names_are_remembered() {
         let asked = AskedNames::default();
         for number in 0..10 * MASTER_NAMES_MAX {
-            asked.add(&number.to_string());
-            asked.add("regular");
+            asked.add(&number.to_string(), Port::Redis);
+            asked.add("regular", Port::Redis);
         }
-        let names = asked.0.lock();
+        let names = asked.all();
         assert_eq!((names.len(), names.iter().filter(|name| *name == "regular").count()), (MASTER_NAMES_MAX, 1));
     }
 

@@ -7,7 +7,9 @@
 //! | `blocking` `request_ids` | clients that wait for data |
 //! | `subscriptions/` | who is subscribed to what, and the messages for them |
 //! | `tracking` | the keys that clients with a cache have read |
+//! | `monitor` `pause` | the lines of MONITOR, and the state of CLIENT PAUSE |
 //! | `discovery` | what SENTINEL and CLUSTER have in common |
+//! | `sentinel_events` | what a Sentinel reports, and the subscriptions on a Sentinel port |
 //! | `counters` `command_stats` `expiry_counts` `slow_log` | the numbers of INFO and SLOWLOG |
 
 pub(crate) mod blocking;
@@ -15,7 +17,10 @@ pub(crate) mod command_stats;
 pub(crate) mod counters;
 pub(crate) mod discovery;
 pub(crate) mod expiry_counts;
+pub(crate) mod monitor;
+pub(crate) mod pause;
 pub(crate) mod request_ids;
+pub(crate) mod sentinel_events;
 pub(crate) mod slow_log;
 pub(crate) mod subscriptions;
 pub(crate) mod tracking;

@@ -38,6 +38,10 @@ pub(crate) struct Queue<B> {
     pub(crate) is_aborted: bool,
     /// Whether one of the commands is SELECT.
     pub(crate) selects: bool,
+    /// Whether one of the commands writes or publishes.
+    pub(crate) writes: bool,
+    /// Size of the key patterns and the name that EXEC adds to each command, in bytes.
+    pub(crate) sender_bytes: usize,
     /// Size of the commands, including the overhead of keeping them, in bytes.
     bytes: usize,
     /// Number of commands with long replies.
@@ -73,6 +77,8 @@ impl<B: Queueable> Queue<B> {
             commands: Vec::new(),
             is_aborted: false,
             selects: false,
+            writes: false,
+            sender_bytes: 0,
             bytes: 0,
             long: 0,
             about_client: 0,
@@ -99,6 +105,11 @@ impl<B: Queueable> Queue<B> {
         }
     }
 
+    /// Counts bytes that EXEC adds to the next command.
+    pub(crate) fn add_bytes(&mut self, bytes: usize) {
+        self.bytes += if self.is_aborted { 0 } else { bytes };
+    }
+
     /// Adds a command.
     pub(crate) fn push(&mut self, command: QueuedCommand<B>, limits: &RequestLimits) -> Result<(), QueueError> {
         if self.is_aborted {
@@ -107,7 +118,7 @@ impl<B: Queueable> Queue<B> {
         let (QueuedCommand::Builtin(_, arguments)
         | QueuedCommand::Engine(arguments)
         | QueuedCommand::Publish(arguments, _)) = &command;
-        let bytes = argument_bytes(arguments);
+        let bytes = argument_bytes(arguments) + self.sender_bytes;
         if self.commands.len() >= limits.arguments() {
             return Err(QueueError::Limit(Oversize::Commands));
         }
@@ -127,6 +138,7 @@ impl<B: Queueable> Queue<B> {
             self.about_client += 1;
         }
         self.selects |= matches!(&command, QueuedCommand::Builtin(builtin, _) if builtin.selects());
+        self.writes |= matches!(&command, QueuedCommand::Publish(..));
         self.bytes += bytes;
         self.commands.push(match command {
             QueuedCommand::Builtin(builtin, arguments) => QueuedCommand::Builtin(builtin, detached(&arguments)),

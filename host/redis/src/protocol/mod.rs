@@ -5,13 +5,13 @@
 //! | `transport` | the socket, with or without TLS |
 //! | `input` | received bytes, and the requests in them |
 //! | `request` `inline` `http` | the parsers of arrays, of inline commands, and of stray HTTP |
-//! | `glob` | the patterns in arguments |
 //! | `output` | replies that the socket has not accepted; `outboard_resp` encodes them |
 
-pub(crate) mod glob;
 pub(crate) mod http;
 mod inline;
 pub(crate) mod input;
 pub(crate) mod output;
 pub(crate) mod request;
 pub(crate) mod transport;
+
+pub(crate) use outboard_wire::glob;

@@ -124,6 +124,11 @@ impl<E> ReplyOrder<E> {
         sequence == self.first
     }
 
+    /// Returns how to handle the response to the first request.
+    pub(crate) fn first_expected(&self) -> Option<&E> {
+        self.slots.front().map(|slot| &slot.expect)
+    }
+
     /// Returns the first request and its response, if that has arrived.
     pub(crate) fn first_answered(&self) -> Option<(&E, &Completion)> {
         let slot = self.slots.front()?;

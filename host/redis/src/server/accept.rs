@@ -12,12 +12,15 @@ use crate::state::log_throttle::LogTopic;
 use crate::worker::Worker;
 use crate::worker::connections::ConnectionRef;
 use outboard_wire::limits::redis::{ACCEPT_PAUSE, FILES_RESERVED, KEEPALIVE, NEWCOMERS_PER_SOURCE_MAX};
+use outboard_wire::listeners::Port;
 use rustls::ServerConnection;
 use std::convert::Infallible;
 use std::future::poll_fn;
+use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -36,6 +39,28 @@ impl Entrance {
     pub(crate) fn open() -> (Entrance, Arrivals) {
         let (connections, arrivals) = unbounded_channel();
         (Entrance { runtime: Handle::current(), connections }, arrivals)
+    }
+}
+
+/// The sockets of all ports.
+pub(crate) struct Sockets(Vec<(Port, TcpListener)>);
+
+impl Sockets {
+    pub(crate) fn new(redis: TcpListener, mut further: Vec<(Port, TcpListener)>) -> Sockets {
+        further.push((Port::Redis, redis));
+        Sockets(further)
+    }
+
+    /// Accepts a connection. The ports take turns, so that a busy one does not delay the others.
+    fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<(Port, TcpStream, SocketAddr)>> {
+        for _ in 0..self.0.len() {
+            self.0.rotate_left(1);
+            let (port, socket) = &self.0[0];
+            if let Poll::Ready(accepted) = socket.poll_accept(cx) {
+                return Poll::Ready(accepted.map(|(stream, peer)| (*port, stream, peer)));
+            }
+        }
+        Poll::Pending
     }
 }
 
@@ -60,21 +85,22 @@ pub(crate) fn allow_files(connections_max: usize) -> usize {
 }
 
 /// Accepts connections for the threads with these entrances.
-pub(crate) async fn accept(worker: Rc<Worker>, listener: TcpListener, entrances: Vec<Entrance>) -> Infallible {
+pub(crate) async fn accept(worker: Rc<Worker>, mut sockets: Sockets, entrances: Vec<Entrance>) -> Infallible {
     let mut last_id = 0;
     loop {
         let (thread, accepted) = poll_fn(|cx| {
             let thread = worker.clients.next_thread();
             // A socket reports its events to the runtime that is current when it is accepted.
             let _runtime = entrances[thread].runtime.enter();
-            listener.poll_accept(cx).map(|accepted| (thread, accepted))
+            sockets.poll_accept(cx).map(|accepted| (thread, accepted))
         })
         .await;
         match accepted {
-            Ok((stream, peer)) => {
+            Ok((port, stream, peer)) => {
                 let Some((transport, local)) = welcome(&worker, stream, peer) else { continue };
                 last_id += 1;
                 let connection = register(&worker, thread, last_id, transport, peer, local);
+                connection.lock().set_port(port);
                 // An error means that the thread has ended, which ends the listener.
                 entrances[thread].connections.send((last_id, connection)).unwrap_or_default();
             }

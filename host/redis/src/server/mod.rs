@@ -7,8 +7,9 @@ mod run;
 use crate::backend::Backend;
 use crate::options::Options;
 use crate::worker::{Common, Worker};
-use accept::{Entrance, allow_files};
+use accept::{Entrance, Sockets, allow_files};
 use outboard_wire::limits::redis::{THREADS_DEFAULT_MAX, THREADS_MAX};
+use outboard_wire::listeners::Port;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
@@ -26,7 +27,7 @@ use tokio::sync::oneshot;
 /// that the options are safe for the address of the listener.
 pub async fn serve(listener: TcpListener, options: Options, backend: impl Backend) -> Infallible {
     let common = share(&listener, options, &backend, 1);
-    run_first(common, listener, backend, Vec::new()).await
+    run_first(common, Sockets::new(listener, Vec::new()), backend, Vec::new()).await
 }
 
 /// Like [`serve`], on this many threads: the current one, and others whose names are its name with
@@ -36,6 +37,18 @@ pub async fn serve(listener: TcpListener, options: Options, backend: impl Backen
 /// Fails if `threads` is not between 1 and [`THREADS_MAX`], or if the system cannot start them.
 pub async fn serve_on_threads(
     listener: TcpListener,
+    options: Options,
+    backend: impl Backend + Send,
+    threads: usize,
+) -> io::Result<Infallible> {
+    serve_on_ports(listener, Vec::new(), options, backend, threads).await
+}
+
+/// Like [`serve_on_threads`], with further ports. All ports share the threads, the certificate, the
+/// users and the limits. Call [`check_exposure`](crate::check_exposure) for each of them.
+pub async fn serve_on_ports(
+    listener: TcpListener,
+    further: Vec<(Port, TcpListener)>,
     options: Options,
     backend: impl Backend + Send,
     threads: usize,
@@ -51,7 +64,7 @@ pub async fn serve_on_threads(
         entrances.push(others.start(common.clone(), thread, backend.clone()).await?);
     }
     tokio::select! {
-        never = run_first(common, listener, backend, entrances) => Ok(never),
+        never = run_first(common, Sockets::new(listener, further), backend, entrances) => Ok(never),
         () = others.until_one_ends() => panic!("a thread of the Redis listener has panicked"),
     }
 }
@@ -74,13 +87,13 @@ fn share(listener: &TcpListener, mut options: Options, backend: &impl Backend, t
 /// Runs the first thread, given the entrances of the others.
 async fn run_first(
     common: Common,
-    listener: TcpListener,
+    sockets: Sockets,
     backend: impl Backend,
     mut entrances: Vec<Entrance>,
 ) -> Infallible {
     let (own, arrivals) = Entrance::open();
     entrances.insert(0, own);
-    run::run(Worker::new(common, 0, backend), arrivals, Some((listener, entrances))).await
+    run::run(Worker::new(common, 0, backend), arrivals, Some((sockets, entrances))).await
 }
 
 /// The threads after the first. They end when this is dropped.

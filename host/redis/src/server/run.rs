@@ -1,16 +1,20 @@
 //! The tasks of one thread: serving its connections, submitting their requests, delivering the
 //! responses, and closing connections that time out.
 
-use super::accept::{Arrivals, Entrance, accept};
+use super::accept::{Arrivals, Entrance, Sockets, accept};
 use crate::replies::inbox::{Completion, Ticket};
 use crate::tasks::blocking::run_blocking;
 use crate::tasks::caches::keep_caches_right;
+use crate::tasks::control::{end_pauses, kill_clients};
 use crate::tasks::discovery::follow_master;
 use crate::tasks::follow::follow;
 use crate::tasks::key_counts::{count_expiries, count_keys};
 use crate::tasks::lists::{list_channels, list_clients};
+use crate::tasks::monitor::{show_changes, show_commands};
 use crate::tasks::reclaim::reclaim_memory;
 use crate::tasks::reload::reload;
+use crate::tasks::report::report;
+use crate::tasks::subscribers::report_subscribers;
 use crate::worker::Worker;
 use crate::worker::connections::ConnectionRef;
 use outboard_wire::limits::redis::SWEEP_EVERY;
@@ -20,24 +24,21 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Instant;
-use tokio::net::TcpListener;
 use tokio::task::{JoinSet, LocalSet, spawn_local};
 
-/// Runs the tasks of a thread until the future is dropped. The first thread has the socket and the
+/// Runs the tasks of a thread until the future is dropped. The first thread has the sockets and the
 /// entrances of all threads, and also runs the tasks that the listener has only once.
-pub(crate) async fn run(
-    worker: Worker,
-    arrivals: Arrivals,
-    socket: Option<(TcpListener, Vec<Entrance>)>,
-) -> Infallible {
+pub(crate) async fn run(worker: Worker, arrivals: Arrivals, sockets: Option<(Sockets, Vec<Entrance>)>) -> Infallible {
     let worker = Rc::new(worker);
     let tasks = LocalSet::new();
     let mut running = JoinSet::new();
-    if let Some((listener, entrances)) = socket {
-        running.spawn_local_on(accept(worker.clone(), listener, entrances), &tasks);
+    if let Some((sockets, entrances)) = sockets {
+        running.spawn_local_on(accept(worker.clone(), sockets, entrances), &tasks);
         running.spawn_local_on(count_expiries(worker.clone()), &tasks);
         running.spawn_local_on(reload(worker.clone()), &tasks);
+        running.spawn_local_on(report(worker.clone()), &tasks);
         running.spawn_local_on(reclaim_memory(worker.clone()), &tasks);
+        running.spawn_local_on(report_subscribers(worker.clone()), &tasks);
     }
     running.spawn_local_on(adopt(worker.clone(), arrivals), &tasks);
     running.spawn_local_on(deliver(worker.clone()), &tasks);
@@ -46,6 +47,10 @@ pub(crate) async fn run(
     running.spawn_local_on(keep_caches_right(worker.clone()), &tasks);
     running.spawn_local_on(list_clients(worker.clone()), &tasks);
     running.spawn_local_on(list_channels(worker.clone()), &tasks);
+    running.spawn_local_on(kill_clients(worker.clone()), &tasks);
+    running.spawn_local_on(end_pauses(worker.clone()), &tasks);
+    running.spawn_local_on(show_commands(worker.clone()), &tasks);
+    running.spawn_local_on(show_changes(worker.clone()), &tasks);
     running.spawn_local_on(count_keys(worker.clone()), &tasks);
     running.spawn_local_on(run_blocking(worker.clone()), &tasks);
     running.spawn_local_on(follow_master(worker.clone()), &tasks);

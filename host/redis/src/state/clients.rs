@@ -1,6 +1,8 @@
 //! What commands can learn about the connections of all threads.
 
+use crate::access::users::Revision;
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 
 /// The open connections, without a way to lock one: a command runs while its own is locked.
 pub(crate) trait Clients: Send + Sync {
@@ -10,11 +12,53 @@ pub(crate) trait Clients: Send + Sync {
     fn has(&self, id: u64) -> bool;
 }
 
-/// The connections that CLIENT LIST shows.
-#[derive(Debug)]
-pub(crate) enum Wanted {
-    All,
-    /// None. Every connection has the type `normal`, so the other types match nothing.
-    None,
-    Ids(BTreeSet<u64>),
+/// The type of a connection, as Redis names it.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(crate) enum ClientType {
+    Normal,
+    Subscriber,
+    /// A master or a replica, which no connection is.
+    Replication,
+}
+
+/// The facts by which commands select a connection.
+#[derive(Copy, Clone, Debug)]
+pub(crate) struct ClientFacts {
+    pub(crate) id: u64,
+    pub(crate) kind: ClientType,
+    pub(crate) user: Option<Revision>,
+    pub(crate) peer: SocketAddr,
+    pub(crate) local: SocketAddr,
+}
+
+/// The connections that CLIENT LIST shows, or CLIENT KILL closes. The default is all.
+#[derive(Debug, Default)]
+pub(crate) struct Wanted {
+    pub(crate) ids: Option<BTreeSet<u64>>,
+    pub(crate) except_id: Option<u64>,
+    pub(crate) kind: Option<ClientType>,
+    pub(crate) user: Option<Revision>,
+    /// The addresses as text, which need not be valid.
+    pub(crate) peer: Option<String>,
+    pub(crate) local: Option<String>,
+}
+
+impl Wanted {
+    pub(crate) fn has(&self, client: &ClientFacts) -> bool {
+        let is_at = |wanted: &Option<String>, address| wanted.as_ref().is_none_or(|text| text.parse() == Ok(address));
+        self.ids.as_ref().is_none_or(|ids| ids.contains(&client.id))
+            && self.except_id != Some(client.id)
+            && self.kind.is_none_or(|kind| kind == client.kind)
+            && (self.user.is_none() || self.user == client.user)
+            && is_at(&self.peer, client.peer)
+            && is_at(&self.local, client.local)
+    }
+}
+
+/// The reply that CLIENT KILL gives.
+#[derive(Copy, Clone, Debug)]
+pub(crate) enum KillReply {
+    /// The old form: OK, or an error if there is no such connection.
+    Status,
+    Count,
 }

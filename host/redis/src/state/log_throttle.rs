@@ -26,9 +26,11 @@ pub(crate) enum LogTopic {
     Login,
     /// A client has to look for another node.
     Moved,
+    /// A client has closed or paused other connections.
+    Control,
 }
 
-const TOPICS: usize = 10;
+const TOPICS: usize = 11;
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Time of the last line of each topic, and the number of lines suppressed since.

@@ -9,6 +9,9 @@ pub(crate) mod shared;
 use crate::backend::{Backend, DynBackend, Erased};
 use crate::features::blocking::BlockingCommand;
 use crate::features::counters::Counters;
+use crate::features::discovery::Answers;
+use crate::features::monitor::Monitors;
+use crate::features::pause::PausedClients;
 use crate::features::subscriptions::Subscriptions;
 use crate::features::subscriptions::list::ChannelList;
 use crate::features::tracking::Tracking;
@@ -16,7 +19,7 @@ use crate::memory::MemoryQuota;
 use crate::options::Options;
 use crate::replies::inbox::{Inbox, Ticket};
 use bytes::BytesMut;
-use clients::Wanted;
+use clients::{KillReply, Wanted};
 use jobs::Jobs;
 use log_throttle::LogTopic;
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
@@ -47,11 +50,18 @@ pub(crate) struct ListenerState {
     /// Buffer for replies that the listener writes itself.
     pub(crate) reply_buffer: RefCell<Vec<u8>>,
     pub(crate) client_lists: Jobs<(Ticket, Wanted)>,
+    pub(crate) client_kills: Jobs<(Ticket, Wanted, KillReply)>,
+    pub(crate) paused: PausedClients,
+    /// The clients of MONITOR, and those of MONITOR CLUSTER.
+    pub(crate) command_monitors: Monitors,
+    pub(crate) change_monitors: Monitors,
     pub(crate) channel_lists: Jobs<(Ticket, ChannelList)>,
     /// The INFO commands that wait for the numbers of keys.
     pub(crate) key_counts: Jobs<Ticket>,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) tracking: Tracking,
+    /// Which master the connections were told lately.
+    pub(crate) answers: Answers,
     /// The blocking commands that have no task yet.
     pub(crate) blocking: Jobs<BlockingCommand>,
     /// Requests of this turn, which are submitted together.
@@ -71,10 +81,15 @@ impl ListenerState {
             scratch: RefCell::new(BytesMut::with_capacity(READ_BYTES)),
             reply_buffer: RefCell::default(),
             client_lists: Jobs::new(),
+            client_kills: Jobs::new(),
+            paused: PausedClients::default(),
+            command_monitors: Monitors::default(),
+            change_monitors: Monitors::default(),
             channel_lists: Jobs::new(),
             key_counts: Jobs::new(),
             subscriptions: Subscriptions::new(shared.subscriptions.clone(), thread),
             tracking: Tracking::new(shared.tracking.clone(), thread),
+            answers: Answers::default(),
             blocking: Jobs::new(),
             submitted: RefCell::default(),
             has_submitted: Notify::new(),

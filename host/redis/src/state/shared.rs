@@ -14,6 +14,8 @@ use crate::features::command_stats::{CommandStats, Totals};
 use crate::features::counters::Counters;
 use crate::features::discovery::AskedNames;
 use crate::features::expiry_counts::ExpiryCounts;
+use crate::features::monitor::Backlog;
+use crate::features::pause::Pause;
 use crate::features::slow_log::SlowLog;
 use crate::features::subscriptions::SubscriptionTables;
 use crate::features::subscriptions::message::LongMessages;
@@ -22,6 +24,7 @@ use crate::lock::Lock;
 use crate::memory::{MemoryQuota, WaitingList};
 use crate::options::Options;
 use crate::replies::inbox::Inbox;
+use outboard_wire::key_stats::KeyStats;
 use outboard_wire::manifest::Manifest;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -49,7 +52,12 @@ pub(crate) struct SharedState {
     pub(crate) blocked: BlockedClients,
     pub(crate) asked_names: AskedNames,
     pub(crate) expiry_counts: ExpiryCounts,
+    /// The node's counts at the last CONFIG RESETSTAT.
+    pub(crate) key_stats_at_reset: Lock<KeyStats>,
     pub(crate) slow_log: SlowLog,
+    /// The commands that MONITOR shows.
+    pub(crate) monitored: Backlog,
+    pub(crate) pause: Pause,
     /// The values that CONFIG SET has given to the settings that only tune Redis, by their index.
     pub(crate) tuning: Lock<BTreeMap<usize, String>>,
     pub(crate) log_throttle: Lock<LogThrottle>,
@@ -94,7 +102,10 @@ impl SharedState {
             blocked: BlockedClients::new(time_us, options.request_bytes_max / 2),
             asked_names: AskedNames::default(),
             expiry_counts: ExpiryCounts::default(),
+            key_stats_at_reset: Lock::default(),
             slow_log: SlowLog::default(),
+            monitored: Backlog::default(),
+            pause: Pause::default(),
             tuning: Lock::default(),
             log_throttle: Lock::default(),
             options,

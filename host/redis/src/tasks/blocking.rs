@@ -9,6 +9,7 @@
 //!   the client's timeout nor CLIENT UNBLOCK ends it, because it may have taken an element.
 
 use crate::features::blocking::{BlockedClient, BlockingCommand, Stop};
+use crate::features::pause::Paused;
 use crate::features::request_ids::HeldId;
 use crate::replies::inbox::Completion;
 use crate::worker::Worker;
@@ -90,7 +91,8 @@ impl Task {
         let deadline = waiter.timeout_ms().and_then(|timeout_ms| began.checked_add(Duration::from_millis(timeout_ms)));
         if !self.has_left() {
             let needs_keys = words(&self.command.arguments)[0].eq_ignore_ascii_case(b"XREADGROUP");
-            let client = BlockedClient { signal: self.command.signal.clone(), keys, needs_keys };
+            let client =
+                BlockedClient { signal: self.command.signal.clone(), user: self.command.user, keys, needs_keys };
             self.worker.listener.shared.blocked.add(self.command.ticket.connection, client);
         }
         loop {
@@ -119,7 +121,8 @@ impl Task {
                 continue;
             };
             if is_turn {
-                return;
+                let kind = if self.command.writes { Paused::Writes } else { Paused::All };
+                return self.worker.listener.shared.pause.until_free(kind).await;
             }
             pause = PAUSE_MIN;
         }

@@ -1,40 +1,39 @@
 //! Tells clients when they should use another node.
 //!
 //! The node decides which member is the master (`Listeners`). When that changes, subscribers get
-//! the message `+switch-master`. Most Sentinel clients look for the master only when they connect,
-//! so a node that stays without a leader closes its connections once. It does so only if some
-//! client of the cluster has asked which node to use, because other clients would just come back.
+//! the events of a Sentinel. A client that was told a master that turns out to be wrong, and has
+//! subscribed on the same connection, gets a `+switch-master` of its own: Jedis never asks again.
+//!
+//! Most Sentinel clients look for the master only when they connect, so a node that stays without
+//! a leader closes its connections once. It does so only if some client of the cluster has asked
+//! which node to use, because other clients would just come back.
 
 use super::sender::Sender;
-use crate::features::discovery::Outage;
-use crate::features::subscriptions::Topic;
+use crate::features::discovery::{Answer, Outage, seen_from};
+use crate::features::sentinel_events::{Event, MasterHistory};
+use crate::features::subscriptions::{Audience, Topic};
 use crate::state::log_throttle::LogTopic;
 use crate::worker::Worker;
+use bytes::Bytes;
 use outboard_wire::gateway::NodeSummary;
-use outboard_wire::listeners::Endpoint;
+use outboard_wire::listeners::{Endpoint, Port};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// The channel on which a Sentinel reports a new master.
-const SWITCH_MASTER: &[u8] = b"+switch-master";
 /// Interval at which the listener looks for a new master.
 const CHECK_EVERY: Duration = Duration::from_millis(50);
 
 /// Tells the clients of this thread when they should use another node.
 pub(crate) async fn follow_master(worker: Rc<Worker>) -> Infallible {
-    let mut master: Option<Endpoint> = None;
+    let mut histories = [Port::Redis, Port::ForwardedRedis].map(|port| (port, MasterHistory::default()));
     let mut outage = Outage::None;
     loop {
-        let NodeSummary { node, listeners, .. } = worker.listener.backend.summary();
-        // The master during an election is temporary, so subscribers don't hear of it.
-        if let Some(new) = listeners.master().filter(|_| listeners.has_leader).map(|master| &master.endpoint)
-            && master.as_ref() != Some(new)
-            && let Some(old) = master.replace(new.clone())
-        {
-            announce_switch(&worker, &old, new).await;
+        for (port, history) in &mut histories {
+            report(&worker, *port, history).await;
         }
+        let NodeSummary { node, listeners, .. } = worker.listener.backend.summary();
         if outage.sends_clients_away(&listeners, node, Instant::now()) {
             close_connections(&worker);
         }
@@ -42,16 +41,76 @@ pub(crate) async fn follow_master(worker: Rc<Worker>) -> Infallible {
     }
 }
 
-async fn announce_switch(worker: &Worker, old: &Endpoint, new: &Endpoint) {
-    let asked = worker.listener.shared.asked_names.all();
-    // Without Sentinel clients, the subscribers of `*` are applications that don't expect this.
-    if asked.is_empty() && worker.listener.subscriptions.subscribers(Topic::Channel, SWITCH_MASTER) == 0 {
-        return;
-    }
+/// Sends events and corrections to the clients that are sent to this port of the master.
+async fn report(worker: &Worker, port: Port, history: &mut MasterHistory) {
+    let summary = seen_from(port, worker.listener.backend.summary());
+    let (master, has_leader) = (summary.listeners.master().map(|it| &it.endpoint), summary.listeners.has_leader);
+    let events = history.on_master(master, has_leader, summary.voters / 2 + 1);
+    let mut corrections = master.filter(|_| has_leader).map_or_else(Vec::new, |it| take_corrections(worker, port, it));
     let mut sender = Sender::new(worker);
-    for name in worker.listener.options.master_names.iter().chain(&asked).collect::<BTreeSet<_>>() {
-        let text = format!("{name} {} {} {} {}", old.host, old.port, new.host, new.port);
-        sender.publish(u64::MAX, SWITCH_MASTER, text.as_bytes()).await;
+    for event in &events {
+        if matches!(event, Event::Switch { .. }) {
+            // Their clients get this event.
+            corrections.clear();
+        }
+        broadcast(worker, &mut sender, port, event).await;
+    }
+    for (id, name, event) in corrections {
+        send(&mut sender, id, &subscriptions(worker, id, event.channel()), &event, &name).await;
+    }
+}
+
+/// Returns the ID, the master name and the event for each subscriber that was told another master.
+fn take_corrections(worker: &Worker, port: Port, master: &Endpoint) -> Vec<(u64, String, Event)> {
+    let is_due =
+        |id, answer: &Answer| answer.master != *master && !subscriptions(worker, id, Event::SWITCH_MASTER).is_empty();
+    let due = worker.listener.answers.take(port, Instant::now(), is_due).into_iter();
+    due.map(|(id, answer)| (id, answer.name, Event::Switch { old: answer.master, new: master.clone() })).collect()
+}
+
+async fn broadcast(worker: &Worker, sender: &mut Sender<'_>, port: Port, event: &Event) {
+    let (listener, channel) = (&worker.listener, event.channel());
+    let asked = listener.shared.asked_names.all();
+    let names: BTreeSet<&String> = listener.options.master_names.iter().chain(&asked).collect();
+    let port_of = |id| worker.connection(id).map(|connection| connection.lock().session().discovery.port);
+    // Without Sentinel clients on a Redis port, its subscribers of `*` are applications that don't
+    // expect this.
+    if listener.shared.asked_names.has_any_of_redis_port()
+        || listener.subscriptions.subscribers(Topic::Channel, channel) > 0
+    {
+        for name in &names {
+            let (text, is_meant) = (event.text(name), |id| port_of(id) == Some(port));
+            sender.send_to_some(u64::MAX, channel, text.as_bytes(), Audience::All, is_meant).await;
+        }
+    }
+    for connection in worker.connections() {
+        let (id, own) = {
+            let connection = connection.lock();
+            (connection.connection_info().id, connection.session().discovery.port)
+        };
+        if own.is_sentinel() && own.for_data() == port {
+            for name in &names {
+                send(sender, id, &subscriptions(worker, id, channel), event, name).await;
+            }
+        }
+        sender.end_long_turn().await;
+    }
+}
+
+/// Returns the subscriptions with which a connection gets a channel. On a Redis port, only that to
+/// the channel itself counts.
+fn subscriptions(worker: &Worker, id: u64, channel: &'static [u8]) -> Vec<(Topic, Bytes)> {
+    if worker.listener.subscriptions.next_subscriber(Topic::Channel, channel, id, u64::MAX) == Some(id) {
+        return vec![(Topic::Channel, Bytes::from_static(channel))];
+    }
+    worker.connection(id).map_or_else(Vec::new, |it| it.lock().session().discovery.events.fitting(channel))
+}
+
+/// Sends an event to one connection, once for each of these subscriptions.
+async fn send(sender: &mut Sender<'_>, id: u64, subscriptions: &[(Topic, Bytes)], event: &Event, name: &str) {
+    for (topic, pattern) in subscriptions {
+        let head: &[&[u8]] = if *topic == Topic::Pattern { &[b"pmessage", pattern] } else { &[b"message"] };
+        sender.send_to(id, head, event.channel(), event.text(name).as_bytes()).await;
     }
 }
 

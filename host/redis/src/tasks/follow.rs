@@ -6,7 +6,7 @@ use crate::features::subscriptions::{Audience, Topic};
 use crate::state::log_throttle::LogTopic;
 use crate::worker::Worker;
 use bytes::Bytes;
-use outboard_wire::changes::{Change, ChangeFilter, Effect, KeyEvent, KeyFilter};
+use outboard_wire::changes::{Change, ChangeFilter, Effect, FLUSHED, KeyEvent, KeyFilter};
 use outboard_wire::client::{LocalRequest, RequestBody, Response};
 use outboard_wire::limits::CHANGES_WAIT_MAX;
 use std::convert::Infallible;
@@ -68,7 +68,7 @@ async fn send_messages(worker: &Worker, sender: &mut Sender<'_>, change: &Change
     match &change.effect {
         Effect::Message { channel, text } => sender.publish(change.index, channel, text).await,
         Effect::Events { database, events } if wants_keys => {
-            for KeyEvent { event, key } in events.iter().filter(|it| !it.event.is_empty()) {
+            for KeyEvent { event, key } in events.iter().filter(|it| !it.event.is_empty() && it.event != FLUSHED) {
                 send_event(worker, sender, change.index, *database, event, key).await;
             }
         }
@@ -103,6 +103,9 @@ async fn send_invalidations(worker: &Worker, sender: &mut Sender<'_>, change: &C
     }
     let mut keys: Vec<&Bytes> = match &change.effect {
         Effect::Keys(keys) => keys.iter().collect(),
+        Effect::Events { .. } if change.effect.flushed_database().is_some() => {
+            return sender.invalidate_all(change.index).await;
+        }
         Effect::Events { events, .. } => events.iter().map(|event| &event.key).collect(),
         Effect::AnyKey | Effect::Database(_) => return sender.invalidate_all(change.index).await,
         Effect::Message { .. } => return,

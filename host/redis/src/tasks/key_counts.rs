@@ -12,12 +12,12 @@ use bytes::Bytes;
 use outboard_resp::Reply;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
 use outboard_wire::context::Context;
+use outboard_wire::incidental::incidental;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Instant;
 
-const DBSIZE: Bytes = Bytes::from_static(b"DBSIZE");
 const EXPIRES: Bytes = Bytes::from_static(b"HOUSEKEEPING-EXPIRES");
 /// Time that INFO waits for a number, in milliseconds.
 const TIMEOUT_MS: u32 = 500;
@@ -33,7 +33,8 @@ pub(crate) async fn count_keys(worker: Rc<Worker>) -> Infallible {
             continue;
         }
         let databases = (0..=u8::MAX).take(worker.commands().databases());
-        let sizes: Vec<_> = databases.map(|database| (database, read(&worker, database, vec![DBSIZE]))).collect();
+        let sizes: Vec<_> =
+            databases.map(|database| (database, read(&worker, database, vec![incidental("DBSIZE")]))).collect();
         let mut pages = Vec::new();
         for (database, size) in sizes {
             if let Some(keys @ 1..) = size.await.as_ref().and_then(number) {

@@ -2,43 +2,46 @@
 
 use crate::commands::client;
 use crate::replies::inbox::Completion;
-use crate::state::clients::Wanted;
 use crate::worker::Worker;
 use bytes::Bytes;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::client::Response;
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::rc::Rc;
 
 /// Number of connections that are described in one turn.
 const LINES_PER_TURN: usize = 64;
 
-/// Creates the lists, a few lines per turn. All pending commands of this thread share one text.
+/// Creates the lists, a few lines per turn. The pending commands of this thread that select the
+/// same type and user share one text.
 pub(crate) async fn list_clients(worker: Rc<Worker>) -> Infallible {
     let listener = &worker.listener;
     loop {
         let waiting = listener.client_lists.take().await;
         let mut text = String::new();
-        let mut lines = BTreeMap::new();
+        let mut lines = Vec::new();
         for some in worker.clients.all().chunks(LINES_PER_TURN) {
             let commands = worker.commands();
             for connection in some {
                 let connection = connection.lock();
                 let start = text.len();
                 text += &client::line(connection.connection_info(), connection.session(), &commands, listener);
-                lines.insert(connection.connection_info().id, start..text.len());
+                lines.push((client::facts(connection.connection_info(), connection.session()), start..text.len()));
             }
             tokio::task::yield_now().await;
         }
         let text = Bytes::from(text);
+        let mut selections = vec![((None, None), text.clone())];
         for (ticket, wanted) in waiting {
-            let shown = match wanted {
-                Wanted::All => text.clone(),
-                Wanted::None => Bytes::new(),
-                Wanted::Ids(ids) => {
-                    let found = ids.iter().filter_map(|id| lines.get(id));
-                    found.flat_map(|line| &text[line.clone()]).copied().collect()
+            let key = wanted.ids.is_none().then_some((wanted.kind, wanted.user));
+            let shown = match selections.iter().find(|(known, _)| Some(*known) == key) {
+                Some((_, shown)) => shown.clone(),
+                None => {
+                    let found = lines.iter().filter(|(client, _)| wanted.has(client));
+                    let shown = Bytes::from(found.map(|(_, line)| &text[line.clone()]).collect::<Vec<_>>().concat());
+                    selections.extend(key.map(|key| (key, shown.clone())));
+                    tokio::task::yield_now().await;
+                    shown
                 }
             };
             listener.inbox.push(ticket, Completion::Text(shown));

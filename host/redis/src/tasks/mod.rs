@@ -5,17 +5,25 @@
 //! | `blocking` | runs the commands whose clients wait for data |
 //! | `lists` `key_counts` | creates the replies to CLIENT LIST, PUBSUB CHANNELS and INFO |
 //! | `follow` `sender` | turns the node's changes into messages, and hands them to subscribers |
+//! | `monitor` | hands commands and changes to the clients of MONITOR |
+//! | `control` | closes connections for CLIENT KILL, and ends pauses |
+//! | `subscribers` | tells the cluster how many subscribers this node has |
 //! | `caches` | tells clients when they can no longer rely on their caches |
 //! | `discovery` | tells clients when they should use another node |
 //! | `reclaim` | takes memory from the connections that hold the most |
 //! | `reload` | takes over a new certificate and new users |
+//! | `report` | tells the node about the clients, for its metrics |
 
 pub(crate) mod blocking;
 pub(crate) mod caches;
+pub(crate) mod control;
 pub(crate) mod discovery;
 pub(crate) mod follow;
 pub(crate) mod key_counts;
 pub(crate) mod lists;
+pub(crate) mod monitor;
 pub(crate) mod reclaim;
 pub(crate) mod reload;
+pub(crate) mod report;
 mod sender;
+pub(crate) mod subscribers;

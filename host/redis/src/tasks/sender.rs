@@ -45,17 +45,52 @@ impl<'a> Sender<'a> {
         };
         let worker = self.worker;
         let message = LazyCell::new(|| Message::new(&worker.listener.shared.long_messages, &[channel, text], false));
-        self.push_each(Topic::Shard, channel, index, |id| worker.push_message(id, &[b"smessage"], &message)).await;
+        let push = |id| {
+            if worker.may_receive(id, channel, text) {
+                worker.push_message(id, &[b"smessage"], &message)
+            } else {
+                Pushed::Done(None)
+            }
+        };
+        self.push_each(Topic::Shard, channel, index, push).await;
     }
 
     pub(super) async fn send(&mut self, index: u64, channel: &[u8], text: &[u8], audience: Audience) {
+        // The listener's own messages belong to no log entry, and are for every user.
+        let worker = self.worker;
+        let is_meant = |id| index == u64::MAX || worker.may_receive(id, channel, text);
+        self.send_to_some(index, channel, text, audience, is_meant).await;
+    }
+
+    /// Sends a message to the subscribers whose IDs are meant.
+    pub(super) async fn send_to_some(
+        &mut self,
+        index: u64,
+        channel: &[u8],
+        text: &[u8],
+        audience: Audience,
+        is_meant: impl Fn(u64) -> bool,
+    ) {
         let worker = self.worker;
         let message = LazyCell::new(|| Message::new(&worker.listener.shared.long_messages, &[channel, text], false));
-        self.push_each(Topic::Channel, channel, index, |id| worker.push_message(id, &[b"message"], &message)).await;
+        let push = |id, head: &[&[u8]]| {
+            if is_meant(id) { worker.push_message(id, head, &message) } else { Pushed::Done(None) }
+        };
+        self.push_each(Topic::Channel, channel, index, |id| push(id, &[b"message"])).await;
         for key in self.search(Topic::Pattern, channel, audience).await {
             let head = [b"pmessage", Topic::Pattern.name(&key)];
-            self.push_each(Topic::Pattern, &key, index, |id| worker.push_message(id, &head, &message)).await;
+            self.push_each(Topic::Pattern, &key, index, |id| push(id, &head)).await;
         }
+    }
+
+    /// Sends one client a message that begins with these words.
+    pub(super) async fn send_to(&mut self, id: u64, head: &[&[u8]], channel: &[u8], text: &[u8]) {
+        let worker = self.worker;
+        let message = Message::new(&worker.listener.shared.long_messages, &[channel, text], false);
+        while !self.push(|| worker.push_message(id, head, &message)) {
+            self.wait_for_room().await;
+        }
+        self.end_long_turn().await;
     }
 
     /// Tells the clients that may have cached these keys that the log entry has changed them.
@@ -67,7 +102,7 @@ impl<'a> Sender<'a> {
             let message = LazyCell::new(|| Message::new(&worker.listener.shared.long_messages, &[key], true));
             let mut start = 0;
             while let Some((reader, id)) = worker.listener.tracking.next_reader(hash, start, index) {
-                if self.push(|| worker.push_invalidation(id, Some(&message))) {
+                if self.push(|| worker.push_changed_keys(id, &[key], &message)) {
                     worker.listener.tracking.remove(hash, reader);
                     start = reader + 1;
                     self.end_long_turn().await;
@@ -81,7 +116,7 @@ impl<'a> Sender<'a> {
         }
         for (prefix, keys) in by_prefix {
             let message = Message::new(&worker.listener.shared.long_messages, &keys, true);
-            self.push_each(Topic::Prefix, &prefix, index, |id| worker.push_invalidation(id, Some(&message))).await;
+            self.push_each(Topic::Prefix, &prefix, index, |id| worker.push_changed_keys(id, &keys, &message)).await;
         }
     }
 
@@ -118,14 +153,20 @@ impl<'a> Sender<'a> {
     async fn push_each(&mut self, topic: Topic, key: &[u8], index: u64, push: impl Fn(u64) -> Pushed) {
         let mut start = 0;
         while let Some(id) = self.worker.listener.subscriptions.next_subscriber(topic, key, start, index) {
-            if self.push(|| push(id)) {
-                start = id + 1;
-                self.end_long_turn().await;
-            } else {
-                self.wait_for_room().await;
-            }
+            start = if self.try_push(|| push(id)).await { id + 1 } else { id };
         }
         self.end_long_turn().await;
+    }
+
+    /// Pushes a message, or returns false after waiting a moment for room.
+    pub(super) async fn try_push(&mut self, push: impl FnOnce() -> Pushed) -> bool {
+        let is_done = self.push(push);
+        if is_done {
+            self.end_long_turn().await;
+        } else {
+            self.wait_for_room().await;
+        }
+        is_done
     }
 
     /// Returns false if there is no room for the message now.
@@ -139,7 +180,7 @@ impl<'a> Sender<'a> {
         true
     }
 
-    async fn end_long_turn(&mut self) {
+    pub(super) async fn end_long_turn(&mut self) {
         let now = Instant::now();
         if now - self.turn_began >= TURN_TIME {
             if now - self.unwritten_since >= COLLECT_TIME_MAX {

@@ -2,6 +2,7 @@
 
 pub(crate) mod connections;
 
+use crate::access::patterns::Patterns;
 use crate::backend::Backend;
 use crate::commands::active::ActiveCommands;
 use crate::commands::table::Commands;
@@ -101,6 +102,7 @@ impl Worker {
     pub(crate) fn remove(&self, id: u64) {
         let connection = self.served.borrow_mut().remove(&id).expect("a connection is removed once");
         self.turn(|turn| connection.lock().release(turn));
+        self.listener.answers.remove(id);
         self.clients.remove(self.listener.thread, id);
     }
 
@@ -114,6 +116,28 @@ impl Worker {
         self.served.borrow().get(&id).cloned()
     }
 
+    /// Returns the key patterns of a connection of this thread.
+    fn patterns(&self, id: u64) -> Option<Patterns> {
+        let connection = self.listener.shared.credentials.has_patterns().then(|| self.connection(id))??;
+        connection.lock().session().patterns.clone()
+    }
+
+    /// Returns whether the key patterns of a subscriber on this thread allow it a message.
+    pub(crate) fn may_receive(&self, id: u64, channel: &[u8], text: &[u8]) -> bool {
+        self.patterns(id).is_none_or(|patterns| patterns.may_receive(channel, text))
+    }
+
+    /// Tells a client of this thread about those changed keys that its patterns allow. The message
+    /// has all of them.
+    pub(crate) fn push_changed_keys(&self, id: u64, keys: &[&[u8]], message: &Message) -> Pushed {
+        let Some(patterns) = self.patterns(id) else { return self.push_invalidation(id, Some(message)) };
+        let own: Vec<&[u8]> = keys.iter().copied().filter(|key| patterns.has_key(key)).collect();
+        if own.is_empty() {
+            return Pushed::Done(None);
+        }
+        self.push_invalidation(id, Some(&Message::new(&self.listener.shared.long_messages, &own, true)))
+    }
+
     /// Sends a message that begins with these words to a subscriber on this thread.
     pub(crate) fn push_message(&self, id: u64, words: &[&[u8]], message: &Message) -> Pushed {
         self.served
@@ -123,11 +147,16 @@ impl Worker {
     }
 
     /// Tells a client of this thread that some keys have changed or, without a message, that all
-    /// may have. The connection to which it redirects may belong to any thread.
+    /// may have. The connection to which it redirects may belong to any thread, but with key
+    /// patterns only to the same user.
     pub(crate) fn push_invalidation(&self, id: u64, keys: Option<&Message>) -> Pushed {
         let Some(connection) = self.connection(id) else { return Pushed::Done(None) };
         let Some(options) = connection.lock().session().tracking else { return Pushed::Done(None) };
-        let pushed = match options.redirect.map(|other| (other, self.clients.with_id(other))) {
+        let is_allowed = |other: &ConnectionRef| {
+            let only_user = connection.lock().session().only_user();
+            only_user.is_none() || other.lock().session().revision == only_user
+        };
+        let pushed = match options.redirect.map(|other| (other, self.clients.with_id(other).filter(is_allowed))) {
             None => connection.lock().push_invalidation(keys, &self.listener),
             Some((_, Some(other))) => other.lock().push_invalidation(keys, &self.listener),
             Some((other, None)) => connection.lock().push_broken_redirect(other, &self.listener),

@@ -62,6 +62,20 @@ fn has_blocked(server: &Server, count: usize) -> bool {
 }
 
 #[test]
+fn a_waiting_client_takes_nothing_during_a_pause() {
+    let server = server(Options::default());
+    let (mut client, turn) = waiting(&server, 0);
+    let mut admin = server.client();
+    assert_eq!(admin.ask("CLIENT PAUSE 600000 WRITE"), "+OK\r\n");
+    (turn.reply)(Response::Turn(true));
+    admin.send("GET k\r\n");
+    server.answer_command(RESP2, "GET k", reply("_\r\n"));
+    assert_eq!([admin.text(), admin.ask("CLIENT UNPAUSE")], ["$-1\r\n", "+OK\r\n"]);
+    server.answer_command(AGAIN, POP, reply(":1\r\n"));
+    assert_eq!(client.text(), ":1\r\n");
+}
+
+#[test]
 fn a_client_tries_again_at_its_turn_and_later_commands_wait() {
     let server = server(Options::default());
     let (mut client, asked) = waiting(&server, 0);

@@ -6,11 +6,14 @@
 use bytes::Bytes;
 use outboard_raft::SplitMix64;
 use outboard_redis::Backend;
-use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response, TransactionRequest, UpdateRequest};
+use outboard_wire::client::{
+    CommandRequest, Consistency, NodeAddress, RequestBody, Response, TransactionRequest, UpdateRequest,
+};
 use outboard_wire::command::Layout;
 use outboard_wire::gateway::{GatewayRequest, NodeSummary};
-use outboard_wire::listeners::Listeners;
+use outboard_wire::listeners::{Endpoint, Listeners, Port};
 use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
+use outboard_wire::subscribers::OwnList;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -49,6 +52,10 @@ enum Job {
 pub(crate) struct State {
     manifest: Mutex<Option<Arc<Manifest>>>,
     listeners: Mutex<Arc<Listeners>>,
+    ports: Mutex<Arc<BTreeMap<(u64, Port), Endpoint>>>,
+    /// The node's list of subscribers, and the leader.
+    pub(crate) subscribers: Mutex<Option<OwnList>>,
+    pub(crate) leader: Mutex<Option<NodeAddress>>,
     /// Number of requests in each call of `submit`.
     pub(crate) batches: Mutex<Vec<usize>>,
     /// All requests, in order.
@@ -110,6 +117,10 @@ impl Fake {
     }
 
     /// Changes the listeners of the cluster.
+    pub(crate) fn set_ports(&self, ports: BTreeMap<(u64, Port), Endpoint>) {
+        *self.state.ports.lock().expect("no panics") = Arc::new(ports);
+    }
+
     pub(crate) fn set_listeners(&self, listeners: Listeners) {
         *self.state.listeners.lock().expect("no panics") = Arc::new(listeners);
     }
@@ -157,6 +168,9 @@ impl Backend for Fake {
             voters: 3,
             time_us: 1_234_567_890_000_012,
             listeners: self.state.listeners.lock().expect("no panics").clone(),
+            ports: self.state.ports.lock().expect("no panics").clone(),
+            subscribers: *self.state.subscribers.lock().expect("no panics"),
+            leader: self.state.leader.lock().expect("no panics").clone(),
             ..NodeSummary::default()
         }
     }

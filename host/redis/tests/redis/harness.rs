@@ -2,8 +2,10 @@
 //! `redis-server` for comparison.
 
 use crate::fake::Fake;
-use outboard_redis::{Options, serve_on_threads};
+use outboard_redis::{Options, serve_on_ports};
 use outboard_test_support::{RedisServer, Value};
+use outboard_wire::listeners::Port;
+use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
@@ -18,6 +20,7 @@ const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// A listener, which runs until this is dropped.
 pub(crate) struct Server {
     pub(crate) address: SocketAddr,
+    further: BTreeMap<Port, SocketAddr>,
     pub(crate) fake: Fake,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
@@ -31,22 +34,33 @@ impl Server {
     }
 
     pub(crate) fn on_threads(fake: Fake, options: Options, threads: usize) -> Server {
+        Server::on_ports(fake, options, threads, &[])
+    }
+
+    /// Starts a listener that has these ports beside the Redis port.
+    pub(crate) fn on_ports(fake: Fake, options: Options, threads: usize, ports: &'static [Port]) -> Server {
         let (tell, told) = mpsc::channel();
         let (stop, stopped) = oneshot::channel();
         let backend = fake.clone();
         let thread = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
             runtime.block_on(async {
-                let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-                tell.send(listener.local_addr().expect("the listener is bound")).expect("the test is waiting");
+                let bind = async || tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+                let address = |socket: &tokio::net::TcpListener| socket.local_addr().expect("the socket is bound");
+                let (listener, mut further) = (bind().await, Vec::new());
+                for port in ports {
+                    further.push((*port, bind().await));
+                }
+                let addresses = further.iter().map(|(port, socket)| (*port, address(socket))).collect();
+                tell.send((address(&listener), addresses)).expect("the test is waiting");
                 tokio::select! {
-                    ended = serve_on_threads(listener, options, backend, threads) => panic!("{ended:?}"),
+                    ended = serve_on_ports(listener, further, options, backend, threads) => panic!("{ended:?}"),
                     _ = stopped => {}
                 }
             });
         });
-        let address = told.recv().expect("the listener has started");
-        Server { address, fake, stop: Some(stop), thread: Some(thread) }
+        let (address, further) = told.recv().expect("the listener has started");
+        Server { address, further, fake, stop: Some(stop), thread: Some(thread) }
     }
 
     pub(crate) fn client(&self) -> Client<TcpStream> {
@@ -63,7 +77,12 @@ impl Server {
     }
 
     pub(crate) fn stream(&self) -> TcpStream {
-        with_timeouts(TcpStream::connect(self.address).expect("the listener accepts connections"))
+        self.stream_to(Port::Redis)
+    }
+
+    pub(crate) fn stream_to(&self, port: Port) -> TcpStream {
+        let address = if port == Port::Redis { self.address } else { self.further[&port] };
+        with_timeouts(TcpStream::connect(address).expect("the listener accepts connections"))
     }
 
     /// Stops the listener and waits for its threads.

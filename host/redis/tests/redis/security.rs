@@ -3,6 +3,7 @@
 use crate::fake::{Fake, Order};
 use crate::harness::{Client, Server, array};
 use outboard_redis::{Options, Users, tls_from_pem, user_line};
+use outboard_wire::listeners::Port;
 use rustls::pki_types::ServerName;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
@@ -166,6 +167,11 @@ struct Secure {
 
 impl Secure {
     fn start(options: Options) -> Secure {
+        Secure::with_versions(options, rustls::DEFAULT_VERSIONS)
+    }
+
+    /// Its clients offer only these versions of TLS.
+    fn with_versions(options: Options, versions: &[&'static rustls::SupportedProtocolVersion]) -> Secure {
         let pair = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).expect("a key is made");
         let tls =
             tls_from_pem(pair.cert.pem().as_bytes(), pair.signing_key.serialize_pem().as_bytes()).expect("a pair");
@@ -174,18 +180,23 @@ impl Secure {
             rustls::pki_types::CertificateDer::from_pem_slice(pair.cert.pem().as_bytes()).expect("own PEM");
         roots.add(certificate).expect("a certificate");
         let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()
+            .with_protocol_versions(versions)
             .expect("versions")
             .with_root_certificates(roots)
             .with_no_client_auth();
-        let server = Server::start(Fake::start(Order::AsTheyCome), Options { tls: Some(tls), ..options });
+        let options = Options { tls: Some(tls), ..options };
+        let server = Server::on_ports(Fake::start(Order::AsTheyCome), options, 3, &[Port::Sentinel]);
         Secure { server, config: Arc::new(config) }
     }
 
     fn client(&self) -> Client<StreamOwned<ClientConnection, TcpStream>> {
+        self.client_of(Port::Redis)
+    }
+
+    fn client_of(&self, port: Port) -> Client<StreamOwned<ClientConnection, TcpStream>> {
         let name = ServerName::try_from("localhost").expect("a name");
         let session = ClientConnection::new(self.config.clone(), name).expect("a session");
-        Client::new(StreamOwned::new(session, self.server.stream()))
+        Client::new(StreamOwned::new(session, self.server.stream_to(port)))
     }
 }
 
@@ -212,6 +223,24 @@ fn logins_and_large_values_work_over_tls() {
     }
     assert_eq!(client.ask("QUIT"), "+OK\r\n");
     assert_eq!(client.rest(), b"", "the TLS session ends properly");
+}
+
+#[test]
+fn both_ports_take_the_same_logins_over_tls_1_2_and_1_3() {
+    for version in [&rustls::version::TLS12, &rustls::version::TLS13] {
+        let secure = Secure::with_versions(Options { users: users(), ..Options::default() }, &[version]);
+        secure.server.fake.set_listeners(crate::sentinel::with_master(Some(1)));
+        for port in [Port::Redis, Port::Sentinel] {
+            let mut client = secure.client_of(port);
+            for line in ["SENTINEL MASTERS", "INFO", "ROLE", "PSUBSCRIBE *"] {
+                assert!(client.ask(line).starts_with("-NOAUTH"), "{line}");
+            }
+            assert!(client.ask("AUTH wrong").starts_with("-WRONGPASS"));
+            assert_eq!(client.ask("AUTH secret"), "+OK\r\n");
+            assert!(client.ask("SENTINEL MASTERS").starts_with("*2\r\n"));
+            assert_eq!(client.get_ref().conn.protocol_version(), Some(version.version));
+        }
+    }
 }
 
 #[test]

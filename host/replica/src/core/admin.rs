@@ -43,6 +43,9 @@ impl Core {
             AdminRequest::EngineFailed { change, reason } => self.on_engine_failure_reported(change, reason, context),
             AdminRequest::EngineReadiness(readiness) => self.propose_readiness(readiness, context),
             AdminRequest::SetLimit { limit, value, dry_run } => self.set_limit(limit, value, dry_run, context),
+            AdminRequest::HousekeepingFaults { with_details } => {
+                self.replies.push(context.reply, self.housekeeping.report(with_details));
+            }
             AdminRequest::LogTime => self.report_log_time(context),
             AdminRequest::StepTimeBack => self.step_time_back(context),
         }
@@ -90,7 +93,7 @@ impl Core {
         let response = if leader == Some(to) {
             Response::Transferred { to: to.0, term: term.0 }
         } else if leader.is_some() && !self.raft.is_transferring() {
-            Response::NotDone(format!("{to} did not take over leadership"))
+            Response::NotDone(format!("{} did not take over leadership", self.name_of(to)))
         } else {
             return;
         };

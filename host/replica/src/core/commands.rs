@@ -5,6 +5,7 @@
 //! leads. The read then runs once the tables have applied the log up to the read index.
 
 use super::Core;
+use super::callers::name_client;
 use crate::action::Action;
 use crate::jobs::Query;
 use crate::pending::write::WriteCommands;
@@ -20,7 +21,7 @@ use outboard_wire::entry_limits::Oversize;
 
 impl Core {
     /// On the leader: checks a command, and then proposes a write or starts a read.
-    pub(super) fn process_command(&mut self, command: CommandRequest, context: RequestContext) {
+    pub(super) fn process_command(&mut self, mut command: CommandRequest, context: RequestContext) {
         let Some(component) = &self.component else {
             return self.queue_until_leader(PendingRequest { body: RequestBody::Command(command), context });
         };
@@ -29,13 +30,19 @@ impl Core {
             Ok(true) if command.id == Some(RequestId::READ_ONLY) => {
                 self.replies.push(context.reply, Response::SessionExpired)
             }
-            Ok(true) => self.start_write(WriteCommands::One(command), context),
+            Ok(true) => {
+                // A dry run needs the caller too.
+                name_client(std::slice::from_mut(&mut command.arguments), &context.owner, self.logs_callers());
+                self.start_write(WriteCommands::One(command), context)
+            }
             Ok(false) => self.start_read(command, context),
         }
     }
 
     /// On the leader: checks a transaction, and proposes it as one write.
-    pub(super) fn process_transaction(&mut self, transaction: TransactionRequest, context: RequestContext) {
+    pub(super) fn process_transaction(&mut self, mut transaction: TransactionRequest, context: RequestContext) {
+        // The callers count for the size of the transaction.
+        name_client(&mut transaction.commands, &context.owner, self.logs_callers());
         let Some(component) = &self.component else {
             return self.queue_until_leader(PendingRequest { body: RequestBody::Transaction(transaction), context });
         };
@@ -46,7 +53,7 @@ impl Core {
     }
 
     /// Answers a request that does not reach the log, and counts it if a limit is the reason.
-    fn refuse(&mut self, refusal: NotAdmitted, command: impl FnOnce() -> String, context: RequestContext) {
+    pub(super) fn refuse(&mut self, refusal: NotAdmitted, command: impl FnOnce() -> String, context: RequestContext) {
         if let Some(limit) = refusal.oversize.and_then(Oversize::limit) {
             self.measurements.metrics.count_refusal(limit, command());
         }
@@ -58,7 +65,7 @@ impl Core {
         // Take the time now. If leadership is lost meanwhile, a new leader may already have served
         // a read at a later time.
         let time_ms = Some(self.log_time_ms());
-        self.pending.reads.collect(query(command, context, time_ms));
+        self.pending.reads.collect(self.query(command, context, time_ms));
     }
 
     /// Starts the next group of linearizable reads if it is time. `on_barrier` continues them once
@@ -121,13 +128,13 @@ impl Core {
         }
         if command.consistency == Consistency::Stale {
             let time_ms = self.clock.is_synchronized().then(|| self.log_time_ms());
-            return self.run_queries(vec![query(command, context, time_ms)], out);
+            return self.run_queries(vec![self.query(command, context, time_ms)], out);
         }
         let id = self.pending.reads.next_id();
         match self.raft.read_local(id) {
             // The read gets its time when the leader has answered. An earlier time could precede
             // that of a read that has already finished on another node.
-            Ok(()) => self.pending.reads.wait(id, vec![query(command, context, None)]),
+            Ok(()) => self.pending.reads.wait(id, vec![self.query(command, context, None)]),
             Err(error) => {
                 self.on_refused(error, PendingRequest { body: RequestBody::Command(command), context });
             }
@@ -181,16 +188,17 @@ impl Core {
                 continue;
             }
             let command = CommandRequest { arguments, consistency: Consistency::Linearizable, id: None };
-            // The owner does not matter: a read uses no session.
+            // The owner does not matter: a read uses no session, and already has its caller.
             let owner = self.as_owner();
             let context = RequestContext::new(owner, reply, received_us, deadline_us);
             self.route(PendingRequest { body: RequestBody::Command(command), context }, out);
         }
     }
-}
 
-/// The job with which the query worker runs a read command.
-pub(super) fn query(command: CommandRequest, context: RequestContext, time_ms: Option<u64>) -> Query {
-    let RequestContext { reply, received_us, deadline_us, .. } = context;
-    Query { arguments: command.arguments, time_ms, reply, received_us, deadline_us }
+    /// The job with which the query worker runs a read command.
+    pub(super) fn query(&self, mut command: CommandRequest, context: RequestContext, time_ms: Option<u64>) -> Query {
+        let RequestContext { owner, reply, received_us, deadline_us, .. } = context;
+        name_client(std::slice::from_mut(&mut command.arguments), &owner, self.reads_need_callers());
+        Query { arguments: command.arguments, time_ms, reply, received_us, deadline_us }
+    }
 }

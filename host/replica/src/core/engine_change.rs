@@ -9,7 +9,7 @@ use crate::action::Action;
 use crate::event::Now;
 use crate::pending::{PendingRequest, RequestContext};
 use crate::reply::{OwnRequest, ReplyHandle};
-use outboard_state::control::UpgradeStep;
+use outboard_state::control::{DISK_IS_FULL, UpgradeStep};
 use outboard_state::conversion::census::{Checked, Unchecked};
 use outboard_wire::client::{AdminRequest, Request, RequestBody, Response};
 use outboard_wire::command::{Command, Digest, Upgrade};
@@ -87,8 +87,7 @@ impl Core {
                 return self.replies.push(context.reply, Response::EngineConverting(progress));
             }
             Ok((_, UpgradeStep::Convert)) if !self.control.full_disks.is_empty() => {
-                let reason = "a disk is almost full, and the tables need space for converted records";
-                return self.replies.push(context.reply, Response::UpgradeRefused(reason.into()));
+                return self.replies.push(context.reply, Response::UpgradeRefused(DISK_IS_FULL.into()));
             }
             Err(reason) if !is_behind => return self.replies.push(context.reply, Response::UpgradeRefused(reason)),
             Ok(_) | Err(_) if !switches => Command::EngineConvert(upgrade),

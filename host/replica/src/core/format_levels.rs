@@ -47,7 +47,7 @@ impl FormatLevels {
     pub(super) fn version_difference(&self, peer: NodeId) -> Option<String> {
         let own = self.own_program().version;
         let other = self.versions.get(&peer).filter(|other| **other != own)?;
-        Some(format!("this node runs {own} and {peer} runs {other}, which may be the cause"))
+        Some(format!("this node runs {own} and the peer runs {other}, which may be the cause"))
     }
 
     /// Whether a peer is connected and supports this level.
@@ -133,6 +133,6 @@ mod tests {
         levels.on_program(NodeId(3), &Program { version: "0.1.0".into(), format_level: 3 });
         levels.on_peer_down(NodeId(3));
         assert_eq!(levels.version_difference(NodeId(2)), None);
-        assert!(levels.version_difference(NodeId(3)).is_some_and(|text| text.contains("n3 runs 0.1.0")));
+        assert!(levels.version_difference(NodeId(3)).is_some_and(|text| text.contains("the peer runs 0.1.0")));
     }
 }

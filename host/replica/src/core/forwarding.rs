@@ -12,7 +12,6 @@
 //!   entry too, and keeps the reply (`state/src/awaited.rs`).
 
 use super::Core;
-use super::commands::query;
 use super::writes::FORWARDER_PATIENCE_US;
 use crate::action::Action;
 use crate::node_session::{OPEN_TIMEOUT_MS, OpenResult};
@@ -56,7 +55,10 @@ impl Core {
             || matches!(
                 request.body,
                 RequestBody::Local(
-                    LocalRequest::NodeStatus | LocalRequest::NodeStatusWithReasons | LocalRequest::NodeReport(_)
+                    LocalRequest::NodeStatus
+                        | LocalRequest::NodeStatusWithReasons
+                        | LocalRequest::NodeReport(_)
+                        | LocalRequest::NodeEngineLog(_)
                 )
             )
         {
@@ -235,7 +237,7 @@ impl Core {
         let Some(forwarded) = self.pending.forwarded.remove(&ticket) else { return };
         let request = into_pending(forwarded, &mut self.replies);
         if let Some(PendingRequest { body: RequestBody::Command(command), context }) = request {
-            self.read_at(index, vec![query(command, context, Some(time_ms))], out);
+            self.read_at(index, vec![self.query(command, context, Some(time_ms))], out);
         }
     }
 

@@ -8,12 +8,15 @@
 //! 2. The node with the lowest id that reaches a leader.
 //! 3. This node, if a majority of the voters is live. Its clients wait for the election.
 //!
-//! Otherwise this node is cut off and names no master, so that clients ask another node.
+//! Otherwise this node is cut off and names no master, so that clients ask another node. Nor does
+//! it name one while it is about to hear of the leader's listener, as after its start.
 
 use super::Core;
 use crate::action::Action;
 use outboard_raft::NodeId;
-use outboard_wire::listeners::{ANNOUNCEMENT_LEVEL, Advertised, Announcement, Endpoint, Listener, Listeners};
+use outboard_wire::listeners::{
+    ANNOUNCEMENT_LEVEL, Advertised, Announcement, Endpoint, FurtherPorts, Listener, Listeners, PORTS_LEVEL, Port,
+};
 use outboard_wire::peer::{PeerMessage, Program};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -22,6 +25,9 @@ use std::net::IpAddr;
 const ANNOUNCE_EVERY_US: u64 = 1_000_000;
 /// Time without an announcement after which a peer is not live, in microseconds.
 const SILENCE_US_MAX: u64 = 2_500_000;
+/// Time after a new connection in which its first heartbeat and announcement are expected, in
+/// microseconds.
+const FIRST_NEWS_US_MAX: u64 = 1_000_000;
 
 /// What this node and its peers have announced.
 #[derive(Default)]
@@ -29,9 +35,13 @@ pub(super) struct Announcements {
     own: Announcement,
     /// When `own` was last sent. `None` if it is due now.
     sent_us: Option<u64>,
-    /// The peers whose programs understand announcements.
-    receivers: BTreeSet<NodeId>,
+    own_ports: FurtherPorts,
+    /// The peers whose programs understand announcements, with their format levels.
+    receivers: BTreeMap<NodeId, u8>,
+    /// When each peer last connected.
+    connected_us: BTreeMap<NodeId, u64>,
     heard: BTreeMap<NodeId, Heard>,
+    ports: BTreeMap<NodeId, FurtherPorts>,
     has_lookups: bool,
 }
 
@@ -46,11 +56,17 @@ impl Announcements {
     /// A peer has made a new connection. It may have restarted with other settings.
     pub(super) fn on_program(&mut self, from: NodeId, program: &Program) {
         self.heard.remove(&from);
+        self.ports.remove(&from);
         if program.format_level >= ANNOUNCEMENT_LEVEL {
-            self.receivers.insert(from);
+            self.receivers.insert(from, program.format_level);
         } else {
             self.receivers.remove(&from);
         }
+        self.send_soon();
+    }
+
+    pub(super) fn on_peer_up(&mut self, peer: NodeId, now_us: u64) {
+        self.connected_us.insert(peer, now_us);
         self.send_soon();
     }
 
@@ -64,6 +80,10 @@ impl Announcements {
         self.heard.insert(from, Heard { announcement, at_us: Some(now_us) });
     }
 
+    pub(super) fn on_ports(&mut self, from: NodeId, ports: FurtherPorts) {
+        self.ports.insert(from, ports);
+    }
+
     pub(super) fn on_peer_stopped(&mut self, peer: NodeId) {
         if let Some(heard) = self.heard.get_mut(&peer) {
             heard.at_us = None;
@@ -75,11 +95,29 @@ impl Announcements {
         let is_recent = |at_us: u64| now_us.saturating_sub(at_us) <= SILENCE_US_MAX;
         self.heard.get(&peer).is_some_and(|heard| !heard.at_us.is_some_and(is_recent))
     }
+
+    /// Returns whether this node is about to learn more about the master: from the leader if it
+    /// knows one, and otherwise from its first live peers.
+    fn expects_news(&self, leader: Option<NodeId>, live_peers: &[NodeId], now_us: u64) -> bool {
+        let is_new = |peer: &NodeId| {
+            self.connected_us.get(peer).is_some_and(|at_us| now_us.saturating_sub(*at_us) < FIRST_NEWS_US_MAX)
+        };
+        match leader {
+            Some(leader) => is_new(&leader) && !self.heard.contains_key(&leader),
+            None => !live_peers.is_empty() && live_peers.iter().all(is_new),
+        }
+    }
 }
 
 impl Core {
     /// Announces this node's listener to the peers if that is due. The owner calls it at every tick.
-    pub fn announce_listener(&mut self, address: Option<Advertised>, has_lookups: bool, out: &mut Vec<Action>) {
+    pub fn announce_listener(
+        &mut self,
+        address: Option<Advertised>,
+        ports: FurtherPorts,
+        has_lookups: bool,
+        out: &mut Vec<Action>,
+    ) {
         if self.lifecycle.has_ended() {
             return;
         }
@@ -88,12 +126,16 @@ impl Core {
         let now_us = self.now.mono_us;
         let state = &mut self.announcements;
         state.has_lookups |= has_lookups;
+        state.own_ports = ports;
         let address = address.filter(|_| takes_clients);
         let own = Announcement { address, is_serving, has_lookups: state.has_lookups };
         if own == state.own && state.sent_us.is_some_and(|sent_us| now_us - sent_us < ANNOUNCE_EVERY_US) {
             return;
         }
-        for to in state.receivers.intersection(&self.connected_peers) {
+        for (to, level) in state.receivers.iter().filter(|(to, _)| self.connected_peers.contains(to)) {
+            if *level >= PORTS_LEVEL && !state.own_ports.is_empty() {
+                out.push(Action::SendPeer { to: *to, message: PeerMessage::Ports(state.own_ports.clone()) });
+            }
             out.push(Action::SendPeer { to: *to, message: PeerMessage::Listener(own.clone()) });
         }
         state.own = own;
@@ -125,7 +167,49 @@ impl Core {
         let choices = [self.raft.leader(), serving.first().copied(), has_majority.then_some(me)];
         let master =
             choices.into_iter().flatten().map(|node| node.0).find(|node| live.iter().any(|it| it.node == *node));
+        let live_peers: Vec<NodeId> = self.connected_peers.iter().copied().filter(|peer| is_live(*peer)).collect();
+        let master = master.filter(|_| !state.expects_news(self.raft.leader(), &live_peers, self.now.mono_us));
         Listeners { live, master, has_leader: self.reaches_leader(), has_lookups: state.has_lookups }
+    }
+
+    /// The further ports of the members' listeners, whether they are live or not.
+    pub(super) fn further_ports(&self) -> BTreeMap<(u64, Port), Endpoint> {
+        let (state, own_address) = (&self.announcements, &self.status.own.address);
+        let peers = self.control.directory.iter();
+        let peers = peers.filter_map(|(node, entry)| Some((node, &entry.address, state.ports.get(&node)?)));
+        let mut found = BTreeMap::new();
+        for (node, address, ports) in peers.chain([(self.raft.id(), own_address, &state.own_ports)]) {
+            for (port, advertised) in ports {
+                found.extend(endpoint(advertised, address, own_address).map(|at| ((node.0, *port), at)));
+            }
+        }
+        found
+    }
+}
+
+/// Whether a node has a Redis listener.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(super) enum Presence {
+    Live,
+    /// Its process has ended or is silent.
+    Gone,
+    /// It has not announced one, but may be about to.
+    Unannounced,
+}
+
+impl Core {
+    /// Returns whether a node has a listener. Announcements before `since_us` do not count.
+    pub(super) fn presence_of(&self, node: NodeId, since_us: u64) -> Presence {
+        let state = &self.announcements;
+        let announcement = match state.heard.get(&node) {
+            _ if node == self.raft.id() => &state.own,
+            None => return Presence::Unannounced,
+            Some(heard) if heard.at_us < Some(since_us) || state.is_silent(node, self.now.mono_us) => {
+                return Presence::Gone;
+            }
+            Some(heard) => &heard.announcement,
+        };
+        if announcement.address.is_some() { Presence::Live } else { Presence::Unannounced }
     }
 }
 
@@ -179,12 +263,29 @@ mod tests {
     }
 
     #[test]
+    fn a_node_that_has_just_met_its_peers_waits_for_news_of_the_master() {
+        let mut state = Announcements::default();
+        let (leader, follower) = (NodeId(2), NodeId(3));
+        assert!(!state.expects_news(None, &[], 0), "a node that is alone hears nothing");
+        state.on_peer_up(follower, 0);
+        state.on_announcement(follower, Announcement::default(), 1);
+        assert!(state.expects_news(None, &[follower], 1), "the leader may connect next");
+        state.on_peer_up(leader, FIRST_NEWS_US_MAX);
+        let (peers, now_us) = ([leader, follower], FIRST_NEWS_US_MAX + 1);
+        assert!(!state.expects_news(None, &peers, now_us), "a peer that returns changes nothing in an election");
+        assert!(state.expects_news(Some(leader), &peers, now_us));
+        assert!(!state.expects_news(Some(leader), &peers, 2 * FIRST_NEWS_US_MAX), "it may run an older version");
+        state.on_announcement(leader, Announcement::default(), now_us);
+        assert!(!state.expects_news(Some(leader), &peers, now_us));
+    }
+
+    #[test]
     fn a_peer_of_an_older_version_gets_no_announcements_and_loses_its_address() {
         let mut state = Announcements::default();
         let program = |format_level| Program { version: String::new(), format_level };
         state.on_program(NodeId(2), &program(ANNOUNCEMENT_LEVEL));
         state.on_announcement(NodeId(2), Announcement::default(), 0);
-        assert!(state.receivers.contains(&NodeId(2)));
+        assert!(state.receivers.contains_key(&NodeId(2)));
         state.on_program(NodeId(2), &program(ANNOUNCEMENT_LEVEL - 1));
         assert!(state.receivers.is_empty() && state.heard.is_empty());
     }

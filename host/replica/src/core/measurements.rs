@@ -131,7 +131,7 @@ impl Core {
 
     /// The name of a node, or its number if the directory does not list it.
     pub(super) fn name_of(&self, node: NodeId) -> String {
-        self.control.directory.get(node).map_or_else(|| node.to_string(), |member| member.name.clone())
+        self.control.directory.name_of(node)
     }
 
     /// The term or the leader has changed.
@@ -196,6 +196,7 @@ impl Core {
             learners: membership.learners.len(),
             connected_peers: self.connected_peers.len(),
             limits: self.control.allowance.limits().unwrap_or(EntryLimits::FIXED),
+            housekeeping_faults: self.housekeeping.faults().count(),
             pending: self.pending.counts(),
             write_queue_bytes: self.pending.writes.bytes() + self.pending.long_writes.bytes(),
             entries_bytes: self.raft.cached_bytes(),

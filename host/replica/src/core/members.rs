@@ -30,10 +30,10 @@ impl Core {
             NodeRole::Learner => MembershipStep::AddLearner(node),
         };
         match self.raft.propose_membership(MembershipChange { steps: vec![step] }) {
-            Ok(position) => tracing::info!(%node, %position, "adding an enrolled node to the membership"),
+            Ok(position) => tracing::info!(node = %listed.name, %position, "adding an enrolled node to the membership"),
             // The next tick tries again.
             Err(error) => {
-                tracing::debug!(%node, %error, "an enrolled node cannot be added yet; trying again at the next tick")
+                tracing::debug!(node = %listed.name, %error, "an enrolled node cannot be added yet")
             }
         }
     }
@@ -102,10 +102,20 @@ impl Core {
         let proposed = if forced { self.raft.force_membership(steps) } else { self.raft.propose_membership(steps) };
         match proposed {
             Ok(position) => {
-                tracing::info!(?change, %position, "proposed a membership change");
+                tracing::info!(change = self.describe_change(change), %position, "proposed a membership change");
                 self.pending.proposals.push(position, context.into_proposer(false), &mut self.replies);
             }
             Err(error) => self.on_change_refused(error, change, request, context),
+        }
+    }
+
+    fn describe_change(&self, change: MemberChange) -> String {
+        let name = |node| self.name_of(NodeId(node));
+        match change {
+            MemberChange::Promote { node } => format!("promote {}", name(node)),
+            MemberChange::Demote { node } => format!("demote {}", name(node)),
+            MemberChange::Remove { node } => format!("remove {}", name(node)),
+            MemberChange::Replace { old, new } => format!("replace {} with {}", name(old), name(new)),
         }
     }
 
@@ -172,8 +182,8 @@ impl Core {
             MemberChange::Promote { .. } => None,
         };
         let unreachable = self.raft.progress().into_iter().filter(|peer| peer.voter && !peer.is_live);
-        let name = |node: NodeId| self.control.directory.get(node).map_or(node.to_string(), |it| it.name.clone());
-        let names: Vec<String> = unreachable.filter(|peer| Some(peer.id) != leaves).map(|peer| name(peer.id)).collect();
+        let staying = unreachable.filter(|peer| Some(peer.id) != leaves);
+        let names: Vec<String> = staying.map(|peer| self.name_of(peer.id)).collect();
         if names.is_empty() { String::new() } else { format!(" (unreachable: {})", names.join(", ")) }
     }
 }

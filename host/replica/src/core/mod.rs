@@ -22,6 +22,7 @@
 //! | `requests` | routing: process here, forward to the leader, or park until there is one |
 //! | `commands` | engine commands: checks them, starts reads |
 //! | `writes` | queues writes, takes deferred ones back, grants long ones the whole fuel |
+//! | `callers` | names the caller of a command, and decides whether its entry needs it |
 //! | `updates` | requests that become one log entry, such as opening a session |
 //! | `admin`, `members` | requests to manage the cluster; membership changes |
 //! | `status` | requests that any node answers; gathers `status` from all nodes |
@@ -32,10 +33,11 @@
 //! | `format_levels` | raises the cluster's format level when all members support a higher one |
 //! | `limits` | fits the limits of entries to the members' memory, and reports what they refuse |
 //! | `listeners` | which members serve Redis clients, and which of them clients should use |
+//! | `subscribers` | stops counting the subscribers of listeners that are gone |
 //! | `disks` | tracks which voters' disks are full |
 //! | `measurements` | durations, lag and events, for metrics and the status page |
 //! | `log_retention` | decides how much of the log this node keeps |
-//! | `housekeeping` | engine work that no client requests, such as removing expired keys |
+//! | `housekeeping` | engine work that no client requests: removing expired keys, timers |
 //! | `time_step` | steps the log's time back |
 //! | `positions` | refuses requests for changes from beyond the end of the log |
 //! | `state_check` | compares this node's state with that of a majority, and isolates a wrong one |
@@ -53,6 +55,7 @@
 //!   `Unknown`.
 
 mod admin;
+mod callers;
 mod commands;
 mod content_check;
 mod disks;
@@ -71,6 +74,7 @@ mod report;
 mod requests;
 mod state_check;
 mod status;
+mod subscribers;
 mod time_step;
 mod updates;
 mod waiting;
@@ -85,6 +89,7 @@ use crate::node_session::NodeSession;
 use crate::pending::PendingRequests;
 use crate::reply::{OwnRequest, PeerReply, Replies, ReplyHandle};
 use crate::settings::{CoreSettings, STATE_HASH_TICKS};
+use callers::NextEngines;
 use content_check::ContentCheck;
 use disks::Disks;
 use engine_change::ChangeProgress;
@@ -111,6 +116,7 @@ use state_check::StateCheck;
 use status::Status;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use subscribers::Absences;
 use writes::Gate;
 
 /// The decision-making part of one node. See the [module documentation](self).
@@ -130,6 +136,7 @@ pub struct Core {
     /// All pending requests.
     pending: PendingRequests,
     gate: Gate,
+    next_engines: NextEngines,
     capacities: Capacities,
     awaited: Arc<AwaitedReplies>,
     node_session: NodeSession,
@@ -148,6 +155,7 @@ pub struct Core {
     disks: Disks,
     format_levels: FormatLevels,
     announcements: Announcements,
+    absences: Absences,
     state_check: StateCheck,
     content_check: ContentCheck,
     status: Status,
@@ -182,6 +190,7 @@ impl Core {
             command_costs: machine.command_costs(),
             pending: PendingRequests::for_epoch(epoch),
             gate: Gate::new(Index(applied.allowance.granted)),
+            next_engines: NextEngines::new(),
             capacities: Capacities::new(settings.memory.total(), settings.default_fuel),
             awaited: machine.awaited_replies(),
             node_session: NodeSession::default(),
@@ -192,11 +201,12 @@ impl Core {
             trial: machine.trial(),
             usage: machine.usage(),
             component_store: machine.component_store().clone(),
-            housekeeping: Housekeeping::default(),
+            housekeeping: Housekeeping::new(machine.housekeeping_steps()),
             log: LogRetention::new(settings.log_keep_bytes, settings.log_unpersisted_bytes),
             disks: Disks::new(now.mono_us),
             format_levels: FormatLevels::new(machine.format_level_max()),
             announcements: Announcements::default(),
+            absences: Absences::default(),
             state_check: StateCheck::new(state_hash, settings.restoring, settings.table_damage, settings.repairs),
             content_check: ContentCheck::new(machine.control().copied_from, settings.compare_pause, now.mono_us),
             lifecycle: Lifecycle::default(),
@@ -274,7 +284,9 @@ impl Core {
             Event::EnginePrepared { digest, check } => self.on_engine_prepared(digest, check, out),
             Event::ConversionChecked { change, result } => self.on_conversion_checked(change, result),
             Event::DryRunEnded { ticket, verdict } => self.on_dry_run_ended(ticket, *verdict),
-            Event::Answered { request: OwnRequest::Housekeeping, response } => self.housekeeping.on_answer(response),
+            Event::Answered { request: OwnRequest::Housekeeping(id), response } => {
+                self.on_housekeeping_answer(id, response)
+            }
             Event::Answered { request: OwnRequest::ChangeStep(step), .. } => {
                 self.change_progress.on_step_ended(step, now)
             }
@@ -316,9 +328,11 @@ impl Core {
         }
         self.propose_first_engine();
         self.continue_engine_change(out);
+        self.check_subscribers_as_new_leader();
         self.retry_parked(out);
         self.release_writes(out);
         self.release_waiters(out);
+        self.resume_housekeeping();
         loop {
             // The end of earlier reads, in the last turn, can be what others wait for.
             self.start_reads(out);
@@ -400,6 +414,7 @@ impl Core {
         self.update_full_disks();
         self.measure_lag();
         self.run_housekeeping(out);
+        self.check_subscribers();
         self.raise_format_level();
         self.propose_content_check();
         self.tend_limits(pulse, out);
@@ -449,6 +464,7 @@ impl Core {
             }
             PeerMessage::Capacity(capacity) => self.on_capacity(from, capacity, out),
             PeerMessage::StillWorking { client } => self.on_still_working(client),
+            PeerMessage::Ports(ports) => self.announcements.on_ports(from, ports),
             PeerMessage::Listener(announcement) => {
                 self.announcements.on_announcement(from, announcement, self.now.mono_us)
             }
@@ -495,7 +511,7 @@ impl Core {
             self.add_event(format!("connected to {}", self.name_of(peer)));
         }
         self.raft.on_unreachable(peer);
-        self.announcements.send_soon();
+        self.announcements.on_peer_up(peer, self.now.mono_us);
         out.push(self.send_clock(peer));
         out.push(Action::SendPeer { to: peer, message: PeerMessage::Program(self.format_levels.own_program()) });
         // The peer's program may have arrived before this node could answer.
@@ -607,7 +623,9 @@ impl Core {
         }
         let (term, leader) = now;
         match leader {
-            Some(leader) => tracing::info!(%term, %leader, role = %self.raft.role(), "leader changed"),
+            Some(leader) => {
+                tracing::info!(%term, leader = %self.name_of(leader), role = %self.raft.role(), "leader changed");
+            }
             None => tracing::info!(%term, role = %self.raft.role(), "there is no leader"),
         }
         self.measure_leader_change(leader);
@@ -686,7 +704,7 @@ impl Core {
         }
         self.lifecycle.on_transfer(self.raft.term());
         match self.raft.transfer(None) {
-            Ok(to) => tracing::info!(%to, "stopping: transferring leadership"),
+            Ok(to) => tracing::info!(to = %self.name_of(to), "stopping: transferring leadership"),
             Err(refusal) => tracing::debug!(?refusal, "stopping: no other node can take over leadership"),
         }
     }

@@ -1,5 +1,5 @@
-//! The reports of the nodes on their engines. The node that receives the request asks all others,
-//! as for the status.
+//! The reports of the nodes on their engines, and the messages of these. The node that receives the
+//! request asks all others, as for the status.
 
 use super::Core;
 use crate::action::Action;
@@ -8,6 +8,7 @@ use crate::settings::STATUS_TIMEOUT_MS;
 use outboard_raft::NodeId;
 use outboard_sandbox::Component;
 use outboard_wire::client::{LocalRequest, Response, ResponseFrame};
+use outboard_wire::engine_log::LogRequest;
 use outboard_wire::report::{NodeReport, ReportRequest};
 use std::collections::BTreeMap;
 
@@ -17,7 +18,8 @@ pub(super) struct ReportQuery {
     started_us: u64,
     /// The nodes that have not answered yet, by ticket.
     waiting: BTreeMap<u64, NodeId>,
-    reports: Vec<NodeReport>,
+    /// The answers so far, as one.
+    gathered: Response,
 }
 
 impl Core {
@@ -29,9 +31,32 @@ impl Core {
         if let Some(engine) = unloaded.and_then(|digest| self.control.engine(&digest)) {
             self.engines.prepare(engine, out);
         }
-        let waiting = self.ask_peers(LocalRequest::NodeReport(request), out);
-        let reports = vec![self.engine_report(request)];
-        self.status.report_queries.push(ReportQuery { reply, started_us: self.now.mono_us, waiting, reports });
+        let own = Response::Reports(vec![self.engine_report(request)]);
+        self.gather(LocalRequest::NodeReport(request), own, reply, out);
+    }
+
+    /// Starts to gather the engine's messages on all nodes.
+    pub(super) fn gather_engine_logs(&mut self, mut request: LogRequest, reply: ReplyHandle, out: &mut Vec<Action>) {
+        request.cursors.retain(|cursor| {
+            self.control.directory.get(NodeId(cursor.node)).is_some() || cursor.node == self.raft.id().0
+        });
+        let own = self.engine_log(&request);
+        self.gather(LocalRequest::NodeEngineLog(request), own, reply, out);
+    }
+
+    /// The engine's messages on this node.
+    pub(super) fn engine_log(&self, request: &LogRequest) -> Response {
+        let node = (self.raft.id().0, self.status.own.name.clone());
+        Response::EngineLogs(vec![self.component_store.sandbox().engine_log().page(
+            request,
+            node,
+            self.raft.applied().0,
+        )])
+    }
+
+    fn gather(&mut self, request: LocalRequest, gathered: Response, reply: ReplyHandle, out: &mut Vec<Action>) {
+        let waiting = self.ask_peers(request, out);
+        self.status.report_queries.push(ReportQuery { reply, started_us: self.now.mono_us, waiting, gathered });
         self.finish_report_queries();
     }
 
@@ -40,8 +65,11 @@ impl Core {
         let mut queries = self.status.report_queries.iter_mut();
         let Some(query) = queries.find(|query| query.waiting.get(&ticket) == Some(&from)) else { return false };
         query.waiting.remove(&ticket);
-        if let Ok(ResponseFrame { response: Response::Reports(reports), .. }) = ResponseFrame::decode(answer) {
-            query.reports.extend(reports);
+        match (&mut query.gathered, ResponseFrame::decode(answer).map(|frame| frame.response)) {
+            (Response::Reports(all), Ok(Response::Reports(more))) => all.extend(more),
+            (Response::EngineLogs(all), Ok(Response::EngineLogs(more))) => all.extend(more),
+            // A node of an earlier release does not know the request.
+            (_, _) => {}
         }
         self.finish_report_queries();
         true
@@ -54,14 +82,14 @@ impl Core {
             query.waiting.is_empty() || now_us - query.started_us >= STATUS_TIMEOUT_MS * 1_000
         };
         for query in self.status.report_queries.extract_if(.., is_done) {
-            self.replies.push(query.reply, Response::Reports(query.reports));
+            self.replies.push(query.reply, query.gathered);
         }
     }
 
     /// The report of this node.
     pub(super) fn engine_report(&self, request: ReportRequest) -> NodeReport {
         let names = |component: &Component| -> Vec<String> {
-            component.manifest().commands.iter().map(|command| command.name.clone()).collect()
+            component.manifest().listed_commands().map(|command| command.name.clone()).collect()
         };
         let with_last_call = |name: String| {
             let ago_ms = self

@@ -194,7 +194,7 @@ impl Core {
         let found = self.describe(found, DivergenceStage::Undecided);
         if is_news {
             tracing::error!(
-                peer = %NodeId(found.with),
+                peer = %self.name_of(NodeId(found.with)),
                 first = found.first_entry(),
                 engine = found.engine,
                 versions = self.format_levels.version_difference(NodeId(found.with)),
@@ -255,7 +255,7 @@ impl Core {
         if self.is_leader() {
             // If no node can take over, this node steps down at the next tick.
             let to = self.raft.transfer(right).or_else(|_| self.raft.transfer(None));
-            tracing::debug!(?to, "transferring leadership");
+            tracing::debug!(to = to.ok().map(|to| self.name_of(to)), "transferring leadership");
         }
     }
 

@@ -86,6 +86,8 @@ impl Core {
                 self.replies.push(reply, Response::EngineChanges(self.control.changes.list()))
             }
             LocalRequest::EngineCommands => self.replies.push(reply, self.engine_commands()),
+            LocalRequest::EngineLogs(request) => self.gather_engine_logs(request, reply, out),
+            LocalRequest::NodeEngineLog(request) => self.replies.push(reply, self.engine_log(&request)),
             // A node without a leader may have been cut off. Another one may know more.
             LocalRequest::Changes { .. } | LocalRequest::Events { .. } if !self.reaches_leader() => {
                 self.replies.push(reply, Response::NotDone("this node has no leader".into()));
@@ -98,7 +100,7 @@ impl Core {
                 self.request_changes(request, deadline_us, out);
             }
             // The event loop processes requests of connected clients.
-            LocalRequest::Renew { .. } | LocalRequest::CheckPermission { .. } => {
+            LocalRequest::Renew { .. } | LocalRequest::CheckPermission { .. } | LocalRequest::EngineOpens => {
                 self.replies
                     .push(reply, Response::Invalid("only a connected client can make this request for itself".into()));
             }
@@ -269,7 +271,7 @@ impl Core {
             let CommandSpec { name, summary, writes, .. } = command.clone();
             CommandInfo { name, summary, writes }
         };
-        Response::EngineCommands(component.manifest().commands.iter().map(info).collect())
+        Response::EngineCommands(component.manifest().listed_commands().map(info).collect())
     }
 
     /// Describes the change of the engine that is in progress, or one that has failed recently.
@@ -308,7 +310,10 @@ impl Core {
             time_us: self.clock.shown_us(self.now),
             engine: self.control.active.as_ref().filter(|_| self.component.is_some()).map(|a| a.engine.clone()),
             listeners: Arc::new(self.listeners()),
+            ports: Arc::new(self.further_ports()),
             limits: self.control.allowance.limits(),
+            format_level: self.control.format_level,
+            subscribers: self.own_subscriber_list(),
         }
     }
 

@@ -1,5 +1,5 @@
 //! Requests that become one log entry each and change replicated state besides the engine's data:
-//! sessions, watchers, tokens, clients and staged engines.
+//! sessions, watchers, subscribers, tokens, clients and staged engines.
 
 use super::Core;
 use crate::pending::write::blobs;
@@ -23,6 +23,7 @@ fn to_entry<'a>(update: &'a UpdateRequest, owner: &Owner) -> Command<'a> {
         UpdateRequest::SessionOpen => Command::SessionOpen { owner },
         UpdateRequest::SessionClose { session } => Command::SessionClose { session: *session, owner },
         UpdateRequest::Access(command) => Command::Access(command.clone()),
+        UpdateRequest::Subscribers { node, update } => Command::Subscribers { node: *node, update: update.clone() },
         UpdateRequest::EngineStage(engine) => Command::EngineStage(engine.clone()),
     }
 }
@@ -66,6 +67,7 @@ impl Core {
         let (what, again) = match update {
             UpdateRequest::EngineStage(_) => ("the engine", "push the engine"),
             UpdateRequest::Access(AccessCommand::MemberAddress { .. }) => ("a new address", "change the address"),
+            UpdateRequest::Subscribers { .. } => ("a count of subscribers", "report them"),
             UpdateRequest::WatchIn { .. } => ("another database", "watch the keys"),
             UpdateRequest::Access(_)
             | UpdateRequest::Watch { .. }
@@ -125,6 +127,9 @@ impl Core {
         }
         if let Command::StepTimeBack { .. } = stamped.command {
             self.step_proposed = position;
+        }
+        if let Command::Upgrade(_) | Command::EngineConvert(_) = stamped.command {
+            self.next_engines.change_proposed = position.index;
         }
         if let Command::EngineReadiness(readiness) = stamped.command {
             self.engines.on_proposed(position, readiness);

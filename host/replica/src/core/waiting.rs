@@ -61,7 +61,9 @@ impl Core {
         for request in self.pending.waiters.drain() {
             match request.context.reply.client() {
                 ClientId::Remote(..) => request.context.end("the leader has changed", &mut self.replies),
-                ClientId::Connection(_) | ClientId::Listener(_) | ClientId::Own => self.route(request, out),
+                ClientId::Connection(_) | ClientId::Listener(_) | ClientId::Own | ClientId::Housekeeping(_) => {
+                    self.route(request, out)
+                }
             }
         }
     }

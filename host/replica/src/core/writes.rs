@@ -9,6 +9,7 @@
 //! gets its reply, or an error that truthfully says that it was not executed.
 
 use super::Core;
+use super::callers::name_client;
 use crate::action::Action;
 use crate::event::ApplyReport;
 use crate::pending::long_writes::{Step, Surroundings};
@@ -16,7 +17,9 @@ use crate::pending::write::{Write, WriteCommands};
 use crate::pending::{PendingRequest, RequestContext};
 use crate::reply::{ClientId, ReplyHandle};
 use outboard_raft::{Entry, Index, Payload, Position, Term};
+use outboard_state::admission::admit_all;
 use outboard_state::dry_run::Verdict;
+use outboard_wire::client::Response;
 use outboard_wire::command::{Command, Exceeded, TimestampedCommand};
 use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::peer::PeerMessage;
@@ -129,8 +132,17 @@ impl Core {
 
     fn propose_write(&mut self, write: Write) {
         let fuel = write.fuel();
-        let Write { commands, context, .. } = write;
-        match self.propose(commands.to_entry(&context.owner), context) {
+        let Write { mut commands, context, .. } = write;
+        let with_callers = self.logs_callers();
+        // A change of the engine may have begun while the write was queued.
+        if with_callers
+            && name_client(commands.all_mut(), &context.owner, true)
+            && let (WriteCommands::Transaction(transaction), Some(component)) = (&commands, &self.component)
+            && let Err(refusal) = admit_all(component, self.control.allowance.limits(), transaction)
+        {
+            return self.refuse(refusal, || "EXEC".to_owned(), context);
+        }
+        match self.propose(commands.to_entry(&context.owner, with_callers), context) {
             Ok(position) => self.pending.writes.on_proposed(position.index, fuel),
             Err((error, context)) => self.on_refused(error, PendingRequest { body: commands.into(), context }),
         }
@@ -218,7 +230,9 @@ impl Core {
             let is_own_term =
                 self.is_leader() && self.raft.term_at(Index(deferred.index)).is_none_or(|it| it == self.raft.term());
             let write = Write::of_deferred(deferred, proposer, self.as_owner(), &self.command_costs);
-            if is_own_term {
+            if self.housekeeping.is_too_long(&write) {
+                self.replies.push(write.context.reply, Response::Failed("the step has exceeded a limit".to_owned()));
+            } else if is_own_term {
                 self.pending.deferred.push(write);
             } else {
                 // Later writes of its client may have gone to the new leader.

@@ -7,10 +7,10 @@
 //!                                       └─▶ refused
 //! ```
 //!
-//! A granted write stops all others while it runs, so a script first has to end on a view. So does
-//! a command that has just exceeded a limit. Finding out that a write is long wastes the fuel of a
-//! short entry. While a script is here or suspect, its other calls and all new scripts are therefore
-//! screened on a view with very little fuel.
+//! A granted write stops all others while it runs, so a script first has to end on a view. So do
+//! background work and a command that has just exceeded a limit. Finding out that a write is long
+//! wastes the fuel of a short entry. While a script is here or suspect, its other calls and all new
+//! scripts are therefore screened on a view with very little fuel.
 //!
 //! Invariants: at most one dry run and one entry have the whole fuel. The writes of a
 //! client stay behind the one that is held here.
@@ -250,6 +250,7 @@ impl LongWrites {
             (Stage::Waiting, Some(suspect), _) if suspect.is_barred => {
                 held.stage = Stage::Refused(held_back(&held.write, suspect.limit, around.limits));
             }
+            (Stage::Waiting, None, _) if matches!(client, ClientId::Housekeeping(_)) => {}
             (Stage::Waiting, None, CostKey::Command(_)) => held.stage = Stage::Cleared { has_dry_run: false },
             // The command has exceeded a limit while this write waited for its grant.
             (Stage::Cleared { has_dry_run: false }, Some(_), _) => held.stage = Stage::Waiting,

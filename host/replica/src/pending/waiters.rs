@@ -187,7 +187,7 @@ impl Waiters {
             }
             let through = match request.reply.client() {
                 ClientId::Remote(node, _) => Some(node),
-                ClientId::Connection(_) | ClientId::Listener(_) | ClientId::Own => None,
+                ClientId::Connection(_) | ClientId::Listener(_) | ClientId::Own | ClientId::Housekeeping(_) => None,
             };
             let left_us = request.deadline_us.saturating_sub(now_us);
             let deadline_us = now_us + left_us - EARLY_US.min(left_us / 2);

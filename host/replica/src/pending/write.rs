@@ -10,6 +10,7 @@ use outboard_wire::client::{
     CommandRequest, Consistency, Owner, RequestBody, RequestId, TransactionRequest, argument_bytes,
 };
 use outboard_wire::command::{Command, TimestampedCommand};
+use outboard_wire::context::without_caller;
 use outboard_wire::limits::ENTRY_FUEL_MAX;
 
 /// A write of the engine's data, with its estimated cost.
@@ -85,7 +86,11 @@ impl WriteCommands {
     }
 
     /// The content of the log entry.
-    pub(crate) fn to_entry(&self, owner: &Owner) -> Command<'_> {
+    pub(crate) fn to_entry<'a>(&'a self, owner: &Owner, with_callers: bool) -> Command<'a> {
+        let blobs = |command: &'a [Bytes]| -> Vec<Blob<'a>> {
+            let (word, others) = if with_callers { (None, command) } else { without_caller(command) };
+            word.into_iter().chain(others.iter().map(|word| &word[..])).map(Blob).collect()
+        };
         match self {
             WriteCommands::One(CommandRequest { arguments, id: None, .. }) => Command::Engine(blobs(arguments)),
             WriteCommands::One(CommandRequest { arguments, id: Some(id), .. }) => {
@@ -109,6 +114,13 @@ impl WriteCommands {
         match self {
             WriteCommands::One(command) => std::slice::from_ref(&command.arguments),
             WriteCommands::Transaction(transaction) => &transaction.commands,
+        }
+    }
+
+    pub(crate) fn all_mut(&mut self) -> &mut [Vec<Bytes>] {
+        match self {
+            WriteCommands::One(command) => std::slice::from_mut(&mut command.arguments),
+            WriteCommands::Transaction(transaction) => &mut transaction.commands,
         }
     }
 

@@ -8,6 +8,7 @@
 //! A host function never panics because of a guest's arguments. If it can't continue, it stores the
 //! reason in [`Host::error`] and traps; the caller of the guest checks this field first.
 
+mod callers;
 mod clearing;
 mod reports;
 mod tables;
@@ -18,9 +19,11 @@ use crate::level_zero;
 use crate::limits::price;
 use crate::outcome::{CallError, Failure};
 use outboard_wire::command::{CONTEXT_LEVEL, ENTRY_LIMITS_LEVEL};
+use outboard_wire::engine_log::Level;
 use wasmtime::component::{Linker, WasmStr};
 use wasmtime::{AsContextMut, Engine, StoreContextMut};
 
+pub(crate) use callers::{CALLERS, WitCaller};
 pub(crate) use types::*;
 
 /// Prefix of the names of all our interfaces.
@@ -68,7 +71,8 @@ impl Contract {
         match self {
             Contract::V0_1 => &["tables", "watch", "log"],
             Contract::V0_2 => &["tables", "changes", "log"],
-            Contract::V0_3 | Contract::V0_4 => &["tables", "changes", "waiting", "log"],
+            Contract::V0_3 => &["tables", "changes", "waiting", "log"],
+            Contract::V0_4 => &["tables", "changes", "waiting", CALLERS, "log"],
         }
     }
 }
@@ -101,6 +105,7 @@ pub(crate) fn linker(engine: &Engine) -> wasmtime::Result<Linker<Host>> {
     let mut linker = Linker::new(engine);
     tables::link(&mut linker)?;
     reports::link(&mut linker)?;
+    callers::link(&mut linker)?;
     for contract in Contract::ALL {
         linker
             .instance(&contract.interface("log"))?
@@ -135,6 +140,14 @@ fn write(mut guest: Guest<'_>, level: WitLevel, message: &WasmStr) -> Called<()>
         (_, WitLevel::Warn) => tracing::warn!(target: "outboard::engine", engine, "{line}"),
         (_, WitLevel::Error) => tracing::error!(target: "outboard::engine", engine, "{line}"),
     }
+    let level = match level {
+        WitLevel::Trace => Level::Trace,
+        WitLevel::Debug => Level::Debug,
+        WitLevel::Info => Level::Info,
+        WitLevel::Warn => Level::Warn,
+        WitLevel::Error => Level::Error,
+    };
+    host.log.lines.push((level, line));
     Ok(())
 }
 

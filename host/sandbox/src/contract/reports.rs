@@ -5,6 +5,7 @@ use crate::effects::{Report, queue_key};
 use crate::host::{CHANGED_BYTES_MAX, Host, KEY_OVERHEAD, Phase, REPORTED_BYTES_MAX, key_hash};
 use crate::limits::{EVENT_BYTES_MAX, WAIT_BYTES_MAX, WAIT_CLASS_BYTES_MAX, price};
 use crate::outcome::{Failure, Part};
+use crate::subscribers::Audience;
 use bytes::Bytes;
 use outboard_store::Change;
 use outboard_wire::command::Layout;
@@ -34,6 +35,7 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
             changes.func_wrap("report-layout", |guest: Guest<'_>, (layout,): (WitLayout,)| {
                 report_layout(guest, layout.into())
             })?;
+            changes.func_wrap("subscribers", |guest: Guest<'_>, (channel,): (List,)| subscribers(guest, &channel))?;
         }
     }
     for contract in [Contract::V0_3, Contract::V0_4] {
@@ -69,12 +71,12 @@ fn add(guest: &mut Guest<'_>, add: impl FnOnce(&Guest<'_>, &mut crate::Effects))
 }
 
 fn report(mut guest: Guest<'_>, database: u32, key: &List, event: &WasmStr) -> Called<()> {
-    let Some(event_bytes) =
-        event.to_str(&guest).ok().map(|event| event.len()).filter(|bytes| *bytes <= EVENT_BYTES_MAX)
-    else {
+    let checked = event.to_str(&guest).ok().map(|event| (event.len(), event == "expired"));
+    let Some((event_bytes, is_expiry)) = checked.filter(|(bytes, _)| *bytes <= EVENT_BYTES_MAX) else {
         return stop(guest, Failure::Trapped);
     };
     let database = admit(&mut guest, database, key.len() + event_bytes)?;
+    guest.data_mut().effects.stats.expired += u64::from(is_expiry);
     if count_event(&mut guest, key.len() + event_bytes) {
         add(&mut guest, |guest, effects| {
             let event = event.to_str(guest).expect("it was valid before");
@@ -127,6 +129,17 @@ fn publish(mut guest: Guest<'_>, channel: &List, text: &List) -> Called<()> {
         effects.push(Report::Message { channel: channel.as_le_slice(guest), text: text.as_le_slice(guest) });
     });
     Ok(())
+}
+
+fn subscribers(mut guest: Guest<'_>, channel: &List) -> Called<(u64,)> {
+    admit(&mut guest, 0, 0)?;
+    let audience = match Audience::of(channel.as_le_slice(&guest), &guest.data().tables) {
+        Ok(audience) => audience,
+        Err(error) => return stop(guest, error),
+    };
+    charge(&mut guest, audience.fuel, 0)?;
+    guest.data_mut().effects.stats.counted_messages += 1;
+    Ok((audience.count(channel.as_le_slice(&guest)),))
 }
 
 fn wake(mut guest: Guest<'_>, database: u32, key: &List, count: u32) -> Called<()> {

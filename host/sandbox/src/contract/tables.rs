@@ -18,7 +18,24 @@ pub(super) fn link(linker: &mut Linker<Host>) -> wasmtime::Result<()> {
     link_v0_1(&mut linker.instance(&Contract::V0_1.interface("tables"))?)?;
     link_v0_2(&mut linker.instance(&Contract::V0_2.interface("tables"))?)?;
     link_v0_3(&mut linker.instance(&Contract::V0_3.interface("tables"))?)?;
-    link_v0_3(&mut linker.instance(&Contract::V0_4.interface("tables"))?)
+    link_v0_4(&mut linker.instance(&Contract::V0_4.interface("tables"))?)
+}
+
+fn link_v0_4(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
+    link_v0_3(tables)?;
+    tables.func_wrap("get-counted", |mut guest: Guest<'_>, (number, key): (u32, WasmList<u8>)| {
+        let found = get_and_remember(&mut guest, number, &key)?;
+        let stats = &mut guest.data_mut().effects.stats;
+        *(if found.is_some() { &mut stats.hits } else { &mut stats.misses }) += 1;
+        Ok((found,))
+    })?;
+    tables.func_wrap("count-lookups", |mut guest: Guest<'_>, (hits, misses): (i8, i8)| {
+        charge(&mut guest, price::COUNT, 0)?;
+        let stats = &mut guest.data_mut().effects.stats;
+        stats.hits = stats.hits.saturating_add_signed(hits.into());
+        stats.misses = stats.misses.saturating_add_signed(misses.into());
+        Ok(())
+    })
 }
 
 fn link_v0_3(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
@@ -53,12 +70,7 @@ fn link_v0_1(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
 
 fn link_v0_2(tables: &mut LinkerInstance<'_, Host>) -> wasmtime::Result<()> {
     tables.func_wrap("get", |mut guest: Guest<'_>, (number, key): (u32, WasmList<u8>)| {
-        let Stored { table, index } = valid_table(&mut guest, number)?;
-        let found = get(&mut guest, table, &key)?;
-        if index.is_some() {
-            remember(&mut guest, table, &key, found.is_some());
-        }
-        Ok((found,))
+        Ok((get_and_remember(&mut guest, number, &key)?,))
     })?;
     tables.func_wrap("put", |mut guest: Guest<'_>, (number, key, value): (u32, WasmList<u8>, WasmList<u8>)| {
         let Stored { table, index } = valid_table(&mut guest, number)?;
@@ -119,6 +131,17 @@ fn stored(guest: &mut Guest<'_>, number: u32) -> Called<Stored> {
 /// Where the records of the table with this number are, if an engine can use it.
 pub(super) fn valid_table(guest: &mut Guest<'_>, number: u32) -> Called<Stored> {
     if index::is_index(Table::engine(1, number)) { stop(guest, Failure::Trapped) } else { stored(guest, number) }
+}
+
+/// Returns the value of a key in the table with this number.
+#[inline]
+fn get_and_remember(guest: &mut Guest<'_>, number: u32, key: &WasmList<u8>) -> Called<Option<Arc<Vec<u8>>>> {
+    let Stored { table, index } = valid_table(guest, number)?;
+    let found = get(guest, table, key)?;
+    if index.is_some() {
+        remember(guest, table, key, found.is_some());
+    }
+    Ok(found)
 }
 
 /// Notes the result of a lookup for [`exists`].

@@ -57,7 +57,8 @@ fn engine(body: Option<&str>, declared: &[[u32; 2]]) -> Vec<u8> {
         (func (export "cabi_realloc") (param i32 i32 i32 i32) (result i32) (i32.const 512))
         {exports})"#
     );
-    let is_kept = |line: &&str| body.is_some() || !line.contains("exceptions: func");
+    let is_kept =
+        |line: &&str| !line.contains("describe-tables") && (body.is_some() || !line.contains("exceptions: func"));
     let wit = WIT.lines().filter(|line| !line.contains("///")).filter(is_kept).collect::<Vec<_>>().join("\n");
     component(wat::parse_str(module).expect("the module is valid"), &wit)
 }

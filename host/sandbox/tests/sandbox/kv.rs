@@ -1,8 +1,10 @@
-//! Checks that the engine `kv` keeps within the limits of an entry.
+//! Checks that the engine `kv` keeps within the limits of an entry, and gets no command with key
+//! patterns.
 
 use crate::common::{admitted, at, reply};
-use outboard_sandbox::{Applier, Limits, Sandbox};
+use outboard_sandbox::{Applier, Limits, Outcome, Sandbox};
 use outboard_store::{MemoryStore, Store, Transaction};
+use outboard_wire::context::PATTERNS_UNCHECKED;
 
 /// The maximum number of keys that FLUSHALL removes (`engines/kv-commands/src/keyspace.rs`).
 const FLUSHED_KEYS_MAX: usize = 15_000;
@@ -27,4 +29,13 @@ fn the_largest_flush_fits_into_an_entry() {
         run(&[b"SET", format!("{key:0540}").as_bytes(), b"v", b"EX", b"1000"]);
     }
     assert_eq!(run(&[b"FLUSHALL"]), reply("+OK\r\n"));
+}
+
+#[test]
+fn a_command_with_key_patterns_is_rejected_because_the_engine_would_ignore_them() {
+    let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
+    let mut applier = Applier::new(&sandbox, admitted(&sandbox, outboard_embedded::KV), 1);
+    let mut txn = Transaction::new(MemoryStore::new().view());
+    let outcome = applier.apply(&mut txn, at(1), &[b"\0\0\0~a:*", b"FLUSHALL"]).expect("no fault");
+    assert_eq!(outcome, Outcome::Rejected(PATTERNS_UNCHECKED.to_owned()));
 }

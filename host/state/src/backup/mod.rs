@@ -28,7 +28,7 @@
 //! end. The same keys and values can have other records after other commands.
 //!
 //! A complete backup has the tables under their stored numbers, without the generation. It includes
-//! their indexes and the map of cleared and swapped tables (`host/store/FORMAT.md`).
+//! their indexes, their description and the map of moved tables (`host/store/FORMAT.md`).
 //!
 //! The current version is 1. A program refuses later versions, and reads all earlier ones.
 

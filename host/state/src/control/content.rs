@@ -7,6 +7,7 @@
 
 use super::{ENGINES, READINESS, access, directory};
 use bytes::Bytes;
+use outboard_sandbox::SubscriberList;
 use outboard_store::{RecordIter, StoreError, Table, View};
 use outboard_wire::status::StateHash;
 use std::ops::Range;
@@ -19,7 +20,8 @@ const RECORD_BYTES: usize = 128;
 
 /// The control tables that are compared. The others depend on how a node has batched the entries,
 /// or contain texts of errors, which another version may word differently.
-const CONTROL_TABLES: [Table; 5] = [ENGINES, READINESS, directory::MEMBERS, access::TOKENS, access::CLIENTS];
+const CONTROL_TABLES: [Table; 6] =
+    [ENGINES, READINESS, directory::MEMBERS, access::TOKENS, access::CLIENTS, SubscriberList::TABLE];
 
 /// The position of a record among all tables.
 #[derive(Clone, Eq, PartialEq, Debug)]

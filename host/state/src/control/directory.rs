@@ -94,6 +94,12 @@ impl Directory {
         self.nodes.get(&node)
     }
 
+    /// The name of a node, or its number as `#4` if it is not listed. `n4` may be the name of
+    /// another node.
+    pub fn name_of(&self, node: NodeId) -> String {
+        self.nodes.get(&node).map_or_else(|| format!("#{}", node.0), |entry| entry.name.clone())
+    }
+
     /// All nodes with their entries, in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = (NodeId, &DirectoryEntry)> {
         self.nodes.iter().map(|(node, entry)| (*node, entry))

@@ -8,6 +8,7 @@ use outboard_wire::conversion_check::ConversionChecks;
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::limits::ENGINE_CHANGES_MAX;
 use outboard_wire::status::LogTime;
+use outboard_wire::table_change::ChangeTables;
 use std::sync::Arc;
 
 pub(super) const CHANGES: Table = Table::control(8);
@@ -15,6 +16,8 @@ pub(super) const CHANGES: Table = Table::control(8);
 const GENERATION: &[u8] = b"generation";
 /// Key of the checks of the latest conversion.
 const CHECKS: &[u8] = b"checks";
+/// Key of the tables of the latest conversion.
+const TABLES: &[u8] = b"tables";
 
 /// The changes of the engine.
 #[derive(Clone, Debug)]
@@ -26,11 +29,12 @@ pub struct EngineChanges {
     /// still have records of an old one.
     last_generation: u32,
     checks: Option<Arc<ConversionChecks>>,
+    tables: Option<Arc<ChangeTables>>,
 }
 
 impl Default for EngineChanges {
     fn default() -> EngineChanges {
-        EngineChanges { current: None, ended: Arc::default(), last_generation: 1, checks: None }
+        EngineChanges { current: None, ended: Arc::default(), last_generation: 1, checks: None, tables: None }
     }
 }
 
@@ -46,6 +50,10 @@ impl EngineChanges {
             }
             if key == CHECKS {
                 changes.checks = Some(Arc::new(decode_record("checks of a conversion", &value)?));
+                continue;
+            }
+            if key == TABLES {
+                changes.tables = Some(Arc::new(decode_record("tables of a conversion", &value)?));
                 continue;
             }
             let change: EngineChange = decode_record("list of engine changes", &value)?;
@@ -69,9 +77,24 @@ impl EngineChanges {
         self.current().filter(|change| change.is_reversible() && !loses(change.id))
     }
 
-    /// The records that a return to the old engine would lose, as a text.
-    pub(crate) fn rollback_refusal(&self) -> Option<String> {
-        self.checks(self.current()?.id)?.rollback.refusal()
+    /// The tables of the latest conversion, which may have ended.
+    pub fn last_tables(&self) -> Option<&ChangeTables> {
+        self.tables.as_deref()
+    }
+
+    /// The tables of a change, if it converts them and has begun at a level that describes them.
+    pub(crate) fn tables(&self, change: u64) -> Option<&ChangeTables> {
+        self.last_tables().filter(|tables| tables.change == change)
+    }
+
+    pub(crate) fn save_tables(&mut self, tables: ChangeTables, txn: &mut Transaction) -> Result<(), StoreError> {
+        put_record(txn, CHANGES, TABLES, encode_record(self.tables.insert(Arc::new(tables)).as_ref()))
+    }
+
+    /// Reads the tables of a change from a view.
+    pub(crate) fn tables_in(view: &dyn View, change: u64) -> Result<Option<ChangeTables>, StoreError> {
+        let stored = view.get(CHANGES, TABLES)?.map(|value| decode_record("tables of a conversion", &value));
+        Ok(stored.transpose()?.filter(|tables: &ChangeTables| tables.change == change))
     }
 
     /// The checks of the latest conversion, which may have ended.

@@ -17,6 +17,7 @@ use outboard_wire::command::{Conversion, Digest, EngineReadiness, EngineRecord, 
 use outboard_wire::conversion_check::{Census, ConversionChecks, Loss, LossKind, TableName};
 use outboard_wire::engine_change::{ChangeEnd, ChangeSide, CopyProgress, EngineChange, LogMoment};
 use outboard_wire::entry_limits::{EntryLimits, Limit, LimitSetting};
+use outboard_wire::table_change::ChangeTables;
 use outboard_wire::waiting::{Blocked, Queues};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -115,6 +116,12 @@ fn the_checks_of_a_conversion_are_stored_as_fixed_bytes() {
     checks.switch.allowed.insert(TableName(2));
     checks.rollback.add(TableName(1), Loss::of(LossKind::Missing, b"key", None));
     check("conversion-checks", &checks);
+}
+
+#[test]
+fn the_tables_of_a_change_are_stored_as_fixed_bytes() {
+    let tables = ChangeTables { change: 200, old: "a".into(), new: "b".into(), is_automatic: true, range: Some(300) };
+    check("change-tables", &tables);
 }
 
 #[test]

@@ -18,11 +18,13 @@
 //! | 8 | first index (8 bytes, big-endian) | `EngineChange`: engines, progress, end |
 //! | 8 | `generation` | the last generation that was used (4 bytes, big-endian) |
 //! | 8 | `checks` | `ConversionChecks` of the latest conversion |
+//! | 8 | `tables` | `ChangeTables` of the latest conversion |
+//! | 9 | node, channel or pattern | its subscribers on that node ([`SubscriberList`]) |
 //! | 103, 104 | number (8 bytes, big-endian) | session or watcher of format level 0 ([`level_zero`]) |
 //!
-//! Every value begins with a byte for the version of the record, except `next` and
-//! `generation`, whose formats never change. Enums are stored as explicit numbers. `formats.rs`
-//! checks the stored bytes of all records.
+//! Every value begins with a byte for the version of the record, except `next`, `generation` and
+//! the counts of subscribers, whose formats never change. Enums are stored as explicit numbers.
+//! `formats.rs` checks the stored bytes of all records.
 //!
 //! If table 5 is empty, the cluster has never changed its members, and the directory consists of
 //! the founding nodes.
@@ -57,15 +59,16 @@ pub use allowance::Allowance;
 pub use applied_state::{ActiveEngine, AppliedState};
 pub(crate) use chain::Chain;
 pub use directory::{Directory, DirectoryEntry, InitialMembers, Member, is_name};
-pub(crate) use engine_changes::EngineChanges;
+pub use engine_changes::EngineChanges;
 pub use full_disks::FullDisks;
 pub(crate) use sessions::{Lookup, Sessions};
 pub use state_hashes::{Comparison, Difference, StateHashes};
-pub use upgrade::UpgradeStep;
-pub(crate) use upgrade::can_receive;
+pub use upgrade::{DISK_IS_FULL, UpgradeStep};
+pub(crate) use upgrade::{can_receive, takeover};
 pub(crate) use watchers::Watchers;
 
 use outboard_raft::{Membership, NodeId};
+use outboard_sandbox::SubscriberList;
 use outboard_store::{StoreError, Table, Transaction, View};
 use outboard_wire::bulk::Readiness;
 use outboard_wire::client::EngineInfo;
@@ -106,6 +109,8 @@ pub struct Control {
     pub changes: EngineChanges,
     /// The [`origin`] of the tables when they were opened or installed.
     pub copied_from: Option<NodeId>,
+    /// The nodes that have a list of subscribers, each with its number unless it is closed.
+    pub subscriber_lists: BTreeMap<NodeId, Option<u64>>,
 }
 
 impl Control {
@@ -136,7 +141,12 @@ impl Control {
             let readiness: EngineReadiness = decode_record("list of engine tests", &value)?;
             control.readiness.insert((readiness.digest, NodeId(readiness.node)), readiness);
         }
+        control.set_subscriber_lists(&SubscriberList::decode_all(view.get(SubscriberList::TABLE, b"")?)?);
         Ok(control)
+    }
+
+    pub(crate) fn set_subscriber_lists(&mut self, lists: &[SubscriberList]) {
+        self.subscriber_lists = lists.iter().map(|list| (NodeId(list.node), list.number)).collect();
     }
 
     /// Stages an engine. Returns false if there are too many.
@@ -245,6 +255,11 @@ impl Control {
             nodes: self.readiness_for(&engine.digest),
         };
         self.engines.values().map(info).collect()
+    }
+
+    /// Whether the cluster has another engine than the active one.
+    pub fn has_other_engines(&self) -> bool {
+        self.engines.len() > 1
     }
 }
 

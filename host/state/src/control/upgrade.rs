@@ -9,6 +9,13 @@ use outboard_wire::command::{Conversion, Digest, ENTRY_LIMITS_LEVEL, EngineRecor
 use outboard_wire::conversion_check::CONVERSION_CHECK_LEVEL;
 use outboard_wire::engine_change::EngineChange;
 
+/// Why a conversion does not begin.
+pub const DISK_IS_FULL: &str = "a disk is almost full, and the tables need space for converted records";
+
+/// The way forward for an engine that now extends another.
+const GAINED_BASE: &str = "; an engine cannot gain a base in place, so start a new cluster with it, and move the rows of its \
+                           declared tables with `outboard export` and `outboard import`";
+
 /// What has to happen next to replace the active engine.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub enum UpgradeStep {
@@ -105,7 +112,7 @@ fn takeover_by_number(active: &ActiveEngine, to: &EngineRecord) -> Result<(), St
 /// Whether the new engine can use the tables of the active one as they are, or needs converted
 /// ones. A conversion is preferred if the active engine could not use the tables any more after the
 /// new one has changed them.
-fn takeover(active: &ActiveEngine, to: &EngineRecord) -> Result<UpgradeStep, String> {
+pub(crate) fn takeover(active: &ActiveEngine, to: &EngineRecord) -> Result<UpgradeStep, String> {
     let unknown = active.layouts.iter().find(|layout| !to.can_use(layout));
     if unknown.is_none() && active.engine.can_use(&to.layout) {
         return Ok(UpgradeStep::Switch);
@@ -123,9 +130,11 @@ fn takeover(active: &ActiveEngine, to: &EngineRecord) -> Result<UpgradeStep, Str
         Some(unknown) => {
             let title = engine_title(to);
             let writes = &to.layout;
+            let has_gained_base = writes.parts().skip(1).any(|own| own.name == unknown.name);
+            let way_forward = if has_gained_base { GAINED_BASE } else { "" };
             Err(format!(
                 "{title} has the layout {writes}; it can neither read nor convert {unknown}, of which the tables have \
-                 records"
+                 records{way_forward}"
             ))
         }
     }

@@ -9,9 +9,10 @@ use super::round_trip::{RoundTrip, empty_tables, produces_nothing};
 use super::scratch::Scratch;
 use super::{Direction, Exceptions, Unconverted, size};
 use crate::component_store::ComponentStore;
+use crate::control::EngineChanges;
 use crate::halt::Halt;
 use outboard_store::{Change, Store, Transaction, View};
-use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, TableName, quote};
+use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, TableName};
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::limits::{CONVERT_BYTES_MAX, CONVERT_RECORDS_MAX};
 use std::cmp::Ordering;
@@ -62,17 +63,22 @@ pub fn check(
     is_wanted: &mut dyn FnMut(u64) -> bool,
 ) -> Checked {
     let EngineChange { from, to, .. } = change;
-    let forward = Direction::load(components, change, from, to).ok_or("this node lacks an engine".to_owned())?;
+    let described = EngineChanges::tables_in(&**view, change.id).map_err(|error| error.to_string())?;
+    let described = described.as_ref();
+    let range = described.and_then(|tables| tables.range);
+    let forward =
+        Direction::load(components, change, described, from, to).ok_or("this node lacks an engine".to_owned())?;
     let exceptions = forward.exceptions.clone();
     let mut run = Run { forward, exceptions, census: Census::default(), losses: Losses::default(), read: 0, is_wanted };
-    let old = || records::of(components, from, view.clone());
-    let new = || records::of(components, to, view.clone());
-    if from.engine.published_layout() == to.engine.published_layout() {
+    let old = || records::of(components, from, range, view.clone());
+    let new = || records::of(components, to, range, view.clone());
+    let is_automatic = described.is_some_and(|tables| tables.is_automatic);
+    if from.engine.published_layout() == to.engine.published_layout() && !is_automatic {
         run.compare(old()?, new()?, None, None)?;
-    } else if let Some(mut back) = Direction::load(components, change, to, from) {
+    } else if let Some(mut back) = Direction::load(components, change, described, to, from) {
         scratch.with_tables(|tables| {
-            let error = run.convert_back(records::by_key(components, to, view.clone())?, &mut back, tables)?;
-            run.compare(old()?, records::of(components, from, tables.view())?, Some(&mut back), error.as_deref())
+            let error = run.convert_back(records::by_key(components, to, range, view.clone())?, &mut back, tables)?;
+            run.compare(old()?, records::of(components, from, range, tables.view())?, Some(&mut back), error.as_deref())
         })??;
     } else {
         run.check_one_way(old()?, new()?)?;
@@ -129,7 +135,7 @@ impl Run<'_> {
             while let Err(Unconverted::Change(at, error)) = back.convert_all(&mut txn, rest, usize::MAX, |_| Ok(()))? {
                 let table = rest[at].table.number();
                 if back.take_stuck() {
-                    let record = format!("the record {} of table {}", quote(&rest[at].key), TableName(table));
+                    let record = back.name_record(table, &rest[at].key);
                     return Err(format!("the conversion back of {record} does not end: {error}").into());
                 }
                 if !(self.is_wanted)(self.read) {
@@ -200,7 +206,11 @@ impl Run<'_> {
             count(&mut self.census.old, &record);
             let is_ignored = produces_nothing(&mut self.forward, &mut txn, &record)?;
             if self.forward.take_stuck() {
-                return Err(format!("converting the record {} alone does not end", quote(&record.key)).into());
+                return Err(format!(
+                    "converting {} alone does not end",
+                    self.forward.name_record(record.table.number(), &record.key)
+                )
+                .into());
             }
             if is_ignored {
                 self.losses.add(TableName(record.table.number()), Loss::of(LossKind::NotConverted, &record.key, None));

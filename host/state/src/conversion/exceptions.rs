@@ -2,6 +2,7 @@
 
 use super::round_trip::ZERO;
 use outboard_sandbox::{Component, Fate};
+use outboard_tables::Passage;
 use outboard_wire::command::{Conversion, Layout};
 use outboard_wire::conversion_check::LossKind;
 use std::collections::BTreeMap;
@@ -32,6 +33,12 @@ impl Exceptions {
         let mut tables = declared.flatten().cloned().unwrap_or_default();
         tables.extend(Exceptions::of_layout(&conversion.source).tables);
         Exceptions { tables, can_be_declared: declared != Some(None) }
+    }
+
+    /// The exceptions of a conversion that the cluster makes itself.
+    pub(crate) fn of_passage(passage: &Passage) -> Exceptions {
+        let fate = |(table, is_rebuilt)| (table, if is_rebuilt { Fate::Rebuilt } else { Fate::Dropped });
+        Exceptions { tables: passage.exceptions().map(fate).collect(), can_be_declared: true }
     }
 
     /// The same, except that no record may change.

@@ -11,6 +11,7 @@
 //!
 //! In this module, the table of a [`Change`] has the number that its engine knows.
 
+mod automatic;
 pub mod census;
 mod exceptions;
 mod records;
@@ -21,13 +22,17 @@ pub(crate) mod writes;
 pub(crate) use exceptions::Exceptions;
 
 use crate::component_store::ComponentStore;
+use crate::described;
 use crate::halt::Halt;
 use bytes::Bytes;
 use outboard_sandbox::{Converter, TableMap};
 use outboard_store::{Change, Table, Transaction};
+use outboard_tables::{Description, Passage, Route, first_of};
 use outboard_wire::command::Conversion;
+use outboard_wire::conversion_check::{TableName, quote};
 use outboard_wire::engine_change::{ChangeSide, EngineChange};
 use outboard_wire::limits::{CONVERT_BYTES_MAX, CONVERT_RECORDS_MAX};
+use outboard_wire::table_change::ChangeTables;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
@@ -41,7 +46,12 @@ const CHECK_CALLS_MAX: usize = 4 * MIRROR_CALLS_MAX;
 
 /// The conversion of the records of one side of a change for the other side.
 pub(crate) struct Direction {
-    converter: Converter,
+    /// `None` if the cluster converts the records itself, by their descriptions.
+    converter: Option<Converter>,
+    /// What happens to the described tables.
+    pub(crate) passage: Passage,
+    /// The first table number of an extension, if both sides share all tables but its own.
+    pub(crate) range: Option<u32>,
     conversion: Conversion,
     /// The generation of the converted tables.
     generation: u32,
@@ -74,17 +84,34 @@ impl Direction {
     pub(crate) fn load(
         components: &ComponentStore,
         change: &EngineChange,
+        tables: Option<&ChangeTables>,
         source: &ChangeSide,
         target: &ChangeSide,
     ) -> Option<Direction> {
         let conversion = source.conversion_to(target);
-        let component = match source.engine.publishes_as(&conversion.target) {
-            true => None,
-            false => Some(components.load(&change.converter(&conversion)?)?),
+        let passage = match tables {
+            Some(tables) => passage(components, change, tables, source.generation == change.to.generation)?,
+            None => Passage::default(),
         };
-        let exceptions = Exceptions::of(component.as_deref(), &conversion);
-        let converter = Converter::new(components.sandbox(), component, target.generation);
-        Some(Direction { converter, conversion, generation: target.generation, exceptions, fuel: 0, is_stuck: false })
+        let generation = target.generation;
+        let (converter, exceptions) = if tables.is_some_and(|tables| tables.is_automatic) {
+            (None, Exceptions::of_passage(&passage))
+        } else {
+            let component = match source.engine.publishes_as(&conversion.target) {
+                true => None,
+                false => Some(components.load(&change.converter(&conversion)?)?),
+            };
+            let exceptions = Exceptions::of(component.as_deref(), &conversion);
+            (Some(Converter::new(components.sandbox(), component, generation)), exceptions)
+        };
+        let range = tables.and_then(|tables| tables.range);
+        Some(Direction { converter, passage, range, conversion, generation, exceptions, fuel: 0, is_stuck: false })
+    }
+
+    /// Names a record of the source for a message.
+    pub(crate) fn name_record(&self, table: u32, key: &[u8]) -> String {
+        let in_bytes = || format!("the record {} of table {}", quote(key), TableName(table));
+        self.passage.source().show_record(table, key).unwrap_or_else(in_bytes)
     }
 
     /// Returns the fuel that was used since the last call.
@@ -100,10 +127,26 @@ impl Direction {
 
     /// Converts changes with one call. Its writes are the current command of `txn`.
     pub(crate) fn convert(&mut self, txn: &mut Transaction, changes: &[Change]) -> Result<Result<(), String>, Halt> {
-        let converted = self.converter.convert(txn, &self.conversion, changes)?;
-        self.fuel += self.converter.fuel_spent();
-        self.is_stuck |= changes.len() == 1 && self.converter.is_out_of_fuel();
+        let Some(converter) = &mut self.converter else {
+            self.fuel += automatic::fuel(changes);
+            let converted = automatic::convert(txn, self.generation, &self.passage, changes)?;
+            return Ok(converted.inspect_err(|_| txn.rollback_command()));
+        };
+        let converted = converter.convert(txn, &self.conversion, changes)?;
+        self.fuel += converter.fuel_spent();
+        self.is_stuck |= changes.len() == 1 && converter.is_out_of_fuel();
+        if self.range.is_some() && !self.has_kept_to_range(txn)? {
+            txn.rollback_command();
+            return Ok(Err("the conversion of an extension may only put and remove records of its own tables".into()));
+        }
         Ok(converted)
+    }
+
+    /// Whether the current command has left alone what both sides share.
+    fn has_kept_to_range(&self, txn: &Transaction) -> Result<bool, Halt> {
+        let map = TableMap::load(self.generation, |table, key| txn.get(table, key))?;
+        let mut numbers = txn.command_writes().filter_map(|(table, ..)| map.number(table));
+        Ok(!TableMap::is_changed(txn, self.generation) && numbers.all(|number| is_within(self.range, number)))
     }
 
     /// Converts changes with up to `calls_max` calls, and keeps the writes of each after `on_writes`
@@ -138,14 +181,16 @@ impl Direction {
     }
 
     /// Converts changes, and returns what that has changed in the converted tables, or the error.
+    /// Changes of tables that both sides share are returned as they are.
     pub(crate) fn effect(
         &mut self,
         txn: &mut Transaction,
         changes: &[Change],
     ) -> Result<Result<Vec<Change>, String>, Halt> {
-        let mut changes = changes.to_vec();
+        let (mut changes, shared): (Vec<Change>, Vec<Change>) =
+            changes.iter().cloned().partition(|change| is_within(self.range, change.table.number()));
         removals_first(&mut changes);
-        let mut effect = self.new_effect();
+        let mut effect = Effect { changes: Some(shared), ..self.new_effect() };
         let converted = self.convert_all(txn, &changes, CHECK_CALLS_MAX, |txn| effect.add(txn))?;
         Ok(converted.and_then(|()| effect.into_changes().ok_or(Unconverted::TooMany)).map_err(Unconverted::into_text))
     }
@@ -154,6 +199,32 @@ impl Direction {
     pub(crate) fn new_effect(&self) -> Effect {
         Effect { generation: self.generation, changes: Some(Vec::new()), bytes: 0 }
     }
+}
+
+/// What a direction does with the described tables. Returns `None` if a component is missing.
+fn passage(
+    components: &ComponentStore,
+    change: &EngineChange,
+    tables: &ChangeTables,
+    is_back: bool,
+) -> Option<Passage> {
+    let [old, new] = [&tables.old, &tables.new].map(|text| described::parse(text));
+    let old_engine = components.load(&change.from.engine.digest)?;
+    let engines: [&Description; 2] = [&new, old_engine.tables()];
+    let route = |source: &ChangeSide, target: &ChangeSide| match tables.is_automatic {
+        true => Route::Automatic,
+        false => described::route(&source.conversion_to(target), engines),
+    };
+    let forward = route(&change.from, &change.to);
+    Some(match is_back {
+        true => Passage::back(&old, &new, &route(&change.to, &change.from), &forward),
+        false => Passage::forward(&old, &new, &forward),
+    })
+}
+
+/// Whether a conversion that covers only the extension with this range, if any, covers a table.
+pub(crate) fn is_within(range: Option<u32>, table: u32) -> bool {
+    range.is_none_or(|first| first_of(table) == first)
 }
 
 /// Collects what several calls of a conversion change.
@@ -168,7 +239,7 @@ impl Effect {
     /// Adds the writes of the current command.
     pub(crate) fn add(&mut self, txn: &Transaction) -> Result<(), Halt> {
         self.bytes += txn.command_bytes();
-        let more = changes_of_command(txn, self.generation, |_, _| true)?.filter(|_| self.bytes <= MIRROR_BYTES_MAX);
+        let more = changes_of_command(txn, self.generation, |_, _, _| true)?.filter(|_| self.bytes <= MIRROR_BYTES_MAX);
         match (&mut self.changes, more) {
             (Some(changes), Some(more)) => changes.extend(more),
             (Some(_) | None, _) => self.changes = None,
@@ -183,28 +254,27 @@ impl Effect {
 }
 
 /// What the current command has changed among the wanted records of a generation; `None` if that is
-/// too large, or if it has cleared or swapped tables. `is_wanted` gets the stored table.
+/// too large, or if it has cleared or swapped tables. `is_wanted` gets the stored table, the number
+/// that the engine knows, and the key.
 pub(crate) fn changes_of_command(
     txn: &Transaction,
     generation: u32,
-    is_wanted: impl Fn(Table, &[u8]) -> bool,
+    is_wanted: impl Fn(Table, u32, &[u8]) -> bool,
 ) -> Result<Option<Vec<Change>>, Halt> {
     if TableMap::is_changed(txn, generation) {
         return Ok(None);
     }
     let map = TableMap::load(generation, |table, key| txn.get(table, key))?;
-    let is_wanted = |table: Table, key: &[u8]| {
-        table.generation() == generation && map.number(table).is_some() && is_wanted(table, key)
-    };
+    let is_wanted = |table: Table, key: &[u8]| map.number(table).is_some_and(|number| is_wanted(table, number, key));
     let mut changes = txn.command_changes(is_wanted, MIRROR_BYTES_MAX)?;
-    changes.iter_mut().for_each(|changes| renumber(changes, &map));
+    changes.iter_mut().for_each(|changes| renumber(changes, &map, generation));
     Ok(changes)
 }
 
 /// Replaces the places of tables by the numbers that their engine knows.
-pub(crate) fn renumber(changes: &mut [Change], map: &TableMap) {
+pub(crate) fn renumber(changes: &mut [Change], map: &TableMap, generation: u32) {
     for Change { table, .. } in changes {
-        *table = Table::engine(table.generation(), map.number(*table).unwrap_or(table.number()));
+        *table = Table::engine(generation, map.number(*table).unwrap_or(table.number()));
     }
 }
 

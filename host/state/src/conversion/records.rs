@@ -1,5 +1,6 @@
 //! Reads all records of an engine from a view.
 
+use super::is_within;
 use crate::component_store::ComponentStore;
 use outboard_sandbox::{Applier, TableMap};
 use outboard_store::{Change, StoreError, Table, Transaction, View};
@@ -18,11 +19,16 @@ const OPEN_TABLES_MAX: usize = 32;
 
 /// The records of [`of`] in any order, in which those with the same key usually follow each other.
 /// Merging the pieces of a record is several times faster if they arrive together.
-pub(super) fn by_key(components: &ComponentStore, side: &ChangeSide, view: Arc<dyn View>) -> Result<Records, String> {
+pub(super) fn by_key(
+    components: &ComponentStore,
+    side: &ChangeSide,
+    range: Option<u32>,
+    view: Arc<dyn View>,
+) -> Result<Records, String> {
     if side.engine.publishes.is_some() {
-        return of(components, side, view);
+        return of(components, side, range, view);
     }
-    let mut tables = stored(view, side.generation).map_err(|error| error.to_string())?;
+    let mut tables = stored(view, side.generation, range).map_err(|error| error.to_string())?;
     let mut open: Vec<Peekable<Records>> = Vec::new();
     Ok(Box::new(std::iter::from_fn(move || {
         open.retain_mut(|table| table.peek().is_some());
@@ -37,10 +43,15 @@ pub(super) fn by_key(components: &ComponentStore, side: &ChangeSide, view: Arc<d
 }
 
 /// The records that an engine publishes or, if it does not, those of its tables, in the order of
-/// their tables and keys.
-pub(super) fn of(components: &ComponentStore, side: &ChangeSide, view: Arc<dyn View>) -> Result<Records, String> {
+/// their tables and keys. With a `range`, only those of that extension.
+pub(super) fn of(
+    components: &ComponentStore,
+    side: &ChangeSide,
+    range: Option<u32>,
+    view: Arc<dyn View>,
+) -> Result<Records, String> {
     if side.engine.publishes.is_none() {
-        return Ok(Box::new(stored(view, side.generation).map_err(|error| error.to_string())?.flatten()));
+        return Ok(Box::new(stored(view, side.generation, range).map_err(|error| error.to_string())?.flatten()));
     }
     let title = engine_title(&side.engine);
     let component = components.load(&side.engine.digest).ok_or_else(|| format!("this node lacks {title}"))?;
@@ -64,16 +75,20 @@ pub(super) fn of(components: &ComponentStore, side: &ChangeSide, view: Arc<dyn V
 }
 
 /// The records of each table that has any.
-fn stored(view: Arc<dyn View>, generation: u32) -> Result<impl Iterator<Item = Records>, StoreError> {
+fn stored(
+    view: Arc<dyn View>,
+    generation: u32,
+    only: Option<u32>,
+) -> Result<impl Iterator<Item = Records>, StoreError> {
     let map = TableMap::of(&*view, generation)?;
     // A table that was cleared or swapped is not stored in the order of its number.
     let mut numbers = BTreeSet::new();
-    for mut range in map.record_ranges() {
+    for mut range in map.record_ranges(only) {
         while !range.is_empty()
             && let Some(first) = view.clone().records_between((range.start, b""), range.end).next()
         {
             let (table, ..) = first?;
-            numbers.extend(map.number(table));
+            numbers.extend(map.number(table).filter(|number| is_within(only, *number)));
             range.start = Table(table.0 + 1);
         }
     }

@@ -100,8 +100,9 @@ pub(crate) fn before_one_way_switch(old: &[Change], forward: &mut Direction) -> 
 }
 
 /// The records of the new engine must exist again after a conversion back and forward. Their values
-/// may differ, because fields that only the new layout has are lost. But then a second conversion
-/// back must change nothing more, as it would if it swapped two fields.
+/// may differ, because fields that only the new layout has are lost, but not in a field that both
+/// describe. And a second conversion back must change nothing more, as it would if it swapped two
+/// fields.
 pub(crate) fn after_switch(
     txn: &mut Transaction,
     Mirrored { active: new, standby: old }: Mirrored<'_>,
@@ -115,13 +116,19 @@ pub(crate) fn after_switch(
         Err(error) => return blame(&mut trip, new, &error),
     };
     let (mut found, mut changed) = (Found::default(), None);
-    for (place @ (table, _), values) in paired(new, &again) {
+    for (place @ (table, key), values) in paired(new, &again) {
         match values {
             _ if trip.there.exceptions.is_dropped(table) || trip.is_stuck() => {}
             (Some(value), None) if !matches!(trip.alone(place, value)?, Ok(Some(_))) => {
                 found.extend(trip.judge(place, Some(value), None)?.map(|loss| counted(new, place, loss)));
             }
-            (Some(value), Some(returned)) if value != returned => _ = changed.get_or_insert(place),
+            (Some(value), Some(returned)) if value != returned => {
+                let field = trip.there.passage.changed_field(table, key, [value, returned]);
+                match field.filter(|_| !trip.there.exceptions.gives_up(table)) {
+                    Some(how) => found.push(counted(new, place, Loss::of(LossKind::Changed, key, Some(&how)))),
+                    None => _ = changed.get_or_insert(place),
+                }
+            }
             _ => {}
         }
     }
@@ -135,6 +142,15 @@ pub(crate) fn after_switch(
         }
     }
     Ok(found)
+}
+
+/// The writes and removals that the old engine would not find or would misread, by the descriptions.
+pub(crate) fn misplaced(new: &[Change], back: &Direction) -> Found {
+    let lost = new.iter().filter_map(|Change { table, key, .. }| {
+        let loss = Loss::of(LossKind::Missing, key, Some(back.passage.loss(table.number())?));
+        Some(counted(new, (table.number(), key), loss))
+    });
+    lost.collect()
 }
 
 /// What the conversion of `source` would have changed instead of `made`, or its error.

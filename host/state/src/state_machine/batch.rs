@@ -12,6 +12,7 @@ use outboard_wire::access::{EnrolRejection, Enrolled};
 use outboard_wire::changes::{Change, Effect, KeyEvent};
 use outboard_wire::client::Response;
 use outboard_wire::command::{EngineRecord, Layout};
+use outboard_wire::key_stats::KeyStats;
 use outboard_wire::limits::ENTRY_FUEL_MAX;
 use outboard_wire::status::StateHash;
 use std::borrow::Cow;
@@ -76,6 +77,7 @@ pub(super) struct Batch {
     pub(super) refused: Vec<Refused>,
     /// The replies for which somebody waits on this node. They are left after the commit.
     pub(super) awaited: Vec<(AwaitedReply, Response)>,
+    pub(super) key_stats: KeyStats,
     pub(super) control_changed: bool,
     pub(super) has_stepped_back: bool,
     pub(super) missing_engine: Option<EngineRecord>,
@@ -107,6 +109,7 @@ impl Batch {
             deferred: Vec::new(),
             refused: Vec::new(),
             awaited: Vec::new(),
+            key_stats: KeyStats::default(),
             control_changed: false,
             has_stepped_back: false,
             missing_engine: None,
@@ -201,12 +204,14 @@ pub(super) fn chained(response: &Response) -> Cow<'_, [u8]> {
         | Response::Engines(_)
         | Response::EngineChanges(_)
         | Response::EngineCommands(_)
+        | Response::EngineLogs(_)
         | Response::Transferred { .. }
         | Response::Members(_)
         | Response::AccessLists(_)
         | Response::Forbidden(_)
         | Response::Changes(_)
         | Response::Turn(_)
+        | Response::HousekeepingFaults(_)
         | Response::Reports(_)
         | Response::Limits(_)
         | Response::ChangesGone { .. }

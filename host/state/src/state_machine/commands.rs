@@ -12,13 +12,13 @@ use crate::halt::Halt;
 use crate::reuse::emptied;
 use bytes::Bytes;
 use outboard_raft::{Entry, Payload, SplitMix64};
-use outboard_sandbox::{Call, Done, Moment, TransactionOutcome};
+use outboard_sandbox::{Applier, Call, Done, Moment, TransactionOutcome};
 use outboard_store::PREFETCHED_KEYS_MAX;
 use outboard_wire::Blob;
 use outboard_wire::changes::{Change, Effect};
 use outboard_wire::client::{Response, in_transaction};
-use outboard_wire::command::{CONTEXT_LEVEL, Owner, RequestId, TimestampedCommand};
-use outboard_wire::context::{Context, has_context, words};
+use outboard_wire::command::{CONTEXT_LEVEL, Owner, RequestId, SENDER_LEVEL, TimestampedCommand};
+use outboard_wire::context::{Context, PATTERNS_UNCHECKED, RULES_UNCHECKED, has_context, sender, words};
 use outboard_wire::entry_limits::Limit;
 use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_COMMANDS_MAX};
 use std::collections::VecDeque;
@@ -46,6 +46,9 @@ impl StateMachine {
     fn single_command(&mut self, at: Moment, command: &[&[u8]], batch: &mut Batch) -> Result<Decided, Halt> {
         if has_context(command) && !self.has_contexts() {
             return Ok(unknown_command());
+        }
+        if let Some(rejected) = self.reject_sender(command) {
+            return Ok(rejected);
         }
         if self.is_message(command) {
             self.command_costs.record(command, 0);
@@ -147,6 +150,9 @@ impl StateMachine {
         if !self.has_contexts() && commands.iter().any(|command| has_context(command)) {
             return Ok(unknown_command());
         }
+        if let Some(rejected) = commands.iter().find_map(|command| self.reject_sender(command)) {
+            return Ok(rejected);
+        }
         let call = |(place, command)| {
             // Each command has its own random seed. The first has the same as a single command.
             let seed = if place == 0 { at.seed } else { SplitMix64::mix(at.seed ^ place as u64) };
@@ -221,6 +227,24 @@ impl StateMachine {
     fn has_contexts(&self) -> bool {
         self.applied_state.format_level >= CONTEXT_LEVEL
             || self.applier.as_ref().is_some_and(|applier| applier.component().manifest().has_context)
+    }
+
+    /// Rejects a command whose sender has limits that the engine does not check. Before format
+    /// level 5 it rejects all senders: released programs take such a word for an unknown command.
+    #[inline]
+    fn reject_sender(&self, command: &[&[u8]]) -> Option<Decided> {
+        let sender = sender(command)?;
+        let component = self.applier.as_ref().map(Applier::component);
+        let error = if sender.patterns.is_some() && !component.is_some_and(|it| it.checks_patterns()) {
+            PATTERNS_UNCHECKED
+        } else if sender.rules.is_some() && !component.is_some_and(|it| it.checks_rules()) {
+            RULES_UNCHECKED
+        } else if self.applied_state.format_level < SENDER_LEVEL {
+            "ERR unknown command: a caller needs format level 5"
+        } else {
+            return None;
+        };
+        Some((outcome::REJECTED, Response::Rejected(error.to_owned())))
     }
 
     /// Whether this is a message for subscribers, which changes no data.

@@ -6,17 +6,19 @@ use super::{Published, StateMachine};
 use crate::control::origin;
 use crate::halt::Halt;
 use outboard_raft::{Index, NodeId};
+use outboard_sandbox::TableMap;
 use outboard_store::{Batch, RecordIter, StoreError};
 use outboard_wire::command::CONTENT_CHECK_LEVEL;
 
 impl Published {
     /// The records of the active engine, without those of tables that it has cleared.
     pub fn engine_records(&self) -> Result<RecordIter, StoreError> {
-        let ranges = used_tables(&*self.view, &[self.state.generation])?.into_iter();
+        let map = TableMap::of(&*self.view, self.state.generation)?;
+        let ranges = map.data_ranges().into_iter();
         // The iterators are created now, so that they do not keep the view.
         let records: Vec<_> =
             ranges.map(|used| self.view.clone().records_between((used.start, b""), used.end)).collect();
-        Ok(Box::new(records.into_iter().flatten()))
+        Ok(Box::new(records.into_iter().flatten().chain(map.own_records(&*self.view)?.into_iter().map(Ok))))
     }
 
     /// All records that belong into a snapshot that the node `sender` sends.

@@ -11,6 +11,7 @@ use outboard_wire::Blob;
 use outboard_wire::changes::{Change, Effect, KeyEvent};
 use outboard_wire::command::Owner;
 use outboard_wire::context::Context;
+use outboard_wire::housekeeping;
 
 /// The command with which an engine tells when watched keys expire.
 const WATCH_COMMAND: &[u8] = b"HOUSEKEEPING-WATCH";
@@ -75,6 +76,7 @@ impl StateMachine {
     /// written is also assumed to have changed the keys among its arguments; if it has none and has
     /// reported none, any key. `number` counts the commands that the engine has run for the entry.
     pub(super) fn on_done(&mut self, at: Moment, (number, command): (usize, &[&[u8]]), done: &Done, batch: &mut Batch) {
+        batch.key_stats.add(done.effects.stats);
         if !done.wrote && done.effects.is_empty() {
             return;
         }
@@ -82,8 +84,11 @@ impl StateMachine {
         let (Context { database, .. }, words) = Context::split(command);
         let applier = self.applier.as_ref().expect("an engine ran the command");
         let (component, spec) = (applier.component(), applier.spec_of(number));
-        let name = spec.map_or(&b""[..], |spec| spec.name.as_bytes());
+        let unlisted = || component.leader_command(words).map_or("", |_| housekeeping::RUN);
+        let name = spec.map_or_else(unlisted, |spec| spec.name.as_str()).as_bytes();
         let watchers = &mut self.watchers;
+        // The database whose keys the last change has listed as flushed.
+        let mut flushed = None;
         let mut announce = |effect: Effect<Blob<'_>>, batch: &mut Batch| {
             match &effect {
                 _ if watchers.is_idle() => {}
@@ -99,6 +104,10 @@ impl StateMachine {
                     }
                 }
                 Effect::Message { .. } => {}
+            }
+            let listed = std::mem::replace(&mut flushed, effect.flushed_database());
+            if matches!(effect, Effect::Database(database) if listed == Some(database)) {
+                return;
             }
             batch.add_change(Change { index: at.index, time_ms: at.time_ms, command: Blob(name), effect });
         };

@@ -19,8 +19,9 @@ use super::StateMachine;
 use super::batch::Batch;
 use super::garbage::FIRST_GARBAGE;
 use crate::component_store::ComponentStore;
-use crate::control::{ActiveEngine, Chain, UpgradeStep};
+use crate::control::{ActiveEngine, Chain, DISK_IS_FULL, UpgradeStep};
 use crate::conversion::Direction;
+use crate::described;
 use crate::halt::Halt;
 use outboard_sandbox::{Applier, Component, Moment};
 use outboard_store::Transaction;
@@ -29,6 +30,7 @@ use outboard_wire::command::{ENTRY_LIMITS_LEVEL, EngineRecord, Upgrade};
 use outboard_wire::conversion_check::{Census, Loss, Losses, TableName};
 use outboard_wire::engine_change::{ChangeEnd, ChangeSide, CopyProgress, EngineChange, LogMoment};
 use outboard_wire::limits::{CHECKED_TABLES_MAX, CONVERT_RECORDS_MAX};
+use outboard_wire::table_change::ChangeTables;
 use std::sync::Arc;
 
 /// What a node needs for the standby engine of a change.
@@ -38,9 +40,17 @@ pub(super) struct Standby {
     pub(super) mirror: Option<Direction>,
     /// Converts its records for the active engine, once a check has needed that.
     reverse: Option<Direction>,
+    /// What the conversion covers, if it is described.
+    tables: Option<ChangeTables>,
 }
 
 impl Standby {
+    /// Whether the records of both engines differ, although they may have the same layout.
+    pub(super) fn converts(&self, EngineChange { from, to, .. }: &EngineChange) -> bool {
+        from.engine.published_layout() != to.engine.published_layout()
+            || self.tables.as_ref().is_some_and(|tables| tables.is_automatic)
+    }
+
     /// The conversion into the tables of the standby engine, and the opposite one if there is one
     /// whose result can be compared record by record. `None` if both engines use the same tables.
     pub(super) fn directions(
@@ -51,7 +61,7 @@ impl Standby {
         let mirror = self.mirror.as_mut()?;
         if self.reverse.is_none() && [&change.from, &change.to].iter().all(|side| side.engine.publishes.is_none()) {
             // Entries are applied only while both components are in memory.
-            self.reverse = Direction::load(components, change, change.standby(), change.active());
+            self.reverse = Direction::load(components, change, self.tables.as_ref(), change.standby(), change.active());
         }
         Some((mirror, self.reverse.as_mut()))
     }
@@ -73,7 +83,13 @@ impl StateMachine {
         let current = self.control.changes.current().filter(|change| change.switched.is_none());
         let mut change = match current {
             Some(change) => EngineChange::clone(change),
-            None => self.change_in_place(moment, to),
+            None => match self.plan_tables(&to, false, txn)? {
+                Ok((plan, tables)) if tables.is_automatic && plan.findings.is_empty() => {
+                    return self.begin_change(at, upgrade, txn);
+                }
+                // The check before the switch finds what is wrong.
+                Ok(_) | Err(_) => self.change_in_place(moment, to),
+            },
         };
         if self.applied_state.format_level < 2 {
             // At that level, a change was not recorded, the engine was not opened first, and the
@@ -87,12 +103,12 @@ impl StateMachine {
             let to = change.to.engine;
             return Ok(Response::Upgraded(Box::new(Upgraded { from, to, index: at.index, pause_us: 0 })));
         }
-        let opened = match self.control.changes.checks(change.id).and_then(|checks| checks.switch.refusal()) {
-            Some(losses) => Err(format!("the switch would lose data: {losses}")),
-            None => self.open_engine(&change.to, txn)?,
+        let opened = match self.check_switch(&change, txn)? {
+            Ok(plan) => self.open_engine(&change.to, txn)?.map(|applier| (plan, applier)),
+            Err(reason) => Err(reason),
         };
-        let applier = match opened {
-            Ok(applier) => applier,
+        let (plan, applier) = match opened {
+            Ok(opened) => opened,
             Err(reason) => {
                 // Without an end, every write would be converted for an engine that cannot run.
                 if self.control.changes.current().is_some_and(|current| current.id == change.id) {
@@ -103,7 +119,9 @@ impl StateMachine {
         };
         self.keep_new_engine(moment, "another engine has replaced it", txn)?;
         change.switched = Some(moment);
-        change.no_way_back = why_irreversible(&change);
+        let is_automatic = self.control.changes.tables(change.id).is_some_and(|tables| tables.is_automatic);
+        change.no_way_back = why_irreversible(&change, is_automatic);
+        self.keep_tables(&change, &plan, txn)?;
         self.activate(&change.to, moment, applier);
         self.save_change(change.clone(), txn)?;
         let pause_us = (self.stopwatch)().saturating_sub(began_us);
@@ -114,8 +132,8 @@ impl StateMachine {
         Ok(Response::Upgraded(Box::new(upgraded)))
     }
 
-    /// Begins a change: converts the tables if the new engine has another layout, and lets the
-    /// nodes try it.
+    /// Begins a change: converts the tables if the new engine has another layout or other types of
+    /// rows, and lets the nodes try it.
     pub(super) fn begin_change(
         &mut self,
         at: Moment,
@@ -131,29 +149,32 @@ impl StateMachine {
             return Ok(self.current_change());
         }
         let moment = LogMoment { index: at.index, time_ms: at.time_ms };
+        let converts = step != UpgradeStep::Switch;
+        let tables = match self.plan_tables(&to, converts, txn)? {
+            Ok((_, tables)) => ChangeTables { change: at.index, ..tables },
+            Err(reason) => return Ok(Response::UpgradeRefused(reason)),
+        };
+        if tables.is_automatic && !self.applied_state.full_disks.is_empty() {
+            return Ok(Response::UpgradeRefused(DISK_IS_FULL.into()));
+        }
         self.keep_new_engine(moment, "another engine replaces it", txn)?;
-        if step == UpgradeStep::Switch {
-            let change = self.change_in_place(moment, to);
+        let mut change = self.change_in_place(moment, to);
+        if !converts && !tables.is_automatic {
             self.save_change(change, txn)?;
             return Ok(self.current_change());
         }
-        let generation = self.control.changes.new_generation(txn)?;
-        let from = self.active_side();
-        let mut layouts = to.layouts_after_conversion(&from.layouts);
-        if self.applied_state.format_level >= ENTRY_LIMITS_LEVEL {
-            // The conversion of an extension copies the records of its base.
-            layouts.extend(from.layouts.iter().filter(|layout| layout.is_later_than(&to.layout)).cloned());
+        change.to.generation = self.begin_tables(tables, txn)?;
+        change.copy = Some(CopyProgress { last: None, records: 0, slice: CONVERT_RECORDS_MAX, is_complete: false });
+        if converts {
+            change.from = self.active_side();
+            let (old, new) = (&change.from.layouts, &change.to.engine);
+            let mut layouts = new.layouts_after_conversion(old);
+            if self.applied_state.format_level >= ENTRY_LIMITS_LEVEL {
+                // The conversion of an extension keeps the records of its base.
+                layouts.extend(old.iter().filter(|layout| layout.is_later_than(&new.layout)).cloned());
+            }
+            change.to.layouts = layouts;
         }
-        let change = EngineChange {
-            id: at.index,
-            began_ms: at.time_ms,
-            from,
-            to: ChangeSide { engine: to, layouts, generation },
-            copy: Some(CopyProgress { last: None, records: 0, slice: CONVERT_RECORDS_MAX, is_complete: false }),
-            switched: None,
-            no_way_back: None,
-            ended: None,
-        };
         tracing::info!(to = %change.to.engine.digest, index = at.index, "converting the tables for a new engine");
         self.save_change(change, txn)?;
         Ok(self.current_change())
@@ -231,7 +252,7 @@ impl StateMachine {
             None => {}
             Some(_) if keeps_new => {}
             Some(_) => {
-                if let Some(why) = change.no_way_back.clone().or_else(|| self.control.changes.rollback_refusal()) {
+                if let Some(why) = change.no_way_back.clone().or_else(|| self.rollback_refusal(id)) {
                     let title = engine_title(&change.from.engine);
                     return Ok(Response::UpgradeRefused(format!("the cluster cannot return to {title}: {why}")));
                 }
@@ -253,6 +274,14 @@ impl StateMachine {
         let ended = Some(ChangeEnd { at: moment, keeps_new, reason });
         self.save_change(EngineChange { ended, ..EngineChange::clone(&change) }, txn)?;
         Ok(response)
+    }
+
+    /// The records that a return to the old engine would lose, as a text.
+    fn rollback_refusal(&self, change: u64) -> Option<String> {
+        let tables =
+            self.control.changes.tables(change).map(|tables| described::parse(&tables.new)).unwrap_or_default();
+        let losses = &self.control.changes.checks(change)?.rollback;
+        losses.refusal_with(|table, loss| described::describe_loss(&tables, table, loss))
     }
 
     /// The new engine of a change before the switch, if its tables are complete.
@@ -365,8 +394,10 @@ impl StateMachine {
             return true;
         }
         let Some(component) = self.component_store.load(&change.standby().engine.digest) else { return false };
+        let tables = self.control.changes.tables(change.id).cloned();
         if let Some(copy) = change.copy.as_ref().filter(|copy| !copy.is_complete)
             && change.from.engine.publishes.is_none()
+            && tables.as_ref().is_none_or(|tables| tables.range.is_none())
         {
             // Most converted records have become one record.
             let total = self.store.records_estimate().saturating_sub(copy.records);
@@ -374,13 +405,13 @@ impl StateMachine {
         }
         let mut mirror = None;
         if !change.shares_tables() {
-            mirror = Direction::load(&self.component_store, change, change.active(), change.standby());
+            mirror = Direction::load(&self.component_store, change, tables.as_ref(), change.active(), change.standby());
             if mirror.is_none() {
                 return false;
             }
         }
         self.component_store.sandbox().prepare(&component);
-        self.standby = Some(Standby { component, mirror, reverse: None });
+        self.standby = Some(Standby { component, mirror, reverse: None, tables });
         true
     }
 
@@ -393,10 +424,10 @@ impl StateMachine {
 }
 
 /// Why the cluster will not be able to return to the old engine after the switch.
-fn why_irreversible(change: &EngineChange) -> Option<String> {
+fn why_irreversible(change: &EngineChange, is_automatic: bool) -> Option<String> {
     let from = &change.from.engine;
     let to = &change.to.engine;
-    if change.shares_tables() {
+    if change.shares_tables() || is_automatic {
         let reads = from.can_use(&to.layout);
         return (!reads).then(|| format!("it cannot read records with the layout {}", to.layout));
     }

@@ -85,6 +85,7 @@ impl StateMachine {
             | Command::SessionClose { .. }
             | Command::Access(_)
             | Command::FullDisks { .. }
+            | Command::Subscribers { .. }
             | Command::FormatLevel(_)
             | Command::CheckContent { .. }
             | Command::EngineConvertStep { .. }
@@ -140,6 +141,7 @@ impl StateMachine {
             deferred: Vec::new(),
             refused: Vec::new(),
             awaited_bytes: None,
+            key_stats: Default::default(),
         })
     }
 }

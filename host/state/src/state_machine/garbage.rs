@@ -4,7 +4,7 @@
 use super::StateMachine;
 use crate::halt::Halt;
 use bytes::Bytes;
-use outboard_sandbox::TableMap;
+use outboard_sandbox::{TableMap, merged};
 use outboard_store::{Batch, StoreError, Table, View};
 use outboard_wire::limits::CONVERT_BYTES_MAX;
 use std::ops::Range;
@@ -20,7 +20,8 @@ pub(super) fn used_tables(view: &dyn View, generations: &[u32]) -> Result<Vec<Ra
     for generation in generations {
         used.extend(TableMap::of(view, *generation)?.ranges());
     }
-    Ok(used)
+    // A generation can share tables with another one.
+    Ok(merged(used))
 }
 
 /// Whether a table is in one of these ascending ranges.

@@ -6,7 +6,9 @@ use super::batch::Batch;
 use super::garbage::FIRST_GARBAGE;
 use crate::control::Chain;
 use crate::conversion::writes::{self, Mirrored};
-use crate::conversion::{MIRROR_CALLS_MAX, Unconverted, changes_of_command, combined, removals_first, renumber};
+use crate::conversion::{
+    Direction, MIRROR_CALLS_MAX, Unconverted, changes_of_command, combined, is_within, removals_first, renumber,
+};
 use crate::halt::Halt;
 use bytes::Bytes;
 use outboard_sandbox::{Applier, Moment, TableMap};
@@ -49,7 +51,7 @@ impl StateMachine {
                 }
             }
         } else {
-            next_records(&batch.txn, change.from.generation, &map, copy)?
+            next_records(&batch.txn, &map, mirror.range, copy)?
         };
         if records.is_empty() {
             match &copy.last {
@@ -62,7 +64,7 @@ impl StateMachine {
         }
         let last = records.last().map(|last| (last.table.number(), last.key.clone()));
         if !is_published {
-            renumber(&mut records, &map);
+            renumber(&mut records, &map, change.from.generation);
         }
         let converted = mirror.convert(&mut batch.txn, &records)?;
         batch.fuel += mirror.take_fuel();
@@ -73,7 +75,7 @@ impl StateMachine {
                 copy.slice = (copy.slice * 2).min(CONVERT_RECORDS_MAX);
             }
             (Err(reason), [record]) => {
-                let reason = name_record(record, &reason);
+                let reason = unconvertible(mirror, record, &reason);
                 return self.end_change(at, id, false, reason, &mut batch.txn);
             }
             // The step has no effect except that the next one converts fewer records.
@@ -123,8 +125,8 @@ impl StateMachine {
     /// they are too large. `reported` are those that the active engine has reported, if it
     /// publishes its records.
     fn changes_to_mirror(&self, txn: &Transaction, reported: Option<Vec<Change>>) -> Result<Option<Vec<Change>>, Halt> {
-        let has_mirror = self.standby.as_ref().is_some_and(|standby| standby.mirror.is_some());
-        let Some(change) = self.control.changes.current().filter(|_| has_mirror) else { return Ok(Some(Vec::new())) };
+        let mirror = self.standby.as_ref().and_then(|standby| standby.mirror.as_ref());
+        let Some((change, mirror)) = self.control.changes.current().zip(mirror) else { return Ok(Some(Vec::new())) };
         let uncopied = change.copy.as_ref().filter(|copy| !copy.is_complete).map(|copy| &copy.last);
         let is_copied = |table: Table, key: &[u8]| match uncopied {
             None => true,
@@ -134,18 +136,20 @@ impl StateMachine {
             let wanted = |change: &Change| is_copied(change.table, &change.key);
             return Ok(reported.map(|reported| combined(reported.into_iter().filter(wanted))));
         }
-        changes_of_command(txn, change.active().generation, is_copied)
+        changes_of_command(txn, change.active().generation, |table, number, key| {
+            is_within(mirror.range, number) && is_copied(table, key)
+        })
     }
 
     /// Converts changes for the standby engine, and records what a switch to it would lose. The
     /// inner error says which change cannot be converted.
     fn mirror(&mut self, changes: &[Change], chain: &mut Chain, batch: &mut Batch) -> Result<Result<(), String>, Halt> {
         let change = self.control.changes.current().cloned().expect("only a change has a mirror");
+        let standby = self.standby.as_mut().expect("there are changes to mirror");
         // If both engines describe their records in the same layout, the records stay as they are.
         let is_checked = self.applied_state.format_level >= CONVERSION_CHECK_LEVEL
             && change.is_copied()
-            && change.from.engine.published_layout() != change.to.engine.published_layout();
-        let standby = self.standby.as_mut().expect("there are changes to mirror");
+            && standby.converts(&change);
         let (mirror, reverse) = standby.directions(&self.component_store, &change).expect("the tables differ");
         let reverse = reverse.filter(|_| is_checked);
         // Only some nodes have run the trial, which also converts.
@@ -158,12 +162,12 @@ impl StateMachine {
         batch.fuel += mirror.take_fuel();
         match converted {
             Ok(()) => {}
-            Err(Unconverted::Change(at, error)) => return Ok(Err(name_record(&changes[at], &error))),
+            Err(Unconverted::Change(at, error)) => return Ok(Err(unconvertible(mirror, &changes[at], &error))),
             Err(too_many) => return Ok(Err(too_many.into_text())),
         }
         let is_rollback = change.switched.is_some();
         let mut is_stuck = false;
-        let found = match reverse.zip(effect) {
+        let mut found = match reverse.zip(effect) {
             Some((reverse, effect)) => {
                 reverse.take_stuck();
                 let Some(standby) = effect.into_changes() else { return Ok(Err(Unconverted::TooMany.into_text())) };
@@ -181,7 +185,14 @@ impl StateMachine {
         };
         batch.fuel += mirror.take_fuel();
         if is_stuck || mirror.take_stuck() {
-            return Ok(Err(name_record(&changes[0], "checking it has used up all fuel, as a loop without end does")));
+            return Ok(Err(unconvertible(
+                mirror,
+                &changes[0],
+                "checking it has used up all fuel, as a loop without end does",
+            )));
+        }
+        if is_rollback {
+            found.extend(writes::misplaced(changes, mirror));
         }
         if !found.is_empty() {
             self.control.changes.update_checks(change.id, &mut batch.txn, |checks| {
@@ -196,7 +207,13 @@ impl StateMachine {
 }
 
 /// The next records to convert, as changes. They are at most as many as the progress says.
-fn next_records(txn: &Transaction, generation: u32, map: &TableMap, copy: &CopyProgress) -> Result<Vec<Change>, Halt> {
+fn next_records(
+    txn: &Transaction,
+    map: &TableMap,
+    only: Option<u32>,
+    copy: &CopyProgress,
+) -> Result<Vec<Change>, Halt> {
+    let generation = map.home();
     let (number, key) = copy.last.as_ref().map_or((0, &b""[..]), |(number, key)| (*number, key));
     let start = Table::engine(generation, number);
     let end = match number {
@@ -207,7 +224,7 @@ fn next_records(txn: &Transaction, generation: u32, map: &TableMap, copy: &CopyP
     // limits.
     let last_bytes = txn.get(start, key)?.map_or(0, |value| size_of::<Table>() + key.len() + value.len());
     let is_new = |table: Table, found: &[u8]| copy.last.is_none() || (table, found) > (start, key);
-    for range in map.record_ranges().into_iter().filter(|range| range.end > start && range.start < end) {
+    for range in map.record_ranges(only).into_iter().filter(|range| range.end > start && range.start < end) {
         let from = if range.start > start { (range.start, &b""[..]) } else { (start, key) };
         let records =
             txn.records_between(from, end.min(range.end), copy.slice as usize + 1, last_bytes + CONVERT_BYTES_MAX)?;
@@ -221,7 +238,8 @@ fn next_records(txn: &Transaction, generation: u32, map: &TableMap, copy: &CopyP
     Ok(Vec::new())
 }
 
-fn name_record(change: &Change, reason: &str) -> String {
-    let key = &change.key[..change.key.len().min(64)];
-    format!("the record {} of table {} cannot be converted: {reason}", key.escape_ascii(), change.table.number())
+fn unconvertible(direction: &Direction, Change { table, key, .. }: &Change, reason: &str) -> String {
+    let in_bytes = || format!("the record {} of table {}", key[..key.len().min(64)].escape_ascii(), table.number());
+    let record = direction.passage.source().show_record(table.number(), key).unwrap_or_else(in_bytes);
+    format!("{record} cannot be converted: {reason}")
 }

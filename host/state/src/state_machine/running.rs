@@ -5,6 +5,7 @@ use super::StateMachine;
 use super::batch::Batch;
 use crate::admission::can_run;
 use crate::halt::Halt;
+use crate::housekeeping::Steps;
 use outboard_sandbox::{Applier, Call, Failure, TransactionOutcome};
 use outboard_wire::context::name;
 use outboard_wire::entry_limits::Limit;
@@ -23,8 +24,13 @@ impl StateMachine {
         let tried = if is_granted { None } else { self.try_new_engine(calls, batch) };
         let Some(applier) = &mut self.applier else { return Ok(None) };
         applier.set_limits(self.applied_state.allowance.limits_at(index));
+        let work = Steps::begin(calls, &mut batch.txn);
         let outcome = applier.transaction(&mut batch.txn, calls)?;
+        if let Some(work) = work {
+            self.housekeeping_steps.end((work, index), applier, &outcome, &mut batch.txn);
+        }
         batch.fuel += applier.fuel_spent();
+        let messages = applier.take_messages();
         let failed =
             if let TransactionOutcome::Failed(place, failure) = outcome { Some((place, failure)) } else { None };
         let is_deferred = failed.is_some_and(|(_, failure)| self.defers(failure));
@@ -42,6 +48,11 @@ impl StateMachine {
             self.conclude_trial(tried, calls, &outcome, &mut batch.txn);
         }
         let instead = failed.map(|failed| self.run_on_old_engine(calls, failed, batch)).transpose()?.flatten();
+        // A deferred write runs again in a later entry.
+        if !is_deferred || instead.is_some() {
+            let of_old_engine = instead.as_ref().and(self.applier.as_mut()).map(Applier::take_messages);
+            self.component_store.sandbox().engine_log().add_entry([messages].into_iter().chain(of_old_engine));
+        }
         Ok(Some(instead.unwrap_or(outcome)))
     }
 

@@ -6,6 +6,7 @@ mod engine_changes;
 mod full_disks;
 mod sessions;
 mod snapshots;
+mod subscribers;
 mod time_step;
 mod transactions;
 

@@ -6,11 +6,12 @@ use super::batch::Batch;
 use crate::admission::can_run;
 use crate::conversion::writes::differences;
 use crate::conversion::{Exceptions, changes_of_command, combined};
-use crate::trial::{Comparison, FreshRuns, Writes};
+use crate::trial::{Comparison, FreshRuns, Running, Writes};
 use outboard_sandbox::{Applier, Call, TransactionOutcome};
 use outboard_store::{Change, Transaction};
 use outboard_wire::command::Conversion;
 use outboard_wire::context::name;
+use outboard_wire::conversion_check::quote;
 use outboard_wire::engine_change::EngineChange;
 use std::sync::Arc;
 
@@ -27,6 +28,7 @@ pub(super) struct Tried {
     /// The outcome, or how the engine has failed.
     outcome: Result<TransactionOutcome, Comparison>,
     expected: Expected,
+    running: Running,
 }
 
 /// What the old engine should write if it agrees with the new one.
@@ -59,6 +61,7 @@ impl StateMachine {
             return None;
         }
         let change = self.control.changes.current()?.clone();
+        let running = self.trial.begin(first_name(calls));
         let limits = self.applied_state.allowance.limits_at(self.applied_state.position.index.0);
         let new_applier =
             || Applier::new(self.component_store.sandbox(), component.clone(), generation).with_limits(limits);
@@ -90,9 +93,9 @@ impl StateMachine {
             Ok(Attempt { outcome, stored, published }) => {
                 let records = if change.to.engine.publishes.is_some() { published } else { stored };
                 let expected = records.and_then(|records| self.expected(&change, records, &mut batch.txn));
-                Tried { change, outcome: Ok(outcome), expected: expected.unwrap_or(Expected::Unknown) }
+                Tried { change, outcome: Ok(outcome), expected: expected.unwrap_or(Expected::Unknown), running }
             }
-            Err(failure) => Tried { change, outcome: Err(failure), expected: Expected::Unknown },
+            Err(failure) => Tried { change, outcome: Err(failure), expected: Expected::Unknown, running },
         });
         self.trial_time.spend((self.stopwatch)().saturating_sub(began_us));
         tried
@@ -101,7 +104,7 @@ impl StateMachine {
     /// Translates what the new engine has written. The old layout is preferred, because it lacks
     /// the fields that only the new engine writes.
     fn expected(&mut self, change: &EngineChange, written: Vec<Change>, txn: &mut Transaction) -> Option<Expected> {
-        if change.from.engine.published_layout() == change.to.engine.published_layout() {
+        if !self.standby.as_ref()?.converts(change) {
             return Some(Expected::Changes(written));
         }
         // An engine that takes over the records of another layout rewrites them as it likes.
@@ -117,7 +120,7 @@ impl StateMachine {
     /// Compares what the new engine has done with what the active one has just done.
     pub(super) fn conclude_trial(
         &mut self,
-        Tried { change, outcome, expected }: Tried,
+        Tried { change, outcome, expected, running }: Tried,
         calls: &[Call<'_>],
         active: &TransactionOutcome,
         txn: &mut Transaction,
@@ -132,6 +135,7 @@ impl StateMachine {
             },
         };
         self.trial.record(change.id, first_name(calls), comparison);
+        drop(running);
         self.trial_time.spend((self.stopwatch)().saturating_sub(began_us));
     }
 
@@ -139,9 +143,10 @@ impl StateMachine {
         let EngineChange { from, to, .. } = change;
         let written = match from.engine.publishes {
             Some(_) => combined(self.applier.as_ref()?.reported()?.iter().cloned()),
-            None => changes_of_command(txn, from.generation, |_, _| true).ok()??,
+            None => changes_of_command(txn, from.generation, |_, _, _| true).ok()??,
         };
         let standby = self.standby.as_mut()?;
+        let is_in_old_tables = matches!(expected, Expected::Changes(_));
         let (written, expected, exceptions) = match expected {
             Expected::Unknown => return None,
             Expected::Error(error) => return Some(Writes::Differ(format!("they cannot be converted back: {error}"))),
@@ -159,7 +164,9 @@ impl StateMachine {
         };
         let first = differences(&written, &expected, &exceptions).next();
         Some(first.map_or(Writes::Same, |(table, key, _)| {
-            Writes::Differ(format!("the record {} of table {table}", outboard_wire::conversion_check::quote(&key)))
+            let old = standby.mirror.as_ref().filter(|_| is_in_old_tables).map(|forward| forward.passage.source());
+            let named = old.unwrap_or(standby.component.tables()).show_record(table.0, &key);
+            Writes::Differ(named.unwrap_or_else(|| format!("the record {} of table {table}", quote(&key))))
         }))
     }
 }
@@ -167,7 +174,7 @@ impl StateMachine {
 /// Runs commands and discards their writes. Returns `None` after a fault of this machine.
 fn attempt(applier: &mut Applier, generation: u32, txn: &mut Transaction, calls: &[Call<'_>]) -> Option<Attempt> {
     let outcome = applier.transaction(txn, calls).ok();
-    let stored = changes_of_command(txn, generation, |_, _| true).ok().flatten();
+    let stored = changes_of_command(txn, generation, |_, _, _| true).ok().flatten();
     let published = applier.take_reported().map(|reported| combined(reported.into_iter()));
     txn.rollback_command();
     applier.on_discarded();

@@ -24,6 +24,11 @@ use crate::{
 /// Suffix of an incomplete database.
 const UNFINISHED: &str = ".new";
 
+/// A directory among the databases that the store never enters, for those that were set aside.
+pub(crate) const ASIDE: &str = "damaged";
+/// The directory at the top of many file systems.
+const LOST_AND_FOUND: &str = "lost+found";
+
 /// Opens the directory, and creates an empty database if there is none.
 pub(crate) fn open(folder: &Path, options: &Options) -> Result<Opened, StoreError> {
     let contents = FolderContents::in_folder(folder)?;
@@ -45,6 +50,13 @@ pub(crate) fn open(folder: &Path, options: &Options) -> Result<Opened, StoreErro
 /// Whether the directory contains a complete database.
 pub(crate) fn has_database(folder: &Path) -> Result<bool, StoreError> {
     Ok(!FolderContents::in_folder(folder)?.numbers.is_empty())
+}
+
+/// The paths of all databases. The one that is the store comes last.
+pub(crate) fn databases(folder: &Path) -> Result<Vec<PathBuf>, StoreError> {
+    let FolderContents { mut numbers, unfinished } = FolderContents::in_folder(folder)?;
+    numbers.sort_unstable();
+    Ok(unfinished.into_iter().chain(numbers.iter().map(|number| folder.join(number.to_string()))).collect())
 }
 
 /// Opens the database with this number, unless its files are damaged.
@@ -140,6 +152,9 @@ impl FolderContents {
         let mut contents = FolderContents::default();
         for entry in entries {
             let name = entry.map_err(failed)?.file_name();
+            if name == ASIDE || name == LOST_AND_FOUND {
+                continue;
+            }
             let known = name.to_str().and_then(|name| match name.strip_suffix(UNFINISHED) {
                 Some(number) => parse_number(number).map(|_| contents.unfinished.push(folder.join(name))),
                 None => parse_number(name).map(|number| contents.numbers.push(number)),

@@ -10,6 +10,7 @@ use outboard_wire::command::{
 use outboard_wire::context::Context;
 use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, TableName};
 use outboard_wire::entry_limits::{EntryLimits, Limit, LimitChange};
+use outboard_wire::subscribers::{ListUpdate, Subject};
 use outboard_wire::{Blob, FORMAT_LEVEL};
 
 /// One entry per line: a name, a space, and the bytes in hexadecimal.
@@ -105,6 +106,11 @@ fn entries_are_stored_as_fixed_bytes() {
     check("resume", Command::Resume);
     let exceeded = Exceeded { limit: Limit::Writes, command: "SORT".into(), error: "ENGINE no".into() };
     check("refusal", Command::Refusal { id: Some(id), watcher: Some(5), owner: node(), exceeded });
+    let counts = vec![(Subject::Channel([7; 32]), 300), (Subject::Pattern("a*".into()), 0)];
+    let subscribers = |update| Command::Subscribers { node: 3, update };
+    check("subscribers-open", subscribers(ListUpdate::Open));
+    check("subscribers-counts", subscribers(ListUpdate::Counts { list: 300, sequence: 5, counts }));
+    check("subscribers-close", subscribers(ListUpdate::Close));
 }
 
 #[test]

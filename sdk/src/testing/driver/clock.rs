@@ -1,4 +1,4 @@
-//! The passing of time in a test: waiting clients time out, and the engine's housekeeping runs.
+//! The passing of time in a test: waiting clients time out, and timers and housekeeping run.
 
 use super::{Driver, Problem, reply_or_problem};
 use crate::context::Context;
@@ -22,22 +22,25 @@ pub(super) fn has_housekeeping(backend: &dyn Backend) -> bool {
 }
 
 impl Driver {
-    /// Advances the clock, and stops wherever housekeeping is due.
+    /// Advances the clock, and stops wherever a timer or housekeeping is due.
     pub(in crate::testing) fn sleep(&mut self, backend: &mut dyn Backend, by_ms: u64) -> Result<(), Problem> {
         let end_ms = self.after(by_ms)?;
         let mut check_ms = self.moment.time_ms;
-        while has_housekeeping(backend)
-            && let Some(due_ms) = self.due(backend, DUE)?.filter(|due_ms| *due_ms <= end_ms)
-        {
-            self.set_time(due_ms.clamp(check_ms, end_ms));
-            self.keep_house(backend)?;
-            if self.moment.time_ms == end_ms {
-                break;
+        loop {
+            let work_ms = if has_housekeeping(backend) { self.due(backend, DUE)? } else { None };
+            let work_ms = work_ms.map(|due_ms| due_ms.max(check_ms));
+            let timer_ms = self.timers_due(backend)?.map(|due_ms| due_ms.max(self.moment.time_ms));
+            let Some(next_ms) = work_ms.into_iter().chain(timer_ms).min().filter(|ms| *ms < end_ms) else { break };
+            self.set_time(next_ms);
+            self.run_timers(backend)?;
+            if work_ms == Some(next_ms) {
+                self.keep_house(backend)?;
+                check_ms = next_ms.saturating_add(CHECK_MS);
             }
-            check_ms = self.moment.time_ms.saturating_add(CHECK_MS).min(end_ms);
         }
         self.set_time(end_ms);
         self.has_skipped_housekeeping = false;
+        self.run_timers(backend)?;
         // An engine may tell of its work only once the time has come.
         if has_housekeeping(backend) { self.keep_house(backend) } else { Ok(()) }
     }
@@ -57,7 +60,7 @@ impl Driver {
 
     /// Runs one of the two commands, and returns when the next work is due.
     fn due(&mut self, backend: &mut dyn Backend, name: &str) -> Result<Option<u64>, Problem> {
-        let reply = self.attempt(backend, "", Context::default(), vec![name.into()]);
+        let reply = self.with_caller(None, |driver| driver.attempt(backend, "", Context::default(), vec![name.into()]));
         let reply = reply_or_problem(reply.map(|reply| show(&reply.unwrap_or_default())));
         let reply = reply.map_err(|problem| problem.during(name))?;
         if reply.starts_with("(error)") {

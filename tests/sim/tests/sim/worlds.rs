@@ -28,11 +28,11 @@ fn assert_holds(seed: u64) {
 
 #[test]
 fn a_fixed_set_of_seeds_violates_no_invariant() {
-    let outcome = campaign(0..80, 1, Plan::of);
+    let outcome = campaign(0..140, 1, Plan::of);
     let failures: Vec<_> = outcome.failures.iter().map(|(plan, failure)| (plan.line(), failure)).collect();
     assert!(failures.is_empty(), "{failures:#?}");
     let figures = outcome.figures;
-    assert_eq!((figures.schedules, figures.undecided), (80, 0));
+    assert_eq!((figures.schedules, figures.undecided), (140, 0));
     assert!(figures.answered > 10_000 && figures.upgrades > 20 && figures.snapshots > 40, "too few events: {figures}");
     assert!(figures.of(Fault::SnapshotCut) > 15, "too few interrupted snapshots: {figures}");
     assert!(

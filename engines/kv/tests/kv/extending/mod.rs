@@ -93,6 +93,8 @@ fn rows_and_their_indexes_are_tables_of_the_extension() {
 #[test]
 fn a_second_layout_converts_only_the_own_tables() {
     let mut engine = run_script(&tens::ENGINE, "VISIT a => (integer) 10");
+    // Directly after `tens`, an extension with the same command would count as its new name.
+    engine.upgrade(&kv_commands::ENGINE);
     engine.upgrade(&counts::ENGINE);
     engine.run("VISIT a");
     engine.upgrade(&counts_2::ENGINE);

@@ -181,11 +181,12 @@ fn set_repl(lua: &mut Lua) -> Outcome {
     }
 }
 
-/// True for every command, because the engine does not know the user.
+/// Checks the key patterns of the user, which is all that the engine knows of it.
 fn acl_check_cmd(lua: &mut Lua) -> Outcome {
     let words = words(lua).map_err(|problem| refuse(lua, problem))?;
     if !caller(lua).exists(&words) {
         return Err(refuse(lua, "Invalid command passed to redis.acl_check_cmd()"));
     }
-    lua.give(Val::Bool(true))
+    let is_permitted = caller(lua).is_permitted(&words);
+    lua.give(Val::Bool(is_permitted))
 }

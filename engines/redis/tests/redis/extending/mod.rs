@@ -31,6 +31,23 @@ fn every_engine_has_a_table_0_that_no_command_of_redis_touches() {
 }
 
 #[test]
+fn key_patterns_bind_the_declared_keys_of_an_extension_and_its_calls() {
+    let mut engine = run_script(
+        &probe::ENGINE,
+        "
+        HOUSEKEEPING-PATTERNS a* MARK a 1 b 2     => (error) NOPERM No permissions to access a key
+        HOUSEKEEPING-PATTERNS a* MARK a 1         => OK
+        HOUSEKEEPING-PATTERNS_RO b* MARKED a      => (error) NOPERM No permissions to access a key
+        HOUSEKEEPING-PATTERNS a* VISIT a          => (error) NOPERM No permissions to access a key
+        HOUSEKEEPING-PATTERNS 'a* popular' VISIT a => (integer) 1
+    ",
+    );
+    for line in ["RUN GET a", "REFUSE"] {
+        assert!(engine.run(&format!("HOUSEKEEPING-PATTERNS a* {line}")).contains("cannot be limited"), "{line}");
+    }
+}
+
+#[test]
 fn the_flags_and_the_layout_of_the_base_are_kept() {
     assert_eq!((<probe::ENGINE>::DATABASES, <probe::ENGINE>::REPORTS_KEYS), (16, true));
     assert_eq!(probe::ENGINE.layout.to_string(), "redis/1+visits/1+probe/1");
@@ -115,4 +132,21 @@ fn housekeeping_runs_in_both_engines() {
     assert_eq!(engine.run("HOUSEKEEPING"), of_redis);
     engine.advance_ms(5000);
     continue_script(&mut engine, "HOUSEKEEPING => (nil) \n MARKED a => (false) \n DBSIZE => (integer) 0");
+}
+
+#[test]
+fn scripts_schedule_timers_and_timers_run_scripts() {
+    let script = r#"
+        .select 3
+        EVAL "return redis.call('later', 'incr', 'n')" 0      => OK
+        LATER EVAL "return redis.call('incr', 'n')" 0         => OK
+        .sleep 1
+        GET n                                                 => "2"
+        LATER EVAL "redis.call('incr', 'n') error('stop')" 0  => OK
+        .wait 1
+    "#;
+    let mut engine = run_script(&probe::ENGINE, script);
+    assert!(engine.run(r#"EVAL "return redis.call('later', 'mark')" 0"#).contains("wrong number of arguments"));
+    assert!(engine.run("HOUSEKEEPING-TIMERS PENDING 9 1").starts_with("(error)"));
+    assert_eq!(engine.run("GET n"), r#""2""#);
 }

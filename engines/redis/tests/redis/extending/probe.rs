@@ -8,7 +8,7 @@ outboard_sdk::engine! {
     name: "probe",
     version: "0.1.0",
     extends: crate::extending::visits::ENGINE,
-    commands: [run, evaluate, mark, marked, refuse, functions, draws, housekeeping, housekeeping_due],
+    commands: [run, evaluate, mark, marked, refuse, functions, draws, later, housekeeping, housekeeping_due],
 }
 
 /// RUN word [word ...] -- calls a command of the base.
@@ -49,6 +49,12 @@ fn refuse(store: &mut Store, key: Option<Key>) -> Result<()> {
 fn draws(store: &View, key: Key) -> Result<u64> {
     let drawn = (0..20).map(|_| redis::ENGINE.read::<String>(store, ("SRANDMEMBER", &key)));
     Ok(drawn.collect::<Result<outboard_sdk::Set<_>>>()?.len() as u64)
+}
+
+/// LATER word [word ...] -- schedules a command for the next millisecond.
+#[command(write)]
+fn later(store: &mut Store, words: OneOrMore<Value>) -> Result<()> {
+    store.schedule(store.now_ms() + 1, words)
 }
 
 /// HOUSEKEEPING -- removes the marks.

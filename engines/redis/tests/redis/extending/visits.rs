@@ -3,9 +3,11 @@
 use outboard_sdk::{Key, Result, Store, Table, command};
 use redis_commands as redis;
 
-outboard_sdk::engine! { name: "visits", version: "0.1.0", extends: redis::ENGINE, commands: [visit] }
-
-const TOTALS: Table<i64> = Table::new(0);
+outboard_sdk::engine! {
+    name: "visits", version: "0.1.0", extends: redis::ENGINE,
+    tables: { TOTALS: Table<i64> = 0 },
+    commands: [visit],
+}
 
 /// VISIT page -- counts a visit, ranks the page in the sorted set `popular`, and returns its total.
 #[command(write)]

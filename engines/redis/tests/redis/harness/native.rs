@@ -36,7 +36,7 @@ pub(super) fn run(engine: &mut impl Runner, words: &[Vec<u8>]) -> Outcome {
     };
     let effects = engine.tables().effects();
     let message = |channel: &[u8], text: &[u8]| (Value::Bulk(channel.to_vec()), Value::Bulk(text.to_vec()));
-    let events = effects.events.iter().filter(|(_, event, _)| !matches!(event.as_str(), "" | "expired"));
+    let events = effects.events.iter().filter(|(_, event, _)| !matches!(event.as_str(), "" | "expired" | "flushed"));
     let events =
         events.map(|(database, event, key)| message(format!("__keyevent@{database}__:{event}").as_bytes(), key));
     let messages = effects.messages.iter().map(|(channel, text)| message(channel, text));

@@ -1,5 +1,6 @@
 //! Scripts: their commands, what they call, and what they keep.
 
+mod allowed;
 mod libraries;
 mod loaded;
 mod machine;
@@ -86,7 +87,7 @@ fn outside_random_commands_in_scripts_are_answered_as_by_redis() {
     let step = |dice: &mut Dice| {
         let (protocol, call) = (dice.pick(&[2, 3]), dice.pick(&["call", "pcall"]));
         let run = format!("redis.setresp({protocol}) local reply = redis.{call}(unpack(ARGV))");
-        // PUBLISH counts no subscribers, and the harness is one.
+        // The harness subscribes to Redis, and the engine has no subscribers here.
         let result = dice.pick(&["reply", "{type(reply), reply}", "cjson.encode({reply})"]);
         let source = format!("{run} if ARGV[1] ~= 'PUBLISH' then return {result} end");
         eval(&source).args(dice.step(COMMANDS, &names).words)

@@ -3,6 +3,7 @@
 
 mod restore;
 mod save;
+mod source;
 
 use crate::error::{CliError, Code, unreadable};
 use crate::input::global::Global;
@@ -14,13 +15,10 @@ use indicatif::{ProgressBar, ProgressStyle};
 use outboard_node::backup::{BackupError, BackupReader, BackupSummary};
 use outboard_wire::client::engine_title;
 use serde_json::{Value, json};
-use std::fs::File;
-use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
-const FILE_BUFFER_BYTES: usize = 256 << 10;
+const OTHER_COPY: &str = "use another copy of the backup, or an older one";
 
 /// Subcommands of `backup`.
 #[derive(Subcommand, Debug)]
@@ -57,7 +55,7 @@ Clients of the old cluster have to join again.")]
 /// Flags of `backup verify`.
 #[derive(Args, Debug)]
 pub(crate) struct VerifyArgs {
-    /// File with the backup, or - for stdin
+    /// File with the backup, also compressed with gzip, or - for stdin
     file: PathBuf,
 }
 
@@ -71,36 +69,10 @@ pub(crate) async fn run(global: &Global, command: BackupCommand, out: &mut Outpu
 
 fn verify(global: &Global, file: &Path, out: &mut Output) -> Result<(), CliError> {
     let bar = bar(global, "verify", file);
-    let source = open(file, &bar, &Arc::default())?;
+    let source = source::open(file, &bar, &Arc::default())?;
     let summary = BackupReader::open(source).and_then(BackupReader::verify);
     bar.finish_and_clear();
     report("backup_verified", file, &summary.map_err(|error| unusable(file, error))?, out)
-}
-
-/// A file that is read, with the progress bar. Reading fails after an interrupt.
-struct Source {
-    file: Box<dyn Read + Send>,
-    interrupted: Arc<AtomicBool>,
-}
-
-impl Read for Source {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.interrupted.load(Ordering::Relaxed) {
-            Err(io::Error::other("interrupted"))
-        } else {
-            self.file.read(buffer)
-        }
-    }
-}
-
-fn open(file: &Path, bar: &ProgressBar, interrupted: &Arc<AtomicBool>) -> Result<Source, CliError> {
-    let opened: Box<dyn Read + Send> = if file.as_os_str() == "-" {
-        Box::new(io::stdin())
-    } else {
-        Box::new(File::open(file).map_err(|error| unreadable(file, &error))?)
-    };
-    let file = Box::new(BufReader::with_capacity(FILE_BUFFER_BYTES, bar.wrap_read(opened)));
-    Ok(Source { file, interrupted: interrupted.clone() })
 }
 
 /// Creates the progress bar. It is hidden if stderr is not a terminal.
@@ -157,13 +129,16 @@ fn document(kind: &str, file: &Path, summary: &BackupSummary) -> Value {
 pub(crate) fn unusable(file: &Path, error: BackupError) -> CliError {
     let message = format!("{}: {error}", file.display());
     match error {
+        BackupError::Io(error) if error.kind() == std::io::ErrorKind::InvalidData => {
+            CliError::new(Code::BackupUnusable, format!("{}: {error}", file.display())).help(OTHER_COPY)
+        }
         BackupError::Io(error) => unreadable(file, &error),
         BackupError::Newer(_) => crate::error::node::unknown_format(message, "use a newer version of outboard"),
         BackupError::Foreign => {
             CliError::new(Code::BackupUnusable, message).help("to make a backup, run: outboard backup save FILE")
         }
         BackupError::Cut { .. } | BackupError::Damaged { .. } => {
-            CliError::new(Code::BackupUnusable, message).help("use another copy of the backup, or an older one")
+            CliError::new(Code::BackupUnusable, message).help(OTHER_COPY)
         }
     }
 }

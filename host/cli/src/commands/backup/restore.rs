@@ -1,12 +1,14 @@
 //! `backup restore`: creates the data directory of a new one-node cluster from a backup.
 
-use super::{bar, document, open, unusable};
+use super::source::open;
+use super::{bar, document, unusable};
 use crate::error::node::{not_formed, not_started};
 use crate::error::{CliError, Code};
 use crate::hint::hint;
 use crate::input::address;
 use crate::input::global::Global;
 use crate::node::new_node::{NewNode, check_vacant};
+use crate::node::owner::KeepOwner;
 use crate::output::Output;
 use crate::units;
 use clap::Args;
@@ -23,7 +25,7 @@ const CLIENTS_SHOWN_MAX: usize = 20;
 /// Flags of `backup restore`.
 #[derive(Args, Debug)]
 pub(crate) struct RestoreArgs {
-    /// File with the backup, or - for stdin
+    /// File with the backup, also compressed with gzip, or - for stdin
     file: PathBuf,
     /// New or empty data directory for the first node of the new cluster
     #[arg(long, env = "OUTBOARD_DATA_DIR", value_name = "DIR")]
@@ -54,6 +56,7 @@ pub(super) async fn run(global: &Global, args: RestoreArgs, out: &mut Output) ->
         bar.finish_and_clear();
         return report(&file, &data_dir, &summary.map_err(|error| unusable(&file, error))?, None, out);
     }
+    let _owner = KeepOwner::of(&data_dir);
     let dir = data_dir.clone();
     let address = node.address.clone();
     let mut restoring = tokio::task::spawn_blocking(move || {
@@ -83,6 +86,8 @@ pub(super) async fn run(global: &Global, args: RestoreArgs, out: &mut Output) ->
     out.flush()?;
     NewNode::describe_cluster(&data_dir, &address, &cluster, known);
     hint!("next: outboard start --data-dir {}", data_dir.display());
+    let old = &summary.info.cluster;
+    hint!("this is a second cluster beside {old}: if that one still runs, never give a client the addresses of both");
     name_clients(&summary);
     Ok(())
 }

@@ -6,7 +6,7 @@ use crate::hint::hint;
 use crate::input::global::Global;
 use crate::output::Output;
 use crate::output::new_file::{NewFile, is_stdout};
-use crate::remote::download::download;
+use crate::remote::download::{download, not_begun};
 use crate::remote::session;
 use clap::Args;
 use outboard_node::backup::{BackupError, BackupReader};
@@ -29,7 +29,9 @@ pub(super) async fn run(global: &Global, args: &SaveArgs, out: &mut Output) -> R
     }
     let client = session::connect(global).await?;
     let bar = bar(global, "save", Path::new(""));
-    let saving = download(client.backup(None), &bar, |source| {
+    let begun = client.backup_to_save().await.map_err(|error| not_begun(error).with_context("no backup was saved"));
+    let mut stream = begun.inspect_err(|_| bar.finish_and_clear())?;
+    let saving = download(&mut stream, &bar, |source| {
         let mut copy = Copy { source, target };
         let summary = BackupReader::open(&mut copy).and_then(BackupReader::verify);
         summary.map(|summary| (summary, copy.target))
@@ -45,6 +47,9 @@ pub(super) async fn run(global: &Global, args: &SaveArgs, out: &mut Output) -> R
         }
     })?;
     target.finish()?;
+    if let Err(error) = stream.confirm().await {
+        tracing::warn!(%error, "the node's metrics may not count this backup");
+    }
     if !is_stdout(file) {
         return report("backup_saved", file, &summary, out);
     }

@@ -22,10 +22,10 @@ use serde_json::json;
 pub(crate) struct AdminArgs {
     /// Data directory of a voter, which may be running
     #[arg(value_name = "DIR")]
-    dir: PathBuf,
+    pub(super) dir: PathBuf,
     /// File for the context [default: admin.toml in DIR]
     #[arg(long, value_name = "FILE")]
-    out: Option<PathBuf>,
+    pub(super) out: Option<PathBuf>,
     /// Name of the client, if admin was revoked and another client has that role
     #[arg(long, value_name = "NAME", default_value = "admin")]
     name: String,

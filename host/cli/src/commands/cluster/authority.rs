@@ -36,7 +36,7 @@ pub(crate) struct CreateArgs {
     target: String,
     /// New or empty directory for the certificate and the key of the authority
     #[arg(long, value_name = "DIR")]
-    out: PathBuf,
+    pub(super) out: PathBuf,
     /// Check the request; create nothing
     #[arg(long)]
     dry_run: bool,

@@ -11,11 +11,13 @@ use std::time::SystemTime;
 use crate::error::node::not_formed;
 use crate::error::{CliError, Code};
 use crate::hint::hint;
+use crate::node::owner::KeepOwner;
 use crate::output::Output;
 use crate::output::json;
 use crate::remote::contexts;
 use crate::remote::session::ADMIN_CONTEXT;
 use crate::units;
+use authority::CreateArgs;
 use clap::{Args, Subcommand};
 use outboard_client::Context;
 use outboard_identity::{Authority, ClusterId, Credentials, CredentialsError, Principal, Validity};
@@ -75,7 +77,25 @@ pub(crate) struct InitArgs {
     dry_run: bool,
 }
 
+impl ClusterCommand {
+    /// The directories and files that the command may write.
+    fn paths(&self) -> Vec<PathBuf> {
+        use authority::AuthorityCommand::{Create, Finish, Switch, Trust};
+        match self {
+            ClusterCommand::Init(InitArgs { out, .. }) | ClusterCommand::Authority(Create(CreateArgs { out, .. })) => {
+                vec![out.clone()]
+            }
+            ClusterCommand::Admin(args) => [args.dir.clone()].into_iter().chain(args.out.clone()).collect(),
+            ClusterCommand::Renew(args) | ClusterCommand::Authority(Trust(args) | Switch(args) | Finish(args)) => {
+                let dir = PathBuf::from(&args.target);
+                if dir.is_dir() { vec![dir] } else { contexts::path(&args.target).into_iter().collect() }
+            }
+        }
+    }
+}
+
 pub(crate) fn run(command: ClusterCommand, out: &mut Output) -> Result<(), CliError> {
+    let _owners: Vec<KeepOwner> = command.paths().iter().map(|path| KeepOwner::of(path)).collect();
     match command {
         ClusterCommand::Init(args) => init(&args, out),
         ClusterCommand::Renew(args) => renew(&args, out),

@@ -21,8 +21,10 @@ pub(super) fn run(out: &mut Output) -> Result<(), CliError> {
     engine.open_on_empty_tables().map_err(|why| inspect::cannot_open(&path, &why))?;
     let inspection = engine.inspection();
     let record = &inspection.record;
+    let warnings = super::shadowed::warn(inspection.commands.iter().map(|(name, ..)| name));
     if out.format().is_json() {
-        let built = serde_json::json!({ "$type": "engine_built", "path": path, "engine": json::engine(record) });
+        let mut built = serde_json::json!({ "$type": "engine_built", "path": path, "engine": json::engine(record) });
+        built["warnings"] = warnings.into();
         return out.document(&built);
     }
     let (size, commands) = (units::size(record.bytes), inspection.commands.len());

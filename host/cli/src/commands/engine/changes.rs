@@ -2,7 +2,9 @@
 //! after they have begun.
 
 use super::checks;
+use super::tables::Names;
 use super::target::find_staged;
+use super::versions::Update;
 use crate::error::{CliError, Code};
 use crate::hint::hint;
 use crate::input::global::Global;
@@ -24,28 +26,36 @@ pub(crate) const BY_OPERATOR: &str = "requested by an operator";
 pub(crate) async fn status(global: &Global, out: &mut Output) -> Result<(), CliError> {
     let client = session::connect(global).await?;
     let changes = client.engine_changes().await?;
+    let status = client.status().await?;
+    let update = Update::of(&status);
     let progress = match changes.last() {
-        Some(change) if !change.is_copied() => progress(&client.status().await?).filter(|now| now.change == change.id),
+        Some(change) if !change.is_copied() => progress(&status).filter(|now| now.change == change.id),
         Some(_) | None => None,
     };
     let checks = match changes.last() {
         Some(change) if !change.shares_tables() => checks::of(&client, change.id).await?,
         Some(_) | None => None,
     };
+    let names = match &checks {
+        Some(checks) => Names::of_change(&client, checks.change).await?,
+        None => Default::default(),
+    };
     if out.format().is_json() {
         let mut change = changes.last().map(document);
         if let Some(change) = &mut change {
-            change["checks"] = checks.as_ref().map(checks::document).into();
+            change["checks"] = checks.as_ref().map(|checks| checks::document(checks, &names)).into();
         }
         if let (Some(change), Some(progress)) = (&mut change, progress) {
             change["conversion"] = conversion(&progress);
         }
-        return out.document(&json!({ "$type": "engine_change", "change": change }));
+        let update = update.map(|update| update.document());
+        return out.document(&json!({ "$type": "engine_change", "change": change, "engine_update": update }));
     }
     match changes.last() {
-        Some(change) => lines(change, progress, checks.as_ref()).iter().try_for_each(|line| out.line(line)),
+        Some(change) => lines(change, progress, checks.as_ref(), &names).iter().try_for_each(|line| out.line(line)),
         None => out.line("the cluster has never changed its engine"),
-    }
+    }?;
+    update.map_or(Ok(()), |update| out.line(update.text()))
 }
 
 /// The progress of the conversion, as the node with the latest state reports it.
@@ -157,19 +167,20 @@ fn lines(
     change: &EngineChange,
     progress: Option<ConversionProgress>,
     checks: Option<&ConversionChecks>,
+    [old, new]: &[Names; 2],
 ) -> Vec<String> {
     let mut lines = vec![sides(change)];
     if change.copy.is_some() {
         lines.push(format!("  converted   {}", amount(&progress.unwrap_or_else(|| change.progress(None)))));
     }
     if let Some((census, checks)) = checks.and_then(|checks| Some((checks.census.as_ref()?, checks))) {
-        lines.push(format!("  checked     {}", checks::summary(census, &checks.switch)));
+        lines.push(format!("  checked     {}", checks::summary(census, &checks.switch, old)));
     }
     if let Some(switched) = &change.switched {
         lines.push(format!("  switched    at index {}", switched.index));
     }
     let is_waiting = change.switched.is_none() && change.ended.is_none();
-    lines.push(match checks.and_then(|checks| checks.rollback.refusal()).filter(|_| change.is_reversible()) {
+    lines.push(match checks.and_then(|checks| new.refusal(&checks.rollback)).filter(|_| change.is_reversible()) {
         Some(losses) => format!("  a return to {} would lose data: {losses}", change.from.engine.title()),
         None if checks.is_some_and(|checks| checks.census.is_none()) && change.is_copied() && is_waiting => {
             "  checking the converted records; clients keep using the old engine".to_owned()

@@ -1,6 +1,7 @@
 //! The checks before a switch: waits for the trial and for the leader's check of all records, and
 //! decides whether their results permit the switch.
 
+use super::tables::{Names, TableChanges};
 use super::upgrade::Options;
 use crate::error::{CliError, Code};
 use crate::hint;
@@ -11,7 +12,7 @@ use outboard_client::{Client, ClientError};
 use outboard_wire::command::EngineRecord;
 use outboard_wire::conversion_check::{CONVERSION_CHECK_LEVEL, Census, ConversionChecks, Losses, TableName};
 use outboard_wire::report::{NodeReport, ReportRequest, TrialCounts};
-use outboard_wire::status::TrialReport;
+use outboard_wire::status::{ClusterStatus, TrialReport};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,6 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The results of the checks of one change.
 #[derive(Default)]
 pub(super) struct Findings {
+    tables: TableChanges,
     /// Whether the tables were converted.
     is_converted: bool,
     /// `None` until all records are checked, and if the cluster is too old for that.
@@ -39,19 +41,25 @@ pub(super) struct Findings {
 struct TrialFindings {
     reports: BTreeMap<u64, TrialReport>,
     counts: BTreeMap<u64, TrialCounts>,
+    /// How many commands each node had begun when the time was over.
+    begun: Option<BTreeMap<u64, u64>>,
 }
 
 impl Findings {
+    pub(super) fn of(tables: TableChanges) -> Findings {
+        Findings { tables, ..Findings::default() }
+    }
+
     /// Waits until the checks of a change whose copy is complete have ended, or one has failed.
     pub(super) async fn wait(
+        &mut self,
         client: &Client,
         (new, change): (&EngineRecord, u64),
         options: &Options,
         bar: &ProgressBar,
-    ) -> Result<Findings, ClientError> {
+    ) -> Result<(), ClientError> {
         let began = Instant::now();
-        let trial = (!options.trial.is_zero()).then(TrialFindings::default);
-        let mut findings = Findings { trial, ..Findings::default() };
+        self.trial = (!options.trial.is_zero()).then(TrialFindings::default);
         let mut has_allowed = false;
         loop {
             // This fails if the change was cancelled, or if the cluster has no leader for too long.
@@ -63,11 +71,11 @@ impl Findings {
                 sleep(POLL_INTERVAL).await;
                 continue;
             };
-            findings.is_converted = !own.shares_tables();
-            let is_checked = findings.is_converted && nodes().any(|node| node.format_level >= CONVERSION_CHECK_LEVEL);
-            if is_checked && !has_allowed {
+            self.is_converted = !own.shares_tables();
+            let is_checked = self.is_converted && nodes().any(|node| node.format_level >= CONVERSION_CHECK_LEVEL);
+            if (is_checked || !self.tables.allowed.is_empty()) && !has_allowed {
                 // This also withdraws what an interrupted command has allowed.
-                match client.allow_loss(change, false, &options.allow_loss).await {
+                match client.allow_loss(change, false, &self.tables.allowed).await {
                     // The change has just ended. The next round finds out why.
                     Err(ClientError::Refused(_)) => continue,
                     allowed => allowed?,
@@ -75,30 +83,31 @@ impl Findings {
                 has_allowed = true;
             }
             let reports = client.reports(ReportRequest { with_keys: true, engine: None }).await?;
-            if findings.checks.is_none() {
-                findings.check_time = began.elapsed();
+            if self.checks.is_none() {
+                self.check_time = began.elapsed();
             }
             let latest = latest(&reports, change).filter(|checks| checks.census.is_some());
             if let Some(checks) = latest {
-                findings.checks.insert(checks.clone()).switch.allowed = options.allow_loss.iter().copied().collect();
+                self.checks.insert(checks.clone()).switch.allowed = self.tables.allowed.iter().copied().collect();
             }
-            let is_checking = is_checked && findings.checks.is_none();
+            let is_checking = is_checked && self.checks.is_none();
             let mut is_trying = false;
-            if let Some(trial) = &mut findings.trial {
+            if let Some(trial) = &mut self.trial {
                 let tried = nodes().filter_map(|node| Some((node.node, node.trial.clone()?)));
                 keep_latest(&mut trial.reports, tried, |report| report.commands);
                 let counted = reports.iter().filter_map(|report| Some((report.node, report.trial?)));
                 keep_latest(&mut trial.counts, counted, |counts| counts.commands);
                 let TrialReport { commands, failed, different, .. } = trial.total();
                 if failed > 0 {
-                    return Ok(findings);
+                    return Ok(());
                 }
                 // Without any client, there is nothing to try.
                 let time = if commands == 0 { options.trial.min(IDLE_TRIAL) } else { options.trial };
-                is_trying = began.elapsed() < time && !(options.strict && different > 0);
+                let is_over = began.elapsed() >= time && !trial.is_running(&status, &reports);
+                is_trying = !(is_over || options.strict && different > 0);
             }
-            if findings.loss().is_some() || !is_checking && !is_trying {
-                return Ok(findings);
+            if self.loss().is_some() || !is_checking && !is_trying {
+                return Ok(());
             }
             let read = units::thousands(reports.iter().map(|report| report.checked_records).max().unwrap_or(0));
             bar.set_message(if is_checking { format!("checking: {read} records read") } else { "trial".to_owned() });
@@ -109,10 +118,12 @@ impl Findings {
     /// The error for records that the switch would lose.
     fn loss(&self) -> Option<CliError> {
         let losses = &self.checks.as_ref()?.switch;
-        let error = CliError::new(Code::UpgradeRefused, format!("the switch would lose data: {}", losses.refusal()?));
+        let names = &self.tables.names[0];
+        let error =
+            CliError::new(Code::UpgradeRefused, format!("the switch would lose data: {}", names.refusal(losses)?));
         let declare =
             "correct the conversion, or declare in it what is dropped, altered or rebuilt (sdk/CONVERSIONS.md)";
-        Some(error.help(format!("{declare}; {}", give_up(losses))))
+        Some(error.help(format!("{declare}; {}", names.give_up(losses.tables.keys().copied()))))
     }
 
     /// Decides whether to switch. The message of an error is the reason for cancelling the change.
@@ -133,7 +144,10 @@ impl Findings {
         }
         let warnings = self.warnings();
         if let (true, Some(first), Some(checks)) = (options.strict, warnings.first(), &self.checks) {
-            let help = format!("correct the conversion; {}", give_up(&checks.switch));
+            let help = format!(
+                "correct the conversion; {}",
+                self.tables.names[0].give_up(checks.switch.tables.keys().copied())
+            );
             return Err(CliError::new(Code::UpgradeRefused, format!("the check failed: {first}")).help(help));
         }
         warnings.iter().for_each(|warning| hint::say(&format!("WARNING: {warning}")));
@@ -154,7 +168,9 @@ impl Findings {
     /// Differences that may be intended.
     fn warnings(&self) -> Vec<String> {
         let unexplained = self.checks.iter().flat_map(|checks| checks.switch.not_allowed());
-        let mut warnings: Vec<String> = unexplained.map(|(table, loss)| loss.describe(table)).collect();
+        let mut warnings: Vec<String> =
+            unexplained.map(|(table, loss)| self.tables.names[0].describe(table, loss)).collect();
+        warnings.extend_from_slice(self.tables.doubts());
         if let Some(TrialReport { commands, different: different @ 1.., samples, .. }) =
             self.trial.as_ref().map(TrialFindings::total)
         {
@@ -168,17 +184,21 @@ impl Findings {
     /// The steps for the operator, each as a word and a text.
     pub(super) fn lines(&self, conversion_time: Duration) -> Vec<(&'static str, String)> {
         let mut lines = Vec::new();
+        let [old_names, new_names] = &self.tables.names;
         let census = self.checks.as_ref().and_then(|checks| Some((checks.census.as_ref()?, &checks.switch)));
         match census {
             Some((census, losses)) => {
                 let [old, new] = [&census.old, &census.new].map(|tables| units::thousands(tables.values().sum()));
                 lines.push(("converted", format!("{old} records -> {new}   {}", units::short(conversion_time))));
                 if !census.is_round_trip {
-                    lines.push(("before", per_table(&census.old)));
-                    lines.push(("after", per_table(&census.new)));
+                    lines.push(("before", per_table(&census.old, old_names)));
+                    lines.push(("after", per_table(&census.new, new_names)));
                 }
-                lines.push(("checked", format!("{}   {}", summary(census, losses), units::short(self.check_time))));
-                lines.extend(given_up(losses).map(|text| ("given up", text)));
+                lines.push((
+                    "checked",
+                    format!("{}   {}", summary(census, losses, old_names), units::short(self.check_time)),
+                ));
+                lines.extend(given_up(losses, old_names).map(|text| ("given up", text)));
             }
             None if self.is_converted && self.trial.as_ref().is_none_or(|trial| trial.total().failed == 0) => {
                 lines.push(("checked", "nothing: that needs this version on all nodes".to_owned()));
@@ -191,13 +211,26 @@ impl Findings {
 
     /// Adds the results to the document of an upgrade.
     pub(super) fn add_to(&self, document: &mut Value) {
-        document["checks"] = self.checks.as_ref().map(self::document).into();
+        document["checks"] = self.checks.as_ref().map(|checks| self::document(checks, &self.tables.names)).into();
+        document["tables"] = self.tables.document();
         document["trial"] = self.trial.as_ref().map(TrialFindings::document).into();
-        document["warnings"] = self.warnings().into();
+        document["warnings"] = [&self.warnings(), self.tables.unchecked()].concat().into();
     }
 }
 
 impl TrialFindings {
+    /// Whether a node still runs a command that it had begun at the first call.
+    fn is_running(&mut self, status: &ClusterStatus, reports: &[NodeReport]) -> bool {
+        let now = || reports.iter().filter_map(|report| Some((report.node, report.trial?.commands)));
+        let begun = self.begun.get_or_insert_with(|| now().collect());
+        let mut nodes = status.members.iter().filter_map(|member| member.status.as_ref());
+        nodes.any(|node| {
+            let ended = node.trial.as_ref().map_or(0, |report| report.commands);
+            // A command that ends without a result is no longer counted.
+            now().any(|(id, now)| id == node.node && ended < begun.get(&id).map_or(0, |begun| now.min(*begun)))
+        })
+    }
+
     fn total(&self) -> TrialReport {
         let mut total = TrialReport::default();
         for report in self.reports.values() {
@@ -268,10 +301,10 @@ pub(super) async fn of(client: &Client, change: u64) -> Result<Option<Conversion
 }
 
 /// What the check of all records has shown.
-pub(super) fn summary(census: &Census, losses: &Losses) -> String {
+pub(super) fn summary(census: &Census, losses: &Losses, names: &Names) -> String {
     let what = if census.is_round_trip { "comes back unchanged" } else { "is converted, without a way back" };
     let declared = census.given_up.iter().filter(|table| !losses.tables.contains_key(table));
-    match (names(losses.tables.keys()), names(declared)) {
+    match (names.list(losses.tables.keys()), names.list(declared)) {
         (Some(tables), _) => format!("records of {tables} would be lost or changed"),
         (None, Some(tables)) => format!("every record {what}, except as the engine declares for {tables}"),
         (None, None) if census.old.is_empty() => {
@@ -282,48 +315,41 @@ pub(super) fn summary(census: &Census, losses: &Losses) -> String {
 }
 
 /// The losses that an operator has accepted.
-pub(super) fn given_up(losses: &Losses) -> impl Iterator<Item = String> {
-    losses.tables.iter().filter(|(table, _)| losses.allowed.contains(table)).map(|(table, loss)| loss.describe(*table))
+pub(super) fn given_up(losses: &Losses, names: &Names) -> impl Iterator<Item = String> {
+    let allowed = losses.tables.iter().filter(|(table, _)| losses.allowed.contains(table));
+    allowed.map(|(table, loss)| names.describe(*table, loss))
 }
 
-/// How an operator can accept losses.
-pub(super) fn give_up(losses: &Losses) -> String {
-    let tables: Vec<String> = losses.tables.keys().map(TableName::to_string).collect();
-    format!("to give up these records, repeat the command with --allow-loss {}", tables.join(","))
-}
-
-fn names<'a>(tables: impl Iterator<Item = &'a TableName>) -> Option<String> {
-    let names: Vec<String> = tables.map(TableName::to_string).collect();
-    (!names.is_empty()).then(|| format!("table{} {}", if names.len() == 1 { "" } else { "s" }, names.join(", ")))
-}
-
-fn per_table(tables: &BTreeMap<TableName, u64>) -> String {
+fn per_table(tables: &BTreeMap<TableName, u64>, names: &Names) -> String {
     let parts: Vec<_> =
-        tables.iter().map(|(name, count)| format!("table {name}: {}", units::thousands(*count))).collect();
+        tables.iter().map(|(table, count)| format!("{}: {}", names.table(*table), units::thousands(*count))).collect();
     if parts.is_empty() { "no records".to_owned() } else { parts.join("   ") }
 }
 
-pub(super) fn document(checks: &ConversionChecks) -> Value {
-    let counts = |tables: &BTreeMap<TableName, u64>| -> Vec<Value> {
-        tables.iter().map(|(table, records)| json!({ "table": table.to_string(), "records": records })).collect()
+/// The names are those of the old and of the new engine.
+pub(super) fn document(checks: &ConversionChecks, [old, new]: &[Names; 2]) -> Value {
+    let counts = |tables: &BTreeMap<TableName, u64>, names: &Names| -> Vec<Value> {
+        let count = |(table, records): (&TableName, &u64)| json!({ "table": table.to_string(), "name": names.name(*table), "records": records });
+        tables.iter().map(count).collect()
     };
     let census = checks.census.as_ref();
     json!({
         "is_complete": census.is_some(),
         "is_round_trip": census.map(|census| census.is_round_trip),
-        "old_tables": census.map(|census| counts(&census.old)),
-        "new_tables": census.map(|census| counts(&census.new)),
-        "lost_by_switch": losses_document(&checks.switch),
-        "lost_by_rollback": losses_document(&checks.rollback),
+        "old_tables": census.map(|census| counts(&census.old, old)),
+        "new_tables": census.map(|census| counts(&census.new, new)),
+        "lost_by_switch": losses_document(&checks.switch, old),
+        "lost_by_rollback": losses_document(&checks.rollback, new),
     })
 }
 
-pub(super) fn losses_document(losses: &Losses) -> Value {
+fn losses_document(losses: &Losses, names: &Names) -> Value {
     let document = |(table, loss): (&TableName, &outboard_wire::conversion_check::Loss)| {
         json!({
             "table": table.to_string(),
+            "name": names.name(*table),
             "records": loss.records,
-            "description": loss.describe(*table),
+            "description": names.describe(*table, loss),
             "is_allowed": losses.allowed.contains(table),
         })
     };

@@ -49,6 +49,7 @@ pub(crate) fn from_file(path: &Path) -> Result<Component, CliError> {
     } else {
         return Err(not_an_engine(&source, "it is not a WebAssembly file"));
     };
+    super::undeclared::check(&bytes, None)?;
     Ok(Component { bytes: Bytes::from(bytes), source })
 }
 

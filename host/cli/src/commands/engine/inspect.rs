@@ -101,6 +101,7 @@ fn text(record: &EngineRecord, commands: &[CommandLine]) -> Vec<String> {
         format!("digest  {}", record.digest),
         format!("layout  {}{takes_over}", record.layout),
     ];
+    lines.extend(record.bases().iter().rev().map(|(name, version)| format!("base    {name} {version}")));
     lines.extend(record.converts.iter().map(|it| format!("converts  {} -> {}", it.source, it.target)));
     let width = commands.iter().map(|(name, ..)| name.len()).max().unwrap_or(0);
     for (name, summary, writes) in commands {

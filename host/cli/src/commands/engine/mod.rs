@@ -6,20 +6,27 @@ pub(crate) mod changes;
 mod checks;
 pub(crate) mod component;
 mod detour;
-mod dev;
+pub(crate) mod dev;
 pub(crate) mod inspect;
 mod language;
 mod list;
+mod logs;
+mod marks;
 mod new;
+pub(crate) mod opening;
 mod plan;
 mod project;
 mod push;
 mod removed;
 pub(crate) mod rollback;
 mod sdk;
+mod shadowed;
+mod tables;
 mod target;
 mod test;
+mod undeclared;
 pub(crate) mod upgrade;
+pub(crate) mod versions;
 
 use std::path::PathBuf;
 
@@ -29,7 +36,6 @@ use crate::input::global::Global;
 use crate::output::Output;
 use crate::remote::session;
 use clap::Subcommand;
-use outboard_wire::conversion_check::TableName;
 
 /// Subcommands of `engine`.
 #[derive(Subcommand, Debug)]
@@ -71,11 +77,13 @@ pub(crate) enum EngineCommand {
     },
     /// Show the change of the engine that is in progress, or the last one
     Status,
+    /// Follow the messages of the engine: its log, println! and panics, each once
+    Logs(logs::LogsArgs),
     /// Return to the old engine, or cancel a change before the switch
     Rollback {
         /// Give up the records of these tables that would not come back, separated by commas
-        #[arg(long, value_name = "TABLE", value_delimiter = ',', value_parser = crate::input::words::item::<TableName>)]
-        allow_loss: Vec<TableName>,
+        #[arg(long, value_name = "TABLE", value_delimiter = ',', value_parser = crate::input::words::item::<String>)]
+        allow_loss: Vec<String>,
         /// Check that no record would be lost; change nothing
         #[arg(long)]
         dry_run: bool,
@@ -119,6 +127,7 @@ pub(crate) async fn run(global: &Global, command: EngineCommand, out: &mut Outpu
             }
         }
         EngineCommand::Status => changes::status(global, out).await,
+        EngineCommand::Logs(args) => logs::run(global, &args, out).await,
         EngineCommand::Rollback { allow_loss, dry_run } => rollback::run(global, &allow_loss, dry_run, out).await,
         EngineCommand::Abort => changes::abort(global, out).await,
         EngineCommand::Finalize => changes::end(global, true, out).await,

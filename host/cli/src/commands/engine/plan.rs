@@ -1,11 +1,12 @@
 //! `engine upgrade --dry-run`: what an upgrade would do.
 
 use super::removed::CommandChanges;
+use super::tables::TableChanges;
 use super::target::{Target, find};
 use super::upgrade::{ONLY_STRINGS, Options, heading, step};
 use super::{detour, inspect};
 use crate::error::{CliError, Code};
-use crate::hint::hint;
+use crate::hint::{self, hint};
 use crate::output::Output;
 use crate::output::json;
 use crate::units;
@@ -23,21 +24,24 @@ use std::collections::BTreeSet;
 pub(super) async fn run(client: &Client, target: &str, options: &Options, out: &mut Output) -> Result<(), CliError> {
     let request = AdminRequest::EngineUpgrade { digest: String::new(), change: None, switches: true };
     client.check_permission(RequestBody::Admin(request)).await?;
+    super::removed::await_replay(client).await?;
     let engines = client.engines().await?;
     let node_reports = client.reports(ReportRequest::default()).await?;
-    let (commands, new) = match find(target, &engines)? {
+    let (commands, new, description) = match find(target, &engines)? {
         Target::File(_) => {
-            let inspection = inspect::inspect(target)?;
+            let engine = inspect::admit(target)?;
+            let inspection = engine.inspection();
             let names: Vec<String> = inspection.commands.into_iter().map(|(name, ..)| name).collect();
-            (CommandChanges::of(&node_reports, &names), inspection.record)
+            (CommandChanges::of(&node_reports, &names), inspection.record, Some(engine.tables().to_string()))
         }
-        Target::Staged(engine) => (CommandChanges::of_staged(client, &engine).await?, engine),
+        Target::Staged(engine) => (CommandChanges::of_staged(client, &engine).await?, engine, None),
     };
     let refused = |reason: String| {
         CliError::new(Code::UpgradeRefused, format!("the upgrade would be refused: {reason}")).help("outboard status")
     };
     let active = engines.iter().find(|info| info.active);
     let old = &active.ok_or_else(|| refused("the cluster has no engine yet".to_owned()))?.engine;
+    let older = super::versions::compare(old, &new);
     let changes = client.engine_changes().await?;
     // The tables can still have records in the layouts of earlier engines.
     let last_switch = changes.iter().rfind(|change| change.switched.is_some());
@@ -49,10 +53,16 @@ pub(super) async fn run(client: &Client, target: &str, options: &Options, out: &
         Some(via) => effect(via, &new, &[via.layout.clone()].into()),
         None => effect(old, &new, &layouts),
     };
-    let last = last.map_err(|reason| refused(reason).help("outboard engine list"))?;
+    let mut last = last.map_err(|reason| refused(reason).help("outboard engine list"))?;
+    let tables = TableChanges::of(client, (&new, description), &options.allow_loss).await?;
+    tables.check(options.strict).map_err(|error| error.with_context("the upgrade would be refused"))?;
+    let warnings = [tables.doubts(), tables.unchecked()].concat();
+    warnings.iter().for_each(|warning| hint::say(&format!("WARNING: {warning}")));
+    last.converts |= tables.is_automatic();
     let converts = last.converts || via.is_some();
     let effect = match &via {
         Some(via) => format!("the tables would be converted for {}; from there, {}", via.title(), last.text()),
+        None if tables.is_only_extension() => format!("{}; those of the base stay in place", last.text()),
         None => last.text().to_owned(),
     };
     let current = changes.iter().find(|change| change.ended.is_none() && change.switched.is_none());
@@ -66,7 +76,8 @@ pub(super) async fn run(client: &Client, target: &str, options: &Options, out: &
     if detour::keeps_only_strings(old, &new) {
         hint!("{ONLY_STRINGS}; a dry run does not check that");
     }
-    let disk = Disk::of(&status, &node_reports, converts);
+    // The size of an extension's tables is not known.
+    let disk = Disk::of(&status, &node_reports, converts).filter(|_| !tables.is_only_extension());
     let before = via.as_ref().unwrap_or(old).title();
     let way_back = match last.has_way_back {
         true => format!("for ten minutes, `outboard engine rollback` would return to {before}"),
@@ -75,8 +86,10 @@ pub(super) async fn run(client: &Client, target: &str, options: &Options, out: &
     let mut lines =
         vec![format!("{}   {effect}", heading([Some(old), via.as_ref(), Some(&new)].into_iter().flatten()))];
     lines.extend(commands.as_ref().map(|commands| step("commands", &commands.text(true))));
+    lines.extend(tables.lines());
     lines.extend(disk.as_ref().map(|disk| step("disk", &disk.text())));
     lines.push(step("way back", &way_back));
+    let shadowed = commands.iter().flat_map(CommandChanges::warn);
     let document = json!({
         "$type": "upgraded",
         "from": json::engine(old),
@@ -85,6 +98,8 @@ pub(super) async fn run(client: &Client, target: &str, options: &Options, out: &
         "plan": effect,
         "commands": commands.as_ref().map(CommandChanges::document),
         "disk": disk.map(|disk| json!({ "copy_bytes": disk.copy_bytes, "free_bytes": disk.free_bytes })),
+        "tables": tables.document(),
+        "warnings": older.iter().chain(&warnings).cloned().chain(shadowed).collect::<Vec<_>>(),
         "has_way_back": last.has_way_back,
     });
     let checked = commands.map_or(Ok(()), |commands| commands.check(&new, &options.allow_removed));

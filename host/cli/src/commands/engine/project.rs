@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use super::language::Language;
-use super::sdk;
+use super::{sdk, undeclared};
 use crate::error::{CliError, Code, unreadable, unwritable};
 
 /// The folder of an engine's sources.
@@ -32,6 +32,8 @@ impl Project {
         self.sdk_users().into_iter().try_for_each(sdk::unpack)?;
         let target = self.folder.join("target");
         let component = self.language.build(&self.folder, &target)?;
+        undeclared::check(&component, Some(&self.folder))?;
+        undeclared::warn(&component, &self.folder);
         // Another command may be reading the file, so it is replaced as a whole.
         let file = target.join("engine.wasm");
         let write = || {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::removed::CommandChanges;
+use super::shadowed;
 use crate::commands::engine::component::{self, Component};
 use crate::commands::leader::name_of;
 use crate::error::{CliError, Code};
@@ -25,10 +27,13 @@ pub(crate) async fn run(global: &Global, target: &str, dry_run: bool, out: &mut 
     if dry_run {
         let inspection = super::inspect::inspect_and_warn(target)?;
         let text = format!("would push {}", engine_title(&inspection.record));
-        return out.plan(text, json!({ "$type": "pushed", "engine": json::engine(&inspection.record), "nodes": [] }));
+        let warnings = shadowed::warn(inspection.commands.iter().map(|(name, ..)| name));
+        let engine = json::engine(&inspection.record);
+        return out.plan(text, json!({ "$type": "pushed", "engine": engine, "nodes": [], "warnings": warnings }));
     }
     let client = session::connect(global).await?;
     let pushed = push(&client, global, component).await?;
+    let warnings = CommandChanges::of_staged(&client, &pushed.engine).await?.map_or_else(Vec::new, |it| it.warn());
     let status = client.status().await?;
     let named: Vec<(String, &Readiness)> =
         pushed.nodes.iter().map(|(node, readiness)| (name_of(&status, *node), readiness)).collect();
@@ -37,6 +42,7 @@ pub(crate) async fn run(global: &Global, target: &str, dry_run: bool, out: &mut 
             "$type": "pushed",
             "engine": json::engine(&pushed.engine),
             "nodes": named.iter().map(|(name, readiness)| json::readiness(name, readiness)).collect::<Vec<_>>(),
+            "warnings": warnings,
         }))?;
     } else {
         out.line(format!("{}  ready on {}", engine_title(&pushed.engine), ready(&pushed)))?;

@@ -5,6 +5,7 @@ use crate::units;
 use outboard_client::Client;
 use outboard_wire::command::EngineRecord;
 use outboard_wire::report::{NodeReport, ReportRequest};
+use outboard_wire::status::MemberStatus;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,16 +15,18 @@ use tokio::time::{Instant, sleep};
 const IN_USE_MS: u64 = 3_600_000;
 /// How long to wait for a node to load a staged engine, which it may have to compile.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long to wait for a leader after a restart, and for a follower to catch up.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(5);
 /// A line of text names this many commands of each kind.
 const NAMED_MAX: usize = 12;
 
 /// How the commands of two engines differ.
 pub(super) struct CommandChanges {
+    /// All commands of the new engine.
+    new: Vec<String>,
     added: Vec<String>,
     /// Each with the time since its last call, in milliseconds, if it is in use.
     removed: BTreeMap<String, Option<u64>>,
-    /// For how long the nodes know the calls, in milliseconds.
-    known_ms: u64,
 }
 
 impl CommandChanges {
@@ -62,9 +65,9 @@ impl CommandChanges {
         let removed = removed.filter(|name| *name != "PUBLISH" && !new.iter().any(|known| covers(known, name)));
         let added = new.iter().filter(is_for_clients).filter(|name| !old.iter().any(|(known, _)| covers(known, name)));
         Some(CommandChanges {
+            new: new.to_vec(),
             added: added.cloned().collect(),
             removed: removed.map(|name| (name.clone(), last_call(name))).collect(),
-            known_ms: reports.iter().map(|report| report.uptime_ms).max()?,
         })
     }
 
@@ -85,6 +88,11 @@ impl CommandChanges {
         Err(CliError::new(Code::UpgradeRefused, message).help(help))
     }
 
+    /// Prints and returns the warnings about the commands of the new engine.
+    pub(super) fn warn(&self) -> Vec<String> {
+        super::shadowed::warn(&self.new)
+    }
+
     fn in_use(&self) -> impl Iterator<Item = (&str, u64)> {
         self.removed.iter().filter_map(|(name, ago_ms)| Some((name.as_str(), (*ago_ms)?)))
     }
@@ -102,11 +110,7 @@ impl CommandChanges {
         parts.extend(self.in_use().map(|call| format!("- {}", called(call))));
         let unused: Vec<&str> = self.removed.iter().filter(|(_, ago)| ago.is_none()).map(|(name, _)| &**name).collect();
         if !unused.is_empty() {
-            let since = match self.known_ms {
-                IN_USE_MS.. => "in the last hour".to_owned(),
-                known_ms => format!("since the nodes started {} ago", units::age(known_ms)),
-            };
-            parts.push(format!("- {} (not called {since})", list(unused)));
+            parts.push(format!("- {} (not called in the last hour)", list(unused)));
         }
         if parts.is_empty() { "the same".to_owned() } else { parts.join("   ") }
     }
@@ -114,6 +118,26 @@ impl CommandChanges {
     pub(super) fn document(&self) -> Value {
         let in_use: Vec<Value> = self.in_use().map(|(name, ms)| json!({ "name": name, "called_ms_ago": ms })).collect();
         json!({ "added": self.added, "removed": self.removed.keys().collect::<Vec<_>>(), "removed_in_use": in_use })
+    }
+}
+
+/// Waits until the leader and the node that answers have applied the log. After a restart, they may
+/// run an earlier engine until then, whose commands would be compared.
+pub(super) async fn await_replay(client: &Client) -> Result<(), CliError> {
+    let (began, mut target) = (Instant::now(), u64::MAX);
+    loop {
+        let status = client.status().await?;
+        let leader = status.leader().and_then(|member| member.status.as_ref());
+        // A new leader may have a shorter log.
+        target = leader.map_or(target, |leader| leader.log_last.min(target));
+        let has_applied = |member: &MemberStatus| member.status.as_ref().is_some_and(|node| node.applied >= target);
+        let is_leader_ready = status.leader().is_some_and(has_applied);
+        let is_ready = status.members.iter().any(|member| member.node == status.queried_node && has_applied(member));
+        let patience = if leader.is_some() && !is_leader_ready { LOAD_TIMEOUT } else { RESTART_TIMEOUT };
+        if is_leader_ready && is_ready || began.elapsed() >= patience {
+            return Ok(());
+        }
+        sleep(Duration::from_millis(20)).await;
     }
 }
 
@@ -128,7 +152,7 @@ mod tests {
 
     fn report(calls: &[(&str, Option<u64>)]) -> NodeReport {
         let calls = calls.iter().map(|(name, ago_ms)| ((*name).to_owned(), *ago_ms)).collect();
-        NodeReport { calls, uptime_ms: 2 * IN_USE_MS, ..NodeReport::default() }
+        NodeReport { calls, ..NodeReport::default() }
     }
 
     #[test]

@@ -40,7 +40,7 @@ pub(crate) struct Options {
 }
 
 pub(crate) fn run(options: &Options, out: &mut Output) -> Result<(), CliError> {
-    let is_script = |path: &&PathBuf| path.is_dir() || path.extension().is_some_and(|extension| extension == "txt");
+    let is_script = |path: &&PathBuf| path.is_dir() || outboard_interchange::text::has_extension(path, "txt");
     let is_embedded = |path: &&PathBuf| path.to_str().and_then(component::embedded).is_some();
     let named = options.component.as_ref().filter(|path| is_embedded(path) || !is_script(path));
     let paths: Vec<&PathBuf> = options.component.iter().filter(|_| named.is_none()).chain(&options.scripts).collect();

@@ -3,11 +3,12 @@
 
 use super::checks::Findings;
 use super::removed::CommandChanges;
+use super::tables::TableChanges;
 use super::target::{Target, find};
 use super::{changes, detour, push};
 use crate::commands::status;
 use crate::error::{CliError, Code};
-use crate::hint::hint;
+use crate::hint::{self, hint};
 use crate::input::global::Global;
 use crate::output::Output;
 use crate::output::json;
@@ -17,7 +18,6 @@ use indicatif::{ProgressBar, ProgressStyle};
 use outboard_client::{Client, ClientError};
 use outboard_wire::client::Upgraded;
 use outboard_wire::command::EngineRecord;
-use outboard_wire::conversion_check::TableName;
 use outboard_wire::engine_change::{ConversionProgress, EngineChange};
 use outboard_wire::status::{ClusterStatus, StateComparison};
 use serde_json::{Value, json};
@@ -41,9 +41,9 @@ pub(crate) struct Options {
     /// Switch without a question although the engines differ
     #[arg(short, long, conflicts_with = "strict")]
     pub(super) yes: bool,
-    /// Give up the records of these tables that the conversion loses, separated by commas
-    #[arg(long, value_name = "TABLE", value_delimiter = ',', value_parser = crate::input::words::item::<TableName>)]
-    pub(crate) allow_loss: Vec<TableName>,
+    /// Give up the records of these tables that the upgrade loses, separated by commas
+    #[arg(long, value_name = "TABLE", value_delimiter = ',', value_parser = crate::input::words::item::<String>)]
+    pub(crate) allow_loss: Vec<String>,
     /// Give up these commands although clients use them, separated by commas
     #[arg(long, value_name = "COMMAND", value_delimiter = ',', value_parser = crate::input::words::item::<String>)]
     pub(crate) allow_removed: Vec<String>,
@@ -85,6 +85,8 @@ pub(crate) struct Switch {
     status: Option<ClusterStatus>,
     commands: Option<CommandChanges>,
     findings: Findings,
+    /// What is only worth a warning, even with `--strict`.
+    warnings: Vec<String>,
 }
 
 /// Pushes the engine if necessary, checks it, switches to it and waits for the nodes. Also used by
@@ -95,11 +97,13 @@ pub(crate) async fn switch(
     target: &str,
     options: &Options,
 ) -> Result<Switch, CliError> {
+    super::removed::await_replay(client).await?;
     let new = match find(target, &client.engines().await?)? {
         Target::File(component) => push::push(client, global, component).await?.engine,
         Target::Staged(engine) => engine,
     };
     let old = &running(client, global).await?;
+    super::versions::compare(old, &new);
     let switched = match detour::is_needed(old, &new) {
         true => detour::switch(client, global, (old, &new), options).await,
         false => switch_to(client, global, (old, &new), options).await,
@@ -130,20 +134,26 @@ pub(super) async fn switch_to(
 ) -> Result<Switch, CliError> {
     // A change that begins ends the way back of the one before it, so this comes first.
     let commands = CommandChanges::of_staged(client, new).await?;
+    let tables = TableChanges::of(client, (new, None), &options.allow_loss).await?;
     if options.shows_steps && old.digest != new.digest {
         hint!("{}", heading([old, new]));
         hint!(
             "{}",
             step("commands", &commands.as_ref().map_or("not compared".to_owned(), |changes| changes.text(false)))
         );
+        tables.lines().iter().for_each(|line| hint!("{line}"));
     }
+    let warnings = commands.iter().flat_map(CommandChanges::warn).collect();
+    tables.check(options.strict).map_err(|error| keeps_running(error, old))?;
     commands.as_ref().map_or(Ok(()), |commands| commands.check(new, &options.allow_removed))?;
-    let (mut change, mut findings) = (None, Findings::default());
+    tables.unchecked().iter().for_each(|text| hint::say(&format!("WARNING: {text}")));
     // An earlier version of an extension may have left tables, whichever engine runs now.
     let converts_extension = new.layout != new.layout.base() && !new.converts.is_empty();
-    if !options.trial.is_zero() || super::plan::converts(old, new) || converts_extension {
-        let (id, found) = convert_and_check(client, global, (old, new), options).await?;
-        (change, findings) = (Some(id), found);
+    let converts = super::plan::converts(old, new) || converts_extension || tables.is_automatic();
+    let has_questions = !tables.allowed.is_empty() || !tables.doubts().is_empty();
+    let (mut change, mut findings) = (None, Findings::of(tables));
+    if !options.trial.is_zero() || converts || has_questions {
+        change = Some(convert_and_check(client, global, (old, new), options, &mut findings).await?);
     }
     let upgraded = explained(client, new, client.upgrade(&new.digest.to_string(), change, |_| {}).await).await?;
     let status = settle(client, &upgraded).await;
@@ -156,7 +166,7 @@ pub(super) async fn switch_to(
         let message = format!("the cluster has returned to {}: {}", from.engine.title(), ended.reason);
         return Err(CliError::new(Code::EngineFailed, message).help("outboard engine history"));
     }
-    Ok(Switch { upgraded, via: None, status, commands, findings })
+    Ok(Switch { upgraded, via: None, status, commands, findings, warnings })
 }
 
 /// Begins a change and waits for its checks. Returns its number, or cancels it if they fail.
@@ -165,7 +175,8 @@ async fn convert_and_check(
     global: &Global,
     (old, new): (&EngineRecord, &EngineRecord),
     options: &Options,
-) -> Result<(u64, Findings), CliError> {
+    findings: &mut Findings,
+) -> Result<u64, CliError> {
     let began = Instant::now();
     let bar = if global.quiet { ProgressBar::hidden() } else { ProgressBar::new_spinner() };
     let set_style = |template| bar.set_style(ProgressStyle::with_template(template).expect("the template is valid"));
@@ -182,11 +193,12 @@ async fn convert_and_check(
         let id = client.try_engine(&new.digest.to_string(), on_progress).await?;
         let conversion_time = began.elapsed();
         set_style("{msg}   {elapsed}");
-        Ok((id, conversion_time, Findings::wait(client, (new, id), options, &bar).await?))
+        findings.wait(client, (new, id), options, &bar).await?;
+        Ok((id, conversion_time))
     };
     let checked = checked.await;
     bar.finish_and_clear();
-    let (id, conversion_time, findings) = explained(client, new, checked).await?;
+    let (id, conversion_time) = explained(client, new, checked).await?;
     if options.shows_steps {
         findings.lines(conversion_time).iter().for_each(|(word, text)| hint!("{}", step(word, text)));
     }
@@ -195,10 +207,14 @@ async fn convert_and_check(
     if let (Ok(()), Some(commands)) = (&decided, CommandChanges::of_staged(client, new).await?) {
         decided = commands.check(new, &options.allow_removed);
     }
-    let Err(mut error) = decided else { return Ok((id, findings)) };
+    let Err(error) = decided else { return Ok(id) };
     client.end_engine_change(false, &error.message).await?;
+    Err(keeps_running(error, old))
+}
+
+fn keeps_running(mut error: CliError, old: &EngineRecord) -> CliError {
     error.message = format!("{}; {} keeps running", error.message, old.title());
-    Err(error)
+    error
 }
 
 /// The engines of an upgrade and their layouts.
@@ -305,6 +321,9 @@ impl Switch {
             "commands": self.commands.as_ref().map(CommandChanges::document),
         });
         self.findings.add_to(&mut document);
+        if let Some(warnings) = document["warnings"].as_array_mut() {
+            warnings.extend(self.warnings.iter().cloned().map(Value::from));
+        }
         document
     }
 
@@ -330,7 +349,14 @@ mod tests {
         let from = engine("kv-basic", "0.1.0", 1);
         let to = engine("kv", "0.1.0", 2);
         let upgraded = Upgraded { from, to, index: 1_386_671, pause_us: 41 };
-        let switch = Switch { upgraded, via: None, status: None, commands: None, findings: Findings::default() };
+        let switch = Switch {
+            upgraded,
+            via: None,
+            status: None,
+            commands: None,
+            findings: Findings::default(),
+            warnings: Vec::new(),
+        };
         assert_eq!(switch.text(), "kv-basic 0.1.0 -> kv 0.1.0 at index 1386671   pause 41 µs   state not compared yet");
     }
 }

@@ -1,6 +1,7 @@
 //! The code and the hint for each error of an import.
 
 use crate::error::{CliError, Code};
+use outboard_client::ClientError;
 use outboard_interchange::import::{Ambiguity, ImportError, Stage};
 
 impl From<ImportError> for CliError {
@@ -26,6 +27,10 @@ impl From<ImportError> for CliError {
                 CliError { help: redis_help(stage).map(str::to_owned), ..with_code(Code::ReadFile) }
             }
             ImportError::Cluster(error) => error.into(),
+            // Another attempt would not help.
+            ImportError::Stopped { unit, at, source: source @ ClientError::Forbidden(_) } => {
+                CliError::from(source).with_context(&format!("the import stopped at {unit} {at}"))
+            }
             ImportError::Stopped { unit, at, source } => CliError::from(source)
                 .with_context(&format!("the import stopped at {unit} {at}"))
                 .help("run the import again when the cluster is healthy; writing the same values twice is safe"),
@@ -53,7 +58,7 @@ fn redis_help(stage: Stage) -> Option<&'static str> {
         ),
         Stage::Certificate => Some("name the server's authority, or its own certificate, with --from-ca FILE"),
         Stage::Handshake => {
-            Some("the server must offer TLS 1.3; if it asks for a certificate, use --from-cert and --from-key")
+            Some("the server must offer TLS 1.2 or 1.3; if it asks for a certificate, use --from-cert and --from-key")
         }
         Stage::Read => None,
     }

@@ -1,4 +1,4 @@
-//! `import`: writes the keys and values of a file or a Redis server.
+//! `import`: writes the keys, values and rows of a file or a Redis server.
 
 mod bar;
 mod errors;
@@ -8,6 +8,7 @@ mod report;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::did_you_mean::nearest_of;
 use crate::error::{CliError, Code, upgrade_help};
 use crate::input::global::Global;
 use crate::output::Output;
@@ -43,6 +44,7 @@ pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> 
         writes_max: args.pipeline as usize,
         timeout: global.timeout.max(TIMEOUT_MIN),
         advice: upgrade_help,
+        nearest: nearest_of,
     };
     let began = Instant::now();
     let Outcome { tally, ended } = import::run(source, &target, bar.clone()).await?;

@@ -23,6 +23,7 @@ pub(super) fn print(tally: &Tally, elapsed: Duration, dry_run: bool, out: &mut O
         return out.document(&json!({
             "$type": "imported",
             "records": tally.written,
+            "rows": tally.rows,
             "refused": tally.refused,
             "expired": tally.expired,
             "bytes": tally.bytes,

@@ -6,6 +6,7 @@ use crate::error::node::not_started;
 use crate::error::{CliError, Code};
 use crate::hint::hint;
 use crate::input::global::Global;
+use crate::node::owner::KeepOwner;
 use crate::output::Output;
 use crate::output::json;
 use crate::output::table::{Align, columns};
@@ -47,6 +48,8 @@ pub(crate) struct ApplyArgs {
 }
 
 pub(crate) fn run(_global: &Global, command: RecoverCommand, out: &mut Output) -> Result<(), CliError> {
+    let (RecoverCommand::Plan(PlanArgs { dirs }) | RecoverCommand::Apply(ApplyArgs { dirs, .. })) = &command;
+    let _owners: Vec<KeepOwner> = dirs.iter().map(|dir| KeepOwner::of(dir)).collect();
     match command {
         RecoverCommand::Plan(args) => {
             let plan = RecoveryPlan::of(&args.dirs).map_err(no_plan)?;
@@ -76,7 +79,7 @@ fn apply(args: &ApplyArgs, out: &mut Output) -> Result<(), CliError> {
     hint!("next, start each node on its machine:");
     plan.survivors.iter().for_each(|survivor| hint!("  outboard start --data-dir {}", survivor.dir.display()));
     hint!("never start {} again:", missing_voters(&plan));
-    hint!("the new cluster rejects these nodes, but a majority of the old cluster could still serve clients");
+    hint!("these nodes stop when they reach the new cluster, but until then a majority of them could serve clients");
     Ok(())
 }
 

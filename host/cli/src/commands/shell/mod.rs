@@ -4,6 +4,7 @@
 //! A script stops at the first command that fails and exits with its code. An interactive session
 //! continues.
 
+mod help;
 mod lines;
 mod prompt;
 pub(crate) mod script;
@@ -178,6 +179,16 @@ impl Shell<'_> {
     async fn run_step(&mut self, step: &Step, is_script: bool) -> Result<StepOutput, CliError> {
         match step {
             Step::Help => Ok(StepOutput::plain(step::HELP.trim_end(), Value::Null)),
+            Step::HelpOn(words) => {
+                let commands = self.client.engine_commands().await?;
+                match help::lines(&words[1..], &commands) {
+                    // The engine may have topics of its own.
+                    Err(_) if commands.iter().any(|command| command.name.split('|').next() == Some("HELP")) => {
+                        Ok(StepOutput::of(&self.client.command(words).await?))
+                    }
+                    lines => lines.map(|lines| StepOutput::lines(&lines, json!(lines))),
+                }
+            }
             Step::Quit => Ok(StepOutput::plain("", Value::Null)),
             Step::Status => {
                 let status = self.client.status().await?;
@@ -207,7 +218,10 @@ impl Shell<'_> {
                 Ok(StepOutput::plain(&switch.text(), switch.document()))
             }
             Step::Rollback(allowed) => {
-                let ended = engine::rollback::rollback(&self.client, allowed).await?;
+                let ended = match engine::dev::undo::last_save(&self.client).await? {
+                    Some(save) => Some(engine::dev::undo::undo(&self.client, self.global, save, allowed).await?),
+                    None => engine::rollback::rollback(&self.client, allowed).await?,
+                };
                 Ok(StepOutput::plain(&engine::changes::ended(ended.as_ref(), false), Value::Null))
             }
             Step::Transfer(to) => {

@@ -3,7 +3,6 @@
 use crate::commands::engine::upgrade::Options;
 use crate::did_you_mean;
 use crate::error::{CliError, Code};
-use outboard_wire::conversion_check::TableName;
 
 /// The output of `help`.
 pub(super) const HELP: &str = "\
@@ -13,7 +12,7 @@ call NAME ARG …     run any command of the engine; call can be omitted: incr v
 :status             show the cluster status      :quit             exit (also Ctrl-D)
 :kill NODE|leader   kill a node                  :start NODE       start a killed node again
 :upgrade FILE|NAME  switch to another engine     :transfer [NODE]  transfer leadership
-:rollback           return to the old engine
+:rollback           return to the old engine     help COMMAND      explain a command; help commands lists all
 Separate commands with ; and quote words with '…' or \"…\". To check a reply, add it: incr visits => 1
 ";
 
@@ -23,12 +22,14 @@ const COLON_STEPS: [&str; 8] = [":status", ":quit", ":kill", ":start", ":upgrade
 #[derive(Clone, Eq, PartialEq, Debug)]
 pub(super) enum Step {
     Help,
+    /// `HELP` and the words of a command.
+    HelpOn(Vec<Vec<u8>>),
     Quit,
     Status,
     Kill(String),
     Start(String),
     Upgrade(String, Options),
-    Rollback(Vec<TableName>),
+    Rollback(Vec<String>),
     Transfer(Option<String>),
     Get(Vec<u8>),
     Scan(Vec<u8>),
@@ -43,6 +44,7 @@ impl Step {
         let name = String::from_utf8_lossy(name).to_lowercase();
         match (name.as_str(), rest) {
             ("help" | ":help" | "?", []) => Ok(Step::Help),
+            ("help" | ":help" | "?", _) => Ok(Step::HelpOn(renamed("HELP", rest))),
             ("quit" | "exit" | ":quit" | ":q", []) => Ok(Step::Quit),
             ("status" | ":status", []) => Ok(Step::Status),
             (":kill", [node]) => Ok(Step::Kill(text(node))),
@@ -98,7 +100,7 @@ fn overrides(words: &[Vec<u8>]) -> Option<Options> {
         let [flag, list] = pair else { return None };
         for item in text(list).split(',').map(str::trim) {
             match &flag[..] {
-                b"--allow-loss" => options.allow_loss.push(item.parse().ok()?),
+                b"--allow-loss" => options.allow_loss.push(item.to_owned()),
                 b"--allow-removed" => options.allow_removed.push(item.to_owned()),
                 _ => return None,
             }
@@ -139,7 +141,7 @@ mod tests {
     fn steps_with_a_colon_are_the_shells_own() {
         assert_eq!(parse(":kill leader").expect("a step"), Step::Kill("leader".into()));
         assert_eq!(parse(":upgrade ./Kv.wasm").expect("a step"), Step::Upgrade("./Kv.wasm".into(), Options::default()));
-        let tables = vec![TableName(1), TableName(2)];
+        let tables = vec!["1".to_owned(), "2".to_owned()];
         assert_eq!(parse(":rollback --allow-loss 1,2").expect("a step"), Step::Rollback(tables));
         assert_eq!(parse(":upgrade kv --allow-loss").expect_err("no table").code, Code::Usage);
         assert_eq!(parse(":transfer").expect("a step"), Step::Transfer(None));

@@ -44,9 +44,9 @@ impl<R: BufRead> Rows<R> {
 
     fn cells(&mut self) -> io::Result<Result<Cells, String>> {
         let (mut cells, mut bytes, mut has_wrong_quote) = (Vec::new(), 0, false);
-        let (mut raw, mut cell, mut output) = (Vec::new(), Vec::new(), [0; 1024]);
+        let (mut raw, mut cell, mut output) = (Written::default(), Vec::new(), [0; 1024]);
         loop {
-            if self.is_padded && raw.is_empty() && bytes <= ROW_BYTES_MAX {
+            if self.is_padded && raw.end.is_none() && bytes <= ROW_BYTES_MAX {
                 self.position.skip(&mut self.text, |byte| byte == b' ')?;
             }
             let chunk = self.text.fill_buf()?;
@@ -56,7 +56,7 @@ impl<R: BufRead> Rows<R> {
             let (result, read, written) = self.parser.read_field(input, &mut output);
             bytes += read;
             if bytes <= ROW_BYTES_MAX {
-                raw.extend_from_slice(&input[..read]);
+                raw.add(&input[..read]);
                 cell.extend_from_slice(&output[..written]);
             }
             if !is_at_end {
@@ -73,9 +73,8 @@ impl<R: BufRead> Rows<R> {
             };
             bytes += CELL_OVERHEAD_BYTES;
             if bytes <= ROW_BYTES_MAX {
-                has_wrong_quote |= !self.trim_and_check(&raw[..raw.len().saturating_sub(1)], &mut cell);
+                has_wrong_quote |= !self.trim_and_check(&std::mem::take(&mut raw), &mut cell);
                 cells.push(std::mem::take(&mut cell));
-                raw.clear();
             }
             if record_end && bytes > ROW_BYTES_MAX {
                 return Ok(Err(format!("the row is too long; a value has at most {LONG_VALUE_BYTES_MAX} bytes")));
@@ -88,13 +87,39 @@ impl<R: BufRead> Rows<R> {
     }
 
     /// Drops the spaces after a cell that are layout. Returns whether its quotes are right.
-    fn trim_and_check(&self, raw: &[u8], cell: &mut Vec<u8>) -> bool {
-        let is_quoted = raw.starts_with(b"\"");
-        let spaces = raw.iter().rev().take_while(|byte| **byte == b' ' && (is_quoted || self.is_padded)).count();
+    fn trim_and_check(&self, raw: &Written, cell: &mut Vec<u8>) -> bool {
+        let is_quoted = raw.first == Some(b'"');
+        let spaces = if is_quoted || self.is_padded { raw.spaces } else { 0 };
         cell.truncate(cell.len().saturating_sub(spaces));
-        let raw = &raw[..raw.len() - spaces];
         let quotes = || cell.iter().filter(|byte| **byte == b'"').count();
-        !is_quoted || (raw.ends_with(b"\"") && raw.len() == cell.len() + quotes() + 2)
+        !is_quoted || (raw.last == Some(b'"') && raw.bytes - spaces == cell.len() + quotes() + 2)
+    }
+}
+
+/// The shape of a cell as the file has it. A copy would double the memory for a long one.
+#[derive(Default)]
+struct Written {
+    /// The latest byte, which is the separator once the cell is complete. The other fields omit it.
+    end: Option<u8>,
+    bytes: usize,
+    first: Option<u8>,
+    /// The last byte that is no space, and the number of spaces after it.
+    last: Option<u8>,
+    spaces: usize,
+}
+
+impl Written {
+    fn add(&mut self, input: &[u8]) {
+        let Some((end, body)) = input.split_last() else { return };
+        let before = self.end.replace(*end);
+        for part in [before.as_slice(), body] {
+            self.bytes += part.len();
+            self.first = self.first.or(part.first().copied());
+            match part.iter().rposition(|byte| *byte != b' ') {
+                Some(at) => (self.last, self.spaces) = (Some(part[at]), part.len() - at - 1),
+                None => self.spaces += part.len(),
+            }
+        }
     }
 }
 

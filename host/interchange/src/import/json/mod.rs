@@ -4,6 +4,7 @@
 mod etcd;
 mod parts;
 mod record;
+mod row;
 mod scanner;
 
 use std::io::{self, BufRead};

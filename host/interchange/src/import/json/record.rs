@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::etcd;
 use super::parts::OpenKeys;
+use super::row;
 use super::scanner::{Fault, Raw, Scanner};
 use crate::encoding::show;
 use crate::import::collector::{ELEMENT_BYTES_MAX, is_full};
@@ -62,6 +63,14 @@ impl<'a> Records<'a> {
 
     /// Passes a record on, or nothing of it if it is invalid.
     pub(super) fn add(&mut self, line: u64, members: &Members) -> Result<(), String> {
+        if row::is_row(members) {
+            let row = row::read(members)?;
+            for (name, raw) in members.0.iter().filter(|(name, _)| !row::MEMBERS.contains(&name.as_str())) {
+                self.ignored.add(self.sink, line, name, unquoted(raw))?;
+            }
+            self.sink.row(line, row);
+            return Ok(());
+        }
         let mut piece =
             if etcd::is_record(members) { etcd::record(members, self.sink)? } else { self.head(line, members)? };
         check_lengths(&piece)?;

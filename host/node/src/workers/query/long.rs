@@ -242,6 +242,7 @@ impl LongWorker {
         // A second run on the new engine would delay the reply.
         published.candidate = None;
         if let Some(response) = self.reader.read_watched(&published, &query)? {
+            self.reader.publish_stats();
             self.reads.sender.send(query.reply, response);
             self.reads.sender.metrics.observe_read(received_us, started_us, stopwatch());
             return Ok(());
@@ -250,6 +251,7 @@ impl LongWorker {
             let outcome = querier.query_while(published.view.clone(), at, arguments, wanted.clone())?;
             Ok(Some(outcome).filter(|outcome| *outcome != Outcome::Failed(Failure::TimedOut) || wanted()))
         })?;
+        self.reader.publish_stats();
         // Without a response, it was not a limit that has ended the read.
         self.reads
             .sender

@@ -14,6 +14,7 @@ use outboard_store::PREFETCHED_KEYS_MAX;
 use outboard_wire::client::Response;
 use outboard_wire::context::{self, words};
 use outboard_wire::entry_limits::Limit;
+use outboard_wire::key_stats::KeyStats;
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use std::sync::Arc;
 
@@ -47,11 +48,19 @@ pub(super) struct Reader {
     random: SplitMix64,
     /// An empty list, whose memory the arguments of each read use.
     spare: Vec<&'static [u8]>,
+    /// What reads have counted since it was last added to the node's totals.
+    stats: KeyStats,
 }
 
 impl Reader {
     pub(super) fn new(sandbox: Sandbox, sender: ReplySender) -> Reader {
-        Reader { sandbox, sender, querier: None, candidate: None, random: SplitMix64::new(0), spare: Vec::new() }
+        let (random, stats) = (SplitMix64::new(0), KeyStats::default());
+        Reader { sandbox, sender, querier: None, candidate: None, random, spare: Vec::new(), stats }
+    }
+
+    /// Adds what the latest reads have counted to the node's totals. Call it before their replies.
+    pub(super) fn publish_stats(&mut self) {
+        self.sender.metrics.key_stats.add(std::mem::take(&mut self.stats));
     }
 
     /// A number that differs between reads, also between those of different threads.
@@ -97,10 +106,14 @@ impl Reader {
         let (at, arguments) = moment_and_arguments(published, query, seed, spare);
         published.usage.record(component, &arguments, at.time_ms);
         let mut outcome = run(querier, at, &arguments)?;
+        let mut messages = [Some(querier.take_messages()), None];
+        if matches!(outcome, Some(Outcome::Reply(_) | Outcome::Blocked(_))) {
+            self.stats.add(querier.stats());
+        }
         if let Some(Outcome::Failed(failure)) = &outcome
             && *failure != Failure::TimedOut
             && let Some((change, component, generation)) = &published.fallback
-            && component.find(words(&arguments)).is_some()
+            && can_read(component, &arguments)
         {
             let failure = querier.describe(*failure);
             let mut old = Querier::new(&self.sandbox, component.clone(), *generation).with_limits(published.limits());
@@ -110,7 +123,12 @@ impl Reader {
             }
             if !matches!(instead, Some(Outcome::Failed(_))) {
                 outcome = instead;
+                messages[1] = Some(old.take_messages());
             }
+        }
+        // Without an outcome, the read runs again with more time.
+        if outcome.is_some() {
+            messages.into_iter().flatten().for_each(|messages| self.sandbox.engine_log().add_read(messages));
         }
         if let (Some(outcome), Some(candidate)) = (&outcome, &published.candidate) {
             self.try_new_engine(published, candidate, outcome, (at, &arguments), run);
@@ -130,7 +148,7 @@ impl Reader {
     pub(super) fn read_watched(&mut self, published: &Published, query: &Query) -> Result<Option<Response>, Halt> {
         let Some((change, component, generation)) = &published.fallback else { return Ok(None) };
         let (at, arguments) = moment_and_arguments(published, query, self.seed(query), Vec::new());
-        if component.find(words(&arguments)).is_none() {
+        if !can_read(component, &arguments) {
             return Ok(None);
         }
         let limit = self.sandbox.limits().query_timeout / WATCHED_READ_TIME_PART;
@@ -164,7 +182,7 @@ impl Reader {
         (at, arguments): (Moment, &[&[u8]]),
         run: impl Fn(&mut Querier, Moment, &[&[u8]]) -> Result<Option<Outcome>, NodeFault>,
     ) {
-        let Some(name) = component.find(words(arguments)).map(|_| context::name(arguments)) else { return };
+        let Some(name) = can_read(component, arguments).then(|| context::name(arguments)) else { return };
         let new_querier =
             || Querier::new(&self.sandbox, component.clone(), *generation).with_limits(published.limits());
         let candidate = self.candidate.take().filter(|candidate| candidate.change == *change).unwrap_or_else(|| {
@@ -177,6 +195,7 @@ impl Reader {
         if *reads > TRIED_FIRST && !reads.is_multiple_of(TRIED_ONE_IN) || is_slow {
             return;
         }
+        let _running = published.trial.begin(name);
         let mut tried = run(querier, at, arguments);
         if matches!(tried, Ok(None)) {
             // A short read is a long one on the new engine. If it is too long for a command that
@@ -227,4 +246,9 @@ fn response_to(outcome: Outcome, published: &Published) -> Response {
 /// The timestamp that a read gets, in milliseconds since 1970.
 pub(super) fn time_ms(published: &Published, query: &Query) -> u64 {
     query.time_ms.unwrap_or(0).max(published.state.time_ms)
+}
+
+/// Whether the other engine of a change can run a read.
+fn can_read(component: &Component, arguments: &[&[u8]]) -> bool {
+    component.find(words(arguments)).is_some() && component.honours_sender(arguments)
 }

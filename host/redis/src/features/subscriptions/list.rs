@@ -1,6 +1,7 @@
 //! A list of the channels that fit a pattern. It may be long, so it is created in steps.
 
 use super::{Subscriptions, Topic};
+use crate::access::patterns::Patterns;
 use bytes::Bytes;
 use outboard_resp::Writer;
 
@@ -8,18 +9,24 @@ use outboard_resp::Writer;
 pub(crate) struct ChannelList {
     topic: Topic,
     pattern: Vec<u8>,
+    /// The key patterns of the user, which sees no other channels.
+    within: Option<Patterns>,
     next: Bytes,
     found: Vec<Bytes>,
 }
 
 impl ChannelList {
-    pub(crate) fn new(topic: Topic, pattern: &[u8]) -> ChannelList {
-        ChannelList { topic, pattern: pattern.to_vec(), next: Bytes::new(), found: Vec::new() }
+    pub(crate) fn new(topic: Topic, pattern: &[u8], within: Option<Patterns>) -> ChannelList {
+        ChannelList { topic, pattern: pattern.to_vec(), within, next: Bytes::new(), found: Vec::new() }
     }
 
     /// Looks at some more channels. Returns true at the end.
     pub(crate) fn step(&mut self, subscriptions: &Subscriptions) -> bool {
-        let next = subscriptions.channels(self.topic, &self.pattern, &self.next, |it| self.found.push(it.clone()));
+        let next = subscriptions.channels(self.topic, &self.pattern, &self.next, |channel| {
+            if self.within.as_ref().is_none_or(|patterns| patterns.has_channel(channel)) {
+                self.found.push(channel.clone());
+            }
+        });
         next.map(|next| self.next = next).is_none()
     }
 

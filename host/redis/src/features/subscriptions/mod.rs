@@ -16,27 +16,25 @@ pub(crate) mod events;
 pub(crate) mod list;
 pub(crate) mod message;
 pub(crate) mod unread;
+pub(crate) mod unreported;
 
 use crate::lock::Lock;
 use crate::memory::{Claim, MemoryQuota};
-use crate::protocol::glob::{fits_exactly, literal_prefix};
+use crate::protocol::glob::{fits_exactly, literal_prefix, match_cost};
 use bytes::Bytes;
 use event_mask::EventMask;
 use outboard_wire::limits::redis::SUBSCRIPTION_BYTES_MAX;
+use outboard_wire::subscribers::{KEY_CHANNELS, Subject};
 use std::cell::Cell;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::sync::Notify;
+use unreported::Unreported;
 
-/// Channels with this prefix get messages about keys: `__keyspace@N__:KEY` and
-/// `__keyevent@N__:EVENT`. Redis sends these only if it is configured to, so `PSUBSCRIBE *` does
-/// not include them until a client sets a mask.
-const KEY_CHANNELS: &[u8] = b"__key";
-/// SPUBLISH is a PUBLISH on the channel with this prefix, also in the scripts of the engine
-/// `redis`.
-pub(crate) const SHARD_PREFIX: &[u8] = b"\0shard\0";
+pub(crate) use outboard_wire::subscribers::SHARD_PREFIX;
+
 /// Memory for each subscription in addition to its name, in bytes.
 const OVERHEAD: usize = 400;
 /// Number of bytes after which a search pauses.
@@ -58,7 +56,7 @@ pub(crate) enum Topic {
 impl Topic {
     const ALL: [Topic; 5] = [Topic::Channel, Topic::Pattern, Topic::Shard, Topic::Prefix, Topic::Flush];
     /// The topics of SUBSCRIBE and its relatives.
-    const OF_MESSAGES: [Topic; 3] = [Topic::Channel, Topic::Pattern, Topic::Shard];
+    pub(crate) const OF_MESSAGES: [Topic; 3] = [Topic::Channel, Topic::Pattern, Topic::Shard];
 
     /// Returns the key of a name in the tables. It is a copy, so that it does not keep the buffer
     /// of a request alive. The key of a pattern or prefix begins with two bytes for the length of
@@ -70,6 +68,17 @@ impl Topic {
             Topic::Prefix => name,
         };
         [&length_bytes(literal.len()), name].concat().into()
+    }
+
+    /// Returns what the cluster counts the subscribers of a name under, if they get messages.
+    fn subject(self, name: &[u8]) -> Option<Subject> {
+        let channel = |prefix| Subject::Channel(blake3::Hasher::new().update(prefix).update(name).finalize().into());
+        match self {
+            Topic::Channel => Some(channel(b"")),
+            Topic::Shard => Some(channel(SHARD_PREFIX)),
+            Topic::Pattern => Some(Subject::Pattern(Bytes::copy_from_slice(name))),
+            Topic::Prefix | Topic::Flush => None,
+        }
     }
 
     /// The opposite of [`Topic::key`].
@@ -111,6 +120,10 @@ impl Subscribed {
         self.keys.as_ref().map_or(0, |keys| keys[topic as usize].len())
     }
 
+    pub(crate) fn has(&self, topic: Topic, name: &[u8]) -> bool {
+        self.keys.as_ref().is_some_and(|keys| keys[topic as usize].contains(&topic.key(name)))
+    }
+
     /// Returns the number of subscriptions to channels and patterns.
     pub(crate) fn count(&self) -> usize {
         Topic::OF_MESSAGES.iter().map(|topic| self.count_of(*topic)).sum()
@@ -134,9 +147,31 @@ impl Subscribed {
     }
 }
 
-/// The threads and IDs of subscribed connections, each with the index of the first log entry that
-/// concerns it.
-type Subscribers = BTreeMap<(usize, u64), u64>;
+/// When a subscription begins, and whether PUBLISH counts it.
+#[derive(Copy, Clone, Debug)]
+pub(crate) struct Terms {
+    /// The index of the first log entry that concerns it.
+    from: u64,
+    /// False if the key patterns of its user may bar a message. A publisher may wait for an answer
+    /// from each receiver, so too low a count is the lesser harm.
+    pub(crate) is_counted: bool,
+}
+
+impl Terms {
+    /// `applied` is the last entry that the node has applied.
+    pub(crate) fn after(applied: u64) -> Terms {
+        Terms { from: applied + 1, is_counted: true }
+    }
+}
+
+/// The connections that are subscribed to one name.
+#[derive(Default)]
+pub(crate) struct Subscribers {
+    /// By thread and ID.
+    all: BTreeMap<(usize, u64), Terms>,
+    counted: usize,
+}
+
 /// The subscribers by the keys of one topic.
 type Table = BTreeMap<Bytes, Subscribers>;
 
@@ -146,11 +181,13 @@ pub(crate) struct SubscriptionTables {
     memory: MemoryQuota,
     /// What CONFIG SET has chosen for `notify-keyspace-events`.
     mask: Lock<Option<EventMask>>,
+    unreported: Unreported,
 }
 
 impl SubscriptionTables {
     pub(crate) fn new(bytes_max: usize) -> SubscriptionTables {
-        SubscriptionTables { by_topic: Default::default(), memory: MemoryQuota::new(bytes_max), mask: Lock::default() }
+        let (memory, unreported) = (MemoryQuota::new(bytes_max), Unreported::default());
+        SubscriptionTables { by_topic: Default::default(), memory, mask: Lock::default(), unreported }
     }
 
     // Like the other locks, these ignore poisoning.
@@ -216,6 +253,25 @@ impl Subscriptions {
         &self.tables.memory
     }
 
+    pub(crate) fn unreported(&self) -> &Unreported {
+        &self.tables.unreported
+    }
+
+    /// Notes the subscribers of some names from the key `start` on as unreported. Returns the key
+    /// at which to continue, or `None` at the end.
+    pub(crate) fn report_again(&self, topic: Topic, start: &[u8]) -> Option<Bytes> {
+        let table = self.tables.read(topic);
+        let mut bytes = 0;
+        for (key, subscribers) in table.range::<[u8], _>((Bound::Included(start), Bound::Unbounded)) {
+            if bytes >= STEP_BYTES {
+                return Some(key.clone());
+            }
+            bytes += key.len() + OVERHEAD;
+            self.unreported().on_change(topic.subject(topic.name(key))?, 0, subscribers.counted);
+        }
+        None
+    }
+
     /// Returns what CONFIG SET has chosen for `notify-keyspace-events`.
     pub(crate) fn mask(&self) -> Option<EventMask> {
         *self.tables.mask.lock()
@@ -225,9 +281,9 @@ impl Subscriptions {
         *self.tables.mask.lock() = Some(mask);
     }
 
-    /// Adds a subscription of a connection of this thread, unless it has it already. `applied` is
-    /// the last entry that the node has applied. Returns the additional memory, in bytes.
-    pub(crate) fn add(&self, subscribed: &mut Subscribed, id: u64, topic: Topic, name: &[u8], applied: u64) -> usize {
+    /// Adds a subscription of a connection of this thread, unless it has it already. Returns the
+    /// additional memory, in bytes.
+    pub(crate) fn add(&self, subscribed: &mut Subscribed, id: u64, topic: Topic, name: &[u8], terms: Terms) -> usize {
         let key = topic.key(name);
         if !subscribed.keys.get_or_insert_default()[topic as usize].insert(key.clone()) {
             return 0;
@@ -237,11 +293,18 @@ impl Subscriptions {
         self.memory().change(0, bytes);
         self.about_keys.update(|count| count + usize::from(name.starts_with(KEY_CHANNELS)));
         if self.is_empty() {
-            self.from.set(applied + 1);
+            self.from.set(terms.from);
             self.has_begun.notify_one();
         }
         self.own[topic as usize].update(|count| count + 1);
-        self.tables.write(topic).entry(key).or_default().insert((self.thread, id), applied + 1);
+        let subject = topic.subject(name);
+        let mut table = self.tables.write(topic);
+        let subscribers = table.entry(key).or_default();
+        subscribers.all.insert((self.thread, id), terms);
+        subscribers.counted += usize::from(terms.is_counted);
+        if let Some(subject) = subject.filter(|_| terms.is_counted) {
+            self.unreported().on_change(subject, subscribers.counted - 1, subscribers.counted);
+        }
         bytes
     }
 
@@ -255,10 +318,15 @@ impl Subscriptions {
         self.memory().change(key.len() + OVERHEAD, 0);
         self.about_keys.update(|count| count - usize::from(name.starts_with(KEY_CHANNELS)));
         self.own[topic as usize].update(|count| count - 1);
+        let subject = topic.subject(name);
         let mut table = self.tables.write(topic);
         let subscribers = table.get_mut(&key).expect("the subscription was added");
-        subscribers.remove(&(self.thread, id));
-        if subscribers.is_empty() {
+        let was_counted = subscribers.all.remove(&(self.thread, id)).is_some_and(|terms| terms.is_counted);
+        subscribers.counted -= usize::from(was_counted);
+        if let Some(subject) = subject.filter(|_| was_counted) {
+            self.unreported().on_change(subject, subscribers.counted + 1, subscribers.counted);
+        }
+        if subscribers.all.is_empty() {
             table.remove(&key);
         }
     }
@@ -315,7 +383,7 @@ impl Subscriptions {
 
     /// Returns the number of connections that are subscribed to a channel by its name.
     pub(crate) fn subscribers(&self, topic: Topic, channel: &[u8]) -> usize {
-        self.tables.read(topic).get(channel).map_or(0, BTreeMap::len)
+        self.tables.read(topic).get(channel).map_or(0, |subscribers| subscribers.counted)
     }
 
     /// Continues to count the receivers of PUBLISH. Returns false if that needs another turn.
@@ -325,7 +393,7 @@ impl Subscriptions {
             receivers.total = self.subscribers(Topic::Shard, channel);
             return true;
         }
-        self.search(Topic::Pattern, channel, Audience::of(channel), &mut search, |_, found| count += found.len());
+        self.search(Topic::Pattern, channel, Audience::of(channel), &mut search, |_, found| count += found.counted);
         if search.is_over() {
             receivers.total = count + self.subscribers(Topic::Channel, channel);
         } else {
@@ -397,14 +465,9 @@ impl Subscriptions {
     /// older than the log entry.
     pub(crate) fn next_subscriber(&self, topic: Topic, key: &[u8], start: u64, index: u64) -> Option<u64> {
         let table = self.has(topic).then(|| self.tables.read(topic))?;
-        let mut own = table.get(key)?.range((self.thread, start)..=(self.thread, u64::MAX));
-        own.find(|(_, from)| **from <= index).map(|((_, id), _)| *id)
+        let mut own = table.get(key)?.all.range((self.thread, start)..=(self.thread, u64::MAX));
+        own.find(|(_, terms)| terms.from <= index).map(|((_, id), _)| *id)
     }
-}
-
-/// Estimates the work of matching a pattern, in bytes.
-fn match_cost(pattern: &[u8], text: &[u8]) -> usize {
-    text.len() + pattern.len() * text.len().clamp(1, 256) / 8 + 16
 }
 
 #[cfg(test)]
@@ -416,7 +479,9 @@ mod tests {
     fn with(topic: Topic, names: impl IntoIterator<Item = String>) -> (Subscriptions, Subscribed) {
         let (subscriptions, mut subscribed) =
             (Subscriptions::new(Arc::new(SubscriptionTables::new(usize::MAX)), 0), Subscribed::default());
-        names.into_iter().for_each(|name| _ = subscriptions.add(&mut subscribed, 0, topic, name.as_bytes(), 0));
+        names
+            .into_iter()
+            .for_each(|name| _ = subscriptions.add(&mut subscribed, 0, topic, name.as_bytes(), Terms::after(0)));
         (subscriptions, subscribed)
     }
 
@@ -445,7 +510,7 @@ mod tests {
     fn a_subscription_gets_no_older_message_and_keeps_no_request_alive() {
         let (subscriptions, mut subscribed) = with(Topic::Channel, []);
         let request = Bytes::from(vec![b'x'; 1 << 20]);
-        subscriptions.add(&mut subscribed, 3, Topic::Channel, &request.slice(..2), 5);
+        subscriptions.add(&mut subscribed, 3, Topic::Channel, &request.slice(..2), Terms::after(5));
         assert!(request.is_unique());
         assert_eq!([5, 6].map(|index| subscriptions.next_subscriber(Topic::Channel, b"xx", 0, index)), [None, Some(3)]);
         subscriptions.remove_all(&mut subscribed, 3, None);

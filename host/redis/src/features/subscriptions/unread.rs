@@ -29,19 +29,20 @@ impl UnreadMessages {
         self.bytes > unread_bytes / 2
     }
 
-    /// Appends what `start` writes, and then the end of the message, if there is room.
+    /// Appends what `start` writes, and then the end of the message, if there is room. `is_stuck`
+    /// tells whether the client, and not the node, is the reason for its unread messages.
     pub(crate) fn offer<E>(
         &mut self,
         replies: &mut Replies<E>,
         memory: &MemoryQuota,
-        is_socket_full: bool,
+        is_stuck: bool,
         start: impl FnOnce(&mut Vec<u8>),
         end: Option<&Message>,
     ) -> Offer {
         let unread = replies.unread_bytes();
         self.bytes = self.bytes.min(unread);
         if self.bytes > UNREAD_BYTES_MAX {
-            return if is_socket_full || replies.output.is_empty() { Offer::TooSlow } else { Offer::Later };
+            return if is_stuck { Offer::TooSlow } else { Offer::Later };
         }
         let is_short = memory.is_nearly_full();
         if is_short && unread > 0 {

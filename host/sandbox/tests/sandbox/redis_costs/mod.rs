@@ -2,6 +2,7 @@
 //! a fifth above it, so they notice a further read or a further pass over a page.
 
 pub(crate) mod backlogs;
+pub(crate) mod expired;
 
 use outboard_sandbox::{Applier, Outcome};
 use outboard_store::Transaction;

@@ -4,6 +4,7 @@
 mod divergence;
 mod engine_changes;
 mod harness;
+mod housekeeping;
 mod positions;
 mod readiness;
 mod reads;

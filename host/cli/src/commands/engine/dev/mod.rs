@@ -1,8 +1,10 @@
 //! `engine dev`: runs a project on three nodes in this process, as `demo` does, and upgrades them
 //! whenever a source file is saved. The data stays in the project from one run to the next.
 
+mod messages;
 mod reload;
-mod sources;
+pub(super) mod sources;
+pub(crate) mod undo;
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, IsTerminal};
@@ -21,6 +23,7 @@ use crate::output::Output;
 use crate::remote::session;
 use crate::units;
 use clap::Args;
+use messages::Messages;
 use outboard_client::{Client, Options};
 use outboard_wire::client::engine_title;
 use reload::Reloader;
@@ -83,8 +86,9 @@ async fn serve(
     let client = Client::new(&nodes.context, Options { timeout: global.timeout, ..session::options(global) })?;
     demo::wait_until_ready(&client).await?;
     let reloader = Reloader { client: client.clone(), global, prompt: Prompt::new("dev> ") };
+    let mut messages = Messages::from_now(&client, global, &reloader.prompt).await?;
     // The kept nodes run the engine of the last run. A script must not test that one instead.
-    match reloader.switch(engine).await {
+    match messages.show_during(reloader.switch(engine)).await {
         Err(error) if args.exec.is_some() => return Err(error),
         Err(error) => reloader.report(&error).await,
         Ok(_) => {}
@@ -100,7 +104,7 @@ async fn serve(
 
     let mut shell = Shell { client, global, nodes: Some(nodes), prompt: reloader.prompt.clone() };
     if let Some(script) = &args.exec {
-        return shell.run_script(script, out).await;
+        return messages.show_during(shell.run_script(script, out)).await;
     }
     let has_input = has_input();
     hint!("Every saved file becomes an upgrade. {} exits.", if has_input { "Type commands; Ctrl-D" } else { "Ctrl-C" });
@@ -110,10 +114,13 @@ async fn serve(
             reloader.reload(project).await;
         }
     };
-    tokio::select! {
-        ended = shell.run_input(out), if has_input => ended,
-        never = watching => never,
-    }
+    let session = async {
+        tokio::select! {
+            ended = shell.run_input(out), if has_input => ended,
+            never = watching => never,
+        }
+    };
+    messages.show_during(session).await
 }
 
 /// Whether commands can come from stdin. A process in the background of a script has `/dev/null`

@@ -1,7 +1,8 @@
 //! Builds a project and makes it the engine of its development cluster.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
+use super::undo;
 use crate::commands::engine::component::{self, Component};
 use crate::commands::engine::project::Project;
 use crate::commands::engine::{push, upgrade};
@@ -61,31 +62,18 @@ impl Reloader<'_> {
             return Ok(old);
         }
         let new = push::push(&self.client, self.global, component).await?.engine;
-        let switched = self.upgrade(&new).await;
-        // A cluster holds only so many engines, and each takes memory. If this fails, the engine
-        // is still in use.
-        let unused = if switched.is_ok() { &old } else { &new };
-        self.client.remove_engine(&unused.digest.to_string()).await.map(drop).unwrap_or_default();
+        let earlier = undo::last_save(&self.client).await?.map(|save| save.from.engine);
+        let switched = undo::switch(&self.client, self.global, &new, &[], undo::SAVED).await;
+        // The cluster keeps the running engine, and the one before it for `:rollback`.
+        if earlier.as_ref().is_none_or(|earlier| earlier.digest != new.digest)
+            && let Some(unused) = if switched.is_ok() { earlier.as_ref() } else { Some(&new) }
+        {
+            undo::remove(&self.client, unused).await;
+        }
         match switched {
             Err(error) if error.code == Code::UpgradeRefused => Err(error.help(REFUSED_HELP)),
-            switched => switched.map(|()| new),
+            switched => switched.map(|_| new),
         }
-    }
-
-    /// The only client is the author, so there is no trial, and commands may disappear.
-    async fn upgrade(&self, new: &EngineRecord) -> Result<(), CliError> {
-        let options = upgrade::Options {
-            trial: Duration::ZERO,
-            yes: true,
-            allow_removed: self.client.engine_commands().await?.into_iter().map(|command| command.name).collect(),
-            ..upgrade::Options::default()
-        };
-        upgrade::switch(&self.client, self.global, &new.digest.to_string(), &options).await?.check()?;
-        // An old engine that stands by would answer in place of a command that panics, and hide it.
-        if self.client.engine_changes().await?.last().is_some_and(|change| change.ended.is_none()) {
-            self.client.end_engine_change(true, "switched by `outboard engine dev`").await?;
-        }
-        Ok(())
     }
 
     pub(super) async fn running(&self) -> Result<EngineRecord, CliError> {

@@ -17,14 +17,14 @@ const EXTENSIONS: [&str; 7] = ["rs", "toml", "js", "mjs", "ts", "py", "lua"];
 const NAMES: [&str; 2] = ["package.json", "requirements.txt"];
 
 /// The sources of a project at one moment.
-pub(super) struct Sources {
+pub(crate) struct Sources {
     folder: PathBuf,
     /// The time of the last change and the length of each file.
     files: BTreeMap<PathBuf, (Option<SystemTime>, u64)>,
 }
 
 impl Sources {
-    pub(super) fn read(folder: &Path) -> Sources {
+    pub(crate) fn read(folder: &Path) -> Sources {
         let mut files = BTreeMap::new();
         let mut pending = vec![folder.to_owned()];
         // A file that cannot be read counts as removed; the build reports it.
@@ -48,6 +48,10 @@ impl Sources {
             }
         }
         Sources { folder: folder.to_owned(), files }
+    }
+
+    pub(crate) fn into_files(self) -> impl Iterator<Item = PathBuf> {
+        self.files.into_keys()
     }
 
     /// Waits until the files have changed and then stayed the same for a moment, because an editor
@@ -79,7 +83,7 @@ mod tests {
         for path in sources.iter().chain(&others) {
             crate::commands::engine::sdk::write(&project.path().join(path), "").expect("written");
         }
-        let found: Vec<PathBuf> = Sources::read(project.path()).files.into_keys().collect();
+        let found: Vec<PathBuf> = Sources::read(project.path()).into_files().collect();
         assert_eq!(found, sources.map(|path| project.path().join(path)));
     }
 }

@@ -3,11 +3,12 @@
 use bytes::Bytes;
 use outboard_node::rehearsal::{Difference, LogLine, Rehearsal, Run};
 use outboard_sandbox::{self as sandbox, Effects, Limits, Moment, NodeFault, Outcome, Report, TransactionOutcome};
-use outboard_sdk::Protocol;
 use outboard_sdk::testing::backend::{Backend, Blocked, Call, Done, Failure, Kind, Stop, Wake};
 use outboard_sdk::testing::show;
+use outboard_sdk::{Caller, Protocol};
 use outboard_wire::context::{Context, words};
 use outboard_wire::entry_limits::{EntryLimits, Limit};
+use outboard_wire::sender::{self, Sender};
 use outboard_wire::waiting;
 use tracing::Level;
 
@@ -38,7 +39,7 @@ impl<'a> Sandboxed<'a> {
 
     /// Returns a command as a client sends it, if a leader admits it.
     fn request(&self, call: Call) -> Result<(Moment, Vec<Bytes>), Stop> {
-        let Call { at, context, words } = call;
+        let Call { at, context, caller, words } = call;
         let out_of_range = |_| Stop::Rejected("ERR DB index is out of range".to_owned());
         let context = Context {
             database: context.database.try_into().map_err(out_of_range)?,
@@ -47,8 +48,15 @@ impl<'a> Sandboxed<'a> {
             may_wait: context.may_wait,
             has_waited: context.has_waited,
         };
-        let command = context.attach(words.into_iter().map(Bytes::from).collect());
-        self.rehearsal.admit(&command).map_err(Stop::Rejected)?;
+        let caller = caller.as_ref().filter(|_| self.rehearsal.component().asks_for_callers()).map(|caller| {
+            let name = caller.name().as_bytes();
+            if matches!(caller, Caller::User(_)) { sender::Caller::User(name) } else { sender::Caller::Client(name) }
+        });
+        let command =
+            context.attach_from(Sender { caller, ..Sender::default() }, words.into_iter().map(Bytes::from).collect());
+        if self.rehearsal.component().leader_command(outboard_wire::context::words(&command)).is_none() {
+            self.rehearsal.admit(&command).map_err(Stop::Rejected)?;
+        }
         Ok((Moment { index: at.index, time_ms: at.time_ms, seed: at.seed }, command))
     }
 
@@ -78,7 +86,10 @@ impl<'a> Sandboxed<'a> {
 
     fn record<T>(&mut self, run: &Run<T>, commands: &[Vec<Bytes>]) {
         for (command, fuel) in commands.iter().zip(&run.fuel) {
-            if let Some(spec) = self.rehearsal.component().find_in_engine(words(command)) {
+            let (component, words) = (self.rehearsal.component(), words(command));
+            if let Some(spec) =
+                component.find_in_engine(words).or(component.leader_command(words).filter(|it| it.writes))
+            {
                 self.fuel.add(&spec.name.replace('|', " "), *fuel, self.limits().get(Limit::Fuel), self.place);
             }
         }
@@ -90,7 +101,7 @@ impl<'a> Sandboxed<'a> {
 
 impl Backend for Sandboxed<'_> {
     fn kind(&self, words: &[Vec<u8>]) -> Option<Kind> {
-        self.rehearsal.component().find_in_engine(words).map(|spec| Kind { writes: spec.writes, waits: spec.waits })
+        self.rehearsal.component().find_for_leader(words).map(|spec| Kind { writes: spec.writes, waits: spec.waits })
     }
 
     fn admit(&self, words: &[Vec<u8>]) -> Result<(), String> {

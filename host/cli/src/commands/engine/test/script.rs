@@ -5,7 +5,7 @@ use std::path::Path;
 
 use outboard_node::AdmittedEngine;
 use outboard_node::rehearsal::{LogLine, Rehearsal};
-use outboard_sdk::testing::backend::{Cause, Driver, ScriptError, play};
+use outboard_sdk::testing::backend::{Cause, Driver, ScriptError, play, script_text};
 use serde_json::{Value, json};
 
 use super::fuel::FuelUse;
@@ -44,9 +44,8 @@ impl Script {
             let message = format!("the script {file} is larger than {}", size(SCRIPT_BYTES_MAX));
             return Err(CliError::new(Code::Input, message).help("create many records with .repeat"));
         }
-        let not_text = |_| CliError::new(Code::Input, format!("the script {file} is not UTF-8 text"));
-        let text =
-            String::from_utf8(bytes).map_err(not_text).map_err(|error| error.help("write bytes as \"\\xff\""))?;
+        let not_text = |why| CliError::new(Code::Input, format!("the script {file} cannot be read: {why}"));
+        let text = script_text(&bytes).map_err(not_text)?;
         Ok(Script { file, text })
     }
 

@@ -4,8 +4,11 @@
 //! Stars divide a pattern into parts, each of which matches a fixed number of bytes. The first part
 //! has to match at the start of the text, the last one at its end, and each other one is taken
 //! where it matches first.
+//!
+//! Log entries depend on [`fits_exactly`], [`literal_prefix`] and [`match_cost`] when they count
+//! subscribers, so another result needs a new format level.
 
-use outboard_wire::limits::redis::PATTERN_BYTES_MAX;
+use crate::limits::redis::PATTERN_BYTES_MAX;
 
 /// Changes bytes before they are compared.
 type Fold = fn(u8) -> u8;
@@ -16,7 +19,7 @@ type Bits = [u64; PATTERN_BYTES_MAX.div_ceil(64)];
 const PLAIN_SEARCH_MAX: usize = 4_096;
 
 /// Returns the error for a pattern that is too long to be matched.
-pub(crate) fn check_pattern(pattern: &[u8]) -> Result<(), String> {
+pub fn check_pattern(pattern: &[u8]) -> Result<(), String> {
     if pattern.len() > PATTERN_BYTES_MAX {
         return Err(format!("ERR a pattern or prefix is longer than {PATTERN_BYTES_MAX} bytes"));
     }
@@ -24,18 +27,23 @@ pub(crate) fn check_pattern(pattern: &[u8]) -> Result<(), String> {
 }
 
 /// Matches a pattern, ignoring case. A pattern that fails [`check_pattern`] matches nothing.
-pub(crate) fn fits(pattern: &[u8], text: &[u8]) -> bool {
+pub fn fits(pattern: &[u8], text: &[u8]) -> bool {
     matches(pattern, text, |byte| byte.to_ascii_lowercase())
 }
 
 /// Like [`fits`], but upper and lower case are different.
-pub(crate) fn fits_exactly(pattern: &[u8], text: &[u8]) -> bool {
+pub fn fits_exactly(pattern: &[u8], text: &[u8]) -> bool {
     matches(pattern, text, |byte| byte)
 }
 
 /// Returns the bytes with which every text begins that the pattern fits exactly.
-pub(crate) fn literal_prefix(pattern: &[u8]) -> &[u8] {
+pub fn literal_prefix(pattern: &[u8]) -> &[u8] {
     pattern.split(|byte| b"*?[\\".contains(byte)).next().unwrap_or_default()
+}
+
+/// Estimates the work of matching a pattern, in bytes.
+pub fn match_cost(pattern: &[u8], text: &[u8]) -> usize {
+    text.len() + pattern.len() * text.len().clamp(1, 256) / 8 + 16
 }
 
 fn matches(pattern: &[u8], text: &[u8], fold: Fold) -> bool {

@@ -1,22 +1,23 @@
 //! `member`: lists the nodes of the cluster and changes the membership.
 
+mod add;
+mod replace;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::commands::leader::no_such_node;
-use crate::commands::token;
-use crate::error::{CliError, Code};
+use crate::error::CliError;
 use crate::hint::hint;
 use crate::input::global::Global;
-use crate::node::new_node;
 use crate::output::Output;
 use crate::output::json;
 use crate::output::table::{Align, columns};
-use crate::remote::enrol;
 use crate::remote::session;
+use add::{AddArgs, check_free};
 use clap::{Args, Subcommand};
 use outboard_client::{Client, ClientError};
-use outboard_wire::access::{AccessCommand, MemberChange, MemberInfo, MemberState, NodeRole, TokenPurpose};
+use outboard_wire::access::{AccessCommand, MemberChange, MemberInfo, MemberState};
 use outboard_wire::client::{RequestBody, UpdateRequest};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
@@ -25,8 +26,6 @@ use tokio::time::{Instant, sleep};
 const VISIBLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval at which to check the progress of a change.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Lifetime of the token that `member add` creates. It is used immediately.
-const ADD_TOKEN_TTL: Duration = Duration::from_secs(600);
 
 /// Subcommands of `member`.
 #[derive(Subcommand, Debug)]
@@ -41,8 +40,15 @@ pub(crate) enum MemberCommand {
     Promote(ChangeArgs),
     /// Make a voter a learner
     Demote(ChangeArgs),
-    /// Replace a voter with a learner in one step, once the learner has caught up; the voter is
-    /// removed
+    /// Replace a dead node with a new one, or a voter with a learner
+    #[command(after_help = "\
+Examples:
+  outboard member replace n2 --out /var/lib/outboard   # on its machine; then start the node as before
+  outboard member replace n2                           # prints the line with which the new node joins
+  outboard member replace n2 n4                        # the learner n4 takes over once it has caught up
+
+The old node is removed for good. Without NEW, it must not respond, and the new node gets its name, its
+address and its role.")]
     Replace(ReplaceArgs),
     /// Change the address at which others reach a node; a node that is started with a new --listen
     /// or --advertise does this itself
@@ -62,23 +68,6 @@ pub(crate) struct AddressArgs {
     dry_run: bool,
 }
 
-/// Flags of `member add`.
-#[derive(Args, Debug)]
-pub(crate) struct AddArgs {
-    /// Name and address of the new node
-    #[arg(value_name = "NAME=HOST:PORT", value_parser = parse_new)]
-    node: (String, String),
-    /// New or empty directory for the data of the node
-    #[arg(long, value_name = "DIR")]
-    out: PathBuf,
-    /// Add the node as a learner, without a vote
-    #[arg(long)]
-    learner: bool,
-    /// Check the request; create nothing
-    #[arg(long)]
-    dry_run: bool,
-}
-
 /// Flags of a change.
 #[derive(Args, Debug)]
 pub(crate) struct ChangeArgs {
@@ -91,10 +80,16 @@ pub(crate) struct ChangeArgs {
 /// Flags of `member replace`.
 #[derive(Args, Debug)]
 pub(crate) struct ReplaceArgs {
-    /// Voter to remove
+    /// Node to remove
     old: String,
-    /// Learner that replaces it
-    new: String,
+    /// Learner that replaces it [default: a new node]
+    new: Option<String>,
+    /// Create the data directory of the new node here, instead of a token
+    #[arg(long, value_name = "DIR", conflicts_with = "new")]
+    out: Option<PathBuf>,
+    /// Address of the new node [default: that of the old one]
+    #[arg(long, value_name = "HOST:PORT", value_parser = crate::input::address::node, conflicts_with = "new")]
+    address: Option<String>,
     #[command(flatten)]
     flags: ChangeFlags,
 }
@@ -112,23 +107,21 @@ struct ChangeFlags {
 pub(crate) async fn run(global: &Global, command: MemberCommand, out: &mut Output) -> Result<(), CliError> {
     let (action, names, flags) = match command {
         MemberCommand::List => return list(global, out).await,
-        MemberCommand::Add(args) => return add(global, args, out).await,
+        MemberCommand::Add(args) => return add::run(global, args, out).await,
         MemberCommand::Address(args) => return set_address(global, &args, out).await,
         MemberCommand::Remove(args) => (MemberAction::Remove, vec![args.node], args.flags),
         MemberCommand::Promote(args) => (MemberAction::Promote, vec![args.node], args.flags),
         MemberCommand::Demote(args) => (MemberAction::Demote, vec![args.node], args.flags),
-        MemberCommand::Replace(args) => (MemberAction::Replace, vec![args.old, args.new], args.flags),
+        MemberCommand::Replace(ReplaceArgs { old, new: Some(new), flags, .. }) => {
+            (MemberAction::Replace, vec![old, new], flags)
+        }
+        MemberCommand::Replace(args) => return replace::run(global, &args, out).await,
     };
     let client = session::connect(global).await?;
     let members = client.members().await.map_err(change_error)?;
     let found: Vec<&MemberInfo> = names.iter().map(|name| find(&members, name)).collect::<Result<_, _>>()?;
     let change = action.change(&found);
-    match client.change_members(change, flags.force, flags.dry_run).await {
-        // The response is lost if the request went through the removed node, or if the leader
-        // failed. The list of members shows whether the change was made.
-        Err(ClientError::Unknown(_)) if wait_until_visible(&client, change).await => {}
-        answer => answer.map_err(change_error)?,
-    }
+    request(&client, change, flags).await?;
     let document = |settled: bool| {
         json!({
             "$type": "member_changed",
@@ -155,6 +148,15 @@ pub(crate) async fn run(global: &Global, command: MemberCommand, out: &mut Outpu
         hint!("to see the progress: outboard member list");
     }
     Ok(())
+}
+
+async fn request(client: &Client, change: MemberChange, flags: ChangeFlags) -> Result<(), CliError> {
+    match client.change_members(change, flags.force, flags.dry_run).await {
+        // The response is lost if the request went through the removed node, or if the leader
+        // failed. The list of members shows whether the change was made.
+        Err(ClientError::Unknown(_)) if wait_until_visible(client, change).await => Ok(()),
+        answer => answer.map_err(change_error),
+    }
 }
 
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
@@ -249,10 +251,15 @@ async fn wait(client: &Client, timeout: Duration, change: MemberChange) -> Resul
 }
 
 fn find<'a>(members: &'a [MemberInfo], text: &str) -> Result<&'a MemberInfo, CliError> {
-    let number = text.strip_prefix('n').unwrap_or(text).parse::<u64>().ok();
+    let after = |prefix, text: &str| text.strip_prefix(prefix)?.parse::<u64>().ok();
+    // After a replacement, node number 2 may be called n3. A former n2 must not stand for it.
+    let has_number = |member: &&MemberInfo| match after('n', text) {
+        Some(number) => number == member.node && after('n', &member.name).is_none(),
+        None => after('#', text).or(text.parse().ok()) == Some(member.node),
+    };
     let by_name = members.iter().find(|member| member.name == text);
     let by_name = by_name.or_else(|| members.iter().find(|member| text == "leader" && member.leader));
-    let found = by_name.or_else(|| members.iter().find(|member| Some(member.node) == number));
+    let found = by_name.or_else(|| members.iter().find(has_number));
     found.ok_or_else(|| no_such_node(text, members.iter().map(|member| member.name.as_str())))
 }
 
@@ -283,7 +290,7 @@ fn role(member: &MemberInfo, all: &[MemberInfo]) -> String {
         MemberState::Joining { replaces: None } => "joining".to_owned(),
         MemberState::Joining { replaces: Some(old) } => {
             let old =
-                all.iter().find(|member| member.node == old).map_or_else(|| format!("n{old}"), |it| it.name.clone());
+                all.iter().find(|member| member.node == old).map_or_else(|| format!("#{old}"), |it| it.name.clone());
             format!("joining, replaces {old}")
         }
     }
@@ -332,62 +339,6 @@ async fn set_address(global: &Global, args: &AddressArgs, out: &mut Output) -> R
     out.line(format!("the address of {name} has changed from {before} to {address}"))
 }
 
-async fn add(global: &Global, args: AddArgs, out: &mut Output) -> Result<(), CliError> {
-    let (name, address) = &args.node;
-    let wish = if args.learner { NodeRole::Learner } else { NodeRole::Voter };
-    new_node::check_vacant(&args.out)?;
-    let context = session::context(global)?;
-    let client = session::connect(global).await?;
-    check_free(&client.members().await.map_err(change_error)?, name, address)?;
-    if args.dry_run {
-        // Listing tokens needs the same role as creating them.
-        client.access_lists().await.map_err(change_error)?;
-        let role = TokenPurpose::Node(wish);
-        let dir = args.out.display().to_string();
-        let text = format!("would enrol {name} at {address} as a {role} and create its data directory in {dir}");
-        return out.plan(text, json!({ "$type": "member_added", "name": name, "address": address, "data_dir": dir }));
-    }
-    let token = token::create(&client, &context, TokenPurpose::Node(wish), ADD_TOKEN_TTL, 1).await?;
-    let enrolled = enrol::node(&context.endpoints, &token, &args.out, name, |_| address.clone(), global.timeout).await;
-    if let Err(error) = enrolled {
-        // Revoke the token, so that nobody else can use it. If that fails, it expires within
-        // minutes.
-        drop(client.revoke_token(token.id().0).await);
-        let is_refused = error.code == Code::NotJoined;
-        return Err(if is_refused { error.help("outboard member add NAME=HOST:PORT --out DIR") } else { error });
-    }
-    if out.format().is_json() {
-        let dir = args.out.display().to_string();
-        out.document(&json!({ "$type": "member_added", "name": name, "address": address, "data_dir": dir }))?;
-    } else {
-        out.line(format!("{name} is enrolled"))?;
-    }
-    out.flush()?;
-    hint!("next, copy the data directory to its machine (it contains a private key) and start the node there:");
-    hint!("  outboard start --data-dir {}", args.out.display());
-    Ok(())
-}
-
-fn parse_new(text: &str) -> Result<(String, String), String> {
-    let expected = "expected NAME=HOST:PORT, such as n4=10.0.0.8:4410";
-    let (name, address) = text.split_once('=').ok_or(expected)?;
-    let name = name.trim();
-    if name.is_empty() {
-        return Err(expected.to_owned());
-    }
-    Ok((name.to_owned(), crate::input::address::node(address)?))
-}
-
-/// Checks that the name and the address are free, before a token is created. The cluster checks
-/// them again.
-fn check_free(members: &[MemberInfo], name: &str, address: &str) -> Result<(), CliError> {
-    match members.iter().find(|member| member.name == name || member.address == address) {
-        Some(member) if member.name == name => Err(CliError::conflict(format!("another node is called {name}"))),
-        Some(member) => Err(CliError::conflict(format!("{} has the address {address} already", member.name))),
-        None => Ok(()),
-    }
-}
-
 /// Converts a client error and adds a hint for operators. A cluster without a majority cannot
 /// change its membership, so the hint mentions recovery.
 fn change_error(error: ClientError) -> CliError {
@@ -415,8 +366,9 @@ fn change_error(error: ClientError) -> CliError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::Code;
 
-    fn member(node: u64, name: &str, state: MemberState) -> MemberInfo {
+    pub(super) fn member(node: u64, name: &str, state: MemberState) -> MemberInfo {
         let address = String::new();
         MemberInfo { node, name: name.into(), address, state, leader: node == 1, is_reachable: true, lag: 0 }
     }
@@ -426,24 +378,10 @@ mod tests {
         let all = [member(1, "oslo", MemberState::Voter), member(4, "n9", MemberState::Joining { replaces: Some(1) })];
         assert_eq!(find(&all, "n9").map(|it| it.node).ok(), Some(4));
         assert_eq!(find(&all, "4").map(|it| it.node).ok(), Some(4));
+        assert_eq!(["#4", "n4", "n1"].map(|text| find(&all, text).map(|it| it.node).ok()), [Some(4), None, Some(1)]);
         assert_eq!(find(&all, "leader").map(|it| it.node).ok(), Some(1));
         assert_eq!(find(&all, "rome").expect_err("nobody").code, Code::UnknownNode);
         assert_eq!((role(&all[0], &all), role(&all[1], &all)), ("leader".into(), "joining, replaces oslo".into()));
-    }
-
-    #[test]
-    fn a_newcomer_has_a_name_and_an_address_of_its_own() {
-        assert_eq!(parse_new("n4=db4:99"), Ok(("n4".into(), "db4:99".into())));
-        assert_eq!(parse_new(" n4 = 10.0.0.8 "), Ok(("n4".into(), "10.0.0.8:4410".into())));
-        assert_eq!(parse_new("n4=::1"), Ok(("n4".into(), "[::1]:4410".into())));
-        for wrong in ["n4", "=db4:99", "n4=", "n4=db4:x", "n4=db4:99999"] {
-            assert!(parse_new(wrong).expect_err(wrong).contains("HOST:PORT"));
-        }
-        let there = MemberInfo { address: "db1:4410".into(), ..member(1, "oslo", MemberState::Voter) };
-        let refused = |name, address| check_free(std::slice::from_ref(&there), name, address).err();
-        assert!(refused("rome", "db2:4410").is_none());
-        assert_eq!(refused("oslo", "db2:4410").map(|error| error.code), Some(Code::Conflict));
-        assert!(refused("rome", "db1:4410").is_some_and(|error| error.message.contains("oslo has the address")));
     }
 
     #[test]

@@ -1,0 +1,78 @@
+//! Keeps the commands of a user with key patterns away from all other keys and channels.
+//!
+//! The node passes such a command to HOUSEKEEPING-PATTERNS, which makes the patterns `current`
+//! while it runs. Three checks follow each other:
+//!
+//! 1. [`check`] refuses a command before it starts if a key at a declared position does not match,
+//!    or if the command is not known to stay within patterns.
+//! 2. Every lookup of a key asks [`admits`]. A foreign key appears not to exist, and the whole
+//!    command then fails. This covers keys that a command finds in another way: by counts, options,
+//!    the patterns of SORT, and the calls of an extension.
+//! 3. The commands on whole databases see only matching keys (`databases`).
+
+mod current;
+pub(crate) mod databases;
+
+use outboard_sdk::reply::Encoded;
+use outboard_sdk::{Command, Error, KeyPositions, OneOrMore, ReadAccess, Result, Store, Value, View};
+use outboard_sdk::{command, commands, find_command};
+
+pub(crate) use current::{NO_KEY, admits, are_set, attempt, has_strayed};
+
+pub(crate) const COMMANDS: &[Command] = commands![within_patterns, within_patterns_ro];
+
+const NO_CHANNEL: Error = Error::constant("NOPERM No permissions to access a channel");
+
+/// The commands without keys at fixed positions that stay within patterns.
+const WITHOUT_DECLARED_KEYS: &str = "EVALSHA EVAL EVALSHA_RO EVAL_RO XREAD XREADGROUP LMPOP BLMPOP ZMPOP BZMPOP \
+    SINTERCARD ZUNION ZINTER ZDIFF ZINTERCARD KEYS SCAN RANDOMKEY DBSIZE FLUSHDB FLUSHALL SCRIPT|LOAD SCRIPT|EXISTS \
+    SCRIPT|KILL SCRIPT|DEBUG SCRIPT|HELP OBJECT|HELP MEMORY|HELP XINFO|HELP XGROUP|HELP";
+
+/// HOUSEKEEPING-PATTERNS patterns command [arg ...] -- runs a command that may use only the keys
+/// and channels that match one of the patterns. The node runs it for users with key patterns.
+#[command(write, name = "HOUSEKEEPING-PATTERNS")]
+fn within_patterns(store: &mut Store, patterns: Value, words: OneOrMore<Vec<u8>>) -> Result<Encoded> {
+    let words = words.0;
+    let command = find_command(store.view().commands().unwrap_or_default(), &words)?;
+    current::within(&patterns, || check(command, &words).and_then(|()| command.apply(store, words))).map(Encoded)
+}
+
+/// HOUSEKEEPING-PATTERNS_RO patterns command [arg ...] -- the same for a command that only reads.
+#[command(read, name = "HOUSEKEEPING-PATTERNS_RO")]
+fn within_patterns_ro(store: &View, patterns: Value, words: OneOrMore<Vec<u8>>) -> Result<Encoded> {
+    let words = words.0;
+    let command = find_command(store.commands().unwrap_or_default(), &words)?;
+    current::within(&patterns, || check(command, &words).and_then(|()| command.query(store, words))).map(Encoded)
+}
+
+/// Fails if the current patterns do not allow a command to start with these words.
+pub(crate) fn check(command: &Command, words: &[Vec<u8>]) -> Result<()> {
+    if !are_set() {
+        return Ok(());
+    }
+    let KeyPositions { first, last, step } = command.arguments.keys;
+    let end = usize::try_from(last).unwrap_or(words.len().saturating_sub(last.unsigned_abs() as usize)) + 1;
+    let keys = words.get(first as usize..end.min(words.len())).filter(|_| first > 0).unwrap_or_default();
+    let is_known = || WITHOUT_DECLARED_KEYS.split(' ').any(|name| name == command.name);
+    if command.name.starts_with("HOUSEKEEPING") || keys.is_empty() && !is_known() {
+        return refuse(command.name);
+    }
+    if keys.iter().step_by(step.max(1) as usize).all(|key| current::matches(key)) { Ok(()) } else { Err(NO_KEY) }
+}
+
+/// Fails if there are current patterns, because this command concerns the data of all users.
+pub(crate) fn refuse(command: &str) -> Result<()> {
+    if !are_set() {
+        return Ok(());
+    }
+    let command = command.to_ascii_lowercase();
+    Err(format!("NOPERM '{command}' cannot be limited to key patterns; run it as a user without patterns").into())
+}
+
+/// Fails if the current patterns do not allow a message on this channel. The channels of events and
+/// of Sentinel are the node's, whatever the patterns are.
+pub(crate) fn check_channel(channel: &[u8]) -> Result<()> {
+    const RESERVED: [&[u8]; 5] = [b"__keyspace@", b"__keyevent@", b"\0", b"+", b"-"];
+    let is_allowed = || current::matches(channel) && !RESERVED.iter().any(|start| channel.starts_with(start));
+    if !are_set() || is_allowed() { Ok(()) } else { Err(NO_CHANNEL) }
+}

@@ -1,0 +1,107 @@
+//! `member replace` without a learner: removes a dead node, and prepares a new one in its place.
+//!
+//! The removal comes first, because it frees the name and the address. It costs no availability: the
+//! dead node was of no use to a majority. Everything that can be checked is checked before it.
+
+use std::time::Duration;
+
+use super::add::{check_free, create_node};
+use super::{ChangeFlags, POLL_INTERVAL, ReplaceArgs, change_error, find, follow, request};
+use crate::commands::token;
+use crate::error::{CliError, Code, unwritable};
+use crate::hint::hint;
+use crate::input::global::Global;
+use crate::node::new_node;
+use crate::output::Output;
+use crate::remote::session;
+use outboard_client::{Client, Context};
+use outboard_wire::access::{MemberChange, MemberInfo, MemberState, NodeRole, TokenPurpose};
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+/// Time in which the leader notices that a node has just died.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
+const TOKEN_TTL: Duration = Duration::from_secs(3_600);
+
+pub(super) async fn run(global: &Global, args: &ReplaceArgs, out: &mut Output) -> Result<(), CliError> {
+    args.out.iter().try_for_each(|dir| new_node::check_vacant(dir))?;
+    let context = session::context(global)?;
+    let client = session::connect(global).await?;
+    // Listing tokens needs the same role as creating them.
+    client.access_lists().await.map_err(change_error)?;
+    let (old, others) = find_dead(&client, args).await?;
+    let (name, address) = (&old.name, args.address.as_ref().unwrap_or(&old.address));
+    check_free(&others, name, address)?;
+    let role = if old.state == MemberState::Learner { NodeRole::Learner } else { NodeRole::Voter };
+    let removal = MemberChange::Remove { node: old.node };
+    request(&client, removal, ChangeFlags { dry_run: true, ..args.flags }).await?;
+    let dir = args.out.as_ref().map(|dir| dir.display().to_string());
+    let mut document = json!({ "$type": "member_replaced", "name": name, "address": address, "data_dir": dir });
+    if args.flags.dry_run {
+        return out.plan(format!("would remove {name}, and prepare a new {name} at {address}"), document);
+    }
+    if let Some(dir) = &args.out {
+        let probe = std::fs::create_dir_all(dir).and_then(|()| tempfile::tempfile_in(dir));
+        probe.map_err(|error| unwritable(dir, &error))?;
+    }
+    request(&client, removal, args.flags).await?;
+    wait_until_unlisted(&client, &old, global.timeout).await;
+    let endpoints: Vec<String> = others.iter().map(|member| member.address.clone()).collect();
+    follow(global, &[&others[..], &[MemberInfo { address: address.clone(), ..old.clone() }]].concat());
+    let learner = if role == NodeRole::Learner { " --learner" } else { "" };
+    let unfinished = |error: CliError, help| error.with_context(&format!("{name} is removed, but")).help(help);
+    let (line, next) = if let Some(dir) = &args.out {
+        let context = Context::new(endpoints, context.credentials);
+        let created = create_node(global, &client, &context, &(name.clone(), address.clone()), role, dir).await;
+        let again = format!("outboard member add {name}={address} --out {}{learner}", dir.display());
+        created.map_err(|error| unfinished(error, again))?;
+        (format!("a new {name} is enrolled"), format!("outboard start --data-dir {}", dir.display()))
+    } else {
+        let created = token::create(&client, &context, TokenPurpose::Node(role), TOKEN_TTL, 1).await;
+        let token = created.map_err(|error| unfinished(error, format!("outboard token create{learner}")))?.reveal();
+        let seed = &endpoints[0];
+        (document["token"], document["join"]) = (json!(token), json!(seed));
+        let next = format!("outboard join {seed} {token} --name {name} --advertise {address} --data-dir DIR");
+        (token, next)
+    };
+    if out.format().is_json() {
+        return out.document(&document);
+    }
+    out.line(line)?;
+    out.flush()?;
+    hint!("the old {name} is removed; on the machine of {address}, with the node's other flags, run:");
+    hint!("  {next}");
+    if args.out.is_none() {
+        hint!("without the token, an empty data directory there would found a second cluster");
+    }
+    Ok(())
+}
+
+/// Returns the node to replace, and the others with the leader first.
+async fn find_dead(client: &Client, args: &ReplaceArgs) -> Result<(MemberInfo, Vec<MemberInfo>), CliError> {
+    let deadline = Instant::now() + SILENCE_TIMEOUT;
+    loop {
+        let mut members = client.members().await.map_err(change_error)?;
+        let old = find(&members, &args.old)?.clone();
+        if !old.is_reachable || args.flags.force && members.len() > 1 {
+            members.retain(|member| member.node != old.node);
+            members.sort_by_key(|member| (!member.leader, !member.is_reachable));
+            return Ok((old, members));
+        }
+        if Instant::now() >= deadline {
+            let name = old.name;
+            let help = format!("stop it first, or add a learner and run: outboard member replace {name} LEARNER");
+            return Err(CliError::new(Code::Conflict, format!("{name} is running; nothing was changed")).help(help));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Waits until the name and the address are free. A removal can take two entries.
+async fn wait_until_unlisted(client: &Client, old: &MemberInfo, timeout: Duration) {
+    let deadline = Instant::now() + timeout;
+    let is_gone = |members: Vec<MemberInfo>| members.iter().all(|member| member.node != old.node);
+    while !client.members().await.is_ok_and(is_gone) && Instant::now() < deadline {
+        sleep(POLL_INTERVAL).await;
+    }
+}

@@ -1,0 +1,209 @@
+//! Writes the rows of declared tables, many in one command.
+//!
+//! One command is in flight at a time, so rows arrive in the order of their lines: the last row
+//! with a key stays, and of two with the same value in a unique index, the second is refused.
+
+use std::collections::VecDeque;
+
+use super::error::ImportError;
+use super::pipeline::Target;
+use super::sink::RowLine;
+use super::tally::Tally;
+use crate::encoding::show;
+use crate::rows::NamedTable;
+use bytes::Bytes;
+use outboard_client::{Client, ClientError, Reply};
+use outboard_wire::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use outboard_wire::tables::ROWS_COMMAND;
+
+/// Maximum number of rows in one write, so that it delays no other client.
+const WRITE_ROWS_MAX: usize = 256;
+/// A write with several rows has at most this size, in bytes.
+const WRITE_BYTES: usize = 128 << 10;
+/// Maximum size of a stored value, in bytes.
+const STORED_BYTES_MAX: usize = VALUE_BYTES_MAX + 256;
+
+/// A row that waits for its write.
+struct Record {
+    line: u64,
+    /// The position of its table in [`Rows::tables`].
+    table: usize,
+    key: Bytes,
+    value: Bytes,
+}
+
+#[derive(Default)]
+pub(super) struct Rows {
+    /// The tables of the cluster, or why it takes no rows. It is asked at the first row.
+    tables: Option<Result<Vec<NamedTable>, &'static str>>,
+    waiting: Vec<Record>,
+    waiting_bytes: usize,
+}
+
+impl Rows {
+    pub(super) fn is_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    pub(super) async fn add(
+        &mut self,
+        line: u64,
+        row: RowLine,
+        target: &Target,
+        tally: &mut Tally,
+    ) -> Result<(), ImportError> {
+        let Some(client) = &target.client else {
+            if self.tables.replace(Ok(Vec::new())).is_none() {
+                tally.note("a dry run asks no cluster, so it does not compare rows with the tables of an engine");
+            }
+            tally.add_row(row.bytes());
+            return Ok(());
+        };
+        if self.tables.is_none() {
+            self.tables = Some(tables(client).await.map_err(|source| stopped(line, source))?);
+        }
+        let record = match self.record(line, &row, target) {
+            Ok(record) => record,
+            Err(what) => {
+                tally.refuse(line, &what);
+                return Ok(());
+            }
+        };
+        let bytes = record.key.len() + record.value.len();
+        let is_other_part = |last: &Record| self.table(last).first != self.table(&record).first;
+        let is_full = self.waiting.len() == WRITE_ROWS_MAX || self.waiting_bytes + bytes > WRITE_BYTES;
+        if is_full || self.waiting.last().is_some_and(is_other_part) {
+            self.flush(target, tally).await?;
+        }
+        self.waiting_bytes += bytes;
+        self.waiting.push(record);
+        Ok(())
+    }
+
+    /// Writes the rows that wait.
+    pub(super) async fn flush(&mut self, target: &Target, tally: &mut Tally) -> Result<(), ImportError> {
+        let Some(client) = target.client.as_ref().filter(|_| self.is_waiting()) else { return Ok(()) };
+        let (client, waiting) = (client.select(0), std::mem::take(&mut self.waiting));
+        self.waiting_bytes = 0;
+        let mut batches = VecDeque::from([&waiting[..]]);
+        while let Some(batch) = batches.pop_front() {
+            let refused = match client.command_bytes(self.command(batch)).timeout(target.timeout).send().await {
+                Ok(reply) => refusals(reply).ok_or_else(|| {
+                    stopped(batch[0].line, ClientError::Protocol(format!("the reply to {ROWS_COMMAND} is unknown")))
+                })?,
+                // One row may be to blame, or all together may exceed a limit.
+                Err(ClientError::Failed(_) | ClientError::Invalid(_)) if batch.len() > 1 => {
+                    let (first, second) = batch.split_at(batch.len() / 2);
+                    batches.push_front(second);
+                    batches.push_front(first);
+                    continue;
+                }
+                Err(error @ (ClientError::Rejected(_) | ClientError::Failed(_) | ClientError::Invalid(_))) => {
+                    let why = match error.unknown_command() {
+                        Some(_) => "the engine cannot import rows; build it with the current SDK".to_owned(),
+                        None => error.to_string(),
+                    };
+                    (0..batch.len()).map(|position| (position, why.clone())).collect()
+                }
+                Err(source) => return Err(stopped(batch[0].line, source)),
+            };
+            for (position, record) in batch.iter().enumerate() {
+                match refused.iter().find(|(at, _)| *at == position) {
+                    Some((_, why)) => {
+                        let row = self.table(record).table.show_record(&record.key);
+                        tally.refuse(record.line, &format!("{row}: {why}"));
+                    }
+                    None => tally.add_row(record.key.len() + record.value.len()),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn tables(&self) -> &[NamedTable] {
+        self.tables.as_ref().and_then(|tables| tables.as_deref().ok()).unwrap_or_default()
+    }
+
+    fn table(&self, record: &Record) -> &NamedTable {
+        &self.tables()[record.table]
+    }
+
+    fn record(&self, line: u64, row: &RowLine, target: &Target) -> Result<Record, String> {
+        let at = self.find(row, target)?;
+        let table = &self.tables()[at];
+        let read = table.record_from_json(row.row.as_deref(), row.stored.as_deref(), target.nearest);
+        let (key, value) = read.map_err(|invalid| format!("{}: {invalid}", table.name))?;
+        if key.len() > KEY_BYTES_MAX || value.len() > STORED_BYTES_MAX {
+            let row = table.table.show_record(&key);
+            return Err(format!("{row} is too large: a key has less than 64 KiB, and a row at most 1 MiB"));
+        }
+        Ok(Record { line, table: at, key: key.into(), value: value.into() })
+    }
+
+    /// The position of the table that a line names. Its layout matters only among several.
+    fn find(&self, row: &RowLine, target: &Target) -> Result<usize, String> {
+        let (tables, name) = (self.tables(), || show(row.table.as_bytes()));
+        if let Some(Err(why)) = &self.tables {
+            return Err(format!("{}: {why}", name()));
+        }
+        let mut found: Vec<usize> = (0..tables.len()).filter(|at| tables[*at].is_called(&row.table)).collect();
+        let preferences: [&dyn Fn(&NamedTable) -> bool; 3] =
+            [&|table| table.is_active, &|table| row.layout.as_ref() == Some(&table.layout), &|table| {
+                table.table.name == row.table
+            }];
+        for is_preferred in preferences {
+            if found.len() > 1 && found.iter().any(|at| is_preferred(&tables[*at])) {
+                found.retain(|at| is_preferred(&tables[*at]));
+            }
+        }
+        match found[..] {
+            [at, ..] if !tables[at].is_active => Err(format!(
+                "the table {} is left from an earlier engine; upgrade to an engine that declares it",
+                tables[at].full_name()
+            )),
+            [at] => Ok(at),
+            [] => {
+                let names: Vec<&str> = tables.iter().filter(|it| it.is_active).map(|it| &*it.name).collect();
+                let help = (target.nearest)(&name(), &names)
+                    .map_or_else(|| "see: outboard table list".to_owned(), |it| format!("did you mean {it}?"));
+                Err(format!("the engine has no table {}; {help}", name()))
+            }
+            _ => {
+                let names: Vec<String> = found.iter().map(|at| tables[*at].full_name()).collect();
+                Err(format!("several tables are called {}; write {}", name(), names.join(" or ")))
+            }
+        }
+    }
+
+    fn command(&self, batch: &[Record]) -> Vec<Bytes> {
+        let mut command = vec![ROWS_COMMAND.into(), self.table(&batch[0]).first.to_string().into()];
+        for record in batch {
+            let mut value = record.value.clone();
+            let rest = value.split_off(value.len().min(VALUE_BYTES_MAX));
+            command.extend([self.table(record).table.name.clone().into(), record.key.clone(), value, rest]);
+        }
+        command
+    }
+}
+
+async fn tables(client: &Client) -> Result<Result<Vec<NamedTable>, &'static str>, ClientError> {
+    let Some(view) = client.tables().await? else {
+        return Ok(Err("the node is of an earlier release, which cannot import rows; upgrade its program"));
+    };
+    let info = view.info();
+    let description = info.description.parse().map_err(|error| ClientError::Protocol(format!("{error}")))?;
+    Ok(Ok(NamedTable::all(&description, &info.engine)))
+}
+
+/// The position and the error of each row that the engine has refused.
+fn refusals(reply: Reply) -> Option<Vec<(usize, String)>> {
+    let refusal = |pair: Reply| {
+        let [position, why] = <[Reply; 2]>::try_from(pair.into_array()?).ok()?;
+        Some((usize::try_from(position.as_integer()?).ok()?, String::from_utf8_lossy(why.as_bytes()?).into_owned()))
+    };
+    reply.into_array()?.into_iter().map(refusal).collect()
+}
+
+fn stopped(at: u64, source: ClientError) -> ImportError {
+    ImportError::Stopped { unit: "line", at, source }
+}

@@ -1,0 +1,87 @@
+//! Decides which tables an export carries, and names all others that have records.
+
+use super::NamedTable;
+use outboard_tables::{INDEX_TABLES, RANGE_TABLES, Shape, range_of};
+use outboard_wire::tables::TablesInfo;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Set in the number of a table whose keys the host counts.
+const INDEXED: u32 = 1 << 31;
+/// The tables from this number on belong to the host.
+const HOST_TABLES: u32 = 1 << 30;
+/// The SDK keeps its own tables at the end of the numbers of a base, and of each extension.
+const BASE_TABLES: u32 = 1_000_000_000;
+const SDK_TABLES: u32 = 100;
+/// Maximum number of tables in one note.
+const NAMED_MAX: usize = 10;
+
+/// What an export has besides keys, and what it lacks.
+#[derive(Default, Debug)]
+pub struct Carried {
+    /// The tables whose rows it has. Counters come first, so that an import that ends early leaves
+    /// no row with an id that is still to be handed out.
+    pub tables: Vec<NamedTable>,
+    /// Each completes the sentence "left out: …".
+    pub left_out: Vec<String>,
+}
+
+impl Carried {
+    /// `used` are the tables that have records. `has_keys` says whether the export has the keys of
+    /// the base, which stand for its undeclared tables. `filter` is a flag that selects only keys.
+    pub fn of(
+        info: &TablesInfo,
+        declared: Vec<NamedTable>,
+        used: &[u32],
+        has_keys: bool,
+        filter: Option<&str>,
+    ) -> Carried {
+        if info.engine.publishes.is_some() {
+            let names = declared.iter().map(|table| table.name.clone());
+            let names = names.chain(info.extensions.iter().map(|name| format!("those of {name}")));
+            let why = format!("because {} has a storage of its own", info.engine.name);
+            let left_out = listed(names.collect()).map(|tables| format!("{tables}, {why}"));
+            return Carried { tables: Vec::new(), left_out: left_out.into_iter().collect() };
+        }
+        let mut rest: BTreeSet<u32> = used.iter().copied().filter(|number| number & !INDEXED < HOST_TABLES).collect();
+        let mut tables = declared;
+        for named in tables.iter().filter(|named| named.table.rows().is_some()) {
+            rest.remove(&(named.table.number + INDEX_TABLES));
+        }
+        tables.retain(|named| rest.remove(&named.table.number));
+        tables.sort_by_key(|named| named.table.shape != Shape::Counter);
+        let mut left_out = Vec::new();
+        if let Some(flag) = filter {
+            let names = listed(tables.drain(..).map(|table| table.name).collect());
+            left_out.extend(names.map(|tables| format!("{tables}, because {flag} selects only keys")));
+        }
+        let (mut undeclared, mut of_sdk) = (BTreeMap::<String, Vec<String>>::new(), BTreeSet::new());
+        for number in rest.into_iter().map(|number| number & !INDEXED) {
+            let extension = info.extensions.iter().find(|name| range_of(name) == number - number % RANGE_TABLES);
+            let (owner, own, end) = match extension {
+                Some(name) => (format!("the extension {name}"), number % RANGE_TABLES, RANGE_TABLES),
+                None => (format!("the layout {}", info.engine.layout.base()), number, BASE_TABLES),
+            };
+            if (end - SDK_TABLES..end).contains(&own) {
+                // The last one has only notes for the way back of a conversion.
+                of_sdk.extend((own != end - 1).then_some(owner));
+            } else if extension.is_some() || !has_keys {
+                undeclared.entry(owner).or_default().push(own.to_string());
+            }
+        }
+        left_out.extend(undeclared.into_iter().filter_map(|(owner, numbers)| {
+            Some(format!("{} of {owner}, which `tables` in engine! does not declare", listed(numbers)?))
+        }));
+        left_out.extend(of_sdk.into_iter().map(|owner| format!("what the SDK keeps for {owner}, such as its timers")));
+        Carried { tables, left_out }
+    }
+}
+
+/// `the table A`, or `the tables A, B`.
+fn listed(names: Vec<String>) -> Option<String> {
+    match &names[..] {
+        [] => None,
+        [name] => Some(format!("the table {name}")),
+        _ if names.len() <= NAMED_MAX => Some(format!("the tables {}", names.join(", "))),
+        _ => Some(format!("the tables {} and {} more", names[..NAMED_MAX].join(", "), names.len() - NAMED_MAX)),
+    }
+}

@@ -1,0 +1,156 @@
+//! Keeps the cluster's list of this node's subscribers up to date (`outboard_wire::subscribers`),
+//! so that PUBLISH in a script counts them.
+//!
+//! One report is in progress at a time. It has all changes since the last one, and each of its
+//! updates is repeated until it has an outcome.
+
+use crate::features::subscriptions::Topic;
+use crate::features::subscriptions::unreported::Waiting;
+use crate::replies::inbox::Completion;
+use crate::state::ListenerState;
+use crate::worker::Worker;
+use bytes::Bytes;
+use outboard_wire::client::{RequestBody, Response, UpdateRequest};
+use outboard_wire::subscribers::{ListUpdate, OwnList, UPDATE_COUNTS_MAX};
+use std::cell::RefCell;
+use std::convert::Infallible;
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+use tokio::time::{sleep, timeout};
+
+/// Interval at which the listener looks whether the leader has closed its list.
+const CHECK_EVERY: Duration = Duration::from_millis(250);
+/// Time for which a report holds confirmations back. One may wait for two reports.
+const PATIENCE: Duration = Duration::from_millis(500);
+/// Pause after a report, unless a confirmation waits for the next one.
+const REPORT_PAUSE: Duration = Duration::from_millis(10);
+/// Pause after an update that has no outcome.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// A turn comes back after this many times the duration of a report. So a client that does nothing
+/// but subscribe waits for a tenth of its time.
+const TURN_FACTOR: u32 = 10;
+/// Turns that come back for each message whose subscribers a script counts: one to subscribe, and
+/// one to unsubscribe.
+const TURNS_PER_MESSAGE: u64 = 2;
+
+/// The list that this listener has opened.
+struct List {
+    number: u64,
+    /// The sequence of its next update.
+    sequence: u64,
+}
+
+/// Reports the changes of the subscriptions of all threads.
+pub(crate) async fn report_subscribers(worker: Rc<Worker>) -> Infallible {
+    let listener = &worker.listener;
+    let unreported = listener.subscriptions.unreported();
+    let mut list = None;
+    let mut turns = Turns { counted_at: Instant::now(), report_time: REPORT_PAUSE, counted_messages: 0 };
+    loop {
+        let began = Instant::now();
+        let waiting = RefCell::new(Vec::new());
+        let mut report = pin!(report(listener, &mut list, &waiting));
+        if timeout(PATIENCE, &mut report).await.is_err() {
+            confirm(listener, waiting.take().into_iter().chain(unreported.set_late(true)));
+            report.await;
+            unreported.set_late(false);
+        }
+        let waiting = waiting.take();
+        unreported.add_turns(turns.earned(listener, (!waiting.is_empty()).then(|| began.elapsed())));
+        confirm(listener, waiting);
+        _ = timeout(REPORT_PAUSE, unreported.until_awaited()).await;
+        _ = timeout(CHECK_EVERY, unreported.until_news()).await;
+    }
+}
+
+fn confirm(listener: &ListenerState, waiting: impl IntoIterator<Item = Waiting>) {
+    for (thread, ticket) in waiting {
+        listener.shared.threads[thread].inbox.push(ticket, Completion::Answer(Response::Done));
+    }
+}
+
+/// Brings the list up to date, and adds the confirmations that have waited for that to `waiting`.
+async fn report(listener: &ListenerState, list: &mut Option<List>, waiting: &RefCell<Vec<Waiting>>) {
+    let (subscriptions, summary) = (&listener.subscriptions, listener.backend.summary());
+    let has_subscribers = || Topic::OF_MESSAGES.into_iter().any(|topic| subscriptions.count(topic) > 0);
+    // The list of an earlier run of this node has to go, even if there are no subscribers now.
+    let mut is_stale = false;
+    if let Some(OwnList { number, applied }) = summary.subscribers {
+        list.take_if(|list| applied >= list.number && number != Some(list.number));
+        is_stale = number.is_some();
+    }
+    loop {
+        if list.is_none() && summary.subscribers.is_some() && (is_stale || has_subscribers()) {
+            *list = Some(open(listener, summary.node).await);
+        }
+        let (counts, more) = subscriptions.unreported().take();
+        waiting.borrow_mut().extend(more);
+        let mut counts = counts.into_iter().map(|(subject, count)| (subject, count.now)).peekable();
+        while let (Some(List { number, sequence }), Some(_)) = (list.as_mut(), counts.peek()) {
+            let counts = counts.by_ref().take(UPDATE_COUNTS_MAX).collect();
+            let update = ListUpdate::Counts { list: *number, sequence: *sequence, counts };
+            *sequence += 1;
+            if send(listener, summary.node, update).await == Response::SessionExpired {
+                *list = None;
+            }
+        }
+        if list.is_some() || summary.subscribers.is_none() || !has_subscribers() {
+            return;
+        }
+    }
+}
+
+/// Opens an empty list, and notes all subscribers as unreported.
+async fn open(listener: &ListenerState, node: u64) -> List {
+    let number = loop {
+        if let Response::SessionOpened { session } = send(listener, node, ListUpdate::Open).await {
+            break session;
+        }
+    };
+    listener.subscriptions.unreported().start_over();
+    for topic in Topic::OF_MESSAGES {
+        let mut start = Bytes::new();
+        while let Some(next) = listener.subscriptions.report_again(topic, &start) {
+            start = next;
+            tokio::task::yield_now().await;
+        }
+    }
+    List { number, sequence: 0 }
+}
+
+/// Repeats an update until it is applied.
+async fn send(listener: &ListenerState, node: u64, update: ListUpdate) -> Response {
+    loop {
+        let body = RequestBody::Update(UpdateRequest::Subscribers { node, update: update.clone() });
+        let response = listener.ask(body, listener.options.timeout_ms).await;
+        if matches!(response, Response::Done | Response::SessionOpened { .. } | Response::SessionExpired) {
+            return response;
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// Computes how many turns for confirmations have come back.
+struct Turns {
+    /// Until when the time has been counted.
+    counted_at: Instant,
+    /// The duration of recent reports for which confirmations have waited. It falls only slowly,
+    /// because a report of changes that cancel each other out takes no time.
+    report_time: Duration,
+    counted_messages: u64,
+}
+
+impl Turns {
+    fn earned(&mut self, listener: &ListenerState, report_time: Option<Duration>) -> u64 {
+        if let Some(report_time) = report_time {
+            self.report_time = report_time.max(self.report_time - self.report_time / 16);
+        }
+        let interval = self.report_time * TURN_FACTOR;
+        let by_time = self.counted_at.elapsed().div_duration_f64(interval) as u32;
+        self.counted_at += interval * by_time;
+        let total = listener.backend.key_stats().map_or(self.counted_messages, |stats| stats.counted_messages);
+        let messages = total.saturating_sub(std::mem::replace(&mut self.counted_messages, total));
+        u64::from(by_time) + messages * TURNS_PER_MESSAGE
+    }
+}

@@ -1,0 +1,52 @@
+//! What commands cost while many expired keys are still stored.
+
+use outboard_sandbox::{Applier, Moment, Outcome};
+use outboard_store::Transaction;
+use outboard_wire::entry_limits::EntryLimits;
+use outboard_wire::limits::{PRICE_FACTOR, SHORT_ENTRY_FUEL_MAX};
+
+use crate::common;
+
+const KEYS: u64 = 6_000;
+
+/// Runs a command at a time in milliseconds, and returns its reply and its fuel.
+fn run(applier: &mut Applier, txn: &mut Transaction, time_ms: u64, line: &str) -> (String, u64) {
+    // With this seed, a write does not sweep.
+    let at = Moment { index: 1, time_ms, seed: 1 };
+    let outcome = applier.apply(txn, at, &common::words(line)).expect("no fault");
+    txn.commit_command();
+    let Outcome::Reply(reply) = outcome else { panic!("{line}: {outcome:?}") };
+    (String::from_utf8_lossy(&reply).into_owned(), applier.fuel_spent())
+}
+
+/// Holds for `kv` and for `redis`.
+pub(crate) fn a_backlog_of_expired_keys_is_cheap(applier: Applier) {
+    let (applier, txn) = (&mut applier.with_limits(Some(EntryLimits::default().short())), &mut common::transaction());
+    (0..KEYS).for_each(|key| drop(run(applier, txn, 0, &format!("SET key:{key} value PXAT 10"))));
+    // A lookup alone costs 6,000 units before the factor.
+    let search_max = KEYS * (PRICE_FACTOR * 800 + 2_500);
+    for (write, reply, fuel_max) in [
+        ("DEL none", "_\r\n", search_max),
+        ("SET key:5000+ x", "$9\r\nkey:5000+\r\n", search_max),
+        ("SET key:5000+ x PXAT 99", "$9\r\nkey:5000+\r\n", search_max / 10),
+    ] {
+        run(applier, txn, 20, write);
+        for time_ms in 20..24 {
+            let found = run(applier, txn, time_ms, "RANDOMKEY");
+            assert!(found.0 == reply && found.1 <= fuel_max, "after {write}: {found:?}");
+        }
+    }
+    let mut steps = 0;
+    loop {
+        let (due, fuel) = run(applier, txn, 30, "HOUSEKEEPING");
+        assert!(fuel < WARM_FUEL * 3 / 4, "a step needs {fuel} fuel, and is close to running twice");
+        steps += 1;
+        if due == ":100\r\n" {
+            break;
+        }
+    }
+    assert!(steps <= KEYS / 400, "{steps} steps");
+}
+
+/// The fuel of a warm instance. A command that needs more runs again on a fresh one.
+const WARM_FUEL: u64 = SHORT_ENTRY_FUEL_MAX / 16;

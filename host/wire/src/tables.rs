@@ -1,0 +1,110 @@
+//! Messages with which a client reads the declared tables of an engine.
+//!
+//! The client opens a bulk stream with `BulkHeader::Tables`. The node takes a view of its tables
+//! and describes it with a [`TablesInfo`]. Each further frame of the client is a [`TablesRequest`],
+//! which the node answers from that view. So the description fits the records, and all answers show
+//! the same moment.
+
+use crate::bulk::KeyPrefix;
+use crate::codec::{self, CodecError};
+use crate::command::EngineRecord;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+/// The command with which an import writes to declared tables. The SDK provides it
+/// (`sdk/src/rows/import.rs`). It bypasses the rules of the engine, so only admins may run it,
+/// Redis clients cannot, and no list of commands has it.
+pub const ROWS_COMMAND: &str = "HOUSEKEEPING-ROWS";
+
+/// Maximum length of an encoded [`TablesRequest`], in bytes. It has room for two keys.
+pub const TABLES_REQUEST_BYTES_MAX: usize = 256 << 10;
+
+/// A view of the tables.
+#[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct TablesInfo {
+    /// The index of the last entry whose writes it has.
+    pub index: u64,
+    /// The log's time at that entry, in milliseconds since 1970.
+    pub time_ms: u64,
+    /// The active engine.
+    pub engine: EngineRecord,
+    /// The declared tables, in the text of `sdk/tables`.
+    pub description: String,
+    /// The names of the extensions that have, or have left, tables.
+    pub extensions: Vec<String>,
+}
+
+/// What a client asks of a view.
+#[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub enum TablesRequest {
+    /// Records of a declared table. The response is any number of [`TablesReply::Records`], and
+    /// then [`TablesReply::End`].
+    Scan(TableScan),
+    /// The tables that have records. The response is [`TablesReply::Used`].
+    Used,
+    /// Continues like `BulkHeader::Backup` for these records. It is the last request.
+    Backup(KeyPrefix),
+    /// Continues like `BulkHeader::Export`. It is the last request.
+    Export {
+        /// The beginning of the keys.
+        prefix: Vec<u8>,
+        /// If set, only the keys of this database are exported.
+        database: Option<u8>,
+    },
+}
+
+/// A range of the records of a table.
+#[derive(Clone, Eq, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub struct TableScan {
+    /// The number of the table in the description.
+    pub table: u32,
+    /// Whether the bounds are keys of the table's indexes. The response has the rows all the same.
+    pub is_by_index: bool,
+    /// The first key.
+    pub start: Vec<u8>,
+    /// The key after the last one.
+    pub end: Option<Vec<u8>>,
+    /// Whether the response begins at the end of the range.
+    pub is_reverse: bool,
+    /// Maximum number of records.
+    pub limit: Option<u64>,
+}
+
+/// A part of the response to a [`TablesRequest`].
+#[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub enum TablesReply {
+    /// Keys and values.
+    Records(Vec<(Bytes, Bytes)>),
+    /// There are no more records.
+    End,
+    /// The numbers of tables.
+    Used(Vec<u32>),
+    /// The request cannot be completed. The text says why.
+    Failed(String),
+    /// The client does not have the role that the request needs. The text names the role.
+    Forbidden(String),
+}
+
+impl TablesRequest {
+    /// Encodes the request.
+    pub fn encode(&self) -> Vec<u8> {
+        codec::encode(self)
+    }
+
+    /// Decodes a request.
+    pub fn decode(bytes: &[u8]) -> Result<TablesRequest, CodecError> {
+        codec::decode_owned(bytes)
+    }
+}
+
+impl TablesReply {
+    /// Encodes the response.
+    pub fn encode(&self) -> Vec<u8> {
+        codec::encode(self)
+    }
+
+    /// Decodes a response.
+    pub fn decode(bytes: &[u8]) -> Result<TablesReply, CodecError> {
+        codec::decode_owned(bytes)
+    }
+}

@@ -1,0 +1,67 @@
+//! The commands that the SDK provides for the leader: they run timers, and the housekeeping of a
+//! base apart from that of its extensions. `wit/engine.wit` describes them.
+//!
+//! They are not among [`Engine::commands`], and a node hides them from clients.
+
+use crate::args::{Args, FromArgs};
+use crate::call::{AnyReply, FromReply};
+use crate::dispatch;
+use crate::engine::{Command, Engine, Handler, name_code};
+use crate::error::{Error, Result};
+use crate::extension::{Scope, TableRange, Trace};
+use crate::reply::encode;
+use crate::shape::{ArgumentSpec, KeyPositions};
+use crate::store::{Store, View};
+use crate::timers::run;
+
+const fn command(name: &'static str, min: u32, max: u32, run: Handler) -> Command {
+    let arguments = ArgumentSpec { min, max: Some(max), keys: KeyPositions::NONE };
+    Command { name, summary: "The leader runs it.", arguments, run, code: name_code(name.as_bytes()) }
+}
+
+/// The manifest has a subcommand of [`PART`] for each engine with housekeeping, and the others as
+/// they are.
+pub(crate) const PART: &str = "HOUSEKEEPING-PART";
+pub(crate) static PROVIDED: [Command; 5] = [
+    command(PART, 1, 1, Handler::Write(part)),
+    command("HOUSEKEEPING-PART-DUE", 1, 1, Handler::Read(part_due)),
+    command("HOUSEKEEPING-TIMERS", 3, 4, Handler::Write(run::step)),
+    command("HOUSEKEEPING-TIMERS-DUE", 1, 1, Handler::Read(run::due)),
+    command("HOUSEKEEPING-TIMERS-FAILED", 3, 3, Handler::Write(run::failed)),
+];
+
+/// Finds a command among those of an engine, or else among the provided ones.
+#[inline]
+pub(crate) fn find(commands: &'static [Command], words: &[Vec<u8>]) -> Result<&'static Command> {
+    dispatch::find(commands, words).or_else(|error| dispatch::find(&PROVIDED, words).map_err(|_| error))
+}
+
+/// The engine in which a provided command runs.
+pub(crate) fn running(scope: Scope<'_>) -> &Engine {
+    scope.engine.expect("only an engine runs the provided commands")
+}
+
+/// HOUSEKEEPING-PART level
+fn part(store: &mut Store<'_>, args: Args) -> Result<Vec<u8>> {
+    let (command, trace) = select(store.scope(), "HOUSEKEEPING", args)?;
+    let scope = Scope { trace: Some(&trace), ..store.scope() };
+    command.apply(&mut store.within(scope), Vec::new()).map(as_time)
+}
+
+/// HOUSEKEEPING-PART-DUE level
+fn part_due(view: &View<'_>, args: Args) -> Result<Vec<u8>> {
+    let (command, trace) = select(view.scope(), "HOUSEKEEPING-DUE", args)?;
+    command.query(&view.within(Scope { trace: Some(&trace), ..view.scope() }), Vec::new()).map(as_time)
+}
+
+fn select<'a>(scope: Scope<'a>, name: &str, mut args: Args) -> Result<(&'a Command, Trace)> {
+    let engine = running(scope);
+    let tables = TableRange::levels(engine.layout).nth(u32::from_args(&mut args)? as usize);
+    let found = engine.command(name.as_bytes()).zip(tables.map(Trace::of_part));
+    found.ok_or(Error::constant("ERR the engine's housekeeping has no such part"))
+}
+
+/// A part may return a time as text, like when all parts run together.
+fn as_time(reply: Vec<u8>) -> Vec<u8> {
+    AnyReply::parse(&reply).ok().and_then(Option::<u64>::from_reply).map_or(reply, |time_ms| encode(&time_ms))
+}

@@ -1,0 +1,105 @@
+//! What a cluster does with the tables that engines describe, on tables in memory.
+
+use outboard_tables::{Description, Extension, Passage, Plan, Route, Stock, Upgrade};
+
+use super::{MemoryTables, TestEngine};
+use crate::conversion::{Change, Conversion};
+use crate::describe::QUESTION;
+use crate::engine::Engine;
+use crate::extension::TableRange;
+use crate::store::{ReadTables, Tables};
+
+/// The described tables during a change.
+pub(super) struct Described {
+    pub(super) forward: Passage,
+    pub(super) back: Passage,
+    /// Whether the cluster would convert rows by itself.
+    pub(super) is_automatic: bool,
+    /// The tables after a rollback.
+    pub(super) returned: Description,
+}
+
+impl TestEngine {
+    fn description(&mut self, engine: &Engine) -> Description {
+        let Some(open) = engine.open else { return Description::default() };
+        QUESTION.set(Some(String::new()));
+        // Only an engine that is put together by hand really opens, and it describes nothing.
+        self.open(open).unwrap_or_default();
+        let text = QUESTION.take().unwrap_or_default();
+        text.parse().unwrap_or_else(|error| panic!("{}: {error}", engine.name))
+    }
+
+    /// Compares the tables with those of a new engine. Panics if it would lose or misread records.
+    pub(super) fn plan_tables(
+        &mut self,
+        [old, new]: [&Engine; 2],
+        [forward, back]: [Option<&Conversion>; 2],
+    ) -> Described {
+        let [of_old, of_new] = [old, new].map(|engine| self.description(engine));
+        let route = |conversion: &Conversion| {
+            let Conversion { source, target, .. } = *conversion;
+            let converter = if new.conversion(source, target).is_some() { &of_new } else { &of_old };
+            Route::of_conversion(converter, &source.to_string(), &target.to_string(), TableRange::of(source).stored(0))
+        };
+        let (there, back) =
+            (forward.map_or(Route::Automatic, route), forward.and(back).map_or(Route::Automatic, route));
+        let hash = |value: &[u8]| value.first_chunk().copied().map(u32::from_le_bytes);
+        let stock: Stock = self.tables.records().map(|(table, _, value)| (table, hash(value))).collect();
+        let extension = old.layout.name.rsplit_once('+').map(|(_, name)| Extension {
+            name: name.to_owned(),
+            number: old.layout.number,
+            commands: old.commands.iter().map(|command| command.name.to_owned()).collect(),
+        });
+        let kept = self.described.used_by(&of_old);
+        let extensions = extension.as_slice();
+        let plan = Plan::of(&Upgrade { kept: &kept, stock: &stock, new: &of_new, route: &there, extensions });
+        if let Some(reason) = Plan::refusal(&plan.findings, |_| false) {
+            panic!("the upgrade would lose data: {reason}");
+        }
+        self.described = plan.new;
+        Described {
+            forward: Passage::forward(&plan.old, &of_new, &there),
+            back: Passage::back(&plan.old, &of_new, &back, &there),
+            is_automatic: !plan.reshaped.is_empty(),
+            returned: plan.returned,
+        }
+    }
+}
+
+/// Converts tables by their descriptions. The error names a row that cannot be converted.
+pub(super) fn reshaped(passage: &Passage, tables: &mut MemoryTables) -> Result<(), String> {
+    let mut changed = Vec::new();
+    for (table, key, value) in tables.records() {
+        let failed = move |reason: String| format!("{} cannot be converted: {reason}", name(passage, table, key));
+        if let Some(records) = passage.convert(table, key, value).transpose().map_err(failed)? {
+            changed.push((table, key.to_vec(), records));
+        }
+    }
+    changed.iter().for_each(|(table, key, _)| tables.remove(*table, key));
+    for (source, source_key, records) in &changed {
+        for record @ (table, key, value) in records {
+            if tables.get(*table, key).is_some() {
+                tables.discard();
+                return Err(format!(
+                    "{} cannot be converted: {}",
+                    name(passage, *source, source_key),
+                    passage.conflict(record)
+                ));
+            }
+            tables.put(*table, key, value);
+        }
+    }
+    tables.keep();
+    Ok(())
+}
+
+/// Says why the old engine would not find a record of these changes, if it would not.
+pub(super) fn misplaced(back: &Passage, changes: &[Change]) -> Option<String> {
+    changes.iter().find_map(|Change { table, key, .. }| {
+        back.loss(*table).map(|reason| format!("{} would not come back: {reason}", name(back, *table, key)))
+    })
+}
+
+fn name(passage: &Passage, table: u32, key: &[u8]) -> String {
+    passage.source().show_record(table, key).unwrap_or_else(|| format!("a record of table {table}"))
+}

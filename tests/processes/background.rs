@@ -1,0 +1,216 @@
+//! Timers, and housekeeping that fails, in a plain engine and in an extension of an extension.
+
+use crate::OUTBOARD;
+use crate::monitoring::get;
+use outboard_test_engines::{CHORES, CHORES_KV};
+use outboard_tests::{Cluster, Program, Redis, Reply, free_addresses, wait_for};
+use serde_json::Value;
+use std::time::Duration;
+
+/// Creates a cluster whose first engine is this component.
+fn create(nodes: usize, engine: &[u8]) -> Cluster {
+    let cluster = Cluster::create(OUTBOARD, nodes);
+    let file = cluster.folder().join("engine.wasm");
+    std::fs::write(&file, engine).expect("the file can be written");
+    (1..=nodes).for_each(|n| outboard_test_engines::add_compiled(cluster.dir(n), engine));
+    cluster.with_engine(file.to_str().expect("the path is text")).with_redis()
+}
+
+fn connect(cluster: &Cluster, n: usize) -> Redis {
+    let mut redis = wait_for("the Redis listener", || Redis::connect(cluster.redis(n)).ok());
+    wait_for("a node with an engine and a leader", || (!redis.call(["TICKS"]).is_error()).then_some(()));
+    redis
+}
+
+fn call(cluster: &Cluster, line: &str) -> String {
+    cluster.run(["call", "--timeout", "60s"].into_iter().chain(line.split(' '))).ok().text().to_owned()
+}
+
+fn await_reply(cluster: &Cluster, line: &str, expected: &str) {
+    wait_for(&format!("{line} to return {expected}"), || (call(cluster, line) == expected).then_some(()));
+}
+
+fn faults(cluster: &Cluster) -> Option<Vec<Value>> {
+    cluster.try_status()?.0["housekeeping_faults"].as_array().cloned()
+}
+
+/// Waits until the only fault has this in its reason.
+fn await_fault(cluster: &Cluster, reason: &str) -> Value {
+    let is_it = |fault: &Value| fault["reason"].as_str().is_some_and(|text| text.contains(reason));
+    wait_for(reason, || faults(cluster).filter(|faults| faults.len() == 1)?.pop().filter(is_it))
+}
+
+fn await_no_fault(cluster: &Cluster) {
+    wait_for("the end of the warning", || faults(cluster).filter(Vec::is_empty));
+}
+
+/// Lets the housekeeping of `chores` fail in each of these ways, and calls `meanwhile` each time.
+fn break_and_mend(cluster: &Cluster, ways: &[(&str, &str)], meanwhile: impl Fn()) {
+    for (how, reason) in ways {
+        call(cluster, &format!("FAULT {how}"));
+        call(cluster, "PILE 1");
+        let fault = await_fault(cluster, reason);
+        assert_eq!((&fault["engine"], &fault["work"]), (&"chores".into(), &"housekeeping".into()));
+        let status = cluster.run(["status"]).ok();
+        assert!(status.text().contains("the housekeeping of chores is stuck: HOUSEKEEPING"), "{}", status.text());
+        meanwhile();
+        call(cluster, "FAULT none");
+        await_reply(cluster, "PILED", "0");
+        await_no_fault(cluster);
+    }
+}
+
+#[test]
+fn the_base_goes_on_while_the_housekeeping_of_an_extension_is_stuck() {
+    let cluster = create(1, CHORES_KV).started();
+    cluster.run(["limits", "set", "fuel", "100000000"]).ok();
+    let ways = [
+        ("panics", "dropped the broom"),
+        ("idles", "does not advance"),
+        ("spins", "HOUSEKEEPING fails: ENGINE"),
+        ("due-panics", "HOUSEKEEPING-DUE fails: ENGINE trapped"),
+        ("due-spins", "HOUSEKEEPING-DUE fails: ENGINE"),
+    ];
+    break_and_mend(&cluster, &ways, || {
+        for line in ["SET brief x PX 1", "LITTER", "LATER t 0 SET timer x PX 1"] {
+            call(&cluster, line);
+        }
+        await_reply(&cluster, "LITTERED", "0");
+        await_reply(&cluster, "DBSIZE", "0");
+    });
+}
+
+#[test]
+fn faulty_housekeeping_of_a_plain_engine_is_reported_and_a_backlog_is_not() {
+    let http = free_addresses(1)[0];
+    let cluster = create(1, CHORES).with_arguments(["--http", &http.to_string()]).started();
+    let await_metric = |line: &str| wait_for(line, || get(http, "/metrics").filter(|(_, page)| page.contains(line)));
+    // More steps than make idle work stuck, all with the same time.
+    call(&cluster, "PILE 45");
+    await_reply(&cluster, "PILED", "0");
+    assert!(!cluster.log(1).contains("is stuck"), "{}", cluster.log(1));
+
+    let ways = [
+        ("errs", "HOUSEKEEPING returns an error: ERR no broom"),
+        ("due-errs", "HOUSEKEEPING-DUE returns an error: ERR no broom"),
+        ("due-babbles", "returns neither a time nor nil: +soon"),
+    ];
+    break_and_mend(&cluster, &ways, || drop(await_metric("\noutboard_housekeeping_faults 1\n")));
+    await_metric("\noutboard_housekeeping_faults 0\n");
+}
+
+#[test]
+fn idle_housekeeping_backs_off_and_a_new_leader_warns_too() {
+    let cluster = create(3, CHORES).started();
+    call(&cluster, "FAULT idles");
+    call(&cluster, "PILE 1");
+    await_fault(&cluster, "does not advance");
+    cluster.make_leader(cluster.leader() % 3 + 1);
+    await_fault(&cluster, "does not advance");
+    // A slow machine only lowers the number of entries.
+    wait_for("a second without an entry", || {
+        let before = cluster.status().commit();
+        std::thread::sleep(Duration::from_secs(1));
+        (cluster.status().commit() == before).then_some(())
+    });
+}
+
+#[test]
+fn timers_run_once_and_in_order_after_a_restart_and_a_lost_leader() {
+    for engine in [CHORES, CHORES_KV] {
+        let mut cluster = create(3, engine).started();
+        let mut client = connect(&cluster, cluster.leader());
+        // One entry gives them all the same start.
+        let lines = ["c 3001 NOTE c", "a 3000 NOTE a", "b 1 NOTE old", "b 3000 NOTE b", "x 3000 NOTE x"];
+        client.call(["MULTI"]);
+        lines.iter().for_each(|line| drop(client.call(["LATER"].into_iter().chain(line.split(' ')))));
+        client.call(["CANCEL", "x"]);
+        assert!(matches!(client.call(["EXEC"]), Reply::Array(replies) if replies[5] == Reply::Integer(1)));
+        cluster.kill_all();
+        cluster.start_all();
+        call(&cluster, "MANY 0 2000");
+        wait_for("the first timer", || (call(&cluster, "TICKS") != "0").then_some(()));
+        cluster.kill(cluster.leader());
+        await_reply(&cluster, "TICKS", "2000");
+        await_reply(&cluster, "NOTES", "a0,b0,c0,");
+        assert_eq!(faults(&cluster).unwrap_or_default(), [] as [Value; 0]);
+    }
+}
+
+#[test]
+fn a_timer_that_fails_keeps_nothing_holds_up_nobody_and_is_tried_again() {
+    for engine in [CHORES, CHORES_KV] {
+        let mut cluster = create(1, engine).started();
+        cluster.run(["limits", "set", "fuel", "100000000"]).ok();
+        for line in ["1 0 NOTE a", "2 0 FLAKY panics", "3 0 FLAKY errs", "4 0 FLAKY spins", "5 0 TICK 9", "6 0 NOTE b"]
+        {
+            call(&cluster, &format!("LATER {line}"));
+        }
+        await_reply(&cluster, "NOTES", "a0,b0,");
+        cluster.wait_for_log(1, "the timer FLAKY has failed");
+        assert_eq!(await_fault(&cluster, "4 timers have failed")["work"], "timers");
+        cluster.kill_all();
+        cluster.start_all();
+        for name in 3..=5 {
+            assert_eq!(call(&cluster, &format!("CANCEL {name}")), "1");
+        }
+        await_fault(&cluster, "the timer FLAKY has failed: ENGINE trapped (panicked at");
+        assert!(cluster.run(["status"]).ok().text().contains("timers of chores fail"));
+        call(&cluster, "FAULT mended");
+        await_no_fault(&cluster);
+        assert_eq!(call(&cluster, "NOTES"), "a0,b0,panics0,");
+    }
+}
+
+#[test]
+fn a_timer_changes_the_keys_of_its_database_and_clients_cannot_run_timers() {
+    let cluster = create(1, CHORES).started();
+    let (mut client, mut watcher) = (connect(&cluster, 1), connect(&cluster, 1));
+    for connection in [&mut client, &mut watcher] {
+        assert_eq!(connection.call(["SELECT", "1"]), Reply::ok());
+    }
+    assert_eq!(client.call(["LATER", "t", "1000", "NOTE", "k"]), Reply::ok());
+    watcher.call(["WATCH", "k"]);
+    let has_seen_timer = watcher.call(["NOTES"]) == Reply::bulk("k1,");
+    await_reply(&cluster, "NOTES", "k1,");
+    watcher.call(["MULTI"]);
+    watcher.call(["TICKS"]);
+    assert!(watcher.call(["EXEC"]) == Reply::Nil || has_seen_timer);
+
+    let refused = client.call(["HOUSEKEEPING-TIMERS", "PENDING", "1", "1"]);
+    assert!(matches!(refused, Reply::Error(text) if text.starts_with("ERR unknown command")));
+    let Reply::Array(listed) = client.call(["COMMAND", "LIST"]) else { panic!("a list of commands") };
+    let is_listed = |name| listed.contains(&Reply::bulk(name));
+    assert!(is_listed("housekeeping-due") && !is_listed("housekeeping-timers"));
+}
+
+#[test]
+fn a_backlog_of_timers_drains_in_bounded_steps() {
+    let cluster = create(1, CHORES).started();
+    let before = cluster.status().commit();
+    for first in (0..100_000).step_by(20_000) {
+        call(&cluster, &format!("MANY {first} 20000"));
+    }
+    await_reply(&cluster, "TICKS", "100000");
+    let entries = cluster.status().commit() - before;
+    assert!((100_000 / 512..5_000).contains(&entries), "{entries} entries");
+    await_no_fault(&cluster);
+}
+
+#[test]
+fn the_scripts_of_a_component_run_its_timers() {
+    let folder = tempfile::tempdir().expect("a temporary directory can be created");
+    let write = |name: &str, bytes: &[u8]| {
+        let path = folder.path().join(name);
+        std::fs::write(&path, bytes).expect("the file can be written");
+        path.display().to_string()
+    };
+    let component = write("chores.wasm", CHORES);
+    let test = |script: &str| {
+        Program::new(OUTBOARD, folder.path()).run(["engine", "test", &component, &write("1.txt", script.as_bytes())])
+    };
+    test("LATER t 500 NOTE a => OK\n.sleep 499\nNOTES => \"\"\n.sleep 1\nNOTES => \"a0,\"").ok();
+    let failed = test("LATER t 5 FLAKY panics => OK\n.sleep 5");
+    let shown = format!("{}{}", failed.text(), failed.stderr);
+    assert!(failed.code != Some(0) && shown.contains("the timer FLAKY has failed"), "{shown}");
+}

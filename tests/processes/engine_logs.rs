@@ -1,0 +1,83 @@
+//! `engine logs` shows each message of the engine once, whatever happens to the nodes.
+
+use crate::OUTBOARD;
+use outboard_tests::{Cluster, Running, wait_for};
+use serde_json::{Value, json};
+
+fn chaos(nodes: usize) -> Cluster {
+    let cluster = Cluster::create(OUTBOARD, nodes).with_redis();
+    let file = cluster.engine_file("chaos", outboard_test_engines::CHAOS);
+    cluster.with_engine(&file).started()
+}
+
+/// Writes a message of this length, and returns all messages up to it.
+fn until_length(cluster: &Cluster, logs: &Running, length: usize) -> Vec<Value> {
+    cluster.run(["call", "LOGSPAM", "k", "1", &length.to_string()]).ok();
+    wait_for("the message", || {
+        let text = logs.stdout_text();
+        let all = text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        let messages: Vec<Value> = all.filter(|item| item["$type"] == "engine_message").collect();
+        messages.iter().any(|message| message["text"] == "!".repeat(length)).then_some(messages)
+    })
+}
+
+#[test]
+fn each_message_appears_once_while_the_leader_dies_and_all_nodes_restart() {
+    let mut cluster = chaos(3);
+    cluster.run(["call", "LOGSPAM", "k", "2", "1"]).ok();
+    let logs = cluster.spawn(["engine", "logs", "--level", "info", "-o", "json"]);
+    let follower = cluster.address(cluster.leader() % 3 + 1).to_string();
+    cluster.run(["call", "TRAP", "k"]).assert_exit(7);
+    cluster.run(["call", "LOGSPAMQ", "1", "2"]).ok();
+    cluster.run(["call", "LOGSPAMQ", "1", "2", "--consistency", "follower", "--endpoint", &follower]).ok();
+    cluster.run(["call", "TRAPQ"]).assert_exit(7);
+    until_length(&cluster, &logs, 3);
+    let leader = cluster.leader();
+    cluster.kill(leader);
+    until_length(&cluster, &logs, 4);
+    cluster.kill_all();
+    cluster.start_all();
+    let messages = until_length(&cluster, &logs, 5);
+
+    let last_line = |message: &Value| message["text"].as_str().and_then(|text| text.lines().last()).map(str::to_owned);
+    let shown: Value = messages.iter().map(|it| json!([it["command"], it["level"], last_line(it)])).collect();
+    let expected = json!([
+        ["LOGSPAM", "info", "!"],
+        ["LOGSPAM", "info", "!"],
+        ["TRAP", "error", "chaos was asked to trap"],
+        ["LOGSPAMQ", "info", "!!"],
+        ["LOGSPAMQ", "info", "!!"],
+        ["TRAPQ", "error", "chaos was asked to trap"],
+        ["LOGSPAM", "info", "!!!"],
+        ["LOGSPAM", "info", "!!!!"],
+        ["LOGSPAM", "info", "!!!!!"],
+    ]);
+    assert_eq!(shown, expected);
+    assert_ne!(messages[3]["node"], messages[4]["node"]);
+}
+
+#[test]
+fn a_flood_is_bounded_and_reported_and_only_an_admin_sees_it() {
+    let cluster = chaos(1);
+    let mut redis = cluster.redis_client(1);
+    for _ in 0..60 {
+        redis.call(["LOGSPAM", "k", "15", "4000"]);
+        redis.call(["LOGSPAMQ", "15", "4000"]);
+    }
+    redis.call(["LOGSPAMQ", "20", "1"]);
+    redis.call(["TRAP", "k"]);
+    let all = cluster.run(["engine", "logs", "--no-follow"]).ok();
+    let all = all.assert_stderr(["dropped messages of writes up to entry", "n1 has dropped"]);
+    assert!((3 << 20..4 << 20).contains(&all.stdout.len()), "{} bytes", all.stdout.len());
+    let last = cluster.run(["engine", "logs", "--no-follow", "--level", "warn", "--tail", "2"]).ok();
+    let [dropped, panic, message] = last.text().lines().collect::<Vec<_>>()[..] else { panic!("{last}") };
+    assert!(dropped.ends_with("WARN   LOGSPAMQ  (4 more messages of this call were dropped)"), "{last}");
+    assert!(panic.contains("ERROR  TRAP  panicked at ") && message == "  | chaos was asked to trap", "{last}");
+
+    let token = cluster.run(["token", "create", "--client", "deployer", "-o", "json"]).ok().document();
+    let (node, context) = (cluster.address(1).to_string(), cluster.folder().join("ana.toml").display().to_string());
+    let token = token["token"].as_str().expect("a token");
+    cluster.program().run(["join", &node, token, "--name", "ana", "-c", &context]).ok();
+    let refused = cluster.program().run(["engine", "logs", "-c", &context]).assert_stderr(["admin"]);
+    assert!(refused.code != Some(0) && refused.stdout.is_empty(), "{refused}");
+}

@@ -1,0 +1,96 @@
+//! An embedded engine whose source differs from that of the last release has a higher version, so
+//! that `status` tells clusters about it.
+
+use super::{RELEASES, fixture};
+use outboard_sandbox::Digest;
+use outboard_wire::engine_version::is_older;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use toml::{Table, Value};
+
+/// The folder of each engine's `engine!`. The crate of its component has the engine's name.
+const ENGINES: [(&str, &str); 4] =
+    [("redis", "redis-commands"), ("kv", "kv-commands"), ("kv-basic", "kv-basic"), ("redb", "redb")];
+
+fn read(file: &Path) -> String {
+    std::fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display())).replace("\r\n", "\n")
+}
+
+fn parsed(file: &Path) -> Table {
+    read(file).parse().expect("cargo has read this file")
+}
+
+/// Hashes `src` of an engine's crate and of those that it uses, and the versions of other crates.
+fn source_hash(root: &Path, name: &str) -> String {
+    let (workspace, lock) = (parsed(&root.join("Cargo.toml")), parsed(&root.join("Cargo.lock")));
+    let (mut parts, mut crates) = (BTreeSet::new(), vec![format!("engines/{name}")]);
+    let mut others = Vec::new();
+    while let Some(folder) = crates.pop() {
+        let manifest = parsed(&root.join(&folder).join("Cargo.toml"));
+        for (used, own) in manifest["dependencies"].as_table().expect("a table") {
+            let entry =
+                if own.get("workspace").is_some() { &workspace["workspace"]["dependencies"][used] } else { own };
+            match entry.get("path").and_then(Value::as_str) {
+                Some(path) => crates.push(path.to_owned()),
+                None => others.push(used.clone()),
+            }
+        }
+        let mut files = vec![PathBuf::from(folder).join("src")];
+        while let Some(file) = files.pop() {
+            if let Ok(entries) = root.join(&file).read_dir() {
+                files.extend(entries.map(|entry| file.join(entry.expect("it can be read").file_name())));
+            } else if file.extension().is_some_and(|extension| extension == "rs" || extension == "lua") {
+                parts.insert(format!("{} {}", file.display(), Digest::of(read(&root.join(&file)).as_bytes())));
+            }
+        }
+    }
+    // The lock file names a crate with its version if it has several.
+    while let Some(used) = others.pop() {
+        for package in lock["package"].as_array().expect("a list") {
+            let title = ["name", "version"].map(|field| package[field].as_str().expect("a text")).join(" ");
+            if format!("{title} ").starts_with(&format!("{used} ")) && parts.insert(title) {
+                let more = package.get("dependencies").and_then(Value::as_array).into_iter().flatten();
+                others.extend(more.filter_map(Value::as_str).map(str::to_owned));
+            }
+        }
+    }
+    Digest::of(Vec::from_iter(parts).join("\n").as_bytes()).to_string()
+}
+
+#[test]
+fn an_engine_that_has_changed_since_the_last_release_has_a_higher_version() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let released = read(&fixture(RELEASES[RELEASES.len() - 1], "engines.txt"));
+    assert_eq!(ENGINES.map(|(name, _)| name), outboard_embedded::VERSIONS.map(|(name, _)| name));
+    assert!(!released.is_empty());
+    for line in released.lines() {
+        let [name, old, hash] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
+        let version = outboard_embedded::version(name).expect("an engine stays");
+        let is_unchanged = version == old && source_hash(&root, name) == hash;
+        assert!(
+            is_unchanged || is_older(old, version),
+            "{name} has changed since its release: raise its version {old}"
+        );
+    }
+}
+
+#[test]
+fn the_program_knows_the_versions_in_the_manifests_of_its_engines() {
+    for (name, version) in outboard_embedded::VERSIONS {
+        let component = outboard_test_engines::sandbox().admit(outboard_embedded::by_name(name).expect("embedded"));
+        assert_eq!(component.expect("an engine").manifest().version, version);
+    }
+}
+
+#[test]
+#[ignore = "writes a fixture: see tests/fixtures/releases/README.md"]
+fn record() {
+    let variable = |name: &str| std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set"));
+    let root = PathBuf::from(variable("CHECKOUT"));
+    let lines = ENGINES.map(|(name, folder)| {
+        let source = read(&root.join("engines").join(folder).join("src/lib.rs"));
+        let version = source.lines().find_map(|line| line.trim().strip_prefix("version: \"")?.split('"').next());
+        format!("{name} {} {}\n", version.expect("an engine has a version"), source_hash(&root, name))
+    });
+    std::fs::write(fixture(&variable("RELEASE"), "engines.txt"), lines.concat()).expect("the file can be written");
+}

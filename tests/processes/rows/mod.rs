@@ -1,0 +1,31 @@
+//! The rows of declared tables: `outboard table`, and their way through `export` and `import`.
+
+mod reading;
+mod transfer;
+
+use crate::OUTBOARD;
+use outboard_tests::{Cluster, CommandResult};
+use serde_json::Value;
+
+/// Starts a cluster whose first engine is this component.
+fn start(component: &[u8], nodes: usize) -> Cluster {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let file = folder.path().join("engine.wasm");
+    std::fs::write(&file, component).expect("the file can be written");
+    Cluster::create(OUTBOARD, nodes).with_engine(file.to_str().expect("the path is text")).with_redis().started()
+}
+
+/// Runs a command whose arguments have no spaces.
+fn run(cluster: &Cluster, line: &str) -> CommandResult {
+    cluster.run(line.split(' '))
+}
+
+fn import(cluster: &Cluster, lines: &str) -> CommandResult {
+    cluster.run_with_input(["import", "-"], lines.as_bytes())
+}
+
+/// One field of each row that `table scan` prints with these arguments.
+fn column(cluster: &Cluster, arguments: &str, field: &str) -> Value {
+    let rows = run(cluster, &format!("table scan {arguments} -o jsonl")).ok().documents();
+    rows.iter().map(|line| line["row"][field].clone()).collect()
+}

@@ -1,0 +1,261 @@
+//! Changes of declared tables in running clusters: the mistakes that are refused, and the additive
+//! changes that need no code. Each test runs for a plain engine and for an extension.
+//! `tests/engines/shop-versions` has the engines.
+
+mod random;
+
+use crate::OUTBOARD;
+use outboard_client::{Client, ClientError};
+use outboard_tests::{Cluster, CommandResult, runtime};
+
+const FILLED: &str = "OPEN 1:70,2:5; IDS 4; PAID 3:9; DEBTS -42";
+
+/// A cluster with a version of the shop.
+pub(crate) struct Shop {
+    pub(crate) cluster: Cluster,
+    pub(crate) kind: &'static str,
+}
+
+impl Shop {
+    /// Starts a cluster with a version whose tables are empty.
+    pub(crate) fn start(kind: &'static str, version: &str, nodes: usize) -> Shop {
+        let cluster = Cluster::create(OUTBOARD, nodes);
+        let file = cluster.folder().join("first.wasm");
+        std::fs::write(&file, outboard_test_engines::shop(&format!("{kind}::{version}"))).expect("it can be written");
+        Shop { cluster: cluster.with_engine(&file.display().to_string()).started(), kind }
+    }
+
+    pub(crate) fn filled(self) -> Shop {
+        [("OPEN", "70"), ("OPEN", "5"), ("PAID", "9"), ("DEBTS", "-42")]
+            .iter()
+            .for_each(|(table, it)| self.add(table, it));
+        self
+    }
+
+    fn file(&self, version: &str) -> String {
+        self.cluster.engine_file(version, &outboard_test_engines::shop(&format!("{}::{version}", self.kind)))
+    }
+
+    pub(crate) fn upgrade(&self, version: &str, flags: &[&str]) -> CommandResult {
+        let file = self.file(version);
+        self.cluster.run(["engine", "upgrade", &file, "--trial", "0s"].iter().chain(flags))
+    }
+
+    pub(crate) fn add(&self, table: &str, number: &str) {
+        self.cluster.run(["call", "--", "ADD", table, number]).ok();
+    }
+
+    pub(crate) fn show(&self) -> String {
+        self.cluster.run(["call", "SHOW"]).ok().text().to_owned()
+    }
+
+    fn rollback(&self, flags: &[&str]) -> CommandResult {
+        self.cluster.run(["engine", "rollback"].iter().chain(flags))
+    }
+
+    /// The command line refuses, also in a dry run, and so does the cluster if a program asks it.
+    #[track_caller]
+    fn assert_refused(&self, version: &str, reasons: &[&str]) {
+        let before = self.show();
+        self.upgrade(version, &["--dry-run"]).assert_exit(7).assert_stderr(reasons.iter().copied());
+        self.upgrade(version, &[]).assert_exit(7).assert_stderr(reasons.iter().copied());
+        let pushed = self.cluster.run(["engine", "push", &self.file(version), "-o", "json"]).ok().document();
+        let upgraded = runtime().block_on(async {
+            let client = Client::new(&self.cluster.client_context(), self.cluster.client_options());
+            client
+                .expect("a valid context")
+                .upgrade(pushed["engine"]["digest"].as_str().expect("a digest"), None, |_| {})
+                .await
+        });
+        assert!(matches!(&upgraded, Err(ClientError::Refused(why)) if why.contains(reasons[0])), "{upgraded:?}");
+        assert_eq!(self.show(), before);
+    }
+}
+
+macro_rules! for_both_kinds {
+    ($($test:ident)*) => {
+        mod plain { $(#[test] fn $test() { super::$test("plain") })* }
+        mod extension { $(#[test] fn $test() { super::$test("extension") })* }
+    };
+}
+
+for_both_kinds! {
+    tables_that_would_be_lost_or_misread_stop_an_upgrade
+    what_is_given_up_by_name_goes_and_the_rest_stays
+    empty_tables_can_change_but_a_rollback_does_not_lose_their_new_records
+    a_field_that_both_layouts_have_must_come_back
+    additive_changes_need_no_code_and_have_a_way_back
+    the_first_upgrade_from_an_engine_without_a_description_is_checked_by_the_records
+}
+
+fn tables_that_would_be_lost_or_misread_stop_an_upgrade(kind: &'static str) {
+    let shop = Shop::start(kind, "first", 1).filled();
+    let moved = "PAID has records, but the new engine gives it the number 6 instead of 2";
+    let unsigned = "DEBTS has records, but its values change from i64 to u64";
+    let counter = "IDS has records, but the new engine gives it the number 5 instead of 1";
+    shop.assert_refused("moved", &[counter, moved, unsigned, "--allow-loss IDS,PAID,DEBTS"]);
+    shop.assert_refused("smaller", &["PAID has records, but the new engine does not have it", "OPEN would lose state"]);
+    let swapped = "OPEN has records, but the new engine gives it the number 2 instead of 0, and would read it as PAID";
+    shop.assert_refused("swapped", &[swapped]);
+    shop.assert_refused("wide_moved", &[moved, unsigned, "add a rule `DEBTS => function`"]);
+    shop.assert_refused("wide_swapped", &[swapped, "DEBTS has records, but the new engine does not have it"]);
+    // Another name for the same number and type may be meant, or not.
+    let doubt = "the records of DEBTS become those of OWED";
+    shop.upgrade("renamed_with_layout", &["--strict"]).assert_exit(7).assert_stderr([doubt]);
+    shop.upgrade("renamed_with_layout", &[]).ok().assert_stderr([doubt]);
+    assert_eq!(shop.show(), FILLED.replace("DEBTS", "OWED"));
+}
+
+fn what_is_given_up_by_name_goes_and_the_rest_stays(kind: &'static str) {
+    let shop = Shop::start(kind, "first", 1).filled();
+    shop.upgrade("smaller", &["--allow-loss", "piad"]).assert_exit(2).assert_stderr(["did you mean PAID?"]);
+    shop.upgrade("smaller", &["--allow-loss", "paid"]).assert_exit(7).assert_stderr(["OPEN would lose state"]);
+    shop.upgrade("smaller", &["--allow-loss", "paid,open"]).ok().assert_stderr(["given up"]);
+    assert_eq!(shop.show(), "OPEN 1:70,2:5; IDS 4; DEBTS -42");
+    shop.rollback(&[]).ok();
+    assert_eq!(shop.show(), FILLED);
+    // Without a default for the field that is gone, no change of a row can be converted back.
+    shop.upgrade("smaller", &["--allow-loss", "paid,open"]).ok();
+    shop.cluster.run(["call", "REMOVE", "1"]).ok();
+    shop.rollback(&[]).assert_exit(7).assert_stderr(["the row id 1 of OPEN"]);
+
+    // The entries in the index of such a field go with their rows.
+    let shop = Shop::start(kind, "noted", 1).filled();
+    shop.upgrade("first", &["--allow-loss", "open"]).ok();
+    shop.cluster.run(["call", "REMOVE", "1"]).ok();
+    shop.rollback(&[]).ok();
+    let by_note = shop.cluster.run(["table", "scan", "open", "--by", "note", "-o", "json"]).ok().documents();
+    assert_eq!(by_note.len(), 1, "{by_note:?}");
+    shop.add("OPEN", "6");
+    assert!(shop.show().starts_with("OPEN 2:new,5:new;"));
+}
+
+fn empty_tables_can_change_but_a_rollback_does_not_lose_their_new_records(kind: &'static str) {
+    for (version, table, reason) in [
+        ("moved", "DEBTS", "the counter IDS would not come back (the old engine gives it the number 1 instead of 5)"),
+        ("wide_moved", "PAID", "the row id 1 of PAID would not come back"),
+    ] {
+        let shop = Shop::start(kind, "first", 1);
+        shop.upgrade(version, &["--strict"]).ok();
+        shop.add(table, "7");
+        shop.rollback(&[]).assert_exit(7).assert_stderr([reason]);
+    }
+}
+
+fn a_field_that_both_layouts_have_must_come_back(kind: &'static str) {
+    for first in ["first", "first!"] {
+        let shop = Shop::start(kind, first, 1).filled();
+        shop.upgrade("wide", &["--strict"]).ok();
+        shop.add("OPEN", "2000000000");
+        shop.rollback(&["--dry-run"]).ok();
+        shop.add("OPEN", "3000000000");
+        let reason = "the row id 6 of OPEN would come back changed (its field total is 3000000000 and would become \
+                      -1294967296)";
+        shop.rollback(&[]).assert_exit(7).assert_stderr([reason, "--allow-loss OPEN"]);
+        assert!(shop.cluster.run(["engine", "status"]).ok().text().contains(reason));
+        shop.rollback(&["--allow-loss", "open"]).ok();
+        assert!(shop.show().starts_with("OPEN 1:70,2:5,5:2000000000,6:-1294967296;"));
+    }
+}
+
+fn additive_changes_need_no_code_and_have_a_way_back(kind: &'static str) {
+    let mut shop = Shop::start(kind, "first", 3).filled();
+    let changes = "OPEN: + note, + priority, + by_total, state is extended   PAID: + by_total";
+    assert!(shop.upgrade("extended", &["--dry-run"]).ok().text().contains(changes));
+    shop.upgrade("extended", &["--strict"]).ok().assert_stderr([changes, "every record comes back unchanged"]);
+    shop.add("OPEN", "8");
+    let leader = shop.cluster.leader();
+    shop.cluster.kill(leader);
+    assert_eq!(shop.show(), "OPEN 2:5/-/3,5:8/new/1,1:70/-/3; IDS 5; PAID 3:9; DEBTS -42");
+    shop.cluster.start_node(leader);
+    shop.rollback(&[]).ok();
+    assert_eq!(shop.show(), "OPEN 1:70,2:5,5:8; IDS 5; PAID 3:9; DEBTS -42");
+
+    shop.upgrade("extended", &[]).ok();
+    shop.add("OPEN", "-1");
+    let reason = "the row id 6 of OPEN cannot be converted: its field state is Refunded";
+    shop.rollback(&[]).assert_exit(7).assert_stderr([reason]);
+    shop.cluster.settled();
+
+    let shop = Shop::start(kind, "first", 1).filled();
+    shop.add("PAID", "9");
+    let reason =
+        "the row id 5 of PAID cannot be converted: another row has the same total, and the index by_total is unique";
+    shop.upgrade("extended", &[]).assert_exit(7).assert_stderr([reason]);
+}
+
+fn the_first_upgrade_from_an_engine_without_a_description_is_checked_by_the_records(kind: &'static str) {
+    let shop = Shop::start(kind, "first!", 1).filled();
+    shop.assert_refused("moved", &["IDS has records, but the new engine gives it the number 5 instead of 1", "PAID"]);
+    shop.upgrade("extended", &["--strict"]).ok().assert_stderr(["no earlier engine has described DEBTS"]);
+    shop.add("OPEN", "8");
+    assert_eq!(shop.show(), "OPEN 2:5/-/3,5:8/new/1,1:70/-/3; IDS 5; PAID 3:9; DEBTS -42");
+    shop.rollback(&[]).ok();
+    assert_eq!(shop.show(), "OPEN 1:70,2:5,5:8; IDS 5; PAID 3:9; DEBTS -42");
+    shop.upgrade("first", &["--strict"]).ok();
+    // An extension without a description looks like its base, which leaves the tables alone.
+    let notice = (kind == "plain").then_some("does not describe OPEN");
+    shop.upgrade("first!", &["--strict"]).ok().assert_stderr(notice);
+    shop.assert_refused("moved", &["its values change from i64 to u64"]);
+}
+
+#[test]
+fn a_renamed_extension_is_refused_with_the_line_that_keeps_its_rows() {
+    let line = "keep them with the line `layout: \"shop/1\",`";
+    Shop::start("extension", "first!", 1).filled().assert_refused("renamed", &[line]);
+    let mut shop = Shop::start("extension", "first", 1).filled();
+    shop.assert_refused("renamed", &["OPEN of the extension shop has records, which store would not see", line]);
+    // The cluster keeps the description while only the base runs.
+    shop.upgrade("base", &["--allow-removed", "ADD,SHOW,REMOVE"]).ok();
+    shop.cluster.run(["engine", "finalize"]).ok();
+    shop.cluster.kill_all();
+    shop.cluster.start_all();
+    shop.upgrade("renamed", &[]).assert_exit(7).assert_stderr([line]);
+    shop.upgrade("swapped", &[]).assert_exit(7).assert_stderr(["would read it as PAID"]);
+    shop.upgrade("renamed_with_layout", &[]).ok();
+    assert_eq!(shop.show(), FILLED.replace("DEBTS", "OWED"));
+}
+
+#[test]
+fn changes_of_an_extension_leave_the_records_of_its_base_in_place() {
+    let shop = Shop::start("extension", "first", 1).filled();
+    let cluster = &shop.cluster;
+    cluster.run(["bench", "put", "--distribution", "sequential", "--requests", "500", "--keys", "500"]).ok();
+    for version in ["extended", "wide"] {
+        shop.upgrade(version, &[]).ok().assert_stderr(["converted  5 records"]);
+        cluster.run(["put", version, "after the switch"]).ok();
+        shop.rollback(&[]).ok();
+        assert_eq!(cluster.run(["get", version]).ok().text(), "after the switch");
+    }
+    shop.upgrade("extended", &[]).ok();
+    let shown = shop.show();
+
+    let backup = cluster.folder().join("backup.obk").display().to_string();
+    cluster.run(["backup", "save", &backup]).ok();
+    let mut restored = Shop { cluster: restore(&backup), kind: "extension" };
+    assert_eq!(restored.show(), shown);
+    restored.upgrade("smaller", &["--allow-loss", "OPEN,PAID"]).ok();
+    restored.cluster.run(["engine", "finalize"]).ok();
+    restored.cluster.terminate(1);
+    restored.cluster.start_all();
+    assert_eq!(restored.show(), "OPEN 1:70,2:5; IDS 4; DEBTS -42");
+    assert_eq!(restored.cluster.run(["get", "wide"]).ok().text(), "after the switch");
+}
+
+fn restore(backup: &str) -> Cluster {
+    let cluster = Cluster::create(OUTBOARD, 1);
+    let (dir, address) = (cluster.dir(1), cluster.address(1).to_string());
+    std::fs::remove_dir_all(dir).expect("the directory can be deleted");
+    cluster
+        .program()
+        .run(["backup", "restore", backup, "--data-dir", &dir.display().to_string(), "--listen", &address])
+        .ok();
+    std::fs::copy(dir.join("admin.toml"), cluster.context()).expect("the context can be copied");
+    cluster.started()
+}
+
+#[test]
+fn a_plain_engine_that_gains_a_base_is_told_the_way_forward() {
+    let shop = Shop { kind: "extension", ..Shop::start("plain", "first", 1).filled() };
+    shop.upgrade("first", &[]).assert_exit(7).assert_stderr(["`outboard export` and `outboard import`"]);
+}

@@ -1,0 +1,49 @@
+//! The pace at which the leader lets the engine remove expired keys.
+
+use crate::stepped::harness::{SteppedCluster, ok};
+use outboard_wire::client::{RequestBody, Response, TransactionRequest};
+
+/// `kv` removes 500 keys in one step.
+const KEYS: usize = 2_000;
+
+/// Stores keys that expire together. Returns the leader, which has just proposed the first step.
+fn at_first_step() -> (SteppedCluster, usize) {
+    let mut cluster = SteppedCluster::with_engine(1);
+    let written = cluster.ask(0, &["SET", "stays", "x"]);
+    assert_eq!(cluster.answer(written), ok());
+    let leader = cluster.leader().expect("a leader has answered");
+    let set = |key: usize| vec!["SET".into(), key.to_string().into(), "x".into(), "EX".into(), "3".into()];
+    let transaction = TransactionRequest { commands: (0..KEYS).map(set).collect(), watcher: None, id: None };
+    let written = cluster.request(leader, RequestBody::Transaction(transaction));
+    assert!(matches!(cluster.answer(written), Response::Replies(_)));
+    (0..40).for_each(|_| cluster.tick());
+    let last = cluster.nodes[leader].raft().last();
+    cluster.behind = Some(leader);
+    cluster.until("the first step", |cluster| (cluster.nodes[leader].raft().last() != last).then_some(()));
+    (cluster, leader)
+}
+
+/// The number of stored keys, after all that can happen without any time passing.
+fn stored_keys(cluster: &mut SteppedCluster, leader: usize) -> usize {
+    cluster.behind = None;
+    while cluster.step() {}
+    let mut read = cluster.ask(leader, &["DBSIZE"]);
+    while cluster.step() {}
+    let Ok(Some(Response::Reply(reply))) = read.poll() else { panic!("a read needs no tick") };
+    String::from_utf8_lossy(&reply[1..]).trim().parse().expect("a number")
+}
+
+#[test]
+fn a_backlog_goes_without_pauses_unless_clients_write() {
+    let (mut cluster, leader) = at_first_step();
+    cluster.tick();
+    assert_eq!(stored_keys(&mut cluster, leader), 1);
+
+    let (mut cluster, leader) = at_first_step();
+    let written = cluster.ask(leader, &["SET", "stays", "y"]);
+    cluster.tick();
+    assert!(stored_keys(&mut cluster, leader) > KEYS / 2, "the second step waits as long as the first one took");
+    assert_eq!(cluster.answer(written), ok());
+    cluster.tick();
+    assert_eq!(stored_keys(&mut cluster, leader), 1);
+}
