@@ -71,6 +71,8 @@ pub(crate) struct SimNode {
     /// The last data loss that the log has recorded.
     pub(crate) last_loss: u64,
     pub(crate) paused_until: u64,
+    /// The index of the last long write in its log.
+    pub(crate) granted: u64,
     pub(crate) durable_log: DurableLog,
     pub(crate) damage: Option<Damage>,
     pub(crate) misdirecting: Misdirecting,
@@ -116,6 +118,7 @@ impl SimNode {
             begun: false,
             last_loss: 0,
             paused_until: 0,
+            granted: 0,
             durable_log: DurableLog::default(),
             damage: None,
             misdirecting: Misdirecting::No,

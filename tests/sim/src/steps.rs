@@ -8,8 +8,9 @@ use crate::node::{Damage, Input, Misdirecting};
 use crate::plan::{Fault, MILLI, SECOND};
 use crate::simulation::{Simulation, Step};
 use outboard_node::Halt;
-use outboard_raft::{NodeId, Payload};
+use outboard_raft::{Entry, NodeId, Payload};
 use outboard_wire::client::ResponseFrame;
+use outboard_wire::command::TimestampedCommand;
 use outboard_wire::peer::PeerMessage;
 
 /// Time after its timeout at which a request without a response violates an invariant, in
@@ -19,6 +20,8 @@ const RESPONSE_LATE_US: u64 = 2 * SECOND;
 const STILL_WORKING_US: u64 = 5 * SECOND;
 /// How long a node may wait to apply a write itself, if the leader has left out its long reply.
 const OWN_REPLY_US: u64 = 30 * SECOND;
+/// How long a long write, and those behind it, may wait after the leader last worked on it.
+const GRANTED_US: u64 = 3 * SECOND;
 
 /// How long the requests of a node may wait after this message, whatever their timeouts.
 fn patience_us(message: PeerMessage) -> Option<u64> {
@@ -26,6 +29,10 @@ fn patience_us(message: PeerMessage) -> Option<u64> {
         return ResponseFrame::is_reply_evicted(response).then_some(OWN_REPLY_US);
     }
     matches!(message, PeerMessage::StillWorking { .. }).then_some(STILL_WORKING_US)
+}
+
+fn is_grant(entry: &Entry) -> bool {
+    matches!(&entry.payload, Payload::Command(payload) if TimestampedCommand::is_grant(payload))
 }
 
 impl Simulation<'_> {
@@ -80,6 +87,13 @@ impl Simulation<'_> {
         let raft = live.raft();
         self.trace.note(&[3, self.now, number as u64, raft.term().0, raft.last().index.0, raft.commit().0]);
         self.trace.note(&[raft.applied().0, raft.leader().map_or(0, |leader| leader.0)]);
+        if let Some(grant) = output.appended.iter().rfind(|entry| is_grant(entry)) {
+            node.granted = grant.index.0 + 1;
+        }
+        if raft.leader() == Some(raft.id()) && node.granted > raft.applied().0 {
+            let late = now.mono_us + GRANTED_US + RESPONSE_LATE_US;
+            node.waiting.iter_mut().for_each(|(.., late_at)| *late_at = late.max(*late_at));
+        }
         let epoch = node.epoch;
         self.checks.on_appended(live, &output.appended)?;
         self.checks.on_committed(live, &output.committed)?;

@@ -96,6 +96,12 @@ fn seed_82_two_long_writes_do_not_defer_each_other_for_ever() {
     assert_holds(82);
 }
 
+/// A granted write outlasts a short timeout, also if the leader then loses its majority.
+#[test]
+fn seed_2538_a_granted_write_that_does_not_commit_gets_a_response() {
+    assert_holds(2_538);
+}
+
 #[test]
 fn seeds_305_and_3804_a_lost_message_about_a_format_level_is_repeated() {
     assert_holds(305);
