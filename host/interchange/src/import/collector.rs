@@ -9,6 +9,9 @@ use crate::piece::{BITMAP, Kind, Piece, STREAM_PENDING};
 use crate::types::Types;
 use bytes::Bytes;
 use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};
+pub(super) use redis_rdb::read::TooLong;
+
+const _: () = assert!(redis_rdb::read::WORD_BYTES_MAX == LONG_VALUE_BYTES_MAX);
 
 /// A piece ends after this many elements.
 const PIECE_ELEMENTS: usize = 512;
@@ -21,26 +24,12 @@ pub(super) const ENTRY_WORDS_MAX: usize = 1 << 16;
 /// Size of a range of a long string, in bytes.
 pub(super) const RANGE_BYTES: u64 = 512 << 10;
 
-/// Bytes that were too long to be kept.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
-pub(super) struct TooLong;
-
 /// A key, a value, or a part of an element.
 pub(super) type Word = Result<Bytes, TooLong>;
 
 /// Reads a word of this length, or skips it if it is too long for any argument.
 pub(super) fn read_word(source: &mut impl Read, length: u64) -> io::Result<Word> {
-    if length > LONG_VALUE_BYTES_MAX as u64 {
-        return skip(source, length).map(|()| Err(TooLong));
-    }
-    let mut bytes = vec![0; length as usize];
-    source.read_exact(&mut bytes)?;
-    Ok(Ok(bytes.into()))
-}
-
-pub(super) fn skip(source: &mut impl Read, length: u64) -> io::Result<()> {
-    let skipped = io::copy(&mut source.take(length), &mut io::sink())?;
-    if skipped == length { Ok(()) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
+    redis_rdb::read::read_word(source, length).map(|word| word.map(Bytes::from))
 }
 
 pub(super) fn word(number: impl ToString) -> Bytes {
@@ -100,10 +89,6 @@ impl Fields {
             }
             Ok(_) | Err(TooLong) => self.is_too_long = true,
         }
-    }
-
-    pub(super) fn get(&self, index: u64) -> Word {
-        self.words.get(index as usize).filter(|_| !self.is_too_long).cloned().ok_or(TooLong)
     }
 
     /// The words of an element of a stream.
