@@ -6,7 +6,7 @@ use outboard_sdk::args::parse_i64;
 use outboard_sdk::{Command, Error, Key, OneOrMore, Result, Store, Value, View, command, commands};
 
 use crate::elements::{Cursor, Rest, Sample, Scan, read};
-use crate::keyspace::{Database, Open, check_value};
+use crate::keyspace::{Database, Open, Slot, check_value};
 use crate::long_double::LongDouble;
 use crate::output::Output;
 pub(crate) use encoding::Hash;
@@ -33,6 +33,14 @@ pub(crate) const COMMANDS: &[Command] = commands![
 /// Returns the value of a field. There is none if the key has another type.
 pub(crate) fn field_of(view: View<'_>, key: &[u8], field: &[u8]) -> Option<Vec<u8>> {
     lookup(view, key, field).ok()?
+}
+
+/// Creates a hash of fields that differ from each other. Reports no event.
+pub(crate) fn restore(database: &mut Database<'_, '_>, slot: Slot<'_>, fields: Vec<(Vec<u8>, Vec<u8>, Option<u64>)>) {
+    let mut open = Open::<Hash>::replacing(slot);
+    let (hash, mut parts) = open.edit(database);
+    fields.iter().for_each(|(field, value, _)| _ = hash.insert(&mut parts, field, value));
+    database.save_silently(&mut open);
 }
 
 fn lookup(view: View<'_>, key: &[u8], field: &[u8]) -> Result<Option<Vec<u8>>> {

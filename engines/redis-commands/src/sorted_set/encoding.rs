@@ -91,7 +91,7 @@ impl Collection for SortedSet {
 
 impl SortedSet {
     /// Creates a set of members that differ from each other.
-    pub(super) fn build(parts: &mut PartsMut<'_, '_>, mut members: Vec<Scored>) -> SortedSet {
+    pub(crate) fn build(parts: &mut PartsMut<'_, '_>, mut members: Vec<Scored>) -> SortedSet {
         sort(&mut members);
         let (mut set, mut members) = (SortedSet::default(), members.into_iter());
         while members.len() > 0 {

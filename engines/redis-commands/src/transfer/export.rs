@@ -129,7 +129,7 @@ fn add_database(page: &mut Page, view: View<'_>, prefix: &[u8], start: &Cursor) 
 }
 
 /// Writes the piece of a value that begins at a place, and returns the place of the next one.
-fn fill(piece: &mut Piece, view: View<'_>, record: &Record, place: Place) -> Option<Place> {
+pub(super) fn fill(piece: &mut Piece, view: View<'_>, record: &Record, place: Place) -> Option<Place> {
     let (parts, body) = (Parts::new(view, record.owner), &mut Reader(record.body()));
     match record.kind {
         Kind::String | Kind::LongString => return fill_string(piece, view, record, place),

@@ -41,9 +41,7 @@ fn import(store: &mut Store, key: Key, kind: Value, words: Rest<1>) -> Result<()
 
 fn add_bytes(database: &mut Database<'_, '_>, key: &[u8], mut words: Args) -> Result<()> {
     let length = number(&mut words)?;
-    if length > long_string::BYTES_MAX {
-        return Err("ERR string exceeds maximum allowed size (proto-max-bulk-len)".into());
-    }
+    long_string::check_length(length)?;
     let mut ranges = vec![(length, Vec::new())];
     while !words.is_empty() {
         let (offset, bytes) = (number(&mut words)?, words.take()?);

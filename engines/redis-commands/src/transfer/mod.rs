@@ -1,4 +1,4 @@
-//! The commands behind `outboard export` and `outboard import`.
+//! The commands behind `outboard export` and `outboard import`, and DUMP and RESTORE.
 //!
 //! A value travels in *pieces* of bounded size. A piece has a kind and a list of words: first those
 //! of its header, then those of each element. A number is decimal, and empty if it is absent.
@@ -16,15 +16,19 @@
 //!
 //! A `bitmap` is a string of more than 1 MiB. It has zeros between its elements.
 
+mod dump;
 mod export;
 mod import;
+mod restore;
 
 use outboard_sdk::{Command, View, concat_commands};
 
 use crate::output::Output;
 pub(crate) use import::{number, optional_number};
+pub(crate) use restore::{BAD_DATA, Budget, differ};
 
-pub(crate) const COMMANDS: &[Command] = concat_commands![export::COMMANDS, import::COMMANDS];
+pub(crate) const COMMANDS: &[Command] =
+    concat_commands![export::COMMANDS, import::COMMANDS, dump::COMMANDS, restore::COMMANDS];
 
 /// A piece ends after this many elements. Every small hash and set fits into one.
 const PIECE_ELEMENTS: usize = 512;
@@ -47,11 +51,13 @@ pub(crate) struct Piece {
     words: usize,
     /// The words, as elements of a reply.
     encoded: Output,
+    /// If there is this list, it takes the words instead.
+    kept: Option<Vec<Vec<u8>>>,
 }
 
 impl Piece {
     fn new(view: View<'_>, kind: &'static str) -> Piece {
-        Piece { kind, length: 0, elements: 0, words: 0, encoded: Output::new(&view) }
+        Piece { kind, length: 0, elements: 0, words: 0, encoded: Output::new(&view), kept: None }
     }
 
     /// Counts one more element, unless the piece is full.
@@ -62,7 +68,10 @@ impl Piece {
     }
 
     pub(crate) fn word(&mut self, word: &[u8]) -> &mut Piece {
-        self.encoded.bulk(word);
+        match &mut self.kept {
+            Some(kept) => kept.push(word.to_vec()),
+            None => _ = self.encoded.bulk(word),
+        }
         self.words += 1;
         self
     }
