@@ -60,6 +60,14 @@ pub const HASH: &Kind = &Kind {
     header: &[],
     element: &[("field", Codec::Bytes), ("value", Codec::Bytes)],
 };
+/// Fields of a hash in which some expire, with their values and the last millisecond in which they
+/// exist. One key can have pieces of this kind and of [`HASH`].
+pub const EXPIRING_HASH: &Kind = &Kind {
+    name: "expiring_hash",
+    add: None,
+    header: &[],
+    element: &[("field", Codec::Bytes), ("value", Codec::Bytes), ("expires_ms", Codec::Optional)],
+};
 /// Members of a sorted set, with their scores.
 pub const SORTED_SET: &Kind = &Kind {
     name: "zset",
@@ -99,11 +107,12 @@ pub(crate) const STREAM_PENDING: &Kind = &Kind {
     ],
 };
 
-const KINDS: [&Kind; 9] = [STRING, LIST, SET, HASH, SORTED_SET, BITMAP, STREAM, STREAM_GROUP, STREAM_PENDING];
+const KINDS: &[&Kind] =
+    &[STRING, LIST, SET, HASH, EXPIRING_HASH, SORTED_SET, BITMAP, STREAM, STREAM_GROUP, STREAM_PENDING];
 
 impl Kind {
     pub(crate) fn named(name: &[u8]) -> Option<&'static Kind> {
-        KINDS.into_iter().find(|kind| kind.name.as_bytes() == name)
+        KINDS.iter().copied().find(|kind| kind.name.as_bytes() == name)
     }
 
     /// Reads the words of an element from a line of an export.

@@ -9,12 +9,14 @@
 //! | `bitmap`         | length                               | offset, bytes                    |
 //! | `list`, `set`    |                                      | element                          |
 //! | `hash`           |                                      | field, value                     |
+//! | `expiring_hash`  |                                      | field, value, expiry             |
 //! | `zset`           |                                      | score, member                    |
 //! | `stream`         | last id, max deleted id, count added | id, word count, those words      |
 //! | `stream_group`   | group, last delivered id, count read | consumer, time seen, time active |
 //! | `stream_pending` | the same                             | id, consumer, time, deliveries   |
 //!
-//! A `bitmap` is a string of more than 1 MiB. It has zeros between its elements.
+//! A `bitmap` is a string of more than 1 MiB. It has zeros between its elements. A hash has the
+//! kind `expiring_hash` instead of `hash` while one of its fields has an expiry.
 
 mod export;
 mod import;
