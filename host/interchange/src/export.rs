@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Read, Write};
 
-use crate::piece::{Page, Piece, UnknownForm};
+use crate::piece::{LIBRARY, Page, Piece, UnknownForm};
 use crate::types::Types;
 use bytes::Bytes;
 use outboard_client::{BackupStream, Client, ClientError, KeyPrefix, Reply, TablesView};
@@ -34,6 +34,8 @@ const FILE_BUFFER_BYTES: usize = 256 << 10;
 pub struct Exported {
     /// The number of keys.
     pub records: u64,
+    /// The number of libraries of functions.
+    pub libraries: u64,
     /// The index of the last entry that the export includes.
     pub index: u64,
     /// The log's time at that entry, in milliseconds since 1970.
@@ -105,12 +107,12 @@ pub fn write(
     let extensions = reader.info().layouts.iter().flat_map(|layout| layout.parts().skip(1));
     let extensions = extensions.map(|extension| extension.name).collect();
     let mut lines = BufWriter::with_capacity(FILE_BUFFER_BYTES, target);
-    let (mut records, mut page) = (0, Vec::new());
+    let (mut records, mut libraries, mut page) = (0, 0, Vec::new());
     let mut write = |piece: Piece| {
         if !piece.key.starts_with(prefix) {
             return Ok(());
         }
-        records += u64::from(piece.part == 0);
+        *(if piece.kind == LIBRARY { &mut libraries } else { &mut records }) += u64::from(piece.part == 0);
         writeln!(lines, "{}", piece.to_json()).map_err(ExportError::Write)
     };
     for record in reader.by_ref() {
@@ -126,7 +128,7 @@ pub fn write(
         }
     }
     lines.into_inner().map_err(|error| ExportError::Write(error.into_error()))?;
-    Ok(Exported { records, index, time_ms, extensions })
+    Ok(Exported { records, libraries, index, time_ms, extensions })
 }
 
 fn check_layout(info: &BackupInfo) -> Result<(), ExportError> {

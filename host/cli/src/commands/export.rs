@@ -66,20 +66,22 @@ pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) ->
     let written = write(global, &client, types, prefix, Lines::new(file, target, &bar)).await;
     bar.finish_and_clear();
     tables::release(&client).await;
-    let Written { keys, rows, index, time_ms, left_out } = written?;
+    let Written { keys, rows, libraries, index, time_ms, left_out } = written?;
     left_out.iter().for_each(|what| hint::say(&format!("left out: {what}")));
     if !left_out.is_empty() {
         hint!("a backup has everything: outboard backup save FILE");
     }
     let records = keys + rows;
     let of_tables = if rows > 0 { format!(", {} of them in tables,", units::thousands(rows)) } else { String::new() };
-    let text = format!("{}  {} records{of_tables} at index {index}", file.display(), units::thousands(records));
+    let (count, and_libraries) = (units::thousands(records), units::and_libraries(libraries));
+    let text = format!("{}  {count} records{of_tables}{and_libraries} at index {index}", file.display());
     let document = || {
         json!({
             "$type": "exported",
             "file": file.display().to_string(),
             "records": records,
             "rows": rows,
+            "libraries": libraries,
             "index": index,
             "time_ms": time_ms,
             "left_out": left_out,
@@ -99,6 +101,7 @@ pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) ->
 struct Written {
     keys: u64,
     rows: u64,
+    libraries: u64,
     index: u64,
     time_ms: u64,
     left_out: Vec<String>,
@@ -135,7 +138,7 @@ async fn write(
                 return Err(incomplete(CliError::new(Code::Other, "interrupted")));
             }
         };
-        written = Written { keys: 0, rows: lines.rows, index: info.index, time_ms: info.time_ms, left_out };
+        written = Written { rows: lines.rows, index: info.index, time_ms: info.time_ms, left_out, ..written };
         if has_only_rows {
             return lines.into_file()?.finish().map(|()| written);
         }
@@ -144,12 +147,12 @@ async fn write(
     let mut stream = export::request(client, view, types, &prefix, global.database).await.map_err(failed)?;
     let write = move |mut source| export::write(&mut source, types, &prefix, &mut target).map(|done| (done, target));
     let exported = download(&mut stream, &bar, write).await.map_err(incomplete)?;
-    let (Exported { records, index, time_ms, extensions }, target) =
+    let (Exported { records, libraries, index, time_ms, extensions }, target) =
         exported.map_err(|error| not_exported(&file, error))?;
     target.finish()?;
     let unread = |name| format!("any tables of the extension {name}, because the node is of an earlier release");
     written.left_out.extend(extensions.into_iter().filter(|_| is_earlier_release).map(unread));
-    Ok(Written { keys: records, index, time_ms, ..written })
+    Ok(Written { keys: records, libraries, index, time_ms, ..written })
 }
 
 /// Writes the lines of rows.

@@ -12,6 +12,7 @@ mod error;
 mod fields;
 mod file;
 mod json;
+mod library;
 mod live;
 mod pipeline;
 mod position;

@@ -8,12 +8,13 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use super::error::ImportError;
+use super::library;
 use super::rows::Rows;
-use super::sink::{Event, Events, Name, Share};
+use super::sink::{Event, Events, Name, Omission, Share};
 use super::tally::{Size, Tally, UPGRADE};
 use super::write::{argument_bytes_max, write};
 use crate::encoding::show;
-use crate::piece::{Piece, STRING};
+use crate::piece::{LIBRARY, Piece, STRING};
 use crate::rows::Nearest;
 use crate::types::Types;
 use bytes::Bytes;
@@ -87,6 +88,10 @@ impl<'a> Pipeline<'a> {
             };
             match event {
                 None => break,
+                Some(Event::Piece { at, piece, share }) if piece.kind == LIBRARY => {
+                    self.on_library(at, piece).await?;
+                    drop(share);
+                }
                 Some(Event::Piece { at, piece, share }) => self.on_piece(at, piece, share).await?,
                 Some(Event::Row { at, row, share }) => {
                     self.rows.add(at, row, self.target, self.tally).await?;
@@ -158,6 +163,29 @@ impl<'a> Pipeline<'a> {
             drop(share);
             (place, written)
         });
+        Ok(())
+    }
+
+    /// Libraries are loaded one after the other, because the names of their functions can collide.
+    async fn on_library(&mut self, at: u64, piece: Piece) -> Result<(), ImportError> {
+        let title = library::title(&piece.key);
+        let written = match &self.target.client {
+            Some(client) => library::write(client, piece, self.target.timeout).await,
+            None => Ok(()),
+        };
+        match written {
+            Ok(()) => self.tally.libraries += 1,
+            Err(error @ (ClientError::Rejected(_) | ClientError::Failed(_) | ClientError::Invalid(_))) => {
+                let client = self.target.client.as_ref().expect("a dry run writes nothing");
+                let why = if library::are_supported(client, self.target.timeout).await? {
+                    error.to_string()
+                } else {
+                    format!("the engine has no functions; see: {UPGRADE}")
+                };
+                self.tally.leave_out(Omission::Other(format!("{title}: {why}")));
+            }
+            Err(source) => return Err(ImportError::Stopped { unit: self.tally.unit, at, source }),
+        }
         Ok(())
     }
 

@@ -2,6 +2,7 @@
 
 mod collections;
 mod keys;
+mod libraries;
 mod server;
 mod shards;
 mod tls;
@@ -13,10 +14,9 @@ use std::time::Duration;
 use super::collector::Scope;
 use super::error::{ImportError, Stage};
 use super::sink::{Event, Omission, Sink};
-use crate::encoding::show;
 use crate::types::Types;
 use keys::Keys;
-use server::{Server, Value};
+use server::Server;
 use shards::{SLOTS, Shards};
 use tls::Tls;
 pub use tls::TlsFiles;
@@ -98,7 +98,7 @@ impl Redis {
     pub(super) fn read(self, scope: Scope, sink: &Sink) -> Result<(), ImportError> {
         let Redis { access, mut server, shards } = self;
         let url = &access.url;
-        name_functions(&mut server, sink).map_err(|error| access.failure(&error))?;
+        libraries::read(&mut server, sink).map_err(|error| access.failure(&error))?;
         let mut count = 0;
         let Some(shards) = shards else {
             return read_server(&mut server, url, scope, sink, &mut count).map_err(|error| access.failure(&error));
@@ -120,15 +120,6 @@ impl Redis {
         }
         Ok(())
     }
-}
-
-fn name_functions(server: &mut Server, sink: &Sink) -> io::Result<()> {
-    // Servers before version 7 have no functions, and answer with an error.
-    for library in server.ask(["FUNCTION", "LIST"])?.into_array().unwrap_or_default() {
-        let name = library.field("library_name").and_then(Value::to_word).unwrap_or_default();
-        sink.leave_out(format!("the function library {}", show(&name)));
-    }
-    Ok(())
 }
 
 /// Reads the database that the address names, or all that the scope has, and names the others.

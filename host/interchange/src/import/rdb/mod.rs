@@ -11,8 +11,8 @@ mod value;
 use std::io::{self, Read};
 
 use super::collector::{Collector, Scope, check_key, now_ms, skip};
+use super::library;
 use super::sink::{Event, Omission, Sink};
-use crate::encoding::show;
 use crate::piece::{Piece, STRING};
 use crate::types::Types;
 use bytes::Bytes;
@@ -104,7 +104,7 @@ impl Rdb<'_> {
                     input.skip_string()?;
                     (0..input.length()?).try_for_each(|_| input.skip_lengths(2))?;
                 }
-                FUNCTIONS => self.sink.leave_out(format!("the function library {}", skip_library(input)?)),
+                FUNCTIONS => library::offer(self.sink, self.keys, input.word()?),
                 MODULE_DATA => self.sink.leave_out(format!("the data of the module {}", skip_module(input)?)),
                 MODULE_VALUE => {
                     let (key, name) = (input.word()?.unwrap_or_default(), skip_module(input)?);
@@ -169,15 +169,6 @@ impl Rdb<'_> {
         }
         Ok(())
     }
-}
-
-/// Skips the source of a library, and returns the name from its first line: `#!lua name=shop`.
-fn skip_library(input: &mut Input) -> io::Result<String> {
-    let (mut source, mut start) = (input.string()?, Vec::new());
-    source.by_ref().take(256).read_to_end(&mut start)?;
-    source.skip_rest()?;
-    let name = start.split(u8::is_ascii_whitespace).find_map(|word| word.strip_prefix(b"name="));
-    Ok(show(name.unwrap_or_default()))
 }
 
 /// Skips what a module has saved, and returns the name of its type.
