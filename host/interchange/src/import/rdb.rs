@@ -4,6 +4,7 @@
 use std::io::{self, Read};
 
 use super::collector::{Collector, Scope, Word, check_key, now_ms, word};
+use super::library;
 use super::sink::{Event, Omission, Sink};
 use crate::encoding::show;
 use crate::piece::{HASH, LIST, Piece, SET, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING, STRING};
@@ -41,9 +42,7 @@ pub(super) fn read(source: &mut dyn Read, scope: Scope, sink: &Sink) -> io::Resu
                 keys += 1;
                 sink.send(Event::LeftOut(Omission::Type { name, key: shared(key).unwrap_or_default() }));
             }
-            Record::Library(source) => {
-                sink.leave_out(format!("the function library {}", library_name(&source.unwrap_or_default())));
-            }
+            Record::Library(source) => library::offer(sink, keys, shared(source)),
             Record::ModuleData(name) => sink.leave_out(format!("the data of the module {name}")),
             Record::KeyMetadata => sink.leave_out(format!("what a module has attached to key {}", keys + 1)),
             Record::End(0) => return Ok(()),
@@ -78,11 +77,6 @@ fn begin(sink: &Sink, scope: Scope, at: u64, number: u64, key: Word, kind: Kind,
         }
     });
     Collector::new(&Sink::discarding(), at, Piece::new(Bytes::new(), kind, None))
-}
-
-/// The name in the first line of a library: `#!lua name=shop`.
-fn library_name(source: &[u8]) -> String {
-    show(source.split(u8::is_ascii_whitespace).find_map(|word| word.strip_prefix(b"name=")).unwrap_or_default())
 }
 
 fn shared(word: read::Word) -> Word {
