@@ -151,7 +151,7 @@ fn decides(script: &str, arguments: &[&[u8]]) -> bool {
 }
 
 /// Runs a command, and returns its reply unless it is rejected.
-fn call(engine: &mut TestEngine, command: &[&[u8]]) -> Option<Vec<u8>> {
+pub(crate) fn call(engine: &mut TestEngine, command: &[&[u8]]) -> Option<Vec<u8>> {
     let reply = engine.call(command).ok()?;
     let is_error = reply.starts_with(b"-");
     assert!(is_error || Reply::parse(&Bytes::from(reply.clone())).is_ok(), "{} is no reply", reply.escape_ascii());

@@ -2,6 +2,7 @@
 //!
 //! - `text.rs`: JSON, CSV and TSV as programs and people save them, gzip, and what is refused.
 //! - `rdb.rs`: snapshots of Redis and Valkey.
+//! - `round_trip.rs`: the way back to Redis, by file and by DUMP.
 //! - `live.rs`: running servers, clusters and TLS.
 //! - `memory.rs`: the bound on memory.
 
@@ -10,6 +11,7 @@ mod long_values;
 mod memory;
 mod rdb;
 mod redis_server;
+pub(crate) mod round_trip;
 mod text;
 
 use crate::OUTBOARD;

@@ -46,8 +46,12 @@ impl<'a> File<'a> {
         Ok(File { out, version, spool, database: None, value: None })
     }
 
-    /// Adds a piece of a key. Those of one key must follow each other. Fails like [`Value::begin`].
+    /// Adds a function library, or a piece of a key. Those of one key must follow each other. Fails
+    /// like [`Value::begin`].
     pub fn add(&mut self, database: u64, key: &[u8], expires_ms: Option<u64>, piece: Piece) -> io::Result<()> {
+        if let (b"library", [source]) = (piece.kind, piece.words) {
+            return self.add_code(code::LIBRARY).and_then(|()| string(&mut self.out, source));
+        }
         let out = &mut self.out;
         let value = match self.value.take() {
             Some(value) => value,
@@ -63,11 +67,6 @@ impl<'a> File<'a> {
         };
         self.value = value.add(out, piece, self.spool)?;
         Ok(())
-    }
-
-    /// Adds the source of a function library, between two keys.
-    pub fn add_library(&mut self, source: &[u8]) -> io::Result<()> {
-        self.add_code(code::LIBRARY).and_then(|()| string(&mut self.out, source))
     }
 
     /// Writes the end and the checksum.

@@ -3,17 +3,31 @@
 
 use std::io::{self, Write};
 
+use crate::Version;
+
 const HEADER_BYTES: usize = 6;
 const END: u8 = 0xff;
 
 /// Items in their encoding.
-#[derive(Default)]
 pub(super) struct Items {
+    /// The sizes from which the size after an item takes one more byte.
+    size_limits: [usize; 4],
     bytes: Vec<u8>,
     count: usize,
 }
 
 impl Items {
+    /// A server derives the number of the bytes after an item from its size. Earlier and later
+    /// servers disagree about three sizes, and misread what the others write.
+    pub(super) fn new(version: Version) -> Items {
+        let early = usize::from(version.number <= Version::REDIS_7_4.number);
+        Items {
+            size_limits: [1 << 7, (1 << 14) - early, (1 << 21) - early, (1 << 28) - early],
+            bytes: Vec::new(),
+            count: 0,
+        }
+    }
+
     /// The size of the items, in bytes.
     pub(super) fn size(&self) -> usize {
         self.bytes.len()
@@ -43,8 +57,8 @@ impl Items {
         self.bytes.reserve(size + 5);
         self.bytes.extend_from_slice(start);
         self.bytes.extend_from_slice(rest);
-        // Seven bits in each byte. A server derives the number of bytes from these limits.
-        let further = [128, 16_383, 2_097_151, 268_435_455].into_iter().filter(|limit| size >= *limit).count();
+        // Seven bits in each byte.
+        let further = self.size_limits.into_iter().filter(|limit| size >= *limit).count();
         self.bytes.push((size >> (7 * further)) as u8);
         self.bytes.extend((0..further).rev().map(|place| (size >> (7 * place)) as u8 | 0x80));
         self.count += 1;

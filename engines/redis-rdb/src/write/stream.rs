@@ -7,7 +7,7 @@ use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use super::listpack::{self, Items};
 use super::{Piece, elements, id, length, number, optional_number, string, unknown_form};
 use crate::read::{Fixed, HAS_NAMES_OF_NODE};
-use crate::{NewSpool, Spool, StreamId};
+use crate::{NewSpool, Spool, StreamId, Version};
 
 /// A node ends after this many entries, as in Redis.
 const NODE_ENTRIES: i64 = 100;
@@ -47,6 +47,7 @@ impl Counted {
 }
 
 pub(super) struct Stream {
+    version: Version,
     nodes: Counted,
     node: Option<Node>,
     entries: u64,
@@ -59,10 +60,21 @@ pub(super) struct Stream {
 }
 
 impl Stream {
-    pub(super) fn new(spool: NewSpool) -> Stream {
+    pub(super) fn new(version: Version, spool: NewSpool) -> Stream {
         let (nodes, groups, none) = (Counted::new(spool), Counted::new(spool), StreamId::default());
         let (first_id, last_id, max_deleted_id) = (none, none, none);
-        Stream { nodes, node: None, entries: 0, first_id, last_id, max_deleted_id, added: 0, groups, group: None }
+        Stream {
+            version,
+            nodes,
+            node: None,
+            entries: 0,
+            first_id,
+            last_id,
+            max_deleted_id,
+            added: 0,
+            groups,
+            group: None,
+        }
     }
 
     pub(super) fn add(&mut self, piece: Piece, spool: NewSpool) -> io::Result<()> {
@@ -95,7 +107,7 @@ impl Stream {
                 self.first_id = id;
             }
             self.entries += 1;
-            self.node.get_or_insert_with(|| Node::new(id, fields)).add(id, fields);
+            self.node.get_or_insert_with(|| Node::new(id, fields, self.version)).add(id, fields);
             if let Some(node) = self.node.take_if(|node| node.is_full()) {
                 node.write(self.nodes.next())?;
             }
@@ -116,6 +128,7 @@ impl Stream {
 
 /// Consecutive entries. Those with the names of the first one do not repeat them.
 struct Node {
+    header: Items,
     base: StreamId,
     names: Vec<Vec<u8>>,
     entries: Items,
@@ -123,9 +136,9 @@ struct Node {
 }
 
 impl Node {
-    fn new(base: StreamId, fields: &[[&[u8]; 2]]) -> Node {
+    fn new(base: StreamId, fields: &[[&[u8]; 2]], version: Version) -> Node {
         let names = fields.iter().map(|[name, _]| name.to_vec()).collect();
-        Node { base, names, entries: Items::default(), count: 0 }
+        Node { header: Items::new(version), base, names, entries: Items::new(version), count: 0 }
     }
 
     fn add(&mut self, id: StreamId, fields: &[[&[u8]; 2]]) {
@@ -151,7 +164,7 @@ impl Node {
     }
 
     fn write(self, out: &mut dyn Write) -> io::Result<()> {
-        let mut header = Items::default();
+        let mut header = self.header;
         // No entry is deleted.
         [self.count, 0, self.names.len() as i64].into_iter().for_each(|number| header.number(number));
         self.names.iter().for_each(|name| header.string(name));

@@ -6,6 +6,7 @@
 
 mod batches;
 mod bitmap;
+mod dump;
 mod elements;
 mod expiry;
 mod extending;

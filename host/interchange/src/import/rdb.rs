@@ -8,20 +8,12 @@ use super::library;
 use super::sink::{Event, Omission, Sink};
 use crate::encoding::show;
 use crate::piece::{HASH, LIST, Piece, SET, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING, STRING};
+use crate::spool::spool;
 use crate::types::Types;
 use bytes::Bytes;
-use redis_rdb::Spool;
 use redis_rdb::read::{self, File, Item, Kind, Record};
-use tempfile::SpooledTempFile;
 
 pub(super) use redis_rdb::read::is_file as is_rdb;
-
-/// The pending entries of a group move to a temporary file beyond this size, in bytes.
-const SPOOL_BYTES_MAX: usize = 16 << 20;
-
-fn spool() -> Box<dyn Spool> {
-    Box::new(SpooledTempFile::new(SPOOL_BYTES_MAX))
-}
 
 /// Reads a whole file.
 pub(super) fn read(source: &mut dyn Read, scope: Scope, sink: &Sink) -> io::Result<()> {
