@@ -252,7 +252,7 @@ impl SortedSet {
     pub(super) fn take(&mut self, parts: &mut PartsMut<'_, '_>, ranks: Range<u64>, visit: &mut dyn FnMut(&[u8], f64)) {
         self.tree.take_keys(parts, ranks, &mut |parts, key| {
             if self.has_dictionary {
-                dictionary::remove_existing(parts, &key[Score::BYTES..]);
+                dictionary::remove_existing(parts, &key[Score::BYTES..], Values::Short);
             }
             visit(&key[Score::BYTES..], Score::read(&key));
         });

@@ -4,8 +4,7 @@ use outboard_sdk::{Command, Error, Result, Value, View, command, commands};
 
 use super::{Piece, Place};
 use crate::codec::Reader;
-use crate::elements::dictionary;
-use crate::hash::Hash;
+use crate::hash::{self, Hash};
 use crate::keyspace::{Collection, DATABASES, DatabaseTables, Kind, Parts, Record};
 use crate::list::List;
 use crate::numbers::format_double;
@@ -185,22 +184,35 @@ fn fill_string(piece: &mut Piece, view: View<'_>, record: &Record, place: Place)
     None
 }
 
-/// The position in a large hash is that of a field. Fields that share it belong to one piece.
+/// The position in a large hash is that of a field. Fields that share it belong to one piece. Those
+/// that have expired count towards its size, so it can be empty.
 fn fill_hash(piece: &mut Piece, hash: &Hash, parts: Parts<'_>, place: Place) -> Option<Place> {
-    piece.length = hash.len();
+    let has_expiries = hash.has_expiries(&parts);
+    let add = |piece: &mut Piece, field: &[u8], value: &[u8], expires_ms| {
+        piece.word(field).word(value);
+        if has_expiries {
+            piece.optional(expires_ms);
+        }
+    };
+    piece.length = hash.len(&parts);
+    if has_expiries {
+        piece.kind = "expiring_hash";
+    }
     if !hash.is_large() {
-        piece.elements = hash.len() as usize;
-        hash.for_each(parts, &mut |field, value| _ = piece.word(field).word(value));
+        piece.elements = piece.length as usize;
+        hash.for_each_with_expiry(parts, &mut |field, value, expires_ms| add(piece, field, value, expires_ms));
         return None;
     }
     let mut last = None;
-    for stored in dictionary::stored_from(parts, place.position) {
+    for (stored, expires_ms) in hash.records_from(parts, place.position) {
         let position = stored.position();
         if last.replace(position) != Some(position) && !piece.admits() {
             return Some(Place { position, ..place });
         }
-        let (field, value) = stored.into_pair(&parts);
-        piece.word(&field).word(&value);
+        if hash::is_live(expires_ms, parts.now_ms()) {
+            let (field, value) = stored.into_pair(&parts);
+            add(piece, &field, &value, expires_ms);
+        }
     }
     None
 }
