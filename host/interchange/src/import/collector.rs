@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::sink::{Event, Sink, weight};
 use crate::encoding::show;
-use crate::piece::{BITMAP, Kind, Piece, STREAM_PENDING};
+use crate::piece::{BITMAP, EXPIRING_HASH, Kind, Piece, STREAM_PENDING};
 use crate::types::Types;
 use bytes::Bytes;
 use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};
@@ -172,6 +172,16 @@ impl Collector {
         if is_full(self.piece.elements.len(), self.bytes) {
             self.send_part();
         }
+    }
+
+    /// Adds a field of a hash. From the first expiry on, the pieces have the kind that carries them.
+    pub(super) fn push_field(&mut self, field: Word, value: Word, expires_ms: Option<u64>) {
+        if expires_ms.is_some() && self.piece.kind != EXPIRING_HASH {
+            self.piece.kind = EXPIRING_HASH;
+            self.piece.elements.iter_mut().for_each(|element| element.push(Bytes::new()));
+        }
+        let expiry = (self.piece.kind == EXPIRING_HASH).then(|| Ok(expires_ms.map(word).unwrap_or_default()));
+        self.push([field, value].into_iter().chain(expiry));
     }
 
     /// Turns the key into a string of more than 1 MiB, which is written in ranges, or refuses it.

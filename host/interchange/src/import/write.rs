@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::piece::{Piece, STRING};
+use crate::piece::{EXPIRING_HASH, Piece, STRING};
 use bytes::Bytes;
 use outboard_client::{Client, ClientError};
 use outboard_wire::bulk::EXPORT_COMMAND;
@@ -65,9 +65,20 @@ pub(super) async fn write(client: &Client, piece: Piece, timeout: Duration) -> R
         if let Some(expiry) = &expiry {
             transaction = transaction.command_bytes(vec!["PEXPIREAT".into(), key.clone(), expiry.clone()]);
         }
-        transaction.await?;
+        let written = transaction.await;
+        if kind == EXPIRING_HASH && matches!(written, Err(ClientError::Rejected(_))) {
+            check_field_expiries(client, timeout).await?;
+        }
+        written?;
         if elements.len() == 0 {
             return Ok(());
         }
     }
+}
+
+/// Fails with an unknown command if the engine has no expiries of fields. Such an engine calls their
+/// pieces a syntax error, which does not tell that it needs an upgrade.
+async fn check_field_expiries(client: &Client, timeout: Duration) -> Result<(), ClientError> {
+    let reply = client.command(["HPEXPIRETIME", "", "FIELDS", "1", ""]).idempotent(true).timeout(timeout).await;
+    reply.err().filter(|error| error.unknown_command().is_some()).map_or(Ok(()), Err)
 }

@@ -1,6 +1,7 @@
 //! Reads a running Redis, with all of its databases and, if it is a cluster, all of its shards.
 
 mod collections;
+mod hash;
 mod keys;
 mod server;
 mod shards;
@@ -14,7 +15,6 @@ use super::collector::Scope;
 use super::error::{ImportError, Stage};
 use super::sink::{Event, Omission, Sink};
 use crate::encoding::show;
-use crate::types::Types;
 use keys::Keys;
 use server::{Server, Value};
 use shards::{SLOTS, Shards};
@@ -152,9 +152,10 @@ fn read_server(server: &mut Server, url: &RedisUrl, scope: Scope, sink: &Sink, c
     for (number, target) in chosen {
         keys.read(number, target)?;
         let hashes = listed.iter().find(|database| database.number == number).map_or(0, |it| it.expiring_hashes);
-        if hashes > 0 && scope.types == Types::All {
+        if hashes > 0 && keys.lacks_field_expiries() {
             sink.leave_out(format!(
-                "the expiries of fields in {hashes} hashes of database {number}; those fields stay"
+                "the expiries of fields in {hashes} hashes of database {number}, because HPEXPIRETIME is \
+                 refused; those fields stay"
             ));
         }
     }
