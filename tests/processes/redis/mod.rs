@@ -9,6 +9,7 @@
 //! - `subscriber_counts.rs`: scripts that act on the reply of PUBLISH, as those of Redisson do.
 //! - `engine.rs`, `blocking.rs`: the engine `redis`, and its commands that wait.
 //! - `transfer.rs`: exports, imports and other commands of the program with all types.
+//! - `field_expiry.rs`: fields of hashes that expire.
 //! - `listeners.rs`: passwords, TLS, and listeners that would be open to everyone.
 //! - `users.rs`: users that only read, and the reloading of users and certificates.
 //! - `patterns.rs`: applications that share a cluster, each within its key patterns.
@@ -35,6 +36,7 @@ mod callers;
 mod command_rules;
 pub(crate) mod engine;
 mod failover;
+mod field_expiry;
 mod finding;
 mod foreign_protocols;
 mod installation;
