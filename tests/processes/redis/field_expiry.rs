@@ -74,7 +74,7 @@ fn fields_expire_by_themselves_and_are_exported_and_imported() {
     run(&mut subscriber, "SUBSCRIBE __keyevent@0__:hexpired");
     assert_eq!(run(&mut client, "HSETEX session PX 20 FIELDS 1 token x"), Reply::Integer(1));
     let message = ["message", "__keyevent@0__:hexpired", "session"].map(Reply::bulk);
-    assert_eq!(subscriber.receive().expect("a message"), Reply::Array(message.to_vec()));
+    assert_eq!(subscriber.reply().expect("a message"), Reply::Array(message.to_vec()));
     wait_for("the end of the hash", || (client.call(["DBSIZE"]) == Reply::Integer(0)).then_some(()));
 
     fill(&mut client);

@@ -35,7 +35,7 @@ pub(super) fn read(source: &mut dyn Read, scope: Scope, sink: &Sink) -> io::Resu
                     reading.add(item);
                     Ok(())
                 })?;
-                reading.finish();
+                reading.key.finish();
             }
             Record::Foreign(key, name) => {
                 keys += 1;
@@ -97,7 +97,6 @@ fn optional(number: Option<u64>) -> Bytes {
 struct Value {
     key: Collector,
     types: Types,
-    has_field_expiries: bool,
     /// The header of the pieces of the last group of a stream.
     group: [Bytes; 3],
     /// The consumer of the next pending entries.
@@ -106,7 +105,7 @@ struct Value {
 
 impl Value {
     fn new(key: Collector, types: Types) -> Value {
-        Value { key, types, has_field_expiries: false, group: Default::default(), consumer: Ok(Bytes::new()) }
+        Value { key, types, group: Default::default(), consumer: Ok(Bytes::new()) }
     }
 
     fn add(&mut self, item: Item) {
@@ -120,10 +119,7 @@ impl Value {
             Item::Range(offset, bytes) => key.push_range(offset, bytes.into()),
             Item::Element(element) => key.push([shared(element)]),
             Item::Field(_, _, Some(expires_ms)) if expires_ms < now_ms() => {}
-            Item::Field(field, value, expires_ms) => {
-                self.has_field_expiries |= expires_ms.is_some();
-                key.push([shared(field), shared(value)]);
-            }
+            Item::Field(field, value, expires_ms) => key.push_field(shared(field), shared(value), expires_ms),
             // This has the fewest digits that give the same number.
             Item::Scored(member, score) => key.push([Ok(format!("{score:?}").into()), shared(member)]),
             Item::Entry(id, fields) => {
@@ -156,13 +152,5 @@ impl Value {
                 key.sink().leave_out(format!("the ids by which XADD IDMP finds repetitions in {}", show(key.key())));
             }
         }
-    }
-
-    fn finish(self) {
-        if self.has_field_expiries {
-            let key = show(self.key.key());
-            self.key.sink().leave_out(format!("the expiries of fields of the hash {key}; those fields stay"));
-        }
-        self.key.finish();
     }
 }
