@@ -1,5 +1,6 @@
 //! The commands of the engine `redis`: the data commands of Redis 7.2. Their tables have the layout
-//! `redis/1`, or `redis/2` once they hold an element of more than 1 MiB (`keyspace/layout.rs`).
+//! `redis/1`, or `redis/2` once they hold an element of more than 1 MiB or a library of functions
+//! (`keyspace/layout.rs`).
 //!
 //! Your engine can [extend](outboard_sdk::extension) [`ENGINE`](static@ENGINE). The functions of this
 //! crate run the common commands, and [`Engine::call`](outboard_sdk::Engine::call) runs any:
@@ -111,4 +112,5 @@ pub const COMMANDS: &[Command] = concat_commands![
     transfer::COMMANDS,
     patterns::COMMANDS,
     scripts::rules::COMMANDS,
+    scripts::libraries::COMMANDS,
 ];

@@ -83,9 +83,11 @@ pub fn pattern(bytes: &[u8]) -> bool {
         && decides(SCRIPT, &[pattern, &subject[..subject.len().min(SUBJECT_BYTES_MAX)], text])
 }
 
-/// Compiles a script, and runs it for a limited number of steps.
+/// Compiles a script, and runs it for a limited number of steps. Its first line is also read as
+/// that of a library.
 pub fn lua(bytes: &[u8]) -> bool {
     let engine = &mut TestEngine::new(&redis_engine::ENGINE);
+    call(engine, &[b"FUNCTION", b"LOAD", &[b"#!lua name=", split_line(bytes).0, b"\n"].concat()]);
     let is_valid = call(engine, &[b"SCRIPT", b"LOAD", bytes]).is_some();
     if let Some(script) = with_steps(bytes).filter(|_| is_valid) {
         call(engine, &[b"EVAL", &script, b"1", b"key", b"1", b"text"]);

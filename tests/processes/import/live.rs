@@ -22,9 +22,10 @@ fn outside_all_types_and_databases_of_a_server_are_imported_and_the_rest_is_name
 
     server.run(&format!("FLUSHDB; SET a 1; RPUSH queue a {}; SET {} v", "x".repeat(18 << 20), "k".repeat(70_000)));
     server.load_library();
-    let named = ["library shop", "queue: an element is longer", "a key is longer", "2 keys in database 15"];
+    let named = ["queue: an element is longer", "a key is longer", "2 keys in database 15"];
     cluster.run(["import", "--from", &url, "--database", "4"]).assert_exit(1).assert_stderr(named);
     assert_eq!(cluster.run(["scan", "--database", "4"]).ok().text(), "a");
+    assert_eq!(client.call(["FCALL", "one", "0"]), Reply::Integer(1));
 }
 
 #[test]

@@ -8,6 +8,7 @@
 //! - `subscriptions.rs`, `tracking.rs`: publish and subscribe, and clients with a cache.
 //! - `subscriber_counts.rs`: scripts that act on the reply of PUBLISH, as those of Redisson do.
 //! - `engine.rs`, `blocking.rs`: the engine `redis`, and its commands that wait.
+//! - `functions.rs`: libraries of functions on several nodes, for limited users, and in files.
 //! - `transfer.rs`: exports, imports and other commands of the program with all types.
 //! - `listeners.rs`: passwords, TLS, and listeners that would be open to everyone.
 //! - `users.rs`: users that only read, and the reloading of users and certificates.
@@ -37,6 +38,7 @@ pub(crate) mod engine;
 mod failover;
 mod finding;
 mod foreign_protocols;
+mod functions;
 mod installation;
 mod libraries;
 mod limits;

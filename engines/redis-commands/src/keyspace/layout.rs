@@ -21,8 +21,10 @@
 //! - the value of a hash's field can be such a part (`elements/dictionary.rs`, `hash/encoding.rs`).
 //!
 //! So tables have the layout `redis/1` until the first part with several pieces is written, and the
-//! command that does so calls [`report_pieces`]. A long string needs neither form
+//! command that does so calls [`report_second_layout`]. A long string needs neither form
 //! (`long_string.rs`).
+//!
+//! The first library of functions ends the layout `redis/1` too (`scripts/libraries/stored.rs`).
 
 use outboard_sdk::{Error, Layout, Result, Store, indexed};
 
@@ -47,7 +49,7 @@ pub(crate) const VALUE_BYTES_MAX: usize = 17 << 20;
 
 /// Tells the node that the tables now have the layout `redis/2`. That ends the way back to an
 /// engine that reads only `redis/1`.
-pub(super) fn report_pieces(store: &mut Store<'_>) {
+pub(crate) fn report_second_layout(store: &mut Store<'_>) {
     store.report_layout(Layout { name: "redis", number: 2 });
 }
 

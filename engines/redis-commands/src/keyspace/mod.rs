@@ -15,6 +15,7 @@ use crate::patterns;
 pub use layout::DATABASES;
 pub(crate) use layout::{
     DatabaseTables, FIRST_SHARED_TABLE, KEY_BYTES_MAX, Kind, RECORD_BYTES_MAX, Record, VALUE_BYTES_MAX, expiry_key,
+    report_second_layout,
 };
 pub(crate) use parts::{Owner, Parts, PartsMut};
 pub(crate) use read_ahead::ReadAhead;

@@ -16,7 +16,7 @@ use std::ops::{Range, RangeInclusive};
 use outboard_sdk::store::Records;
 use outboard_sdk::{Pair, ReadAccess, Store, View};
 
-use super::layout::{DatabaseTables, RECORD_BYTES_MAX, report_pieces};
+use super::layout::{DatabaseTables, RECORD_BYTES_MAX, report_second_layout};
 use super::sweep;
 use crate::codec::{Reader, put_number};
 use crate::compare::compare;
@@ -205,7 +205,7 @@ impl<'a, 's> PartsMut<'a, 's> {
     /// Stores a new numbered part in the form that only the layout `redis/2` has.
     #[cold]
     pub(crate) fn add_pieces(&mut self, value: &[u8]) -> u64 {
-        report_pieces(self.store);
+        report_second_layout(self.store);
         sweep::make_room(self.store, value.len());
         let first = self.owner.numbered + 1;
         value.chunks(PIECE_BYTES).for_each(|piece| _ = self.add_numbered(piece));

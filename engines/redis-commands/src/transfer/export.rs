@@ -10,6 +10,7 @@ use crate::keyspace::{Collection, DATABASES, DatabaseTables, Kind, Parts, Record
 use crate::list::List;
 use crate::numbers::format_double;
 use crate::output::Output;
+use crate::scripts::libraries;
 use crate::set::Set;
 use crate::sorted_set::SortedSet;
 use crate::{long_string, stream};
@@ -23,6 +24,9 @@ const PAGE_BYTES: usize = 1 << 20;
 /// Maximum length of a string that is exported as one word, in bytes. Every engine takes such an
 /// argument.
 const WORD_BYTES_MAX: u64 = 1 << 20;
+
+/// The database of a cursor among the libraries of functions, which come before all keys.
+const OF_LIBRARIES: u32 = u32::MAX;
 
 /// Where a page begins. It is encoded as four numbers of 8 bytes and the key; empty at the start.
 #[derive(Default)]
@@ -107,13 +111,33 @@ fn export(store: &View, scope: Value, prefix: Value, cursor: Value) -> Result<Ou
             record.and_then(|record| page.add(*store, &record, start))
         }
         b"DATABASE" => add_database(&mut page, *store, &prefix, &start),
-        b"ALL" => (start.database..DATABASES).find_map(|database| {
-            context.database = database;
-            add_database(&mut page, store.with_context(context), &prefix, &start)
-        }),
+        b"ALL" => {
+            if prefix.is_empty() && (cursor.is_empty() || start.database == OF_LIBRARIES) {
+                start = add_libraries(&mut page, *store, &start.key).unwrap_or_default();
+            }
+            let next = (start.database..DATABASES).find_map(|database| {
+                context.database = database;
+                add_database(&mut page, store.with_context(context), &prefix, &start)
+            });
+            next.or((start.database == OF_LIBRARIES && prefix.is_empty()).then_some(start))
+        }
         _ => return Err(Error::SYNTAX),
     };
     Ok(Output::new(store).array(2).value(next.map(|next| next.encode())).array(page.pieces).append(page.out).done())
+}
+
+/// Adds the libraries from one on. Returns where to continue if they do not all fit.
+fn add_libraries(page: &mut Page, view: View<'_>, first: &[u8]) -> Option<Cursor> {
+    libraries::names(&view, first).find_map(|name| {
+        if page.items_left == 0 || page.bytes >= PAGE_BYTES {
+            return Some(Cursor { database: OF_LIBRARIES, key: name, ..Cursor::default() });
+        }
+        let source = libraries::source(&view, &name);
+        page.out.array(8).value(0).bulk(&name).bulk("library").nil().value(source.len() as u64).value(0).value(0);
+        page.out.array(1).bulk(&source);
+        (page.pieces, page.items_left, page.bytes) = (page.pieces + 1, page.items_left - 1, page.bytes + source.len());
+        None
+    })
 }
 
 /// Adds the keys of the selected database. Returns where to continue if they do not all fit.

@@ -15,7 +15,10 @@
 //! | `stream_group`   | group, last delivered id, count read | consumer, time seen, time active |
 //! | `stream_pending` | the same                             | id, consumer, time, deliveries   |
 //!
-//! A `bitmap` is a string of more than 1 MiB. It has zeros between its elements. A hash has the
+//! A `bitmap` is a string of more than 1 MiB. It has zeros between its elements.
+//!
+//! A piece of the kind `library` is a library of functions: its name in the place of the key, and
+//! its code as the only word. The scope `ALL` without a prefix has them before the keys. A hash has the
 //! kind `expiring_hash` instead of `hash` while one of its fields has an expiry.
 
 mod export;

@@ -84,7 +84,7 @@ codes! {
         "The program that read stdout closed it. Nothing else failed.";
     ImportIncomplete = "OB1012", "something was not imported",
         "The lines, keys or other things listed on stderr were left out: they are malformed or too long, the engine \
-         rejected them, or Outboard has nothing like them, as with modules, functions and the leases of etcd. \
+         rejected them, or Outboard has nothing like them, as with modules and the leases of etcd. \
          Collections and further databases need the engine redis. A collection with a skipped line or element has only \
          the elements before it. Everything else was imported. Fix what was skipped and import again. This is safe: \
          the keys that were already imported get the same values again.";

@@ -138,7 +138,7 @@ pub(super) static BUILTINS: &[Spec] = &[
     command("exec", 1, TRANSACTIONS, READER | EXEC, Start(transaction::exec)).refused(EndsTransaction)
         .doc("", "Executes the commands since MULTI atomically, as one log entry."),
     container("function", SCRIPTING, REPLACEABLE)
-        .doc("", "A container for commands about functions, which Outboard does not have.").with(&[
+        .doc("", "A container for commands about functions, which this engine does not have.").with(&[
         command("function|flush", -2, SCRIPTING, SHORT, Answer(server::flush_functions))
             .doc("[ASYNC|SYNC]", "Accepted for compatibility; has no effect."),
         command("function|help", 2, SCRIPTING, READER, Answer(help::function))

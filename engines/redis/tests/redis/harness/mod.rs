@@ -5,7 +5,7 @@
 //!   so `expired` events are not compared.
 //! - A sequence may contain SELECT. Commands that can wait run as in a transaction.
 //! - A command that fails must have changed nothing, because a script may continue after it.
-//! - Without long values, the layout `redis/2` must never be reported.
+//! - Without long values and libraries, the layout `redis/2` must never be reported.
 //! - At the end, all keys are deleted, and HOUSEKEEPING must leave nothing of them.
 
 mod dice;
@@ -83,7 +83,9 @@ fn compare_on(server: &Server, protocol: Protocol, steps: &[Step], title: &str) 
         compare_with::<Unlimited>(server, protocol, steps, title);
     } else {
         let engine = compare_with::<TestEngine>(server, protocol, steps, title);
-        assert_eq!(engine.tables().reported_layouts(), [], "{title}: short values have the layout redis/1");
+        if !steps.iter().any(|step| step.words[0] == b"FUNCTION") {
+            assert_eq!(engine.tables().reported_layouts(), [], "{title}: short values have the layout redis/1");
+        }
     }
 }
 

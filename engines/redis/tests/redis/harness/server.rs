@@ -22,6 +22,7 @@ impl Server {
         client.ask(&["HELLO", if protocol == Protocol::Resp2 { "2" } else { "3" }]);
         client.ask(&["FLUSHALL"]);
         client.ask(&["SCRIPT", "FLUSH"]);
+        client.ask(&["FUNCTION", "FLUSH"]);
         subscriber.ask(&["PSUBSCRIBE", "*"]);
         let waits = |words: &[Vec<u8>]| redis_engine::ENGINE.command(&words[0]).is_some_and(|command| command.waits());
         for words in commands {
