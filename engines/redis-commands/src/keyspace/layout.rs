@@ -23,6 +23,8 @@
 //!
 //! So tables have the layout `redis/1` until the first of these is written, and the command that
 //! does so calls [`report_second_layout`]. A long string needs none of them (`long_string.rs`).
+//!
+//! The first library of functions ends the layout `redis/1` too (`scripts/libraries/stored.rs`).
 
 use outboard_sdk::{Error, Layout, Result, Store, indexed};
 
@@ -48,7 +50,7 @@ pub(crate) const VALUE_BYTES_MAX: usize = 17 << 20;
 
 /// Tells the node that the tables now have the layout `redis/2`. That ends the way back to an
 /// engine that reads only `redis/1`.
-pub(super) fn report_second_layout(store: &mut Store<'_>) {
+pub(crate) fn report_second_layout(store: &mut Store<'_>) {
     store.report_layout(Layout { name: "redis", number: 2 });
 }
 
