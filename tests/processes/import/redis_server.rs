@@ -22,6 +22,14 @@ impl Source {
         Source { address: server.address(), client, server }
     }
 
+    /// Starts a server that checks and loads an RDB file.
+    pub(super) fn with_snapshot(program: &str, snapshot: &[u8]) -> Source {
+        let mut source = Source::start(program, &["--enable-debug-command", "yes", "--sanitize-dump-payload", "yes"]);
+        std::fs::write(source.server.folder().join("dump.rdb"), snapshot).expect("the folder is writable");
+        source.run("DEBUG RELOAD NOSAVE");
+        source
+    }
+
     pub(super) fn url(&self) -> String {
         format!("redis://{}", self.address)
     }

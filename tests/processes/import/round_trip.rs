@@ -35,13 +35,13 @@ impl Writer<'_> {
         let random = &mut self.random;
         match random.below(20) {
             0 => b"ab".repeat(random.below(3_000) as usize),
-            1..8 => (random.next_u64().cast_signed() >> random.below(64)).to_string().into(),
+            1..8 => (random.number().cast_signed() >> random.below(64)).to_string().into(),
             _ => (0..random.below(12)).map(|_| random.below(256) as u8).collect(),
         }
     }
 
     fn score(&mut self) -> Vec<u8> {
-        let any = Some(f64::from_bits(self.random.next_u64())).filter(|score| score.is_normal()).unwrap_or(0.0);
+        let any = Some(f64::from_bits(self.random.number())).filter(|score| score.is_normal()).unwrap_or(0.0);
         let scores = [any, any, self.random.below(9) as f64, -0.5, f64::INFINITY, f64::NEG_INFINITY];
         format!("{:e}", scores[self.random.below(6) as usize]).into()
     }
@@ -88,7 +88,7 @@ impl Writer<'_> {
         let (mut ms, mut ids) = (0, Vec::new());
         for value in values {
             ms += 1 + (self.random.below(1 << 40) >> self.random.below(41));
-            ids.push(format!("{ms}-{}", self.random.next_u64() >> self.random.below(64)));
+            ids.push(format!("{ms}-{}", self.random.number() >> self.random.below(64)));
             let name = if self.random.below(5) == 0 { self.word() } else { b"job".into() };
             self.call("XADD", key, [ids[ids.len() - 1].clone().into_bytes(), name, value]);
         }
@@ -170,12 +170,6 @@ fn copy(from: &mut Redis, to: &mut Redis) {
     });
 }
 
-/// Starts a server that checks and loads a file in the cluster's folder.
-fn load(program: &str, cluster: &Cluster, name: &str) -> Source {
-    let folder = cluster.folder().display().to_string();
-    Source::start(program, &["--dir", &folder, "--dbfilename", name, "--sanitize-dump-payload", "yes"])
-}
-
 fn go_there_and_back(program: &str, seed: u64, target: Option<&str>) {
     let (cluster, mut source) = (cluster(1), Source::start(program, &[]));
     let (mut outboard, has_field_expiries) = (cluster.redis_client(1), target.is_some());
@@ -202,11 +196,12 @@ fn go_there_and_back(program: &str, seed: u64, target: Option<&str>) {
         assert!(!std::path::Path::new(&file).exists());
     }
     cluster.run(export.into_iter().chain(target.into_iter().flat_map(|target| ["--target", target]))).ok();
-    let mut back = load(program, &cluster, "out.rdb");
+    let exported = std::fs::read(&file).expect("the export has written it");
+    let mut back = Source::with_snapshot(program, &exported);
     check(&mut back.client, "by file");
     assert_eq!(back.client.call(["FCALL", "one", "0"]), Reply::Integer(1));
     let fetched = RedisTools::find().cli(cluster.redis(1), ["--rdb", "-"]).ok().stdout;
-    assert!(fetched == std::fs::read(&file).expect("the export has written it"), "redis-cli gets the same file");
+    assert!(fetched == exported, "redis-cli gets the same file");
 
     copy(&mut source.client, &mut outboard);
     copy(&mut outboard, &mut back.client);
@@ -278,7 +273,7 @@ fn an_rdb_export_is_imported_again_and_sync_sends_the_same_file() {
     let before = (observe(&mut client), full_stream(&mut client));
     let file = cluster.run(["export", "-", "--format", "rdb"]).ok().assert_stderr(["15 records"]).stdout;
     assert!(file.starts_with(b"REDIS0011"));
-    assert!(client.call(["SYNC"]).is_error_of("ERR Outboard has no Redis replicas"));
+    assert!(matches!(client.call(["SYNC"]), Reply::Error(text) if text.contains("no Redis replicas")));
     // Clients that leave at once do not use up the turns of exports.
     for _ in 0..3 {
         cluster.redis_client(1).send(b"REPLCONF rdb-only 1\r\nSYNC\r\n").expect("the node reads");

@@ -15,7 +15,6 @@ use std::time::Duration;
 use super::collector::Scope;
 use super::error::{ImportError, Stage};
 use super::sink::{Event, Omission, Sink};
-use crate::types::Types;
 use keys::Keys;
 use server::Server;
 use shards::{SLOTS, Shards};
