@@ -31,11 +31,11 @@ pub(super) enum Since {
 }
 
 pub(super) fn read(input: &mut Input, since: Since, spool: NewSpool, visit: Visitor) -> io::Result<()> {
-    let mut found = 0;
+    let (mut found, mut first_id) = (0, None);
     for _ in 0..input.length()? {
         let base = input.word()?.ok().and_then(|id| <[u8; 16]>::try_from(id).ok());
         let base = StreamId(u128::from_be_bytes(base.ok_or_else(|| damaged("an id of a stream is invalid"))?));
-        found += read_node(Packed::open(input, Packing::Listpack)?, base, visit)?;
+        found += read_node(Packed::open(input, Packing::Listpack)?, base, &mut first_id, visit)?;
     }
     let (length, last_id) = (input.length()?, read_id(input)?);
     let (mut max_deleted_id, mut added) = (StreamId::default(), found);
@@ -45,7 +45,13 @@ pub(super) fn read(input: &mut Input, since: Since, spool: NewSpool, visit: Visi
         (max_deleted_id, added) = (read_id(input)?, input.length()?);
     }
     visit(Item::Counters { length, last_id, max_deleted_id, added })?;
-    (0..input.length()?).try_for_each(|_| read_group(input, since, spool, visit))?;
+    // Before Redis 7, a group does not count what it has read. At the ends of the stream that is known.
+    let read_until = |id: StreamId| match first_id {
+        None => Some(0),
+        Some(_) if id == last_id => Some(found),
+        Some(first_id) => (id <= first_id).then_some((id == first_id).into()),
+    };
+    (0..input.length()?).try_for_each(|_| read_group(input, since, &read_until, spool, visit))?;
     if since >= Since::Redis86 && skip_producers(input)? > 0 { visit(Item::Producers) } else { Ok(()) }
 }
 
@@ -79,8 +85,8 @@ impl Fields {
     }
 }
 
-/// Reads entries whose ids are relative to `base`. Returns their number.
-fn read_node(mut node: Packed, base: StreamId, visit: Visitor) -> io::Result<u64> {
+/// Reads entries whose ids are relative to `base`. Returns their number, and notes the stream's first.
+fn read_node(mut node: Packed, base: StreamId, first_id: &mut Option<StreamId>, visit: Visitor) -> io::Result<u64> {
     // The numbers of entries and of deleted ones.
     node.number()?;
     node.number()?;
@@ -107,17 +113,25 @@ fn read_node(mut node: Packed, base: StreamId, visit: Visitor) -> io::Result<u64
         node.number()?;
         if is_live {
             found += 1;
+            first_id.get_or_insert(id);
             visit(Item::Entry(id, fields.words))?;
         }
     }
     node.finish().map(|()| found)
 }
 
-fn read_group(input: &mut Input, since: Since, spool: NewSpool, visit: Visitor) -> io::Result<()> {
+fn read_group(
+    input: &mut Input,
+    since: Since,
+    read_until: &dyn Fn(StreamId) -> Option<u64>,
+    spool: NewSpool,
+    visit: Visitor,
+) -> io::Result<()> {
     let (name, last_id) = (input.word()?, read_id(input)?);
     // Redis stores -1 for what is unknown.
-    let entries_read = if since >= Since::Redis7 { input.length()?.cast_signed() } else { -1 };
-    visit(Item::Group { name, last_id, entries_read: entries_read.try_into().ok() })?;
+    let entries_read =
+        if since >= Since::Redis7 { input.length()?.cast_signed().try_into().ok() } else { read_until(last_id) };
+    visit(Item::Group { name, last_id, entries_read })?;
     let mut pending = Pending::read(input, spool())?;
     for _ in 0..input.length()? {
         let (name, seen_ms) = (input.word()?, input.signed(8)?);

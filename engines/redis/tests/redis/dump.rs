@@ -115,6 +115,17 @@ fn fields_that_have_expired_are_neither_dumped_nor_restored() {
 }
 
 #[test]
+fn a_group_from_before_redis_7_knows_what_it_has_read_at_the_ends_of_its_stream() {
+    let mut engine = harness::engine();
+    let counters = STREAM_OF_8_8.windows(4).position(|bytes| bytes == b"\xff\x02\x03\x01").expect("they are there");
+    let groups = b"\x04\x01a\0\0\0\0\x01b\x01\x01\0\0\x01c\x02\x01\0\0\x01d\x03\x01\0\0";
+    restore(&mut engine, &[&[15][..], &STREAM_OF_8_8[1..counters + 4], groups].concat()).expect("the payload is valid");
+    let groups = call(&mut engine, &[b"XINFO", b"GROUPS", b"k"]).expect("it is a stream");
+    let read: Vec<&[u8]> = groups.elements().iter().map(|group| group.elements()[9].bytes()).collect();
+    assert_eq!(read, [&b"0"[..], b"1", b"", b"2"]);
+}
+
+#[test]
 fn an_invalid_value_is_refused_and_the_old_one_stays() {
     let mut engine = harness::engine();
     engine.run("SET k old");
