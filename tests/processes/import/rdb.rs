@@ -146,11 +146,9 @@ fn the_encodings_of_earlier_and_later_servers_are_read() {
         ),
         key(25, "packed", &[&time, &listpack(&["a", "1", "0", "b", "2", "1000", "c", "3", &LATER_MS.to_string()])]),
     ];
-    import(&cluster, &file("REDIS0012", &redis_74))
-        .assert_exit(1)
-        .assert_stderr(["fields of the hash table", "hash packed"]);
+    import(&cluster, &file("REDIS0012", &redis_74)).ok();
     let valkey = key(22, "valkey", &[b"\x02\x01a\x011", &[0xff; 8], b"\x01c\x013", &time]);
-    import(&cluster, &file("VALKEY080", &[valkey])).assert_exit(1).assert_stderr(["fields of the hash valkey"]);
+    import(&cluster, &file("VALKEY080", &[valkey])).ok();
     for (line, expected) in [
         ("LRANGE linked 0 -1", "a 12345"),
         ("ZRANGE scores 0 -1 WITHSCORES", "c -inf a 1.5 b inf"),
@@ -170,6 +168,9 @@ fn the_encodings_of_earlier_and_later_servers_are_read() {
         ("HGETALL table", "a 1 c 3"),
         ("HGETALL packed", "a 1 c 3"),
         ("HGETALL valkey", "a 1 c 3"),
+        ("HPEXPIRETIME table FIELDS 2 a c", "-1 4102444800999"),
+        ("HPEXPIRETIME packed FIELDS 2 a c", "-1 4102444800000"),
+        ("HPEXPIRETIME valkey FIELDS 2 a c", "-1 4102444800000"),
     ] {
         assert_eq!(words(&mut client, line), expected, "{line}");
     }
