@@ -172,6 +172,9 @@ fn the_encodings_of_earlier_and_later_servers_are_read() {
         ("HGETALL table", "a 1 c 3"),
         ("HGETALL packed", "a 1 c 3"),
         ("HGETALL valkey", "a 1 c 3"),
+        ("HPEXPIRETIME table FIELDS 2 a c", "-1 4102444800999"),
+        ("HPEXPIRETIME packed FIELDS 2 a c", "-1 4102444800000"),
+        ("HPEXPIRETIME valkey FIELDS 2 a c", "-1 4102444800000"),
     ] {
         assert_eq!(words(&mut client, line), expected, "{line}");
     }
