@@ -178,6 +178,7 @@ impl Caller {
             (b"WAIT", [replicas, timeout]) => integer(replicas).and(integer(timeout)).map(|_| encode(&0))?,
             (b"INFO", sections) => info(sections),
             (b"LASTSAVE", []) => encode(&(self.moment.time_ms / 1000)),
+            (b"CLUSTER", [verb, ..]) if verb.eq_ignore_ascii_case(b"RESET") => return Err(NOT_ALLOWED),
             // As in INFO, scripts see a single server.
             (b"CLUSTER", [_, ..]) | (b"ASKING" | b"READONLY" | b"READWRITE", []) => return Err(NO_CLUSTER.into()),
             _ => return Err(WRONG_COUNT),

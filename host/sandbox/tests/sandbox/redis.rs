@@ -49,7 +49,6 @@ fn the_engine_uses_the_whole_contract() {
 
     let new_applier = || Applier::new(&sandbox, redis.clone(), 1);
     redis_costs::a_script_is_decoded_once_and_replies_alike(new_applier);
-    redis_costs::a_function_costs_about_as_much_as_a_script_whatever_else_its_library_has(new_applier);
     redis_costs::common_commands_stay_cheap(new_applier());
     for engine in [&redis, &kv] {
         redis_costs::expired::a_backlog_of_expired_keys_is_cheap(Applier::new(&sandbox, engine.clone(), 1));

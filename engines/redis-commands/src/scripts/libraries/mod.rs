@@ -106,7 +106,7 @@ fn function_flush(store: &mut Store, options: Vec<Value>) -> Result<()> {
         [] => {}
         [mode] if mode.eq_ignore_ascii_case(b"ASYNC") || mode.eq_ignore_ascii_case(b"SYNC") => {}
         [_] => return Err("ERR FUNCTION FLUSH only supports SYNC|ASYNC option".into()),
-        _ => return Err(too_many_arguments("FLUSH")),
+        _ => return Err(too_many_arguments("flush")),
     }
     stored::remove_visible(store);
     Ok(())

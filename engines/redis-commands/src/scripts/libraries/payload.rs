@@ -44,6 +44,6 @@ fn policy(options: &[Value]) -> Result<Policy> {
         [word] if word.eq_ignore_ascii_case(b"REPLACE") => Ok(Policy::Replace),
         [word] if word.eq_ignore_ascii_case(b"FLUSH") => Ok(Policy::Flush),
         [_] => Err("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.".into()),
-        _ => Err(too_many_arguments("RESTORE")),
+        _ => Err(too_many_arguments("restore")),
     }
 }

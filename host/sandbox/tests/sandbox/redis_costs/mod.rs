@@ -84,7 +84,6 @@ pub(crate) fn a_function_costs_about_as_much_as_a_script_whatever_else_its_libra
         run(warm, txn, 4, call);
         let (reply, fuel) = run(warm, txn, 5, call);
         assert_eq!(reply, run(&mut new_applier(), txn, 5, call).0);
-        println!("MEASURE {count}: {fuel} vs {script_fuel}");
         assert!(5 * fuel < 6 * script_fuel, "{fuel} among {count} functions, {script_fuel} for the script");
     }
 }

@@ -55,10 +55,10 @@ fn outside_the_commands_of_functions_are_answered_as_by_redis() {
         FUNCTION LIST LIBRARYNAME a LIBRARYNAME b
         FUNCTION RESTORE damaged
         FUNCTION RESTORE damaged NOW
-        FUNCTION RESTORE damaged FLUSH NOW
+        FUNCTION restore damaged FLUSH NOW
         FUNCTION RESTORE
         FUNCTION FLUSH NOW
-        FUNCTION FLUSH SYNC NOW
+        FUNCTION flush SYNC NOW
         FLUSHALL
         SCRIPT FLUSH
         FUNCTION STATS
