@@ -26,6 +26,11 @@ fn outside_all_types_and_databases_of_a_server_are_imported_and_the_rest_is_name
     cluster.run(["import", "--from", &url, "--database", "4"]).assert_exit(1).assert_stderr(named);
     assert_eq!(cluster.run(["scan", "--database", "4"]).ok().text(), "a");
     assert_eq!(client.call(["FCALL", "one", "0"]), Reply::Integer(1));
+
+    server.run("FLUSHALL");
+    assert_eq!(client.call(["FUNCTION", "FLUSH"]), Reply::ok());
+    cluster.run_with_input(["import", "-"], &server.snapshot()).ok();
+    assert_eq!(client.call(["FCALL", "one", "0"]), Reply::Integer(1), "a snapshot has the library too");
 }
 
 #[test]

@@ -192,19 +192,14 @@ fn modules_functions_other_databases_and_what_is_too_large_are_named() {
         [&b"\xfe\x03"[..], &key(0, "b", &[b"\x012"])].concat(),
     ];
     let content = [&file("REDIS0011", &items)[..], b"*2\r\n$3\r\nDEL\r\n$1\r\na\r\n"].concat();
-    let always = [
-        "library shop",
-        "the module BAAAAAAAz",
-        "document, which has the type BAAAAAAAz",
-        "a key is longer",
-        "append-only",
-    ];
-    let result = import(&cluster, &content).assert_exit(1).assert_stderr(always);
+    let always = ["the module BAAAAAAAz", "document, which has the type BAAAAAAAz", "a key is longer", "append-only"];
+    let result = import(&cluster, &content).assert_exit(1).assert_stderr(always).assert_stderr(["library shop"]);
     let document = result.assert_stderr(["long: its value of 1048577 bytes", "1 key in database 3"]).document();
     assert_eq!(document["skipped_types"], json!({ "BAAAAAAAz": 1, "list": 1 }));
     assert_eq!(cluster.run(["scan", "--values"]).ok().text(), "a\t1");
     // A dry run assumes an engine with all types.
     let checked = cluster.run_with_input(["import", "-", "--dry-run", "-o", "json"], &content).assert_exit(1);
+    assert_eq!(checked.document()["libraries"], 1);
     assert_eq!(checked.assert_stderr(always).assert_stderr(["queue: an element is longer"]).document()["records"], 3);
 }
 

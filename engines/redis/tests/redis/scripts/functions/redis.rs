@@ -106,7 +106,7 @@ fn random_library(dice: &mut Dice) -> String {
 fn dump_of(source: &str) -> Vec<u8> {
     let mut engine = harness::engine();
     _ = engine.call(&["FUNCTION", "LOAD", source]);
-    Value::parse(&engine.call(&["FUNCTION", "DUMP"]).unwrap()).bytes().to_vec()
+    Value::parse(&engine.call(&["FUNCTION", "DUMP"]).expect("a dump")).bytes().to_vec()
 }
 
 #[test]
