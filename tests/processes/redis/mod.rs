@@ -37,7 +37,7 @@ pub(crate) mod engine;
 mod failover;
 mod finding;
 mod foreign_protocols;
-mod installation;
+pub(crate) mod installation;
 mod libraries;
 mod limits;
 mod listeners;

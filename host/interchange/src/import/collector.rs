@@ -60,11 +60,20 @@ pub(super) struct Scope {
     pub(super) types: Types,
     /// Whether the target names the one database to write.
     pub(super) has_one_database: bool,
+    /// The one database that the user wants. The others are not read, and not missed.
+    pub(super) only: Option<u64>,
 }
 
 impl Scope {
+    pub(super) fn ignores(self, number: u64) -> bool {
+        self.only.is_some_and(|only| only != number)
+    }
+
     /// Returns the `database` of the pieces from a database, or `None` if it is left out.
     pub(super) fn database(self, number: u64) -> Option<Option<u8>> {
+        if let Some(only) = self.only {
+            return (number == only).then_some(None);
+        }
         match u8::try_from(number).ok()? {
             0 => Some(None),
             number => (self.types == Types::All && !self.has_one_database).then_some(Some(number)),
@@ -177,7 +186,7 @@ impl Collector {
 
     pub(super) fn refuse(&mut self, why: &str) {
         let (key, is_begun) = (&self.piece.key, self.piece.part > 0);
-        let what = format!("{}{}: {why}", show(key), if is_begun { " is incomplete" } else { "" });
+        let what = format!("{}: {why}", show(key));
         let abandoned = is_begun.then(|| (self.piece.database, key.clone()));
         std::mem::replace(&mut self.sink, Sink::discarding()).send(Event::Refused { at: self.at, what, abandoned });
     }

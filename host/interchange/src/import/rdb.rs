@@ -65,7 +65,9 @@ fn begin(sink: &Sink, scope: Scope, at: u64, number: u64, key: Word, kind: Kind,
         Kind::Hash => HASH,
         Kind::Stream => STREAM,
     };
+    let ignored = Collector::new(&Sink::discarding(), at, Piece::new(Bytes::new(), kind, None));
     sink.send(match (check_key(key), scope.database(number)) {
+        _ if scope.ignores(number) => return ignored,
         _ if expires_ms.is_some_and(|expires_ms| expires_ms < now_ms()) => Event::Expired,
         (_, None) => Event::LeftOut(Omission::Database { number, keys: 1 }),
         (Err(what), _) => Event::Refused { at, what, abandoned: None },
@@ -76,7 +78,7 @@ fn begin(sink: &Sink, scope: Scope, at: u64, number: u64, key: Word, kind: Kind,
             return Collector::new(sink, at, Piece { database, ..Piece::new(key, kind, expires_ms) });
         }
     });
-    Collector::new(&Sink::discarding(), at, Piece::new(Bytes::new(), kind, None))
+    ignored
 }
 
 fn shared(word: read::Word) -> Word {

@@ -27,8 +27,14 @@ pub(super) async fn argument_bytes_max(client: &Client, timeout: Duration) -> Re
     }
 }
 
-/// Writes a piece. The first one of a key replaces it.
-pub(super) async fn write(client: &Client, piece: Piece, timeout: Duration) -> Result<(), ClientError> {
+/// Writes a piece. The first one of a key replaces it. `is_begun` is set when a collection has
+/// changed, because a later write of the same piece can still fail.
+pub(super) async fn write(
+    client: &Client,
+    piece: Piece,
+    timeout: Duration,
+    is_begun: &mut bool,
+) -> Result<(), ClientError> {
     let Piece { key, kind, expires_ms, part, header, elements, .. } = piece;
     let expiry = expires_ms.map(|expires_ms| Bytes::from(expires_ms.to_string()));
     if kind == STRING {
@@ -66,6 +72,7 @@ pub(super) async fn write(client: &Client, piece: Piece, timeout: Duration) -> R
             transaction = transaction.command_bytes(vec!["PEXPIREAT".into(), key.clone(), expiry.clone()]);
         }
         transaction.await?;
+        *is_begun = true;
         if elements.len() == 0 {
             return Ok(());
         }

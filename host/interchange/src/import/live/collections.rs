@@ -216,7 +216,9 @@ impl Collection {
     fn on_pending(&mut self, row: Value) -> Option<Bytes> {
         let [id, consumer, idle_ms, deliveries] = row.into_tuple()?;
         let id = id.to_word()?;
-        self.key.push([id.clone(), consumer.to_word()?, ago(idle_ms.to_number()?), deliveries.to_word()?].map(Ok));
+        // After XNACK, an entry has the empty consumer and no idle time, and can be claimed at once.
+        let delivered_ms = if idle_ms == Value::Integer(-1) { word(0) } else { ago(idle_ms.to_number()?) };
+        self.key.push([id.clone(), consumer.to_word()?, delivered_ms, deliveries.to_word()?].map(Ok));
         Some(id)
     }
 

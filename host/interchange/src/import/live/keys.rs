@@ -59,6 +59,17 @@ impl<'a> Keys<'a> {
         }
     }
 
+    /// Whether the expiries so far were exact. Otherwise they are off by the time of a request.
+    pub(super) fn has_exact_expiries(&self) -> bool {
+        self.has_expiry_times
+    }
+
+    /// Like [`Keys::page`], but fails at a key that is too long.
+    pub(super) fn all_of_page(&mut self, cursor: &mut Bytes) -> io::Result<Vec<Bytes>> {
+        let (before, keys) = (*self.count, self.page(cursor)?);
+        if *self.count == before { Ok(keys) } else { Err(io::Error::other("a key is too long for the cluster")) }
+    }
+
     /// Lists the next page of keys, and advances the cursor.
     fn page(&mut self, cursor: &mut Bytes) -> io::Result<Vec<Bytes>> {
         self.server.send([b"SCAN".as_slice(), cursor, b"COUNT", PAGE_KEYS.as_bytes()]);
@@ -83,7 +94,8 @@ impl<'a> Keys<'a> {
         Ok(keys)
     }
 
-    fn read_keys(&mut self, keys: &[Bytes], database: Option<u8>) -> io::Result<()> {
+    /// Reads these keys of the selected database. Those that do not exist are skipped.
+    pub(super) fn read_keys(&mut self, keys: &[Bytes], database: Option<u8>) -> io::Result<()> {
         let (names, expiries) = (self.server.call_each("TYPE", keys)?, self.expiries(keys)?);
         let (mut strings, mut collections) = (Vec::new(), VecDeque::new());
         for ((key, name), expiry) in keys.iter().cloned().zip(names).zip(expiries) {
@@ -115,7 +127,7 @@ impl<'a> Keys<'a> {
     }
 
     /// Returns the replies of PEXPIRETIME, or the same computed from those of PTTL.
-    fn expiries(&mut self, keys: &[Bytes]) -> io::Result<Vec<Value>> {
+    pub(super) fn expiries(&mut self, keys: &[Bytes]) -> io::Result<Vec<Value>> {
         if self.has_expiry_times {
             let times = self.server.call_each("PEXPIRETIME", keys)?;
             self.has_expiry_times = times.iter().any(|time| matches!(time, Value::Integer(_)));
@@ -209,7 +221,7 @@ impl<'a> Keys<'a> {
 }
 
 /// Splits items into batches of about [`BATCH_BYTES`].
-fn batches<T>(items: Vec<T>, bytes_of: impl Fn(&T) -> usize) -> impl Iterator<Item = Vec<T>> {
+pub(super) fn batches<T>(items: Vec<T>, bytes_of: impl Fn(&T) -> usize) -> impl Iterator<Item = Vec<T>> {
     let mut items = items.into_iter();
     std::iter::from_fn(move || {
         let (mut batch, mut bytes) = (Vec::new(), 0);
