@@ -126,6 +126,8 @@ fn outside_keys_that_expire_too_early_or_get_unknown_commands_or_differ_are_copi
     cluster.run(["import", "--from", &server.url(), "--follow"]).assert_exit(4).assert_stderr(["--replace"]);
     let import = follow(&cluster, &server.url(), &["--replace"]);
     fill(&mut server.client);
+    server.load_library();
+    server.run("HEXPIRE big:hash 1000 FIELDS 1 f7; HSETEX user EX 1000 FIELDS 1 token t");
     // The first expiry has passed when the cluster learns of it.
     import.signal("STOP");
     server.run("EVAL redis.call('SET','late',7,'PX',5)redis.call('INCR','late')redis.call('PERSIST','late') 0");
@@ -146,6 +148,9 @@ fn outside_keys_that_expire_too_early_or_get_unknown_commands_or_differ_are_copi
     let (ours, theirs) = (observe(&mut client), observe(&mut server.client));
     // Only the summary of the pending entries differs, in which Redis has no line for released ones.
     assert_eq!(ours.iter().zip(&theirs).filter(|(ours, theirs)| ours != theirs).count(), 1);
+    assert_eq!(call(&mut client, "FCALL one 0"), Reply::Integer(1));
+    let field = "HPEXPIRETIME big:hash FIELDS 1 f7";
+    assert_eq!(call(&mut client, field), call(&mut server.client, field));
     assert_eq!(call(&mut client, "PEXPIRETIME user"), Reply::Integer(4_102_444_800_456));
 }
 

@@ -7,6 +7,7 @@
 mod access;
 mod collections;
 pub(super) mod follow;
+mod hash;
 mod info;
 mod keys;
 mod libraries;
@@ -24,7 +25,6 @@ use std::time::Duration;
 use super::collector::{Scope, now_ms};
 use super::error::ImportError;
 use super::sink::{Event, Omission, Sink, lock};
-use crate::types::Types;
 use access::Access;
 use info::{Database, Info};
 use keys::Keys;
@@ -157,9 +157,10 @@ fn read_keys(server: &mut Server, scope: Scope, sink: &Sink, count: &mut u64) ->
     for (number, target) in chosen {
         keys.read(number, target)?;
         let hashes = listed.iter().find(|database| database.number == number).map_or(0, |it| it.expiring_hashes);
-        if hashes > 0 && scope.types == Types::All {
+        if hashes > 0 && keys.lacks_field_expiries() {
             sink.leave_out(format!(
-                "the expiries of fields in {hashes} hashes of database {number}; those fields stay"
+                "the expiries of fields in {hashes} hashes of database {number}, because HPEXPIRETIME is \
+                 refused; those fields stay"
             ));
         }
     }
