@@ -31,9 +31,10 @@ fn import_all_types(cluster: &Cluster, mut server: Source) {
     let (short, long) = ("a ".repeat(2_000), "x".repeat(18 << 20));
     server.run(&format!("FLUSHDB; SET a 1; RPUSH queue {short}{long}; SET {} v", "k".repeat(70_000)));
     server.load_library();
-    let named = ["library shop", "queue: an element is longer", "a key is longer", "2 keys in database 15"];
+    let named = ["queue: an element is longer", "a key is longer", "2 keys in database 15"];
     cluster.run(["import", "--from", &url, "--database", "4"]).assert_exit(1).assert_stderr(named);
     assert_eq!(cluster.run(["scan", "--database", "4"]).ok().text(), "a");
+    assert_eq!(client.call(["FCALL", "one", "0"]), Reply::Integer(1));
 }
 
 #[test]

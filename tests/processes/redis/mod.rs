@@ -8,6 +8,7 @@
 //! - `subscriptions.rs`, `tracking.rs`: publish and subscribe, and clients with a cache.
 //! - `subscriber_counts.rs`: scripts that act on the reply of PUBLISH, as those of Redisson do.
 //! - `engine.rs`, `blocking.rs`: the engine `redis`, and its commands that wait.
+//! - `functions.rs`: libraries of functions on several nodes, for limited users, and in files.
 //! - `transfer.rs`: exports, imports and other commands of the program with all types.
 //! - `field_expiry.rs`: fields of hashes that expire.
 //! - `listeners.rs`: passwords, TLS, and listeners that would be open to everyone.
@@ -39,6 +40,7 @@ mod failover;
 mod field_expiry;
 mod finding;
 mod foreign_protocols;
+mod functions;
 pub(crate) mod installation;
 mod libraries;
 mod limits;

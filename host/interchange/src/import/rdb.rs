@@ -42,7 +42,7 @@ pub(super) fn read(source: &mut dyn Read, scope: Scope, sink: &Sink) -> io::Resu
                 keys += 1;
                 sink.send(Event::LeftOut(Omission::Type { name, key: shared(key).unwrap_or_default() }));
             }
-            Record::Library(code) => library::offer(sink, keys, shared(code)),
+            Record::Library(source) => library::offer(sink, keys, shared(source)),
             Record::ModuleData(name) => sink.leave_out(format!("the data of the module {name}")),
             Record::KeyMetadata => sink.leave_out(format!("what a module has attached to key {}", keys + 1)),
             Record::End(0) => return Ok(()),

@@ -5,7 +5,7 @@
 //!   so `expired` events are not compared.
 //! - A sequence may contain SELECT. Commands that can wait run as in a transaction.
 //! - A command that fails must have changed nothing, because a script may continue after it.
-//! - Without long values and expiries of fields, the layout `redis/2` must never be reported.
+//! - Without long values, libraries and expiries of fields, the layout `redis/2` must never be reported.
 //! - At the end, all keys are deleted, and HOUSEKEEPING must leave nothing of them.
 
 mod dice;
@@ -94,7 +94,9 @@ fn compare_on(server: &Server, protocol: Protocol, steps: &[Step], title: &str) 
         let mut events = ours.iter().flat_map(|outcome| &outcome.events);
         let has_field_expiries = events.any(|(channel, _)| channel.bytes().ends_with(b":hexpire"));
         let layouts = engine.tables().reported_layouts();
-        assert_eq!(layouts.len(), usize::from(has_field_expiries), "{title}: the layouts {layouts:?} are reported");
+        if !steps.iter().any(|step| step.words[0] == b"FUNCTION") {
+            assert_eq!(layouts.len(), usize::from(has_field_expiries), "{title}: the layouts {layouts:?} are reported");
+        }
     }
 }
 
