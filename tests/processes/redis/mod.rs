@@ -41,7 +41,7 @@ mod field_expiry;
 mod finding;
 mod foreign_protocols;
 mod functions;
-mod installation;
+pub(crate) mod installation;
 mod libraries;
 mod limits;
 mod listeners;
