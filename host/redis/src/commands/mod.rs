@@ -32,7 +32,6 @@ mod monitor;
 mod pause;
 mod permission;
 mod pubsub;
-mod rdb;
 pub(crate) mod respond;
 mod sentinel;
 pub(crate) mod sentinel_port;

@@ -2,7 +2,6 @@
 //! in each run; everything else stays the same.
 
 mod engine;
-mod rdb;
 
 use crate::snapshot;
 use bytes::Bytes;
@@ -57,8 +56,6 @@ pub fn samples(target: &str) -> Vec<Sample> {
         "pattern" => engine::pattern(),
         "lua" => engine::lua(),
         "hyperloglog" => engine::hyperloglog(),
-        "restore" => rdb::payloads(),
-        "rdb" => rdb::files(),
         other => panic!("there is no target {other}"),
     }
 }
