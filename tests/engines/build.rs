@@ -20,7 +20,7 @@ const ENGINES: [&str; 11] = [
     "stock-kv",
 ];
 /// What they depend on, from the top of the workspace.
-const SHARED: [&str; 10] = [
+const SHARED: [&str; 11] = [
     "Cargo.toml",
     "Cargo.lock",
     "rust-toolchain.toml",
@@ -31,6 +31,7 @@ const SHARED: [&str; 10] = [
     "sdk/tables",
     "engines/kv-commands",
     "engines/redis-commands",
+    "engines/redis-rdb",
 ];
 
 fn main() -> Result<()> {

@@ -10,6 +10,7 @@ mod additive;
 mod collections;
 mod conversions;
 mod expiry;
+mod follow;
 mod scan;
 
 use crate::OUTBOARD;

@@ -12,16 +12,16 @@ use outboard_net::Counters;
 use outboard_sandbox::{Component, Digest, Manifest};
 use outboard_wire::client::Response;
 use outboard_wire::entry_limits::EntryLimits;
-use outboard_wire::gateway::{GatewayRequest, NodeSummary, Submission};
+use outboard_wire::gateway::{GatewayRequest, NodeSummary, RdbPart, Submission};
 use outboard_wire::key_stats::KeyStats;
-use outboard_wire::limits::{GATEWAY_TURN_BYTES, GATEWAY_TURN_REQUESTS, PENDING_REQUESTS_MAX};
+use outboard_wire::limits::{BACKUPS_MAX, GATEWAY_TURN_BYTES, GATEWAY_TURN_REQUESTS, PENDING_REQUESTS_MAX};
 use outboard_wire::listeners::{Advertised, FurtherPorts};
 use outboard_wire::metrics::{Metrics, NodeReport};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::mpsc::{Receiver, Sender, UnboundedReceiver, UnboundedSender, channel, unbounded_channel};
 
 /// Age at which a summary no longer tells which listeners are running.
 const LISTENERS_AGE_MAX: Duration = Duration::from_secs(3);
@@ -65,6 +65,8 @@ struct GatewayState {
     ports: FurtherPorts,
     /// Whether a client of that listener has asked which node to use.
     has_lookups: bool,
+    /// Takes the way back for each RDB file that is wanted.
+    rdb_requests: Option<Sender<Sender<RdbPart>>>,
 }
 
 impl Gateway {
@@ -140,6 +142,16 @@ impl Gateway {
     /// budget. It then applies further writes with long replies only as fast as clients read.
     pub fn watch_unread_replies(&self, excess: Box<dyn Fn() -> usize + Send + Sync>) {
         self.shared.backlog.watch(excess);
+    }
+
+    /// Asks for an RDB file with every acknowledged write. The parts end at once if the node is
+    /// starting, has ended, or has too many such requests. Dropping them cancels the file.
+    pub fn rdb_file(&self) -> Receiver<RdbPart> {
+        let (parts, received) = channel(1);
+        if let Some(requests) = &self.shared.state().rdb_requests {
+            requests.try_send(parts).unwrap_or_default();
+        }
+        received
     }
 
     /// What the node measures about its requests and its disk.
@@ -248,6 +260,13 @@ impl GatewayReceiver {
 
     pub(crate) fn set_changes(&self, changes: Arc<ChangeHistory>) {
         self.shared.state().changes = Some(changes);
+    }
+
+    /// The requests of [`Gateway::rdb_file`] from now on.
+    pub(crate) fn rdb_requests(&self) -> Receiver<Sender<RdbPart>> {
+        let (requests, received) = channel(BACKUPS_MAX);
+        self.shared.state().rdb_requests = Some(requests);
+        received
     }
 
     pub(crate) fn backlog(&self) -> Arc<ReplyBacklog> {

@@ -25,6 +25,17 @@ pub struct GatewayRequest {
     pub reply: Box<dyn FnOnce(Response) + Send>,
 }
 
+/// What a node passes to a listener that has asked for an RDB file.
+#[derive(Debug)]
+pub enum RdbPart {
+    /// The length of the file, in bytes. It comes first.
+    Length(u64),
+    /// The next bytes of the file.
+    Bytes(bytes::Bytes),
+    /// Why the file does not begin, or does not go on.
+    Failed(String),
+}
+
 /// Like [`GatewayRequest`], but its way back needs no allocation.
 pub struct Submission {
     /// See [`GatewayRequest::body`].

@@ -19,6 +19,8 @@
 //! | `pattern` | Lua's patterns and formats | [`engine`] |
 //! | `lua` | the source of scripts, which then run | [`engine`] |
 //! | `hyperloglog` | strings that are used as HyperLogLogs | [`engine`] |
+//! | `restore` | the payloads of RESTORE | [`rdb`] |
+//! | `rdb` | the RDB files that import reads | [`rdb`] |
 //!
 //! `cargo test -p outboard-fuzz` runs every target briefly on `corpus/` and on random modifications
 //! of it. For longer runs with libFuzzer, install a C++ compiler and a nightly Rust compiler
@@ -38,6 +40,7 @@ pub mod component;
 pub mod engine;
 pub mod log;
 pub mod messages;
+pub mod rdb;
 pub mod samples;
 pub mod short_run;
 pub mod snapshot;
@@ -53,7 +56,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 16] = [
+pub const TARGETS: [Target; 18] = [
     Target { name: "peer", read: messages::peer, tries: 20_000 },
     Target { name: "client", read: messages::client, tries: 20_000 },
     Target { name: "protocol_1", read: messages::protocol_1, tries: 20_000 },
@@ -70,6 +73,8 @@ pub const TARGETS: [Target; 16] = [
     Target { name: "pattern", read: engine::pattern, tries: 1_500 },
     Target { name: "lua", read: engine::lua, tries: 2_000 },
     Target { name: "hyperloglog", read: engine::hyperloglog, tries: 500 },
+    Target { name: "restore", read: rdb::restore, tries: 6_000 },
+    Target { name: "rdb", read: rdb::file, tries: 10_000 },
 ];
 
 /// Runs one target, for the binaries of libFuzzer.

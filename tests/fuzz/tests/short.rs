@@ -95,6 +95,16 @@ fn strings_as_hyperloglogs() {
 }
 
 #[test]
+fn payloads_of_restore() {
+    check("restore");
+}
+
+#[test]
+fn rdb_files() {
+    check("rdb");
+}
+
+#[test]
 fn every_target_has_a_binary_and_a_corpus_with_all_samples() {
     let manifest = include_str!("../libfuzzer/Cargo.toml");
     for target in &TARGETS {

@@ -96,6 +96,16 @@ impl Scan {
         });
     }
 
+    /// Keeps only some of the names that were found with a value.
+    pub(crate) fn retain_pairs(&mut self, keeps: &dyn Fn(&[u8]) -> bool) {
+        let mut words = std::mem::take(&mut self.found).into_iter();
+        while let (Some(name), Some(value)) = (words.next(), words.next()) {
+            if keeps(&name) {
+                self.found.extend([name, value]);
+            }
+        }
+    }
+
     pub(crate) fn reply(self, view: View<'_>) -> Output {
         let mut out = Output::new(&view);
         out.array(2).bulk(self.next.to_string()).array(self.found.len());

@@ -105,8 +105,9 @@ impl Caller {
             Err(error) => return self.call_other(&words, error),
         };
         match command.name.as_bytes() {
-            b"EVAL" | b"EVALSHA" | b"EVAL_RO" | b"EVALSHA_RO" => return Err(NOT_ALLOWED),
-            b"SCRIPT|HELP" => {}
+            b"EVAL" | b"EVALSHA" | b"EVAL_RO" | b"EVALSHA_RO" | b"FCALL" | b"FCALL_RO" => return Err(NOT_ALLOWED),
+            b"SCRIPT|HELP" | b"FUNCTION|HELP" => {}
+            name if name.starts_with(b"FUNCTION|") => return Err(NOT_ALLOWED),
             name if name.starts_with(b"HOUSEKEEPING") || name.starts_with(b"SCRIPT|") => return Err(NOT_ALLOWED),
             _ if command.writes() && !self.may_write => return Err(READ_ONLY),
             b"XREAD" | b"XREADGROUP" => refuse_block(command, &words)?,
@@ -177,6 +178,7 @@ impl Caller {
             (b"WAIT", [replicas, timeout]) => integer(replicas).and(integer(timeout)).map(|_| encode(&0))?,
             (b"INFO", sections) => info(sections),
             (b"LASTSAVE", []) => encode(&(self.moment.time_ms / 1000)),
+            (b"CLUSTER", [verb, ..]) if verb.eq_ignore_ascii_case(b"RESET") => return Err(NOT_ALLOWED),
             // As in INFO, scripts see a single server.
             (b"CLUSTER", [_, ..]) | (b"ASKING" | b"READONLY" | b"READWRITE", []) => return Err(NO_CLUSTER.into()),
             _ => return Err(WRONG_COUNT),

@@ -1,15 +1,17 @@
-//! Lua scripts.
+//! Lua scripts and functions.
 //!
 //! Every call gets a new interpreter. Only a script's decoded bytecode stays in memory, which is
 //! immutable, so a script can't behave differently on two nodes.
 //!
 //! - `catalog` stores the scripts.
+//! - `libraries` has the commands of functions, and stores them.
 //! - `caller` runs the commands that a script calls.
 //! - `rules` keeps the script of a limited user to the commands that it may run.
 //! - `lua` is the interpreter with its libraries. No other module knows which interpreter it is.
 
 mod caller;
 mod catalog;
+pub(crate) mod libraries;
 mod lua;
 pub(crate) mod rules;
 mod shebang;
@@ -39,6 +41,8 @@ pub(crate) const COMMANDS: &[Command] = commands![
 ];
 
 const NO_SCRIPT: Error = Error::constant("NOSCRIPT No matching script. Please use EVAL.");
+const NOT_BUSY: Error = Error::constant("NOTBUSY No scripts in execution right now.");
+const WRITES_IN_READ: Error = Error::constant("ERR Can not execute a script with write flag using *_ro command.");
 
 /// The SHA-1 of a script's source, in lowercase hexadecimal digits.
 #[derive(Copy, Clone)]
@@ -67,7 +71,11 @@ struct Inputs {
 
 impl Inputs {
     fn new(key_count: &[u8], words: Vec<Value>) -> Result<Inputs> {
-        match integer(key_count)? {
+        Inputs::counted(integer(key_count)?, words)
+    }
+
+    fn counted(key_count: i64, words: Vec<Value>) -> Result<Inputs> {
+        match key_count {
             ..0 => Err("ERR Number of keys can't be negative".into()),
             count if count > words.len() as i64 => {
                 Err("ERR Number of keys can't be greater than number of args".into())
@@ -139,9 +147,13 @@ fn reply(store: &Store, ending: Ending) -> Result<Encoded> {
 
 fn query(store: &View, script: &Script, inputs: Inputs) -> Result<Encoded> {
     if script.access == Access::Writes {
-        return Err("ERR Can not execute a script with write flag using *_ro command.".into());
+        return Err(WRITES_IN_READ);
     }
-    match script.run(store, inputs, Caller::new(store, false)?)? {
+    reply_of_read(script.run(store, inputs, Caller::new(store, false)?)?)
+}
+
+fn reply_of_read(ending: Ending) -> Result<Encoded> {
+    match ending {
         Ending::Returned(reply) => Ok(Encoded(reply)),
         Ending::Failed { error, .. } => Err(error),
     }
@@ -180,7 +192,7 @@ fn script_flush(store: &mut Store, options: Vec<Value>) -> Result<()> {
 /// SCRIPT KILL -- always replies NOTBUSY, because a script that runs too long fails by itself.
 #[command(read, name = "SCRIPT|KILL")]
 fn script_kill(_store: &View) -> Result<()> {
-    Err("NOTBUSY No scripts in execution right now.".into())
+    Err(NOT_BUSY)
 }
 
 /// SCRIPT DEBUG NO -- does nothing. There is no debugger for scripts.
@@ -196,7 +208,11 @@ fn script_debug(_store: &View, mode: Value) -> Result<()> {
 /// SCRIPT HELP -- lists the subcommands of SCRIPT.
 #[command(read, name = "SCRIPT|HELP")]
 fn script_help(_store: &View) -> Result<Vec<SimpleString>> {
-    let subcommands = COMMANDS.iter().filter(|command| command.name.starts_with("SCRIPT|"));
-    let title = "SCRIPT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:";
-    Ok([title].into_iter().chain(subcommands.map(|command| command.summary)).map(SimpleString).collect())
+    Ok(help("SCRIPT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:", COMMANDS))
+}
+
+/// Describes the subcommands among some commands.
+fn help(title: &'static str, commands: &[Command]) -> Vec<SimpleString> {
+    let subcommands = commands.iter().filter(|command| command.name.contains('|'));
+    [title].into_iter().chain(subcommands.map(|command| command.summary)).map(SimpleString).collect()
 }

@@ -13,6 +13,7 @@ mod id;
 mod info;
 mod manage;
 mod read;
+mod restore;
 mod transfer;
 
 use std::ops::{Range, RangeInclusive};
@@ -24,6 +25,7 @@ use crate::keyspace::{Collection, Kind, Parts};
 use crate::output::Output;
 use crate::tree::{Deque, End};
 use id::Id;
+pub(crate) use restore::RestoredStream;
 pub(crate) use transfer::{export, import_consumers, import_entries, import_pending};
 
 pub(crate) const COMMANDS: &[Command] =
@@ -35,7 +37,7 @@ const NO_SUCH_KEY: Error = Error::constant("ERR no such key");
 const RUN_ENTRIES: u64 = 100;
 
 #[derive(Default)]
-struct Stream {
+pub(crate) struct Stream {
     /// The id after which the next entry must come.
     last_id: Id,
     /// The id of the first entry, or 0-0 if there is none.

@@ -84,14 +84,19 @@ codes! {
         "The program that read stdout closed it. Nothing else failed.";
     ImportIncomplete = "OB1012", "something was not imported",
         "The lines, keys or other things listed on stderr were left out: they are malformed or too long, the engine \
-         rejected them, or Outboard has nothing like them, as with modules, functions and the leases of etcd. \
-         Collections and further databases need the engine redis. A collection with a skipped line or element has only \
-         the elements before it. Everything else was imported. Fix what was skipped and import again. This is safe: \
+         rejected them, or Outboard has nothing like them, as with modules and the leases of etcd. \
+         Collections and further databases need the engine redis. A collection with a skipped line or element is left \
+         out whole. A server that gives no snapshot must not change during the import. Everything else was imported. \
+         Fix what was skipped and import again. This is safe: \
          the keys that were already imported get the same values again.";
     BuildFailed = "OB1013", "the engine could not be built",
         "The compiler has found an error, or a tool is missing; its messages are above this one. An engine in Rust \
          needs cargo and the target wasm32-unknown-unknown, one in JavaScript needs Node.js and npm, and one in Python \
          needs python3 with venv and pip. `outboard engine build` installs everything else.";
+    NotMoved = "OB1020", "the Redis was not moved",
+        "`import --follow` could not follow the server, or could not make both sides equal. The server is unchanged, \
+         and its writers are not paused, so keep using it. The cluster may have an incomplete copy, which --replace \
+         deletes at the next attempt.";
     Usage = "OB2001", "the command line is invalid",
         "`outboard COMMAND --help` shows the arguments and options of a command.";
     Input = "OB2002", "a value is invalid",

@@ -321,6 +321,10 @@ impl Backend for NodeBackend {
         self.0.key_stats()
     }
 
+    fn rdb_file(&self) -> Option<tokio::sync::mpsc::Receiver<outboard_wire::gateway::RdbPart>> {
+        Some(self.0.rdb_file())
+    }
+
     fn on_lookup(&self) {
         self.0.on_lookup();
     }

@@ -18,6 +18,7 @@ use crate::run::{EventLoop, LoopExit};
 use crate::settings::NodeSettings;
 use crate::signer::Signer;
 use crate::task_context::TaskContext;
+use crate::transfer::rdb;
 use crate::transport::PeerTransport;
 use crate::workers::backlog::ReplyBacklog;
 use crate::workers::query::short_read_threads;
@@ -131,6 +132,7 @@ impl NodeParts {
         tracing::info!(node = %folder.own.name, address = %net.local_addr(), cluster = %folder.cluster, "listening");
         context.metrics.set_time(Moment::Backup, last_backup::load(&folder.dir));
         begin_tasks(&context, folder, net_inputs.joins);
+        begin_task(&context, "RDB files", rdb::serve(context.clone(), inputs.gateway.rdb_requests()));
         let Member { name, address } = folder.own.clone();
         let last = addresses::last_listen(&folder.dir);
         let new = addresses::changed_address(&address, last, settings.listen, settings.advertise.as_deref());

@@ -5,6 +5,7 @@
 mod backup;
 pub(crate) mod component;
 mod export;
+pub(crate) mod rdb;
 pub(crate) mod snapshot;
 mod table_plan;
 mod tables;

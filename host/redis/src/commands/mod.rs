@@ -32,6 +32,7 @@ mod monitor;
 mod pause;
 mod permission;
 mod pubsub;
+mod rdb;
 pub(crate) mod respond;
 mod sentinel;
 pub(crate) mod sentinel_port;

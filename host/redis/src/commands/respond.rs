@@ -51,6 +51,8 @@ fn write_completion(call: &mut Call<'_>, kind: ReplyKind, completion: Completion
         }
         (ReplyKind::Login(user, hello), Completion::Login(outcome)) => login::write_login(call, user, outcome, hello),
         (ReplyKind::Text, Completion::Text(text)) => write_text(call, text),
+        (ReplyKind::RdbFile, Completion::Text(error)) if error.is_empty() => {}
+        (ReplyKind::RdbFile, Completion::Text(error)) => call.write_error(&String::from_utf8_lossy(&error)),
         (ReplyKind::Blocking { writes }, completion) => write_blocking(call, writes, completion),
         (ReplyKind::Muted(kind), completion) => {
             call.without_output(|call| write_completion(call, *kind, completion));

@@ -58,6 +58,8 @@ pub(crate) struct Session {
     pub(crate) last_word: Option<((Context, [bool; 3]), Bytes)>,
     /// Set by MONITOR.
     pub(crate) is_monitor: bool,
+    /// Set by REPLCONF RDB-ONLY.
+    pub(crate) wants_only_rdb: bool,
     /// Whether reads may be stale.
     pub(crate) read_only: bool,
     pub(crate) transaction: Option<Queue<&'static Spec>>,
@@ -122,6 +124,7 @@ impl Session {
             rules: None,
             last_word: None,
             is_monitor: false,
+            wants_only_rdb: false,
             read_only: false,
             transaction: None,
             watch: Watch::None,

@@ -56,6 +56,8 @@ pub(crate) struct ListenerState {
     pub(crate) command_monitors: Monitors,
     pub(crate) change_monitors: Monitors,
     pub(crate) channel_lists: Jobs<(Ticket, ChannelList)>,
+    /// The SYNC commands whose files have not begun.
+    pub(crate) rdb_files: Jobs<Ticket>,
     /// The INFO commands that wait for the numbers of keys.
     pub(crate) key_counts: Jobs<Ticket>,
     pub(crate) subscriptions: Subscriptions,
@@ -86,6 +88,7 @@ impl ListenerState {
             command_monitors: Monitors::default(),
             change_monitors: Monitors::default(),
             channel_lists: Jobs::new(),
+            rdb_files: Jobs::new(),
             key_counts: Jobs::new(),
             subscriptions: Subscriptions::new(shared.subscriptions.clone(), thread),
             tracking: Tracking::new(shared.tracking.clone(), thread),

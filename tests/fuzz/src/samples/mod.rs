@@ -2,6 +2,7 @@
 //! in each run; everything else stays the same.
 
 mod engine;
+mod rdb;
 
 use crate::snapshot;
 use bytes::Bytes;
@@ -56,6 +57,8 @@ pub fn samples(target: &str) -> Vec<Sample> {
         "pattern" => engine::pattern(),
         "lua" => engine::lua(),
         "hyperloglog" => engine::hyperloglog(),
+        "restore" => rdb::payloads(),
+        "rdb" => rdb::files(),
         other => panic!("there is no target {other}"),
     }
 }

@@ -18,6 +18,7 @@ pub(super) const NESTING_MAX: u32 = 1000;
 pub(super) enum Slot {
     Caller,
     Json,
+    Registry,
 }
 
 impl Lua {

@@ -1,6 +1,7 @@
 //! Scripts: their commands, what they call, and what they keep.
 
 mod allowed;
+mod functions;
 mod libraries;
 mod loaded;
 mod machine;

@@ -1,26 +1,46 @@
-//! The basic encodings of an RDB file: lengths, strings and their compression, and the checksum.
+//! The basic encodings of the format: lengths, strings and their compression, and the checksum.
 //! A string is read as a stream, so its length does not matter.
 
 use std::io::{self, Cursor, Read, Take};
 
-use crate::import::collector::{Word, read_word, skip};
-use crc_fast::{CrcAlgorithm, Digest};
+use super::{TooLong, WORD_BYTES_MAX, Word};
+use crate::{crc64, damaged};
 
 const BUFFER_BYTES: usize = 64 << 10;
 /// Maximum distance of a back reference of LZF, in bytes.
 const WINDOW_BYTES: usize = 8 << 10;
 
-pub(super) fn damaged(what: impl Into<String>) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, what.into())
+/// Reads a word of this length, or skips it if it is too long.
+pub fn read_word(source: &mut dyn Read, length: u64) -> io::Result<Word> {
+    if length > WORD_BYTES_MAX as u64 {
+        return skip(source, length).map(|()| Err(TooLong));
+    }
+    let mut bytes = vec![0; BUFFER_BYTES.min(length as usize)];
+    source.read_exact(&mut bytes)?;
+    // Memory grows only as the bytes arrive, because the length may be a lie.
+    while bytes.len() < length as usize {
+        let (start, end) = (bytes.len(), (32 * bytes.len()).min(length as usize));
+        bytes.reserve_exact(end - start);
+        bytes.resize(end, 0);
+        source.read_exact(&mut bytes[start..])?;
+    }
+    Ok(Ok(bytes))
+}
+
+pub(super) fn skip(source: &mut dyn Read, length: u64) -> io::Result<()> {
+    let skipped = io::copy(&mut source.take(length), &mut io::sink())?;
+    if skipped == length { Ok(()) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
 }
 
 /// Reads numbers of a fixed size.
-pub(super) trait Fixed: Read + Sized {
+pub trait Fixed: Read + Sized {
+    /// Reads this many bytes.
     fn array<const N: usize>(&mut self) -> io::Result<[u8; N]> {
         let mut bytes = [0; N];
         self.read_exact(&mut bytes).map(|()| bytes)
     }
 
+    /// Reads one byte.
     fn byte(&mut self) -> io::Result<u8> {
         self.array().map(u8::from_le_bytes)
     }
@@ -35,14 +55,15 @@ pub(super) trait Fixed: Read + Sized {
 
 impl<R: Read> Fixed for R {}
 
-/// An RDB file, and the checksum of what was read from it.
-pub(super) struct Input<'a> {
+/// A file or a payload that is being read.
+pub struct Input<'a> {
     source: &'a mut dyn Read,
     buffer: Vec<u8>,
     /// The part of the buffer that was not read yet.
     unread: std::ops::Range<usize>,
-    /// The checksum and the number of the bytes before the buffer.
-    digest: Digest,
+    /// The checksum of the bytes before the buffer, if they are those of a file.
+    checksum: Option<u64>,
+    /// The number of those bytes.
     before: u64,
     is_at_end: bool,
 }
@@ -50,7 +71,7 @@ pub(super) struct Input<'a> {
 impl Read for Input<'_> {
     fn read(&mut self, target: &mut [u8]) -> io::Result<usize> {
         if self.unread.is_empty() && !target.is_empty() {
-            self.digest.update(&self.buffer[..self.unread.end]);
+            self.checksum = self.checksum.map(|sum| crc64(sum, &self.buffer[..self.unread.end]));
             self.before += self.unread.end as u64;
             self.unread = 0..0;
             self.unread.end = self.source.read(&mut self.buffer)?;
@@ -71,13 +92,18 @@ enum Prefix {
 }
 
 impl<'a> Input<'a> {
-    pub(super) fn new(source: &'a mut dyn Read) -> Input<'a> {
-        let digest = Digest::new(CrcAlgorithm::Crc64Redis);
-        Input { source, buffer: vec![0; BUFFER_BYTES], unread: 0..0, digest, before: 0, is_at_end: false }
+    pub(super) fn of_file(source: &'a mut dyn Read) -> Input<'a> {
+        Input { source, buffer: vec![0; BUFFER_BYTES], unread: 0..0, checksum: Some(0), before: 0, is_at_end: false }
+    }
+
+    /// Reads what [`payload::open`](crate::payload::open) has returned.
+    pub fn of_payload(body: &'a mut &[u8]) -> Input<'a> {
+        let buffer = vec![0; body.len().clamp(1, BUFFER_BYTES)];
+        Input { source: body, buffer, unread: 0..0, checksum: None, before: 0, is_at_end: false }
     }
 
     /// The number of bytes that were read.
-    pub(super) fn offset(&self) -> u64 {
+    pub fn offset(&self) -> u64 {
         self.before + self.unread.start as u64
     }
 
@@ -88,9 +114,7 @@ impl<'a> Input<'a> {
 
     /// The checksum of all bytes that were read.
     pub(super) fn checksum(&self) -> u64 {
-        let mut digest = self.digest;
-        digest.update(&self.buffer[..self.unread.start]);
-        digest.finalize()
+        self.checksum.map_or(0, |sum| crc64(sum, &self.buffer[..self.unread.start]))
     }
 
     fn prefix(&mut self) -> io::Result<Prefix> {
@@ -116,7 +140,12 @@ impl<'a> Input<'a> {
 
     /// Begins a string. The caller reads all of it, and then calls [`Content::finish`].
     pub(super) fn string(&mut self) -> io::Result<Content<'_>> {
-        let (length, source): (u64, Box<dyn Read>) = match self.prefix()? {
+        let prefix = self.prefix()?;
+        self.content(prefix)
+    }
+
+    fn content(&mut self, prefix: Prefix) -> io::Result<Content<'_>> {
+        let (length, source): (u64, Box<dyn Read>) = match prefix {
             Prefix::Length(length) => (length, Box::new(self.take(length))),
             Prefix::Number(width) => {
                 let digits = self.signed(width)?.to_string();
@@ -130,8 +159,12 @@ impl<'a> Input<'a> {
         Ok(Content(source.take(length)))
     }
 
-    pub(super) fn word(&mut self) -> io::Result<Word> {
-        self.string()?.into_word()
+    /// Reads a whole string.
+    pub fn word(&mut self) -> io::Result<Word> {
+        match self.prefix()? {
+            Prefix::Length(length) => read_word(self, length),
+            prefix @ (Prefix::Number(_) | Prefix::Compressed) => self.content(prefix)?.into_word(),
+        }
     }
 
     pub(super) fn skip_string(&mut self) -> io::Result<()> {

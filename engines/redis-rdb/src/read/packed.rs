@@ -2,8 +2,9 @@
 
 use std::io;
 
-use super::input::{Content, Fixed, Input, damaged};
-use crate::import::collector::{Word, read_word, skip, word};
+use super::Word;
+use super::input::{Content, Fixed, Input, read_word, skip};
+use crate::{damaged, parse};
 
 /// The byte after the last item.
 const END: u8 = 0xff;
@@ -154,8 +155,11 @@ impl<'a> Packed<'a> {
 }
 
 pub(super) fn to_number(item: Word) -> io::Result<i64> {
-    let number = item.ok().and_then(|digits| std::str::from_utf8(&digits).ok()?.parse().ok());
-    number.ok_or_else(invalid_item)
+    item.ok().and_then(|digits| parse(&digits)).ok_or_else(invalid_item)
+}
+
+fn word(number: impl Into<i64>) -> Vec<u8> {
+    number.into().to_string().into_bytes()
 }
 
 fn invalid_item() -> io::Error {

@@ -1,0 +1,213 @@
+//! The stored libraries, which all databases share. Only the layout `redis/2` has them.
+//!
+//! | table     | key                                  | value                                    |
+//! |-----------|--------------------------------------|------------------------------------------|
+//! | libraries | name                                 | the number of its functions              |
+//! | functions | name in lower case                   | a [`Function`]                           |
+//! | contents  | library, a zero byte, item, position | up to 1 MiB of the item                  |
+//!
+//! These are the tables 67, 68 and 69. An item has 4 bytes, big-endian: 0 for the source, 1 for the
+//! listing, and from 2 on the programs (`lua/library.rs`). A position has one byte. The listing has
+//! the name, the flags, and 0 or 1 and the description of each function.
+//!
+//! A function has the version of its bytecode, its flags, its [`Entry`], the digest of its program,
+//! its name, and that of its library. So a call reads one record if the program is still loaded. If
+//! the bytecode has another version, each call runs the source again.
+
+use outboard_sdk::{ReadAccess, Result, Store, View};
+
+use crate::codec::{Reader, put_bytes, put_number};
+use crate::keyspace::{self, FIRST_SHARED_TABLE};
+use crate::patterns;
+use crate::scripts::Inputs;
+use crate::scripts::caller::Caller;
+use crate::scripts::lua::{self, Built, Bytecode, Digest, Ending, Entry, Registered};
+use crate::scripts::shebang::{self, Flags, NAME_BYTES_MAX};
+
+pub(crate) const LIBRARIES: u32 = FIRST_SHARED_TABLE + 3;
+const FUNCTIONS: u32 = FIRST_SHARED_TABLE + 4;
+const CONTENTS: u32 = FIRST_SHARED_TABLE + 5;
+
+// The items of a library.
+const SOURCE: u32 = 0;
+const LISTING: u32 = 1;
+const FIRST_PROGRAM: u32 = 2;
+
+/// An item is stored in records of this many bytes.
+const RECORD_BYTES: usize = 1 << 20;
+/// Maximum length of the source of a library, and of its listing, in bytes.
+const ITEM_BYTES_MAX: usize = 16 << 20;
+
+/// A library that is ready to be stored.
+pub(super) struct Library {
+    source: Vec<u8>,
+    listing: Vec<u8>,
+    built: Built,
+}
+
+impl Library {
+    /// Runs the code of a library.
+    pub(super) fn build(source: Vec<u8>) -> Result<Library> {
+        check_length("the library has", &source)?;
+        let built = lua::build(shebang::split_library(&source)?.1)?;
+        let mut listing = Vec::new();
+        for (function, _) in &built.functions {
+            put_bytes(&mut listing, &function.name);
+            listing.extend([function.flags.0, function.description.is_some().into()]);
+            function.description.iter().for_each(|description| put_bytes(&mut listing, description));
+        }
+        check_length("the names and descriptions of the functions have", &listing)?;
+        Ok(Library { source, listing, built })
+    }
+
+    pub(super) fn function_names(&self) -> impl Iterator<Item = &[u8]> {
+        self.built.functions.iter().map(|(function, _)| &function.name[..])
+    }
+
+    /// Stores the library. Neither its name nor one of its functions may be in use.
+    pub(super) fn put(&self, store: &mut Store, name: &[u8]) {
+        keyspace::report_second_layout(store);
+        let Built { functions, programs } = &self.built;
+        let mut count = Vec::new();
+        put_number(&mut count, functions.len() as u64);
+        store.put(LIBRARIES, name, &count);
+        for (item, bytes) in (SOURCE..).zip([&self.source, &self.listing].into_iter().chain(programs)) {
+            for (position, chunk) in bytes.chunks(RECORD_BYTES).enumerate() {
+                store.put(CONTENTS, &content_key(name, item, position), chunk);
+            }
+        }
+        let digests: Vec<Option<Digest>> = programs.iter().map(|program| lua::digest(program)).collect();
+        for (function, entry) in functions {
+            let mut record = vec![lua::BYTECODE_VERSION, function.flags.0];
+            put_number(&mut record, entry.program.into());
+            put_number(&mut record, entry.object.into());
+            put_bytes(&mut record, digests[entry.program as usize].as_ref().map_or(&[], |digest| digest));
+            put_bytes(&mut record, &function.name);
+            put_bytes(&mut record, name);
+            store.put(FUNCTIONS, &function.name.to_ascii_lowercase(), &record);
+        }
+    }
+}
+
+fn check_length(subject: &str, item: &[u8]) -> Result<()> {
+    if item.len() <= ITEM_BYTES_MAX {
+        return Ok(());
+    }
+    Err(format!("ERR {subject} {} bytes, and the limit is {ITEM_BYTES_MAX}; divide the library", item.len()).into())
+}
+
+/// A stored function.
+pub(super) struct Function {
+    version: u8,
+    pub(super) flags: Flags,
+    entry: Entry,
+    digest: Option<Digest>,
+    name: Vec<u8>,
+    pub(super) library: Vec<u8>,
+}
+
+impl Function {
+    /// Finds a function by its name in any case.
+    pub(super) fn find(store: &View, name: &[u8]) -> Option<Function> {
+        if name.len() > NAME_BYTES_MAX {
+            return None;
+        }
+        let record = store.get(FUNCTIONS, &name.to_ascii_lowercase())?;
+        let reader = &mut Reader(&record);
+        let [version, flags] = reader.array();
+        Some(Function {
+            version,
+            flags: Flags(flags),
+            entry: Entry { program: reader.number() as u32, object: reader.number() as u32 },
+            digest: reader.bytes().try_into().ok(),
+            name: reader.bytes().to_vec(),
+            library: reader.bytes().to_vec(),
+        })
+    }
+
+    pub(super) fn call(&self, store: &View, inputs: Inputs, caller: Caller) -> Result<Ending> {
+        if self.version == lua::BYTECODE_VERSION {
+            let read = || read_item(store, &self.library, FIRST_PROGRAM + self.entry.program);
+            return lua::call(&self.name, Bytecode::Stored(self.digest, &read), self.entry.object, inputs, caller);
+        }
+        let Built { functions, programs } = Library::build(source(store, &self.library))?.built;
+        let found = functions.iter().find(|(function, _)| function.name == self.name);
+        let (_, entry) = found.ok_or("ERR the library no longer registers this function; load it again")?;
+        lua::call(&self.name, Bytecode::Given(&programs[entry.program as usize]), entry.object, inputs, caller)
+    }
+}
+
+fn content_key(library: &[u8], item: u32, position: usize) -> Vec<u8> {
+    let position = u8::try_from(position).expect("an item has at most 16 MiB");
+    [library, &[0], &item.to_be_bytes(), &[position]].concat()
+}
+
+fn read_item(store: &View, library: &[u8], item: u32) -> Vec<u8> {
+    let record = |position| store.get(CONTENTS, &content_key(library, item, position));
+    let mut bytes = record(0).expect("a library has all its items");
+    while bytes.len().is_multiple_of(RECORD_BYTES)
+        && let Some(more) = record(bytes.len() / RECORD_BYTES)
+    {
+        bytes.extend_from_slice(&more);
+    }
+    bytes
+}
+
+pub(super) fn exists(store: &View, name: &[u8]) -> bool {
+    name.len() <= NAME_BYTES_MAX && store.get(LIBRARIES, name).is_some()
+}
+
+/// The names of the libraries from one on, in order.
+pub(crate) fn names<'a>(store: &View<'a>, first: &[u8]) -> impl Iterator<Item = Vec<u8>> + use<'a> {
+    store.pages(LIBRARIES, first, None).map(|(name, _)| name)
+}
+
+/// The names of the libraries that the user can see, in order.
+pub(super) fn visible<'a>(store: &View<'a>) -> impl Iterator<Item = Vec<u8>> + use<'a> {
+    names(store, b"").filter(|name| patterns::has_name(name))
+}
+
+/// The numbers of libraries and of functions.
+pub(super) fn counts(store: &View) -> (u64, u64) {
+    let counts = store.pages(LIBRARIES, b"", None).map(|(_, count)| Reader(&count).number());
+    counts.fold((0, 0), |(libraries, functions), count| (libraries + 1, functions + count))
+}
+
+/// The source of a library that exists.
+pub(crate) fn source(store: &View, name: &[u8]) -> Vec<u8> {
+    read_item(store, name, SOURCE)
+}
+
+/// The functions of a library that exists.
+pub(super) fn listing(store: &View, name: &[u8]) -> Vec<Registered> {
+    let listing = read_item(store, name, LISTING);
+    let (mut reader, mut functions) = (Reader(&listing), Vec::new());
+    while !reader.is_empty() {
+        let (name, [flags, has_description]) = (reader.bytes().to_vec(), reader.array());
+        let description = (has_description == 1).then(|| reader.bytes().to_vec());
+        functions.push(Registered { name, description, flags: Flags(flags) });
+    }
+    functions
+}
+
+/// Removes a library, if it exists.
+pub(super) fn remove(store: &mut Store, name: &[u8]) {
+    if !store.delete(LIBRARIES, name) {
+        return;
+    }
+    for function in listing(&store.view(), name) {
+        store.remove(FUNCTIONS, &function.name.to_ascii_lowercase());
+    }
+    let keys: Vec<Vec<u8>> = store.view().prefixed(CONTENTS, &[name, &[0]].concat()).map(|(key, _)| key).collect();
+    keys.iter().for_each(|key| store.remove(CONTENTS, key));
+}
+
+/// Removes the libraries that the user can see. Without any, it writes nothing.
+pub(super) fn remove_visible(store: &mut Store) {
+    if patterns::are_set() {
+        let names: Vec<Vec<u8>> = visible(&store.view()).collect();
+        names.iter().for_each(|name| remove(store, name));
+    } else if names(&store.view(), b"").next().is_some() {
+        [LIBRARIES, FUNCTIONS, CONTENTS].into_iter().for_each(|table| store.clear(table));
+    }
+}

@@ -1,0 +1,112 @@
+//! Turns the code of a library into programs, from which its functions are called.
+//!
+//! The code runs once, when the library is loaded. A *program* is the bytecode of functions, after
+//! its length, and the image of all that they could reach when the code had ended. Every call
+//! begins with a copy of that, so none sees what another has changed.
+
+use std::rc::Rc;
+
+use outboard_sdk::{Error, Map, Result};
+use rilua::vm::proto::Proto;
+
+use super::api::{Lua, LuaError, Slot, Val};
+use super::bytecode::{self, Constants};
+use super::machine::{Captured, Closure, Prototype, Strings};
+use super::registration::{self, Registered, Registry};
+use super::{LIBRARY_CHUNK_NAME, loaded, replies, source, string};
+use crate::codec::put_bytes;
+
+/// Maximum size of all programs of a library, in bytes.
+const PROGRAMS_BYTES_MAX: usize = 16 << 20;
+
+/// A library whose code has run.
+pub(in crate::scripts) struct Built {
+    /// In the order of their registration.
+    pub(in crate::scripts) functions: Vec<(Registered, Entry)>,
+    pub(in crate::scripts) programs: Vec<Vec<u8>>,
+}
+
+/// Where a function is.
+#[derive(Copy, Clone)]
+pub(in crate::scripts) struct Entry {
+    /// The number of its program in the library.
+    pub(in crate::scripts) program: u32,
+    /// Its number in the program's image.
+    pub(in crate::scripts) object: u32,
+}
+
+/// Compiles and runs the code of a library.
+pub(in crate::scripts) fn build(code: &[u8]) -> Result<Built> {
+    let compiled = source::parse(code, LIBRARY_CHUNK_NAME)
+        .map_err(|error| replies::error(format!("ERR Error compiling function: {error}").as_bytes(), ""))?;
+    let mut strings = Strings::new();
+    let main = bytecode::decode(&mut strings, &bytecode::encode(&[&compiled]), LIBRARY_CHUNK_NAME, Constants::Fixed);
+    strings.fix();
+    let mut lua = Lua::new(strings, registration::GLOBALS, string::LIBRARY);
+    let registry = Registry::new(&mut lua);
+    lua.keep(Slot::Registry, registry);
+    let function = lua.heap.add_closure(Closure::Script(Rc::clone(&main), Box::default()));
+    lua.call(function, &[]).map_err(|error| describe(&mut lua, error))?;
+    let (functions, callbacks) = Registry::take(&mut lua);
+    if functions.is_empty() {
+        return Err("ERR No functions registered".into());
+    }
+    let builtins = registration::builtins(&mut lua);
+    let mut linker = Linker { lua: &lua, builtins: &builtins, compiled: Map::new() };
+    linker.pair(&main, &compiled);
+    let (programs, entries) = linker.programs(&callbacks)?;
+    Ok(Built { functions: functions.into_iter().zip(entries).collect(), programs })
+}
+
+fn describe(lua: &mut Lua, error: LuaError) -> Error {
+    let raised = lua.error_value(error);
+    let (code, text) = if let Val::Table(table) = raised { ("", lua.field(table, "err")) } else { ("ERR ", raised) };
+    let start = format!("ERR Error registering functions: {code}");
+    replies::error(&[start.as_bytes(), lua.bytes(text).unwrap_or_default()].concat(), "")
+}
+
+struct Linker<'a> {
+    lua: &'a Lua,
+    builtins: &'a [(Val, &'static str)],
+    /// What the compiler has made for each prototype. The order of the addresses is never used.
+    compiled: Map<*const Prototype, &'a Proto>,
+}
+
+impl<'a> Linker<'a> {
+    fn pair(&mut self, prototype: &Rc<Prototype>, compiled: &'a Proto) {
+        self.compiled.insert(Rc::as_ptr(prototype), compiled);
+        prototype.inner.iter().zip(&compiled.protos).for_each(|(inner, compiled)| self.pair(inner, compiled));
+    }
+
+    /// All functions share one program. If that is too large to stay loaded, each gets its own,
+    /// unless they share so much that this would not even halve what a call has to decode.
+    fn programs(&self, callbacks: &[Val]) -> Result<(Vec<Vec<u8>>, Vec<Entry>)> {
+        let (whole, objects) = self.program(callbacks);
+        if whole.len() > PROGRAMS_BYTES_MAX {
+            let problem = format!("the functions and their variables have more than {PROGRAMS_BYTES_MAX} bytes");
+            return Err(format!("ERR {problem}; keep the data in keys").into());
+        }
+        if !loaded::can_stay(&whole) {
+            let mut room = PROGRAMS_BYTES_MAX.min(callbacks.len().saturating_mul(whole.len() / 2));
+            let own = callbacks.iter().zip(0..).map(|(callback, program)| {
+                let (bytes, objects) = self.program(&[*callback]);
+                room = room.checked_sub(bytes.len())?;
+                Some((bytes, Entry { program, object: objects[0] }))
+            });
+            if let Some(own) = own.collect() {
+                return Ok(own);
+            }
+        }
+        Ok((vec![whole], objects.into_iter().map(|object| Entry { program: 0, object }).collect()))
+    }
+
+    /// Returns the program of some functions, and their numbers in its image.
+    fn program(&self, callbacks: &[Val]) -> (Vec<u8>, Vec<u32>) {
+        let Captured { bytes, roots, prototypes } = self.lua.capture_image(callbacks, self.builtins);
+        let compiled: Vec<&Proto> = prototypes.iter().map(|prototype| self.compiled[prototype]).collect();
+        let mut program = Vec::new();
+        put_bytes(&mut program, &bytecode::encode(&compiled));
+        program.extend_from_slice(&bytes);
+        (program, roots)
+    }
+}

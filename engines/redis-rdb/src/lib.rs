@@ -1,0 +1,104 @@
+//! The RDB format of Redis and Valkey: snapshot files, and the payloads of DUMP and RESTORE.
+//!
+//! The engine `redis` and the host share this crate, so it has no dependencies and opens no files.
+//! Values pass through it in parts, and what must wait for a later part goes to a [`Spool`].
+//!
+//! | module | job |
+//! | --- | --- |
+//! | [`read`] | reads files and values, in every encoding up to Redis 8.8 and Valkey 9 |
+//! | [`write`](mod@write) | writes files and values from the pieces of an export |
+//! | [`payload`] | the version and the checksum after a dumped value |
+//! | [`code`] | the bytes that begin the items of a file |
+//!
+//! Invariant: no input causes a panic. Damage is an error of the kind `InvalidData` or
+//! `UnexpectedEof`, and a type that only another program can read is `Unsupported`.
+
+mod checksum;
+pub mod code;
+pub mod payload;
+pub mod read;
+pub mod write;
+
+use std::io::{self, Read, Seek, Write};
+
+pub use checksum::crc64;
+
+/// Temporary storage, in memory or on disk.
+pub trait Spool: Read + Write + Seek {}
+
+impl<T: Read + Write + Seek> Spool for T {}
+
+/// Creates an empty [`Spool`].
+pub type NewSpool<'a> = &'a dyn Fn() -> Box<dyn Spool>;
+
+/// A spool for values that are in memory anyway.
+pub fn spool_in_memory() -> Box<dyn Spool> {
+    Box::new(io::Cursor::new(Vec::new()))
+}
+
+/// The program whose format it is. Since their fork, the two give some codes different meanings.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub enum Dialect {
+    /// Redis, and Valkey before version 9.
+    Redis,
+    /// Valkey since version 9.
+    Valkey,
+}
+
+/// A version of the format.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub struct Version {
+    /// Who has defined it.
+    pub dialect: Dialect,
+    /// Its number in the header of a file and in the footer of a payload.
+    pub number: u16,
+}
+
+impl Version {
+    /// What Redis 7.2 and all later servers read. It has no expiries of hash fields.
+    pub const REDIS_7_2: Version = Version { dialect: Dialect::Redis, number: 11 };
+    /// The first version of Redis with expiries of hash fields.
+    pub const REDIS_7_4: Version = Version { dialect: Dialect::Redis, number: 12 };
+    /// The latest version of Redis that this crate knows.
+    pub const REDIS_8_8: Version = Version { dialect: Dialect::Redis, number: 14 };
+    /// The first version of Valkey's own. It has expiries of hash fields.
+    pub const VALKEY_9: Version = Version { dialect: Dialect::Valkey, number: 80 };
+
+    /// Whether this crate knows every code of the version.
+    fn is_known(self) -> bool {
+        let latest = if self.dialect == Dialect::Redis { Version::REDIS_8_8 } else { Version::VALKEY_9 };
+        self.number <= latest.number
+    }
+}
+
+/// The id of an entry of a stream: milliseconds in the upper half, and a sequence number in the
+/// lower one.
+#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Default, Debug)]
+pub struct StreamId(pub u128);
+
+impl StreamId {
+    fn new(ms: u64, sequence: u64) -> StreamId {
+        StreamId(u128::from(ms) << 64 | u128::from(sequence))
+    }
+
+    /// The milliseconds and the sequence number.
+    pub fn halves(self) -> [u64; 2] {
+        [(self.0 >> 64) as u64, self.0 as u64]
+    }
+}
+
+impl std::fmt::Display for StreamId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let [ms, sequence] = self.halves();
+        write!(f, "{ms}-{sequence}")
+    }
+}
+
+fn damaged(what: impl Into<String>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, what.into())
+}
+
+/// Parses a number that is written as text.
+fn parse<T: std::str::FromStr>(text: &[u8]) -> Option<T> {
+    std::str::from_utf8(text).ok()?.parse().ok()
+}

@@ -1,0 +1,69 @@
+//! Writes files and values from the pieces in which the engine `redis` lists them
+//! (`engines/redis-commands/src/transfer/mod.rs`).
+//!
+//! Values have the plain encodings that every server reads, and are not compressed. A server picks
+//! its own encoding when it loads them.
+
+mod file;
+mod listpack;
+mod stream;
+mod value;
+
+use std::io::{self, Write};
+
+use crate::{StreamId, damaged, parse};
+pub use file::File;
+pub use value::{EXPIRING_HASH, Value};
+
+/// A value, or a part of it.
+#[derive(Copy, Clone, Debug)]
+pub struct Piece<'a> {
+    /// What the words mean, such as `list` or `stream_group`.
+    pub kind: &'a [u8],
+    /// The number of the elements of the whole value.
+    pub length: u64,
+    /// The words of the header, and then those of each element.
+    pub words: &'a [&'a [u8]],
+    /// Whether the value has further pieces.
+    pub more: bool,
+}
+
+/// Writes a length, a count or another number in that encoding.
+fn length(out: &mut dyn Write, length: u64) -> io::Result<()> {
+    match length {
+        ..0x40 => out.write_all(&[length as u8]),
+        0x40..0x4000 => out.write_all(&(length as u16 | 0x4000).to_be_bytes()),
+        0x4000..=0xffff_ffff => out.write_all(&(length | 0x80 << 32).to_be_bytes()[3..]),
+        _ => out.write_all(&[0x81]).and_then(|()| out.write_all(&length.to_be_bytes())),
+    }
+}
+
+/// Writes a string.
+pub fn string(out: &mut dyn Write, bytes: &[u8]) -> io::Result<()> {
+    length(out, bytes.len() as u64)?;
+    out.write_all(bytes)
+}
+
+fn unknown_form() -> io::Error {
+    damaged("the engine lists a value in a form that this program does not know")
+}
+
+/// Splits words into elements of `N` words.
+fn elements<'a, const N: usize>(words: &'a [&'a [u8]]) -> io::Result<&'a [[&'a [u8]; N]]> {
+    let (elements, rest) = words.as_chunks();
+    if rest.is_empty() { Ok(elements) } else { Err(unknown_form()) }
+}
+
+fn number(word: &[u8]) -> io::Result<u64> {
+    parse(word).ok_or_else(unknown_form)
+}
+
+/// An empty word becomes -1.
+fn optional_number(word: &[u8]) -> io::Result<u64> {
+    if word.is_empty() { Ok(u64::MAX) } else { number(word) }
+}
+
+fn id(word: &[u8]) -> io::Result<StreamId> {
+    let dash = word.iter().position(|byte| *byte == b'-').ok_or_else(unknown_form)?;
+    Ok(StreamId::new(number(&word[..dash])?, number(&word[dash + 1..])?))
+}

@@ -1,0 +1,162 @@
+//! Applies the source's changes to the cluster, in their order.
+//!
+//! A batch of changes is one transaction, and only one is under way. It has a request id, so it
+//! takes effect once, also if the leader changes. A change that the cluster refuses is named, and
+//! its keys become stale.
+
+use std::collections::HashSet;
+
+use super::changes::{Change, Changes, Fault};
+use super::effect::{NoDatabase, Reach, Write};
+use super::source::on_thread;
+use super::state::Following;
+use crate::import::error::{ImportError, Obstacle};
+use crate::import::tally::NAMED_MAX;
+use outboard_client::{ClientError, Reply};
+
+/// What has to follow a change.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+enum Next {
+    Change,
+    Snapshot,
+}
+
+pub(super) struct Applier<'a> {
+    state: &'a Following<'a>,
+    /// The commands of the engine, without subcommands.
+    commands: HashSet<String>,
+    /// The commands that were named as refused.
+    named: HashSet<String>,
+}
+
+impl Applier<'_> {
+    /// Returns when a change cannot be followed without a new snapshot.
+    pub(super) async fn run(state: &Following<'_>, mut changes: Changes) -> Result<(), ImportError> {
+        let commands = state.client.engine_commands().await.unwrap_or_default();
+        let commands =
+            commands.iter().filter_map(|command| command.name.split('|').next()).map(str::to_owned).collect();
+        let mut applier = Applier { state, commands, named: HashSet::new() };
+        loop {
+            let batch;
+            (batch, changes) = on_thread(move || (changes.batch(), changes)).await;
+            let batch = batch.map_err(|fault| match fault {
+                Fault::Read(error) => state.source.access.failure(&error),
+                Fault::Database(NoDatabase(number)) => state.source.access.obstacle(Obstacle::Database(number)),
+            })?;
+            state.writes.set(state.writes.get() + batch.changes.iter().map(Vec::len).sum::<usize>() as u64);
+            if applier.apply(batch.changes).await? == Next::Snapshot {
+                return Ok(());
+            }
+            state.backlog.set_applied(batch.offset);
+        }
+    }
+
+    async fn apply(&mut self, changes: Vec<Change>) -> Result<Next, ImportError> {
+        let mut sendable = Vec::with_capacity(changes.len());
+        for change in changes {
+            match change.iter().find_map(|write| Some((write, self.hindrance(write)?))) {
+                Some((write, why)) if self.give_up(&change, &write.name, why) == Next::Snapshot => {
+                    return Ok(Next::Snapshot);
+                }
+                Some(_) => {}
+                None => sendable.push(change),
+            }
+        }
+        // A refusal has changed nothing, so halves are tried until it is down to one change.
+        let mut waiting = vec![sendable];
+        while let Some(mut changes) = waiting.pop() {
+            self.drop_writes_of_stale_keys(&mut changes);
+            let why = match self.send(&changes).await {
+                Ok(()) => continue,
+                Err(ClientError::Rejected(_) | ClientError::Failed(_) | ClientError::Invalid(_))
+                    if changes.len() > 1 =>
+                {
+                    let later = changes.split_off(changes.len() / 2);
+                    waiting.extend([later, changes]);
+                    continue;
+                }
+                Err(
+                    ClientError::Rejected(why)
+                    | ClientError::Failed(why)
+                    | ClientError::Invalid(why)
+                    | ClientError::Unknown(why),
+                ) => why,
+                Err(error) => return Err(error.into()),
+            };
+            for change in &changes {
+                let name = if let [write] = &change[..] { &write.name } else { "a transaction" };
+                if self.give_up(change, name, &why) == Next::Snapshot {
+                    return Ok(Next::Snapshot);
+                }
+            }
+        }
+        Ok(Next::Change)
+    }
+
+    /// Why a write is not even tried.
+    fn hindrance(&self, write: &Write) -> Option<&'static str> {
+        if write.words.is_none() {
+            Some("it is too large, or it involves a database that is not followed")
+        } else {
+            (!self.commands.is_empty() && !self.commands.contains(&write.name)).then_some("the engine lacks it")
+        }
+    }
+
+    fn drop_writes_of_stale_keys(&self, changes: &mut Vec<Change>) {
+        let mut marks = self.state.marks.borrow_mut();
+        changes.retain_mut(|change| {
+            change
+                .retain(|write| !(write.keys().iter().any(|place| marks.stale.contains(place)) && marks.spoil(write)));
+            !change.is_empty()
+        });
+    }
+
+    async fn send(&self, changes: &[Change]) -> Result<(), ClientError> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let mut transaction = self.state.client.transaction().timeout(self.state.target.timeout);
+        for write in changes.iter().flatten() {
+            transaction = transaction.select(write.database).command_bytes(write.words.clone().unwrap_or_default());
+        }
+        let replies = transaction.await?;
+        let mut marks = self.state.marks.borrow_mut();
+        for (write, reply) in changes.iter().flatten().zip(replies) {
+            if has_found_nothing(write, reply) {
+                marks.spoil(write);
+            } else {
+                marks.touch(write);
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops a change, and arranges for its effect to be copied. `name` is its command.
+    fn give_up(&mut self, change: &Change, name: &str, why: &str) -> Next {
+        let Following { marks, progress, left_out, .. } = self.state;
+        if change.iter().any(|write| write.reach == Reach::Everything) {
+            progress.on_note(&format!("the copy begins again, because {name} cannot be applied: {why}"));
+            return Next::Snapshot;
+        }
+        for write in change {
+            marks.borrow_mut().spoil(write);
+        }
+        if change.iter().any(|write| write.reach == Reach::Libraries) {
+            left_out.set(left_out.get() + 1);
+            progress.on_missing(&format!("left out: a change of the function libraries: {why}"));
+        } else if self.named.len() < NAMED_MAX as usize && self.named.insert(name.to_owned()) {
+            progress.on_note(&format!("the keys of {name} are copied again, because it cannot be applied: {why}"));
+        }
+        Next::Change
+    }
+}
+
+/// Whether a command has kept a key or a field alive at the source, but has come too late for the
+/// cluster. A source sends these commands only if they have found what they name.
+fn has_found_nothing(write: &Write, reply: Reply) -> bool {
+    match write.name.as_str() {
+        "PEXPIREAT" | "PEXPIRE" | "EXPIRE" | "EXPIREAT" | "PERSIST" => reply.as_integer() == Some(0),
+        "HPEXPIREAT" | "HPERSIST" => reply.into_array().iter().flatten().any(|code| code.as_integer() == Some(-2)),
+        _ => false,
+    }
+}

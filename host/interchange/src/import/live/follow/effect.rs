@@ -1,0 +1,232 @@
+//! Says what a command from the source's stream changes, and what the cluster does for it.
+//!
+//! A source sends effects: a script arrives as its writes, SPOP as SREM, BLPOP as LPOP, and an
+//! expiry as a time or as DEL. So a command gives the same result when it runs later.
+
+use crate::import::pipeline::Place;
+use bytes::Bytes;
+
+/// The number of databases of the engine `redis`.
+pub(super) const DATABASES: u8 = 16;
+
+/// Which databases of the source go where.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(super) enum Databases {
+    /// Each keeps its number.
+    All,
+    One {
+        source: u64,
+        target: u8,
+    },
+}
+
+/// The source uses a database with this number, which the cluster lacks.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(super) struct NoDatabase(pub(super) u64);
+
+impl Databases {
+    /// Returns `None` for a database that is not followed.
+    pub(super) fn target(self, number: u64) -> Result<Option<u8>, NoDatabase> {
+        match self {
+            Databases::All if number < DATABASES.into() => Ok(Some(number as u8)),
+            Databases::All => Err(NoDatabase(number)),
+            Databases::One { source, target } => Ok((number == source).then_some(target)),
+        }
+    }
+
+    /// The number at the source of a database that is followed.
+    pub(super) fn source(self, target: u8) -> u64 {
+        if let Databases::One { source, .. } = self { source } else { target.into() }
+    }
+
+    /// The databases of the cluster that become equal to the source.
+    pub(super) fn targets(self) -> impl Iterator<Item = u8> {
+        if let Databases::One { target, .. } = self { target..=target } else { 0..=DATABASES - 1 }
+    }
+}
+
+/// What a command changes.
+#[derive(Clone, Eq, PartialEq, Debug)]
+pub(super) enum Reach {
+    Keys(Vec<Place>),
+    /// Whole databases, or keys that are not known.
+    Everything,
+    Libraries,
+}
+
+/// A command for the cluster.
+#[derive(Clone, Eq, PartialEq, Debug)]
+pub(super) struct Write {
+    /// The name, in uppercase.
+    pub(super) name: String,
+    pub(super) database: u8,
+    /// `None` if the command cannot be passed on, so that its reach has to be copied.
+    pub(super) words: Option<Vec<Bytes>>,
+    pub(super) reach: Reach,
+}
+
+impl Write {
+    /// Translates a command in the source's database `number`. Returns `None` if it changes nothing
+    /// that is followed. Unless `is_whole`, the words are only the first ones.
+    pub(super) fn of(
+        mut words: Vec<Bytes>,
+        is_whole: bool,
+        number: u64,
+        databases: Databases,
+    ) -> Result<Option<Write>, NoDatabase> {
+        let name = crate::encoding::show(&words.first().map(|name| name.to_ascii_uppercase()).unwrap_or_default());
+        if name == "XADD" || name == "XTRIM" {
+            drop_idle_options(&mut words);
+        }
+        let parse = |word: Option<&Bytes>| str::from_utf8(word?).ok()?.parse::<u64>().ok();
+        let after = |option: &str, from: usize| {
+            let pairs = words.get(from..).unwrap_or_default().windows(2);
+            pairs
+                .filter(|pair| pair[0].eq_ignore_ascii_case(option.as_bytes()))
+                .map(|pair| &pair[1])
+                .collect::<Vec<_>>()
+        };
+        let (mut can_pass, mut target) = (is_whole, Some(0));
+        let reach = match (name.as_str(), databases) {
+            // Messages are no data, and a client loads its scripts again.
+            ("PING" | "REPLCONF" | "PUBLISH" | "SPUBLISH" | "SCRIPT", _) => return Ok(None),
+            ("FUNCTION", _) => {
+                // The cluster may have a library of this name from before the copy.
+                let is = |at: usize, word: &[u8]| words.get(at).is_some_and(|given| given.eq_ignore_ascii_case(word));
+                if is(1, b"LOAD") && !is(2, b"REPLACE") {
+                    words.insert(2, "REPLACE".into());
+                }
+                Reach::Libraries
+            }
+            ("FLUSHALL" | "SWAPDB", Databases::All) => Reach::Everything,
+            ("FLUSHALL", Databases::One { target: database, .. }) => {
+                (words, target) = (vec!["FLUSHDB".into()], Some(database));
+                Reach::Everything
+            }
+            ("SWAPDB", Databases::One { source, .. }) => {
+                can_pass = false;
+                target = [1, 2].into_iter().any(|at| parse(words.get(at)) == Some(source)).then_some(0);
+                Reach::Everything
+            }
+            ("MOVE" | "COPY", _) => {
+                let (key, other) = if name == "MOVE" { (1, words.get(2)) } else { (2, after("DB", 3).pop()) };
+                let places = [(number, words.get(1)), (parse(other).unwrap_or(number), words.get(key))];
+                let mut keys = Vec::new();
+                for (number, key) in places {
+                    keys.extend(databases.target(number)?.zip(key.cloned()));
+                }
+                can_pass &= databases == Databases::All || other.is_none();
+                target = keys.first().map(|(database, _)| *database);
+                Reach::Keys(keys)
+            }
+            (name, _) => {
+                let Some(database) = databases.target(number)? else { return Ok(None) };
+                target = Some(database);
+                let rest = |from: usize| words.iter().skip(from);
+                let keys = match name {
+                    "FLUSHDB" | "EVAL" | "EVALSHA" => None,
+                    "DEL" | "UNLINK" | "PFCOUNT" => is_whole.then(|| rest(1).collect()),
+                    "MSET" | "MSETNX" => is_whole.then(|| rest(1).step_by(2).collect()),
+                    "MSETEX" => {
+                        let count = parse(words.get(1)).filter(|_| is_whole);
+                        count.map(|count| rest(2).step_by(2).take(count as usize).collect())
+                    }
+                    "RENAME" | "RENAMENX" | "SMOVE" | "LMOVE" | "RPOPLPUSH" | "BLMOVE" | "BRPOPLPUSH" => {
+                        Some(rest(1).take(2).collect())
+                    }
+                    "BITOP" | "XGROUP" => Some(rest(2).take(1).collect()),
+                    "SORT" | "GEORADIUS" | "GEORADIUSBYMEMBER" => {
+                        Some([after("STORE", 2), after("STOREDIST", 2)].concat())
+                    }
+                    _ => Some(rest(1).take(1).collect()),
+                };
+                let places =
+                    |keys: Vec<&Bytes>| Reach::Keys(keys.into_iter().map(|key| (database, key.clone())).collect());
+                keys.filter(|keys| !keys.is_empty()).map_or(Reach::Everything, places)
+            }
+        };
+        Ok(target.map(|database| Write { name, database, words: can_pass.then_some(words), reach }))
+    }
+
+    pub(super) fn keys(&self) -> &[Place] {
+        if let Reach::Keys(keys) = &self.reach { keys } else { &[] }
+    }
+}
+
+/// Removes the options of XADD and XTRIM that have no effect here, and that the engine refuses. The
+/// source has made the threshold exact but has kept `LIMIT`, and `KEEPREF` is the default.
+fn drop_idle_options(words: &mut Vec<Bytes>) {
+    let mut at = 2;
+    while at + 1 < words.len() || words.get(at).is_some_and(|word| word.eq_ignore_ascii_case(b"KEEPREF")) {
+        match &words[at].to_ascii_uppercase()[..] {
+            b"NOMKSTREAM" => at += 1,
+            b"MAXLEN" | b"MINID" => at += if words[at + 1] == "=" || words[at + 1] == "~" { 3 } else { 2 },
+            b"LIMIT" => drop(words.drain(at..at + 2)),
+            b"KEEPREF" => drop(words.remove(at)),
+            _ => break,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ONE: Databases = Databases::One { source: 3, target: 1 };
+
+    /// Shows the command that is sent, or `copy`, and its reach.
+    fn effect(line: &'static str, number: u64, databases: Databases) -> String {
+        let write = Write::of(line.split(' ').map(Bytes::from).collect(), true, number, databases).unwrap();
+        let Some(write) = write else { return "nothing".to_owned() };
+        let keys = write.keys().iter().map(|(database, key)| format!(" {database}/{}", key.escape_ascii()));
+        let name = write.words.as_ref().map_or("copy".to_owned(), |words| words[0].escape_ascii().to_string());
+        format!("{name} in {}:{}", write.database, keys.collect::<String>())
+    }
+
+    #[test]
+    fn a_command_reaches_the_keys_that_it_writes() {
+        for (line, expected) in [
+            ("incr a", "incr in 2: 2/a"),
+            ("MSET a 1 b 2", "MSET in 2: 2/a 2/b"),
+            ("MSETEX 2 a 1 b 2 PXAT 5", "MSETEX in 2: 2/a 2/b"),
+            ("LMOVE a b LEFT LEFT", "LMOVE in 2: 2/a 2/b"),
+            ("XGROUP CREATE s g 0", "XGROUP in 2: 2/s"),
+            ("SORT a ALPHA store b", "SORT in 2: 2/b"),
+            ("MOVE a 5", "MOVE in 2: 2/a 5/a"),
+            ("COPY a b db 5", "COPY in 2: 2/a 5/b"),
+            ("PUBLISH news hello", "nothing"),
+        ] {
+            assert_eq!(effect(line, 2, Databases::All), expected);
+        }
+        assert_eq!(Write::of(vec!["DEL".into(), "a".into()], true, 16, Databases::All), Err(NoDatabase(16)));
+    }
+
+    #[test]
+    fn a_trim_loses_its_limit_and_an_entry_keeps_its_fields() {
+        let words = |line: &'static str| line.split(' ').map(Bytes::from).collect::<Vec<_>>();
+        for (line, expected) in [
+            ("XADD s MAXLEN = 5 LIMIT 9 1-1 LIMIT 3", "XADD s MAXLEN = 5 1-1 LIMIT 3"),
+            ("XTRIM s limit 9 MINID = 1-1 KEEPREF", "XTRIM s MINID = 1-1"),
+        ] {
+            assert_eq!(Write::of(words(line), true, 0, Databases::All).unwrap().unwrap().words, Some(words(expected)));
+        }
+    }
+
+    #[test]
+    fn no_command_leaves_the_one_database_that_is_followed() {
+        for (line, number, expected) in [
+            ("INCR a", 3, "INCR in 1: 1/a"),
+            ("INCR a", 1, "nothing"),
+            ("FLUSHDB", 1, "nothing"),
+            ("FLUSHALL ASYNC", 0, "FLUSHDB in 1:"),
+            ("SWAPDB 0 1", 3, "nothing"),
+            ("SWAPDB 0 3", 0, "copy in 0:"),
+            ("MOVE a 0", 3, "copy in 1: 1/a"),
+            ("COPY a b DB 3", 0, "copy in 1: 1/b"),
+            ("COPY a b", 3, "COPY in 1: 1/a 1/b"),
+            ("COPY a b", 0, "nothing"),
+        ] {
+            assert_eq!(effect(line, number, ONE), expected, "{line}");
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! Copies single keys again, when the cluster has a wrong value.
+
+use std::collections::HashSet;
+use std::sync::{Arc, Mutex};
+
+use super::state::{Following, Setback};
+use crate::import::error::ImportError;
+use crate::import::live::keys::{Keys, batches};
+use crate::import::pipeline::{Pipeline, Place};
+use crate::import::sink::{Events, Observer, lock, weight};
+use crate::import::tally::Tally;
+use crate::piece::Piece;
+use crate::types::Types;
+use bytes::Bytes;
+
+/// Maximum number of keys that are copied or compared at once.
+const BATCH_KEYS: usize = 2_000;
+
+/// Divides keys into batches that each have one database.
+pub(super) fn by_database(mut places: Vec<Place>) -> Vec<(u8, Vec<Bytes>)> {
+    places.sort_unstable();
+    let chunks = places.chunk_by(|one, other| one.0 == other.0).flat_map(|places| places.chunks(BATCH_KEYS));
+    let split = |places: &[Place]| {
+        let (database, keys) = (places[0].0, places.iter().map(|(_, key)| key.clone()).collect());
+        batches(keys, |key| weight([key])).map(move |keys| (database, keys))
+    };
+    chunks.flat_map(split).collect()
+}
+
+/// The keys of which no whole value was read.
+struct Absent(HashSet<Bytes>);
+
+impl Observer for Absent {
+    fn on_piece(&mut self, piece: &Piece) {
+        if !piece.more {
+            self.0.remove(&piece.key);
+        }
+    }
+}
+
+pub(super) struct Repairs<'a> {
+    state: &'a Following<'a>,
+    /// Names the keys that cannot be copied.
+    tally: Tally,
+    /// The number of copies that have made a key right.
+    pub(super) count: u64,
+}
+
+impl<'a> Repairs<'a> {
+    pub(super) fn new(state: &'a Following<'a>) -> Repairs<'a> {
+        Repairs { state, tally: Tally::new(state.progress.clone(), "key", Some(Types::All)), count: 0 }
+    }
+
+    /// Copies keys of one database, and returns those that the source has not written meanwhile.
+    /// The others stay stale.
+    pub(super) async fn copy(&mut self, database: u8, mut keys: Vec<Bytes>) -> Result<Vec<Bytes>, Setback> {
+        let Following { source, client, target, databases, marks, .. } = self.state;
+        for place in keys.iter().map(|key| (database, key.clone())) {
+            let stale = &mut marks.borrow_mut().stale;
+            stale.insert(&place);
+            stale.begin_copy(&place);
+        }
+        let absent = Arc::new(Mutex::new(Absent(keys.iter().cloned().collect())));
+        let (source, number) = (Arc::clone(source), databases.source(database));
+        let (wanted, observer) = (keys.clone(), absent.clone());
+        let events = Events::start(move |sink| {
+            let sink = sink.observed_by(observer);
+            let read = source.run(Some(number), |server| {
+                Keys::new(server, &sink, Types::All, &mut 0).read_keys(&wanted, Some(database))
+            });
+            read.map_err(|error| source.access.failure(&error))
+        });
+        match Pipeline::new(target, &mut self.tally).run(events).await {
+            Ok(()) => {}
+            Err(ImportError::Redis { reason, .. }) => return Err(Setback::Passing(reason)),
+            Err(error) => return Err(Setback::Final(error)),
+        }
+        let delete: Vec<Bytes> = ["DEL".into()].into_iter().chain(lock(&absent).0.drain()).collect();
+        if delete.len() > 1 {
+            client.select(database).command_bytes(delete).timeout(target.timeout).await?;
+        }
+        self.state.catch_up().await?;
+        keys.retain(|key| marks.borrow_mut().stale.end_copy(&(database, key.clone())));
+        self.count += keys.len() as u64;
+        Ok(keys)
+    }
+
+    /// Copies all stale keys. During a switch, they are then due for a comparison.
+    pub(super) async fn copy_stale(&mut self) -> Result<(), Setback> {
+        let stale = self.state.marks.borrow().stale.all();
+        for (database, keys) in by_database(stale) {
+            let copied = self.copy(database, keys).await?;
+            if let Some(written) = &mut self.state.marks.borrow_mut().written {
+                copied.into_iter().for_each(|key| written.insert(&(database, key)));
+            }
+        }
+        Ok(())
+    }
+}

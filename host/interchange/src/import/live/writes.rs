@@ -1,0 +1,67 @@
+//! Notices that a server has taken writes while it was read key by key.
+//!
+//! A server that counts its writes shows cheaply that there were none. If it does not tell, or the
+//! count has changed, perhaps for other databases, its keys are read again and compared.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use super::info::Info;
+use super::server::Server;
+use crate::import::collector::now_ms;
+use crate::import::digest::Digester;
+use crate::import::sink::Observer;
+use crate::piece::Piece;
+
+/// A key that expires within this time may do so between two readings, in milliseconds.
+const SOON_MS: u64 = 24 * 3_600 * 1_000;
+/// The clock of a server may be ahead by this much, in milliseconds.
+const SKEW_MS: u64 = 2_000;
+
+/// The number of a server's writes since it has last saved, and the time of that.
+#[derive(Eq, PartialEq, Debug)]
+pub(super) struct WriteCount([String; 2]);
+
+impl WriteCount {
+    /// Returns `None` if the server does not tell.
+    pub(super) fn of(server: &mut Server) -> io::Result<Option<WriteCount>> {
+        Ok(Info::of(server, "persistence")?.and_then(|info| {
+            let names = ["rdb_changes_since_last_save", "rdb_last_save_time"];
+            let [writes, time] = names.map(|name| info.get(name).map(str::to_owned));
+            Some(WriteCount([writes?, time?]))
+        }))
+    }
+}
+
+/// Stands for all keys and values of one reading.
+pub(super) struct Fingerprint {
+    digester: Digester,
+    soon_ms: u64,
+    /// The sum of the digests of the keys that expire in each second. The last has all later ones.
+    sums: BTreeMap<u64, u64>,
+}
+
+impl Fingerprint {
+    /// Both readings need the same `began_ms`.
+    pub(super) fn new(began_ms: u64) -> Fingerprint {
+        let soon_ms = began_ms + SOON_MS;
+        Fingerprint { digester: Digester::new(soon_ms), soon_ms, sums: BTreeMap::new() }
+    }
+
+    /// Whether two readings have found the same, apart from the keys that have expired by now.
+    pub(super) fn matches(&self, other: &Fingerprint) -> bool {
+        let first = (now_ms() + SKEW_MS).min(self.soon_ms) / 1_000;
+        let sum = |reading: &Fingerprint| reading.sums.range(first..).fold(0, |all, (_, sum)| sum.wrapping_add(all));
+        sum(self) == sum(other)
+    }
+}
+
+impl Observer for Fingerprint {
+    fn on_piece(&mut self, piece: &Piece) {
+        if let Some(digest) = self.digester.add(piece) {
+            let expires_ms = digest.expires_ms.unwrap_or(u64::MAX).clamp(self.soon_ms - SOON_MS, self.soon_ms);
+            let sum = self.sums.entry(expires_ms / 1_000).or_default();
+            *sum = sum.wrapping_add(digest.hash.rotate_left(piece.database.unwrap_or(0).into()));
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! Turns the snapshot files of Redis and Valkey (`dump.rdb`) into pieces, with bounded memory. The
+//! crate `redis-rdb` knows their format.
+
+use std::io::{self, Read};
+
+use super::collector::{Collector, Scope, Word, check_key, now_ms, word};
+use super::library;
+use super::sink::{Event, Omission, Sink};
+use crate::encoding::show;
+use crate::piece::{HASH, LIST, Piece, SET, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING, STRING};
+use crate::spool::spool;
+use crate::types::Types;
+use bytes::Bytes;
+use redis_rdb::read::{self, File, Item, Kind, Record};
+
+pub(super) use redis_rdb::read::is_file as is_rdb;
+
+/// Reads a whole file.
+pub(super) fn read(source: &mut dyn Read, scope: Scope, sink: &Sink) -> io::Result<()> {
+    let (mut file, mut keys) = (File::open(source)?, 0);
+    loop {
+        match file.record()? {
+            Record::Key { database, key, expires_ms, value } => {
+                keys += 1;
+                let key = begin(sink, scope, keys, database, shared(key), value.kind, expires_ms);
+                let mut reading = Value::new(key, scope.types);
+                file.value(value, &spool, &mut |item| {
+                    reading.add(item);
+                    Ok(())
+                })?;
+                reading.key.finish();
+            }
+            Record::Foreign(key, name) => {
+                keys += 1;
+                sink.send(Event::LeftOut(Omission::Type { name, key: shared(key).unwrap_or_default() }));
+            }
+            Record::Library(source) => library::offer(sink, keys, shared(source)),
+            Record::ModuleData(name) => sink.leave_out(format!("the data of the module {name}")),
+            Record::KeyMetadata => sink.leave_out(format!("what a module has attached to key {}", keys + 1)),
+            Record::End(0) => return Ok(()),
+            Record::End(bytes) => {
+                sink.leave_out(format!("{bytes} bytes after the snapshot, such as commands of an append-only file"));
+                return Ok(());
+            }
+        }
+    }
+}
+
+/// Begins the key with the number `at`. If it is not imported, this says why, and its value is
+/// ignored.
+fn begin(sink: &Sink, scope: Scope, at: u64, number: u64, key: Word, kind: Kind, expires_ms: Option<u64>) -> Collector {
+    let kind = match kind {
+        Kind::String => STRING,
+        Kind::List => LIST,
+        Kind::Set => SET,
+        Kind::SortedSet => SORTED_SET,
+        Kind::Hash => HASH,
+        Kind::Stream => STREAM,
+    };
+    let ignored = Collector::new(&Sink::discarding(), at, Piece::new(Bytes::new(), kind, None));
+    sink.send(match (check_key(key), scope.database(number)) {
+        _ if scope.ignores(number) => return ignored,
+        _ if expires_ms.is_some_and(|expires_ms| expires_ms < now_ms()) => Event::Expired,
+        (_, None) => Event::LeftOut(Omission::Database { number, keys: 1 }),
+        (Err(what), _) => Event::Refused { at, what, abandoned: None },
+        (Ok(key), _) if kind != STRING && scope.types == Types::Strings => {
+            Event::LeftOut(Omission::Type { name: kind.name.to_owned(), key })
+        }
+        (Ok(key), Some(database)) => {
+            return Collector::new(sink, at, Piece { database, ..Piece::new(key, kind, expires_ms) });
+        }
+    });
+    ignored
+}
+
+fn shared(word: read::Word) -> Word {
+    word.map(Bytes::from)
+}
+
+fn optional(number: Option<u64>) -> Bytes {
+    number.map(word).unwrap_or_default()
+}
+
+/// The value that is being read.
+struct Value {
+    key: Collector,
+    types: Types,
+    /// The header of the pieces of the last group of a stream.
+    group: [Bytes; 3],
+    /// The consumer of the next pending entries.
+    consumer: Word,
+}
+
+impl Value {
+    fn new(key: Collector, types: Types) -> Value {
+        Value { key, types, group: Default::default(), consumer: Ok(Bytes::new()) }
+    }
+
+    fn add(&mut self, item: Item) {
+        let key = &mut self.key;
+        if key.is_ignored() {
+            return;
+        }
+        match item {
+            Item::String(value) => key.set_header(vec![value.into()]),
+            Item::LongString(length) => key.begin_long_string(length, self.types),
+            Item::Range(offset, bytes) => key.push_range(offset, bytes.into()),
+            Item::Element(element) => key.push([shared(element)]),
+            Item::Field(_, _, Some(expires_ms)) if expires_ms < now_ms() => {}
+            Item::Field(field, value, expires_ms) => key.push_field(shared(field), shared(value), expires_ms),
+            // This has the fewest digits that give the same number.
+            Item::Scored(member, score) => key.push([Ok(format!("{score:?}").into()), shared(member)]),
+            Item::Entry(id, fields) => {
+                // The counters come after the entries in the file. The last piece raises them.
+                key.set_header(vec![word(id), "0-0".into(), "0".into()]);
+                let count = fields.as_ref().map(|words| word(words.len())).map_err(|error| *error);
+                let words = fields.unwrap_or_default().into_iter().map(|word| Ok(word.into()));
+                key.push([Ok(word(id)), count].into_iter().chain(words));
+            }
+            Item::Counters { last_id, max_deleted_id, added, .. } => {
+                key.set_header(vec![word(last_id), word(max_deleted_id), word(added)]);
+            }
+            Item::Group { name: Err(_), .. } => key.refuse("the name of a group is too long"),
+            Item::Group { name: Ok(name), last_id, entries_read } => {
+                self.group = [name.into(), word(last_id), optional(entries_read)];
+                key.section(STREAM_GROUP, &self.group);
+            }
+            Item::Consumer { name, seen_ms, active_ms } => {
+                self.consumer = shared(name);
+                key.section(STREAM_GROUP, &self.group);
+                key.push([self.consumer.clone(), Ok(word(seen_ms)), Ok(optional(active_ms))]);
+            }
+            // Redis shows an empty name for these too.
+            Item::Released => self.consumer = Ok(Bytes::new()),
+            Item::Pending { id, delivered_ms, deliveries } => {
+                key.section(STREAM_PENDING, &self.group);
+                key.push([Ok(word(id)), self.consumer.clone(), Ok(word(delivered_ms)), Ok(word(deliveries))]);
+            }
+            Item::Producers => {
+                key.sink().leave_out(format!("the ids by which XADD IDMP finds repetitions in {}", show(key.key())));
+            }
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Writes the keys of one view as an RDB file, for the Redis listener.
+//!
+//! The file is made twice and stored nowhere. The first pass finds its length and its version, and
+//! every reason why it cannot be made, before the client gets a byte.
+
+use super::backup::{Pace, at_low_priority, latest};
+use super::export::Pages;
+use super::snapshot::Frames;
+use crate::task_context::TaskContext;
+use bytes::Bytes;
+use outboard_resp::Reply;
+use outboard_state::state_machine::Published;
+use outboard_wire::gateway::RdbPart;
+use outboard_wire::limits::BACKUPS_MAX;
+use redis_rdb::write::{EXPIRING_HASH, File, Piece};
+use redis_rdb::{Spool, Version};
+use std::io::{self, Write};
+use std::path::PathBuf;
+use tokio::sync::mpsc::{Receiver, Sender};
+use tokio::sync::oneshot;
+
+/// Maximum size of a part, in bytes.
+const PART_BYTES_MAX: usize = 64 << 10;
+/// What a stream holds back moves to a temporary file beyond this size, in bytes.
+const SPOOL_BYTES_MAX: usize = 1 << 20;
+
+/// Answers the requests of the gateway until the node ends.
+pub(crate) async fn serve(context: TaskContext, mut requests: Receiver<Sender<RdbPart>>) {
+    while let Some(parts) = requests.recv().await {
+        let context = context.clone();
+        tokio::spawn(async move {
+            let sent = tokio::select! {
+                sent = send(&context, &parts) => sent,
+                () = parts.closed() => return,
+            };
+            if let Err(reason) = sent {
+                tracing::warn!(reason, "an RDB file was not sent");
+                parts.send(RdbPart::Failed(reason)).await.unwrap_or_default();
+            }
+        });
+    }
+}
+
+async fn send(context: &TaskContext, parts: &Sender<RdbPart>) -> Result<(), String> {
+    let busy = || format!("the node is already sending {BACKUPS_MAX} backups or exports; try again later");
+    let _turn = context.backups.try_acquire().map_err(|_| busy())?;
+    let published = latest(context, false).await?;
+    let (first, second) = (Source::new(context, &published)?, Source::new(context, &published)?);
+    tracing::info!(index = published.state.position.index.0, "sending an RDB file to a Redis client");
+    drop(published);
+
+    let (result, measured) = oneshot::channel();
+    tokio::task::spawn_blocking(move || {
+        let mut found = None;
+        let ended = at_low_priority(|| first.measure(|| !result.is_closed()).map(|facts| found = Some(facts)));
+        result.send(ended.map(|()| found.expect("the pass has ended"))).unwrap_or_default();
+    });
+    let (bytes, version) = measured.await.map_err(|_| "the node is stopping")??;
+    parts.send(RdbPart::Length(bytes)).await.unwrap_or_default();
+
+    let mut frames = Frames::from_reader(move |take| {
+        at_low_priority(|| second.write(version, &mut |part| take(Bytes::copy_from_slice(part))).map(drop))
+    });
+    let mut pace = Pace::new(context);
+    while let Some(part) = frames.next().await {
+        parts.send(RdbPart::Bytes(part)).await.unwrap_or_default();
+        pace.pause().await;
+    }
+    frames.end().await
+}
+
+/// One pass over the keys.
+struct Source {
+    pages: Pages,
+    /// The directory for temporary files.
+    dir: PathBuf,
+}
+
+impl Source {
+    fn new(context: &TaskContext, published: &Published) -> Result<Source, String> {
+        let pages = Pages::new(context.component_store.sandbox(), published, b"", None);
+        let pages = pages.ok_or("the engine cannot list its values; use outboard export --format rdb")?;
+        Ok(Source { pages, dir: context.dir.clone() })
+    }
+
+    /// Returns the length of the file in bytes, and the first version that has all it needs.
+    fn measure(self, is_wanted: impl Fn() -> bool) -> Result<(u64, Version), String> {
+        let mut bytes = 0;
+        // The version changes only the header, and not its length.
+        let version = self.write(Version::REDIS_7_4, &mut |part| {
+            bytes += part.len() as u64;
+            is_wanted()
+        })?;
+        Ok((bytes, version))
+    }
+
+    /// Passes the file to a function until that returns false. Returns the version that it needs.
+    fn write(self, version: Version, take: &mut dyn FnMut(&[u8]) -> bool) -> Result<Version, String> {
+        let Source { mut pages, dir } = self;
+        let spool = || Box::new(tempfile::spooled_tempfile_in(SPOOL_BYTES_MAX, &dir)) as Box<dyn Spool>;
+        let (mut target, mut needed) = (Parts(take), Version::REDIS_7_2);
+        let text = |error: io::Error| error.to_string();
+        let mut file = File::begin(&mut target, version, &spool).map_err(text)?;
+        while let Some(pieces) = pages.next_pieces() {
+            for piece in pieces.map_err(|error| error.to_string())? {
+                let kind = add(&mut file, piece).ok_or("the engine lists a value in an unknown form")?.map_err(text)?;
+                if kind == EXPIRING_HASH {
+                    needed = Version::REDIS_7_4;
+                }
+            }
+        }
+        file.finish().map(|()| needed).map_err(text)
+    }
+}
+
+/// Adds a piece of a page, and returns its kind.
+fn add(file: &mut File<'_>, piece: Reply) -> Option<io::Result<Bytes>> {
+    let [database, key, kind, expires_ms, length, _, more, words] = piece.into_array()?.try_into().ok()?;
+    let number = |reply: Reply| u64::try_from(reply.as_integer()?).ok();
+    let (kind, words) = (kind.into_bytes()?, words.into_array()?);
+    let words: Vec<&[u8]> = words.iter().map(Reply::as_bytes).collect::<Option<_>>()?;
+    let piece = Piece { kind: &kind, length: number(length)?, words: &words, more: number(more)? == 1 };
+    Some(file.add(number(database)?, key.as_bytes()?, number(expires_ms), piece).map(|()| kind))
+}
+
+/// Passes bytes to a function, which returns whether it wants more.
+struct Parts<'a>(&'a mut dyn FnMut(&[u8]) -> bool);
+
+impl Write for Parts<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let part = &bytes[..bytes.len().min(PART_BYTES_MAX)];
+        if (self.0)(part) { Ok(part.len()) } else { Err(io::ErrorKind::BrokenPipe.into()) }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,109 @@
+//! The expiry of hash fields in a cluster, in exports and imports, and after an upgrade.
+
+use super::engine::{self, run};
+use crate::OUTBOARD;
+use crate::releases::built_redis;
+use outboard_tests::{Cluster, Redis, RedisServer, Reply, wait_for};
+use serde_json::json;
+
+/// A time in the year 2100, in milliseconds since 1970.
+const LATER_MS: usize = 4_102_444_800_000;
+
+/// Names a hash and its fields. The fields of `long` are too many bytes for one page of an import.
+fn hashes() -> [(&'static str, Vec<String>); 3] {
+    let fields = |count: usize, bytes: usize| (0..count).map(|number| format!("{number:0bytes$}")).collect();
+    [("small", fields(3, 1)), ("large", fields(1_500, 1)), ("long", fields(90, 3_000))]
+}
+
+/// Writes the hashes. Every third field stays, and each other has its own expiry.
+fn fill(client: &mut Redis) {
+    for (key, fields) in hashes() {
+        let script = "for i = 2, #ARGV do
+            redis.call('HSET', KEYS[1], ARGV[i], i)
+            if i % 3 > 0 then redis.call('HPEXPIREAT', KEYS[1], ARGV[1] + i, 'FIELDS', 1, ARGV[i]) end
+        end";
+        let start = ["EVAL", script, "1", key, &LATER_MS.to_string()].map(str::to_owned);
+        assert_eq!(client.call(start.iter().chain(&fields)), Reply::Nil);
+    }
+}
+
+fn assert_is_filled(client: &mut Redis) {
+    for (key, fields) in hashes() {
+        let (count, names) = (fields.len(), fields.join(" "));
+        let each = |reply: fn(usize) -> Reply| Reply::Array((2..count + 2).map(reply).collect());
+        let times = each(|at| Reply::Integer(if at % 3 > 0 { (LATER_MS + at) as i64 } else { -1 }));
+        assert!(run(client, &format!("HPEXPIRETIME {key} FIELDS {count} {names}")) == times, "the times of {key}");
+        let values = each(|at| Reply::bulk(at.to_string()));
+        assert!(run(client, &format!("HMGET {key} {names}")) == values, "the values of {key}");
+        assert_eq!(client.call(["HLEN", key]), Reply::Integer(count as i64));
+    }
+}
+
+#[test]
+fn a_cluster_gets_expiring_fields_in_place_and_keeps_its_way_back_until_one_expires() {
+    let cluster = Cluster::create(OUTBOARD, 1).with_redis();
+    let released = cluster.engine_file("redis", &built_redis("e7a8f6e"));
+    let cluster = cluster.with_engine(&released).started();
+    let mut client = cluster.redis_client(1);
+    let upgrade = || cluster.run(["engine", "upgrade", "redis", "--trial", "0", "--timeout", "100s"]).ok();
+    let Reply::Error(refusal) = run(&mut client, "HEXPIRE h 10 FIELDS 1 a") else { panic!("the command is new") };
+    assert!(refusal.contains("outboard engine upgrade redis"), "{refusal}");
+    let file = cluster.folder().join("all.jsonl").display().to_string();
+    let elements = [json!({ "field": "a", "value": "1", "expires_ms": LATER_MS })];
+    let line = json!({ "$type": "expiring_hash", "key": "h", "elements": elements });
+    std::fs::write(&file, line.to_string()).expect("the folder exists");
+    cluster.run(["import", &file]).assert_exit(1).assert_stderr(["outboard engine upgrade redis"]);
+
+    upgrade();
+    assert_eq!(run(&mut client, "HSETEX h FIELDS 2 a 1 b 2"), Reply::Integer(1));
+    assert_eq!(run(&mut client, "HGETDEL h FIELDS 1 a"), Reply::Array(vec![Reply::bulk("1")]));
+    cluster.run(["engine", "rollback", "--timeout", "100s"]).ok();
+    assert_eq!(run(&mut client, "HKEYS h"), Reply::Array(vec![Reply::bulk("b")]));
+
+    upgrade();
+    cluster.run(["import", &file]).ok();
+    let refused = cluster.run(["engine", "rollback", "--timeout", "100s"]);
+    assert!(refused.code != Some(0) && refused.stderr.contains("redis/2"), "{refused}");
+}
+
+#[test]
+fn fields_expire_by_themselves_and_are_exported_and_imported() {
+    let cluster = engine::cluster(1);
+    let (mut client, mut subscriber) = (cluster.redis_client(1), cluster.redis_client(1));
+    assert_eq!(run(&mut client, "CONFIG SET notify-keyspace-events Eh"), Reply::ok());
+    run(&mut subscriber, "SUBSCRIBE __keyevent@0__:hexpired");
+    assert_eq!(run(&mut client, "HSETEX session PX 20 FIELDS 1 token x"), Reply::Integer(1));
+    let message = ["message", "__keyevent@0__:hexpired", "session"].map(Reply::bulk);
+    assert_eq!(subscriber.reply().expect("a message"), Reply::Array(message.to_vec()));
+    wait_for("the end of the hash", || (client.call(["DBSIZE"]) == Reply::Integer(0)).then_some(()));
+
+    fill(&mut client);
+    assert!(cluster.run(["get", "small"]).ok().to_string().contains("hash, 3 elements"));
+    let file = cluster.folder().join("all.jsonl").display().to_string();
+    cluster.run(["export", &file]).ok();
+    assert_eq!(client.call(["FLUSHALL"]), Reply::ok());
+    cluster.run(["import", &file]).ok();
+    assert_is_filled(&mut client);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_the_expiries_of_fields_are_imported_from_a_server_and_from_its_file() {
+    let cluster = engine::cluster(1);
+    let server = RedisServer::start(&RedisServer::newer_program(), &["--repl-diskless-sync-delay", "0"]);
+    let (mut source, mut client) = (Redis::connect(server.address()).expect("it listens"), cluster.redis_client(1));
+    fill(&mut source);
+    let (url, file) = (format!("redis://{}", server.address()), server.folder().join("dump.rdb").display().to_string());
+    let from_server = ["import", "--from", &url];
+    for (line, import) in
+        [("SAVE", &["import", &file][..]), ("PING", &from_server), ("ACL SETUSER default -psync -sync", &from_server)]
+    {
+        assert!(!run(&mut source, line).is_error(), "{line}");
+        cluster.run(import).ok();
+        assert_is_filled(&mut client);
+        assert_eq!(client.call(["FLUSHALL"]), Reply::ok());
+    }
+    assert_eq!(run(&mut source, "ACL SETUSER default -hpexpiretime"), Reply::ok());
+    cluster.run(from_server).assert_exit(1).assert_stderr(["the expiries of fields in 3 hashes"]);
+    assert_eq!(client.call(["HLEN", "large"]), Reply::Integer(1_500));
+}
