@@ -47,6 +47,9 @@ const IDLE: Duration = Duration::from_secs(1);
 /// A request contains its remaining time. The client waits this much longer for a response that
 /// reports the state at the deadline.
 const GRACE: Duration = Duration::from_millis(250);
+/// A node's deadline can be this much earlier than the client's, because times are rounded and
+/// clocks differ in speed.
+const ROUNDING: Duration = Duration::from_millis(20);
 
 impl Inner {
     /// Sends the request, with retries, until the deadline.
@@ -222,7 +225,7 @@ impl Inner {
         match answered {
             Ok(bytes) => {
                 link.on_response();
-                self.read_answer(&bytes)
+                state.review(self.read_answer(&bytes), deadline)
             }
             Err(RequestError::NotSent(why)) => Outcome::NotSent(why),
             Err(RequestError::Lost(why)) => Outcome::Lost(why),
@@ -273,6 +276,17 @@ impl CallState {
         };
         self.attempt = (self.attempt * 2).min(self.timeout.max(ATTEMPT_MIN));
         deadline.max(now)
+    }
+
+    /// A node cancels a read at the deadline of the attempt, and reports a failure. If the caller
+    /// has allowed more time, the next attempt gets all of it.
+    fn review(&mut self, outcome: Outcome, deadline: Instant) -> Outcome {
+        let was_cut_short = deadline < self.deadline && Instant::now() + ROUNDING >= deadline;
+        if was_cut_short && let Outcome::Answered(Response::Failed(why)) = outcome {
+            self.attempt = self.timeout;
+            return Outcome::Answered(Response::NotDone(why));
+        }
+        outcome
     }
 
     /// Encodes the request with this time left for the response.

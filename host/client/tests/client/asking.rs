@@ -64,6 +64,14 @@ async fn a_write_without_a_request_id_is_not_retried_after_a_timeout_and_the_nex
 }
 
 #[tokio::test]
+async fn a_read_that_needs_longer_than_one_attempt_gets_the_time_that_its_caller_allows() {
+    let cluster = FakeCluster::new();
+    let node = cluster.node(1, vec![Behaviour::TooSlow, Behaviour::Reply("$1\r\nv\r\n")]).await;
+    let reply = cluster.client(&[&node]).command(["GET", "k"]).await.expect("an answer");
+    assert_eq!(reply.as_bytes(), Some(&b"v"[..]));
+}
+
+#[tokio::test]
 async fn a_hint_is_followed() {
     let cluster = FakeCluster::new();
     let leader = cluster.node(2, vec![Behaviour::Reply(":2\r\n")]).await;

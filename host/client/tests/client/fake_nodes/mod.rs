@@ -25,6 +25,8 @@ pub(crate) enum Behaviour {
     Hint(SocketAddr, &'static str),
     /// Replies after half a second, when the node already counts as unresponsive.
     LateReply(&'static str),
+    /// Cancels the command at its deadline, as a node does with a long read.
+    TooSlow,
     /// Accepts the request and never responds.
     NoReply,
     /// Closes the connection after the request has arrived.
@@ -82,7 +84,8 @@ impl FakeCluster {
             while let Some(event) = incoming.recv().await {
                 let NetEvent::Client { requests, .. } = event else { continue };
                 for (request, responder) in requests {
-                    let received = match Request::decode(&request).expect("a request").body {
+                    let Request { timeout_ms, body } = Request::decode(&request).expect("a request");
+                    let received = match body {
                         RequestBody::Command(CommandRequest { arguments, id, .. }) => {
                             ReceivedCommand { name: text(&arguments[0]), id }
                         }
@@ -123,6 +126,10 @@ impl FakeCluster {
                         Behaviour::LateReply(reply) => {
                             tokio::time::sleep(Duration::from_millis(500)).await;
                             send(responder, None, Response::Reply(Bytes::from_static(reply.as_bytes())));
+                        }
+                        Behaviour::TooSlow => {
+                            tokio::time::sleep(Duration::from_millis(timeout_ms.into())).await;
+                            send(responder, None, Response::Failed("ENGINE took too long to answer".into()));
                         }
                         Behaviour::NoReply => unanswered.push(responder),
                         Behaviour::Revoke => {
