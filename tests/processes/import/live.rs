@@ -20,7 +20,9 @@ fn outside_all_types_and_databases_of_a_server_are_imported_and_the_rest_is_name
 fn import_all_types(cluster: &Cluster, mut server: Source) {
     let url = server.url();
     fill(&mut server.client);
-    assert_eq!(cluster.run(["import", "--from", &url, "-o", "json"]).ok().document()["records"], 15);
+    let imported = cluster.run(["import", "--from", &url, "-o", "json"]).ok();
+    assert_eq!(imported.document()["records"], 15);
+    assert!(!imported.stderr.contains("taking writes"), "{imported}");
     let mut client = cluster.redis_client(1);
     assert!(observe(&mut client) == observe(&mut server.client));
     assert_eq!(client.call(["PEXPIRETIME", "big:zset"]), Reply::Integer(4_102_444_800_789));
@@ -49,12 +51,12 @@ fn outside_a_server_that_changes_gives_a_snapshot_or_makes_the_import_fail() {
     let (url, mut client) = (server.url(), cluster.redis_client(1));
     server.run(&format!("RPUSH jobs {}", (0..5_000).map(|job| job.to_string()).collect::<Vec<_>>().join(" ")));
     let writer = Writer::start(&server, "MULTI; LMOVE jobs jobs LEFT RIGHT; INCR moved; EXEC");
-    cluster.run(["import", "--from", &url]).ok();
+    // On a busy machine, the writer may not get a turn during an import.
+    wait_for("the advice", || cluster.run(["import", "--from", &url]).ok().stderr.contains("--follow").then_some(()));
     let Reply::Array(jobs) = client.call(["SORT", "jobs"]) else { panic!("SORT returns an array") };
     assert!(jobs.into_iter().eq((0..5_000).map(|job| Reply::bulk(job.to_string()))));
     for rule in ["-psync", "-info"] {
         server.run(&format!("ACL SETUSER default {rule}"));
-        // On a busy machine, the writer may not get a turn during an import.
         let import = || Some(cluster.run(["import", "--from", &url])).filter(|result| result.code != Some(0));
         wait_for("a write during the import", import).assert_exit(1).assert_stderr(["what has changed in"]);
         // Writes to another database do not matter.

@@ -107,7 +107,7 @@ impl Reading<'_> {
             Ok(mut snapshot) => snapshot.read(self.scope, self.sink)?,
             Err(error) => return self.read_without_snapshot(address, &self.access.describe(&error)),
         }
-        if write_count().is_ok_and(|after| after != before) {
+        if before.zip(write_count().ok().flatten()).is_some_and(|(before, after)| after.shows_writes_since(&before)) {
             self.sink.note(format!(
                 "{address} is taking writes, and those after its snapshot are not imported; to move without losing \
                  any, use --follow"

@@ -31,6 +31,11 @@ impl WriteCount {
             Some(WriteCount([writes?, time?]))
         }))
     }
+
+    /// Whether there have certainly been writes since `before`. Saving alone sets the number to 0.
+    pub(super) fn shows_writes_since(&self, before: &WriteCount) -> bool {
+        self != before && self.0[0] != "0"
+    }
 }
 
 /// Stands for all keys and values of one reading.
