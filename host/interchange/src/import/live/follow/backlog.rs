@@ -136,7 +136,8 @@ mod tests {
         let (mut reader, mut read) = (Reader { backlog: backlog.clone(), offset: 7 }, Vec::new());
         reader.read_to_end(&mut read).unwrap();
         assert!(read == chunks.concat());
-        assert_eq!((reader.offset, lock(&backlog.queue).segments.len()), (backlog.end().offset, 1));
+        assert_eq!(reader.offset, backlog.end().offset);
+        assert_eq!(lock(&backlog.queue).segments.len(), 1);
         backlog.set_applied(reader.offset);
         assert_eq!(backlog.lag(), Duration::ZERO);
     }
