@@ -252,16 +252,16 @@ fn hvals(store: &View, key: Key) -> Result<Output> {
     list(*store, &key, Output::array, |out, _, value| out.bulk(value))
 }
 
-/// HSCAN key cursor [MATCH pattern] [COUNT count] -- the next cursor, and some fields with their
-/// values. A scan begins and ends with the cursor 0.
+/// HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES] -- the next cursor, and some fields
+/// with their values. A scan begins and ends with the cursor 0.
 #[command(read)]
 fn hscan(store: &View, key: Key, cursor: Cursor, options: Rest<0>) -> Result<Output> {
     let (hash, parts) = read::<Hash>(*store, &key)?;
-    let mut scan = Scan::parse(options.0, hash.stored_fields() > 0)?;
+    let mut scan = Scan::parse_for_hash(options.0, hash.stored_fields() > 0)?;
     if hash.is_large() {
         scan.step_in_dictionary(parts, cursor.0, |value| value);
         if hash.stored_expiries() > 0 {
-            scan.retain_pairs(&|field| !hash.has_expired(&parts, field));
+            scan.retain_fields(&|field| !hash.has_expired(&parts, field));
         }
     } else {
         hash.for_each(parts, &mut |field, value| scan.offer(field.to_vec(), Some(value.to_vec())));

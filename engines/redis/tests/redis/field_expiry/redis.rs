@@ -24,6 +24,7 @@ const COMMANDS: &[&str] = &[
     "HDEL|HMGET <key> <field>...",
     "HLEN|HGETALL|HKEYS|HVALS|TYPE|PEXPIRETIME <key>",
     "HSCAN <key> 0 COUNT 9999",
+    "HSCAN <key> 0 novalues [MATCH,f1*|NOVALUES] COUNT 9999",
     "HRANDFIELD <key> <-9..9> [WITHVALUES]",
     "<whole>",
 ];
@@ -62,6 +63,7 @@ fn sequence(dice: &mut Dice, is_large: bool) -> Vec<Step> {
         // Redis orders the fields of a small hash by their expiries.
         let compare = match &step.words[0][..] {
             b"HRANDFIELD" => return step.compare(SAME_SHAPE),
+            b"HSCAN" if pattern.contains("novalues") => return step.compare(whole_scan::<1>()),
             b"HSCAN" => return step.compare(whole_scan::<2>()),
             b"HGETALL" => Compare::UnorderedPairs,
             b"HKEYS" | b"HVALS" => Compare::Unordered,
