@@ -148,17 +148,14 @@ fn limit_of(count: i64) -> u64 {
     if count > 0 { count as u64 } else { u64::MAX }
 }
 
-/// An argument as it appears in an error.
-fn shown(word: &[u8]) -> std::borrow::Cow<'_, str> {
-    String::from_utf8_lossy(word.split(|byte| *byte == 0).next().unwrap_or_default())
-}
-
 fn no_key_or_group(key: &[u8], group: &[u8], suffix: &str) -> Error {
-    Error::new(format!("NOGROUP No such key '{}' or consumer group '{}'{suffix}", shown(key), shown(group)))
+    let [key, group] = [key, group].map(Error::quote);
+    Error::new(format!("NOGROUP No such key '{key}' or consumer group '{group}'{suffix}"))
 }
 
 fn no_group(key: &[u8], group: &[u8]) -> Error {
-    Error::new(format!("NOGROUP No such consumer group '{}' for key name '{}'", shown(group), shown(key)))
+    let [key, group] = [key, group].map(Error::quote);
+    Error::new(format!("NOGROUP No such consumer group '{group}' for key name '{key}'"))
 }
 
 fn subcommand_syntax(command: &str, subcommand: &str) -> Error {

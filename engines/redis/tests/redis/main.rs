@@ -9,6 +9,7 @@ mod batches;
 mod bitmap;
 mod dump;
 mod elements;
+mod errors;
 mod expiry;
 mod extending;
 mod field_expiry;
