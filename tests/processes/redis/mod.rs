@@ -9,6 +9,7 @@
 //! - `subscriber_counts.rs`: scripts that act on the reply of PUBLISH, as those of Redisson do.
 //! - `engine.rs`, `blocking.rs`: the engine `redis`, and its commands that wait.
 //! - `functions.rs`: libraries of functions on several nodes, for limited users, and in files.
+//! - `bounds.rs`: `maxmemory` and `min-replicas-to-write`, and the number of scripts.
 //! - `transfer.rs`: exports, imports and other commands of the program with all types.
 //! - `field_expiry.rs`: fields of hashes that expire.
 //! - `listeners.rs`: passwords, TLS, and listeners that would be open to everyone.
@@ -33,6 +34,7 @@
 mod any_node;
 mod backlogs;
 mod blocking;
+mod bounds;
 mod callers;
 mod command_rules;
 pub(crate) mod engine;

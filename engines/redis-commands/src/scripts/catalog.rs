@@ -32,6 +32,9 @@ pub(crate) const TABLES: [u32; 3] = [PROGRAMS, SOURCES, RING];
 /// How many scripts from EVAL are kept. A further one replaces the oldest.
 const EVAL_SCRIPTS_MAX: u16 = 10_000;
 
+/// One call of [`count`] counts this many scripts.
+const COUNTED_AT_ONCE: u64 = 500;
+
 /// The longest value of a record, and so the longest source and stored bytecode.
 const RECORD_BYTES_MAX: usize = 1 << 20;
 
@@ -145,6 +148,15 @@ fn replace_oldest(store: &mut Store, sha: Sha) {
     }
     store.put(RING, &position, &sha.0);
     store.put(RING, b"", &((u16::from_be_bytes(position) + 1) % EVAL_SCRIPTS_MAX).to_be_bytes());
+}
+
+/// Counts some scripts from a key on, without reading their bytecode. Returns where to continue.
+pub(super) fn count(store: &View, mut next: Vec<u8>) -> (u64, Option<Vec<u8>>) {
+    for count in 0..COUNTED_AT_ONCE {
+        let Some((sha, _)) = store.scan(PROGRAMS, &next, None, 1).pop() else { return (count, None) };
+        next = [&sha[..], &[1]].concat();
+    }
+    (COUNTED_AT_ONCE, Some(next))
 }
 
 pub(super) fn clear(store: &mut Store) {

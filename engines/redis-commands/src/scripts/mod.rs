@@ -38,6 +38,7 @@ pub(crate) const COMMANDS: &[Command] = commands![
     script_kill,
     script_debug,
     script_help,
+    housekeeping_scripts,
 ];
 
 const NO_SCRIPT: Error = Error::constant("NOSCRIPT No matching script. Please use EVAL.");
@@ -209,6 +210,13 @@ fn script_debug(_store: &View, mode: Value) -> Result<()> {
 #[command(read, name = "SCRIPT|HELP")]
 fn script_help(_store: &View) -> Result<Vec<SimpleString>> {
     Ok(help("SCRIPT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:", COMMANDS))
+}
+
+/// HOUSEKEEPING-SCRIPTS [cursor] -- counts some stored scripts; returns their number and the next
+/// cursor, or nil. INFO runs it.
+#[command(read, name = "HOUSEKEEPING-SCRIPTS")]
+fn housekeeping_scripts(store: &View, cursor: Option<Value>) -> Result<(u64, Option<Vec<u8>>)> {
+    Ok(catalog::count(store, cursor.map(|cursor| cursor.0).unwrap_or_default()))
 }
 
 /// Describes the subcommands among some commands.

@@ -9,13 +9,13 @@ use super::call::Call;
 use super::expected::ReplyKind;
 use super::table::Commands;
 use crate::features::counters::Counters;
+use crate::features::long_counts::SCRIPTS_COMMAND;
 use crate::features::subscriptions::Topic;
 use crate::replies::admission::Concurrency;
-use crate::replies::inbox::KeyCount;
+use crate::replies::inbox::{Counts, KeyCount};
 use crate::state::ListenerState;
 use bytes::Bytes;
 use outboard_resp::Writer;
-use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// The Redis version whose protocol and replies this listener implements with any engine.
@@ -56,29 +56,25 @@ impl Sections {
     }
 }
 
-/// Answers INFO. Another task gets the number of keys from the engine.
+/// Answers INFO. Another task gets the numbers of keys and scripts from the engine.
 pub(super) fn start(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     let sections = Sections::of(&arguments[1..]);
-    if sections.want_keys() {
+    let wants_scripts = sections.0.contains(&"memory") && call.commands.find(SCRIPTS_COMMAND.as_bytes()).is_some();
+    if sections.want_keys() || wants_scripts {
         call.listener.key_counts.push(call.expect(ReplyKind::Info(sections), Concurrency::Alone, 0));
     } else {
-        let text = text(&sections, call.listener, call.commands, &BTreeMap::new());
+        let text = text(&sections, call.listener, call.commands, &Counts::default());
         call.reply(|writer| writer.text(&text));
     }
 }
 
-/// Answers INFO in a transaction, where it cannot wait for the number of keys.
+/// Answers INFO in a transaction, where it cannot wait for the engine.
 pub(super) fn without_keys(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
-    writer.text(&text(&Sections::of(&arguments[1..]), call.listener, call.commands, &BTreeMap::new()));
+    writer.text(&text(&Sections::of(&arguments[1..]), call.listener, call.commands, &Counts::default()));
 }
 
-/// Returns the text of the sections. `keys` has the number of keys of each database to show.
-pub(crate) fn text(
-    sections: &Sections,
-    listener: &ListenerState,
-    commands: &Commands,
-    keys: &BTreeMap<u8, KeyCount>,
-) -> String {
+/// Returns the text of the sections.
+pub(crate) fn text(sections: &Sections, listener: &ListenerState, commands: &Commands, counts: &Counts) -> String {
     let mut text = String::with_capacity(2_048);
     for section in &sections.0 {
         if !text.is_empty() {
@@ -100,7 +96,7 @@ pub(crate) fn text(
                 line("total_blocking_keys", &all);
                 line("total_blocking_keys_on_nokey", &needed);
             }
-            "memory" => memory(listener, &mut line),
+            "memory" => memory(listener, counts.scripts, &mut line),
             "persistence" => {
                 line("loading", &u8::from(commands.manifest().is_none()));
                 line("async_loading", &0);
@@ -137,7 +133,7 @@ pub(crate) fn text(
             }
             "cluster" => line("cluster_enabled", &u8::from(listener.options.is_cluster)),
             "keyspace" => {
-                for (database, KeyCount { keys, expires }) in keys {
+                for (database, KeyCount { keys, expires }) in &counts.databases {
                     let expires = expires.map(|expires| format!(",expires={expires}")).unwrap_or_default();
                     line(&format!("db{database}"), &format_args!("keys={keys}{expires}"));
                 }
@@ -165,7 +161,7 @@ fn server(listener: &ListenerState, commands: &Commands, line: &mut Line<'_>) {
     line("uptime_in_days", &(uptime_s / 86_400));
 }
 
-fn memory(listener: &ListenerState, line: &mut Line<'_>) {
+fn memory(listener: &ListenerState, scripts: Option<u64>, line: &mut Line<'_>) {
     let resident = resident_bytes();
     line("used_memory", &resident);
     line("used_memory_human", &human(resident));
@@ -182,6 +178,9 @@ fn memory(listener: &ListenerState, line: &mut Line<'_>) {
     // The ratio of `used_memory_rss` to `used_memory`.
     line("mem_fragmentation_ratio", &"1.00");
     line("used_memory_clients", &listener.held_bytes());
+    if let Some(scripts) = scripts {
+        line("number_of_cached_scripts", &scripts);
+    }
     line("maxmemory", &0);
     line("maxmemory_human", &"0B");
     line("maxmemory_policy", &"noeviction");

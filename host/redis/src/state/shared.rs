@@ -13,7 +13,7 @@ use crate::features::blocking::BlockedClients;
 use crate::features::command_stats::{CommandStats, Totals};
 use crate::features::counters::Counters;
 use crate::features::discovery::AskedNames;
-use crate::features::expiry_counts::ExpiryCounts;
+use crate::features::long_counts::LongCounts;
 use crate::features::monitor::Backlog;
 use crate::features::pause::Pause;
 use crate::features::slow_log::SlowLog;
@@ -51,7 +51,7 @@ pub(crate) struct SharedState {
     pub(crate) tracking: Arc<TrackingTables>,
     pub(crate) blocked: BlockedClients,
     pub(crate) asked_names: AskedNames,
-    pub(crate) expiry_counts: ExpiryCounts,
+    pub(crate) long_counts: LongCounts,
     /// The node's counts at the last CONFIG RESETSTAT.
     pub(crate) key_stats_at_reset: Lock<KeyStats>,
     pub(crate) slow_log: SlowLog,
@@ -101,7 +101,7 @@ impl SharedState {
             tracking: Arc::new(TrackingTables::new(options.tracking_bytes_max, threads)),
             blocked: BlockedClients::new(time_us, options.request_bytes_max / 2),
             asked_names: AskedNames::default(),
-            expiry_counts: ExpiryCounts::default(),
+            long_counts: LongCounts::default(),
             key_stats_at_reset: Lock::default(),
             slow_log: SlowLog::default(),
             monitored: Backlog::default(),
