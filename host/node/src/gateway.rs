@@ -8,6 +8,7 @@
 
 use crate::workers::backlog::ReplyBacklog;
 use crate::workers::changes::ChangeHistory;
+use crate::workers::persist::StoredSize;
 use outboard_net::Counters;
 use outboard_sandbox::{Component, Digest, Manifest};
 use outboard_wire::client::Response;
@@ -44,6 +45,7 @@ struct SharedState {
     started: Instant,
     metrics: Arc<Metrics>,
     backlog: Arc<ReplyBacklog>,
+    stored: Arc<StoredSize>,
 }
 
 /// The state that the event loop and the gateways publish to each other.
@@ -154,6 +156,18 @@ impl Gateway {
         received
     }
 
+    /// The size of the node's tables with their write buffers, in bytes. It is measured twice a
+    /// second.
+    pub fn stored_bytes(&self) -> u64 {
+        self.shared.stored.bytes.load(Ordering::Relaxed)
+    }
+
+    /// Tells the node above which [`Gateway::stored_bytes`] a listener refuses writes; 0 if it never
+    /// does. Above it, the node empties its write buffers at once.
+    pub fn bound_stored_bytes(&self, bound: u64) {
+        self.shared.stored.bound.store(bound, Ordering::Relaxed);
+    }
+
     /// What the node measures about its requests and its disk.
     pub fn metrics(&self) -> &Metrics {
         &self.shared.metrics
@@ -199,6 +213,7 @@ pub(crate) fn open() -> (Gateway, GatewayReceiver) {
         started: Instant::now(),
         metrics: Arc::default(),
         backlog: Arc::default(),
+        stored: Arc::default(),
     });
     (
         Gateway { requests: sender, shared: shared.clone() },
@@ -271,6 +286,10 @@ impl GatewayReceiver {
 
     pub(crate) fn backlog(&self) -> Arc<ReplyBacklog> {
         self.shared.backlog.clone()
+    }
+
+    pub(crate) fn stored_size(&self) -> Arc<StoredSize> {
+        self.shared.stored.clone()
     }
 
     pub(crate) fn metrics(&self) -> &Arc<Metrics> {

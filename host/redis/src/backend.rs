@@ -38,6 +38,12 @@ pub trait Backend: Clone + 'static {
     fn rdb_file(&self) -> Option<Receiver<RdbPart>> {
         None
     }
+    /// Returns the size of the node's data, in bytes.
+    fn stored_bytes(&self) -> u64 {
+        0
+    }
+    /// Reports the size above which the listener refuses writes that add data; 0 if there is none.
+    fn bound_stored_bytes(&self, _bound: u64) {}
     /// Reports that a client has asked which node to use.
     fn on_lookup(&self) {}
     /// Reports that the listener has refused a command because it exceeds this limit.
@@ -57,6 +63,8 @@ pub(crate) trait DynBackend {
     fn summary(&self) -> NodeSummary;
     fn key_stats(&self) -> Option<KeyStats>;
     fn rdb_file(&self) -> Option<Receiver<RdbPart>>;
+    fn stored_bytes(&self) -> u64;
+    fn bound_stored_bytes(&self, bound: u64);
     fn on_lookup(&self);
     fn on_refusal(&self, limit: Limit);
     fn report(&self, report: RedisReport);
@@ -88,6 +96,14 @@ impl<B: Backend> DynBackend for Erased<B> {
 
     fn rdb_file(&self) -> Option<Receiver<RdbPart>> {
         self.0.rdb_file()
+    }
+
+    fn stored_bytes(&self) -> u64 {
+        self.0.stored_bytes()
+    }
+
+    fn bound_stored_bytes(&self, bound: u64) {
+        self.0.bound_stored_bytes(bound);
     }
 
     fn on_lookup(&self) {

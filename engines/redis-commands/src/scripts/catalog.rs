@@ -19,7 +19,7 @@ use outboard_sdk::{ReadAccess, Result, Store, View};
 
 use super::caller::Caller;
 use super::lua::{self, Bytecode, Digest, Ending};
-use super::shebang::{self, Access};
+use super::shebang::{self, Access, Flags};
 use super::{Inputs, Sha};
 use crate::codec::Reader;
 use crate::keyspace::FIRST_SHARED_TABLE;
@@ -70,8 +70,15 @@ impl Script {
             let problem = format!("the script has {} bytes, and the limit is {RECORD_BYTES_MAX}", source.len());
             return Err(format!("ERR {problem}; pass its data in ARGV").into());
         }
-        let (access, code) = shebang::split(source)?;
+        let (flags, code) = shebang::split(source)?;
+        let access = flags.map_or(Access::Undeclared, Flags::access);
         Ok(Script { sha, access, code: Code::Compiled(lua::compile(code)?) })
+    }
+
+    /// Whether a stored script has the flag `allow-oom`, which only its source tells.
+    pub(super) fn allows_oom(&self, store: &View) -> bool {
+        let source = store.get(SOURCES, &self.sha.0).expect("every program has a source");
+        shebang::split(&source).is_ok_and(|(flags, _)| flags.is_some_and(Flags::allow_oom))
     }
 
     pub(super) fn run(&self, store: &View, inputs: Inputs, caller: Caller) -> Result<Ending> {

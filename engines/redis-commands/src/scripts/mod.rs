@@ -135,7 +135,7 @@ fn evalsha_ro(store: &View, sha: Value, key_count: Value, words: Vec<Value>) -> 
 
 fn run(store: &Store, script: &Script, inputs: Inputs) -> Result<Ending> {
     let view = store.view();
-    script.run(&view, inputs, Caller::new(&view, script.access != Access::NoWrites)?)
+    script.run(&view, inputs, Caller::writing(&view, script.access, &|| script.allows_oom(&view))?)
 }
 
 fn reply(store: &Store, ending: Ending) -> Result<Encoded> {
@@ -150,7 +150,7 @@ fn query(store: &View, script: &Script, inputs: Inputs) -> Result<Encoded> {
     if script.access == Access::Writes {
         return Err(WRITES_IN_READ);
     }
-    reply_of_read(script.run(store, inputs, Caller::new(store, false)?)?)
+    reply_of_read(script.run(store, inputs, Caller::reading(store)?)?)
 }
 
 fn reply_of_read(ending: Ending) -> Result<Encoded> {

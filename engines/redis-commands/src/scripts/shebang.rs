@@ -22,7 +22,7 @@ pub(super) const NAME_BYTES_MAX: usize = 1024;
 pub(super) struct Flags(pub(super) u8);
 
 impl Flags {
-    /// Only the first has an effect. The others concern states that a node is never in.
+    /// Only the first two have an effect. The others concern states that a node is never in.
     const NAMES: [&str; 5] = ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
 
     /// Adds a flag, unless it is unknown.
@@ -34,15 +34,20 @@ impl Flags {
         Flags::NAMES.into_iter().enumerate().filter(move |(bit, _)| self.0 >> bit & 1 == 1).map(|(_, name)| name)
     }
 
+    pub(super) fn allow_oom(self) -> bool {
+        self.0 & 2 == 2
+    }
+
     pub(super) fn access(self) -> Access {
         if self.0 & 1 == 1 { Access::NoWrites } else { Access::Writes }
     }
 }
 
-/// Returns what a script declares, and its code. The code keeps the numbers of its lines.
-pub(super) fn split(source: &[u8]) -> Result<(Access, &[u8])> {
+/// Returns the flags of a script that has a shebang, and its code. The code keeps the numbers of its
+/// lines.
+pub(super) fn split(source: &[u8]) -> Result<(Option<Flags>, &[u8])> {
     if !source.starts_with(b"#!") {
-        return Ok((Access::Undeclared, source));
+        return Ok((None, source));
     }
     let end = source.iter().position(|byte| *byte == b'\n').ok_or("ERR Invalid script shebang")?;
     let (line, code) = source.split_at(end);
@@ -57,7 +62,7 @@ pub(super) fn split(source: &[u8]) -> Result<(Access, &[u8])> {
             flags = flags.with(name).ok_or_else(|| refusal("Unexpected flag in script shebang", name))?;
         }
     }
-    Ok((flags.access(), code))
+    Ok((Some(flags), code))
 }
 
 /// Returns the name of a library, and its code. The code keeps the numbers of its lines.

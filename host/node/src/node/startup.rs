@@ -99,8 +99,8 @@ impl NodeParts {
         let (mut threads, persist_jobs) = Threads::start(&folder.own.name, workers, &jobs, &loop_sender, clock);
         start_maintenance(&mut threads, folder, settings, &jobs, self.disk, self.store.clone(), loop_sender.clone());
         let store = self.store;
-        let to_loop = loop_sender.clone();
-        threads.spawn("persist", move || persist::run(&store, &to_loop, &persist_jobs));
+        let (to_loop, size) = (loop_sender.clone(), inputs.gateway.stored_size());
+        threads.spawn("persist", move || persist::run(&store, &to_loop, &persist_jobs, &size));
         // A node that joined a cluster, or was created together with others, is not the only one
         // that has the authority's key.
         let alone = folder.initial_members.len() == 1 && folder.initial_members.contains_key(&folder.node);

@@ -9,6 +9,7 @@ use super::call::Call;
 use super::expected::ReplyKind;
 use super::table::Commands;
 use crate::features::counters::Counters;
+use crate::features::guards::replicas;
 use crate::features::long_counts::SCRIPTS_COMMAND;
 use crate::features::subscriptions::Topic;
 use crate::replies::admission::Concurrency;
@@ -109,6 +110,9 @@ pub(crate) fn text(sections: &Sections, listener: &ListenerState, commands: &Com
             "replication" => {
                 line("role", &"master");
                 line("connected_slaves", &0);
+                if listener.shared.guards.replicas_min() > 0 {
+                    line("min_slaves_good_slaves", &replicas(&*listener.backend));
+                }
                 line("master_repl_offset", &listener.backend.summary().applied);
             }
             "cpu" => {
@@ -181,8 +185,10 @@ fn memory(listener: &ListenerState, scripts: Option<u64>, line: &mut Line<'_>) {
     if let Some(scripts) = scripts {
         line("number_of_cached_scripts", &scripts);
     }
-    line("maxmemory", &0);
-    line("maxmemory_human", &"0B");
+    line("stored_bytes", &listener.backend.stored_bytes());
+    let bytes_max = listener.shared.guards.stored_bytes_max();
+    line("maxmemory", &bytes_max);
+    line("maxmemory_human", &human(bytes_max));
     line("maxmemory_policy", &"noeviction");
 }
 

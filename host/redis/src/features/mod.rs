@@ -8,6 +8,7 @@
 //! | `subscriptions/` | who is subscribed to what, and the messages for them |
 //! | `tracking` | the keys that clients with a cache have read |
 //! | `monitor` `pause` | the lines of MONITOR, and the state of CLIENT PAUSE |
+//! | `guards` | whether `maxmemory` or `min-replicas-to-write` refuses writes |
 //! | `discovery` | what SENTINEL and CLUSTER have in common |
 //! | `sentinel_events` | what a Sentinel reports, and the subscriptions on a Sentinel port |
 //! | `counters` `command_stats` `long_counts` `slow_log` | the numbers of INFO and SLOWLOG |
@@ -16,6 +17,7 @@ pub(crate) mod blocking;
 pub(crate) mod command_stats;
 pub(crate) mod counters;
 pub(crate) mod discovery;
+pub(crate) mod guards;
 pub(crate) mod long_counts;
 pub(crate) mod monitor;
 pub(crate) mod pause;

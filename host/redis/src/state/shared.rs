@@ -13,6 +13,7 @@ use crate::features::blocking::BlockedClients;
 use crate::features::command_stats::{CommandStats, Totals};
 use crate::features::counters::Counters;
 use crate::features::discovery::AskedNames;
+use crate::features::guards::Guards;
 use crate::features::long_counts::LongCounts;
 use crate::features::monitor::Backlog;
 use crate::features::pause::Pause;
@@ -58,6 +59,7 @@ pub(crate) struct SharedState {
     /// The commands that MONITOR shows.
     pub(crate) monitored: Backlog,
     pub(crate) pause: Pause,
+    pub(crate) guards: Guards,
     /// The values that CONFIG SET has given to the settings that only tune Redis, by their index.
     pub(crate) tuning: Lock<BTreeMap<usize, String>>,
     pub(crate) log_throttle: Lock<LogThrottle>,
@@ -106,6 +108,7 @@ impl SharedState {
             slow_log: SlowLog::default(),
             monitored: Backlog::default(),
             pause: Pause::default(),
+            guards: Guards::new(&options),
             tuning: Lock::default(),
             log_throttle: Lock::default(),
             options,

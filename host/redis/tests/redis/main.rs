@@ -11,6 +11,7 @@ mod contexts;
 mod damage;
 mod fake;
 mod foreign_protocols;
+mod guards;
 mod harness;
 mod lasting;
 mod operators;

@@ -51,7 +51,7 @@ const LUA: &str = "LUA";
 fn fcall(store: &mut Store, name: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
     let view = store.view();
     let (function, inputs) = prepare(&view, &name, &key_count, words)?;
-    let caller = Caller::new(&view, function.flags.access() != Access::NoWrites)?;
+    let caller = Caller::writing(&view, function.flags.access(), &|| function.flags.allow_oom())?;
     reply(store, function.call(&view, inputs, caller)?)
 }
 
@@ -62,7 +62,7 @@ fn fcall_ro(store: &View, name: Value, key_count: Value, words: Vec<Value>) -> R
     if function.flags.access() != Access::NoWrites {
         return Err(WRITES_IN_READ);
     }
-    reply_of_read(function.call(store, inputs, Caller::new(store, false)?)?)
+    reply_of_read(function.call(store, inputs, Caller::reading(store)?)?)
 }
 
 fn prepare(store: &View, name: &[u8], key_count: &[u8], words: Vec<Value>) -> Result<(Function, Inputs)> {

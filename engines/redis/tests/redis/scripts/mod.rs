@@ -5,6 +5,7 @@ mod functions;
 mod libraries;
 mod loaded;
 mod machine;
+mod refusals;
 
 use outboard_sdk::testing::{TestEngine, continue_script};
 
