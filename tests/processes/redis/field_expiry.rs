@@ -1,6 +1,7 @@
 //! The expiry of hash fields in a cluster, in exports and imports, and after an upgrade.
 
 use super::engine::{self, run};
+use super::programs::follower_of;
 use crate::OUTBOARD;
 use crate::releases::built_redis;
 use outboard_tests::{Cluster, Redis, RedisServer, Reply, wait_for};
@@ -79,11 +80,50 @@ fn fields_expire_by_themselves_and_are_exported_and_imported() {
 
     fill(&mut client);
     assert!(cluster.run(["get", "small"]).ok().to_string().contains("hash, 3 elements"));
-    let file = cluster.folder().join("all.jsonl").display().to_string();
-    cluster.run(["export", &file]).ok();
-    assert_eq!(client.call(["FLUSHALL"]), Reply::ok());
-    cluster.run(["import", &file]).ok();
+    let library =
+        "#!lua name=l\nredis.register_function('count', function(keys) return redis.call('HLEN', keys[1]) end)";
+    assert_eq!(client.call(["FUNCTION", "LOAD", library]), Reply::bulk("l"));
+    cluster.run(["export", "-", "--format", "rdb"]).assert_exit(2).assert_stderr(["--target"]);
+    let rdb = |target| cluster.run(["export", "-", "--format", "rdb", "--target", target]).ok().stdout;
+    for file in [cluster.run(["export", "-"]).ok().stdout, rdb("redis-7.4"), rdb("redis-8.8"), rdb("valkey-9")] {
+        assert_eq!(["FLUSHALL", "FUNCTION FLUSH"].map(|line| run(&mut client, line)), [Reply::ok(), Reply::ok()]);
+        cluster.run_with_input(["import", "-"], &file).ok();
+        assert_is_filled(&mut client);
+        assert_eq!(run(&mut client, "FCALL count 1 large"), Reply::Integer(1_500));
+    }
+    for (key, _) in hashes() {
+        let Reply::Bulk(payload) = client.call(["DUMP", key]) else { panic!("{key} exists") };
+        assert_eq!(client.call([b"RESTORE", key.as_bytes(), b"0", &payload, b"REPLACE"]), Reply::ok());
+    }
     assert_is_filled(&mut client);
+}
+
+#[test]
+fn fields_keep_their_expiries_and_are_removed_after_a_lost_leader_and_a_restart() {
+    let mut cluster = engine::cluster(3);
+    let (leader, other) = (cluster.leader(), follower_of(cluster.leader()));
+    fill(&mut cluster.redis_client(other));
+    let add_brief_fields = |cluster: &Cluster| {
+        for line in ["HSETEX small PX 700 FIELDS 1 brief x", "HSETEX session PX 700 FIELDS 1 brief x"] {
+            wait_for("a write", || (run(&mut cluster.redis_client(other), line) == Reply::Integer(1)).then_some(()));
+        }
+    };
+    // DBSIZE counts the hash `session` until a leader has removed its field.
+    let await_removal = |cluster: &Cluster| {
+        let mut client = cluster.redis_client(other);
+        wait_for("the end of the hash", || (client.call(["DBSIZE"]) == Reply::Integer(3)).then_some(()));
+        assert_is_filled(&mut client);
+    };
+    add_brief_fields(&cluster);
+    cluster.kill(leader);
+    await_removal(&cluster);
+    add_brief_fields(&cluster);
+    cluster.terminate(other);
+    cluster.kill(follower_of(other));
+    cluster.start_all();
+    await_removal(&cluster);
+    cluster.settled();
+    cluster.run(["status"]).ok();
 }
 
 #[test]

@@ -37,14 +37,15 @@ fn libraries_are_replicated_and_backed_up_and_bind_limited_users() {
         ("root", &[][..]),
         ("shop", &["--keys", "shop:*"]),
         ("careful", &["--commands", "@scripting,get"]),
+        ("viewer", &["--role", "reader", "--keys", "shop:*"]),
         ("other", &["--commands", "-@scripting"]),
     ];
     let users: String = users.iter().map(|(name, flags)| user_line(&cluster, name, flags)).collect();
     let mut cluster = start_with_users(cluster, &users);
     cluster.run(["limits", "set", "fuel", "200000000"]).ok();
     let (leader, follower) = (cluster.leader(), follower_of(cluster.leader()));
-    let [mut root, mut shop, mut careful, mut other] =
-        ["root", "shop", "careful", "other"].map(|name| log_in(&cluster, follower, name));
+    let [mut root, mut shop, mut careful, mut viewer, mut other] =
+        ["root", "shop", "careful", "viewer", "other"].map(|name| log_in(&cluster, follower, name));
     assert_eq!(load(&mut root, LIBRARY), Reply::bulk("shop"));
     let replies =
         ["FLUSHALL", "SCRIPT FLUSH", "MULTI", "FCALL add 1 shop:count", "EXEC"].map(|line| run(&mut root, line));
@@ -55,6 +56,16 @@ fn libraries_are_replicated_and_backed_up_and_bind_limited_users() {
     assert!(run(&mut shop, "FCALL add 1 jobs:count").is_error_of("NOPERM"));
     assert!(says(&run(&mut shop, "FCALL call 0 GET jobs:count"), "ACL failure in script"));
     assert!(load(&mut shop, &LIBRARY.replace("step = 2", "step = 3")).is_error_of("NOPERM"));
+    for client in [&mut shop, &mut viewer] {
+        assert_eq!(run(client, "FCALL_RO read 1 shop:count GET shop:count"), Reply::bulk("4"));
+        assert!(run(client, "FCALL_RO read 1 jobs:count PING").is_error_of("NOPERM"));
+        assert!(says(&run(client, "FCALL_RO read 0 GET jobs:count"), "ACL failure in script"));
+        assert!(says(&run(client, "FCALL_RO read 0 DEL shop:count"), "Write commands are not allowed"));
+        assert!(says(&run(client, "FCALL_RO add 1 shop:count"), "with write flag"));
+    }
+    for line in ["FCALL add 1 shop:count", "FCALL read 0 GET shop:count", "FUNCTION FLUSH", "FUNCTION DELETE shop"] {
+        assert!(says(&run(&mut viewer, line), "User viewer has no permissions"), "{line}");
+    }
     assert_eq!(run(&mut careful, "FCALL_RO read 0 GET shop:count"), Reply::bulk("4"));
     assert!(says(&run(&mut careful, "FCALL add 1 shop:count"), "ACL failure in script"));
     assert!(
@@ -71,10 +82,23 @@ fn libraries_are_replicated_and_backed_up_and_bind_limited_users() {
     assert_eq!(read_count(|| Some(log_in(&cluster, follower, "root"))), Reply::bulk("4"));
     let [file, dir] = ["all.obk", "restored"].map(|name| cluster.folder().join(name).display().to_string());
     cluster.run(["backup", "save", &file]).ok();
-    let (program, [listen, redis]) = (cluster.program(), free_addresses(2).try_into().expect("two addresses"));
+    let program = cluster.program();
+    let [listen, redis, second_listen, second_redis] = free_addresses(4).try_into().expect("four addresses");
     program.run(["backup", "restore", &file, "--data-dir", &dir, "--listen", &listen.to_string()]).ok();
-    let _node = program.spawn(["start", "--data-dir", &dir, "--redis", &redis.to_string(), "--http", "off"]);
+    let node = program.spawn(["start", "--data-dir", &dir, "--redis", &redis.to_string(), "--http", "off"]);
     assert_eq!(read_count(|| Redis::connect(redis).ok()), Reply::bulk("4"));
+
+    // The log of a restored node begins after the library.
+    let token = program.run(["--context", &format!("{dir}/admin.toml"), "token", "create"]).ok();
+    let [seed, own, for_redis] = [listen, second_listen, second_redis].map(|address| address.to_string());
+    let flags = ["--data-dir", &format!("{dir}2"), "--listen", &own, "--redis", &for_redis, "--http", "off"];
+    let _second = program.spawn(["join", &seed, token.text()].into_iter().chain(flags));
+    let from_own_tables = || {
+        let mut client = Redis::connect(second_redis).ok()?;
+        (client.try_call(["READONLY"]).ok()? == Reply::ok()).then_some(client)
+    };
+    assert_eq!(read_count(from_own_tables), Reply::bulk("4"));
+    assert!(node.stderr_text().contains("sending a snapshot"));
 }
 
 #[test]
