@@ -38,6 +38,7 @@ pub(crate) const COMMANDS: &[Command] = commands![
     script_kill,
     script_debug,
     script_help,
+    housekeeping_scripts,
 ];
 
 const NO_SCRIPT: Error = Error::constant("NOSCRIPT No matching script. Please use EVAL.");
@@ -134,7 +135,7 @@ fn evalsha_ro(store: &View, sha: Value, key_count: Value, words: Vec<Value>) -> 
 
 fn run(store: &Store, script: &Script, inputs: Inputs) -> Result<Ending> {
     let view = store.view();
-    script.run(&view, inputs, Caller::new(&view, script.access != Access::NoWrites)?)
+    script.run(&view, inputs, Caller::writing(&view, script.access, &|| script.allows_oom(&view))?)
 }
 
 fn reply(store: &Store, ending: Ending) -> Result<Encoded> {
@@ -149,7 +150,7 @@ fn query(store: &View, script: &Script, inputs: Inputs) -> Result<Encoded> {
     if script.access == Access::Writes {
         return Err(WRITES_IN_READ);
     }
-    reply_of_read(script.run(store, inputs, Caller::new(store, false)?)?)
+    reply_of_read(script.run(store, inputs, Caller::reading(store)?)?)
 }
 
 fn reply_of_read(ending: Ending) -> Result<Encoded> {
@@ -209,6 +210,13 @@ fn script_debug(_store: &View, mode: Value) -> Result<()> {
 #[command(read, name = "SCRIPT|HELP")]
 fn script_help(_store: &View) -> Result<Vec<SimpleString>> {
     Ok(help("SCRIPT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:", COMMANDS))
+}
+
+/// HOUSEKEEPING-SCRIPTS [cursor] -- counts some stored scripts; returns their number and the next
+/// cursor, or nil. INFO runs it.
+#[command(read, name = "HOUSEKEEPING-SCRIPTS")]
+fn housekeeping_scripts(store: &View, cursor: Option<Value>) -> Result<(u64, Option<Vec<u8>>)> {
+    Ok(catalog::count(store, cursor.map(|cursor| cursor.0).unwrap_or_default()))
 }
 
 /// Describes the subcommands among some commands.
