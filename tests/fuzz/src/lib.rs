@@ -12,6 +12,7 @@
 //! | `redis` | commands of Redis clients, in pieces of any size | [`messages`] |
 //! | `log` | recovery of a log that was modified | [`log`] |
 //! | `snapshot` | the frames, manifest and chunks of a received snapshot | [`snapshot`] |
+//! | `archive` | the files of `backup follow` | [`archive`] |
 //! | `component` | the admission check of an engine | [`component`] |
 //! | `json` | `cjson.decode` in scripts | [`engine`] |
 //! | `msgpack` | `cmsgpack.unpack` in scripts | [`engine`] |
@@ -36,6 +37,7 @@
 //! Add an input that finds a bug to `corpus/`, and name the file after the bug. `cargo run -p
 //! outboard-fuzz` generates the sample inputs there.
 
+pub mod archive;
 pub mod component;
 pub mod engine;
 pub mod log;
@@ -56,7 +58,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 18] = [
+pub const TARGETS: [Target; 19] = [
     Target { name: "peer", read: messages::peer, tries: 20_000 },
     Target { name: "client", read: messages::client, tries: 20_000 },
     Target { name: "protocol_1", read: messages::protocol_1, tries: 20_000 },
@@ -66,6 +68,7 @@ pub const TARGETS: [Target; 18] = [
     Target { name: "redis", read: messages::redis, tries: 20_000 },
     Target { name: "log", read: log::recover, tries: 1_500 },
     Target { name: "snapshot", read: snapshot::receive, tries: 3_000 },
+    Target { name: "archive", read: archive::read, tries: 10_000 },
     Target { name: "component", read: component::admit, tries: 60 },
     Target { name: "json", read: engine::json, tries: 1_500 },
     Target { name: "msgpack", read: engine::msgpack, tries: 1_500 },

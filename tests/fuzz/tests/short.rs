@@ -60,6 +60,11 @@ fn received_snapshots() {
 }
 
 #[test]
+fn files_of_archives() {
+    check("archive");
+}
+
+#[test]
 fn pushed_components() {
     check("component");
 }

@@ -28,6 +28,8 @@ fn outside_the_readme_leads_from_the_package_to_three_nodes_with_the_data_of_a_r
     for (prefix, program) in [("local", "/usr/local/bin/outboard"), ("root/usr", "/usr/bin/outboard")] {
         let unit = read(machine.home().join(prefix).join("lib/systemd/system/outboard.service"));
         assert!(unit.contains(&format!("\nExecStart={program} start")), "{unit}");
+        let unit = read(machine.home().join(prefix).join("lib/systemd/system/outboard-backup.service"));
+        assert!(unit.contains(&format!("\nExecStart={program} backup follow")), "{unit}");
         machine.sh(&format!(
             "cd {prefix}; bin/outboard --version; zgrep -q data..dir share/man/man1/outboard-start.1.gz
             grep -q import share/bash-completion/completions/outboard

@@ -65,7 +65,8 @@ codes! {
          clients). Stop it, or choose another address with --listen or --redis.";
     Locked = "OB1005", "the data directory is in use",
         "Another node runs on this data directory. Two nodes on one directory would destroy each other's log, so the \
-         second one does not start. Stop the first node, or use another directory.";
+         second one does not start. Stop the first node, or use another directory. The same holds for two \
+         `backup follow` on one directory.";
     Folder = "OB1006", "the data directory cannot be used",
         "A file in it cannot be read or written. Check the owner and the permissions of the path in the message.";
     DiskFull = "OB1007", "the disk is full",
@@ -173,8 +174,9 @@ codes! {
         "The message names the file: a context, a certificate, a key or a list of Redis users that is damaged. Fix \
          the file, or ask an admin of the cluster for a new one.";
     Forbidden = "OB6003", "the role of this client does not allow the request",
-        "A client has one of the roles reader, writer, operator, deployer and admin. The message names the roles that \
-         allow the request. An admin can change the role with `outboard client role NAME ROLE`. Nothing was changed.";
+        "A client has one of the roles reader, writer, operator, deployer, backup and admin. The message names the \
+         roles that allow the request. An admin can change the role with `outboard client role NAME ROLE`. Nothing was \
+         changed.";
     Removed = "OB6004", "the node was removed from its cluster",
         "The removal is permanent: the cluster continues without the node and never uses its number again. The data \
          directory is no longer needed. To bring the machine back, delete the directory and join as a new node with a \
@@ -239,7 +241,8 @@ codes! {
     BackupUnusable = "OB8003", "the backup cannot be used",
         "The file is not a backup, or it is cut off, or a byte in it has changed since it was written. Nothing was \
          restored. Use another copy of the file, or an older backup. `outboard backup verify FILE` checks a backup \
-         without restoring it.";
+         without restoring it. For a directory of `backup follow`, it prints the spans that can be restored; choose \
+         a moment in one of them with `--until`.";
     Unknown = "OB9001", "the outcome is unknown",
         "The write was sent, but no response arrived, so it may have been applied. Read the key before you retry, \
          unless it is harmless to apply the write twice. For a change of the cluster, the error names the command that \

@@ -31,7 +31,7 @@ use outboard_store::Store;
 use outboard_wal::{FileDisk, Scrubber};
 use outboard_wire::entry_limits::{EntryLimits, Limit};
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
-use outboard_wire::limits::{BACKUPS_MAX, MemoryBudget, REQUESTS_BEFORE_LOOP_MAX};
+use outboard_wire::limits::{BACKUPS_MAX, LOG_STREAMS_MAX, MemoryBudget, REQUESTS_BEFORE_LOOP_MAX};
 use outboard_wire::metrics::Moment;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -104,16 +104,19 @@ impl NodeParts {
         // A node that joined a cluster, or was created together with others, is not the only one
         // that has the authority's key.
         let alone = folder.initial_members.len() == 1 && folder.initial_members.contains_key(&folder.node);
+        let log = Arc::new(jobs.append.clone());
         let context = TaskContext {
             id: folder.node,
             cluster: folder.cluster,
             incarnation: folder.incarnation,
+            founders: Arc::new(folder.initial_members.clone()),
             dir: folder.dir.clone(),
             metrics: inputs.gateway.metrics().clone(),
             net: net.clone(),
             component_store,
             component_turns: Arc::default(),
             loop_sender,
+            log: Arc::downgrade(&log),
             real_time,
             published,
             control: control_seen,
@@ -124,6 +127,7 @@ impl NodeParts {
             incoming: self.incoming,
             receiving: Arc::default(),
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
+            log_streams: Arc::new(Semaphore::new(LOG_STREAMS_MAX)),
             table_views: Arc::new(Semaphore::new(outboard_wire::limits::TABLE_VIEWS_MAX)),
         };
         if let Err(why) = folder.credentials.check_date(SystemTime::now()) {
@@ -180,7 +184,7 @@ impl NodeParts {
         if let LoopExit::Stopped | LoopExit::Removed(_) | LoopExit::Diverged(_) | LoopExit::Damaged(_) = ending {
             net.close().await;
         }
-        drop(net);
+        drop((net, log));
         threads.end(ending)?;
         // Without this record, the node would restart with the same wrong tables.
         noted.map(|()| next).map_err(|error| Halt {

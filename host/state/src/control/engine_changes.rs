@@ -39,7 +39,8 @@ impl Default for EngineChanges {
 }
 
 impl EngineChanges {
-    pub(super) fn load(view: &dyn View) -> Result<EngineChanges, StoreError> {
+    /// Loads the changes from the tables.
+    pub fn load(view: &dyn View) -> Result<EngineChanges, StoreError> {
         let mut changes = EngineChanges::default();
         let mut ended = Vec::new();
         for (key, value) in read_all(view, CHANGES)? {

@@ -1,6 +1,7 @@
 //! Valid sample inputs for each target, as a starting point for the fuzzer. Keys and tokens are new
 //! in each run; everything else stays the same.
 
+mod archive;
 mod engine;
 mod rdb;
 
@@ -50,6 +51,7 @@ pub fn samples(target: &str) -> Vec<Sample> {
         "redis" => redis(),
         "log" => log(),
         "snapshot" => snapshots(),
+        "archive" => archive::files(),
         "component" => component(),
         "json" => engine::json(),
         "msgpack" => engine::msgpack(),

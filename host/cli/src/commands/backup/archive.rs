@@ -1,0 +1,98 @@
+//! `backup verify DIR`, and what the commands for archives share: their errors and their JSON.
+
+use super::moment;
+use crate::error::{CliError, Code};
+use crate::output::{Output, json};
+use crate::units;
+use outboard_node::backup::archive::{Archive, ArchiveError, Flaw, Span, Verified};
+use outboard_wire::bulk::LogPoint;
+use serde_json::{Value, json};
+use std::path::Path;
+
+pub(super) fn open(dir: &Path) -> Result<Archive, CliError> {
+    Archive::open(dir).map_err(|error| unusable(dir, error))
+}
+
+/// Prints the spans and the flaws. A recorded gap is no error, because nobody can repair it.
+pub(super) fn verify(dir: &Path, out: &mut Output) -> Result<(), CliError> {
+    let archive = open(dir)?;
+    let Verified { spans, bases, entries, flaws } = archive.verify();
+    let cluster = archive.cluster().map(|cluster| cluster.to_string());
+    if out.format().is_json() {
+        let span = |span: &Span| json!({ "first": point(span.first), "last": point(span.last) });
+        out.document(&json!({
+            "$type": "archive_verified",
+            "dir": dir.display().to_string(),
+            "cluster": cluster,
+            "bases": Value::from_iter(bases.iter().copied().map(point)),
+            "entries": json::id(entries),
+            "spans": Value::from_iter(spans.iter().map(span)),
+            "flaws": Value::from_iter(flaws.iter().map(flaw)),
+        }))?;
+    } else {
+        let (cluster, entries) = (cluster.unwrap_or_default(), units::thousands(entries));
+        out.line(format!("{}  cluster {cluster}, bases: {}, entries: {entries}", dir.display(), bases.len()))?;
+        spans.iter().try_for_each(|span| out.line(format!("span  {}  to  {}", show(span.first), show(span.last))))?;
+        flaws.iter().try_for_each(|flaw| out.line(flaw.to_string()))?;
+    }
+    out.flush()?;
+    if let Some(damage) = flaws.iter().find(|flaw| is_damage(flaw)) {
+        let help = "the listed spans can be restored, if you first move a damaged base out of the directory";
+        return Err(CliError::new(Code::BackupUnusable, damage.to_string()).help(help));
+    }
+    if spans.is_empty() {
+        let text = format!("{} has no base yet, so nothing can be restored", dir.display());
+        return Err(CliError::new(Code::BackupUnusable, text).help("let outboard backup follow finish its first base"));
+    }
+    Ok(())
+}
+
+pub(super) fn is_damage(flaw: &Flaw) -> bool {
+    !matches!(flaw, Flaw::Gap { .. })
+}
+
+/// Formats a moment as its index and its time.
+pub(super) fn show(point: LogPoint) -> String {
+    format!("{} ({})", point.index, moment::show(point.time_ms))
+}
+
+pub(super) fn point(point: LogPoint) -> Value {
+    json!({ "index": json::id(point.index), "time_ms": json::id(point.time_ms), "time": moment::show(point.time_ms) })
+}
+
+pub(super) fn flaw(flaw: &Flaw) -> Value {
+    let mut document = match flaw {
+        Flaw::Gap { first, last } => json!({ "kind": "gap", "first": first, "last": last }),
+        Flaw::Missing { first, last } => json!({ "kind": "missing", "first": first, "last": last }),
+        Flaw::Damaged { file, .. } => json!({ "kind": "damaged", "file": file.display().to_string() }),
+    };
+    document["message"] = flaw.to_string().into();
+    document
+}
+
+/// Converts the error of an archive.
+pub(super) fn unusable(dir: &Path, error: ArchiveError) -> CliError {
+    let message = format!("{}: {error}", dir.display());
+    let with = |code, help: &str| CliError::new(code, message.clone()).help(help);
+    let spans = format!("outboard backup verify {} prints the spans that can be restored", dir.display());
+    match error {
+        ArchiveError::Foreign => with(Code::BackupUnusable, "name a backup file, or run: outboard backup follow DIR"),
+        ArchiveError::Newer(_) => crate::error::node::unknown_format(message, "use a newer version of outboard"),
+        ArchiveError::Locked => with(Code::Locked, "stop the other one first, or use another directory"),
+        ArchiveError::OtherCluster(_) => with(Code::FolderNotEmpty, "use a new directory, or that cluster's context"),
+        ArchiveError::TooEarly => with(Code::Input, &spans),
+        ArchiveError::TooLate(last) => with(Code::Input, &format!("without --until, you get {}", show(last))),
+        ArchiveError::Base(flaw) => CliError::new(Code::BackupUnusable, flaw.to_string())
+            .help("move this file out of the directory, and the base before it is used"),
+        ArchiveError::Log { flaw, reached } => CliError::new(Code::BackupUnusable, flaw.to_string())
+            .help(format!("the last index before that is {reached}; {spans}")),
+        ArchiveError::Differs { equal_at, .. } => with(
+            Code::BackupUnusable,
+            &format!("use the version of outboard that the nodes ran, or --until {equal_at}"),
+        ),
+        ArchiveError::Engine(_) => with(Code::BackupUnusable, "use the version of outboard that the nodes ran"),
+        ArchiveError::Received(_) => CliError::new(Code::Protocol, error.to_string()),
+        ArchiveError::Interrupted => CliError::new(Code::Other, error.to_string()),
+        ArchiveError::Io { .. } => CliError::new(Code::Folder, error.to_string()),
+    }
+}

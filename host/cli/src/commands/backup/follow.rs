@@ -1,0 +1,279 @@
+//! `backup follow`: keeps an archive up to date. Three tasks run side by side: one copies the log,
+//! one adds and drops bases, and one keeps the context usable. They retry whatever can pass.
+
+use super::archive::{self, unusable};
+use super::moment::{millis, now_ms};
+use crate::error::{CliError, Code};
+use crate::input::global::Global;
+use crate::input::signals::Signals;
+use crate::output::{Output, json};
+use crate::remote::download::download;
+use crate::remote::session;
+use crate::units;
+use clap::Args;
+use indicatif::ProgressBar;
+use outboard_client::{BackupStream, Client, ClientError, Context, LogOffer, Options};
+use outboard_node::backup::archive::{ArchiveError, ArchiveWriter, Began, Flaw};
+use outboard_wire::bulk::LogPoint;
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::time::{Instant, sleep, timeout};
+
+/// Pause before the nodes are asked for the log again, and between checks whether a base is due.
+const PAUSE: Duration = Duration::from_millis(200);
+/// Time in which a node has to accept a connection. Then the next one is asked.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time in which a node has to answer. It may wait for a leader for 8 s.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Longest pause after a base has failed. The pause doubles with each failure.
+const BASE_PAUSE_MAX: Duration = Duration::from_secs(600);
+/// Longest interval between two searches for old files, and the interval of a repeated warning.
+const MINUTE: Duration = Duration::from_secs(60);
+const BASE_EVERY: Duration = Duration::from_secs(86_400);
+
+/// Flags of `backup follow`.
+#[derive(Args, Debug)]
+pub(crate) struct FollowArgs {
+    /// Directory for the bases and the log; it is created if necessary
+    dir: PathBuf,
+    /// How far back every moment can be restored; what only older ones need is deleted
+    #[arg(long, env = "OUTBOARD_BACKUP_KEEP", value_name = "TIME", value_parser = interval, default_value = "7d")]
+    keep: Duration,
+    /// How often to take a new base; a restore replays up to this much log [default: 1d, or --keep
+    /// if that is shorter]
+    #[arg(long, env = "OUTBOARD_BACKUP_BASE_EVERY", value_name = "TIME", value_parser = interval)]
+    base_every: Option<Duration>,
+}
+
+fn interval(text: &str) -> Result<Duration, String> {
+    let time = units::parse_duration(text)?;
+    if time < Duration::from_secs(1) { Err("the time must be at least 1s".to_owned()) } else { Ok(time) }
+}
+
+/// What the user is told on stdout.
+enum Event {
+    /// With the address of the node.
+    Following(LogPoint, String),
+    Gap(Flaw),
+    /// With its size in bytes.
+    Base(LogPoint, u64),
+    /// With the oldest moment that remains.
+    Dropped(LogPoint),
+}
+
+pub(super) async fn run(global: &Global, args: &FollowArgs, out: &mut Output) -> Result<(), CliError> {
+    let cluster = session::context(global)?.credentials.cluster();
+    let mut signals = Signals::new()?;
+    let writer = Arc::new(ArchiveWriter::open(&args.dir, cluster).map_err(|error| unusable(&args.dir, error))?);
+    let (events, mut happened) = unbounded_channel();
+    let follower = Follower { global, args, writer, events };
+    let printing = async {
+        while let Some(event) = happened.recv().await {
+            print(event, out)?;
+        }
+        Ok(())
+    };
+    tokio::select! {
+        biased;
+        () = signals.next() => Ok(()),
+        printed = printing => printed,
+        Err(error) = follower.copy_log() => Err(error),
+        never = follower.keep_bases() => match never {},
+        never = keep_context(global) => match never {},
+    }
+}
+
+fn print(event: Event, out: &mut Output) -> Result<(), CliError> {
+    let (kind, text, mut document) = match event {
+        Event::Following(after, node) => {
+            let mut document = archive::point(after);
+            document["node"] = node.as_str().into();
+            ("archive_following", format!("following  {node} after {}", archive::show(after)), document)
+        }
+        Event::Gap(gap) => ("archive_flaw", gap.to_string(), archive::flaw(&gap)),
+        Event::Base(at, bytes) => {
+            let mut document = archive::point(at);
+            document["bytes"] = json::id(bytes);
+            ("archive_base", format!("base       {}, {}", archive::show(at), units::size(bytes)), document)
+        }
+        Event::Dropped(first) => {
+            ("archive_dropped", format!("dropped    all before {}", archive::show(first)), archive::point(first))
+        }
+    };
+    document["$type"] = kind.into();
+    if out.format().is_json() { out.item(&document) } else { out.line(text) }?;
+    out.flush()
+}
+
+struct Follower<'a> {
+    global: &'a Global,
+    args: &'a FollowArgs,
+    writer: Arc<ArchiveWriter>,
+    events: UnboundedSender<Event>,
+}
+
+/// A node that has begun to send its log.
+struct Source {
+    address: String,
+    stream: Box<BackupStream>,
+    /// Holds the connection.
+    _client: Client,
+}
+
+impl Follower<'_> {
+    /// Copies the log until something happens that needs an operator.
+    async fn copy_log(&self) -> Result<Infallible, CliError> {
+        let mut last_source = None;
+        let mut warned: Option<Instant> = None;
+        loop {
+            // The file may have a new certificate, and new members.
+            let mut context = session::context(self.global)?;
+            let lost = context.endpoints.iter().position(|address| Some(address) == last_source.as_ref());
+            context.endpoints.rotate_left(lost.map_or(0, |place| place + 1));
+            match self.find_source(&context).await? {
+                Ok(source) => {
+                    (last_source, warned) = (Some(source.address.clone()), None);
+                    self.receive(source).await?;
+                }
+                Err(why) if warned.is_none_or(|at| at.elapsed() >= MINUTE) => {
+                    tracing::warn!("no node sends its log, trying again: {why}");
+                    warned = Some(Instant::now());
+                }
+                Err(_) => {}
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Asks one node after the other to continue the log. Only if none does, and one has compacted
+    /// the entries, the log continues at the present. The inner error is worth another attempt.
+    async fn find_source(&self, context: &Context) -> Result<Result<Source, String>, CliError> {
+        let mut failures = Vec::new();
+        let mut compacted = None;
+        for address in &context.endpoints {
+            match ask(context, address, self.writer.end()).await {
+                Ok((client, LogOffer::Entries(stream))) => {
+                    return Ok(Ok(Source { address: address.clone(), stream, _client: client }));
+                }
+                Ok((_, LogOffer::Compacted)) => compacted = Some(address),
+                Ok((_, LogOffer::OtherHistory)) => return Err(self.other_history()),
+                Err(error) => failures.push((address, error)),
+            }
+        }
+        if let Some(address) = compacted {
+            match ask(context, address, None).await {
+                Ok((client, LogOffer::Entries(stream))) => {
+                    return Ok(Ok(Source { address: address.clone(), stream, _client: client }));
+                }
+                Ok((_, LogOffer::Compacted | LogOffer::OtherHistory)) => {}
+                Err(error) => failures.push((address, error)),
+            }
+        }
+        // One address may belong to another cluster by now, so all have to reject the certificate.
+        let is_rejected = failures.iter().all(|(_, error)| matches!(error, ClientError::Auth(_)));
+        let why: Vec<String> = failures.iter().map(|(address, error)| format!("{address}: {error}")).collect();
+        match failures.into_iter().find(|(_, error)| is_rejected || matches!(error, ClientError::Forbidden(_))) {
+            Some((_, error)) => Err(error.into()),
+            None => Ok(Err(why.join("; "))),
+        }
+    }
+
+    fn other_history(&self) -> CliError {
+        let (dir, last) = (self.args.dir.display(), self.writer.end().unwrap_or_default().index);
+        let text = format!("{dir} has the entry {last}, which the cluster does not have: it has lost committed writes");
+        CliError::new(Code::FolderNotEmpty, text).help("keep this directory, which can restore them, and use a new one")
+    }
+
+    /// Stores the log from one node for as long as that sends it.
+    async fn receive(&self, mut source: Source) -> Result<(), CliError> {
+        let (writer, events, address) = (self.writer.clone(), self.events.clone(), source.address.clone());
+        let on_begin = move |Began { after, gap_after }| {
+            let gap = gap_after.map(|end| Event::Gap(Flaw::Gap { first: end.index + 1, last: after.index }));
+            gap.into_iter().chain([Event::Following(after, address)]).for_each(|event| drop(events.send(event)));
+        };
+        let append = move |log| writer.append_log(log, on_begin);
+        let why = match download(&mut source.stream, &ProgressBar::hidden(), append).await {
+            Ok(Ok(())) => "it has ended the stream".to_owned(),
+            Ok(Err(error @ ArchiveError::Received(_))) => error.to_string(),
+            Ok(Err(error)) => return Err(unusable(&self.args.dir, error)),
+            Err(error) => error.message,
+        };
+        tracing::warn!("lost the log of {}, asking the nodes again: {why}", source.address);
+        Ok(())
+    }
+
+    /// Takes a base whenever one is due, and drops what is old. A failure does not stop the log.
+    async fn keep_bases(&self) -> Infallible {
+        let keep = self.args.keep;
+        let every_ms = millis(self.args.base_every.unwrap_or(keep.min(BASE_EVERY)));
+        let (mut base_due, mut drop_due) = (Instant::now(), Instant::now());
+        let mut pause = PAUSE;
+        loop {
+            if Instant::now() >= drop_due {
+                self.drop_old().await;
+                drop_due = Instant::now() + MINUTE.min(keep / 10);
+            }
+            if Instant::now() >= base_due && self.writer.needs_base(every_ms) {
+                if let Err(error) = self.take_base().await {
+                    pause = BASE_PAUSE_MAX.min(pause * 2);
+                    base_due = Instant::now() + pause;
+                    tracing::warn!("cannot take a base, trying again in {}: {}", units::short(pause), error.message);
+                } else {
+                    pause = PAUSE;
+                }
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn take_base(&self) -> Result<(), CliError> {
+        let client = session::reach(self.global, &session::context(self.global)?).await?;
+        let mut stream = client.archive_base().await?;
+        let writer = self.writer.clone();
+        let added = download(&mut stream, &ProgressBar::hidden(), move |base| writer.add_base(base)).await?;
+        let (at, bytes) = added.map_err(|error| unusable(&self.args.dir, error))?;
+        self.events.send(Event::Base(at, bytes)).unwrap_or_default();
+        if let Err(error) = stream.confirm().await {
+            tracing::warn!(%error, "the node's metrics may not count this base");
+        }
+        Ok(())
+    }
+
+    async fn drop_old(&self) {
+        // A file is old only by both clocks, so one that jumps forward deletes nothing.
+        let Some(end) = self.writer.end() else { return };
+        let oldest_ms = end.time_ms.min(now_ms()).saturating_sub(millis(self.args.keep));
+        let writer = self.writer.clone();
+        match tokio::task::spawn_blocking(move || writer.drop_before(oldest_ms)).await.expect("dropping doesn't panic")
+        {
+            Ok(first) => first.into_iter().for_each(|first| drop(self.events.send(Event::Dropped(first)))),
+            Err(error) => tracing::warn!("cannot drop old files: {error}"),
+        }
+    }
+}
+
+/// Asks one node for its log.
+async fn ask(context: &Context, address: &str, after: Option<LogPoint>) -> Result<(Client, LogOffer), ClientError> {
+    let context = Context::new(vec![address.to_owned()], context.credentials.clone());
+    let options = Options { timeout: ANSWER_TIMEOUT, pinned: true, ..Options::default() };
+    let connected = timeout(CONNECT_TIMEOUT, Client::connect_with(&context, options)).await;
+    let client = connected.map_err(|_| ClientError::Timeout(millis(CONNECT_TIMEOUT)))??;
+    let offer = client.log_after(after).await?;
+    Ok((client, offer))
+}
+
+/// Renews the certificate of the context when that is due, and saves the addresses of the members.
+async fn keep_context(global: &Global) -> Infallible {
+    loop {
+        // The task that copies the log reports a cluster that cannot be reached.
+        if let Ok(client) = session::connect(global).await
+            && let Ok(members) = client.members().await
+        {
+            session::save_endpoints(global, members.into_iter().map(|member| member.address).collect());
+        }
+        sleep(MINUTE).await;
+    }
+}

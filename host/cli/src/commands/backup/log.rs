@@ -1,0 +1,268 @@
+//! `backup log`: lists the entries of an archive around a time, so that a user finds a mistake.
+
+use super::{archive, moment};
+use crate::error::{CliError, Code};
+use crate::hint::hint;
+use crate::output::{Output, json};
+use crate::units;
+use clap::Args;
+use outboard_interchange::encoding::show;
+use outboard_node::backup::archive::{Archive, Flaw, Logged};
+use outboard_wire::Blob;
+use outboard_wire::bulk::LogPoint;
+use outboard_wire::command::{Command, Owner, TimestampedCommand};
+use outboard_wire::context::{self, Context};
+use outboard_wire::sender::Caller;
+use serde_json::{Value, json};
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// How much of an entry is shown: commands of a transaction, their words, and the bytes of a word.
+const COMMANDS_MAX: usize = 20;
+const WORDS_MAX: usize = 9;
+const WORD_BYTES_MAX: usize = 64;
+
+/// Flags of `backup log`.
+#[derive(Args, Debug)]
+pub(crate) struct LogArgs {
+    /// Directory of `backup follow`
+    dir: PathBuf,
+    /// Time such as 14:02, '2026-03-04 14:02:11+01:00' or '10m ago' [default: that of the newest entry]
+    #[arg(long, value_name = "TIME", value_parser = moment::parse)]
+    around: Option<u64>,
+    /// List only this command, also inside transactions; upgrade lists the changes of the engine
+    #[arg(long, value_name = "NAME")]
+    command: Option<String>,
+    /// How far to search before and after the time
+    #[arg(long, value_name = "TIME", value_parser = units::parse_duration, default_value = "15m")]
+    within: Duration,
+    /// How many entries to list before the time, and how many after it
+    #[arg(long, value_name = "COUNT", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    limit: u32,
+}
+
+pub(super) fn run(args: &LogArgs, out: &mut Output) -> Result<(), CliError> {
+    let archive = archive::open(&args.dir)?;
+    let around_ms = args.around.or_else(|| Some(archive.last_until(u64::MAX)?.time_ms)).unwrap_or_else(moment::now_ms);
+    let Found { rows, flaws, has_more } = search(&archive, args, around_ms);
+    for row in &rows {
+        if out.format().is_json() {
+            out.item(&row.document())?;
+        } else {
+            row.lines().iter().try_for_each(|line| out.line(line))?;
+        }
+    }
+    for flaw in &flaws {
+        let mut document = archive::flaw(flaw);
+        document["$type"] = "archive_flaw".into();
+        if out.format().is_json() { out.item(&document) } else { out.line(flaw.to_string()) }?;
+    }
+    out.flush()?;
+    let span = format!("within {} of {}", humantime::format_duration(args.within), moment::show(around_ms));
+    if rows.is_empty() {
+        hint!("no such entry {span}; --within searches further, and backup verify prints the times that are kept");
+    } else if has_more {
+        hint!("there are more entries {span}; --limit lists more");
+    }
+    match flaws.iter().find(|flaw| archive::is_damage(flaw)) {
+        Some(damage) => Err(CliError::new(Code::BackupUnusable, format!("the list may be incomplete: {damage}"))
+            .help(format!("outboard backup verify {}", args.dir.display()))),
+        None => Ok(()),
+    }
+}
+
+#[derive(Default)]
+struct Found {
+    rows: VecDeque<Row>,
+    /// Those in the part of the log that was searched.
+    flaws: Vec<Flaw>,
+    has_more: bool,
+}
+
+fn search(archive: &Archive, args: &LogArgs, around_ms: u64) -> Found {
+    let within_ms = moment::millis(args.within);
+    let times = around_ms.saturating_sub(within_ms)..=around_ms.saturating_add(within_ms);
+    let index_at = |time_ms| archive.last_until(time_ms).map_or(archive.first_index(), |point| point.index);
+    let (start, middle) = (index_at(times.start().saturating_sub(1)), index_at(around_ms));
+    let mut found = Found::default();
+    let mut later = 0;
+    for piece in archive.log_after(start) {
+        let Ok(piece) = piece.map_err(|flaw| found.flaws.push(flaw)) else { continue };
+        for logged in &piece.entries {
+            let is_later = logged.point().index > middle;
+            if is_later && logged.time_ms > *times.end() {
+                return found;
+            }
+            let row = times.contains(&logged.time_ms).then(|| Row::of(logged, args.command.as_deref()));
+            let Some(row) = row.flatten() else { continue };
+            if is_later && later == args.limit {
+                return Found { has_more: true, ..found };
+            }
+            later += u32::from(is_later);
+            if !is_later && found.rows.len() == args.limit as usize {
+                found.rows.pop_front();
+                found.has_more = true;
+            }
+            found.rows.push_back(row);
+        }
+    }
+    found
+}
+
+/// An entry as it is shown.
+struct Row {
+    at: LogPoint,
+    /// `command`, `transaction`, or the name of an entry of the cluster itself.
+    kind: &'static str,
+    caller: Option<Vec<u8>>,
+    commands: Vec<Shortened>,
+    /// The number of further commands.
+    left_out: usize,
+}
+
+/// The beginning of a command.
+struct Shortened {
+    database: u8,
+    /// The beginning of each word, and its whole length in bytes.
+    words: Vec<(Vec<u8>, usize)>,
+    /// The number of further words.
+    left_out: usize,
+}
+
+impl Row {
+    /// Returns `None` if the entry has no command with the wanted name.
+    fn of(logged: &Logged, wanted: Option<&str>) -> Option<Row> {
+        let is_wanted = |name: &[u8]| wanted.is_none_or(|wanted| name.eq_ignore_ascii_case(wanted.as_bytes()));
+        let decoded = logged.command().map(TimestampedCommand::decode);
+        let (kind, commands, owner) = match &decoded {
+            Some(Ok(stamped)) => parts(&stamped.command),
+            Some(Err(_)) => ("unknown", &[][..], None),
+            None => ("raft", &[][..], None),
+        };
+        let mut listed = commands.iter().filter(|command| is_wanted(context::name(command))).peekable();
+        if listed.peek().is_none() && !(commands.is_empty() && is_wanted(kind.as_bytes())) {
+            return None;
+        }
+        let shown: Vec<Shortened> = listed.by_ref().take(COMMANDS_MAX).map(|words| Shortened::of(words)).collect();
+        let named = commands.iter().find_map(|command| context::sender(command)?.caller);
+        let caller = match (named, owner) {
+            (Some(Caller::User(name) | Caller::Client(name)), _) => Some(name.to_vec()),
+            (None, Some(Owner::Client(name))) => Some(name.clone().into_bytes()),
+            (None, Some(Owner::Node(_)) | None) => None,
+        };
+        Some(Row { at: logged.point(), kind, caller, commands: shown, left_out: listed.count() })
+    }
+
+    /// One line for each command.
+    fn lines(&self) -> Vec<String> {
+        let caller = self.caller.as_deref().map_or_else(|| "-".to_owned(), show);
+        let start = format!("{}  {}  {caller}", self.at.index, moment::show(self.at.time_ms));
+        if self.commands.is_empty() {
+            return vec![format!("{start}  ({})", self.kind)];
+        }
+        let end = if self.kind == TRANSACTION { "  (in a transaction)" } else { "" };
+        let more = (self.left_out > 0).then(|| format!("… ({} more commands)", self.left_out));
+        self.commands.iter().map(Shortened::text).chain(more).map(|text| format!("{start}  {text}{end}")).collect()
+    }
+
+    fn document(&self) -> Value {
+        let mut document = archive::point(self.at);
+        document["$type"] = "archive_entry".into();
+        document["kind"] = self.kind.into();
+        document["caller"] = self.caller.as_deref().map(String::from_utf8_lossy).into();
+        document["commands"] = self.commands.iter().map(Shortened::document).collect();
+        document["commands_left_out"] = self.left_out.into();
+        document
+    }
+}
+
+impl Shortened {
+    fn of(command: &[Blob<'_>]) -> Shortened {
+        let (Context { database, .. }, words) = Context::split(command);
+        let shorten = |Blob(word): &Blob<'_>| {
+            let end = str::from_utf8(word).map_or(WORD_BYTES_MAX, |text| text.floor_char_boundary(WORD_BYTES_MAX));
+            (word[..end.min(word.len())].to_vec(), word.len())
+        };
+        let left_out = words.len().saturating_sub(WORDS_MAX);
+        Shortened { database, words: words.iter().take(WORDS_MAX).map(shorten).collect(), left_out }
+    }
+
+    fn text(&self) -> String {
+        let word = |(start, bytes): &(Vec<u8>, usize)| {
+            let text = show(start);
+            // `show` quotes only what is not text. A space must not look like the end of a word.
+            let needs_quotes = text.as_bytes() == start && text.contains([' ', '"', '\\', '(', '…']);
+            let text = if needs_quotes { format!("{text:?}") } else { text };
+            if start.len() < *bytes { format!("{text}… ({bytes} bytes)") } else { text }
+        };
+        let more = (self.left_out > 0).then(|| format!("… ({} more)", self.left_out));
+        let database = (self.database != 0).then(|| format!(" (database {})", self.database));
+        self.words.iter().map(word).chain(more).chain(database).collect::<Vec<_>>().join(" ")
+    }
+
+    fn document(&self) -> Value {
+        let word = |(start, bytes): &(Vec<u8>, usize)| {
+            let mut word = json::bytes(start);
+            word["bytes"] = (*bytes).into();
+            word
+        };
+        json!({
+            "name": self.words.first().map(|(name, _)| String::from_utf8_lossy(name)),
+            "arguments": Value::from_iter(self.words.iter().skip(1).map(word)),
+            "arguments_left_out": self.left_out,
+            "database": self.database,
+        })
+    }
+}
+
+const TRANSACTION: &str = "transaction";
+
+/// The kind of an entry, its commands for the engine, and its owner.
+fn parts<'a>(command: &'a Command<'a>) -> (&'static str, &'a [Vec<Blob<'a>>], Option<&'a Owner>) {
+    let (kind, owner) = match command {
+        Command::Engine(words) => return ("command", std::slice::from_ref(words), None),
+        Command::SessionCommand { arguments, owner, .. } => {
+            return ("command", std::slice::from_ref(arguments), Some(owner));
+        }
+        Command::Transaction { commands, owner, .. } => return (TRANSACTION, commands, Some(owner)),
+        Command::Watch { owner, .. } | Command::WatchIn { owner, .. } | Command::Unwatch { owner, .. } => {
+            ("watcher", Some(owner))
+        }
+        Command::SessionOpen { owner } | Command::SessionClose { owner, .. } => ("session", Some(owner)),
+        Command::Refusal { owner, .. } => ("refusal", Some(owner)),
+        Command::InitEngine(_) | Command::Upgrade(_) | Command::EngineConvert(_) | Command::EngineChangeEnd { .. } => {
+            ("upgrade", None)
+        }
+        Command::EngineStage(_)
+        | Command::EngineReadiness(_)
+        | Command::EngineConvertStep { .. }
+        | Command::EngineChecked { .. }
+        | Command::EngineAllowLoss { .. }
+        | Command::EngineRemove(_) => ("engine", None),
+        Command::Limits(_) => ("limits", None),
+        Command::Grant => ("grant", None),
+        Command::Resume => ("resume", None),
+        Command::Access(_) => ("access", None),
+        Command::FullDisks { .. } => ("disks", None),
+        Command::FormatLevel(_) => ("format", None),
+        Command::CheckContent { .. } => ("check", None),
+        Command::StepTimeBack { .. } => ("step-back", None),
+        Command::Subscribers { .. } => ("subscribers", None),
+    };
+    (kind, &[], owner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn words_are_shortened_and_cannot_pose_as_others() {
+        let long = "é".repeat(40);
+        let words =
+            [b"\0\0\x03", &b"MSET"[..], b"a b", b"\x1b[2J\n", b"", long.as_bytes(), b"1", b"2", b"3", b"4", b"5"];
+        let text = format!(r#"MSET "a b" "\x1b[2J\n" "" {}… (80 bytes) 1 2 3 4 … (1 more)  (database 3)"#, &long[..64]);
+        assert_eq!(Shortened::of(&words.map(Blob)).text(), text);
+    }
+}
