@@ -11,7 +11,7 @@ use std::process::Command;
 
 /// The guest side of the engine contract, from the lowest layer up. None of it depends on the host.
 const GUESTS: [&[&str]; 5] = [
-    &["sdk/macros", "sdk/tables", "engines/redis-rdb"],
+    &["sdk/macros", "sdk/tables"],
     &["sdk"],
     &[
         "engines/kv-commands",
@@ -37,9 +37,6 @@ const GUESTS: [&[&str]; 5] = [
         "tests/engines/stock-kv",
     ],
 ];
-
-/// Formats that both sides read: the text that describes an engine's tables, and Redis's RDB.
-const SHARED: [&str; 2] = ["sdk/tables", "engines/redis-rdb"];
 
 /// The tool that makes components, and the components that the program carries. Only the highest
 /// layer uses them.
@@ -95,7 +92,8 @@ fn a_crate_depends_on_lower_layers_only() {
             for used in workspace.dependencies_of(name) {
                 // The program runs the scripts of an engine's tests with the code of the SDK.
                 let is_tool = tools.contains(&used) || used == "sdk" && name == "host/cli";
-                assert!(below.contains(used) || is_tool || SHARED.contains(&used), "{name} is not above {used}");
+                // The text that describes an engine's tables is part of the contract.
+                assert!(below.contains(used) || is_tool || used == "sdk/tables", "{name} is not above {used}");
             }
         }
     }

@@ -19,8 +19,7 @@ const SHARED: [&str; 2] = ["kv-commands", "redis-commands"];
 const DEFINITIONS: [(&str, &str); 4] =
     [("redis", "redis-commands"), ("kv", "kv-commands"), ("kv-basic", "kv-basic"), ("redb", "redb")];
 /// The crates that an author's engine can depend on.
-const CARRIED_CRATES: [&str; 6] =
-    ["sdk", "sdk/macros", "sdk/tables", "engines/kv-commands", "engines/redis-commands", "engines/redis-rdb"];
+const CARRIED_CRATES: [&str; 5] = ["sdk", "sdk/macros", "sdk/tables", "engines/kv-commands", "engines/redis-commands"];
 /// The other files and directories that the program carries.
 const CARRIED: [&str; 20] = [
     "Cargo.toml",

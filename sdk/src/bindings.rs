@@ -233,10 +233,6 @@ pub mod outboard {
                 /// call only what the `rules` allow. They are separated by spaces, as in `-@all +get +@read`,
                 /// and the last one that names a command, its first word or its category decides. With other
                 /// engines, such a user cannot run scripts.
-                ///
-                /// While a Redis listener refuses writes, every script comes with rules. The last one is
-                /// `!@noreplicas` if no write is allowed, and one like `!@oom=DEL,LPOP` if the first write of
-                /// the script must be one of these commands.
                 pub commands: _rt::Vec<CommandSpec>,
             }
             impl ::core::fmt::Debug for Manifest {

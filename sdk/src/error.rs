@@ -7,11 +7,6 @@ use std::fmt;
 /// writes are kept.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Maximum length of an error that a node accepts, in bytes.
-pub(crate) const ERROR_BYTES_MAX: usize = 4 << 10;
-/// Maximum length of a quoted argument, in bytes. An error has room for three.
-const QUOTED_BYTES_MAX: usize = 1 << 10;
-
 /// The text of an error: a code in capitals, a space and a sentence. It has no leading minus sign.
 #[derive(Clone, Eq, PartialEq, Debug)]
 pub struct Error(Cow<'static, str>);
@@ -36,21 +31,10 @@ impl Error {
     }
 
     /// Creates an error. Because a reply is one line, it removes line breaks at both ends of the
-    /// text and replaces others with spaces. It cuts the text at 4 KiB, which is all that a node
-    /// accepts.
+    /// text and replaces others with spaces.
     pub fn new(text: impl Into<String>) -> Error {
         let text: String = text.into();
-        let text = text.trim_matches(['\r', '\n']);
-        Error(Cow::Owned(text[..text.floor_char_boundary(ERROR_BYTES_MAX)].replace(['\r', '\n'], " ")))
-    }
-
-    /// Returns an argument for the text of an error: up to 1 KiB of it, so that the rest of the
-    /// sentence is not cut. As in Redis, it ends before a zero byte.
-    pub fn quote(argument: &[u8]) -> String {
-        // One more character, so that the cut makes no valid one invalid.
-        let start = &argument[..argument.len().min(QUOTED_BYTES_MAX + 4)];
-        let text = String::from_utf8_lossy(until_zero(start));
-        text[..text.floor_char_boundary(QUOTED_BYTES_MAX)].to_owned()
+        Error(Cow::Owned(text.trim_matches(['\r', '\n']).replace(['\r', '\n'], " ")))
     }
 
     /// The error of Redis for a wrong number of arguments.
@@ -79,7 +63,7 @@ impl Error {
 
     /// The error of Redis for an unknown option, for commands that name it.
     pub fn unsupported_option(option: &[u8]) -> Error {
-        Error::new(format!("ERR Unsupported option {}", Error::quote(option)))
+        Error::new(format!("ERR Unsupported option {}", String::from_utf8_lossy(until_zero(option))))
     }
 
     /// The text that is sent to the client.
@@ -122,13 +106,6 @@ impl From<String> for Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn long_arguments_and_texts_are_cut_between_characters() {
-        assert_eq!(Error::quote("€".repeat(5_000).as_bytes()), "€".repeat(341));
-        assert_eq!(Error::quote(&[0xff; 5_000]), "\u{fffd}".repeat(341));
-        assert_eq!(Error::new("€".repeat(5_000)).text(), "€".repeat(1_365));
-    }
 
     #[test]
     fn an_unknown_command_is_named_with_its_first_arguments() {

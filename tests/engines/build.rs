@@ -20,7 +20,7 @@ const ENGINES: [&str; 11] = [
     "stock-kv",
 ];
 /// What they depend on, from the top of the workspace.
-const SHARED: [&str; 11] = [
+const SHARED: [&str; 10] = [
     "Cargo.toml",
     "Cargo.lock",
     "rust-toolchain.toml",
@@ -31,7 +31,6 @@ const SHARED: [&str; 11] = [
     "sdk/tables",
     "engines/kv-commands",
     "engines/redis-commands",
-    "engines/redis-rdb",
 ];
 
 fn main() -> Result<()> {

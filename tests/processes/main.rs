@@ -6,7 +6,6 @@
 //! outside programs, whose names begin with `outside_`.
 
 mod access;
-mod archives;
 mod authoring;
 mod authority;
 mod background;

@@ -144,7 +144,7 @@ fn the_backup_in_the_readme_is_saved_restored_and_exported() {
     let node = host.start("unset OUTBOARD_ENGINE;", &start);
     wait_for("the node to start", || node.stderr_text().contains("listens on").then_some(()));
     // The export shows the keys that the example of the backup has written.
-    let export = examples("host/cli/EXPORT.md", "outboard export users");
+    let export = examples("host/cli/IMPORT.md", "outboard export");
     for example in examples("host/cli/BACKUPS.md", "backup save").into_iter().chain(export) {
         let with_paths = |text: &str| {
             let text =

@@ -10,7 +10,6 @@ mod additive;
 mod collections;
 mod conversions;
 mod expiry;
-mod follow;
 mod scan;
 
 use crate::OUTBOARD;

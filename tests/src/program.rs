@@ -164,11 +164,6 @@ impl Running {
         signal(&self.child, "INT");
     }
 
-    /// Sends a signal such as `USR1`.
-    pub fn signal(&self, name: &str) {
-        signal(&self.child, name);
-    }
-
     /// Waits until the program exits. If it hangs, kills it and fails the test.
     pub fn finish(self) -> CommandResult {
         self.finish_within(TEST_TIMEOUT)

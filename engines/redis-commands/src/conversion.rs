@@ -57,14 +57,8 @@ pub fn from_kv(Record { table, key, value }: Record, converted: &mut Converted) 
     Ok(())
 }
 
-/// Converts a record of `redis/1` to `kv/1`. Fails for a key that is not a string of database 0,
-/// and for a library of functions.
+/// Converts a record of `redis/1` to `kv/1`. Fails for a key that is not a string of database 0.
 pub fn to_kv(Record { table, key, value }: Record, converted: &mut Converted) -> Result<()> {
-    if table == scripts::libraries::LIBRARIES {
-        let name = key[..key.len().min(QUOTED_BYTES_MAX)].escape_ascii();
-        let advice = "remove it with FUNCTION DELETE";
-        return Err(Error::new(format!("ERR the layout kv/1 cannot hold the function library \"{name}\"; {advice}")));
-    }
     let Some(database) = (0..DATABASES).find(|database| DatabaseTables::of(*database).keys == table) else {
         return Ok(());
     };

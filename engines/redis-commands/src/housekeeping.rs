@@ -2,7 +2,6 @@
 
 use outboard_sdk::{Command, Key, OneOrMore, ReadAccess, Result, Store, Value, View, command, commands};
 
-use crate::hash;
 use crate::keyspace::{DATABASES, Database, sweep};
 
 pub(crate) const COMMANDS: &[Command] =
@@ -19,17 +18,9 @@ const STEP: sweep::Step = sweep::Step { keys: 400, parts: 1_000 };
 fn housekeeping(store: &mut Store) -> Result<Option<u64>> {
     // Each database is the first now and then, so that none waits for a busy one.
     let first = store.random().below(DATABASES.into()) as u32;
-    // Expired fields count as keys, and neither waits for the other.
-    let (mut left, has_fields_first) = (STEP, store.moment().seed.is_multiple_of(2));
+    let mut left = STEP;
     for database in (first..DATABASES).chain(0..first) {
-        let store = &mut store.select(database);
-        if has_fields_first {
-            hash::sweep::step(store, &mut left.keys);
-        }
-        sweep::sweep(store, &mut left);
-        if !has_fields_first {
-            hash::sweep::step(store, &mut left.keys);
-        }
+        sweep::sweep(&mut store.select(database), &mut left);
     }
     housekeeping_due(&store.view())
 }
@@ -52,14 +43,10 @@ fn housekeeping_expires(store: &View, cursor: Option<Value>) -> Result<(u64, Opt
     Ok(sweep::count_expiries(store, cursor.as_deref()))
 }
 
-/// HOUSEKEEPING-WATCH key [key ...] -- removes the keys and fields that have expired, and returns
-/// the first expiry of the others, or nil. WATCH runs it.
+/// HOUSEKEEPING-WATCH key [key ...] -- removes the keys that have expired, and returns the first
+/// expiry of the others, or nil. WATCH runs it.
 #[command(write, name = "HOUSEKEEPING-WATCH")]
 fn housekeeping_watch(store: &mut Store, keys: OneOrMore<Key>) -> Result<Option<u64>> {
     let mut database = Database::open(store);
-    let first_ms = |key: &Key| {
-        let slot = database.find_existing(key);
-        slot.record()?.expires_ms.into_iter().chain(hash::sweep::before_watch(&mut database, slot)).min()
-    };
-    Ok(keys.iter().filter_map(first_ms).min())
+    Ok(keys.iter().filter_map(|key| database.find_existing(key).record()?.expires_ms).min())
 }

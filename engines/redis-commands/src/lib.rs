@@ -1,6 +1,5 @@
-//! The commands of the engine `redis`: the data commands of Redis 7.2, and those of Redis 8 for the
-//! expiry of hash fields. Their tables have the layout `redis/1`, or `redis/2` once they hold such an
-//! expiry, a library of functions, or an element of more than 1 MiB (`keyspace/layout.rs`).
+//! The commands of the engine `redis`: the data commands of Redis 7.2. Their tables have the layout
+//! `redis/1`, or `redis/2` once they hold an element of more than 1 MiB (`keyspace/layout.rs`).
 //!
 //! Your engine can [extend](outboard_sdk::extension) [`ENGINE`](static@ENGINE). The functions of this
 //! crate run the common commands, and [`Engine::call`](outboard_sdk::Engine::call) runs any:
@@ -112,5 +111,4 @@ pub const COMMANDS: &[Command] = concat_commands![
     transfer::COMMANDS,
     patterns::COMMANDS,
     scripts::rules::COMMANDS,
-    scripts::libraries::COMMANDS,
 ];

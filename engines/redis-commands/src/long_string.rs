@@ -23,12 +23,6 @@ pub(crate) const WHOLE_BYTES_MAX: u64 = 1 << 20;
 
 pub(crate) const PART_BYTES: u64 = 4 << 10;
 
-/// Fails if a string cannot have this many bytes.
-pub(crate) fn check_length(length: u64) -> Result<()> {
-    const TOO_LONG: Error = Error::constant("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
-    if length > BYTES_MAX { Err(TOO_LONG) } else { Ok(()) }
-}
-
 /// Returns an error unless the record is a string of either kind.
 pub(crate) fn expect(record: &Record) -> Result<()> {
     if matches!(record.kind, Kind::String | Kind::LongString) { Ok(()) } else { Err(Error::WRONG_TYPE) }

@@ -91,15 +91,6 @@ pub(crate) fn age(milliseconds: u64) -> String {
     }
 }
 
-/// Continues a count of records, as in ` and 2 function libraries`. Is empty for 0.
-pub(crate) fn and_libraries(count: u64) -> String {
-    match count {
-        0 => String::new(),
-        1 => " and 1 function library".to_owned(),
-        _ => format!(" and {} function libraries", thousands(count)),
-    }
-}
-
 /// Formats a number with thousands separators, such as `1,234,567`.
 pub(crate) fn thousands(number: u64) -> String {
     let digits = number.to_string();

@@ -11,7 +11,7 @@ use crate::client::{Client, Inner};
 use crate::error::ClientError;
 use bytes::Bytes;
 use outboard_net::{BulkStream, ClientConnection, NetError};
-use outboard_wire::bulk::{BulkHeader, BulkReply, KeyPrefix, LogPoint};
+use outboard_wire::bulk::{BulkHeader, BulkReply, KeyPrefix};
 use outboard_wire::client::Consistency;
 use outboard_wire::table_change::{TablePlan, TablePlanRequest};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
@@ -49,34 +49,7 @@ impl BackupStream {
     }
 }
 
-/// A node's response to [`Client::log_after`].
-#[derive(Debug)]
-pub enum LogOffer {
-    /// The committed entries, and all later ones as they are committed.
-    Entries(Box<BackupStream>),
-    /// The node no longer has these entries. Another one may.
-    Compacted,
-    /// The log of the cluster does not contain the given entry.
-    OtherHistory,
-}
-
 impl Client {
-    /// Requests the whole replicated state as the base of an archive, which
-    /// `outboard_node::backup::archive` describes. [`BackupStream::confirm`] counts it as a backup.
-    pub async fn archive_base(&self) -> Result<BackupStream, ClientError> {
-        self.begin_download(BulkHeader::Base).await
-    }
-
-    /// Requests the log after an entry, or from the present on, in the pieces of an archive.
-    pub async fn log_after(&self, after: Option<LogPoint>) -> Result<LogOffer, ClientError> {
-        match self.open_stream(BulkHeader::Log { after }).await? {
-            (BulkReply::Backup, stream) => Ok(LogOffer::Entries(Box::new(BackupStream { stream }))),
-            (BulkReply::Compacted, _) => Ok(LogOffer::Compacted),
-            (BulkReply::OtherHistory, _) => Ok(LogOffer::OtherHistory),
-            (other, _) => Err(refusal(other)),
-        }
-    }
-
     /// Requests a backup. It has every write that was acknowledged before this call, unless the
     /// client reads with [`Consistency::Stale`]. With `only`, it has only some records of one table
     /// of the engine, and cannot be restored. The timeout of the client limits the time until the

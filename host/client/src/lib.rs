@@ -88,7 +88,7 @@ mod time;
 mod transaction;
 mod waiting;
 
-pub use backup::{BackupStream, LogOffer};
+pub use backup::BackupStream;
 pub use call::Call;
 pub use changes::ChangeStream;
 pub use client::{Client, Options};

@@ -62,12 +62,6 @@ impl Client {
         .await
     }
 
-    /// Like [`Client::create_token`], for clients with the role `backup`. It needs format level 5.
-    pub async fn create_backup_token(&self, spec: TokenSpec) -> Result<(), ClientError> {
-        let command = AccessCommand::BackupToken(spec);
-        self.call_unit(RequestBody::Update(UpdateRequest::Access(command)), RetryPolicy::Idempotent).await
-    }
-
     /// Revokes a token, so that nobody else can join with it.
     pub async fn revoke_token(&self, id: u64) -> Result<(), ClientError> {
         self.call_unit(
@@ -77,22 +71,9 @@ impl Client {
         .await
     }
 
-    /// Lists all tokens and clients. Those with the role `backup` appear as readers.
+    /// Lists all tokens and clients.
     pub async fn access_lists(&self) -> Result<AccessLists, ClientError> {
-        self.lists(AdminRequest::AccessLists).await
-    }
-
-    /// Lists the tokens and clients with the role `backup`.
-    pub async fn backup_lists(&self) -> Result<AccessLists, ClientError> {
-        match self.lists(AdminRequest::BackupLists).await {
-            // A cluster has none while one of its nodes does not know this request.
-            Err(ClientError::Invalid(_)) => Ok(AccessLists { tokens: Vec::new(), clients: Vec::new() }),
-            lists => lists,
-        }
-    }
-
-    async fn lists(&self, request: AdminRequest) -> Result<AccessLists, ClientError> {
-        let response = self.call_access(RequestBody::Admin(request), RetryPolicy::Idempotent).await?;
+        let response = self.call_access(RequestBody::Admin(AdminRequest::AccessLists), RetryPolicy::Idempotent).await?;
         if let Response::AccessLists(lists) = response {
             Ok(*lists)
         } else {
@@ -103,12 +84,6 @@ impl Client {
     /// Sets the role of a client.
     pub async fn set_role(&self, name: &str, role: Role) -> Result<(), ClientError> {
         let command = AccessCommand::ClientRole { name: name.to_owned(), role };
-        self.call_unit(RequestBody::Update(UpdateRequest::Access(command)), RetryPolicy::Idempotent).await
-    }
-
-    /// Gives a client the role `backup`. It needs format level 5.
-    pub async fn set_backup_role(&self, name: &str) -> Result<(), ClientError> {
-        let command = AccessCommand::BackupRole { name: name.to_owned() };
         self.call_unit(RequestBody::Update(UpdateRequest::Access(command)), RetryPolicy::Idempotent).await
     }
 

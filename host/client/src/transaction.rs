@@ -24,7 +24,6 @@ use outboard_wire::context::Context;
 pub struct Transaction<'a> {
     client: &'a Client,
     commands: Vec<Vec<Bytes>>,
-    database: u8,
     watch: Option<u64>,
     timeout: Duration,
 }
@@ -40,8 +39,7 @@ pub struct Watch {
 impl Client {
     /// Creates an empty transaction.
     pub fn transaction(&self) -> Transaction<'_> {
-        let (database, timeout) = (self.database, self.options().timeout);
-        Transaction { client: self, commands: Vec::new(), database, watch: None, timeout }
+        Transaction { client: self, commands: Vec::new(), watch: None, timeout: self.options().timeout }
     }
 
     /// Watches keys for writes from now on.
@@ -97,13 +95,7 @@ impl<'a> Transaction<'a> {
 
     /// Like [`Transaction::command`], without copying the arguments.
     pub fn command_bytes(mut self, arguments: Vec<Bytes>) -> Self {
-        self.commands.push(Context { database: self.database, ..Context::default() }.attach(arguments));
-        self
-    }
-
-    /// Selects the database of the commands that are added from now on.
-    pub fn select(mut self, database: u8) -> Self {
-        self.database = database;
+        self.commands.push(Context { database: self.client.database, ..Context::default() }.attach(arguments));
         self
     }
 

@@ -1,5 +1,5 @@
-//! Writes the keys, values and expiries of a cluster as JSON lines or as an RDB file, sorted by
-//! database and key, and all as of one index. An import reads them back unchanged.
+//! Writes the keys, values and expiries of a cluster as JSON lines, sorted by database and key, and
+//! all as of one index. An import reads them back unchanged.
 //!
 //! An engine that has the command for exports lists its values itself, and the node runs that
 //! command on one view of the tables. From any other engine, the node sends the stored records.
@@ -9,9 +9,7 @@
 use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Read, Write};
 
-use crate::encoding::show;
-use crate::piece::{LIBRARY, Page, Piece, UnknownForm};
-use crate::spool::spool;
+use crate::piece::{Page, Piece, UnknownForm};
 use crate::types::Types;
 use bytes::Bytes;
 use outboard_client::{BackupStream, Client, ClientError, KeyPrefix, Reply, TablesView};
@@ -19,8 +17,6 @@ use outboard_state::backup::{BackupError, BackupInfo, BackupReader};
 use outboard_wire::command::EngineRecord;
 use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
 use outboard_wire::tables::TablesRequest;
-pub use redis_rdb::Version as RdbVersion;
-use redis_rdb::write::File as RdbFile;
 
 /// The layouts that this module can read. The second is an older name of the first.
 const LAYOUTS: [&str; 2] = ["kv/1", "kv-basic/1"];
@@ -33,22 +29,11 @@ const SENT_PREFIX_BYTES_MAX: usize = 512;
 const PAGE_BYTES_MAX: usize = 3 * LONG_VALUE_BYTES_MAX;
 const FILE_BUFFER_BYTES: usize = 256 << 10;
 
-/// The format of an export.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
-pub enum Format {
-    /// A line of JSON for each piece.
-    Jsonl,
-    /// A snapshot for Redis or Valkey.
-    Rdb(RdbVersion),
-}
-
 /// What an export has written.
 #[derive(Clone, Debug)]
 pub struct Exported {
     /// The number of keys.
     pub records: u64,
-    /// The number of libraries of functions.
-    pub libraries: u64,
     /// The index of the last entry that the export includes.
     pub index: u64,
     /// The log's time at that entry, in milliseconds since 1970.
@@ -68,16 +53,13 @@ pub enum ExportError {
         /// The layout of its tables.
         layout: String,
     },
-    /// The version of an RDB file cannot hold the hash with this key.
-    #[error("fields of the hash {0} expire, which Redis 7.2 does not know and later servers store differently")]
-    FieldExpiries(String),
     /// The engine lists something unknown.
     #[error(transparent)]
     Form(#[from] UnknownForm),
     /// The bytes from the node are cut short, damaged, or of a newer format.
     #[error(transparent)]
     Backup(#[from] BackupError),
-    /// The file cannot be written.
+    /// The lines cannot be written.
     #[error(transparent)]
     Write(io::Error),
 }
@@ -107,76 +89,44 @@ pub fn has_keys(engine: &EngineRecord, types: Types) -> bool {
     types == Types::All || LAYOUTS.contains(&engine.published_layout().base().to_string().as_str())
 }
 
-/// Turns the response to a [`request`] with the same types and prefix into a file.
+/// Turns the response to a [`request`] with the same types and prefix into lines.
 pub fn write(
     source: &mut dyn Read,
     types: Types,
     prefix: &[u8],
-    format: Format,
     target: &mut dyn Write,
 ) -> Result<Exported, ExportError> {
-    let reader = BackupReader::open(source)?;
+    let mut reader = BackupReader::open(source)?;
     if types == Types::Strings {
         check_layout(reader.info())?;
     }
-    let mut target = BufWriter::with_capacity(FILE_BUFFER_BYTES, target);
-    let exported = match format {
-        Format::Jsonl => read_pieces(reader, types, prefix, &mut |piece, _| {
-            writeln!(target, "{}", piece.to_json()).map_err(ExportError::Write)
-        })?,
-        Format::Rdb(version) => {
-            let mut file = RdbFile::begin(&mut target, version, &spool).map_err(ExportError::Write)?;
-            let exported = read_pieces(reader, types, prefix, &mut |piece, length| add(&mut file, piece, length))?;
-            file.finish().map(|()| exported).map_err(ExportError::Write)?
-        }
-    };
-    target.into_inner().map(|_| exported).map_err(|error| ExportError::Write(error.into_error()))
-}
-
-/// Adds a piece of a value with this length.
-fn add(file: &mut RdbFile<'_>, piece: &Piece, length: u64) -> Result<(), ExportError> {
-    let words: Vec<&[u8]> = piece.words().map(AsRef::as_ref).collect();
-    let part = redis_rdb::write::Piece { kind: piece.kind.name.as_bytes(), length, words: &words, more: piece.more };
-    file.add(piece.database.unwrap_or(0).into(), &piece.key, piece.expires_ms, part).map_err(|error| {
-        match (error.raw_os_error(), error.kind()) {
-            (None, io::ErrorKind::Unsupported) => ExportError::FieldExpiries(show(&piece.key)),
-            (None, io::ErrorKind::InvalidData) => UnknownForm.into(),
-            _ => ExportError::Write(error),
-        }
-    })
-}
-
-/// Passes each piece with the prefix to a function, with the length of its whole value.
-fn read_pieces(
-    mut reader: BackupReader<&mut dyn Read>,
-    types: Types,
-    prefix: &[u8],
-    take: &mut dyn FnMut(&Piece, u64) -> Result<(), ExportError>,
-) -> Result<Exported, ExportError> {
     let index = reader.info().index;
     let time_ms = reader.info().time_ms;
     let extensions = reader.info().layouts.iter().flat_map(|layout| layout.parts().skip(1));
     let extensions = extensions.map(|extension| extension.name).collect();
-    let (mut records, mut libraries, mut page) = (0, 0, Vec::new());
-    let mut write = |(piece, length): (Piece, u64)| {
+    let mut lines = BufWriter::with_capacity(FILE_BUFFER_BYTES, target);
+    let (mut records, mut page) = (0, Vec::new());
+    let mut write = |piece: Piece| {
         if !piece.key.starts_with(prefix) {
             return Ok(());
         }
-        *(if piece.kind == LIBRARY { &mut libraries } else { &mut records }) += u64::from(piece.part == 0);
-        take(&piece, length)
+        records += u64::from(piece.part == 0);
+        writeln!(lines, "{}", piece.to_json()).map_err(ExportError::Write)
     };
     for record in reader.by_ref() {
         let (_, key, value) = record?;
         match types {
-            Types::Strings => stored_string(key, &value, time_ms).map_or(Ok(()), |piece| write((piece, 0)))?,
+            Types::Strings => stored_string(key, &value, time_ms).map_or(Ok(()), &mut write)?,
             Types::All if !value.is_empty() && page.len() <= PAGE_BYTES_MAX => page.extend_from_slice(&value),
             Types::All => {
                 let reply = Reply::parse(&std::mem::take(&mut page).into()).unwrap_or(Reply::Nil);
-                Page::parse(reply)?.pieces.into_iter().try_for_each(&mut write)?;
+                let pieces = Page::parse(reply)?.pieces;
+                pieces.into_iter().try_for_each(|(piece, _)| write(piece))?;
             }
         }
     }
-    Ok(Exported { records, libraries, index, time_ms, extensions })
+    lines.into_inner().map_err(|error| ExportError::Write(error.into_error()))?;
+    Ok(Exported { records, index, time_ms, extensions })
 }
 
 fn check_layout(info: &BackupInfo) -> Result<(), ExportError> {

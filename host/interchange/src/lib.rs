@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! JSON, CSV, TSV, RDB, a running Redis ──▶ import ──▶ pieces ──▶ writes of a client
-//!                      JSON lines, RDB ◀── export ◀── pieces ◀── a node's view of its tables
+//!                           JSON lines ◀── export ◀── pieces ◀── a node's view of its tables
 //! ```
 //!
 //! The crate parses no arguments and prints nothing: it returns errors and counts, and reports its
@@ -11,11 +11,10 @@
 //! | module | job |
 //! | --- | --- |
 //! | [`import`] | reads a file or a Redis server, and writes its keys to a cluster |
-//! | [`export`] | writes the keys of a cluster as JSON lines or as an RDB file |
+//! | [`export`] | writes the keys of a cluster as JSON lines |
 //! | [`rows`] | the rows of declared tables in JSON |
 //! | [`types`] | asks an engine which types and databases it can export and import |
 //! | [`piece`] | values of every type, in pieces of bounded size |
-//! | `spool` | temporary storage for streams in RDB files |
 //! | [`packed`] | recognizes compressed files and archives |
 //! | [`json`] | keys and values in JSON |
 //! | [`encoding`] | hexadecimal, base64, and a readable form of bytes |
@@ -30,6 +29,5 @@ pub mod json;
 pub mod packed;
 pub mod piece;
 pub mod rows;
-mod spool;
 pub mod text;
 pub mod types;

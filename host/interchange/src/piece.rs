@@ -60,14 +60,6 @@ pub const HASH: &Kind = &Kind {
     header: &[],
     element: &[("field", Codec::Bytes), ("value", Codec::Bytes)],
 };
-/// Fields of a hash in which some expire, with their values and the last millisecond in which they
-/// exist. One key can have pieces of this kind and of [`HASH`].
-pub const EXPIRING_HASH: &Kind = &Kind {
-    name: "expiring_hash",
-    add: None,
-    header: &[],
-    element: &[("field", Codec::Bytes), ("value", Codec::Bytes), ("expires_ms", Codec::Optional)],
-};
 /// Members of a sorted set, with their scores.
 pub const SORTED_SET: &Kind = &Kind {
     name: "zset",
@@ -107,17 +99,11 @@ pub(crate) const STREAM_PENDING: &Kind = &Kind {
     ],
 };
 
-/// A library of functions, whole. It is no key, and has neither a database nor an expiry:
-/// [`Piece::key`] is its name, and the header is its code, as `FUNCTION LOAD` takes it. An export
-/// has the libraries before all keys, unless a prefix or a database selects keys.
-pub const LIBRARY: &Kind = &Kind { name: "library", add: None, header: &[("code", Codec::Bytes)], element: &[] };
-
-const KINDS: &[&Kind] =
-    &[STRING, LIST, SET, HASH, EXPIRING_HASH, SORTED_SET, BITMAP, STREAM, STREAM_GROUP, STREAM_PENDING, LIBRARY];
+const KINDS: [&Kind; 9] = [STRING, LIST, SET, HASH, SORTED_SET, BITMAP, STREAM, STREAM_GROUP, STREAM_PENDING];
 
 impl Kind {
     pub(crate) fn named(name: &[u8]) -> Option<&'static Kind> {
-        KINDS.iter().copied().find(|kind| kind.name.as_bytes() == name)
+        KINDS.into_iter().find(|kind| kind.name.as_bytes() == name)
     }
 
     /// Reads the words of an element from a line of an export.
@@ -186,11 +172,6 @@ impl Piece {
         Piece { header: vec![value], ..Piece::new(key, STRING, expires_ms) }
     }
 
-    /// A library of functions.
-    pub fn library(name: Bytes, code: Bytes) -> Piece {
-        Piece { header: vec![code], ..Piece::new(name, LIBRARY, None) }
-    }
-
     fn from_reply(reply: Reply) -> Option<(Piece, u64)> {
         let [database, key, kind, expires_ms, length, part, more, words] = reply.into_array()?.try_into().ok()?;
         let number = |reply: Reply| u64::try_from(reply.as_integer()?).ok();
@@ -213,10 +194,6 @@ impl Piece {
     pub fn to_json(&self) -> Value {
         let spell = self.spelling();
         let mut line = match (&self.header[..], self.database) {
-            ([code], _) if self.kind == LIBRARY => {
-                let name = String::from_utf8_lossy(&self.key);
-                return json!({ "$type": LIBRARY.name, "name": name, "code": spell(code) });
-            }
             ([value], None) if self.kind == STRING => {
                 let mut line = json!({ "$type": "record" });
                 line["value"] = spell(value);
@@ -362,7 +339,7 @@ pub(crate) fn stream_id(id: &[u8]) -> Option<(u64, u64)> {
 }
 
 /// Decodes a string, or the encodings that this program writes: `{"utf8": …}` and `{"base64": …}`.
-pub(crate) fn bytes(value: &Value) -> Result<Bytes, String> {
+fn bytes(value: &Value) -> Result<Bytes, String> {
     let text = value.as_str().or_else(|| value.get("utf8").and_then(Value::as_str));
     if let Some(text) = text {
         return Ok(Bytes::copy_from_slice(text.as_bytes()));

@@ -1,42 +1,9 @@
 //! Backups. [`outboard_state::backup`] describes their format. [`Restore`] creates a new one-node
-//! cluster from one, or from a moment of an [`archive`]. Other nodes join it as usual.
+//! cluster from one, which other nodes join as usual.
 
-pub mod archive;
 mod restore;
 #[cfg(test)]
 mod tests;
 
 pub use outboard_state::backup::{BackupError, BackupInfo, BackupReader, BackupSummary};
 pub use restore::{Restore, RestoreError};
-
-use outboard_identity::ClusterId;
-use outboard_state::control::{AccessState, ActiveEngine, AppliedState};
-use outboard_wire::access::Role;
-use outboard_wire::bulk::LogPoint;
-
-/// Describes a complete backup of this state, without its clients. `None` if it has no engine yet.
-pub(crate) fn describe(cluster: ClusterId, state: &AppliedState) -> Option<BackupInfo> {
-    let ActiveEngine { engine, layouts, .. } = state.active.clone()?;
-    Some(BackupInfo {
-        cluster: cluster.to_string(),
-        index: state.position.index.0,
-        time_ms: state.time_ms,
-        behind_ms: state.behind_ms,
-        format_level: state.format_level,
-        engine,
-        layouts,
-        clients: Vec::new(),
-        is_complete: true,
-    })
-}
-
-/// The clients that a backup lists. Its format cannot name the role `backup`.
-pub(crate) fn listed_clients(access: &AccessState) -> Vec<(String, Role)> {
-    let clients = access.lists(0).clients.into_iter().map(|client| (client.name, client.role));
-    clients.filter(|(name, role)| name != "admin" && access.role_of(name) == Some((*role).into())).collect()
-}
-
-/// The moment of this state.
-pub(crate) fn log_point(state: &AppliedState) -> LogPoint {
-    LogPoint { index: state.position.index.0, term: state.position.term.0, time_ms: state.time_ms }
-}

@@ -8,21 +8,20 @@
 
 use crate::workers::backlog::ReplyBacklog;
 use crate::workers::changes::ChangeHistory;
-use crate::workers::persist::StoredSize;
 use outboard_net::Counters;
 use outboard_sandbox::{Component, Digest, Manifest};
 use outboard_wire::client::Response;
 use outboard_wire::entry_limits::EntryLimits;
-use outboard_wire::gateway::{GatewayRequest, NodeSummary, RdbPart, Submission};
+use outboard_wire::gateway::{GatewayRequest, NodeSummary, Submission};
 use outboard_wire::key_stats::KeyStats;
-use outboard_wire::limits::{BACKUPS_MAX, GATEWAY_TURN_BYTES, GATEWAY_TURN_REQUESTS, PENDING_REQUESTS_MAX};
+use outboard_wire::limits::{GATEWAY_TURN_BYTES, GATEWAY_TURN_REQUESTS, PENDING_REQUESTS_MAX};
 use outboard_wire::listeners::{Advertised, FurtherPorts};
 use outboard_wire::metrics::{Metrics, NodeReport};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use tokio::sync::mpsc::{Receiver, Sender, UnboundedReceiver, UnboundedSender, channel, unbounded_channel};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// Age at which a summary no longer tells which listeners are running.
 const LISTENERS_AGE_MAX: Duration = Duration::from_secs(3);
@@ -45,7 +44,6 @@ struct SharedState {
     started: Instant,
     metrics: Arc<Metrics>,
     backlog: Arc<ReplyBacklog>,
-    stored: Arc<StoredSize>,
 }
 
 /// The state that the event loop and the gateways publish to each other.
@@ -67,8 +65,6 @@ struct GatewayState {
     ports: FurtherPorts,
     /// Whether a client of that listener has asked which node to use.
     has_lookups: bool,
-    /// Takes the way back for each RDB file that is wanted.
-    rdb_requests: Option<Sender<Sender<RdbPart>>>,
 }
 
 impl Gateway {
@@ -146,28 +142,6 @@ impl Gateway {
         self.shared.backlog.watch(excess);
     }
 
-    /// Asks for an RDB file with every acknowledged write. The parts end at once if the node is
-    /// starting, has ended, or has too many such requests. Dropping them cancels the file.
-    pub fn rdb_file(&self) -> Receiver<RdbPart> {
-        let (parts, received) = channel(1);
-        if let Some(requests) = &self.shared.state().rdb_requests {
-            requests.try_send(parts).unwrap_or_default();
-        }
-        received
-    }
-
-    /// The size of the node's tables with their write buffers, in bytes. It is measured twice a
-    /// second.
-    pub fn stored_bytes(&self) -> u64 {
-        self.shared.stored.bytes.load(Ordering::Relaxed)
-    }
-
-    /// Tells the node above which [`Gateway::stored_bytes`] a listener refuses writes; 0 if it never
-    /// does. Above it, the node empties its write buffers at once.
-    pub fn bound_stored_bytes(&self, bound: u64) {
-        self.shared.stored.bound.store(bound, Ordering::Relaxed);
-    }
-
     /// What the node measures about its requests and its disk.
     pub fn metrics(&self) -> &Metrics {
         &self.shared.metrics
@@ -213,7 +187,6 @@ pub(crate) fn open() -> (Gateway, GatewayReceiver) {
         started: Instant::now(),
         metrics: Arc::default(),
         backlog: Arc::default(),
-        stored: Arc::default(),
     });
     (
         Gateway { requests: sender, shared: shared.clone() },
@@ -277,19 +250,8 @@ impl GatewayReceiver {
         self.shared.state().changes = Some(changes);
     }
 
-    /// The requests of [`Gateway::rdb_file`] from now on.
-    pub(crate) fn rdb_requests(&self) -> Receiver<Sender<RdbPart>> {
-        let (requests, received) = channel(BACKUPS_MAX);
-        self.shared.state().rdb_requests = Some(requests);
-        received
-    }
-
     pub(crate) fn backlog(&self) -> Arc<ReplyBacklog> {
         self.shared.backlog.clone()
-    }
-
-    pub(crate) fn stored_size(&self) -> Arc<StoredSize> {
-        self.shared.stored.clone()
     }
 
     pub(crate) fn metrics(&self) -> &Arc<Metrics> {

@@ -23,7 +23,7 @@
 //! | `opening` | checks for `status` that the engine can open its tables |
 //! | [`enrolment`] | joining with a token, and issuing and renewing certificates |
 //! | `peers` | connections to the other nodes |
-//! | [`backup`] | creates a new cluster from a backup; writes and replays archives |
+//! | [`backup`] | creates a new cluster from a backup |
 //! | `recovery` | opens, migrates and repairs the log and the tables at startup |
 //! | `gateway` | where listeners for other protocols, such as Redis, submit requests |
 //! | `task_context` | the handles that async tasks beside the event loop need |

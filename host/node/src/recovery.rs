@@ -20,7 +20,6 @@ use outboard_replica::settings::{ELECTION_TIMEOUT_TICKS, HEARTBEAT_TICKS};
 use outboard_state::component_store::ComponentStore;
 use outboard_state::control::InitialMembers;
 use outboard_state::state_machine::{StateMachine, Stopwatch};
-use outboard_state::{Halt, HaltKind};
 use outboard_store::Store;
 use outboard_wal::{DataLoss, Disk, Inspection, LockedLog, Recovered, Wal, WalError};
 use outboard_wire::limits::{MEMBERS_MAX, MemoryBudget};
@@ -120,7 +119,7 @@ impl Recovery<'_> {
         store: Arc<dyn Store>,
         component_store: ComponentStore,
     ) -> Result<RecoveredNode, StartError> {
-        let salt = salt(self.cluster);
+        let salt = u64::from_le_bytes(self.cluster.to_le_bytes()[..8].try_into().expect("a u128 has 16 bytes"));
         let founders = self.members.clone();
         let level_max = self.format_level_max;
         let machine = StateMachine::open(store.clone(), component_store, founders, salt, level_max, self.stopwatch)
@@ -238,22 +237,5 @@ impl Tail {
             }
         }
         Ok(tail)
-    }
-}
-
-/// What makes the random seeds of a cluster's entries differ from those of other clusters.
-pub(crate) fn salt(cluster: u128) -> u64 {
-    u64::from_le_bytes(cluster.to_le_bytes()[..8].try_into().expect("a u128 has 16 bytes"))
-}
-
-/// The error for entries that are applied outside a running node.
-pub(crate) fn not_applied(halt: Halt) -> StartError {
-    let reason = format!("the rest of the log cannot be applied: {}", halt.reason);
-    if halt.kind == HaltKind::Corruption {
-        StartError::Corrupt(reason)
-    } else if halt.kind == HaltKind::NewerFormat {
-        StartError::NewerFormat(reason)
-    } else {
-        StartError::Storage(reason)
     }
 }

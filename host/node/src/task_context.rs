@@ -10,15 +10,13 @@ use outboard_identity::ClusterId;
 use outboard_net::{BulkStream, Net, NetError};
 use outboard_raft::NodeId;
 use outboard_replica::event::Event;
-use outboard_replica::jobs::AppendJob;
 use outboard_state::component_store::ComponentStore;
-use outboard_state::control::{Control, InitialMembers};
+use outboard_state::control::Control;
 use outboard_wire::bulk::{BulkHeader, BulkReply};
 use outboard_wire::client::{Owner, Request, RequestBody, Response};
 use outboard_wire::metrics::Metrics;
 use std::path::PathBuf;
-use std::sync::mpsc::Sender;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep};
@@ -33,8 +31,6 @@ pub(crate) struct TaskContext {
     pub(crate) cluster: ClusterId,
     /// How often the cluster was recovered.
     pub(crate) incarnation: u64,
-    /// The nodes that the cluster was created with.
-    pub(crate) founders: Arc<InitialMembers>,
     /// The data directory.
     pub(crate) dir: PathBuf,
     pub(crate) metrics: Arc<Metrics>,
@@ -43,8 +39,6 @@ pub(crate) struct TaskContext {
     pub(crate) component_turns: Arc<ComponentTurns>,
     /// Sends messages to the event loop.
     pub(crate) loop_sender: LoopSender,
-    /// The queue of the append worker. A task must not keep it, because the worker ends with it.
-    pub(crate) log: Weak<Sender<AppendJob>>,
     pub(crate) real_time: RealTime,
     /// The published state of the tables.
     pub(crate) published: PublishedState,
@@ -57,8 +51,6 @@ pub(crate) struct TaskContext {
     pub(crate) receiving: Arc<tokio::sync::Mutex<()>>,
     /// A permit for each backup that may be sent at the same time.
     pub(crate) backups: Arc<Semaphore>,
-    /// A permit for each client that may follow the log at the same time.
-    pub(crate) log_streams: Arc<Semaphore>,
     /// A permit for each client that may read declared tables at the same time.
     pub(crate) table_views: Arc<Semaphore>,
 }

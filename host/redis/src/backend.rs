@@ -1,12 +1,11 @@
 //! The interface through which the listener uses the node.
 
 use outboard_wire::entry_limits::Limit;
-use outboard_wire::gateway::{GatewayRequest, NodeSummary, RdbPart, Submission};
+use outboard_wire::gateway::{GatewayRequest, NodeSummary, Submission};
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::manifest::Manifest;
 use outboard_wire::metrics::RedisReport;
 use std::sync::Arc;
-use tokio::sync::mpsc::Receiver;
 
 /// The node, as the listener uses it. The methods are called on the listener's threads and must
 /// never block.
@@ -34,16 +33,6 @@ pub trait Backend: Clone + 'static {
     fn key_stats(&self) -> Option<KeyStats> {
         None
     }
-    /// Asks for an RDB file with all keys, if the node can make one.
-    fn rdb_file(&self) -> Option<Receiver<RdbPart>> {
-        None
-    }
-    /// Returns the size of the node's data, in bytes.
-    fn stored_bytes(&self) -> u64 {
-        0
-    }
-    /// Reports the size above which the listener refuses writes that add data; 0 if there is none.
-    fn bound_stored_bytes(&self, _bound: u64) {}
     /// Reports that a client has asked which node to use.
     fn on_lookup(&self) {}
     /// Reports that the listener has refused a command because it exceeds this limit.
@@ -62,9 +51,6 @@ pub(crate) trait DynBackend {
     fn manifest_version(&self) -> Option<u64>;
     fn summary(&self) -> NodeSummary;
     fn key_stats(&self) -> Option<KeyStats>;
-    fn rdb_file(&self) -> Option<Receiver<RdbPart>>;
-    fn stored_bytes(&self) -> u64;
-    fn bound_stored_bytes(&self, bound: u64);
     fn on_lookup(&self);
     fn on_refusal(&self, limit: Limit);
     fn report(&self, report: RedisReport);
@@ -92,18 +78,6 @@ impl<B: Backend> DynBackend for Erased<B> {
 
     fn key_stats(&self) -> Option<KeyStats> {
         self.0.key_stats()
-    }
-
-    fn rdb_file(&self) -> Option<Receiver<RdbPart>> {
-        self.0.rdb_file()
-    }
-
-    fn stored_bytes(&self) -> u64 {
-        self.0.stored_bytes()
-    }
-
-    fn bound_stored_bytes(&self, bound: u64) {
-        self.0.bound_stored_bytes(bound);
     }
 
     fn on_lookup(&self) {

@@ -43,10 +43,6 @@ pub struct Options {
     /// Whether a command that fails in MULTI or in a script keeps the writes before it, as in
     /// Redis. Otherwise nothing is kept. Engines before contract 0.3 never keep them.
     pub keeps_going: bool,
-    /// Writes that add data are refused while the node's data is larger, in bytes. 0 is no bound.
-    pub stored_bytes_max: u64,
-    /// Writes are refused while fewer voters are live than this many and one.
-    pub replicas_min: u32,
     /// Advice for clients that need more than the active engine has.
     pub upgrade_hint: Option<UpgradeHint>,
 }
@@ -78,8 +74,6 @@ impl Options {
             tracking_bytes_max: usize::try_from(memory.tracked_keys()).unwrap_or(usize::MAX),
             timeout_ms: 5_000,
             keeps_going: false,
-            stored_bytes_max: 0,
-            replicas_min: 0,
             upgrade_hint: None,
         }
     }
@@ -110,8 +104,6 @@ impl fmt::Debug for Options {
             .field("tracking_bytes_max", &self.tracking_bytes_max)
             .field("timeout_ms", &self.timeout_ms)
             .field("keeps_going", &self.keeps_going)
-            .field("stored_bytes_max", &self.stored_bytes_max)
-            .field("replicas_min", &self.replicas_min)
             .field("upgrade_hint", &self.upgrade_hint)
             .finish_non_exhaustive()
     }

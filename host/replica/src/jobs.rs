@@ -17,8 +17,6 @@ pub enum AppendJob {
     Persist(Persist),
     /// Read entries, and report `Event::LogRead`.
     Read(LogRequest),
-    /// Read committed entries for a client.
-    ReadCommitted(CommittedRead),
     /// Drop the entries up to this index.
     Compact(Index),
     /// Delete the record of a data loss, because peers have restored the lost data.
@@ -42,27 +40,6 @@ pub enum AppendJob {
         /// The event for the core.
         then: Box<Event>,
     },
-}
-
-/// A request for committed entries.
-pub struct CommittedRead {
-    /// The last entry that the client has.
-    pub after: Position,
-    /// An applied entry, which is not before `after`. No later one is read.
-    pub upto: Position,
-    /// The size of the entries, in bytes. A single one may be larger.
-    pub bytes_max: usize,
-    /// Receives the result.
-    pub then: Box<dyn FnOnce(Result<Vec<Entry>, Unreadable>) + Send>,
-}
-
-/// Why a [`CommittedRead`] has no entries.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
-pub enum Unreadable {
-    /// The log no longer has them, or they are damaged.
-    Compacted,
-    /// The log has another entry at the index of the client's last one.
-    OtherHistory,
 }
 
 /// A task for the apply worker.

@@ -11,7 +11,6 @@
 //! | writer | also commands that write, transactions, watches, sessions |
 //! | operator | change the membership, transfer leadership |
 //! | deployer | push and upgrade engines |
-//! | backup | copy the whole state and the log, for an archive |
 //! | admin | all of the above; tokens, roles of other clients, revocations; backups, exports, row imports |
 //!
 //! Sessions and watchers belong to the client that opened them. This is checked when the entry is
@@ -24,7 +23,7 @@ use crate::rules::{ADMINISTER, DEPLOY, READ, RequiredRole, Rule, rule};
 use outboard_identity::Principal;
 use outboard_sandbox::Component;
 use outboard_state::control::Control;
-use outboard_wire::access::{AnyRole, Role};
+use outboard_wire::access::Role;
 use outboard_wire::client::RequestBody;
 
 /// Returns an error text if `principal` may not make this request.
@@ -48,11 +47,6 @@ pub fn backup_denial_reason(control: &Control, principal: &Principal) -> Option<
     check(control, principal, ADMINISTER, "copy all data")
 }
 
-/// Returns an error text if `principal` may not copy the state and the log for an archive.
-pub fn archive_denial_reason(control: &Control, principal: &Principal) -> Option<String> {
-    check(control, principal, RequiredRole::Backup, "follow the log")
-}
-
 /// Returns an error text if `principal` may not read the declared tables of the engine.
 pub fn tables_denial_reason(control: &Control, principal: &Principal) -> Option<String> {
     check(control, principal, READ, "read tables")
@@ -69,21 +63,21 @@ fn check(control: &Control, principal: &Principal, required: RequiredRole, actio
         Principal::Node(_) if required == RequiredRole::Any => return None,
         Principal::Node(node) => return Some(format!("{node} is a node and not a client, so it may not {action}")),
     };
-    let able: Vec<String> = match required {
-        RequiredRole::Any => return None,
-        RequiredRole::Node => return Some(format!("no client may {action}")),
-        RequiredRole::One(_) | RequiredRole::Backup if role == Role::Admin.into() => return None,
-        RequiredRole::One(roles) if roles.iter().any(|able| role == (*able).into()) => return None,
-        RequiredRole::Backup if role == AnyRole::Backup => return None,
-        RequiredRole::One(roles) => roles.iter().map(|role| with_article((*role).into())).collect(),
-        RequiredRole::Backup => vec![with_article(AnyRole::Backup)],
-    };
-    let able = if able.is_empty() { String::new() } else { format!("{} or ", able.join(", ")) };
-    Some(format!("{name} is {} and may not {action}: that takes {able}an admin", with_article(role)))
+    match required {
+        RequiredRole::Any => None,
+        RequiredRole::One(_) if role == Role::Admin => None,
+        RequiredRole::One(roles) if roles.contains(&role) => None,
+        RequiredRole::One(roles) => {
+            let able: Vec<String> = roles.iter().map(|role| with_article(role.name())).collect();
+            let able = if able.is_empty() { String::new() } else { format!("{} or ", able.join(", ")) };
+            let is = with_article(role.name());
+            Some(format!("{name} is {is} and may not {action}: that takes {able}an admin"))
+        }
+        RequiredRole::Node => Some(format!("no client may {action}")),
+    }
 }
 
-fn with_article(role: AnyRole) -> String {
-    let word = if role == AnyRole::Backup { "backup client" } else { role.name() };
+fn with_article(word: &str) -> String {
     if word.starts_with(['a', 'o']) { format!("an {word}") } else { format!("a {word}") }
 }
 
@@ -117,11 +111,6 @@ mod tests {
             let enrolment = Enrolment { token: number, key: [1; 32], name, address: String::new() };
             permissions.enrol(&enrolment, 0, directory, &mut txn).expect("memory");
         }
-        let purpose = TokenPurpose::Client(Role::Reader);
-        let spec = TokenSpec { id: 0, verifier: [0; 32], purpose, ttl_ms: 9, uses: 1 };
-        permissions.backup_token_create(&spec, 0, &mut txn).expect("memory");
-        let enrolment = Enrolment { token: 0, key: [1; 32], name: "a-backup".into(), address: String::new() };
-        permissions.enrol(&enrolment, 0, directory, &mut txn).expect("memory");
         permissions.client_revoke("gone", &mut txn).expect("memory");
         control
     }
@@ -189,9 +178,6 @@ mod tests {
             (RequestBody::Admin(AdminRequest::LeaderTransfer { to: None }), "OA"),
             (RequestBody::Admin(AdminRequest::MemberChange { change, forced: true, dry_run: true }), "OA"),
             (RequestBody::Update(UpdateRequest::Access(AccessCommand::MemberForget { node: 1 })), "OA"),
-            (RequestBody::Update(UpdateRequest::Access(AccessCommand::BackupToken(spec.clone()))), "A"),
-            (RequestBody::Update(UpdateRequest::Access(AccessCommand::BackupRole { name: name() })), "A"),
-            (RequestBody::Admin(AdminRequest::BackupLists), "A"),
             (RequestBody::Update(UpdateRequest::Access(AccessCommand::TokenCreate(spec))), "A"),
             (RequestBody::Update(UpdateRequest::Access(AccessCommand::TokenRevoke { id: 1 })), "A"),
             (
@@ -224,23 +210,6 @@ mod tests {
                 let refused = denial_reason(&control, Some(&kv), &principal, &body);
                 assert_eq!(refused.is_none(), able.contains(letter), "{role} {body:?}: {refused:?}");
             }
-        }
-    }
-
-    #[test]
-    fn the_role_backup_follows_the_log_and_otherwise_has_only_what_every_role_has() {
-        let (control, kv) = (control(), kv());
-        let backup = Principal::Client { name: "a-backup".into() };
-        for (body, able) in table() {
-            assert_eq!(denial_reason(&control, Some(&kv), &backup, &body).is_none(), able == "RWODA", "{body:?}");
-        }
-        for denial in [push_denial_reason, backup_denial_reason, tables_denial_reason] {
-            assert!(denial(&control, &backup).is_some());
-        }
-        assert_eq!(archive_denial_reason(&control, &backup), None);
-        for role in Role::ALL {
-            let principal = Principal::Client { name: format!("a-{role}") };
-            assert_eq!(archive_denial_reason(&control, &principal).is_none(), role == Role::Admin, "{role}");
         }
     }
 

@@ -16,8 +16,6 @@ pub(crate) enum RequiredRole {
     Any,
     /// One of these roles, or admin.
     One(&'static [Role]),
-    /// The role `backup`, or admin.
-    Backup,
     /// No client may make the request. It is reserved for nodes.
     Node,
 }
@@ -117,12 +115,12 @@ fn update_rule(update: &UpdateRequest) -> Rule {
         UpdateRequest::Access(command) => {
             let (role, action) = match command {
                 AccessCommand::MemberForget { .. } => (OPERATE, "change the members"),
-                AccessCommand::TokenCreate(_) | AccessCommand::BackupToken(_) | AccessCommand::TokenRevoke { .. } => {
+                AccessCommand::TokenCreate(_) | AccessCommand::TokenRevoke { .. } => {
                     (ADMINISTER, "create or revoke tokens")
                 }
-                AccessCommand::ClientRole { .. }
-                | AccessCommand::BackupRole { .. }
-                | AccessCommand::ClientRevoke { .. } => (ADMINISTER, "change the roles of clients"),
+                AccessCommand::ClientRole { .. } | AccessCommand::ClientRevoke { .. } => {
+                    (ADMINISTER, "change the roles of clients")
+                }
                 AccessCommand::MemberAddress { .. } => (ADMINISTER, "change the address of a node"),
                 AccessCommand::Enrol(_) => (NODE, "enrol nodes or clients"),
             };
@@ -141,9 +139,7 @@ fn admin_rule(request: &AdminRequest) -> Rule {
         AdminRequest::MemberList => Rule::new(ANY, "list the members", RetryPolicy::Idempotent),
         // A second attempt would change nothing, but it would be answered with an error.
         AdminRequest::MemberChange { .. } => Rule::new(OPERATE, "change the members", RetryPolicy::IfNotDone),
-        AdminRequest::AccessLists | AdminRequest::BackupLists => {
-            Rule::new(ADMINISTER, "list tokens and clients", RetryPolicy::Idempotent)
-        }
+        AdminRequest::AccessLists => Rule::new(ADMINISTER, "list tokens and clients", RetryPolicy::Idempotent),
         AdminRequest::LeaderTransfer { .. } => Rule::new(OPERATE, "transfer leadership", RetryPolicy::Never),
         AdminRequest::EngineUpgrade { .. } => Rule::new(DEPLOY, "upgrade the engine", RetryPolicy::Never),
         // A second attempt would change nothing, but it would be answered with an error.

@@ -25,7 +25,7 @@ const TITLE_WORD_BYTES: usize = 64;
 pub enum CostKey {
     /// The hash of a command's name.
     Command(u64),
-    /// The hash of a script's source or SHA, of a function's name, or of the code of libraries.
+    /// The hash of a script's source or SHA.
     Script(u64),
 }
 
@@ -103,28 +103,22 @@ impl CommandCosts {
     }
 }
 
-/// Names a command for an operator, with the SHA of its script or the name of its function, but
-/// without any of its data.
+/// Names a command for an operator, with the SHA of its script but without any of its data.
 pub fn title<A: AsRef<[u8]>>(command: &[A]) -> String {
     let shown = |word: &[u8]| word[..word.len().min(TITLE_WORD_BYTES)].escape_ascii().to_string();
     let name = shown(&name(command).to_ascii_uppercase());
     match (name.strip_suffix("_RO").unwrap_or(&name), words(command).get(1)) {
         ("EVAL", Some(source)) => format!("{name} {}", sha1_smol::Sha1::from(source).digest()),
-        ("EVALSHA" | "FCALL", Some(script)) => format!("{name} {}", shown(script.as_ref())),
+        ("EVALSHA", Some(sha)) => format!("{name} {}", shown(sha.as_ref())),
         _ => name,
     }
 }
 
-/// The word that tells which Lua code a write runs. Loading a library runs its code.
+/// The source or the SHA of the script that a write runs.
 fn script<A: AsRef<[u8]>>(command: &[A]) -> Option<&[u8]> {
-    let is = |word: &A, wanted: &[u8]| word.as_ref().eq_ignore_ascii_case(wanted);
-    let script = match words(command) {
-        [name, script, ..] if is(name, b"EVALSHA") || is(name, b"EVAL") || is(name, b"FCALL") => script,
-        [name, verb, .., code] if is(name, b"FUNCTION") && is(verb, b"LOAD") => code,
-        [name, verb, payload, ..] if is(name, b"FUNCTION") && is(verb, b"RESTORE") => payload,
-        _ => return None,
-    };
-    Some(script.as_ref())
+    let [name, script, ..] = words(command) else { return None };
+    let is = |wanted: &[u8]| name.as_ref().eq_ignore_ascii_case(wanted);
+    (is(b"EVALSHA") || is(b"EVAL")).then(|| script.as_ref())
 }
 
 /// A hash that ignores the case of letters, and takes eight bytes at a time.
@@ -176,17 +170,6 @@ mod tests {
         assert!(expected("cheap") < 2_000 && expected("heavy") > 40_000_000);
         assert!(expected("new") < 3_000, "like other scripts at their first run");
         assert_eq!(costs.learned(CostKey::of(&["EVALSHA", "new"])), None);
-    }
-
-    #[test]
-    fn calling_a_function_and_loading_a_library_count_as_scripts() {
-        let key = |line: &str| CostKey::of(&line.split(' ').collect::<Vec<_>>());
-        for line in ["fcall code 0", "FUNCTION LOAD code", "function load replace code", "FUNCTION RESTORE code FLUSH"]
-        {
-            assert_eq!(key(line), CostKey::Script(hash(b"code")), "{line}");
-        }
-        assert_eq!(key("FUNCTION DELETE code"), CostKey::Command(hash(b"FUNCTION")));
-        assert_eq!(title(&["fcall", "order", "1", "secret"]), "FCALL order");
     }
 
     #[test]

@@ -311,12 +311,6 @@ impl Store for DiskStore {
     fn bytes_on_disk(&self) -> u64 {
         self.latest().tables().tree().bytes_on_disk()
     }
-
-    fn buffered_bytes(&self) -> u64 {
-        let latest = self.latest();
-        let tree = latest.tables().tree();
-        tree.open_bytes() + tree.closed_buffers().1
-    }
 }
 
 /// The failure that halted the store.

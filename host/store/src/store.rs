@@ -139,11 +139,6 @@ pub trait Store: Send + Sync {
 
     /// Returns the disk space that the store uses, in bytes. 0 for a store in memory.
     fn bytes_on_disk(&self) -> u64;
-
-    /// Returns the size of the writes that are not in files yet, in bytes.
-    fn buffered_bytes(&self) -> u64 {
-        0
-    }
 }
 
 /// The number of a table, which is an ordered map of bytes.

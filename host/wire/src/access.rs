@@ -10,8 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// A client's role, which determines what it may do. Programs match this list, so it is closed;
-/// [`AnyRole`] also has the later roles.
+/// A client's role, which determines what it may do.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Hash, Debug)]
 pub enum Role {
     /// Can read.
@@ -62,59 +61,6 @@ impl FromStr for Role {
     fn from_str(text: &str) -> Result<Role, String> {
         let known = Role::ALL.into_iter().find(|role| role.name() == text);
         known.ok_or_else(|| format!("{text:?} is not a role; use reader, writer, operator, deployer or admin"))
-    }
-}
-
-/// The format level from which a client can have the role [`AnyRole::Backup`].
-pub const BACKUP_ROLE_LEVEL: u8 = 5;
-
-/// Any role of a client.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
-#[non_exhaustive]
-pub enum AnyRole {
-    /// One of the roles that every release knows.
-    Basic(Role),
-    /// Can copy the state and the log of the cluster, as `backup follow` does, and nothing else.
-    Backup,
-}
-
-impl AnyRole {
-    /// The name of the role on the command line.
-    pub fn name(self) -> &'static str {
-        match self {
-            AnyRole::Basic(role) => role.name(),
-            AnyRole::Backup => "backup",
-        }
-    }
-
-    /// What stands for this role in a token and in [`AccessLists`], which every release can read.
-    pub fn listed(self) -> Role {
-        match self {
-            AnyRole::Basic(role) => role,
-            AnyRole::Backup => Role::Reader,
-        }
-    }
-}
-
-impl From<Role> for AnyRole {
-    fn from(role: Role) -> AnyRole {
-        AnyRole::Basic(role)
-    }
-}
-
-impl fmt::Display for AnyRole {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
-impl FromStr for AnyRole {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<AnyRole, String> {
-        let mut all = Role::ALL.into_iter().map(AnyRole::Basic).chain([AnyRole::Backup]);
-        let known = all.find(|role| role.name() == text);
-        known.ok_or_else(|| format!("{text:?} is not a role; use reader, writer, operator, deployer, backup or admin"))
     }
 }
 
@@ -214,13 +160,6 @@ pub enum AccessCommand {
         /// The new address as `host:port`.
         address: String,
     },
-    /// Creates a token for clients with the role [`AnyRole::Backup`], whatever its purpose says.
-    BackupToken(TokenSpec),
-    /// Gives a client the role [`AnyRole::Backup`].
-    BackupRole {
-        /// The client's name.
-        name: String,
-    },
 }
 
 numbered!(AccessCommand {
@@ -231,8 +170,6 @@ numbered!(AccessCommand {
     4 => ClientRole { name, role },
     5 => ClientRevoke { name },
     6 => MemberAddress { node, address },
-    7 => BackupToken(token),
-    8 => BackupRole { name },
 });
 
 /// The properties of a new token.
@@ -406,9 +343,7 @@ mod tests {
     fn a_role_is_read_as_it_is_written() {
         for role in Role::ALL {
             assert_eq!(role.name().parse(), Ok(role));
-            assert_eq!(role.name().parse(), Ok(AnyRole::Basic(role)));
         }
-        assert_eq!("backup".parse(), Ok(AnyRole::Backup));
         assert!("root".parse::<Role>().expect_err("no role").contains("admin"));
     }
 }

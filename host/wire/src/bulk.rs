@@ -69,27 +69,6 @@ pub enum BulkHeader {
         /// As for a backup.
         may_be_stale: bool,
     },
-    /// A client requests the whole replicated state, on which the log can be replayed. The response
-    /// is [`BulkReply::Backup`], followed by a base as `outboard_node::backup::archive` describes it.
-    Base,
-    /// A client requests the committed entries of the log. The response is [`BulkReply::Backup`],
-    /// followed by pieces of entries without an end, or [`BulkReply::Compacted`] or
-    /// [`BulkReply::OtherHistory`].
-    Log {
-        /// The last entry that the client has; `None` to begin at the present.
-        after: Option<LogPoint>,
-    },
-}
-
-/// A committed entry of the log, and with it the state after that entry. Archives store it.
-#[derive(Copy, Clone, Eq, PartialEq, Debug, Default, Serialize, Deserialize)]
-pub struct LogPoint {
-    /// The index of the entry.
-    pub index: u64,
-    /// The term of the entry.
-    pub term: u64,
-    /// The log's time after the entry, in milliseconds since 1970.
-    pub time_ms: u64,
 }
 
 /// The optional command with which an engine lists its keys and values. `sdk/REFERENCE.md`
@@ -178,10 +157,6 @@ pub enum BulkReply {
     TablePlan(Box<TablePlan>),
     /// The view of the tables, or why the node has none.
     Tables(Result<Box<TablesInfo>, String>),
-    /// The node no longer has the requested entries.
-    Compacted,
-    /// The log of the cluster does not contain the client's last entry.
-    OtherHistory,
 }
 
 /// A private key in PEM. Its `Debug` output does not contain the key.
@@ -252,8 +227,6 @@ impl BulkReply {
             | BulkReply::Wanted { .. }
             | BulkReply::TablePlan(_)
             | BulkReply::Tables(_)
-            | BulkReply::Compacted
-            | BulkReply::OtherHistory
             | BulkReply::Backup => "it sent an unexpected response".to_owned(),
         }
     }

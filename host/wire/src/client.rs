@@ -212,8 +212,6 @@ pub enum AdminRequest {
         /// Whether to include the engine's errors, which can contain keys and values.
         with_details: bool,
     },
-    /// Like `AccessLists`, but only the tokens and clients with the role `backup`.
-    BackupLists,
 }
 
 /// A request that any node can process.

@@ -6,7 +6,7 @@
 //! ([`numbered!`](crate::numbered)). `tests/wire/formats.rs` compares every kind of entry with
 //! fixed bytes.
 
-use crate::access::{AccessCommand, BACKUP_ROLE_LEVEL};
+use crate::access::AccessCommand;
 use crate::codec::{self, Blob, CodecError};
 use crate::conversion_check::{CONVERSION_CHECK_LEVEL, Census, Losses, TableName};
 use crate::entry_limits::{Limit, LimitChange};
@@ -36,7 +36,7 @@ pub struct Digest(pub [u8; 32]);
 ///   its keys expires. Conversions are checked ([`crate::conversion_check`]).
 /// - Level 5: the limits of an entry are a replicated setting ([`crate::entry_limits`]), and engines
 ///   can have contract 0.4. Commands can have a [`crate::sender`].
-///   Listeners report their [`crate::subscribers`]. Clients can have the role `backup`.
+///   Listeners report their [`crate::subscribers`].
 pub const FORMAT_LEVEL: u8 = 5;
 
 /// The format level from which the limits of an entry can be set, and which engines of contract 0.4
@@ -331,7 +331,6 @@ impl Command<'_> {
             | Command::EngineChangeEnd { .. }
             | Command::EngineRemove(_) => 2,
             Command::Access(AccessCommand::MemberAddress { .. }) => 3,
-            Command::Access(AccessCommand::BackupToken(_) | AccessCommand::BackupRole { .. }) => BACKUP_ROLE_LEVEL,
             Command::CheckContent { .. } => CONTENT_CHECK_LEVEL,
             Command::StepTimeBack { .. } => 4,
             Command::Limits(_) | Command::Grant | Command::Resume | Command::Refusal { .. } => ENTRY_LIMITS_LEVEL,

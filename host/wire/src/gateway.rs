@@ -25,17 +25,6 @@ pub struct GatewayRequest {
     pub reply: Box<dyn FnOnce(Response) + Send>,
 }
 
-/// What a node passes to a listener that has asked for an RDB file.
-#[derive(Debug)]
-pub enum RdbPart {
-    /// The length of the file, in bytes. It comes first.
-    Length(u64),
-    /// The next bytes of the file.
-    Bytes(bytes::Bytes),
-    /// Why the file does not begin, or does not go on.
-    Failed(String),
-}
-
 /// Like [`GatewayRequest`], but its way back needs no allocation.
 pub struct Submission {
     /// See [`GatewayRequest::body`].
@@ -133,8 +122,6 @@ pub struct NodeSummary {
     pub applied: u64,
     /// Number of voters. Learners don't count.
     pub voters: u32,
-    /// Number of voters from which the node has heard lately, including itself if it is one.
-    pub live_voters: u32,
     /// What an acknowledged write survives: `sync` if it is synced to disk, or `none`.
     pub durability: String,
     /// Time since the node started, in milliseconds.

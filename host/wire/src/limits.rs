@@ -231,8 +231,6 @@ pub const UNREAD_REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of backups and exports that one node sends at the same time. Further ones are
 /// refused.
 pub const BACKUPS_MAX: usize = 2;
-/// Maximum number of `backup follow` to which one node sends its log. Further ones are refused.
-pub const LOG_STREAMS_MAX: usize = 4;
 /// Maximum number of clients that read declared tables from one node at the same time. Further ones
 /// wait for a few seconds.
 pub const TABLE_VIEWS_MAX: usize = 8;

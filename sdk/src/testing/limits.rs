@@ -10,7 +10,6 @@ use super::MemoryTables;
 use super::memory::{KEY_BYTES_MAX, VALUE_BYTES_MAX, WAIT_KEYS_MAX};
 use super::notation::is_one_value;
 use crate::conversion::Change;
-use crate::error::ERROR_BYTES_MAX;
 use crate::hash::stable_hash;
 use crate::shape::KeyPositions;
 use crate::store::{Pair, ReadTables, Tables};
@@ -18,6 +17,7 @@ use crate::waiting::Wait;
 
 const RETRY_WORDS_MAX: usize = 1 << 16;
 const INDEXED_KEY_BYTES_MAX: usize = KEY_BYTES_MAX - 7;
+const ERROR_BYTES_MAX: usize = 4 << 10;
 const EVENT_BYTES_MAX: usize = 64;
 const WAIT_CLASS_BYTES_MAX: usize = 64 << 10;
 const WAIT_BYTES_MAX: usize = 1 << 20;

@@ -83,11 +83,9 @@ pub fn pattern(bytes: &[u8]) -> bool {
         && decides(SCRIPT, &[pattern, &subject[..subject.len().min(SUBJECT_BYTES_MAX)], text])
 }
 
-/// Compiles a script, and runs it for a limited number of steps. Its first line is also read as
-/// that of a library.
+/// Compiles a script, and runs it for a limited number of steps.
 pub fn lua(bytes: &[u8]) -> bool {
     let engine = &mut TestEngine::new(&redis_engine::ENGINE);
-    call(engine, &[b"FUNCTION", b"LOAD", &[b"#!lua name=", split_line(bytes).0, b"\n"].concat()]);
     let is_valid = call(engine, &[b"SCRIPT", b"LOAD", bytes]).is_some();
     if let Some(script) = with_steps(bytes).filter(|_| is_valid) {
         call(engine, &[b"EVAL", &script, b"1", b"key", b"1", b"text"]);
@@ -153,7 +151,7 @@ fn decides(script: &str, arguments: &[&[u8]]) -> bool {
 }
 
 /// Runs a command, and returns its reply unless it is rejected.
-pub(crate) fn call(engine: &mut TestEngine, command: &[&[u8]]) -> Option<Vec<u8>> {
+fn call(engine: &mut TestEngine, command: &[&[u8]]) -> Option<Vec<u8>> {
     let reply = engine.call(command).ok()?;
     let is_error = reply.starts_with(b"-");
     assert!(is_error || Reply::parse(&Bytes::from(reply.clone())).is_ok(), "{} is no reply", reply.escape_ascii());

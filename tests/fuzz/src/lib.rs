@@ -12,7 +12,6 @@
 //! | `redis` | commands of Redis clients, in pieces of any size | [`messages`] |
 //! | `log` | recovery of a log that was modified | [`log`] |
 //! | `snapshot` | the frames, manifest and chunks of a received snapshot | [`snapshot`] |
-//! | `archive` | the files of `backup follow` | [`archive`] |
 //! | `component` | the admission check of an engine | [`component`] |
 //! | `json` | `cjson.decode` in scripts | [`engine`] |
 //! | `msgpack` | `cmsgpack.unpack` in scripts | [`engine`] |
@@ -20,8 +19,6 @@
 //! | `pattern` | Lua's patterns and formats | [`engine`] |
 //! | `lua` | the source of scripts, which then run | [`engine`] |
 //! | `hyperloglog` | strings that are used as HyperLogLogs | [`engine`] |
-//! | `restore` | the payloads of RESTORE | [`rdb`] |
-//! | `rdb` | the RDB files that import reads | [`rdb`] |
 //!
 //! `cargo test -p outboard-fuzz` runs every target briefly on `corpus/` and on random modifications
 //! of it. For longer runs with libFuzzer, install a C++ compiler and a nightly Rust compiler
@@ -37,12 +34,10 @@
 //! Add an input that finds a bug to `corpus/`, and name the file after the bug. `cargo run -p
 //! outboard-fuzz` generates the sample inputs there.
 
-pub mod archive;
 pub mod component;
 pub mod engine;
 pub mod log;
 pub mod messages;
-pub mod rdb;
 pub mod samples;
 pub mod short_run;
 pub mod snapshot;
@@ -58,7 +53,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 19] = [
+pub const TARGETS: [Target; 16] = [
     Target { name: "peer", read: messages::peer, tries: 20_000 },
     Target { name: "client", read: messages::client, tries: 20_000 },
     Target { name: "protocol_1", read: messages::protocol_1, tries: 20_000 },
@@ -68,7 +63,6 @@ pub const TARGETS: [Target; 19] = [
     Target { name: "redis", read: messages::redis, tries: 20_000 },
     Target { name: "log", read: log::recover, tries: 1_500 },
     Target { name: "snapshot", read: snapshot::receive, tries: 3_000 },
-    Target { name: "archive", read: archive::read, tries: 10_000 },
     Target { name: "component", read: component::admit, tries: 60 },
     Target { name: "json", read: engine::json, tries: 1_500 },
     Target { name: "msgpack", read: engine::msgpack, tries: 1_500 },
@@ -76,8 +70,6 @@ pub const TARGETS: [Target; 19] = [
     Target { name: "pattern", read: engine::pattern, tries: 1_500 },
     Target { name: "lua", read: engine::lua, tries: 2_000 },
     Target { name: "hyperloglog", read: engine::hyperloglog, tries: 500 },
-    Target { name: "restore", read: rdb::restore, tries: 6_000 },
-    Target { name: "rdb", read: rdb::file, tries: 10_000 },
 ];
 
 /// Runs one target, for the binaries of libFuzzer.

@@ -60,11 +60,6 @@ fn received_snapshots() {
 }
 
 #[test]
-fn files_of_archives() {
-    check("archive");
-}
-
-#[test]
 fn pushed_components() {
     check("component");
 }
@@ -97,16 +92,6 @@ fn sources_of_scripts() {
 #[test]
 fn strings_as_hyperloglogs() {
     check("hyperloglog");
-}
-
-#[test]
-fn payloads_of_restore() {
-    check("restore");
-}
-
-#[test]
-fn rdb_files() {
-    check("rdb");
 }
 
 #[test]

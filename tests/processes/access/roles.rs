@@ -7,7 +7,7 @@ use outboard_client::{Client, ClientError, Context, Options};
 use outboard_identity::Credentials;
 use outboard_net::{ClientConnection, RejectReason};
 use outboard_tests::{Cluster, TEST_TIMEOUT};
-use outboard_wire::access::{AccessCommand, AnyRole, Enrolment, MemberChange, Role, TokenPurpose, TokenSpec};
+use outboard_wire::access::{AccessCommand, Enrolment, MemberChange, Role, TokenPurpose, TokenSpec};
 use outboard_wire::bulk::{BulkHeader, BulkReply, CertificateSubject, SigningRequest};
 use outboard_wire::client::{
     AdminRequest, CommandRequest, Consistency, Request, RequestBody, RequestId, Response, ResponseFrame,
@@ -16,14 +16,14 @@ use outboard_wire::client::{
 use outboard_wire::command::{Digest, EngineReadiness};
 use std::path::{Path, PathBuf};
 
-/// The roles that may run the command: R(eader), W(riter), O(perator), D(eployer), B(ackup); an
-/// admin may run all. Then the arguments, and a part of the error for all other roles.
+/// The roles that may run the command: R(eader), W(riter), O(perator), D(eployer); an admin may run
+/// all. Then the arguments, and a part of the error for all other roles.
 type CommandAccess = (&'static str, &'static [&'static str], &'static str);
 
-const COMMANDS: [CommandAccess; 36] = [
-    ("RWODB", &["status"], ""),
-    ("RWODB", &["engine", "list"], ""),
-    ("RWODB", &["member", "list"], ""),
+const COMMANDS: [CommandAccess; 34] = [
+    ("RWOD", &["status"], ""),
+    ("RWOD", &["engine", "list"], ""),
+    ("RWOD", &["member", "list"], ""),
     ("RW", &["get", "protected"], "run a command that reads: that takes a reader, a writer or an admin"),
     ("RW", &["get", "protected", "--consistency", "stale"], "run a command that reads"),
     ("RW", &["scan"], "run a command that reads"),
@@ -44,7 +44,7 @@ const COMMANDS: [CommandAccess; 36] = [
     ("O", &["member", "demote", "n1", "--force"], "change the members"),
     ("O", &["member", "replace", "n1", "n1"], "change the members"),
     ("", &["member", "add", "n2=127.0.0.1:1", "--out", "added"], "create or revoke tokens: that takes an admin"),
-    ("RWODB", &["time", "show"], ""),
+    ("RWOD", &["time", "show"], ""),
     ("", &["time", "step-back"], "step the time back: that takes an admin"),
     ("", &["time", "step-back", "--dry-run"], "step the time back"),
     ("", &["token", "create"], "create or revoke tokens: that takes an admin"),
@@ -52,8 +52,6 @@ const COMMANDS: [CommandAccess; 36] = [
     ("", &["token", "create", "--dry-run"], "list tokens and clients: that takes an admin"),
     ("", &["token", "list"], "list tokens and clients: that takes an admin"),
     ("", &["token", "revoke", "t-0000000000000"], "create or revoke tokens"),
-    ("", &["token", "create", "--client", "backup"], "create or revoke tokens"),
-    ("", &["client", "role", "reader", "backup"], "change the roles of clients"),
     ("", &["backup", "save", "-"], "copy all data: that takes an admin"),
     ("", &["call", "--idempotent", "HOUSEKEEPING-ROWS"], "import rows: that takes an admin"),
     ("", &["export", "-"], "copy all data: that takes an admin"),
@@ -108,8 +106,8 @@ fn streams() -> [BulkHeader; 3] {
 }
 
 /// Creates a client for each role, named after it. Returns its context and the letter of the role.
-fn clients(cluster: &Cluster) -> Vec<(AnyRole, char, PathBuf)> {
-    let client = |role: AnyRole| {
+fn clients(cluster: &Cluster) -> Vec<(Role, char, PathBuf)> {
+    let client = |role: Role| {
         let token = cluster.run(["token", "create", "--client", role.name()]).ok().text().to_owned();
         let path = cluster.folder().join(format!("{role}.toml"));
         let seed = cluster.address(1).to_string();
@@ -117,8 +115,7 @@ fn clients(cluster: &Cluster) -> Vec<(AnyRole, char, PathBuf)> {
         let letter = role.name().to_ascii_uppercase().chars().next().expect("every role has a name");
         (role, letter, path)
     };
-    let basic = [Role::Reader, Role::Writer, Role::Operator, Role::Deployer].map(AnyRole::Basic);
-    basic.into_iter().chain([AnyRole::Backup]).map(client).collect()
+    [Role::Reader, Role::Writer, Role::Operator, Role::Deployer].into_iter().map(client).collect()
 }
 
 #[test]
@@ -132,15 +129,12 @@ fn each_role_can_send_only_its_own_requests_and_a_revoked_client_none() {
         denied_commands(&target, *role, *letter, context);
         denied_requests(&target, *role, *letter, context);
     }
-    assert!(cluster.run(["token", "list"]).ok().text().contains("client (backup)"));
-    let listed = cluster.run(["client", "list", "-o", "json"]).ok().document();
-    assert_eq!(listed["clients"][1], serde_json::json!({ "name": "backup", "role": "backup", "revoked": false }));
     client_library_error(&target, &clients[0].2);
     requests_denied_to_admins(&target, &cluster);
     revoked_client(&target, &cluster, &clients[1].2);
 }
 
-fn denied_commands(target: &TargetCluster, role: AnyRole, letter: char, context: &Path) {
+fn denied_commands(target: &TargetCluster, role: Role, letter: char, context: &Path) {
     let subject = format!("{role} is ");
     for (roles, line, error) in COMMANDS {
         if !roles.contains(letter) {
@@ -148,7 +142,7 @@ fn denied_commands(target: &TargetCluster, role: AnyRole, letter: char, context:
                 context,
                 &DeniedRequest { label: role.name(), line, exit: 6, stderr: &["OB6003", &subject, error] },
             );
-        } else if roles == "RWODB" || roles.contains('R') {
+        } else if roles == "RWOD" || roles.contains('R') {
             target.program.run(["-c", text(context)].iter().chain(line)).ok();
         }
     }
@@ -165,7 +159,7 @@ fn denied_commands(target: &TargetCluster, role: AnyRole, letter: char, context:
     }
 }
 
-fn denied_requests(target: &TargetCluster, role: AnyRole, letter: char, context: &Path) {
+fn denied_requests(target: &TargetCluster, role: Role, letter: char, context: &Path) {
     let credentials = Context::load_file(context).expect("`join` creates the context").credentials;
     let connection = connect(target, &credentials);
     for (roles, body) in requests() {
@@ -177,10 +171,6 @@ fn denied_requests(target: &TargetCluster, role: AnyRole, letter: char, context:
     for header in streams() {
         let refused = target.assert_unchanged(send_on_stream(&connection, &header));
         assert_eq!(refused, BulkReply::Refused("only a node may do this".to_owned()), "{role} {header:?}");
-    }
-    for header in [BulkHeader::Base, BulkHeader::Log { after: None }].iter().filter(|_| role != AnyRole::Backup) {
-        let refused = target.assert_unchanged(send_on_stream(&connection, header));
-        assert!(matches!(&refused, BulkReply::Forbidden(why) if why.contains("takes a backup client")), "{refused:?}");
     }
 }
 

@@ -28,8 +28,6 @@ fn outside_the_readme_leads_from_the_package_to_three_nodes_with_the_data_of_a_r
     for (prefix, program) in [("local", "/usr/local/bin/outboard"), ("root/usr", "/usr/bin/outboard")] {
         let unit = read(machine.home().join(prefix).join("lib/systemd/system/outboard.service"));
         assert!(unit.contains(&format!("\nExecStart={program} start")), "{unit}");
-        let unit = read(machine.home().join(prefix).join("lib/systemd/system/outboard-backup.service"));
-        assert!(unit.contains(&format!("\nExecStart={program} backup follow")), "{unit}");
         machine.sh(&format!(
             "cd {prefix}; bin/outboard --version; zgrep -q data..dir share/man/man1/outboard-start.1.gz
             grep -q import share/bash-completion/completions/outboard
@@ -54,8 +52,7 @@ fn outside_the_readme_leads_from_the_package_to_three_nodes_with_the_data_of_a_r
     let mut script = "set -e; PATH=$PWD/root/usr/bin:$PATH; trap 'kill -9 $(jobs -pr) || true' EXIT\n".to_owned();
     script.push_str("unset OUTBOARD_ENGINE\n");
     for step in &steps {
-        // There is nobody to press Enter.
-        script.push_str(&format!("{}\necho @end\n", step.line.replace("--follow", "--follow --switch")));
+        script.push_str(&format!("{}\necho @end\n", step.line));
     }
     script.push_str("for n in 1 2 3; do redis-cli -p 638$n lindex jobs 1; redis-cli -p 638$n persist session; done");
     // If a command hangs, `timeout` also ends the nodes.

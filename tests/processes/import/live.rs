@@ -1,6 +1,6 @@
 //! `import --from`: running servers, clusters and TLS.
 
-use super::redis_server::{NO_SNAPSHOT, Source, Writer};
+use super::redis_server::Source;
 use crate::OUTBOARD;
 use crate::redis::engine::cluster;
 use crate::redis::transfer::{fill, observe};
@@ -10,92 +10,28 @@ use serde_json::json;
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_all_types_and_databases_of_a_server_are_imported_and_the_rest_is_named() {
-    let cluster = cluster(1);
-    for settings in [&[][..], &NO_SNAPSHOT] {
-        import_all_types(&cluster, Source::any(settings));
-        cluster.run(["call", "FLUSHALL"]).ok();
-    }
-}
-
-fn import_all_types(cluster: &Cluster, mut server: Source) {
-    let url = server.url();
+    let mut server = Source::any(&[]);
+    let (cluster, url) = (cluster(1), server.url());
     fill(&mut server.client);
-    let imported = cluster.run(["import", "--from", &url, "-o", "json"]).ok();
-    assert_eq!(imported.document()["records"], 15);
-    assert!(!imported.stderr.contains("taking writes"), "{imported}");
+    assert_eq!(cluster.run(["import", "--from", &url, "-o", "json"]).ok().document()["records"], 15);
     let mut client = cluster.redis_client(1);
     assert!(observe(&mut client) == observe(&mut server.client));
     assert_eq!(client.call(["PEXPIRETIME", "big:zset"]), Reply::Integer(4_102_444_800_789));
     cluster.run(["import", "--from", &format!("{url}/15"), "--database", "2"]).ok();
     assert_eq!(cluster.run(["scan", "--database", "2"]).ok().text(), "jobs\nplain");
 
-    // The list is left out whole, although its first pieces were written.
-    let (short, long) = ("a ".repeat(2_000), "x".repeat(18 << 20));
-    server.run(&format!("FLUSHDB; SET a 1; RPUSH queue {short}{long}; SET {} v", "k".repeat(70_000)));
+    server.run(&format!("FLUSHDB; SET a 1; RPUSH queue a {}; SET {} v", "x".repeat(18 << 20), "k".repeat(70_000)));
     server.load_library();
-    let named = ["queue: an element is longer", "a key is longer", "2 keys in database 15"];
+    let named = ["library shop", "queue: an element is longer", "a key is longer", "2 keys in database 15"];
     cluster.run(["import", "--from", &url, "--database", "4"]).assert_exit(1).assert_stderr(named);
     assert_eq!(cluster.run(["scan", "--database", "4"]).ok().text(), "a");
-    assert_eq!(client.call(["FCALL", "one", "0"]), Reply::Integer(1));
-
-    server.run("FLUSHALL");
-    assert_eq!(client.call(["FUNCTION", "FLUSH"]), Reply::ok());
-    cluster.run_with_input(["import", "-"], &server.snapshot()).ok();
-    assert_eq!(client.call(["FCALL", "one", "0"]), Reply::Integer(1), "a snapshot has the library too");
-}
-
-#[test]
-#[ignore = "needs outside programs"]
-fn outside_a_server_that_changes_gives_a_snapshot_or_makes_the_import_fail() {
-    let (mut server, cluster) = (Source::any(&[]), cluster(1));
-    let (url, mut client) = (server.url(), cluster.redis_client(1));
-    server.run(&format!("RPUSH jobs {}", (0..5_000).map(|job| job.to_string()).collect::<Vec<_>>().join(" ")));
-    let writer = Writer::start(&server, "MULTI; LMOVE jobs jobs LEFT RIGHT; INCR moved; EXEC");
-    // On a busy machine, the writer may not get a turn during an import.
-    wait_for("the advice", || cluster.run(["import", "--from", &url]).ok().stderr.contains("--follow").then_some(()));
-    let Reply::Array(jobs) = client.call(["SORT", "jobs"]) else { panic!("SORT returns an array") };
-    assert!(jobs.into_iter().eq((0..5_000).map(|job| Reply::bulk(job.to_string()))));
-    for rule in ["-psync", "-info"] {
-        server.run(&format!("ACL SETUSER default {rule}"));
-        let import = || Some(cluster.run(["import", "--from", &url])).filter(|result| result.code != Some(0));
-        wait_for("a write during the import", import).assert_exit(1).assert_stderr(["what has changed in"]);
-        // Writes to another database do not matter.
-        cluster.run(["import", "--from", &format!("{url}/1")]).ok();
-    }
-    writer.wait_for_more();
-}
-
-#[test]
-#[ignore = "needs outside programs"]
-fn outside_a_user_who_may_only_read_imports_a_stream_with_released_entries() {
-    let (mut server, cluster) = (Source::start(&RedisServer::newer_program(), &[]), cluster(1));
-    server.run("XADD s 1-1 a b; XADD s 2-1 a b; XGROUP CREATE s g 0; XREADGROUP GROUP g ana STREAMS s >");
-    server.run("XNACK s g FAIL IDS 1 1-1; SELECT 7; SET other 1 EX 1000; ACL SETUSER reader on >secret ~* +@read");
-    let import = |server: &Source| {
-        let url = format!("redis://reader@{}", server.address);
-        let mut command = cluster.program().command();
-        command.env("REDISCLI_AUTH", "secret").arg("-c").arg(cluster.context()).args(["import", "--from", &url]);
-        let output = command.output().expect("the program can be run");
-        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.success(), "{stderr}");
-        stderr
-    };
-    assert!(import(&server).contains("only database 0"));
-    let mut client = cluster.redis_client(1);
-    let Reply::Array(pending) = client.call("XPENDING s g - + 9".split(' ')) else { panic!("it returns an array") };
-    assert_eq!(pending.len(), 2);
-    let claimed = client.call("XCLAIM s g ben 3600000 1-1 2-1 JUSTID".split(' '));
-    assert_eq!(claimed, Reply::Array(vec![Reply::bulk("1-1")]), "only the released entry is due");
-    server.run("ACL SETUSER reader +select");
-    import(&server);
-    assert_eq!(cluster.run(["get", "other", "--database", "7"]).ok().text(), "1");
 }
 
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_an_engine_with_only_strings_gets_those_of_database_0_and_names_the_other_keys() {
     // Servers before version 7 lack this command.
-    let mut server = Source::any(&[["--rename-command", "PEXPIRETIME", ""], NO_SNAPSHOT].concat());
+    let mut server = Source::any(&["--rename-command", "PEXPIRETIME", ""]);
     let (cluster, url) = (Cluster::start(OUTBOARD, 1), server.url());
     (0..3_000).for_each(|number| server.run(&format!("SET k/{number} {number}\r\n")));
     server.run("SET soon v EX 100000; SELECT 3; SET other 1; SELECT 0");

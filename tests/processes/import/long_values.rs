@@ -1,7 +1,7 @@
 //! Values of more than 1 MiB, in every format and within the bound on memory.
 
 use super::memory::import;
-use super::redis_server::{NO_SNAPSHOT, Source};
+use super::redis_server::Source;
 use super::save;
 use crate::OUTBOARD;
 use crate::redis::engine::cluster;
@@ -46,7 +46,7 @@ fn long_values_of_every_type_are_exported_and_imported() {
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_long_values_are_imported_from_a_server_and_from_its_snapshot() {
-    let mut server = Source::any(&NO_SNAPSHOT);
+    let mut server = Source::any(&[]);
     let cluster = cluster(1);
     let mut client = cluster.redis_client(1);
     fill(&mut server.client);

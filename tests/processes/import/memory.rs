@@ -2,7 +2,7 @@
 //! matters, a dry run spares the time for the writes.
 
 use super::rdb::{file, key, length, string};
-use super::redis_server::{NO_SNAPSHOT, Source};
+use super::redis_server::Source;
 use super::{gzip, save};
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, CommandResult, TEST_TIMEOUT};
@@ -82,7 +82,7 @@ fn what_expands_without_end_is_refused_or_read_in_parts() {
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_a_collection_with_large_elements_is_read_from_a_server_and_from_its_snapshot() {
-    let mut server = Source::any(&NO_SNAPSHOT);
+    let mut server = Source::any(&[]);
     let cluster = Cluster::create(OUTBOARD, 1);
     let push = format!("RPUSH queue {}", "x".repeat(MIB));
     (0..250).for_each(|_| server.run(&push));

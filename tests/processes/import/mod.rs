@@ -2,18 +2,14 @@
 //!
 //! - `text.rs`: JSON, CSV and TSV as programs and people save them, gzip, and what is refused.
 //! - `rdb.rs`: snapshots of Redis and Valkey.
-//! - `round_trip.rs`: the way back to Redis, by file and by DUMP.
 //! - `live.rs`: running servers, clusters and TLS.
-//! - `follow.rs`: moving a server that is in use.
 //! - `memory.rs`: the bound on memory.
 
-mod follow;
 mod live;
 mod long_values;
 mod memory;
 mod rdb;
-pub(crate) mod redis_server;
-pub(crate) mod round_trip;
+mod redis_server;
 mod text;
 
 use crate::OUTBOARD;

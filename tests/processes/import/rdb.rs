@@ -146,13 +146,11 @@ fn the_encodings_of_earlier_and_later_servers_are_read() {
         ),
         key(25, "packed", &[&time, &listpack(&["a", "1", "0", "b", "2", "1000", "c", "3", &LATER_MS.to_string()])]),
     ];
-    import(&cluster, &file("REDIS0012", &redis_74)).ok();
+    import(&cluster, &file("REDIS0012", &redis_74))
+        .assert_exit(1)
+        .assert_stderr(["fields of the hash table", "hash packed"]);
     let valkey = key(22, "valkey", &[b"\x02\x01a\x011", &[0xff; 8], b"\x01c\x013", &time]);
-    import(&cluster, &file("VALKEY080", &[valkey])).ok();
-    for hash in ["table", "packed", "valkey"] {
-        let times = words(&mut client, &format!("HPEXPIRETIME {hash} FIELDS 2 a c"));
-        assert_eq!(times, format!("-1 {}", LATER_MS + if hash == "table" { 999 } else { 0 }), "{hash}");
-    }
+    import(&cluster, &file("VALKEY080", &[valkey])).assert_exit(1).assert_stderr(["fields of the hash valkey"]);
     for (line, expected) in [
         ("LRANGE linked 0 -1", "a 12345"),
         ("ZRANGE scores 0 -1 WITHSCORES", "c -inf a 1.5 b inf"),
@@ -172,9 +170,6 @@ fn the_encodings_of_earlier_and_later_servers_are_read() {
         ("HGETALL table", "a 1 c 3"),
         ("HGETALL packed", "a 1 c 3"),
         ("HGETALL valkey", "a 1 c 3"),
-        ("HPEXPIRETIME table FIELDS 2 a c", "-1 4102444800999"),
-        ("HPEXPIRETIME packed FIELDS 2 a c", "-1 4102444800000"),
-        ("HPEXPIRETIME valkey FIELDS 2 a c", "-1 4102444800000"),
     ] {
         assert_eq!(words(&mut client, line), expected, "{line}");
     }
@@ -197,14 +192,19 @@ fn modules_functions_other_databases_and_what_is_too_large_are_named() {
         [&b"\xfe\x03"[..], &key(0, "b", &[b"\x012"])].concat(),
     ];
     let content = [&file("REDIS0011", &items)[..], b"*2\r\n$3\r\nDEL\r\n$1\r\na\r\n"].concat();
-    let always = ["the module BAAAAAAAz", "document, which has the type BAAAAAAAz", "a key is longer", "append-only"];
-    let result = import(&cluster, &content).assert_exit(1).assert_stderr(always).assert_stderr(["library shop"]);
+    let always = [
+        "library shop",
+        "the module BAAAAAAAz",
+        "document, which has the type BAAAAAAAz",
+        "a key is longer",
+        "append-only",
+    ];
+    let result = import(&cluster, &content).assert_exit(1).assert_stderr(always);
     let document = result.assert_stderr(["long: its value of 1048577 bytes", "1 key in database 3"]).document();
     assert_eq!(document["skipped_types"], json!({ "BAAAAAAAz": 1, "list": 1 }));
     assert_eq!(cluster.run(["scan", "--values"]).ok().text(), "a\t1");
     // A dry run assumes an engine with all types.
     let checked = cluster.run_with_input(["import", "-", "--dry-run", "-o", "json"], &content).assert_exit(1);
-    assert_eq!(checked.document()["libraries"], 1);
     assert_eq!(checked.assert_stderr(always).assert_stderr(["queue: an element is longer"]).document()["records"], 3);
 }
 

@@ -86,25 +86,6 @@ fn a_line_from_a_pipe_is_written_before_the_next_one_arrives() {
 }
 
 #[test]
-fn tsv_from_a_spreadsheet_gets_a_warning_with_the_flags_that_read_it() {
-    let mut importer = Importer::start();
-    let expected = [("a", "say \"hi\""), ("b", "2")];
-    for (sheet, line) in [
-        ("Key\tValue\texpires_ms\r\na\t\"say \"\"hi\"\"\"\t4102444800000\r\nb\t2\t\r\n", "line 1"),
-        ("Stock\t\t\nnote\tvalue\tkey\nx\t\"say \"\"hi\"\"\"\ta\ny\t2\tb\n", "line 2"),
-        ("b\t2\na\t\"say \"\"hi\"\"\"\n", "line 2"),
-    ] {
-        let warning = format!("{line} is imported as it is");
-        importer.import("a.tsv", sheet).0.ok().assert_stderr([&warning, "--format csv --separator '\\t'"]);
-        importer.expect("a.tsv --format csv --separator \\t", sheet, 0, &expected);
-        let expiry = if line == "line 1" { 4_102_444_800_000 } else { -1 };
-        assert_eq!(importer.client.call(["PEXPIRETIME", "a"]), Reply::Integer(expiry));
-    }
-    let json = [("a", "{\"id\":\"1\"}")];
-    assert_eq!(importer.expect("a.tsv", "a\t{\"id\":\"1\"}\n", 0, &json).stderr, "");
-}
-
-#[test]
 fn tsv_and_an_explicit_separator_are_read_literally() {
     let mut importer = Importer::start();
     let literal = [("\"a\"", " \"1\"\t2\r3"), ("key", "value"), ("{user}:1", "\0\u{1}")];

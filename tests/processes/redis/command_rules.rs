@@ -4,7 +4,6 @@ use super::callers::{log_in, upgrade, user_line};
 use super::engine::run;
 use super::users::{reload, start_with_users, write_users};
 use crate::OUTBOARD;
-use crate::import::round_trip::fetch;
 use outboard_test_engines::{NOTARY, NOTARY_REDIS};
 use outboard_tests::{Cluster, Redis, Reply};
 
@@ -134,24 +133,5 @@ fn a_limited_user_can_set_up_its_connection_and_gets_new_rules_at_a_reload() {
     for rules in ["", "get*", "@dangerous", "housekeeping"] {
         let made = cluster.program().run_with_input(["redis", "user", "app", "--commands", rules], b"secret");
         assert!(made.assert_exit(2).stdout.is_empty(), "{rules}");
-    }
-}
-
-#[test]
-fn only_a_user_that_may_read_everything_gets_an_rdb_file() {
-    let users: [(&str, &[&str]); 4] = [
-        ("shop", &["--keys", "shop:*"]),
-        ("app", &["--commands", "@read"]),
-        ("blind", &["--commands", "@admin"]),
-        ("backup", &["--role", "reader", "--commands", "@read,sync"]),
-    ];
-    let cluster = start("redis", &users);
-    for (name, _) in users {
-        let mut client = log_in(&cluster, 1, name);
-        if name == "backup" {
-            assert!(fetch(&mut client).expect("it may").starts_with(b"REDIS0011"));
-        } else {
-            assert!(fetch(&mut client).is_err_and(|error| error.starts_with("-NOPERM")), "{name}");
-        }
     }
 }

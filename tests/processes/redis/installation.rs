@@ -12,16 +12,16 @@ use std::sync::OnceLock;
 const GO_LIBRARIES: &str = "/usr/share/gocode";
 
 /// An interpreter or a compiled client, and the directory with the scripts of its language.
-pub(crate) struct Client {
-    pub(crate) program: PathBuf,
-    pub(crate) folder: PathBuf,
+pub(super) struct Client {
+    pub(super) program: PathBuf,
+    pub(super) folder: PathBuf,
 }
 
 pub(super) fn python() -> Client {
     install("python", &[("python3", "python3-venv")], "requirements.txt", install_python)
 }
 
-pub(crate) fn node() -> Client {
+pub(super) fn node() -> Client {
     install("node", &[("node", "nodejs"), ("npm", "npm")], "package-lock.json", install_node)
 }
 

@@ -8,10 +8,7 @@
 //! - `subscriptions.rs`, `tracking.rs`: publish and subscribe, and clients with a cache.
 //! - `subscriber_counts.rs`: scripts that act on the reply of PUBLISH, as those of Redisson do.
 //! - `engine.rs`, `blocking.rs`: the engine `redis`, and its commands that wait.
-//! - `functions.rs`: libraries of functions on several nodes, for limited users, and in files.
-//! - `bounds.rs`: `maxmemory` and `min-replicas-to-write`, and the number of scripts.
 //! - `transfer.rs`: exports, imports and other commands of the program with all types.
-//! - `field_expiry.rs`: fields of hashes that expire.
 //! - `listeners.rs`: passwords, TLS, and listeners that would be open to everyone.
 //! - `users.rs`: users that only read, and the reloading of users and certificates.
 //! - `patterns.rs`: applications that share a cluster, each within its key patterns.
@@ -34,16 +31,13 @@
 mod any_node;
 mod backlogs;
 mod blocking;
-mod bounds;
 mod callers;
 mod command_rules;
 pub(crate) mod engine;
 mod failover;
-mod field_expiry;
 mod finding;
 mod foreign_protocols;
-mod functions;
-pub(crate) mod installation;
+mod installation;
 mod libraries;
 mod limits;
 mod listeners;

@@ -33,13 +33,6 @@ impl RedisServer {
         programs
     }
 
-    /// Returns the server that `NEWER_REDIS_SERVER` names. Fails the test if there is none.
-    pub fn newer_program() -> String {
-        let program = std::env::var("NEWER_REDIS_SERVER").ok();
-        require(program.is_some(), "redis-server 8.8 in NEWER_REDIS_SERVER (conda-forge has it)");
-        program.expect("it is required above")
-    }
-
     /// Starts the installed server of a version such as `7.2`. Fails the test if there is none.
     pub fn of_version(version: &str, settings: &[&str]) -> RedisServer {
         let has_version = |program: &String| {

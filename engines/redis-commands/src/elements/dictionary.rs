@@ -10,9 +10,6 @@
 //! In the layout `redis/2`, a value that does not fit there is a numbered part. Its number then
 //! takes the value's place, and the byte after the position is greater by 2. So a field has two
 //! possible names, and the owner remembers whether the second one can occur ([`Values`]).
-//!
-//! The owner can store one more fact about a field under its [`side_name`]: the first of those two
-//! names, with 2 as its first byte. Such parts are in the order of the fields' positions.
 
 use outboard_sdk::Pair;
 use sha2::{Digest, Sha256};
@@ -23,7 +20,6 @@ use crate::keyspace::{Parts, PartsMut, RECORD_BYTES_MAX};
 
 const INLINE_BYTES_MAX: usize = 2048;
 const FIRST_BYTE: u8 = 1;
-const SIDE_BYTE: u8 = 2;
 /// Length of the first byte and the position.
 const PREFIX_BYTES: usize = 9;
 /// The bits of the byte after them.
@@ -45,11 +41,7 @@ pub(crate) struct Stored {
 
 impl Stored {
     pub(crate) fn position(&self) -> u64 {
-        position_of(&self.name)
-    }
-
-    pub(crate) fn side_name(&self) -> Vec<u8> {
-        to_side(self.name.clone())
+        u64::from_be_bytes(Reader(&self.name[1..]).array())
     }
 
     pub(crate) fn field(&self, parts: &Parts<'_>) -> Vec<u8> {
@@ -117,11 +109,6 @@ impl Lookup<'_> {
 
     pub(crate) fn into_value(self, parts: &Parts<'_>) -> Option<Vec<u8>> {
         self.found.ok().map(|stored| stored.into_value(parts))
-    }
-
-    /// The length of the record that the lookup has read, in bytes.
-    pub(crate) fn record_bytes(&self) -> usize {
-        self.found.as_ref().map_or(0, |stored| stored.bytes.len())
     }
 
     /// The value in a dictionary whose values are [`Values::Short`].
@@ -196,15 +183,10 @@ fn write(
     if is_long { Values::MayBeLong } else { Values::Short }
 }
 
-/// Whether [`remove_existing`] has to read the record of a field.
-pub(crate) fn is_removed_by_lookup(field: &[u8], values: Values) -> bool {
-    is_long(field) || values == Values::MayBeLong
-}
-
-/// Removes a field that exists, without a lookup if possible.
-pub(crate) fn remove_existing(parts: &mut PartsMut<'_, '_>, field: &[u8], values: Values) {
-    if is_removed_by_lookup(field, values) {
-        look_up(&parts.read(), field, values).remove(parts);
+/// Removes a field that exists among [`Values::Short`], without a lookup if possible.
+pub(crate) fn remove_existing(parts: &mut PartsMut<'_, '_>, field: &[u8]) {
+    if is_long(field) {
+        look_up(&parts.read(), field, Values::Short).remove(parts);
     } else {
         parts.remove(&name(field));
     }
@@ -213,29 +195,6 @@ pub(crate) fn remove_existing(parts: &mut PartsMut<'_, '_>, field: &[u8], values
 /// Iterates over the records of the fields from a position on.
 pub(crate) fn stored_from(parts: Parts<'_>, position: u64) -> impl Iterator<Item = Stored> {
     parts.range(&prefix(position), &[FIRST_BYTE + 1]).map(|(name, bytes)| Stored { name, bytes })
-}
-
-/// The name of a part that the owner keeps beside a field.
-pub(crate) fn side_name(field: &[u8]) -> Vec<u8> {
-    to_side(name(field))
-}
-
-fn to_side(mut name: Vec<u8>) -> Vec<u8> {
-    name[0] = SIDE_BYTE;
-    name[PREFIX_BYTES] &= !LONG_VALUE;
-    name
-}
-
-/// Iterates over the parts beside the fields from a position on.
-pub(crate) fn side_parts_from(parts: Parts<'_>, position: u64) -> impl Iterator<Item = Pair> {
-    let mut start = prefix(position);
-    start[0] = SIDE_BYTE;
-    parts.range(&start, &[SIDE_BYTE + 1])
-}
-
-/// The position in the name or the side name of a field.
-pub(crate) fn position_of(name: &[u8]) -> u64 {
-    u64::from_be_bytes(Reader(&name[1..]).array())
 }
 
 fn prefix(position: u64) -> [u8; PREFIX_BYTES] {

@@ -10,7 +10,7 @@ const ELEMENTS_MAX: u64 = 128;
 const BYTES_MAX: usize = 4096;
 
 /// Names, which are unique, and their values.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub(crate) struct Packed {
     len: u64,
     bytes: Vec<u8>,

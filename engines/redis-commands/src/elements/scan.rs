@@ -35,21 +35,14 @@ impl FromArgs for Cursor {
 pub(crate) struct Scan {
     pattern: Option<Glob>,
     count: u64,
-    has_values: bool,
     found: Vec<Vec<u8>>,
     next: u64,
 }
 
 impl Scan {
     /// Parses `[MATCH pattern] [COUNT count]`. Redis ignores them if the key does not exist.
-    pub(crate) fn parse(args: Args, key_exists: bool) -> Result<Scan> {
-        let scan = Scan::parse_for_hash(args, key_exists)?;
-        if scan.has_values { Ok(scan) } else { Err("ERR NOVALUES option can only be used in HSCAN".into()) }
-    }
-
-    /// Also takes `NOVALUES`.
-    pub(crate) fn parse_for_hash(mut args: Args, key_exists: bool) -> Result<Scan> {
-        let mut scan = Scan { pattern: None, count: 10, has_values: true, found: Vec::new(), next: 0 };
+    pub(crate) fn parse(mut args: Args, key_exists: bool) -> Result<Scan> {
+        let mut scan = Scan { pattern: None, count: 10, found: Vec::new(), next: 0 };
         while let Some(word) = args.keyword().filter(|_| key_exists) {
             match &word[..] {
                 b"MATCH" => {
@@ -60,7 +53,6 @@ impl Scan {
                     count @ 1.. => scan.count = count.unsigned_abs(),
                     _ => return Err(Error::SYNTAX),
                 },
-                b"NOVALUES" => scan.has_values = false,
                 _ => return Err(Error::SYNTAX),
             }
         }
@@ -71,7 +63,7 @@ impl Scan {
     pub(crate) fn offer(&mut self, name: Vec<u8>, value: Option<Vec<u8>>) {
         if self.pattern.as_ref().is_none_or(|pattern| pattern.matches(&name)) {
             self.found.push(name);
-            self.found.extend(value.filter(|_| self.has_values));
+            self.found.extend(value);
         }
     }
 
@@ -98,26 +90,10 @@ impl Scan {
     /// Offers the first fields of a dictionary from a position on. `show` gives the form of a value
     /// in the reply.
     pub(crate) fn step_in_dictionary(&mut self, parts: Parts<'_>, position: u64, show: fn(Vec<u8>) -> Vec<u8>) {
-        let has_values = self.has_values;
         self.step(dictionary::stored_from(parts, position).map(|stored| (stored.position(), stored)), |stored| {
-            if !has_values {
-                return (stored.field(&parts), None);
-            }
             let (field, value) = stored.into_pair(&parts);
             (field, Some(show(value)))
         });
-    }
-
-    /// Keeps only some of the fields that were found.
-    pub(crate) fn retain_fields(&mut self, keeps: &dyn Fn(&[u8]) -> bool) {
-        let mut words = std::mem::take(&mut self.found).into_iter();
-        while let Some(name) = words.next() {
-            let value = if self.has_values { words.next() } else { None };
-            if keeps(&name) {
-                self.found.push(name);
-                self.found.extend(value);
-            }
-        }
     }
 
     pub(crate) fn reply(self, view: View<'_>) -> Output {

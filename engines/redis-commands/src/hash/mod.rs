@@ -1,25 +1,17 @@
-//! Hashes. `encoding.rs` describes how they are stored, and `expire.rs` has the commands for the
-//! expiry of fields.
+//! Hashes. `encoding.rs` describes how they are stored.
 
 mod encoding;
-mod expire;
-mod expiries;
-mod options;
-pub(crate) mod sweep;
 
 use outboard_sdk::args::parse_i64;
-use outboard_sdk::{Command, Error, Key, OneOrMore, Result, Store, Value, View, command, commands, concat_commands};
+use outboard_sdk::{Command, Error, Key, OneOrMore, Result, Store, Value, View, command, commands};
 
 use crate::elements::{Cursor, Rest, Sample, Scan, read};
-use crate::keyspace::{Database, Open, Slot, check_value};
+use crate::keyspace::{Database, Open, check_value};
 use crate::long_double::LongDouble;
 use crate::output::Output;
 pub(crate) use encoding::Hash;
-pub(crate) use expire::import;
-pub(crate) use expiries::is_live;
 
-pub(crate) const COMMANDS: &[Command] = concat_commands![FIELDS, expire::COMMANDS];
-const FIELDS: &[Command] = commands![
+pub(crate) const COMMANDS: &[Command] = commands![
     hset,
     hget,
     hmset,
@@ -43,26 +35,19 @@ pub(crate) fn field_of(view: View<'_>, key: &[u8], field: &[u8]) -> Option<Vec<u
     lookup(view, key, field).ok()?
 }
 
-/// Creates a hash of fields that differ from each other. Reports no event.
-pub(crate) fn restore(database: &mut Database<'_, '_>, slot: Slot<'_>, fields: Vec<(Vec<u8>, Vec<u8>, Option<u64>)>) {
-    let mut open = Open::<Hash>::replacing(slot);
-    let (hash, mut parts) = open.edit(database);
-    fields.iter().for_each(|(field, value, expires_ms)| hash.put(&mut parts, field, value, *expires_ms));
-    database.save_silently(&mut open);
-}
-
 fn lookup(view: View<'_>, key: &[u8], field: &[u8]) -> Result<Option<Vec<u8>>> {
     let (hash, parts) = read::<Hash>(view, key)?;
     Ok(hash.get(&parts, field))
 }
 
-/// Sets the values of fields and reports the event. Returns how many of them are new.
+/// Sets fields and reports the event. Returns how many of them are new.
 fn set_fields(
     database: &mut Database<'_, '_>,
     open: &mut Open<'_, Hash>,
     fields: &[(Value, Value)],
     event: &str,
-) -> u64 {
+) -> Result<u64> {
+    fields.iter().try_for_each(|(field, value)| check_value(field).and(check_value(value)))?;
     let (hash, mut parts) = open.edit(database);
     let was_large = hash.is_large();
     let added = fields.iter().map(|(field, value)| u64::from(hash.insert(&mut parts, field, value))).sum();
@@ -71,36 +56,16 @@ fn set_fields(
     } else {
         database.save(open, event);
     }
-    added
-}
-
-fn check_pair((field, value): &(Value, Value)) -> Result<()> {
-    check_value(field).and(check_value(value))
+    Ok(added)
 }
 
 fn set(store: &mut Store<'_>, key: &[u8], fields: &[(Value, Value)]) -> Result<u64> {
     let mut database = Database::open(store);
-    let mut open = database.collection::<Hash>(key)?;
-    fields.iter().try_for_each(check_pair)?;
-    if open.value.stored_expiries() > 0 {
-        return Ok(set_without_expiries(&mut database, &mut open, fields));
-    }
-    Ok(set_fields(&mut database, &mut open, fields, "hset"))
+    let mut open = database.collection(key)?;
+    set_fields(&mut database, &mut open, fields, "hset")
 }
 
-/// Sets fields of a hash that has expiries, and removes theirs. Returns how many of them are new.
-#[inline(never)]
-fn set_without_expiries(database: &mut Database<'_, '_>, open: &mut Open<'_, Hash>, fields: &[(Value, Value)]) -> u64 {
-    sweep::before_write(database, open, fields.iter().map(|(field, _)| &field[..]));
-    let (hash, mut parts) = open.edit(database);
-    let before = hash.stored_fields();
-    fields.iter().for_each(|(field, value)| hash.put(&mut parts, field, value, None));
-    let added = hash.stored_fields() - before;
-    database.save(open, "hset");
-    added
-}
-
-/// Sets a field to what `change` makes of its value, unless that is `None`. It keeps its expiry.
+/// Sets a field to what `change` makes of its value, unless that is `None`.
 fn update(
     store: &mut Store<'_>,
     key: &[u8],
@@ -110,12 +75,9 @@ fn update(
 ) -> Result<()> {
     let mut database = Database::open(store);
     let mut open = database.collection::<Hash>(key)?;
-    sweep::before_write(&mut database, &mut open, std::iter::once(&field[..]));
     let (hash, parts) = open.read(&database);
     if let Some(value) = change(hash.get(&parts, &field))? {
-        let pair = (field, Value(value));
-        check_pair(&pair)?;
-        set_fields(&mut database, &mut open, &[pair], event);
+        set_fields(&mut database, &mut open, &[(field, Value(value))], event)?;
     }
     Ok(())
 }
@@ -174,7 +136,6 @@ fn hincrbyfloat(store: &mut Store, key: Key, field: Value, increment: Value) -> 
 fn hdel(store: &mut Store, key: Key, fields: OneOrMore<Value>) -> Result<u64> {
     let mut database = Database::open(store);
     let mut open = database.collection::<Hash>(&key)?;
-    sweep::before_write(&mut database, &mut open, fields.iter().map(|field| &field[..]));
     let (hash, mut parts) = open.edit(&mut database);
     let removed = fields.iter().map(|field| u64::from(hash.remove(&mut parts, field))).sum();
     if removed > 0 {
@@ -212,8 +173,7 @@ fn hstrlen(store: &View, key: Key, field: Value) -> Result<u64> {
 /// HLEN key -- the number of fields.
 #[command(read)]
 fn hlen(store: &View, key: Key) -> Result<u64> {
-    let (hash, parts) = read::<Hash>(*store, &key)?;
-    Ok(hash.len(&parts))
+    Ok(read::<Hash>(*store, &key)?.0.len())
 }
 
 /// Replies with a header and with what `show` appends for each field and its value.
@@ -225,7 +185,7 @@ fn list(
 ) -> Result<Output> {
     let (hash, parts) = read::<Hash>(view, key)?;
     let mut out = Output::new(&view);
-    header(&mut out, hash.len(&parts) as usize);
+    header(&mut out, hash.len() as usize);
     hash.for_each(parts, &mut |field, value| _ = show(&mut out, field, value));
     Ok(out)
 }
@@ -241,7 +201,7 @@ fn hgetall(store: &View, key: Key) -> Result<Output> {
 fn hkeys(store: &View, key: Key) -> Result<Output> {
     let (hash, parts) = read::<Hash>(*store, &key)?;
     let mut out = Output::new(store);
-    out.array(hash.len(&parts) as usize);
+    out.array(hash.len() as usize);
     hash.for_each_field(parts, &mut |field| _ = out.bulk(field));
     Ok(out)
 }
@@ -252,17 +212,14 @@ fn hvals(store: &View, key: Key) -> Result<Output> {
     list(*store, &key, Output::array, |out, _, value| out.bulk(value))
 }
 
-/// HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES] -- the next cursor, and some fields
-/// with their values. A scan begins and ends with the cursor 0.
+/// HSCAN key cursor [MATCH pattern] [COUNT count] -- the next cursor, and some fields with their
+/// values. A scan begins and ends with the cursor 0.
 #[command(read)]
 fn hscan(store: &View, key: Key, cursor: Cursor, options: Rest<0>) -> Result<Output> {
     let (hash, parts) = read::<Hash>(*store, &key)?;
-    let mut scan = Scan::parse_for_hash(options.0, hash.stored_fields() > 0)?;
+    let mut scan = Scan::parse(options.0, hash.len() > 0)?;
     if hash.is_large() {
         scan.step_in_dictionary(parts, cursor.0, |value| value);
-        if hash.stored_expiries() > 0 {
-            scan.retain_fields(&|field| !hash.has_expired(&parts, field));
-        }
     } else {
         hash.for_each(parts, &mut |field, value| scan.offer(field.to_vec(), Some(value.to_vec())));
     }
@@ -275,7 +232,7 @@ fn hscan(store: &View, key: Key, cursor: Cursor, options: Rest<0>) -> Result<Out
 fn hrandfield(store: &View, key: Key, options: Rest<0>) -> Result<Output> {
     let sample = Sample::parse(options.0, Some(b"WITHVALUES"))?;
     let (hash, parts) = read::<Hash>(*store, &key)?;
-    let mut out = sample.begin_reply(*store, hash.len(&parts))?;
+    let mut out = sample.begin_reply(*store, hash.len())?;
     hash.sample(parts, &sample, &mut store.random(), &mut |field, value| {
         if sample.with_values {
             out.pair().bulk(field).bulk(value);

@@ -128,7 +128,7 @@ fn scan(store: &View, cursor: Cursor, options: Rest<0>) -> Result<(String, LongA
         |record: Record| kind.as_ref().is_none_or(|kind| kind.eq_ignore_ascii_case(record.kind.name().as_bytes()));
     let matching = keys.iter().filter(|key| pattern.as_ref().is_none_or(|pattern| pattern.matches(key)));
     let expired = LazyCell::new(|| keyspace::sweep::expired_keys(store, keys.len()));
-    let needs_record = |key: &[u8]| kind.is_some() || expired.as_ref().is_none_or(|expired| expired.may_contain(key));
+    let needs_record = |key: &[u8]| kind.is_some() || expired.may_contain(key);
     let found = matching.filter(|key| !needs_record(key) || keyspace::peek(store, key).is_some_and(fits));
     Ok((next.unwrap_or(0).to_string(), found.collect()))
 }

@@ -4,7 +4,6 @@ use outboard_sdk::args::parse_i64;
 use outboard_sdk::{Command, Error, Key, Result, SimpleString, View, command, commands, concat_commands};
 
 use crate::codec::Reader;
-use crate::hash::Hash;
 use crate::keyspace::{self, Collection, Kind, Record};
 use crate::list::List;
 use crate::long_string;
@@ -29,7 +28,7 @@ const PART_BYTES: u64 = 2048;
 fn encoding(store: &View, key: Key) -> Result<Option<&'static str>> {
     let Some(record) = keyspace::live(store, &key) else { return Ok(None) };
     let body = record.body();
-    // The body of a set or sorted set begins with the number of its form.
+    // The body of a set, sorted set or hash begins with the number of its form.
     Ok(Some(match record.kind {
         Kind::String if parse_i64(body).is_some() => "int",
         Kind::String if body.len() <= EMBEDDED_BYTES_MAX => "embstr",
@@ -38,11 +37,7 @@ fn encoding(store: &View, key: Key) -> Result<Option<&'static str>> {
         Kind::List => "quicklist",
         Kind::Set => ["intset", "listpack", "hashtable"][usize::from(body[0])],
         Kind::SortedSet => ["listpack", "skiplist"][usize::from(body[0])],
-        Kind::Hash => match Hash::decode(&mut Reader(body)) {
-            hash if hash.is_large() => "hashtable",
-            hash if hash.stored_expiries() > 0 => "listpackex",
-            _ => "listpack",
-        },
+        Kind::Hash => ["listpack", "hashtable"][usize::from(body[0] != 0)],
         Kind::Stream => "stream",
     }))
 }
@@ -112,10 +107,7 @@ fn bytes_of_parts(record: &Record) -> u64 {
         Kind::List => ELEMENT_BYTES * List::decode(body).len(),
         Kind::Set => ELEMENT_BYTES * Set::decode(body).len(),
         Kind::SortedSet => 2 * ELEMENT_BYTES * SortedSet::decode(body).len(),
-        Kind::Hash => {
-            let hash = Hash::decode(body);
-            ELEMENT_BYTES * (hash.stored_fields() + hash.stored_expiries())
-        }
+        Kind::Hash => ELEMENT_BYTES * Reader(&record.body()[1..]).number(),
         Kind::Stream => PART_BYTES * record.owner.numbered,
     }
 }

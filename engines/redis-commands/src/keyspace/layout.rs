@@ -8,27 +8,24 @@
 //! | keys (indexed)   | the client's key             | a [`Record`]                               |
 //! | expiries         | expiry, the client's key     | empty                                      |
 //! | parts            | number of an owner, a suffix | what does not fit into the owner's record  |
-//! | state            | see `sweep.rs`               | counters, garbage, hashes with expiries    |
+//! | state            | see `sweep.rs`               | counters, and the queue of garbage         |
 //!
 //! An expiry is the last millisecond in which the key exists, since 1970. It has 8 bytes, which are
 //! big-endian in keys and little-endian in a [`Record`]. Other numbers are those of `codec.rs`,
 //! unless a width is given. The tables from [`FIRST_SHARED_TABLE`] on belong to no database
 //! (`scripts/catalog.rs`).
 //!
-//! `redis/2` adds these forms, and changes nothing else:
+//! `redis/2` adds two forms for what does not fit into one record, and changes nothing else:
 //!
 //! - a numbered part can have several pieces (`parts.rs`);
-//! - the value of a hash's field can be such a part (`elements/dictionary.rs`, `hash/encoding.rs`);
-//! - the fields of a hash can have expiries (`hash/expiries.rs`, `field_times.rs`).
+//! - the value of a hash's field can be such a part (`elements/dictionary.rs`, `hash/encoding.rs`).
 //!
-//! So tables have the layout `redis/1` until the first of these is written, and the command that
-//! does so calls [`report_second_layout`]. A long string needs none of them (`long_string.rs`).
-//!
-//! The first library of functions ends the layout `redis/1` too (`scripts/libraries/stored.rs`).
+//! So tables have the layout `redis/1` until the first part with several pieces is written, and the
+//! command that does so calls [`report_pieces`]. A long string needs neither form
+//! (`long_string.rs`).
 
 use outboard_sdk::{Error, Layout, Result, Store, indexed};
 
-use super::field_times::FieldTimes;
 use super::parts::Owner;
 use crate::codec::Reader;
 
@@ -50,7 +47,7 @@ pub(crate) const VALUE_BYTES_MAX: usize = 17 << 20;
 
 /// Tells the node that the tables now have the layout `redis/2`. That ends the way back to an
 /// engine that reads only `redis/1`.
-pub(crate) fn report_second_layout(store: &mut Store<'_>) {
+pub(super) fn report_pieces(store: &mut Store<'_>) {
     store.report_layout(Layout { name: "redis", number: 2 });
 }
 
@@ -172,16 +169,9 @@ impl Record {
     }
 
     /// Whether the key exists at this time. As in Redis, it still does in the millisecond of its
-    /// expiry. A hash also goes with its last field.
-    #[inline(always)]
+    /// expiry.
     pub(crate) fn is_live(&self, now_ms: u64) -> bool {
-        !self.has_expired(now_ms) && FieldTimes::of(self).is_none_or(|times| times.has_field_at(now_ms))
-    }
-
-    /// Whether the expiry of the key itself has passed.
-    #[inline(always)]
-    pub(super) fn has_expired(&self, now_ms: u64) -> bool {
-        self.expires_ms.is_some_and(|expires_ms| expires_ms < now_ms)
+        self.expires_ms.is_none_or(|expires_ms| now_ms <= expires_ms)
     }
 
     pub(crate) fn expect(&self, kind: Kind) -> Result<()> {

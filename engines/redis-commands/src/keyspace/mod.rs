@@ -1,10 +1,8 @@
 //! Finds, writes and removes the keys of the selected database.
 //!
 //! All writes of keys go through [`Database`], so that after every command each key that expires
-//! has exactly one entry among the expiries, each hash whose fields expire has one among the field
-//! times, and all parts belong to a key or are queued as garbage.
+//! has exactly one entry among the expiries, and all parts belong to a key or are queued as garbage.
 
-mod field_times;
 mod layout;
 mod parts;
 mod read_ahead;
@@ -14,11 +12,9 @@ use outboard_sdk::{Error, ReadAccess, Result, Store, View};
 
 use crate::codec::Reader;
 use crate::patterns;
-pub(crate) use field_times::FieldTimes;
 pub use layout::DATABASES;
 pub(crate) use layout::{
     DatabaseTables, FIRST_SHARED_TABLE, KEY_BYTES_MAX, Kind, RECORD_BYTES_MAX, Record, VALUE_BYTES_MAX, expiry_key,
-    report_second_layout,
 };
 pub(crate) use parts::{Owner, Parts, PartsMut};
 pub(crate) use read_ahead::ReadAhead;
@@ -109,14 +105,6 @@ impl<'k, C: Collection> Open<'k, C> {
         Open { slot, value: C::default(), owner: Owner::default(), expires_ms: None }
     }
 
-    /// The collection in a slot. Fails if the key has another type.
-    #[inline(always)]
-    pub(crate) fn of(slot: Slot<'k>) -> Result<Open<'k, C>> {
-        let Some(record) = &slot.record else { return Ok(Open::replacing(slot)) };
-        let value = collection(record)?;
-        Ok(Open { value, owner: record.owner, expires_ms: record.expires_ms, slot })
-    }
-
     pub(crate) fn exists(&self) -> bool {
         self.slot.record.is_some()
     }
@@ -164,33 +152,20 @@ impl<'a, 's> Database<'a, 's> {
         if !patterns::admits(key) {
             return Slot { key, record: None };
         }
-        self.find_any(key)
-    }
-
-    /// Like [`Database::find_existing`], whatever key patterns the command has.
-    #[inline(always)]
-    fn find_any<'k>(&mut self, key: &'k [u8]) -> Slot<'k> {
         let mut slot = Slot { key, record: self.store.get(self.tables.keys, key).map(Record::decode) };
         if slot.record.as_ref().is_some_and(|record| !record.is_live(self.store.now_ms())) {
-            self.remove_expired(&mut slot);
+            self.remove(&mut slot);
+            self.notify("expired", key);
         }
         slot
     }
 
-    /// Removes a key that has expired, or all of whose fields have.
-    #[cold]
-    fn remove_expired(&mut self, slot: &mut Slot<'_>) {
-        if self.remove(slot).is_some_and(|record| record.has_expired(self.store.now_ms())) {
-            self.notify("expired", slot.key);
-        } else {
-            self.notify("hexpired", slot.key);
-            self.notify("del", slot.key);
-        }
-    }
-
     /// Looks up a collection. Fails if the key has another type.
     pub(crate) fn collection<'k, C: Collection>(&mut self, key: &'k [u8]) -> Result<Open<'k, C>> {
-        Open::of(self.find(key)?)
+        let slot = self.find(key)?;
+        let Some(record) = &slot.record else { return Ok(Open::replacing(slot)) };
+        let value = collection(record)?;
+        Ok(Open { value, owner: record.owner, expires_ms: record.expires_ms, slot })
     }
 
     /// Saves a collection and reports the event. If the collection is gone, this removes its key
@@ -224,12 +199,6 @@ impl<'a, 's> Database<'a, 's> {
         self.store.put(self.tables.keys, slot.key, record.bytes());
         let old = slot.record.take();
         self.move_expiry(slot.key, old.as_ref().and_then(|old| old.expires_ms), record.expires_ms);
-        if record.kind == Kind::Hash {
-            let (from, to) = (old.as_ref().and_then(FieldTimes::of), FieldTimes::of(&record));
-            if from.is_some() || to.is_some() {
-                field_times::move_entry(self.store, slot.key, from, to);
-            }
-        }
         if let Some(old) = old {
             if old.owner.number != record.owner.number {
                 sweep::discard_parts(self.store, old.owner.number);
@@ -284,11 +253,9 @@ impl<'a, 's> Database<'a, 's> {
     }
 }
 
+/// Clients that wait in a consumer group get an error when its stream is gone.
 fn on_removed(store: &mut Store<'_>, key: &[u8], record: &Record) {
     if record.kind == Kind::Stream {
-        // Clients that wait in a consumer group get an error when its stream is gone.
         store.wake(key, u64::MAX);
-    } else if let from @ Some(_) = FieldTimes::of(record) {
-        field_times::move_entry(store, key, from, None);
     }
 }

@@ -16,7 +16,7 @@ use std::ops::{Range, RangeInclusive};
 use outboard_sdk::store::Records;
 use outboard_sdk::{Pair, ReadAccess, Store, View};
 
-use super::layout::{DatabaseTables, RECORD_BYTES_MAX, report_second_layout};
+use super::layout::{DatabaseTables, RECORD_BYTES_MAX, report_pieces};
 use super::sweep;
 use crate::codec::{Reader, put_number};
 use crate::compare::compare;
@@ -81,11 +81,6 @@ impl<'a> Parts<'a> {
     /// The parts of a value in the selected database.
     pub(crate) fn new(view: View<'a>, owner: Owner) -> Parts<'a> {
         Parts { view, table: DatabaseTables::of(view.context().database).parts, owner: owner.number }
-    }
-
-    /// The time of the command, in milliseconds since 1970.
-    pub(crate) fn now_ms(&self) -> u64 {
-        self.view.now_ms()
     }
 
     /// Identifies these parts for [`PartsMut::read_other`].
@@ -207,15 +202,10 @@ impl<'a, 's> PartsMut<'a, 's> {
         self.owner.numbered
     }
 
-    /// Reports that the value gets a form which only the layout `redis/2` has.
-    pub(crate) fn report_second_layout(&mut self) {
-        report_second_layout(self.store);
-    }
-
     /// Stores a new numbered part in the form that only the layout `redis/2` has.
     #[cold]
     pub(crate) fn add_pieces(&mut self, value: &[u8]) -> u64 {
-        self.report_second_layout();
+        report_pieces(self.store);
         sweep::make_room(self.store, value.len());
         let first = self.owner.numbered + 1;
         value.chunks(PIECE_BYTES).for_each(|piece| _ = self.add_numbered(piece));

@@ -2,16 +2,15 @@
 //! some of the commands that write, so that garbage can't grow faster than it is removed. What a
 //! step removes depends only on the log entry and the tables.
 //!
-//! The table of a database's state has its [`State`] under the empty key. Its other keys are those
-//! of `field_times.rs`, and the positions of a queue (8 bytes, big-endian). Each position holds the
-//! key at which the removal of one owner's parts continues. Every search begins where the last one
-//! has ended, because a store on disk is slow to skip records that were removed.
+//! The table of a database's state has its [`State`] under the empty key. Its other keys are the
+//! positions of a queue (8 bytes, big-endian). Each holds the key at which the removal of one
+//! owner's parts continues. Every search begins where the last one has ended, because a store on
+//! disk is slow to skip records that were removed.
 
 use outboard_sdk::{ReadAccess, Store, View};
 
 use super::layout::{DatabaseTables, Record, split_expiry_key};
 use super::parts::{OWNER_BYTES, part_key};
-use super::{Database, Slot, field_times};
 use crate::codec::{Reader, put_number};
 
 /// One in this many commands that write also sweeps. The command's seed decides which. Even a
@@ -29,8 +28,6 @@ struct State {
     swept_ms: u64,
     /// The last log entry in which a sweep has removed something.
     swept_index: u64,
-    /// No field expires before this time. It is stored only once a field has had an expiry.
-    fields_swept_ms: Option<u64>,
 }
 
 impl State {
@@ -38,8 +35,7 @@ impl State {
         let Some(bytes) = store.view().get(tables(store).state, b"") else { return State::default() };
         let mut reader = Reader(&bytes);
         let [last_owner, start, end, swept_ms, swept_index] = std::array::from_fn(|_| reader.number());
-        let fields_swept_ms = (!reader.is_empty()).then(|| reader.number());
-        State { last_owner, garbage: start..end, swept_ms, swept_index, fields_swept_ms }
+        State { last_owner, garbage: start..end, swept_ms, swept_index }
     }
 
     fn save(&self, store: &mut Store<'_>) {
@@ -47,15 +43,7 @@ impl State {
         for number in [self.last_owner, self.garbage.start, self.garbage.end, self.swept_ms, self.swept_index] {
             put_number(&mut bytes, number);
         }
-        if let Some(fields_swept_ms) = self.fields_swept_ms {
-            put_number(&mut bytes, fields_swept_ms);
-        }
         store.put(tables(store).state, b"", &bytes);
-    }
-
-    /// Returns the first expiry of a field.
-    fn first_field_ms(&self, view: View<'_>) -> Option<u64> {
-        Some(field_times::first_from(view, self.fields_swept_ms?, b"")?.0)
     }
 
     fn queue(&mut self, store: &mut Store<'_>, owner: u64) {
@@ -91,45 +79,6 @@ pub(super) fn on_expiry(store: &mut Store<'_>, expires_ms: u64) {
     let state = State::load(store);
     if expires_ms < state.swept_ms {
         State { swept_ms: expires_ms, ..state }.save(store);
-    }
-}
-
-/// The same for a new expiry of a field.
-pub(super) fn on_field_expiry(store: &mut Store<'_>, expires_ms: u64) {
-    let state = State::load(store);
-    if state.fields_swept_ms.is_none_or(|swept_ms| expires_ms < swept_ms) {
-        State { fields_swept_ms: Some(expires_ms.min(store.now_ms())), ..state }.save(store);
-    }
-}
-
-/// Whether a command that sets expiries of fields also removes some. It does so as often as
-/// [`now_and_then`] sweeps, in other log entries.
-pub(crate) fn is_turn_of_fields(store: &Store<'_>) -> bool {
-    store.moment().seed % ONE_IN == ONE_IN / 2 && State::load(store).swept_index != store.moment().index
-}
-
-/// Removes expired fields of a hash up to a weight, and returns the weight of its work.
-type RemoveFields<'f> = &'f mut dyn FnMut(&mut Database<'_, '_>, Slot<'_>, u32) -> u32;
-
-/// Passes the hashes of the selected database that have expired fields to a function, the oldest
-/// first, while some weight is left. A hash without other fields is removed at once.
-pub(crate) fn visit_due_hashes(store: &mut Store<'_>, left: &mut u32, remove_fields: RemoveFields<'_>) {
-    /// The weight of removing a hash, without its bytes.
-    const REMOVAL_WEIGHT: u32 = 3;
-    let Some(swept_ms) = State::load(store).fields_swept_ms else { return };
-    let (mut last, left_before) = ((swept_ms, Vec::new()), *left);
-    while *left > 0
-        && let Some(next) = field_times::first_from(store.view(), last.0, &last.1)
-        && next.0 < store.now_ms()
-    {
-        last = next;
-        let mut database = Database { tables: tables(store), store };
-        let slot = database.find_any(&last.1);
-        let work = if slot.record.is_some() { remove_fields(&mut database, slot, *left) } else { REMOVAL_WEIGHT };
-        *left = left.saturating_sub(work + weight(8 * last.1.len()));
-    }
-    if *left < left_before {
-        State { fields_swept_ms: Some(last.0), swept_index: store.moment().index, ..State::load(store) }.save(store);
     }
 }
 
@@ -172,8 +121,7 @@ const PAGE_RECORDS: u32 = 32;
 /// A record counts as one more for each this many bytes.
 const RECORD_BYTES: usize = 4096;
 
-/// How many records these bytes count as.
-pub(crate) fn weight(bytes: usize) -> u32 {
+fn weight(bytes: usize) -> u32 {
     1 + (bytes / RECORD_BYTES) as u32
 }
 
@@ -237,16 +185,13 @@ pub(crate) fn due_ms(store: &impl ReadAccess) -> Option<u64> {
         return Some(view.now_ms());
     }
     let next = view.scan(tables(store).expiries, &state.swept_ms.to_be_bytes(), None, 1);
-    let key_ms = next.first().map(|(entry, _)| split_expiry_key(entry).0);
-    key_ms.into_iter().chain(state.first_field_ms(view)).min().map(|last_ms| last_ms.saturating_add(1))
+    next.first().map(|(entry, _)| split_expiry_key(entry).0.saturating_add(1))
 }
 
 /// Returns the keys of the selected database that have expired and are still stored, for a page of
-/// this many keys; `None` if a hash may also have lost its last field.
-pub(crate) fn expired_keys(view: &View, page_keys: usize) -> Option<kv_commands::ExpiredKeys> {
-    let state = State::load(view);
-    let read = || kv_commands::ExpiredKeys::read(view, tables(view).expiries, state.swept_ms, page_keys);
-    state.first_field_ms(*view).is_none_or(|first_ms| first_ms >= view.now_ms()).then(read)
+/// this many keys.
+pub(crate) fn expired_keys(view: &View, page_keys: usize) -> kv_commands::ExpiredKeys {
+    kv_commands::ExpiredKeys::read(view, tables(view).expiries, State::load(view).swept_ms, page_keys)
 }
 
 /// Returns the keys of the selected database, for a search among many that have expired.

@@ -26,9 +26,7 @@ const NO_CHANNEL: Error = Error::constant("NOPERM No permissions to access a cha
 /// The commands without keys at fixed positions that stay within patterns.
 const WITHOUT_DECLARED_KEYS: &str = "EVALSHA EVAL EVALSHA_RO EVAL_RO XREAD XREADGROUP LMPOP BLMPOP ZMPOP BZMPOP \
     SINTERCARD ZUNION ZINTER ZDIFF ZINTERCARD KEYS SCAN RANDOMKEY DBSIZE FLUSHDB FLUSHALL SCRIPT|LOAD SCRIPT|EXISTS \
-    SCRIPT|KILL SCRIPT|DEBUG SCRIPT|HELP OBJECT|HELP MEMORY|HELP XINFO|HELP XGROUP|HELP FCALL FCALL_RO \
-    FUNCTION|LOAD FUNCTION|DELETE FUNCTION|FLUSH FUNCTION|LIST FUNCTION|STATS FUNCTION|KILL FUNCTION|HELP \
-    FUNCTION|DUMP FUNCTION|RESTORE";
+    SCRIPT|KILL SCRIPT|DEBUG SCRIPT|HELP OBJECT|HELP MEMORY|HELP XINFO|HELP XGROUP|HELP";
 
 /// HOUSEKEEPING-PATTERNS patterns command [arg ...] -- runs a command that may use only the keys
 /// and channels that match one of the patterns. The node runs it for users with key patterns.
@@ -69,21 +67,6 @@ pub(crate) fn refuse(command: &str) -> Result<()> {
     }
     let command = command.to_ascii_lowercase();
     Err(format!("NOPERM '{command}' cannot be limited to key patterns; run it as a user without patterns").into())
-}
-
-/// Whether the current patterns, if there are any, match the name of a library or a function.
-pub(crate) fn has_name(name: &[u8]) -> bool {
-    !are_set() || current::matches(name)
-}
-
-/// Fails unless the user [has a name](has_name).
-pub(crate) fn check_name(name: &[u8]) -> Result<()> {
-    if has_name(name) {
-        return Ok(());
-    }
-    let name = name[..name.len().min(128)].escape_ascii();
-    let advice = "give it a pattern for the names of its libraries and functions, or use a user without patterns";
-    Err(format!("NOPERM the name '{name}' matches no key pattern of this user; {advice}").into())
 }
 
 /// Fails if the current patterns do not allow a message on this channel. The channels of events and

@@ -6,8 +6,7 @@
 use outboard_sdk::reply::encode;
 use outboard_sdk::{Command, Context, Error, HostTables, Moment, Protocol, Random, SimpleString, Store, View};
 
-use super::rules::{self, Refusal};
-use super::shebang::Access;
+use super::rules;
 use crate::keyspace::DATABASES;
 use crate::numbers::integer;
 use crate::patterns;
@@ -56,46 +55,18 @@ pub(super) struct Caller {
     seeds: Random,
     may_write: bool,
     has_written: bool,
-    /// What keeps the script from its first write.
-    refusal: Option<Refusal>,
     incomplete: Option<Error>,
     /// The last name that was answered here. A search for a name that the engine lacks is slow.
     answered: Option<Vec<u8>>,
 }
 
 impl Caller {
-    /// Returns the caller of a script that runs as a read.
-    pub(super) fn reading(store: &View) -> Result<Caller, Error> {
-        Caller::new(store, false, None)
-    }
-
-    /// Returns the caller of a script that runs as a write. While the node refuses writes, a script
-    /// that declares them does not begin, as in Redis.
-    pub(super) fn writing(store: &View, access: Access, allows_oom: &dyn Fn() -> bool) -> Result<Caller, Error> {
-        let refusal = match (access, Refusal::current()) {
-            (Access::Writes, Some(Refusal::Oom(_))) if allows_oom() => None,
-            (Access::Writes, Some(refusal)) => return Err(refusal.error()),
-            (_, refusal) => refusal,
-        };
-        Caller::new(store, access != Access::NoWrites, refusal)
-    }
-
-    fn new(store: &View, may_write: bool, refusal: Option<Refusal>) -> Result<Caller, Error> {
+    pub(super) fn new(store: &View, may_write: bool) -> Result<Caller, Error> {
         let commands = store.commands().ok_or(NESTED)?;
         let mut context = store.context();
         (context.protocol, context.may_wait, context.has_waited) = (Protocol::Resp2, false, false);
         let (moment, seeds) = (store.moment(), store.random());
-        Ok(Caller {
-            commands,
-            moment,
-            context,
-            seeds,
-            may_write,
-            has_written: false,
-            refusal,
-            incomplete: None,
-            answered: None,
-        })
+        Ok(Caller { commands, moment, context, seeds, may_write, has_written: false, incomplete: None, answered: None })
     }
 
     pub(super) fn protocol(&self) -> Protocol {
@@ -134,9 +105,8 @@ impl Caller {
             Err(error) => return self.call_other(&words, error),
         };
         match command.name.as_bytes() {
-            b"EVAL" | b"EVALSHA" | b"EVAL_RO" | b"EVALSHA_RO" | b"FCALL" | b"FCALL_RO" => return Err(NOT_ALLOWED),
-            b"SCRIPT|HELP" | b"FUNCTION|HELP" => {}
-            name if name.starts_with(b"FUNCTION|") => return Err(NOT_ALLOWED),
+            b"EVAL" | b"EVALSHA" | b"EVAL_RO" | b"EVALSHA_RO" => return Err(NOT_ALLOWED),
+            b"SCRIPT|HELP" => {}
             name if name.starts_with(b"HOUSEKEEPING") || name.starts_with(b"SCRIPT|") => return Err(NOT_ALLOWED),
             _ if command.writes() && !self.may_write => return Err(READ_ONLY),
             b"XREAD" | b"XREADGROUP" => refuse_block(command, &words)?,
@@ -145,14 +115,6 @@ impl Caller {
         rules::check(command).and_then(|()| patterns::check(command, &words)).map_err(denied)?;
         let moment = Moment { seed: self.next_seed(), ..self.moment };
         if command.writes() {
-            if let Some(refusal) = &self.refusal {
-                if !refusal.spares(command) {
-                    return Err(refusal.error().into());
-                }
-                // As in Redis, a script that has begun to write may finish, so that workers can
-                // empty their queues.
-                self.refusal = None;
-            }
             self.has_written = true;
             let reply = command.attempt(&mut Store::new(&mut HostTables, moment).with_context(self.context), words);
             if patterns::has_strayed() {
@@ -215,7 +177,6 @@ impl Caller {
             (b"WAIT", [replicas, timeout]) => integer(replicas).and(integer(timeout)).map(|_| encode(&0))?,
             (b"INFO", sections) => info(sections),
             (b"LASTSAVE", []) => encode(&(self.moment.time_ms / 1000)),
-            (b"CLUSTER", [verb, ..]) if verb.eq_ignore_ascii_case(b"RESET") => return Err(NOT_ALLOWED),
             // As in INFO, scripts see a single server.
             (b"CLUSTER", [_, ..]) | (b"ASKING" | b"READONLY" | b"READWRITE", []) => return Err(NO_CLUSTER.into()),
             _ => return Err(WRONG_COUNT),

@@ -19,7 +19,7 @@ use outboard_sdk::{ReadAccess, Result, Store, View};
 
 use super::caller::Caller;
 use super::lua::{self, Bytecode, Digest, Ending};
-use super::shebang::{self, Access, Flags};
+use super::shebang::{self, Access};
 use super::{Inputs, Sha};
 use crate::codec::Reader;
 use crate::keyspace::FIRST_SHARED_TABLE;
@@ -31,9 +31,6 @@ pub(crate) const TABLES: [u32; 3] = [PROGRAMS, SOURCES, RING];
 
 /// How many scripts from EVAL are kept. A further one replaces the oldest.
 const EVAL_SCRIPTS_MAX: u16 = 10_000;
-
-/// One call of [`count`] counts this many scripts.
-const COUNTED_AT_ONCE: u64 = 500;
 
 /// The longest value of a record, and so the longest source and stored bytecode.
 const RECORD_BYTES_MAX: usize = 1 << 20;
@@ -70,15 +67,8 @@ impl Script {
             let problem = format!("the script has {} bytes, and the limit is {RECORD_BYTES_MAX}", source.len());
             return Err(format!("ERR {problem}; pass its data in ARGV").into());
         }
-        let (flags, code) = shebang::split(source)?;
-        let access = flags.map_or(Access::Undeclared, Flags::access);
+        let (access, code) = shebang::split(source)?;
         Ok(Script { sha, access, code: Code::Compiled(lua::compile(code)?) })
-    }
-
-    /// Whether a stored script has the flag `allow-oom`, which only its source tells.
-    pub(super) fn allows_oom(&self, store: &View) -> bool {
-        let source = store.get(SOURCES, &self.sha.0).expect("every program has a source");
-        shebang::split(&source).is_ok_and(|(flags, _)| flags.is_some_and(Flags::allow_oom))
     }
 
     pub(super) fn run(&self, store: &View, inputs: Inputs, caller: Caller) -> Result<Ending> {
@@ -155,15 +145,6 @@ fn replace_oldest(store: &mut Store, sha: Sha) {
     }
     store.put(RING, &position, &sha.0);
     store.put(RING, b"", &((u16::from_be_bytes(position) + 1) % EVAL_SCRIPTS_MAX).to_be_bytes());
-}
-
-/// Counts some scripts from a key on, without reading their bytecode. Returns where to continue.
-pub(super) fn count(store: &View, mut next: Vec<u8>) -> (u64, Option<Vec<u8>>) {
-    for count in 0..COUNTED_AT_ONCE {
-        let Some((sha, _)) = store.scan(PROGRAMS, &next, None, 1).pop() else { return (count, None) };
-        next = [&sha[..], &[1]].concat();
-    }
-    (COUNTED_AT_ONCE, Some(next))
 }
 
 pub(super) fn clear(store: &mut Store) {

@@ -1,17 +1,15 @@
-//! Lua scripts and functions.
+//! Lua scripts.
 //!
 //! Every call gets a new interpreter. Only a script's decoded bytecode stays in memory, which is
 //! immutable, so a script can't behave differently on two nodes.
 //!
 //! - `catalog` stores the scripts.
-//! - `libraries` has the commands of functions, and stores them.
 //! - `caller` runs the commands that a script calls.
 //! - `rules` keeps the script of a limited user to the commands that it may run.
 //! - `lua` is the interpreter with its libraries. No other module knows which interpreter it is.
 
 mod caller;
 mod catalog;
-pub(crate) mod libraries;
 mod lua;
 pub(crate) mod rules;
 mod shebang;
@@ -38,12 +36,9 @@ pub(crate) const COMMANDS: &[Command] = commands![
     script_kill,
     script_debug,
     script_help,
-    housekeeping_scripts,
 ];
 
 const NO_SCRIPT: Error = Error::constant("NOSCRIPT No matching script. Please use EVAL.");
-const NOT_BUSY: Error = Error::constant("NOTBUSY No scripts in execution right now.");
-const WRITES_IN_READ: Error = Error::constant("ERR Can not execute a script with write flag using *_ro command.");
 
 /// The SHA-1 of a script's source, in lowercase hexadecimal digits.
 #[derive(Copy, Clone)]
@@ -72,11 +67,7 @@ struct Inputs {
 
 impl Inputs {
     fn new(key_count: &[u8], words: Vec<Value>) -> Result<Inputs> {
-        Inputs::counted(integer(key_count)?, words)
-    }
-
-    fn counted(key_count: i64, words: Vec<Value>) -> Result<Inputs> {
-        match key_count {
+        match integer(key_count)? {
             ..0 => Err("ERR Number of keys can't be negative".into()),
             count if count > words.len() as i64 => {
                 Err("ERR Number of keys can't be greater than number of args".into())
@@ -135,7 +126,7 @@ fn evalsha_ro(store: &View, sha: Value, key_count: Value, words: Vec<Value>) -> 
 
 fn run(store: &Store, script: &Script, inputs: Inputs) -> Result<Ending> {
     let view = store.view();
-    script.run(&view, inputs, Caller::writing(&view, script.access, &|| script.allows_oom(&view))?)
+    script.run(&view, inputs, Caller::new(&view, script.access != Access::NoWrites)?)
 }
 
 fn reply(store: &Store, ending: Ending) -> Result<Encoded> {
@@ -148,13 +139,9 @@ fn reply(store: &Store, ending: Ending) -> Result<Encoded> {
 
 fn query(store: &View, script: &Script, inputs: Inputs) -> Result<Encoded> {
     if script.access == Access::Writes {
-        return Err(WRITES_IN_READ);
+        return Err("ERR Can not execute a script with write flag using *_ro command.".into());
     }
-    reply_of_read(script.run(store, inputs, Caller::reading(store)?)?)
-}
-
-fn reply_of_read(ending: Ending) -> Result<Encoded> {
-    match ending {
+    match script.run(store, inputs, Caller::new(store, false)?)? {
         Ending::Returned(reply) => Ok(Encoded(reply)),
         Ending::Failed { error, .. } => Err(error),
     }
@@ -193,7 +180,7 @@ fn script_flush(store: &mut Store, options: Vec<Value>) -> Result<()> {
 /// SCRIPT KILL -- always replies NOTBUSY, because a script that runs too long fails by itself.
 #[command(read, name = "SCRIPT|KILL")]
 fn script_kill(_store: &View) -> Result<()> {
-    Err(NOT_BUSY)
+    Err("NOTBUSY No scripts in execution right now.".into())
 }
 
 /// SCRIPT DEBUG NO -- does nothing. There is no debugger for scripts.
@@ -209,18 +196,7 @@ fn script_debug(_store: &View, mode: Value) -> Result<()> {
 /// SCRIPT HELP -- lists the subcommands of SCRIPT.
 #[command(read, name = "SCRIPT|HELP")]
 fn script_help(_store: &View) -> Result<Vec<SimpleString>> {
-    Ok(help("SCRIPT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:", COMMANDS))
-}
-
-/// HOUSEKEEPING-SCRIPTS [cursor] -- counts some stored scripts; returns their number and the next
-/// cursor, or nil. INFO runs it.
-#[command(read, name = "HOUSEKEEPING-SCRIPTS")]
-fn housekeeping_scripts(store: &View, cursor: Option<Value>) -> Result<(u64, Option<Vec<u8>>)> {
-    Ok(catalog::count(store, cursor.map(|cursor| cursor.0).unwrap_or_default()))
-}
-
-/// Describes the subcommands among some commands.
-fn help(title: &'static str, commands: &[Command]) -> Vec<SimpleString> {
-    let subcommands = commands.iter().filter(|command| command.name.contains('|'));
-    [title].into_iter().chain(subcommands.map(|command| command.summary)).map(SimpleString).collect()
+    let subcommands = COMMANDS.iter().filter(|command| command.name.starts_with("SCRIPT|"));
+    let title = "SCRIPT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:";
+    Ok([title].into_iter().chain(subcommands.map(|command| command.summary)).map(SimpleString).collect())
 }

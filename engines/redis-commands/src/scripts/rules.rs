@@ -3,8 +3,6 @@
 //! The node passes such a script to HOUSEKEEPING-RULES. Only the calls of the script are checked,
 //! not what these commands call in turn. `host/redis/src/access/rules.rs` reads the rules in the
 //! same way for the commands that a client sends.
-//!
-//! The node also passes a script there while it refuses writes. The last rule is then a [`Refusal`].
 
 use std::cell::RefCell;
 
@@ -53,43 +51,6 @@ fn within(rules: Value, run: impl FnOnce() -> Result<Vec<u8>>) -> Result<Encoded
     let _reset = Reset;
     RULES.set(Some(rules));
     run().map(Encoded)
-}
-
-/// Why the node of the client refuses writes. It is part of the log entry, so all nodes agree.
-pub(super) enum Refusal {
-    /// `!@noreplicas`
-    NoReplicas,
-    /// `!@oom=DEL,LPOP`, with the names of the writes that add no data.
-    Oom(Vec<u8>),
-}
-
-impl Refusal {
-    /// Returns that of the current rules.
-    #[inline]
-    pub(super) fn current() -> Option<Refusal> {
-        RULES.with_borrow(|rules| match rules.as_ref()?.rsplit(|byte| *byte == b' ').next()? {
-            b"!@noreplicas" => Some(Refusal::NoReplicas),
-            last => last.strip_prefix(b"!@oom=").map(|allowed| Refusal::Oom(allowed.to_vec())),
-        })
-    }
-
-    pub(super) fn spares(&self, command: &Command) -> bool {
-        let Refusal::Oom(allowed) = self else { return false };
-        allowed.split(|byte| *byte == b',').any(|name| name == command.name.as_bytes())
-    }
-
-    pub(super) fn error(&self) -> Error {
-        Error::constant(match self {
-            Refusal::NoReplicas => {
-                "NOREPLICAS Not enough good replicas to write. Start the nodes that are down, or lower \
-                 min-replicas-to-write with CONFIG SET."
-            }
-            Refusal::Oom(_) => {
-                "OOM command not allowed when used memory > 'maxmemory'. Delete data, or raise maxmemory with \
-                 CONFIG SET."
-            }
-        })
-    }
 }
 
 /// Fails if the current rules do not allow a command of the engine.

@@ -86,7 +86,7 @@ impl Collection for Set {
 
 impl Set {
     /// Creates a set of members that differ from each other.
-    pub(crate) fn build(parts: &mut PartsMut<'_, '_>, members: Vec<Vec<u8>>) -> Set {
+    pub(super) fn build(parts: &mut PartsMut<'_, '_>, members: Vec<Vec<u8>>) -> Set {
         if members.len() <= INTEGERS_MAX && members.iter().all(|member| parse_i64(member).is_some()) {
             let mut set = Set::default();
             members.iter().for_each(|member| set.insert(parts, member));

@@ -91,7 +91,7 @@ impl Collection for SortedSet {
 
 impl SortedSet {
     /// Creates a set of members that differ from each other.
-    pub(crate) fn build(parts: &mut PartsMut<'_, '_>, mut members: Vec<Scored>) -> SortedSet {
+    pub(super) fn build(parts: &mut PartsMut<'_, '_>, mut members: Vec<Scored>) -> SortedSet {
         sort(&mut members);
         let (mut set, mut members) = (SortedSet::default(), members.into_iter());
         while members.len() > 0 {
@@ -252,7 +252,7 @@ impl SortedSet {
     pub(super) fn take(&mut self, parts: &mut PartsMut<'_, '_>, ranks: Range<u64>, visit: &mut dyn FnMut(&[u8], f64)) {
         self.tree.take_keys(parts, ranks, &mut |parts, key| {
             if self.has_dictionary {
-                dictionary::remove_existing(parts, &key[Score::BYTES..], Values::Short);
+                dictionary::remove_existing(parts, &key[Score::BYTES..]);
             }
             visit(&key[Score::BYTES..], Score::read(&key));
         });

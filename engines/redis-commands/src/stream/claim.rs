@@ -4,7 +4,7 @@ use outboard_sdk::{Args, Command, Error, Key, OneOrMore, ReadAccess, Result, Sto
 
 use super::group::{Changes, Consumer, Group, Names, Pending};
 use super::id::Id;
-use super::{Stream, no_key_or_group, reply_entry};
+use super::{Stream, no_key_or_group, reply_entry, shown};
 use crate::keyspace::{self, Database, Open, Parts};
 use crate::numbers::integer;
 use crate::output::Output;
@@ -137,7 +137,7 @@ impl Claim {
                 (b"TIME", true) => self.delivered_ms = past(value("TIME option")?),
                 (b"RETRYCOUNT", true) => self.deliveries = u64::try_from(value("RETRYCOUNT option")?).ok(),
                 (b"LASTID", true) => last_id = args.option()?,
-                _ => return Err(Error::new(format!("ERR Unrecognized XCLAIM option '{}'", Error::quote(&word)))),
+                _ => return Err(Error::new(format!("ERR Unrecognized XCLAIM option '{}'", shown(&word)))),
             }
         }
         Ok(last_id)

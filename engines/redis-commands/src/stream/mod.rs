@@ -13,7 +13,6 @@ mod id;
 mod info;
 mod manage;
 mod read;
-mod restore;
 mod transfer;
 
 use std::ops::{Range, RangeInclusive};
@@ -25,7 +24,6 @@ use crate::keyspace::{Collection, Kind, Parts};
 use crate::output::Output;
 use crate::tree::{Deque, End};
 use id::Id;
-pub(crate) use restore::RestoredStream;
 pub(crate) use transfer::{export, import_consumers, import_entries, import_pending};
 
 pub(crate) const COMMANDS: &[Command] =
@@ -37,7 +35,7 @@ const NO_SUCH_KEY: Error = Error::constant("ERR no such key");
 const RUN_ENTRIES: u64 = 100;
 
 #[derive(Default)]
-pub(crate) struct Stream {
+struct Stream {
     /// The id after which the next entry must come.
     last_id: Id,
     /// The id of the first entry, or 0-0 if there is none.
@@ -148,14 +146,17 @@ fn limit_of(count: i64) -> u64 {
     if count > 0 { count as u64 } else { u64::MAX }
 }
 
+/// An argument as it appears in an error.
+fn shown(word: &[u8]) -> std::borrow::Cow<'_, str> {
+    String::from_utf8_lossy(word.split(|byte| *byte == 0).next().unwrap_or_default())
+}
+
 fn no_key_or_group(key: &[u8], group: &[u8], suffix: &str) -> Error {
-    let [key, group] = [key, group].map(Error::quote);
-    Error::new(format!("NOGROUP No such key '{key}' or consumer group '{group}'{suffix}"))
+    Error::new(format!("NOGROUP No such key '{}' or consumer group '{}'{suffix}", shown(key), shown(group)))
 }
 
 fn no_group(key: &[u8], group: &[u8]) -> Error {
-    let [key, group] = [key, group].map(Error::quote);
-    Error::new(format!("NOGROUP No such consumer group '{group}' for key name '{key}'"))
+    Error::new(format!("NOGROUP No such consumer group '{}' for key name '{}'", shown(group), shown(key)))
 }
 
 fn subcommand_syntax(command: &str, subcommand: &str) -> Error {

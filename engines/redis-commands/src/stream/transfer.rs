@@ -86,31 +86,6 @@ fn id(words: &mut Args) -> Result<Id> {
     Id::parse(&words.take()?)
 }
 
-/// Entries with ascending ids, and the counters of their stream.
-#[derive(Default)]
-pub(super) struct Entries {
-    /// The key and the encoded fields of each.
-    pub(super) rows: Vec<([u8; 16], Vec<u8>)>,
-    pub(super) last_id: Id,
-    pub(super) max_deleted_id: Id,
-    pub(super) added: u64,
-}
-
-impl Entries {
-    pub(super) fn add_to(self, stream: &mut Stream, parts: &mut PartsMut<'_, '_>) {
-        if let Some((first, _)) = self.rows.first() {
-            if stream.len() == 0 {
-                stream.first_id = Id::from_key(first);
-            }
-            let pairs: Vec<(&[u8], &[u8])> = self.rows.iter().map(|(key, fields)| (&key[..], &fields[..])).collect();
-            stream.entries.push(parts, End::Back, &pairs);
-        }
-        stream.last_id = stream.last_id.max(self.last_id);
-        stream.max_deleted_id = stream.max_deleted_id.max(self.max_deleted_id);
-        stream.added = stream.added.max(self.added).max(stream.len());
-    }
-}
-
 /// Appends the entries of a piece.
 pub(crate) fn import_entries(database: &mut Database<'_, '_>, key: &[u8], mut words: Args) -> Result<()> {
     const DISORDER: Error = Error::constant("ERR the ids of a stream must ascend, up to its last id");
@@ -118,34 +93,38 @@ pub(crate) fn import_entries(database: &mut Database<'_, '_>, key: &[u8], mut wo
     let mut open = database.collection::<Stream>(key)?;
     let (stream, mut parts) = open.edit(database);
     let mut previous = stream.len().checked_sub(1).and_then(|last| stream.id_at(parts.read(), last)).unwrap_or(Id::MIN);
-    let mut rows = Vec::new();
+    let mut entries = Vec::new();
     while !words.is_empty() {
         let id = id(&mut words)?;
         if id <= std::mem::replace(&mut previous, id) || id > last_id {
             return Err(DISORDER);
         }
         let count = usize::try_from(number(&mut words)?).unwrap_or(usize::MAX);
-        rows.push((id.key(), encode_fields(&mut words, count)?));
+        entries.push((id.key(), encode_fields(&mut words, count)?));
     }
     if max_deleted_id > last_id {
         return Err(DISORDER);
     }
-    Entries { rows, last_id, max_deleted_id, added }.add_to(stream, &mut parts);
+    if let Some((first, _)) = entries.first() {
+        if stream.len() == 0 {
+            stream.first_id = Id::from_key(first);
+        }
+        let pairs: Vec<(&[u8], &[u8])> = entries.iter().map(|(key, fields)| (&key[..], &fields[..])).collect();
+        stream.entries.push(&mut parts, End::Back, &pairs);
+    }
+    stream.last_id = stream.last_id.max(last_id);
+    stream.max_deleted_id = stream.max_deleted_id.max(max_deleted_id);
+    stream.added = stream.added.max(added).max(stream.len());
     database.save_silently(&mut open);
     database.store.wake(key, u64::MAX);
     Ok(())
 }
 
-/// The name of a consumer, when it was seen, and when it was active.
-pub(super) type ConsumerRow = (Vec<u8>, u64, Option<u64>);
-/// The id of a pending entry, its consumer, its last delivery, and the number of its deliveries.
-pub(super) type PendingRow = (Id, Vec<u8>, u64, u64);
-
 /// The header of a group's pieces.
-pub(super) struct GroupHeader {
-    pub(super) name: Vec<u8>,
-    pub(super) last_id: Id,
-    pub(super) entries_read: Option<u64>,
+struct GroupHeader {
+    name: Vec<u8>,
+    last_id: Id,
+    entries_read: Option<u64>,
 }
 
 impl GroupHeader {
@@ -159,38 +138,6 @@ impl GroupHeader {
             stream.add_group(parts, &self.name, self.last_id, self.entries_read);
             stream.group(parts.read(), &self.name).expect("the group was added")
         })
-    }
-
-    pub(super) fn add_consumers(&self, stream: &mut Stream, parts: &mut PartsMut<'_, '_>, consumers: Vec<ConsumerRow>) {
-        self.group(stream, parts);
-        for (name, seen_ms, active_ms) in consumers {
-            let mut group = self.group(stream, parts);
-            let (consumer, _) = group.meet(parts, &name, seen_ms);
-            group.save(parts, Some(Consumer { active_ms, ..consumer }), Changes::default());
-        }
-    }
-
-    pub(super) fn add_pending(&self, stream: &mut Stream, parts: &mut PartsMut<'_, '_>, rows: Vec<PendingRow>) {
-        let mut group = self.group(stream, parts);
-        let (mut changes, mut consumers) = (Changes::default(), Map::new());
-        for (id, name, delivered_ms, deliveries) in rows {
-            let consumer = match consumers.get(&name) {
-                Some(part) => *part,
-                None => {
-                    let (consumer, is_new) = group.meet(parts, &name, delivered_ms);
-                    let part = consumer.part;
-                    if is_new {
-                        group.save(parts, Some(consumer), Changes::default());
-                        group = self.group(stream, parts);
-                    }
-                    consumers.insert(name, part);
-                    part
-                }
-            };
-            let old = changes.get(&mut group.pending_finder(parts.read()), id);
-            changes.set(id, old, Some(Pending { consumer, delivered_ms, deliveries }));
-        }
-        group.save(parts, None, changes);
     }
 }
 
@@ -207,7 +154,12 @@ pub(crate) fn import_consumers(database: &mut Database<'_, '_>, key: &[u8], mut 
     }
     let mut open = database.collection::<Stream>(key)?;
     let (stream, mut parts) = open.edit(database);
-    header.add_consumers(stream, &mut parts, consumers);
+    header.group(stream, &mut parts);
+    for (name, seen_ms, active_ms) in consumers {
+        let mut group = header.group(stream, &mut parts);
+        let (consumer, _) = group.meet(&mut parts, &name, seen_ms);
+        group.save(&mut parts, Some(Consumer { active_ms, ..consumer }), Changes::default());
+    }
     database.save_silently(&mut open);
     Ok(())
 }
@@ -220,7 +172,26 @@ pub(crate) fn import_pending(database: &mut Database<'_, '_>, key: &[u8], mut wo
     }
     let mut open = database.collection::<Stream>(key)?;
     let (stream, mut parts) = open.edit(database);
-    header.add_pending(stream, &mut parts, rows);
+    let mut group = header.group(stream, &mut parts);
+    let (mut changes, mut consumers) = (Changes::default(), Map::new());
+    for (id, name, delivered_ms, deliveries) in rows {
+        let consumer = match consumers.get(&name) {
+            Some(part) => *part,
+            None => {
+                let (consumer, is_new) = group.meet(&mut parts, &name, delivered_ms);
+                let part = consumer.part;
+                if is_new {
+                    group.save(&mut parts, Some(consumer), Changes::default());
+                    group = header.group(stream, &mut parts);
+                }
+                consumers.insert(name, part);
+                part
+            }
+        };
+        let old = changes.get(&mut group.pending_finder(parts.read()), id);
+        changes.set(id, old, Some(Pending { consumer, delivered_ms, deliveries }));
+    }
+    group.save(&mut parts, None, changes);
     database.save_silently(&mut open);
     Ok(())
 }

@@ -187,7 +187,9 @@ fn setrange(store: &mut Store, key: Key, offset: i64, value: Value) -> Result<u6
 /// Writes bytes into a string, and returns its new length.
 fn overwrite(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, at: u64, value: &[u8], event: &str) -> Result<u64> {
     let new_length = length(slot.record())?.max(at + value.len() as u64);
-    long_string::check_length(new_length)?;
+    if new_length > long_string::BYTES_MAX {
+        return Err(Error::constant("ERR string exceeds maximum allowed size (proto-max-bulk-len)"));
+    }
     if new_length > long_string::WHOLE_BYTES_MAX || slot.record().is_some_and(|record| record.kind == Kind::LongString)
     {
         long_string::write(database, slot, at, value);

@@ -4,12 +4,12 @@ use outboard_sdk::{Command, Error, Result, Value, View, command, commands};
 
 use super::{Piece, Place};
 use crate::codec::Reader;
-use crate::hash::{self, Hash};
+use crate::elements::dictionary;
+use crate::hash::Hash;
 use crate::keyspace::{Collection, DATABASES, DatabaseTables, Kind, Parts, Record};
 use crate::list::List;
 use crate::numbers::format_double;
 use crate::output::Output;
-use crate::scripts::libraries;
 use crate::set::Set;
 use crate::sorted_set::SortedSet;
 use crate::{long_string, stream};
@@ -23,9 +23,6 @@ const PAGE_BYTES: usize = 1 << 20;
 /// Maximum length of a string that is exported as one word, in bytes. Every engine takes such an
 /// argument.
 const WORD_BYTES_MAX: u64 = 1 << 20;
-
-/// The database of a cursor among the libraries of functions, which come before all keys.
-const OF_LIBRARIES: u32 = u32::MAX;
 
 /// Where a page begins. It is encoded as four numbers of 8 bytes and the key; empty at the start.
 #[derive(Default)]
@@ -110,33 +107,13 @@ fn export(store: &View, scope: Value, prefix: Value, cursor: Value) -> Result<Ou
             record.and_then(|record| page.add(*store, &record, start))
         }
         b"DATABASE" => add_database(&mut page, *store, &prefix, &start),
-        b"ALL" => {
-            if prefix.is_empty() && (cursor.is_empty() || start.database == OF_LIBRARIES) {
-                start = add_libraries(&mut page, *store, &start.key).unwrap_or_default();
-            }
-            let next = (start.database..DATABASES).find_map(|database| {
-                context.database = database;
-                add_database(&mut page, store.with_context(context), &prefix, &start)
-            });
-            next.or((start.database == OF_LIBRARIES && prefix.is_empty()).then_some(start))
-        }
+        b"ALL" => (start.database..DATABASES).find_map(|database| {
+            context.database = database;
+            add_database(&mut page, store.with_context(context), &prefix, &start)
+        }),
         _ => return Err(Error::SYNTAX),
     };
     Ok(Output::new(store).array(2).value(next.map(|next| next.encode())).array(page.pieces).append(page.out).done())
-}
-
-/// Adds the libraries from one on. Returns where to continue if they do not all fit.
-fn add_libraries(page: &mut Page, view: View<'_>, first: &[u8]) -> Option<Cursor> {
-    libraries::names(&view, first).find_map(|name| {
-        if page.items_left == 0 || page.bytes >= PAGE_BYTES {
-            return Some(Cursor { database: OF_LIBRARIES, key: name, ..Cursor::default() });
-        }
-        let source = libraries::source(&view, &name);
-        page.out.array(8).value(0).bulk(&name).bulk("library").nil().value(source.len() as u64).value(0).value(0);
-        page.out.array(1).bulk(&source);
-        (page.pieces, page.items_left, page.bytes) = (page.pieces + 1, page.items_left - 1, page.bytes + source.len());
-        None
-    })
 }
 
 /// Adds the keys of the selected database. Returns where to continue if they do not all fit.
@@ -152,7 +129,7 @@ fn add_database(page: &mut Page, view: View<'_>, prefix: &[u8], start: &Cursor) 
 }
 
 /// Writes the piece of a value that begins at a place, and returns the place of the next one.
-pub(super) fn fill(piece: &mut Piece, view: View<'_>, record: &Record, place: Place) -> Option<Place> {
+fn fill(piece: &mut Piece, view: View<'_>, record: &Record, place: Place) -> Option<Place> {
     let (parts, body) = (Parts::new(view, record.owner), &mut Reader(record.body()));
     match record.kind {
         Kind::String | Kind::LongString => return fill_string(piece, view, record, place),
@@ -208,35 +185,22 @@ fn fill_string(piece: &mut Piece, view: View<'_>, record: &Record, place: Place)
     None
 }
 
-/// The position in a large hash is that of a field. Fields that share it belong to one piece. Those
-/// that have expired count towards its size, so it can be empty.
+/// The position in a large hash is that of a field. Fields that share it belong to one piece.
 fn fill_hash(piece: &mut Piece, hash: &Hash, parts: Parts<'_>, place: Place) -> Option<Place> {
-    let has_expiries = hash.has_expiries(&parts);
-    let add = |piece: &mut Piece, field: &[u8], value: &[u8], expires_ms| {
-        piece.word(field).word(value);
-        if has_expiries {
-            piece.optional(expires_ms);
-        }
-    };
-    piece.length = hash.len(&parts);
-    if has_expiries {
-        piece.kind = "expiring_hash";
-    }
+    piece.length = hash.len();
     if !hash.is_large() {
-        piece.elements = piece.length as usize;
-        hash.for_each_with_expiry(parts, &mut |field, value, expires_ms| add(piece, field, value, expires_ms));
+        piece.elements = hash.len() as usize;
+        hash.for_each(parts, &mut |field, value| _ = piece.word(field).word(value));
         return None;
     }
     let mut last = None;
-    for (stored, expires_ms) in hash.records_from(parts, place.position) {
+    for stored in dictionary::stored_from(parts, place.position) {
         let position = stored.position();
         if last.replace(position) != Some(position) && !piece.admits() {
             return Some(Place { position, ..place });
         }
-        if hash::is_live(expires_ms, parts.now_ms()) {
-            let (field, value) = stored.into_pair(&parts);
-            add(piece, &field, &value, expires_ms);
-        }
+        let (field, value) = stored.into_pair(&parts);
+        piece.word(&field).word(&value);
     }
     None
 }

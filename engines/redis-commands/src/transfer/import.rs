@@ -6,7 +6,7 @@ use outboard_sdk::{Args, Command, Error, Key, Result, Store, Value, command, com
 
 use crate::keyspace::Database;
 use crate::rest::Rest;
-use crate::{hash, long_string, stream};
+use crate::{long_string, stream};
 
 pub(super) const COMMANDS: &[Command] = commands![import];
 
@@ -22,13 +22,12 @@ pub(crate) fn optional_number(words: &mut Args) -> Result<Option<u64>> {
     if number.is_some() || word.is_empty() { Ok(number) } else { Err("ERR value is out of range".into()) }
 }
 
-/// HOUSEKEEPING-IMPORT key bitmap|expiring_hash|stream|stream_group|stream_pending [word ...] --
-/// adds a piece that HOUSEKEEPING-EXPORT has returned to a key. `outboard import` runs it.
+/// HOUSEKEEPING-IMPORT key bitmap|stream|stream_group|stream_pending word [word ...] -- adds a
+/// piece that HOUSEKEEPING-EXPORT has returned to a key. `outboard import` runs it.
 #[command(write, name = "HOUSEKEEPING-IMPORT")]
-fn import(store: &mut Store, key: Key, kind: Value, words: Rest<0>) -> Result<()> {
+fn import(store: &mut Store, key: Key, kind: Value, words: Rest<1>) -> Result<()> {
     let add = match &kind[..] {
         b"bitmap" => add_bytes,
-        b"expiring_hash" => hash::import,
         b"stream" => stream::import_entries,
         b"stream_group" => stream::import_consumers,
         b"stream_pending" => stream::import_pending,
@@ -42,7 +41,9 @@ fn import(store: &mut Store, key: Key, kind: Value, words: Rest<0>) -> Result<()
 
 fn add_bytes(database: &mut Database<'_, '_>, key: &[u8], mut words: Args) -> Result<()> {
     let length = number(&mut words)?;
-    long_string::check_length(length)?;
+    if length > long_string::BYTES_MAX {
+        return Err("ERR string exceeds maximum allowed size (proto-max-bulk-len)".into());
+    }
     let mut ranges = vec![(length, Vec::new())];
     while !words.is_empty() {
         let (offset, bytes) = (number(&mut words)?, words.take()?);

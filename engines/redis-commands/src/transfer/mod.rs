@@ -1,4 +1,4 @@
-//! The commands behind `outboard export` and `outboard import`, and DUMP and RESTORE.
+//! The commands behind `outboard export` and `outboard import`.
 //!
 //! A value travels in *pieces* of bounded size. A piece has a kind and a list of words: first those
 //! of its header, then those of each element. A number is decimal, and empty if it is absent.
@@ -9,31 +9,22 @@
 //! | `bitmap`         | length                               | offset, bytes                    |
 //! | `list`, `set`    |                                      | element                          |
 //! | `hash`           |                                      | field, value                     |
-//! | `expiring_hash`  |                                      | field, value, expiry             |
 //! | `zset`           |                                      | score, member                    |
 //! | `stream`         | last id, max deleted id, count added | id, word count, those words      |
 //! | `stream_group`   | group, last delivered id, count read | consumer, time seen, time active |
 //! | `stream_pending` | the same                             | id, consumer, time, deliveries   |
 //!
 //! A `bitmap` is a string of more than 1 MiB. It has zeros between its elements.
-//!
-//! A piece of the kind `library` is a library of functions: its name in the place of the key, and
-//! its code as the only word. The scope `ALL` without a prefix has them before the keys. A hash has the
-//! kind `expiring_hash` instead of `hash` while one of its fields has an expiry.
 
-mod dump;
 mod export;
 mod import;
-mod restore;
 
 use outboard_sdk::{Command, View, concat_commands};
 
 use crate::output::Output;
 pub(crate) use import::{number, optional_number};
-pub(crate) use restore::{BAD_DATA, Budget, differ};
 
-pub(crate) const COMMANDS: &[Command] =
-    concat_commands![export::COMMANDS, import::COMMANDS, dump::COMMANDS, restore::COMMANDS];
+pub(crate) const COMMANDS: &[Command] = concat_commands![export::COMMANDS, import::COMMANDS];
 
 /// A piece ends after this many elements. Every small hash and set fits into one.
 const PIECE_ELEMENTS: usize = 512;
@@ -56,13 +47,11 @@ pub(crate) struct Piece {
     words: usize,
     /// The words, as elements of a reply.
     encoded: Output,
-    /// If there is this list, it takes the words instead.
-    kept: Option<Vec<Vec<u8>>>,
 }
 
 impl Piece {
     fn new(view: View<'_>, kind: &'static str) -> Piece {
-        Piece { kind, length: 0, elements: 0, words: 0, encoded: Output::new(&view), kept: None }
+        Piece { kind, length: 0, elements: 0, words: 0, encoded: Output::new(&view) }
     }
 
     /// Counts one more element, unless the piece is full.
@@ -73,10 +62,7 @@ impl Piece {
     }
 
     pub(crate) fn word(&mut self, word: &[u8]) -> &mut Piece {
-        match &mut self.kept {
-            Some(kept) => kept.push(word.to_vec()),
-            None => _ = self.encoded.bulk(word),
-        }
+        self.encoded.bulk(word);
         self.words += 1;
         self
     }

@@ -133,11 +133,6 @@ impl Tree {
         (rank < self.len).then(|| load(parts, &self.descend(parts, Target::Rank(rank)).entry()))
     }
 
-    /// Returns the first 8 bytes of the key with this rank, without reading the rest of a long one.
-    pub(crate) fn key_start(&self, parts: &Parts<'_>, rank: u64) -> [u8; 8] {
-        Reader(self.descend(parts, Target::Rank(rank)).entry().key.inline).array()
-    }
-
     /// Returns the first result that a function has for a key. It reads the keys in their order.
     pub(crate) fn find_map<T>(&self, parts: Parts<'_>, function: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
         let mut elements = self.range(parts, 0..self.len, false);

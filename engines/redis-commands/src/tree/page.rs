@@ -22,7 +22,7 @@ const KEY_PREFIX_BYTES: usize = 64;
 /// bytes; and if it is long, the number of the part with the remaining bytes.
 #[derive(Copy, Clone)]
 pub(super) struct Cell<'a> {
-    pub(super) inline: &'a [u8],
+    inline: &'a [u8],
     rest: Option<u64>,
 }
 

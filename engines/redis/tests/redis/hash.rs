@@ -1,7 +1,7 @@
 //! Hashes.
 
 use crate::elements::{SAME_SHAPE, whole_scan};
-use crate::harness::{self, Compare, Dice, Step, Value};
+use crate::harness::{self, Compare, Dice, Step};
 
 const COMMANDS: &[&str] = &[
     "HSET <key> <field>,<value>...",
@@ -55,27 +55,4 @@ fn outside_small_hashes_are_answered_as_by_redis() {
 #[ignore = "needs outside programs"]
 fn outside_large_hashes_are_answered_as_by_redis() {
     harness::compare(8, |dice| sequence(dice, true));
-}
-
-#[test]
-fn a_scan_without_values_returns_each_field_that_has_not_expired() {
-    let mut engine = harness::engine();
-    for (key, count) in [("small", 6), ("large", 400)] {
-        for number in 0..count {
-            engine.run(&format!("HSETEX {key} PX {} FIELDS 1 f{number} value", [10, 9_000][number % 2]));
-        }
-        engine.advance_ms(11);
-        let (mut cursor, mut found) = (b"0".to_vec(), Vec::new());
-        while found.is_empty() || cursor != b"0" {
-            let step = Value::parse(&engine.call(&[b"HSCAN", key.as_bytes(), &cursor, b"NOVALUES"]).expect("a step"));
-            cursor = step.elements()[0].bytes().to_vec();
-            found.extend(step.elements()[1].elements().iter().map(|field| field.bytes().to_vec()));
-        }
-        let mut expected: Vec<Vec<u8>> = (1..count).step_by(2).map(|number| format!("f{number}").into()).collect();
-        found.sort();
-        expected.sort();
-        assert_eq!(found, expected);
-    }
-    engine.run("SADD set a");
-    assert_eq!(engine.run("SSCAN set 0 NOVALUES"), "(error) ERR NOVALUES option can only be used in HSCAN");
 }

@@ -2,17 +2,13 @@
 //! real redis-server: see `harness`.
 //!
 //! The comparisons need version 7.2, on the PATH or in `REDIS_SERVER`, and run with
-//! `cargo test -p redis-engine -- --ignored outside_`. `REDIS_SEEDS=0..10000` sets their seeds. Those
-//! of later commands need version 8.8 in `NEWER_REDIS_SERVER`.
+//! `cargo test -p redis-engine -- --ignored outside_`. `REDIS_SEEDS=0..10000` sets their seeds.
 
 mod batches;
 mod bitmap;
-mod dump;
 mod elements;
-mod errors;
 mod expiry;
 mod extending;
-mod field_expiry;
 mod geo;
 mod harness;
 mod hash;

@@ -58,7 +58,6 @@ fn no_command_reaches_another_key_directly_or_from_a_script() {
         "RENAME own:1 @:new",
         "COPY @:1 own:2 DB 1",
         "MOVE @:1 1",
-        "DUMP @:1",
         "OBJECT ENCODING @:1",
         "MEMORY USAGE @:1",
         "BITOP AND own:2 own:1 @:1",

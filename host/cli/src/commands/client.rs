@@ -7,7 +7,7 @@ use crate::output::table::{Align, columns};
 use crate::remote::session;
 use clap::Subcommand;
 use outboard_client::ClientError;
-use outboard_wire::access::{AnyRole, ClientEntry, Role};
+use outboard_wire::access::{ClientEntry, Role};
 use serde_json::json;
 
 /// Subcommands of `client`.
@@ -19,8 +19,8 @@ pub(crate) enum ClientCommand {
     Role {
         /// Name of the client
         name: String,
-        /// New role: reader, writer, operator, deployer, backup or admin
-        role: AnyRole,
+        /// New role: reader, writer, operator, deployer or admin
+        role: Role,
         /// Check whether the change would be accepted; change nothing
         #[arg(long)]
         dry_run: bool,
@@ -41,16 +41,12 @@ pub(crate) async fn run(global: &Global, command: ClientCommand, out: &mut Outpu
         ClientCommand::Role { name, role, dry_run } => {
             let client = session::connect(global).await?;
             if dry_run {
-                check_change(&client.access_lists().await?.clients, &name, Some(role.listed()))?;
+                check_change(&client.access_lists().await?.clients, &name, Some(role))?;
                 let text = format!("would change the role of {name} to {role}");
                 return out
                     .plan(text, json!({ "$type": "client", "name": name, "role": role.name(), "revoked": false }));
             }
-            if role == AnyRole::Backup {
-                client.set_backup_role(&name).await.map_err(refused)?;
-            } else {
-                client.set_role(&name, role.listed()).await.map_err(refused)?;
-            }
+            client.set_role(&name, role).await.map_err(refused)?;
             if out.format().is_json() {
                 return out
                     .document(&json!({ "$type": "client", "name": name, "role": role.name(), "revoked": false }));
@@ -96,22 +92,18 @@ fn refused(error: ClientError) -> CliError {
 }
 
 async fn list(global: &Global, out: &mut Output) -> Result<(), CliError> {
-    let admin = session::connect(global).await?;
-    let clients = admin.access_lists().await?.clients;
-    let backups = admin.backup_lists().await?.clients;
-    let role = |client: &ClientEntry| {
-        let is_backup = backups.iter().any(|backup| backup.name == client.name);
-        if is_backup { AnyRole::Backup.name() } else { client.role.name() }
-    };
+    let clients = session::connect(global).await?.access_lists().await?.clients;
     if out.format().is_json() {
-        let document =
-            |client: &ClientEntry| json!({ "name": client.name, "role": role(client), "revoked": client.revoked });
+        let document = |client: &ClientEntry| {
+            let role = client.role.name();
+            json!({ "name": client.name, "role": role, "revoked": client.revoked })
+        };
         let clients: Vec<_> = clients.iter().map(document).collect();
         return out.document(&json!({ "$type": "clients", "clients": clients }));
     }
     let head = ["CLIENT", "ROLE"].map(str::to_owned).to_vec();
     let row = |client: &ClientEntry| {
-        vec![client.name.clone(), if client.revoked { "revoked" } else { role(client) }.to_owned()]
+        vec![client.name.clone(), if client.revoked { "revoked" } else { client.role.name() }.to_owned()]
     };
     let rows: Vec<Vec<String>> = std::iter::once(head).chain(clients.iter().map(row)).collect();
     columns(&[Align::Left, Align::Left], &rows).iter().try_for_each(|line| out.line(line))

@@ -1,7 +1,7 @@
 //! `export`: writes the rows, keys, values and expiries of the cluster to a file or to stdout.
 
 use std::ffi::OsString;
-use std::io::{self, BufWriter, IsTerminal, Write};
+use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use crate::commands::backup;
@@ -15,12 +15,11 @@ use crate::remote::download::{download, not_begun};
 use crate::remote::{session, tables};
 use crate::terminal::printable_json;
 use crate::units;
-use clap::{Args, ValueEnum};
+use clap::Args;
 use indicatif::ProgressBar;
 use outboard_client::{Client, ClientError, TablesView};
-use outboard_interchange::export::{self, ExportError, Exported, RdbVersion};
+use outboard_interchange::export::{self, ExportError, Exported};
 use outboard_interchange::rows::{Carried, NamedTable};
-use outboard_interchange::text::has_extension;
 use outboard_interchange::types::Types;
 use outboard_wire::incidental::incidental;
 use outboard_wire::tables::TableScan;
@@ -35,9 +34,8 @@ Examples:
   outboard export users.jsonl --prefix user/
   outboard export - | jq -r .key.utf8
   outboard import users.jsonl
-  outboard export dump.rdb --format rdb
 
-Each line of JSON is a document such as {\"key\":{\"utf8\":\"user/42\"},\"value\":{\"base64\":\"/wA=\"},\"expires_ms\":…}.
+Each line is a document such as {\"key\":{\"utf8\":\"user/42\"},\"value\":{\"base64\":\"/wA=\"},\"expires_ms\":…}.
 A collection has \"elements\" instead of a value, and may take several lines.
 A row of a declared table is {\"table\":\"ORDERS\",\"row\":{\"id\":7,…}}.")]
 pub(crate) struct ExportArgs {
@@ -46,67 +44,12 @@ pub(crate) struct ExportArgs {
     /// Export only keys that start with this prefix, and no tables
     #[arg(long, default_value = "")]
     prefix: OsString,
-    /// Format of the file [default: jsonl]
-    #[arg(long)]
-    format: Option<Format>,
-    /// Server that loads the RDB file; needed only if fields of hashes expire [default: redis-7.2]
-    #[arg(long, value_name = "SERVER")]
-    target: Option<Server>,
     #[command(flatten)]
     encoding: Encoding,
 }
 
-#[derive(ValueEnum, Copy, Clone, Eq, PartialEq, Debug)]
-enum Format {
-    /// Lines of JSON, with keys and rows
-    Jsonl,
-    /// A snapshot for Redis and Valkey, with keys
-    Rdb,
-}
-
-#[derive(ValueEnum, Copy, Clone, Eq, PartialEq, Debug)]
-enum Server {
-    /// Redis 7.2 or later, and every Valkey; no expiries of hash fields
-    #[value(name = "redis-7.2")]
-    Redis72,
-    /// Redis 7.4 or later
-    #[value(name = "redis-7.4")]
-    Redis74,
-    /// Redis 8.8 or later
-    #[value(name = "redis-8.8")]
-    Redis88,
-    /// Valkey 9 or later
-    #[value(name = "valkey-9")]
-    Valkey9,
-}
-
-impl ExportArgs {
-    fn format(&self) -> Result<export::Format, CliError> {
-        let usage = |message, help| Err(CliError::new(Code::Usage, message).help(help));
-        match (self.format, self.target) {
-            (Some(Format::Rdb), _) if is_stdout(&self.file) && io::stdout().is_terminal() => {
-                usage("an RDB file is not text, and stdout is a terminal", "name a file, or use a pipe")
-            }
-            (Some(Format::Rdb), None | Some(Server::Redis72)) => Ok(export::Format::Rdb(RdbVersion::REDIS_7_2)),
-            (Some(Format::Rdb), Some(Server::Redis74)) => Ok(export::Format::Rdb(RdbVersion::REDIS_7_4)),
-            (Some(Format::Rdb), Some(Server::Redis88)) => Ok(export::Format::Rdb(RdbVersion::REDIS_8_8)),
-            (Some(Format::Rdb), Some(Server::Valkey9)) => Ok(export::Format::Rdb(RdbVersion::VALKEY_9)),
-            (_, Some(_)) => usage("only an RDB file has a target", "add --format rdb"),
-            (format, None) => {
-                if format.is_none() && has_extension(&self.file, "rdb") {
-                    let file = self.file.display();
-                    hint::say(&format!(
-                        "warning: {file} gets lines of JSON, which Redis cannot load; add --format rdb"
-                    ));
-                }
-                Ok(export::Format::Jsonl)
-            }
-        }
-    }
-}
-
 pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) -> Result<(), CliError> {
-    let (file, format) = (&args.file, args.format()?);
+    let file = &args.file;
     let prefix = if args.prefix.is_empty() { Vec::new() } else { args.encoding.read(&args.prefix)? };
     let target = NewFile::create(file)?;
     let client = session::connect(global).await?;
@@ -120,25 +63,23 @@ pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) ->
         client.command([incidental("EXISTS"), "".into()]).idempotent(true).await?;
     }
     let bar = backup::bar(global, "export", Path::new(""));
-    let written = write(global, &client, types, prefix, format, Lines::new(file, target, &bar)).await;
+    let written = write(global, &client, types, prefix, Lines::new(file, target, &bar)).await;
     bar.finish_and_clear();
     tables::release(&client).await;
-    let Written { keys, rows, libraries, index, time_ms, left_out } = written?;
+    let Written { keys, rows, index, time_ms, left_out } = written?;
     left_out.iter().for_each(|what| hint::say(&format!("left out: {what}")));
     if !left_out.is_empty() {
         hint!("a backup has everything: outboard backup save FILE");
     }
     let records = keys + rows;
     let of_tables = if rows > 0 { format!(", {} of them in tables,", units::thousands(rows)) } else { String::new() };
-    let (count, and_libraries) = (units::thousands(records), units::and_libraries(libraries));
-    let text = format!("{}  {count} records{of_tables}{and_libraries} at index {index}", file.display());
+    let text = format!("{}  {} records{of_tables} at index {index}", file.display(), units::thousands(records));
     let document = || {
         json!({
             "$type": "exported",
             "file": file.display().to_string(),
             "records": records,
             "rows": rows,
-            "libraries": libraries,
             "index": index,
             "time_ms": time_ms,
             "left_out": left_out,
@@ -158,7 +99,6 @@ pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) ->
 struct Written {
     keys: u64,
     rows: u64,
-    libraries: u64,
     index: u64,
     time_ms: u64,
     left_out: Vec<String>,
@@ -170,7 +110,6 @@ async fn write(
     client: &Client,
     types: Types,
     prefix: Vec<u8>,
-    format: export::Format,
     mut lines: Lines,
 ) -> Result<Written, CliError> {
     let (file, bar) = (lines.file.clone(), lines.bar.clone());
@@ -186,10 +125,8 @@ async fn write(
         let used = view.used().await.map_err(failed)?;
         let (info, declared) = (view.info().clone(), tables::declared(view)?);
         let has_keys = export::has_keys(&info.engine, types);
-        let is_rdb = format != export::Format::Jsonl;
-        let has_only_rows = !is_rdb && !has_keys && !declared.is_empty() && info.engine.publishes.is_none();
+        let has_only_rows = !has_keys && !declared.is_empty() && info.engine.publishes.is_none();
         let filter = (!prefix.is_empty()).then_some("--prefix").or(global.database.map(|_| "--database"));
-        let filter = is_rdb.then_some("--format rdb").or(filter);
         let Carried { tables, left_out } = Carried::of(&info, declared, &used, has_keys, filter);
         lines = tokio::select! {
             lines = lines.add_tables(view, tables) => lines.map_err(incomplete)?,
@@ -198,22 +135,21 @@ async fn write(
                 return Err(incomplete(CliError::new(Code::Other, "interrupted")));
             }
         };
-        written = Written { rows: lines.rows, index: info.index, time_ms: info.time_ms, left_out, ..written };
+        written = Written { keys: 0, rows: lines.rows, index: info.index, time_ms: info.time_ms, left_out };
         if has_only_rows {
             return lines.into_file()?.finish().map(|()| written);
         }
     }
     let mut target = lines.into_file()?;
     let mut stream = export::request(client, view, types, &prefix, global.database).await.map_err(failed)?;
-    let write =
-        move |mut source| export::write(&mut source, types, &prefix, format, &mut target).map(|done| (done, target));
+    let write = move |mut source| export::write(&mut source, types, &prefix, &mut target).map(|done| (done, target));
     let exported = download(&mut stream, &bar, write).await.map_err(incomplete)?;
-    let (Exported { records, libraries, index, time_ms, extensions }, target) =
+    let (Exported { records, index, time_ms, extensions }, target) =
         exported.map_err(|error| not_exported(&file, error))?;
     target.finish()?;
     let unread = |name| format!("any tables of the extension {name}, because the node is of an earlier release");
     written.left_out.extend(extensions.into_iter().filter(|_| is_earlier_release).map(unread));
-    Ok(Written { keys: records, libraries, index, time_ms, ..written })
+    Ok(Written { keys: records, index, time_ms, ..written })
 }
 
 /// Writes the lines of rows.
@@ -253,8 +189,6 @@ fn not_exported(file: &Path, error: ExportError) -> CliError {
     match error {
         ExportError::Layout { .. } => CliError::new(Code::EngineFailed, error.to_string())
             .help("outboard scan --values -o jsonl, or: outboard backup save FILE; or declare `tables` in engine!"),
-        ExportError::FieldExpiries(_) => CliError::new(Code::Usage, format!("nothing was exported: {error}"))
-            .help("name the server that loads the file: --target redis-7.4, redis-8.8 or valkey-9"),
         ExportError::Form(error) => error.into(),
         ExportError::Backup(error) => backup::unusable(file, error),
         // The reader of stdout may need only the first lines.

@@ -13,7 +13,6 @@ use crate::error::{CliError, Code};
 use crate::hint::hint;
 use crate::input::address::{self, with_port};
 use crate::input::global::Global;
-use crate::input::signals::Signals;
 use crate::logging::LogFormat;
 use crate::node::cluster_file::ClusterFile;
 use crate::node::config::{Config, DEFAULT_ENGINE};
@@ -33,6 +32,7 @@ use outboard_node::{Durability, Node, NodeSettings, StartError};
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::limits::reads::SHORT_READ_THREADS_MAX;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::signal::unix::{SignalKind, signal};
 
 /// Interval at which to check whether the node halted.
 const WATCH: Duration = Duration::from_millis(100);
@@ -373,6 +373,39 @@ async fn stop(node: Node, signals: &mut Signals) -> Result<(), CliError> {
 fn exit_immediately(why: &str) -> ! {
     crate::hint::say(&format!("{why}; the node recovers from its log at the next start"));
     std::process::exit(Code::Other.exit().into())
+}
+
+/// Receives SIGTERM and SIGINT.
+struct Signals {
+    terminate: tokio::signal::unix::Signal,
+    interrupt: tokio::signal::unix::Signal,
+}
+
+impl Signals {
+    fn new() -> Result<Signals, CliError> {
+        let failed = |error| CliError::new(Code::Other, format!("cannot receive signals: {error}"));
+        Ok(Signals {
+            terminate: signal(SignalKind::terminate()).map_err(failed)?,
+            interrupt: signal(SignalKind::interrupt()).map_err(failed)?,
+        })
+    }
+
+    async fn next(&mut self) {
+        tokio::select! {
+            _ = self.terminate.recv() => {}
+            _ = self.interrupt.recv() => {}
+        }
+    }
+
+    /// Waits for the next signal at or after the given time. Ignores earlier signals.
+    async fn next_after(&mut self, then: Instant) {
+        loop {
+            self.next().await;
+            if Instant::now() >= then {
+                return;
+            }
+        }
+    }
 }
 
 /// Returns the storage format level that this program supports. A debug build can read another

@@ -14,7 +14,7 @@ use crate::units;
 use clap::{Args, Subcommand};
 use outboard_client::{Client, ClientError, Context};
 use outboard_identity::{Token, TokenId};
-use outboard_wire::access::{AnyRole, NodeRole, TokenInfo, TokenPurpose, TokenSpec};
+use outboard_wire::access::{NodeRole, Role, TokenInfo, TokenPurpose, TokenSpec};
 use outboard_wire::limits::{TOKEN_TTL_MS_MAX, TOKEN_USES_MAX};
 use serde_json::json;
 
@@ -42,9 +42,9 @@ pub(crate) struct CreateArgs {
     /// Create a token for a learner, which is a node without a vote
     #[arg(long, conflicts_with = "client")]
     learner: bool,
-    /// Create a token for a client with this role: reader, writer, operator, deployer, backup or admin
+    /// Create a token for a client with this role: reader, writer, operator, deployer or admin
     #[arg(long, value_name = "ROLE")]
-    client: Option<AnyRole>,
+    client: Option<Role>,
     /// How long the token is valid (10m, 1h, 2d)
     #[arg(long, value_parser = units::parse_duration, default_value = "1h", value_name = "TIME")]
     expires: Duration,
@@ -79,7 +79,7 @@ pub(crate) async fn run(global: &Global, command: TokenCommand, out: &mut Output
 
 async fn run_create(global: &Global, args: &CreateArgs, out: &mut Output) -> Result<(), CliError> {
     let purpose = match (args.client, args.learner) {
-        (Some(role), _) => TokenPurpose::Client(role.listed()),
+        (Some(role), _) => TokenPurpose::Client(role),
         (None, true) => TokenPurpose::Node(NodeRole::Learner),
         (None, false) => TokenPurpose::Node(NodeRole::Voter),
     };
@@ -90,34 +90,26 @@ async fn run_create(global: &Global, args: &CreateArgs, out: &mut Output) -> Res
             CliError::new(Code::Usage, "a token must be valid for 1 ms to 30 days").help("for example: --expires 1h")
         );
     }
-    let is_backup = args.client == Some(AnyRole::Backup);
-    let enrols = enrols(purpose, is_backup);
-    let what = format!("{enrols}, {uses}, {}", exactly(lasts_ms));
+    let what = format!("{purpose}, {uses}, {}", exactly(lasts_ms));
     if args.dry_run {
         // Listing tokens needs the same role as creating them.
         session::connect(global).await?.access_lists().await?;
         let expires_in_ms = json::id(lasts_ms);
+        let enrols = purpose.to_string();
         return out.plan(
             format!("would create a token: {what}"),
             json!({ "$type": "token", "enrols": enrols, "uses": args.uses, "expires_in_ms": expires_in_ms }),
         );
     }
     let context = session::context(global)?;
-    let client = session::connect(global).await?;
-    let token = if is_backup {
-        let (token, spec) = generate(&context, purpose, args.expires, args.uses);
-        client.create_backup_token(spec).await.map_err(refused)?;
-        token
-    } else {
-        create(&client, &context, purpose, args.expires, args.uses).await?
-    };
+    let token = create(&session::connect(global).await?, &context, purpose, args.expires, args.uses).await?;
     let seed = context.endpoints.first().map_or("HOST:PORT", String::as_str);
     if out.format().is_json() {
         return out.document(&json!({
             "$type": "token",
             "token": token.reveal(),
             "id": token.id().to_string(),
-            "enrols": enrols,
+            "enrols": purpose.to_string(),
             "uses": args.uses,
             "expires_in_ms": json::id(args.expires.as_millis() as u64),
             "join": seed,
@@ -128,11 +120,6 @@ async fn run_create(global: &Global, args: &CreateArgs, out: &mut Output) -> Res
     hint!("{what}; on the new machine, run:");
     hint!("  outboard join {seed} {}", token.reveal());
     Ok(())
-}
-
-/// What a token is for. Its purpose cannot name the role `backup`.
-fn enrols(purpose: TokenPurpose, is_backup: bool) -> String {
-    if is_backup { format!("client ({})", AnyRole::Backup) } else { purpose.to_string() }
 }
 
 /// Formats a time in the largest unit that needs no rounding.
@@ -151,17 +138,11 @@ pub(crate) async fn create(
     ttl: Duration,
     uses: u32,
 ) -> Result<Token, CliError> {
-    let (token, spec) = generate(context, purpose, ttl, uses);
-    client.create_token(spec).await.map_err(refused)?;
-    Ok(token)
-}
-
-/// Returns a new token, and what the cluster stores of it.
-fn generate(context: &Context, purpose: TokenPurpose, ttl: Duration, uses: u32) -> (Token, TokenSpec) {
     let token = Token::generate(purpose, context.credentials.authority_pin());
     let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
     let spec = TokenSpec { id: token.id().0, verifier: token.public_key().0, purpose, ttl_ms, uses };
-    (token, spec)
+    client.create_token(spec).await.map_err(refused)?;
+    Ok(token)
 }
 
 /// Converts a client error. For a conflict, the list of tokens shows the reason.
@@ -170,15 +151,12 @@ fn refused(error: ClientError) -> CliError {
 }
 
 async fn list(global: &Global, out: &mut Output) -> Result<(), CliError> {
-    let client = session::connect(global).await?;
-    let tokens = client.access_lists().await?.tokens;
-    let backups = client.backup_lists().await?.tokens;
-    let purpose = |token: &TokenInfo| enrols(token.purpose, backups.iter().any(|backup| backup.id == token.id));
+    let tokens = session::connect(global).await?.access_lists().await?.tokens;
     if out.format().is_json() {
         let document = |token: &TokenInfo| {
             json!({
                 "id": TokenId(token.id).to_string(),
-                "enrols": purpose(token),
+                "enrols": token.purpose.to_string(),
                 "uses_left": token.uses_left,
                 "expires_in_ms": json::id(token.remaining_ms),
                 "used_by": token.used_by,
@@ -191,7 +169,7 @@ async fn list(global: &Global, out: &mut Output) -> Result<(), CliError> {
     let row = |token: &TokenInfo| {
         let left = if token.remaining_ms == 0 { "expired".to_owned() } else { units::age(token.remaining_ms) };
         let used = if token.used_by.is_empty() { "-".to_owned() } else { token.used_by.join(", ") };
-        vec![TokenId(token.id).to_string(), purpose(token), token.uses_left.to_string(), left, used]
+        vec![TokenId(token.id).to_string(), token.purpose.to_string(), token.uses_left.to_string(), left, used]
     };
     let rows: Vec<Vec<String>> = std::iter::once(head).chain(tokens.iter().map(row)).collect();
     use Align::{Left, Right};

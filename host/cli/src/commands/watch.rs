@@ -136,8 +136,7 @@ fn line(change: &Change) -> Vec<String> {
 fn is_listed(change: &Change, place: usize) -> bool {
     let Effect::Events { events, .. } = &change.effect else { return true };
     let [.., before, last] = &events[..=place] else { return true };
-    let is_script = change.command.starts_with(b"EVAL") || change.command.starts_with(b"FCALL");
-    is_script || !(before.event == "set" && last.event == "expire" && before.key == last.key)
+    change.command.starts_with(b"EVAL") || !(before.event == "set" && last.event == "expire" && before.key == last.key)
 }
 
 /// `events` has the event of each of the `keys`, and `all_events` each event with its key. Both are

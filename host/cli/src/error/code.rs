@@ -65,8 +65,7 @@ codes! {
          clients). Stop it, or choose another address with --listen or --redis.";
     Locked = "OB1005", "the data directory is in use",
         "Another node runs on this data directory. Two nodes on one directory would destroy each other's log, so the \
-         second one does not start. Stop the first node, or use another directory. The same holds for two \
-         `backup follow` on one directory.";
+         second one does not start. Stop the first node, or use another directory.";
     Folder = "OB1006", "the data directory cannot be used",
         "A file in it cannot be read or written. Check the owner and the permissions of the path in the message.";
     DiskFull = "OB1007", "the disk is full",
@@ -85,19 +84,14 @@ codes! {
         "The program that read stdout closed it. Nothing else failed.";
     ImportIncomplete = "OB1012", "something was not imported",
         "The lines, keys or other things listed on stderr were left out: they are malformed or too long, the engine \
-         rejected them, or Outboard has nothing like them, as with modules and the leases of etcd. \
-         Collections and further databases need the engine redis. A collection with a skipped line or element is left \
-         out whole. A server that gives no snapshot must not change during the import. Everything else was imported. \
-         Fix what was skipped and import again. This is safe: \
+         rejected them, or Outboard has nothing like them, as with modules, functions and the leases of etcd. \
+         Collections and further databases need the engine redis. A collection with a skipped line or element has only \
+         the elements before it. Everything else was imported. Fix what was skipped and import again. This is safe: \
          the keys that were already imported get the same values again.";
     BuildFailed = "OB1013", "the engine could not be built",
         "The compiler has found an error, or a tool is missing; its messages are above this one. An engine in Rust \
          needs cargo and the target wasm32-unknown-unknown, one in JavaScript needs Node.js and npm, and one in Python \
          needs python3 with venv and pip. `outboard engine build` installs everything else.";
-    NotMoved = "OB1020", "the Redis was not moved",
-        "`import --follow` could not follow the server, or could not make both sides equal. The server is unchanged, \
-         and its writers are not paused, so keep using it. The cluster may have an incomplete copy, which --replace \
-         deletes at the next attempt.";
     Usage = "OB2001", "the command line is invalid",
         "`outboard COMMAND --help` shows the arguments and options of a command.";
     Input = "OB2002", "a value is invalid",
@@ -174,9 +168,8 @@ codes! {
         "The message names the file: a context, a certificate, a key or a list of Redis users that is damaged. Fix \
          the file, or ask an admin of the cluster for a new one.";
     Forbidden = "OB6003", "the role of this client does not allow the request",
-        "A client has one of the roles reader, writer, operator, deployer, backup and admin. The message names the \
-         roles that allow the request. An admin can change the role with `outboard client role NAME ROLE`. Nothing was \
-         changed.";
+        "A client has one of the roles reader, writer, operator, deployer and admin. The message names the roles that \
+         allow the request. An admin can change the role with `outboard client role NAME ROLE`. Nothing was changed.";
     Removed = "OB6004", "the node was removed from its cluster",
         "The removal is permanent: the cluster continues without the node and never uses its number again. The data \
          directory is no longer needed. To bring the machine back, delete the directory and join as a new node with a \
@@ -241,8 +234,7 @@ codes! {
     BackupUnusable = "OB8003", "the backup cannot be used",
         "The file is not a backup, or it is cut off, or a byte in it has changed since it was written. Nothing was \
          restored. Use another copy of the file, or an older backup. `outboard backup verify FILE` checks a backup \
-         without restoring it. For a directory of `backup follow`, it prints the spans that can be restored; choose \
-         a moment in one of them with `--until`.";
+         without restoring it.";
     Unknown = "OB9001", "the outcome is unknown",
         "The write was sent, but no response arrived, so it may have been applied. Read the key before you retry, \
          unless it is harmless to apply the write twice. For a change of the cluster, the error names the command that \

@@ -1,11 +1,10 @@
-//! What the user gives: the global flags, keys and values, addresses, paths, answers and signals.
+//! What the user gives: the global flags, keys and values, addresses, paths, and answers.
 
 pub(crate) mod address;
 pub(crate) mod confirm;
 mod data;
 pub(crate) mod global;
 pub(crate) mod home;
-pub(crate) mod signals;
 pub(crate) mod words;
 
 pub(crate) use data::Encoding;

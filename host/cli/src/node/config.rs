@@ -34,7 +34,7 @@ pub(crate) struct Key {
 }
 
 /// All settings.
-pub(crate) const KEYS: [Key; 30] = [
+pub(crate) const KEYS: [Key; 28] = [
     Key { name: "data-dir", environment: "OUTBOARD_DATA_DIR", default: "" },
     Key { name: "cluster-file", environment: "OUTBOARD_CLUSTER_FILE", default: "" },
     Key { name: "engine", environment: "OUTBOARD_ENGINE", default: DEFAULT_ENGINE },
@@ -63,8 +63,6 @@ pub(crate) const KEYS: [Key; 30] = [
     Key { name: "redis-key", environment: "OUTBOARD_REDIS_KEY_FILE", default: "" },
     Key { name: "redis-keep-going", environment: "OUTBOARD_REDIS_KEEP_GOING", default: "false" },
     Key { name: "redis-threads", environment: "OUTBOARD_REDIS_THREADS", default: "half of the cores, 1 to 8" },
-    Key { name: "redis-maxmemory", environment: "OUTBOARD_REDIS_MAXMEMORY", default: "0" },
-    Key { name: "redis-min-replicas-to-write", environment: "OUTBOARD_REDIS_MIN_REPLICAS_TO_WRITE", default: "0" },
 ];
 
 const NAME: &str = "outboard.toml";

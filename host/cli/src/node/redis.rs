@@ -9,7 +9,6 @@ use crate::error::{CliError, Code};
 use crate::input::address;
 use crate::node::config::Config;
 use crate::node::reload::CredentialFiles;
-use crate::units::parse_size;
 use clap::Args;
 use outboard_node::{Gateway, Node};
 use outboard_redis::limits::{MASTER_NAME_BYTES_MAX, MASTER_NAMES_MAX, THREADS_MAX};
@@ -69,13 +68,6 @@ pub(crate) struct RedisArgs {
     /// Number of threads that serve Redis clients [default: half of the cores, 1 to 8]
     #[arg(long, env = "OUTBOARD_REDIS_THREADS", value_name = "N", value_parser = threads)]
     pub(crate) redis_threads: Option<usize>,
-    /// Refuse the writes of Redis clients that add data while the node stores more than this
-    /// [default: 0, no bound]
-    #[arg(long, env = "OUTBOARD_REDIS_MAXMEMORY", value_name = "SIZE", value_parser = parse_size)]
-    pub(crate) redis_maxmemory: Option<u64>,
-    /// Refuse the writes of Redis clients while fewer than this many other voters are up [default: 0]
-    #[arg(long, env = "OUTBOARD_REDIS_MIN_REPLICAS_TO_WRITE", value_name = "N", value_parser = replicas)]
-    pub(crate) redis_min_replicas_to_write: Option<u32>,
 }
 
 impl RedisArgs {
@@ -103,12 +95,6 @@ impl RedisArgs {
             redis_threads: self
                 .redis_threads
                 .map_or_else(|| file.parsed("redis-threads", threads), |threads| Ok(Some(threads)))?,
-            redis_maxmemory: self
-                .redis_maxmemory
-                .map_or_else(|| file.parsed("redis-maxmemory", parse_size), |bytes| Ok(Some(bytes)))?,
-            redis_min_replicas_to_write: self
-                .redis_min_replicas_to_write
-                .map_or_else(|| file.parsed("redis-min-replicas-to-write", replicas), |count| Ok(Some(count)))?,
         })
     }
 }
@@ -122,10 +108,6 @@ fn advertised(text: &str) -> Result<Endpoint, String> {
 fn threads(text: &str) -> Result<usize, String> {
     let count = text.trim().parse().ok().filter(|count| (1..=THREADS_MAX).contains(count));
     count.ok_or_else(|| format!("expected a number of threads from 1 to {THREADS_MAX}"))
-}
-
-fn replicas(text: &str) -> Result<u32, String> {
-    text.trim().parse().map_err(|_| "expected a number of voters, such as 2".to_owned())
 }
 
 /// The value of `--redis-master-names`.
@@ -230,7 +212,6 @@ impl Listener {
             let stray = stray || args.redis_advertise.is_some() || args.redis_cluster;
             let stray = stray || args.redis_master_names.is_some() || args.redis_threads.is_some();
             let stray = stray || args.redis_sentinel.is_some() || args.redis_forwarded.is_some();
-            let stray = stray || args.redis_maxmemory.is_some() || args.redis_min_replicas_to_write.is_some();
             let without = || CliError::new(Code::Usage, "the settings of the Redis listener need its address");
             return if stray { Err(without().help("use --redis IP:PORT")) } else { Ok(None) };
         };
@@ -240,14 +221,8 @@ impl Listener {
         let files = CredentialFiles::new(args.redis_cert.clone().zip(args.redis_key.clone()), args.redis_users.clone());
         let usual = files.read_into(usual_options(memory))?;
         let master_names = args.redis_master_names.clone().map_or_else(|| usual.master_names.clone(), |names| names.0);
-        let options = Options {
-            keeps_going: args.redis_keep_going,
-            is_cluster: args.redis_cluster,
-            master_names,
-            stored_bytes_max: args.redis_maxmemory.unwrap_or(0),
-            replicas_min: args.redis_min_replicas_to_write.unwrap_or(0),
-            ..usual
-        };
+        let options =
+            Options { keeps_going: args.redis_keep_going, is_cluster: args.redis_cluster, master_names, ..usual };
         let redis = Socket::bind(Port::Redis, address, args.redis_advertise.clone(), &options)?;
         let further = Socket::bind_further(args, address, &options)?;
         Ok(Some(Listener { redis, further, files, options, threads: args.redis_threads }))
@@ -344,18 +319,6 @@ impl Backend for NodeBackend {
 
     fn key_stats(&self) -> Option<KeyStats> {
         self.0.key_stats()
-    }
-
-    fn rdb_file(&self) -> Option<tokio::sync::mpsc::Receiver<outboard_wire::gateway::RdbPart>> {
-        Some(self.0.rdb_file())
-    }
-
-    fn stored_bytes(&self) -> u64 {
-        self.0.stored_bytes()
-    }
-
-    fn bound_stored_bytes(&self, bound: u64) {
-        self.0.bound_stored_bytes(bound);
     }
 
     fn on_lookup(&self) {

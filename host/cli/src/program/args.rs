@@ -57,7 +57,7 @@ pub(crate) enum Command {
     Import(import::ImportArgs),
     /// Export keys, values, expiries and rows to a file
     Export(export::ExportArgs),
-    /// Save, verify and restore backups, and go back in time
+    /// Save, verify and restore backups
     #[command(subcommand)]
     Backup(backup::BackupCommand),
     /// Show the health of the cluster and the state of each node

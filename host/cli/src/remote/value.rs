@@ -5,7 +5,7 @@ use crate::units;
 use bytes::Bytes;
 use outboard_client::{Client, ClientError, Reply};
 use outboard_interchange::encoding::show;
-use outboard_interchange::piece::{BITMAP, EXPIRING_HASH, HASH, Page, Piece, SORTED_SET, STREAM, STRING};
+use outboard_interchange::piece::{BITMAP, HASH, Page, Piece, SORTED_SET, STREAM, STRING};
 use outboard_wire::bulk::EXPORT_COMMAND;
 use outboard_wire::incidental::incidental;
 use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
@@ -81,11 +81,7 @@ impl Collection {
     pub(crate) fn title(&self) -> String {
         let unit = if self.first.kind == BITMAP { "byte" } else { "element" };
         let plural = if self.length == 1 { "" } else { "s" };
-        format!("{}, {} {unit}{plural}", self.type_name(), units::thousands(self.length))
-    }
-
-    fn type_name(&self) -> &'static str {
-        if self.first.kind == EXPIRING_HASH { HASH.name } else { self.first.kind.name }
+        format!("{}, {} {unit}{plural}", self.first.kind.name, units::thousands(self.length))
     }
 
     /// Drops all but the elements that are shown.
@@ -104,7 +100,7 @@ impl Collection {
         let (kind, elements) = (self.first.kind, self.first.elements.iter());
         let word = |word: &Bytes| Reply::Bytes(word.clone());
         let pair = |words: &[Bytes]| (word(&words[0]), word(&words[1]));
-        if kind == HASH || kind == EXPIRING_HASH {
+        if kind == HASH {
             Reply::Map(elements.map(|words| pair(words)).collect())
         } else if kind == SORTED_SET {
             Reply::Map(elements.map(|words| (word(&words[1]), word(&words[0]))).collect())
@@ -126,7 +122,7 @@ impl Collection {
         if kind == BITMAP {
             return line;
         }
-        let shown = |words: &'_ Vec<Bytes>| if kind == STREAM { 1 } else { words.len().min(2) };
+        let shown = |words: &'_ Vec<Bytes>| if kind == STREAM { 1 } else { words.len() };
         let mut words = self.first.elements.iter().flat_map(|words| &words[..shown(words)]);
         line.extend(words.by_ref().take(SUMMARY_WORDS_MAX).map(|word| format!(" {}", show(word))));
         if words.next().is_some() || self.is_cut() {
@@ -137,6 +133,6 @@ impl Collection {
 
     /// The type and the size.
     pub(crate) fn document(&self) -> Value {
-        json!({ "type": self.type_name(), "length": self.length })
+        json!({ "type": self.first.kind.name, "length": self.length })
     }
 }

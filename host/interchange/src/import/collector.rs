@@ -5,13 +5,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::sink::{Event, Sink, weight};
 use crate::encoding::show;
-use crate::piece::{BITMAP, EXPIRING_HASH, Kind, Piece, STREAM_PENDING};
+use crate::piece::{BITMAP, Kind, Piece, STREAM_PENDING};
 use crate::types::Types;
 use bytes::Bytes;
 use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};
-pub(super) use redis_rdb::read::TooLong;
-
-const _: () = assert!(redis_rdb::read::WORD_BYTES_MAX == LONG_VALUE_BYTES_MAX);
 
 /// A piece ends after this many elements.
 const PIECE_ELEMENTS: usize = 512;
@@ -24,12 +21,26 @@ pub(super) const ENTRY_WORDS_MAX: usize = 1 << 16;
 /// Size of a range of a long string, in bytes.
 pub(super) const RANGE_BYTES: u64 = 512 << 10;
 
+/// Bytes that were too long to be kept.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(super) struct TooLong;
+
 /// A key, a value, or a part of an element.
 pub(super) type Word = Result<Bytes, TooLong>;
 
 /// Reads a word of this length, or skips it if it is too long for any argument.
 pub(super) fn read_word(source: &mut impl Read, length: u64) -> io::Result<Word> {
-    redis_rdb::read::read_word(source, length).map(|word| word.map(Bytes::from))
+    if length > LONG_VALUE_BYTES_MAX as u64 {
+        return skip(source, length).map(|()| Err(TooLong));
+    }
+    let mut bytes = vec![0; length as usize];
+    source.read_exact(&mut bytes)?;
+    Ok(Ok(bytes.into()))
+}
+
+pub(super) fn skip(source: &mut impl Read, length: u64) -> io::Result<()> {
+    let skipped = io::copy(&mut source.take(length), &mut io::sink())?;
+    if skipped == length { Ok(()) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
 }
 
 pub(super) fn word(number: impl ToString) -> Bytes {
@@ -60,20 +71,11 @@ pub(super) struct Scope {
     pub(super) types: Types,
     /// Whether the target names the one database to write.
     pub(super) has_one_database: bool,
-    /// The one database that the user wants. The others are not read, and not missed.
-    pub(super) only: Option<u64>,
 }
 
 impl Scope {
-    pub(super) fn ignores(self, number: u64) -> bool {
-        self.only.is_some_and(|only| only != number)
-    }
-
     /// Returns the `database` of the pieces from a database, or `None` if it is left out.
     pub(super) fn database(self, number: u64) -> Option<Option<u8>> {
-        if let Some(only) = self.only {
-            return (number == only).then_some(None);
-        }
         match u8::try_from(number).ok()? {
             0 => Some(None),
             number => (self.types == Types::All && !self.has_one_database).then_some(Some(number)),
@@ -98,6 +100,10 @@ impl Fields {
             }
             Ok(_) | Err(TooLong) => self.is_too_long = true,
         }
+    }
+
+    pub(super) fn get(&self, index: u64) -> Word {
+        self.words.get(index as usize).filter(|_| !self.is_too_long).cloned().ok_or(TooLong)
     }
 
     /// The words of an element of a stream.
@@ -168,16 +174,6 @@ impl Collector {
         }
     }
 
-    /// Adds a field of a hash. From the first expiry on, the pieces have the kind that carries them.
-    pub(super) fn push_field(&mut self, field: Word, value: Word, expires_ms: Option<u64>) {
-        if expires_ms.is_some() && self.piece.kind != EXPIRING_HASH {
-            self.piece.kind = EXPIRING_HASH;
-            self.piece.elements.iter_mut().for_each(|element| element.push(Bytes::new()));
-        }
-        let expiry = (self.piece.kind == EXPIRING_HASH).then(|| Ok(expires_ms.map(word).unwrap_or_default()));
-        self.push([field, value].into_iter().chain(expiry));
-    }
-
     /// Turns the key into a string of more than 1 MiB, which is written in ranges, or refuses it.
     pub(super) fn begin_long_string(&mut self, length: u64, types: Types) {
         self.piece.kind = BITMAP;
@@ -196,7 +192,7 @@ impl Collector {
 
     pub(super) fn refuse(&mut self, why: &str) {
         let (key, is_begun) = (&self.piece.key, self.piece.part > 0);
-        let what = format!("{}: {why}", show(key));
+        let what = format!("{}{}: {why}", show(key), if is_begun { " is incomplete" } else { "" });
         let abandoned = is_begun.then(|| (self.piece.database, key.clone()));
         std::mem::replace(&mut self.sink, Sink::discarding()).send(Event::Refused { at: self.at, what, abandoned });
     }

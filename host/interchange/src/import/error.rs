@@ -73,17 +73,6 @@ pub enum ImportError {
         /// What the server or the system has said.
         reason: String,
     },
-    /// A Redis cannot be followed, or cannot be switched from. Its writers are not paused.
-    #[error("cannot move {url}: {obstacle}")]
-    Follow {
-        /// The address of the server, without the user.
-        url: String,
-        /// What is in the way.
-        obstacle: Obstacle,
-    },
-    /// The data of a server cannot be kept in this directory for temporary files.
-    #[error("cannot keep the data of the server in {}: {}", .0.display(), .1)]
-    Spool(PathBuf, String),
     /// The cluster has not said what its engine accepts.
     #[error(transparent)]
     Cluster(#[from] ClientError),
@@ -97,41 +86,6 @@ pub enum ImportError {
         /// The error of the write.
         source: ClientError,
     },
-}
-
-/// What keeps a Redis from being moved while it is in use.
-#[derive(Debug, thiserror::Error)]
-pub enum Obstacle {
-    /// It has refused PSYNC, with this error.
-    #[error("it forbids replication: {0}")]
-    NoReplication(String),
-    /// It has refused CLIENT PAUSE, with this error.
-    #[error("it cannot pause its writers: {0}")]
-    NoPause(String),
-    /// It is a replica of this `HOST:PORT`.
-    #[error("it is a replica of {0}, so it cannot pause the writers")]
-    Replica(String),
-    /// It is a Redis Cluster with this many shards.
-    #[error("it is a cluster of {0} shards, and only a single primary can be followed")]
-    Shards(usize),
-    /// The target names one database, but the source does not.
-    #[error("the address does not say which database to follow")]
-    NoDatabase,
-    /// It uses the database with this number, which the engine lacks.
-    #[error("it uses database {0}, which the cluster lacks")]
-    Database(u64),
-    /// The engine has only strings.
-    #[error("the engine has only strings")]
-    OnlyStrings,
-    /// The database with this number has keys in the cluster.
-    #[error("database {0} of the cluster has keys, and must become equal to the source")]
-    NotEmpty(u8),
-    /// These keys, in a readable form, differ even after they were copied again.
-    #[error("these keys cannot be made equal on both sides: {0}")]
-    Unequal(String),
-    /// Every attempt to switch has failed, the last for this reason.
-    #[error("the switch has failed several times: {0}")]
-    NoSwitch(String),
 }
 
 /// What the beginning of a CSV file leaves open.

@@ -126,7 +126,7 @@ impl Opened {
         };
         match content(begin(Pass::Check).map_err(failed)?, &name, options)? {
             Content::Rdb(mut bytes) => {
-                let everything = Scope { types: Types::All, has_one_database: false, only: None };
+                let everything = Scope { types: Types::All, has_one_database: false };
                 rdb::read(&mut bytes, everything, &Sink::discarding()).map_err(failed)?;
             }
             Content::Json(mut text) | Content::Csv(mut text, _) | Content::Tsv(mut text, _) => {

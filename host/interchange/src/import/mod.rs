@@ -4,18 +4,14 @@
 //! values. `sink` carries them to `pipeline`, which writes them or hands them to `rows`, and
 //! `tally` counts the result. No part holds more than a bounded number of bytes, whatever the input
 //! is.
-//!
-//! [`run`] imports a source once. [`follow()`] moves a Redis that is in use.
 
 mod binary;
 mod collector;
 mod csv;
-mod digest;
 mod error;
 mod fields;
 mod file;
 mod json;
-mod library;
 mod live;
 mod pipeline;
 mod position;
@@ -35,9 +31,8 @@ use pipeline::Pipeline;
 use sink::Events;
 
 pub use csv::HasHeader;
-pub use error::{Ambiguity, ImportError, Obstacle, Stage};
+pub use error::{Ambiguity, ImportError, Stage};
 pub use file::{Format, Opened, Recognized, TextOptions};
-pub use live::follow::{FollowOptions, Lag, Moved, Operator, Step, Switched, follow};
 pub use live::{Redis, TlsFiles};
 pub use pipeline::Target;
 pub use progress::{Pass, Progress};
@@ -69,7 +64,7 @@ pub async fn run(source: Source, target: &Target, progress: Arc<dyn Progress>) -
         Some(client) if !has_lines => Some(Types::of(client, target.timeout).await?),
         Some(_) | None => None,
     };
-    let scope = Scope { types: types.unwrap_or(Types::All), has_one_database: target.database.is_some(), only: None };
+    let scope = Scope { types: types.unwrap_or(Types::All), has_one_database: target.database.is_some() };
     let events = Events::start(move |sink| match source {
         Source::File(file) => file.read(scope, sink),
         Source::Redis(redis) => redis.read(scope, sink),

@@ -2,20 +2,18 @@
 //!
 //! Each write has a request id in a session. If a response is lost, the request is repeated, but
 //! applied only once. Two pieces with the same key are never in flight at the same time, so the
-//! pieces of a value keep their order, and the last value wins. A key of which only a part can be
-//! written is deleted.
+//! pieces of a value keep their order, and the last value wins.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use super::error::ImportError;
-use super::library;
 use super::rows::Rows;
-use super::sink::{Event, Events, Name, Omission, Share};
+use super::sink::{Event, Events, Name, Share};
 use super::tally::{Size, Tally, UPGRADE};
 use super::write::{argument_bytes_max, write};
 use crate::encoding::show;
-use crate::piece::{LIBRARY, Piece, STRING};
+use crate::piece::{Piece, STRING};
 use crate::rows::Nearest;
 use crate::types::Types;
 use bytes::Bytes;
@@ -27,15 +25,7 @@ use tokio::task::JoinSet;
 const ROWS_PAUSE: Duration = Duration::from_millis(50);
 
 /// A database and a key.
-pub(super) type Place = (u8, Bytes);
-
-/// A write that has ended.
-struct Done {
-    place: Place,
-    result: Result<(), ClientError>,
-    /// Whether it has written a part of a collection.
-    is_begun: bool,
-}
+type Place = (u8, Bytes);
 
 /// Where and how to write.
 pub struct Target {
@@ -57,13 +47,11 @@ pub struct Target {
 pub(super) struct Pipeline<'a> {
     target: &'a Target,
     tally: &'a mut Tally,
-    writes: JoinSet<Done>,
+    writes: JoinSet<(Place, Result<(), ClientError>)>,
     /// The keys that are being written, each with the number of its line or key.
     in_flight: HashMap<Place, (u64, Size)>,
     /// The keys with a piece that was not written. Their further pieces are dropped.
     failed: HashSet<Place>,
-    /// The keys of which the cluster has only a part, each with the number of its line or key.
-    partial: HashMap<Place, u64>,
     /// The cluster's limit for an argument, once a piece has needed more than the least one.
     argument_bytes_max: Option<usize>,
     rows: Rows,
@@ -77,7 +65,6 @@ impl<'a> Pipeline<'a> {
             writes: JoinSet::new(),
             in_flight: HashMap::new(),
             failed: HashSet::new(),
-            partial: HashMap::new(),
             argument_bytes_max: None,
             rows: Rows::default(),
         }
@@ -89,7 +76,7 @@ impl<'a> Pipeline<'a> {
                 biased;
                 // Handle finished writes first: it is cheap and keeps the set of keys small.
                 Some(done) = self.writes.join_next() => {
-                    self.on_done(done.expect("writing doesn't panic")).await?;
+                    self.on_done(done.expect("writing doesn't panic"))?;
                     continue;
                 }
                 event = events.next() => event,
@@ -100,10 +87,6 @@ impl<'a> Pipeline<'a> {
             };
             match event {
                 None => break,
-                Some(Event::Piece { at, piece, share }) if piece.kind == LIBRARY => {
-                    self.on_library(at, piece).await?;
-                    drop(share);
-                }
                 Some(Event::Piece { at, piece, share }) => self.on_piece(at, piece, share).await?,
                 Some(Event::Row { at, row, share }) => {
                     self.rows.add(at, row, self.target, self.tally).await?;
@@ -114,7 +97,6 @@ impl<'a> Pipeline<'a> {
                     if let Some(place) = abandoned.map(|name| self.place(name)) {
                         self.wait_for(&place).await?;
                         self.failed.remove(&place);
-                        self.remove_partial(&place).await?;
                     }
                 }
                 Some(Event::LeftOut(omission)) => self.tally.leave_out(omission),
@@ -124,11 +106,7 @@ impl<'a> Pipeline<'a> {
         }
         self.rows.flush(self.target, self.tally).await?;
         while let Some(done) = self.writes.join_next().await {
-            self.on_done(done.expect("writing doesn't panic")).await?;
-        }
-        // A source that fails leaves its keys open.
-        for place in self.partial.keys().cloned().collect::<Vec<_>>() {
-            self.remove_partial(&place).await?;
+            self.on_done(done.expect("writing doesn't panic"))?;
         }
         events.finish()
     }
@@ -141,7 +119,7 @@ impl<'a> Pipeline<'a> {
     async fn wait_for(&mut self, place: &Place) -> Result<(), ImportError> {
         while self.writes.len() >= self.target.writes_max || self.in_flight.contains_key(place) {
             let done = self.writes.join_next().await.expect("a key in flight has a write");
-            self.on_done(done.expect("writing doesn't panic")).await?;
+            self.on_done(done.expect("writing doesn't panic"))?;
         }
         Ok(())
     }
@@ -155,68 +133,36 @@ impl<'a> Pipeline<'a> {
         let place = self.place((piece.database, piece.key.clone()));
         self.wait_for(&place).await?;
         if self.failed.remove(&place) && piece.part > 0 {
-            return self.give_up(place, size).await;
+            self.give_up(place, size);
+            return Ok(());
         }
         if piece.kind != STRING && self.types(client).await? == Types::Strings {
             let (key, kind) = (show(&piece.key), piece.kind.name);
             self.tally.refuse(at, &format!("{key} is a {kind}, and the engine has only strings; see: {UPGRADE}"));
-            return self.give_up(place, size).await;
+            self.give_up(place, size);
+            return Ok(());
         }
         let longest = piece.words().map(Bytes::len).max().unwrap_or(0);
         if longest > VALUE_BYTES_MAX && longest > self.argument_bytes_max(client).await? {
-            let key = show(&piece.key);
+            let (key, state) = (show(&piece.key), if piece.part > 0 { " is incomplete" } else { "" });
             let what = if piece.kind == STRING { "a value" } else { "an element" };
             let limit = "only the engine redis in a cluster at format level 5 takes more";
-            self.tally.refuse(at, &format!("{key}: {what} is longer than {VALUE_BYTES_MAX} bytes; {limit}"));
-            return self.give_up(place, size).await;
+            self.tally.refuse(at, &format!("{key}{state}: {what} is longer than {VALUE_BYTES_MAX} bytes; {limit}"));
+            self.give_up(place, size);
+            return Ok(());
         }
         self.in_flight.insert(place.clone(), (at, size));
         let (client, timeout) = (client.select(place.0), *timeout);
         self.writes.spawn(async move {
-            let mut is_begun = false;
-            let result = write(&client, piece, timeout, &mut is_begun).await;
+            let written = write(&client, piece, timeout).await;
             drop(share);
-            Done { place, result, is_begun }
+            (place, written)
         });
         Ok(())
     }
 
-    /// Libraries are loaded one after the other, because the names of their functions can collide.
-    async fn on_library(&mut self, at: u64, piece: Piece) -> Result<(), ImportError> {
-        let title = library::title(&piece.key);
-        let written = match &self.target.client {
-            Some(client) => library::write(client, piece, self.target.timeout).await,
-            None => Ok(()),
-        };
-        match written {
-            Ok(()) => self.tally.libraries += 1,
-            Err(error @ (ClientError::Rejected(_) | ClientError::Failed(_) | ClientError::Invalid(_))) => {
-                let client = self.target.client.as_ref().expect("a dry run writes nothing");
-                let why = if library::are_supported(client, self.target.timeout).await? {
-                    error.to_string()
-                } else {
-                    format!("the engine has no functions; see: {UPGRADE}")
-                };
-                self.tally.leave_out(Omission::Other(format!("{title}: {why}")));
-            }
-            Err(source) => return Err(ImportError::Stopped { unit: self.tally.unit, at, source }),
-        }
-        Ok(())
-    }
-
-    /// Leaves out the whole key, after this piece of it was not written.
-    async fn give_up(&mut self, place: Place, size: Size) -> Result<(), ImportError> {
-        self.remove_partial(&place).await?;
+    fn give_up(&mut self, place: Place, size: Size) {
         self.failed.extend((!size.is_last).then_some(place));
-        Ok(())
-    }
-
-    /// Deletes a key if the cluster has only a part of it.
-    async fn remove_partial(&mut self, place: &Place) -> Result<(), ImportError> {
-        let (Some(at), Some(client)) = (self.partial.remove(place), &self.target.client) else { return Ok(()) };
-        let client = client.select(place.0);
-        let deleted = client.command_bytes(vec!["DEL".into(), place.1.clone()]).timeout(self.target.timeout).await;
-        deleted.map(drop).map_err(|source| ImportError::Stopped { unit: self.tally.unit, at, source })
     }
 
     async fn types(&mut self, client: &Client) -> Result<Types, ClientError> {
@@ -235,20 +181,16 @@ impl<'a> Pipeline<'a> {
 
     /// Handles a finished write. A piece that the engine rejects is skipped. Any other error ends
     /// the import.
-    async fn on_done(&mut self, Done { place, result, is_begun }: Done) -> Result<(), ImportError> {
+    fn on_done(&mut self, (place, result): (Place, Result<(), ClientError>)) -> Result<(), ImportError> {
         let (at, size) = self.in_flight.remove(&place).expect("a key with a write is in flight");
-        if result.is_ok() && size.is_last {
-            self.partial.remove(&place);
-        } else if is_begun {
-            self.partial.insert(place.clone(), at);
-        }
         match result {
             Ok(()) => self.tally.add(size),
             Err(error @ (ClientError::Rejected(_) | ClientError::Failed(_) | ClientError::Invalid(_))) => {
                 let help = (self.target.advice)(&error).map(|help| format!(" ({help})")).unwrap_or_default();
                 let database = if place.0 == 0 { String::new() } else { format!(" in database {}", place.0) };
-                self.tally.refuse(at, &format!("{}{database}: {error}{help}", show(&place.1)));
-                self.give_up(place, size).await?;
+                let rest = if size.is_last { "" } else { "; the rest of the key is skipped" };
+                self.tally.refuse(at, &format!("{}{database}: {error}{help}{rest}", show(&place.1)));
+                self.give_up(place, size);
             }
             Err(
                 error @ (ClientError::Unavailable(_)

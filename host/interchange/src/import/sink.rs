@@ -4,7 +4,7 @@
 //! The memory between the two is bounded in bytes: a piece holds a [`Share`] of one budget until it
 //! is written, and the source waits while the budget is used up.
 
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 
 use super::error::ImportError;
@@ -72,36 +72,21 @@ pub(super) enum Omission {
     Other(String),
 }
 
-/// Sees each piece on the thread of its source.
-pub(super) trait Observer: Send {
-    fn on_piece(&mut self, piece: &Piece);
-}
-
-/// Locks a mutex. A panic of another thread is reported where that thread is joined.
-pub(super) fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// The source's end.
 #[derive(Clone)]
 pub(super) struct Sink {
     events: Option<mpsc::Sender<Event>>,
     budget: Arc<Budget>,
-    observer: Option<Arc<Mutex<dyn Observer>>>,
 }
 
 impl Sink {
     /// A sink for a pass that only checks its input.
     pub(super) fn discarding() -> Sink {
-        Sink { events: None, budget: Arc::default(), observer: None }
-    }
-
-    pub(super) fn observed_by(&self, observer: Arc<Mutex<dyn Observer>>) -> Sink {
-        Sink { observer: Some(observer), ..self.clone() }
+        Sink { events: None, budget: Arc::default() }
     }
 
     pub(super) fn is_discarding(&self) -> bool {
-        self.events.is_none() && self.observer.is_none()
+        self.events.is_none()
     }
 
     pub(super) fn send(&self, event: Event) {
@@ -121,10 +106,7 @@ impl Sink {
 
     /// Passes a piece on whose lengths are checked.
     pub(super) fn piece(&self, at: u64, piece: Piece) {
-        if let Some(observer) = &self.observer {
-            lock(observer).on_piece(&piece);
-        }
-        if self.events.is_some() {
+        if !self.is_discarding() {
             let share = self.budget.take(weight(piece.words().chain([&piece.key])));
             self.send(Event::Piece { at, piece, share });
             self.budget.wait_while_exceeded();
@@ -175,7 +157,7 @@ struct Budget {
 impl Budget {
     /// Waits until the bytes fit. A piece that exceeds the budget waits until it is the only one.
     fn take(self: &Arc<Budget>, bytes: usize) -> Share {
-        let used = lock(&self.used_bytes);
+        let used = self.used_bytes.lock().unwrap_or_else(PoisonError::into_inner);
         let used = self.freed.wait_while(used, |used| *used > 0 && *used + bytes > BUDGET_BYTES);
         *used.unwrap_or_else(PoisonError::into_inner) += bytes;
         Share { budget: self.clone(), bytes }
@@ -184,7 +166,7 @@ impl Budget {
     /// Waits until a piece that exceeds the budget is written, so that no second one is read
     /// meanwhile.
     fn wait_while_exceeded(&self) {
-        let used = lock(&self.used_bytes);
+        let used = self.used_bytes.lock().unwrap_or_else(PoisonError::into_inner);
         drop(self.freed.wait_while(used, |used| *used > BUDGET_BYTES));
     }
 }
@@ -197,7 +179,7 @@ pub(super) struct Share {
 
 impl Drop for Share {
     fn drop(&mut self) {
-        *lock(&self.budget.used_bytes) -= self.bytes;
+        *self.budget.used_bytes.lock().unwrap_or_else(PoisonError::into_inner) -= self.bytes;
         self.budget.freed.notify_one();
     }
 }
@@ -212,7 +194,7 @@ impl Events {
     /// Runs a source on a new thread.
     pub(super) fn start(source: impl FnOnce(&Sink) -> Result<(), ImportError> + Send + 'static) -> Events {
         let (sender, events) = mpsc::channel(AHEAD_MAX);
-        let sink = Sink { events: Some(sender), ..Sink::discarding() };
+        let sink = Sink { events: Some(sender), budget: Arc::default() };
         Events { events, thread: thread::spawn(move || source(&sink)) }
     }
 

@@ -48,8 +48,6 @@ pub struct Tally {
     pub written: u64,
     /// The number of rows among them.
     pub rows: u64,
-    /// The number of libraries of functions, which `written` does not include.
-    pub libraries: u64,
     /// The size of the keys and values that were written, in bytes.
     pub bytes: u64,
     /// The number of keys that had already expired.
@@ -78,7 +76,6 @@ impl Tally {
             types,
             written: 0,
             rows: 0,
-            libraries: 0,
             bytes: 0,
             expired: 0,
             refused: 0,

@@ -2,7 +2,6 @@
 
 use std::io::{self, BufRead};
 
-use super::csv::is_like_header;
 use super::fields::{Doubts, normalize};
 use super::sink::Sink;
 use crate::piece::Piece;
@@ -12,13 +11,9 @@ use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};
 
 /// Maximum length of a line, in bytes.
 const LINE_BYTES_MAX: usize = KEY_BYTES_MAX + 1 + LONG_VALUE_BYTES_MAX;
-/// A header is sought among this many records, because titles may stand above it.
-const HEADER_RECORDS_MAX: u64 = 100;
-/// Maximum length of a header, in bytes.
-const HEADER_BYTES_MAX: usize = 4 << 10;
 
 pub(super) fn read(text: impl BufRead, separator: u8, sink: &Sink) -> io::Result<()> {
-    let (mut records, mut has_warned, mut doubts) = (0, false, Doubts::default());
+    let (mut is_first, mut doubts) = (true, Doubts::default());
     for line in Lines::new(text, LINE_BYTES_MAX) {
         let Line { number, bytes } = line?;
         let Some(line) = bytes.map(Bytes::from) else {
@@ -32,15 +27,13 @@ pub(super) fn read(text: impl BufRead, separator: u8, sink: &Sink) -> io::Result
             Some(0) => sink.refuse(number, "the key is empty"),
             Some(at) => {
                 let (key, value) = (line.slice(..at), line.slice(at + 1..));
-                if !has_warned && let Some(sign) = sign_of_spreadsheet(&line, separator, records) {
-                    has_warned = true;
+                if std::mem::take(&mut is_first) && looks_like_spreadsheet(&key, &value) {
                     let separator = separator.escape_ascii();
                     sink.note(format!(
-                        "line {number} is imported as it is, although it {sign}; for a header and quotes, use \
-                         --format csv --separator '{separator}'"
+                        "line {number} is imported as it is; for a header and quotes, use --format csv --separator \
+                         '{separator}'"
                     ));
                 }
-                records += 1;
                 let is_not_utf8 = || std::str::from_utf8(&line).is_err();
                 doubts.note(sink, number, "is not UTF-8; its bytes are imported as they are", is_not_utf8);
                 doubts.note(sink, number, Doubts::EMPTY_VALUE, || value.is_empty());
@@ -59,16 +52,7 @@ fn no_separator(line: &[u8], separator: u8) -> String {
     format!("there is no separator {:?}{help}", char::from(separator))
 }
 
-/// Says what shows that a spreadsheet has saved a line, which has `records_before` it.
-fn sign_of_spreadsheet(line: &[u8], separator: u8, records_before: u64) -> Option<&'static str> {
-    let cells = || line.split(move |byte| *byte == separator);
-    if records_before < HEADER_RECORDS_MAX && line.len() <= HEADER_BYTES_MAX {
-        let names: Vec<String> = cells().map(normalize).collect();
-        let has = |wanted: &str| names.iter().any(|name| name.trim_matches('"') == wanted);
-        if (has("key") && has("value")) || (records_before == 0 && is_like_header(&names[0], &names[1])) {
-            return Some("looks like a header");
-        }
-    }
-    // A quoted cell may continue in the next column or line, so only its beginning counts.
-    (line.contains(&b'"') && cells().any(|cell| cell.starts_with(b"\""))).then_some("has a cell in quotes")
+fn looks_like_spreadsheet(key: &[u8], value: &[u8]) -> bool {
+    let is_header = matches!([normalize(key).as_str(), normalize(value).as_str()], ["key", "value"] | ["value", "key"]);
+    is_header || matches!(key, [b'"', .., b'"'])
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::piece::{EXPIRING_HASH, Piece, STRING};
+use crate::piece::{Piece, STRING};
 use bytes::Bytes;
 use outboard_client::{Client, ClientError};
 use outboard_wire::bulk::EXPORT_COMMAND;
@@ -27,14 +27,8 @@ pub(super) async fn argument_bytes_max(client: &Client, timeout: Duration) -> Re
     }
 }
 
-/// Writes a piece. The first one of a key replaces it. `is_begun` is set when a collection has
-/// changed, because a later write of the same piece can still fail.
-pub(super) async fn write(
-    client: &Client,
-    piece: Piece,
-    timeout: Duration,
-    is_begun: &mut bool,
-) -> Result<(), ClientError> {
+/// Writes a piece. The first one of a key replaces it.
+pub(super) async fn write(client: &Client, piece: Piece, timeout: Duration) -> Result<(), ClientError> {
     let Piece { key, kind, expires_ms, part, header, elements, .. } = piece;
     let expiry = expires_ms.map(|expires_ms| Bytes::from(expires_ms.to_string()));
     if kind == STRING {
@@ -71,21 +65,9 @@ pub(super) async fn write(
         if let Some(expiry) = &expiry {
             transaction = transaction.command_bytes(vec!["PEXPIREAT".into(), key.clone(), expiry.clone()]);
         }
-        let written = transaction.await;
-        if kind == EXPIRING_HASH && matches!(written, Err(ClientError::Rejected(_))) {
-            check_field_expiries(client, timeout).await?;
-        }
-        written?;
-        *is_begun = true;
+        transaction.await?;
         if elements.len() == 0 {
             return Ok(());
         }
     }
-}
-
-/// Fails with an unknown command if the engine has no expiries of fields. Such an engine calls their
-/// pieces a syntax error, which does not tell that it needs an upgrade.
-async fn check_field_expiries(client: &Client, timeout: Duration) -> Result<(), ClientError> {
-    let reply = client.command(["HPEXPIRETIME", "", "FIELDS", "1", ""]).idempotent(true).timeout(timeout).await;
-    reply.err().filter(|error| error.unknown_command().is_some()).map_or(Ok(()), Err)
 }

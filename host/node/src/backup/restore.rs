@@ -10,7 +10,6 @@
 //! killed, the file `restoring` remains: no node starts in the directory, and the next restore
 //! deletes what is there and begins again.
 
-use super::archive::{Archive, ArchiveError};
 use super::{BackupError, BackupReader, BackupSummary};
 use crate::data_dir::create::{DISKS, FirstNodeSetup, NodeSpec};
 use crate::data_dir::fence::FOUNDED;
@@ -28,18 +27,15 @@ use outboard_wire::FORMAT_LEVEL;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicBool;
 
 /// Present and locked while a restore is in progress. After a crash it is present and not locked.
 const MARKER: &str = "restoring";
 const TABLES: &str = "tables";
 const LOG: &str = "log";
 const ENGINES: &str = "engines";
-/// The tables on which the log of an archive is replayed.
-const REPLAY: &str = "replay";
 /// Everything that a restore writes, except [`MARKER`].
-const PARTS: [&str; 10] =
-    [TABLES, LOG, ENGINES, REPLAY, IDENTITY, AUTHORITY, FOUNDED, "admin.toml", "admin.toml.new", "node.toml.new"];
+const PARTS: [&str; 9] =
+    [TABLES, LOG, ENGINES, IDENTITY, AUTHORITY, FOUNDED, "admin.toml", "admin.toml.new", "node.toml.new"];
 /// The term of the last entry before the log begins. The first election begins the next term.
 const TERM: Term = Term(1);
 
@@ -53,9 +49,6 @@ pub enum RestoreError {
     /// The backup cannot be used.
     #[error(transparent)]
     Backup(#[from] BackupError),
-    /// The moment of an archive cannot be restored.
-    #[error(transparent)]
-    Archive(#[from] ArchiveError),
     /// The backup has only a part of the data.
     #[error("this file has only some of the records of its cluster")]
     Incomplete,
@@ -136,21 +129,6 @@ impl Restore {
             .map_err(|source| StartError::Folder { path: engines, source })?;
         let summary = self.install(backup, position)?;
         self.begin_log(position).map_err(|error| StartError::wal(error, &self.dir))?;
-        Ok(summary)
-    }
-
-    /// Writes the data that an archive has at an index, or at its end, to the directory.
-    pub fn replay(
-        &self,
-        archive: &Archive,
-        until: Option<u64>,
-        is_stopped: &AtomicBool,
-    ) -> Result<BackupSummary, RestoreError> {
-        let path = self.dir.join(REPLAY);
-        let failed = |source| StartError::Folder { path: path.clone(), source };
-        std::fs::create_dir(&path).map_err(failed)?;
-        let summary = archive.replay(until, &path, is_stopped, |backup| self.fill(backup))?;
-        std::fs::remove_dir_all(&path).map_err(failed)?;
         Ok(summary)
     }
 

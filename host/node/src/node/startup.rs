@@ -18,7 +18,6 @@ use crate::run::{EventLoop, LoopExit};
 use crate::settings::NodeSettings;
 use crate::signer::Signer;
 use crate::task_context::TaskContext;
-use crate::transfer::rdb;
 use crate::transport::PeerTransport;
 use crate::workers::backlog::ReplyBacklog;
 use crate::workers::query::short_read_threads;
@@ -31,7 +30,7 @@ use outboard_store::Store;
 use outboard_wal::{FileDisk, Scrubber};
 use outboard_wire::entry_limits::{EntryLimits, Limit};
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
-use outboard_wire::limits::{BACKUPS_MAX, LOG_STREAMS_MAX, MemoryBudget, REQUESTS_BEFORE_LOOP_MAX};
+use outboard_wire::limits::{BACKUPS_MAX, MemoryBudget, REQUESTS_BEFORE_LOOP_MAX};
 use outboard_wire::metrics::Moment;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -99,24 +98,21 @@ impl NodeParts {
         let (mut threads, persist_jobs) = Threads::start(&folder.own.name, workers, &jobs, &loop_sender, clock);
         start_maintenance(&mut threads, folder, settings, &jobs, self.disk, self.store.clone(), loop_sender.clone());
         let store = self.store;
-        let (to_loop, size) = (loop_sender.clone(), inputs.gateway.stored_size());
-        threads.spawn("persist", move || persist::run(&store, &to_loop, &persist_jobs, &size));
+        let to_loop = loop_sender.clone();
+        threads.spawn("persist", move || persist::run(&store, &to_loop, &persist_jobs));
         // A node that joined a cluster, or was created together with others, is not the only one
         // that has the authority's key.
         let alone = folder.initial_members.len() == 1 && folder.initial_members.contains_key(&folder.node);
-        let log = Arc::new(jobs.append.clone());
         let context = TaskContext {
             id: folder.node,
             cluster: folder.cluster,
             incarnation: folder.incarnation,
-            founders: Arc::new(folder.initial_members.clone()),
             dir: folder.dir.clone(),
             metrics: inputs.gateway.metrics().clone(),
             net: net.clone(),
             component_store,
             component_turns: Arc::default(),
             loop_sender,
-            log: Arc::downgrade(&log),
             real_time,
             published,
             control: control_seen,
@@ -127,7 +123,6 @@ impl NodeParts {
             incoming: self.incoming,
             receiving: Arc::default(),
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
-            log_streams: Arc::new(Semaphore::new(LOG_STREAMS_MAX)),
             table_views: Arc::new(Semaphore::new(outboard_wire::limits::TABLE_VIEWS_MAX)),
         };
         if let Err(why) = folder.credentials.check_date(SystemTime::now()) {
@@ -136,7 +131,6 @@ impl NodeParts {
         tracing::info!(node = %folder.own.name, address = %net.local_addr(), cluster = %folder.cluster, "listening");
         context.metrics.set_time(Moment::Backup, last_backup::load(&folder.dir));
         begin_tasks(&context, folder, net_inputs.joins);
-        begin_task(&context, "RDB files", rdb::serve(context.clone(), inputs.gateway.rdb_requests()));
         let Member { name, address } = folder.own.clone();
         let last = addresses::last_listen(&folder.dir);
         let new = addresses::changed_address(&address, last, settings.listen, settings.advertise.as_deref());
@@ -184,7 +178,7 @@ impl NodeParts {
         if let LoopExit::Stopped | LoopExit::Removed(_) | LoopExit::Diverged(_) | LoopExit::Damaged(_) = ending {
             net.close().await;
         }
-        drop((net, log));
+        drop(net);
         threads.end(ending)?;
         // Without this record, the node would restart with the same wrong tables.
         noted.map(|()| next).map_err(|error| Halt {

@@ -8,7 +8,6 @@
 use super::answer;
 use super::export::Pages;
 use super::snapshot::Frames;
-use crate::backup::{describe, listed_clients};
 use crate::data_dir::last_backup;
 use crate::task_context::TaskContext;
 use crate::threads::lower_priority;
@@ -16,9 +15,11 @@ use bytes::Bytes;
 use outboard_net::{BulkStream, NetError};
 use outboard_replica::permission;
 use outboard_sandbox::{Applier, TableMap};
-use outboard_state::backup;
+use outboard_state::backup::{self, BackupInfo};
+use outboard_state::control::{AccessState, ActiveEngine};
 use outboard_state::state_machine::Published;
 use outboard_store::{Change, RecordIter, StoreError, Table, Transaction};
+use outboard_wire::access::Role;
 use outboard_wire::bulk::{BulkReply, KeyPrefix};
 use outboard_wire::command::Layout;
 use outboard_wire::limits::{BACKUPS_MAX, CONVERT_RECORDS_MAX, UNREAD_BACKUP_TIMEOUT};
@@ -42,8 +43,6 @@ const PAUSES_AFTER_WRITE: u32 = 8;
 pub(super) enum Wanted {
     /// A backup that can be restored.
     All,
-    /// The base of an archive.
-    Base,
     /// Records of one table.
     Records(KeyPrefix),
     /// The keys and values as the engine lists them.
@@ -75,9 +74,7 @@ pub(super) async fn send_view(
     wanted: Wanted,
     view: impl Future<Output = Result<Published, String>>,
 ) -> Result<(), NetError> {
-    let is_base = matches!(wanted, Wanted::Base);
-    let denial_reason = if is_base { permission::archive_denial_reason } else { permission::backup_denial_reason };
-    let denial = denial_reason(&context.control.borrow(), stream.from());
+    let denial = permission::backup_denial_reason(&context.control.borrow(), stream.from());
     if let Some(why) = denial {
         return answer(stream, BulkReply::Forbidden(why)).await;
     }
@@ -86,7 +83,7 @@ pub(super) async fn send_view(
         return answer(stream, BulkReply::Refused(text)).await;
     };
     let published = view.await;
-    let is_whole = is_base || matches!(wanted, Wanted::All);
+    let is_whole = matches!(wanted, Wanted::All);
     let taken = context.real_time.now().unwrap_or_else(SystemTime::now);
     let frames = match published.and_then(|published| read(context, published, wanted)) {
         Ok(frames) => frames,
@@ -116,20 +113,29 @@ pub(super) async fn send_view(
 /// Begins to read a backup.
 fn read(context: &TaskContext, published: Published, wanted: Wanted) -> Result<Frames, String> {
     let state = &published.state;
-    let mut info = describe(context.cluster, state).ok_or("the cluster has no engine yet, and no data")?;
-    info.is_complete = matches!(wanted, Wanted::All);
-    let component: Box<dyn Read + Send> = if info.is_complete {
-        info.clients = listed_clients(&context.control.borrow().access_state);
-        Box::new(context.component_store.file(&info.engine.digest).ok_or("the node does not have the engine")?)
+    let Some(ActiveEngine { engine, layouts, .. }) = state.active.clone() else {
+        return Err("the cluster has no engine yet, and no data".to_owned());
+    };
+    let is_complete = matches!(wanted, Wanted::All);
+    let component: Box<dyn Read + Send> = if is_complete {
+        Box::new(context.component_store.file(&engine.digest).ok_or("the node does not have the engine")?)
     } else {
         Box::new(io::empty())
     };
+    let clients = if is_complete { clients(&context.control.borrow().access_state) } else { Vec::new() };
+    let mut info = BackupInfo {
+        cluster: context.cluster.to_string(),
+        index: state.position.index.0,
+        time_ms: state.time_ms,
+        behind_ms: state.behind_ms,
+        format_level: state.format_level,
+        engine,
+        layouts,
+        clients,
+        is_complete,
+    };
     let sandbox = context.component_store.sandbox();
     let records = match (wanted, &info.engine.publishes) {
-        (Wanted::Base, _) => {
-            let write = super::archive::base(context, &published)?;
-            return Ok(Frames::from_reader(move |take| at_low_priority(|| write(take))));
-        }
         (Wanted::Export { prefix, database }, _) => {
             let pages = Pages::new(sandbox, &published, &prefix, database);
             pages.ok_or_else(|| format!("the engine {} cannot list its values", info.engine.name))?.into_chunks()
@@ -164,6 +170,12 @@ pub(super) fn at_low_priority(work: impl FnOnce() -> Result<(), String> + Send) 
         });
         thread.join().unwrap_or_else(|_| Err("the thread that reads the tables has panicked".to_owned()))
     })
+}
+
+/// The names and roles of all clients that are not revoked.
+fn clients(access: &AccessState) -> Vec<(String, Role)> {
+    let listed = access.lists(0).clients.into_iter();
+    listed.filter(|client| !client.revoked && client.name != "admin").map(|client| (client.name, client.role)).collect()
 }
 
 /// The records of the active engine, or some of them. As in a snapshot, only the iterator is kept:

@@ -70,11 +70,6 @@ impl Pages {
         })
     }
 
-    /// The pieces of the next page, unless the last one was read.
-    pub(super) fn next_pieces(&mut self) -> Option<Result<Vec<Reply>, StoreError>> {
-        self.cursor.take().map(|cursor| self.read(&cursor).map(|page| page.pieces))
-    }
-
     fn records(mut self, convert: Convert) -> RecordIter {
         let pages = std::iter::from_fn(move || self.cursor.take().map(|cursor| self.read(&cursor).and_then(convert)));
         Box::new(pages.flat_map(|page| match page {

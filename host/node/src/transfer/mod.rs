@@ -1,12 +1,10 @@
-//! Bulk transfers: components that are pushed and fetched, snapshots, backups and archives. Each transfer is
+//! Bulk transfers: components that are pushed and fetched, snapshots, and backups. Each transfer is
 //! a task on the node's runtime with its own bulk stream. Blocking work, such as disk access and
 //! compilation, runs on separate threads.
 
-mod archive;
 mod backup;
 pub(crate) mod component;
 mod export;
-pub(crate) mod rdb;
 pub(crate) mod snapshot;
 mod table_plan;
 mod tables;
@@ -39,8 +37,6 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
         (Ok(BulkHeader::Export { may_be_stale, prefix, database }), _) => {
             backup::on_backup(&context, &mut stream, may_be_stale, Wanted::Export { prefix, database }).await
         }
-        (Ok(BulkHeader::Base), _) => backup::on_backup(&context, &mut stream, false, Wanted::Base).await,
-        (Ok(BulkHeader::Log { after }), _) => archive::on_log(&context, &mut stream, after).await,
         (Ok(BulkHeader::TablePlan), _) => table_plan::on_request(&context, &mut stream).await,
         (Ok(BulkHeader::Tables { may_be_stale }), _) => tables::on_tables(&context, &mut stream, may_be_stale).await,
         (Ok(BulkHeader::Certify(certify)), Principal::Node(node)) => {

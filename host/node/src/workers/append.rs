@@ -9,9 +9,9 @@ use crate::clock::Clock;
 use crate::error::log_halt;
 use crate::loop_sender::{LoopMessage, LoopSender};
 use crate::transport::{self, PeerTransport};
-use outboard_raft::{Entry, Envelope, Index, LogAnswer, LogPurpose, LogRequest, Persist, PersistId};
+use outboard_raft::{Envelope, Index, LogAnswer, LogPurpose, LogRequest, Persist, PersistId};
 use outboard_replica::event::Event;
-use outboard_replica::jobs::{AppendJob, CommittedRead, Unreadable};
+use outboard_replica::jobs::AppendJob;
 use outboard_replica::settings::Durability;
 use outboard_state::{Halt, HaltKind};
 use outboard_wal::{Wal, WalError};
@@ -84,12 +84,10 @@ impl AppendWorker {
                 Ok(())
             }
             AppendJob::Read(request) => {
-                let LogRequest { purpose, from, to, bytes_max } = request;
-                let entries = self.read(from, to, bytes_max, purpose != LogPurpose::Apply)?;
-                self.loop_sender.event(Event::LogRead(LogAnswer { purpose, entries }));
+                let entries = self.read(&request)?;
+                self.loop_sender.event(Event::LogRead(LogAnswer { purpose: request.purpose, entries }));
                 Ok(())
             }
-            AppendJob::ReadCommitted(read) => self.read_committed(read),
             AppendJob::Compact(upto) => self.wal.compact(upto),
             // The restored data must be durable before the record of the loss is deleted.
             AppendJob::ClearLoss => self.flush().and_then(|()| self.wal.clear_loss()),
@@ -119,41 +117,22 @@ impl AppendWorker {
     }
 
     /// Reads entries, for inspection in tests.
-    pub(crate) fn read_back(&mut self, from: Index, to: Index) -> Result<Vec<Entry>, WalError> {
+    pub(crate) fn read_back(&mut self, from: Index, to: Index) -> Result<Vec<outboard_raft::Entry>, WalError> {
         self.wal.read(from, to, 1 << 20)
     }
 
     /// Returns no entries if they were compacted in the meantime; the core then sends a snapshot.
-    /// The same applies to damaged entries that are only passed on.
-    fn read(&mut self, from: Index, to: Index, bytes_max: usize, is_passed_on: bool) -> Result<Vec<Entry>, WalError> {
-        match self.wal.read(from, to, bytes_max) {
+    /// The same applies if a peer needs entries that are damaged.
+    fn read(&mut self, request: &LogRequest) -> Result<Vec<outboard_raft::Entry>, WalError> {
+        match self.wal.read(request.from, request.to, request.bytes_max) {
             Ok(entries) => Ok(entries),
             Err(WalError::NotInLog { .. }) => Ok(Vec::new()),
-            Err(error @ WalError::Corrupt { .. }) => match self.wal.segment_of(from) {
-                Some(segment) if is_passed_on && self.check_from(segment)? => Ok(Vec::new()),
-                Some(_) | None => Err(error),
+            Err(error @ WalError::Corrupt { .. }) => match (request.purpose, self.wal.segment_of(request.from)) {
+                (LogPurpose::Peer(_), Some(segment)) if self.check_from(segment)? => Ok(Vec::new()),
+                (LogPurpose::Peer(_) | LogPurpose::Apply, _) => Err(error),
             },
             Err(error) => Err(error),
         }
-    }
-
-    fn read_committed(
-        &mut self,
-        CommittedRead { after, upto, bytes_max, then }: CommittedRead,
-    ) -> Result<(), WalError> {
-        // Between the installation of a snapshot and its reset, the log lacks the applied entry,
-        // and those that it has may never have been committed.
-        let is_current = self.wal.position(upto.index) == Some(upto);
-        let entries = match self.wal.position(after.index).filter(|_| is_current) {
-            Some(found) if found == after => self.read(after.index.next(), upto.index, bytes_max, true)?,
-            Some(_) => {
-                then(Err(Unreadable::OtherHistory));
-                return Ok(());
-            }
-            None => Vec::new(),
-        };
-        then(if entries.is_empty() { Err(Unreadable::Compacted) } else { Ok(entries) });
-        Ok(())
     }
 
     /// Checks the segment and the next one, because the entries of one read can be in two segments.
@@ -203,7 +182,7 @@ mod tests {
     use super::*;
     use outboard_identity::{Authority, ClusterId};
     use outboard_net::{Net, Options};
-    use outboard_raft::{HardState, Membership, NodeId, Payload, Term};
+    use outboard_raft::{Entry, HardState, Membership, NodeId, Payload, Term};
     use outboard_raft::{Position, SnapshotMeta};
     use outboard_wal::{LockedLog, MemDisk};
     use std::collections::BTreeMap;
@@ -298,22 +277,6 @@ mod tests {
         assert!(disk.flip_bit("00000001.wal", 64 + 3 * 96 + 10, 1));
         let done = worker.on_job(job);
         (done, std::iter::from_fn(|| messages.try_recv().ok()).collect())
-    }
-
-    #[test]
-    fn a_client_gets_only_entries_that_lead_to_the_applied_one() {
-        let read = |after, upto| {
-            let (sender, read) = channel();
-            let then = Box::new(move |entries: Result<Vec<Entry>, Unreadable>| sender.send(entries).expect("open"));
-            let job = AppendJob::ReadCommitted(CommittedRead { after, upto, bytes_max: 10_000, then });
-            messages_over_damage(job).0.expect("the node does not halt");
-            read.recv().expect("answered").map(|entries| entries.len())
-        };
-        let at = Position::new;
-        assert_eq!(read(at(25, 1), at(28, 1)), Ok(3));
-        assert_eq!(read(at(25, 1), at(28, 2)), Err(Unreadable::Compacted), "a snapshot has replaced these entries");
-        assert_eq!(read(at(25, 2), at(28, 1)), Err(Unreadable::OtherHistory));
-        assert_eq!(read(at(0, 0), at(28, 1)), Err(Unreadable::Compacted), "the first entry is damaged");
     }
 
     fn reports_damage(loop_sender: &[LoopMessage]) -> bool {

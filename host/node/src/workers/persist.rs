@@ -1,5 +1,5 @@
 //! The persist worker. It regularly makes the tables durable, so that the log can be compacted, and
-//! reports which entries are durable and how large the tables are.
+//! reports which entries are durable.
 //!
 //! Invariant: the log is never compacted beyond the durable state of the tables.
 
@@ -10,7 +10,6 @@ use outboard_replica::event::Event;
 use outboard_state::Halt;
 use outboard_store::{Store, StoreError};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
@@ -26,15 +25,6 @@ pub(crate) enum PersistJob {
     /// Make the tables durable one last time before the node stops, so that the next start has no
     /// entries to apply.
     Last,
-}
-
-/// The size of the tables with their write buffers, and a bound that a listener compares it with.
-/// Both are in bytes.
-#[derive(Default)]
-pub(crate) struct StoredSize {
-    pub(crate) bytes: AtomicU64,
-    /// 0 if there is none.
-    pub(crate) bound: AtomicU64,
 }
 
 /// Estimates how long it would take to reapply the entries that are not yet durable in the tables.
@@ -60,11 +50,9 @@ impl ReplayTime {
 
 /// Runs until [`PersistJob::Last`] is done or the queue is closed, as it is when the node is
 /// killed.
-pub(crate) fn run(store: &Arc<dyn Store>, loop_sender: &LoopSender, jobs: &Receiver<PersistJob>, size: &StoredSize) {
+pub(crate) fn run(store: &Arc<dyn Store>, loop_sender: &LoopSender, jobs: &Receiver<PersistJob>) {
     let mut told = None;
     let mut persisted = Instant::now();
-    let measure = || store.bytes_on_disk() + store.buffered_bytes();
-    size.bytes.store(measure(), Ordering::Relaxed);
     loop {
         let job = match jobs.recv_timeout(CHECK_INTERVAL) {
             Ok(job) => Some(job),
@@ -73,11 +61,7 @@ pub(crate) fn run(store: &Arc<dyn Store>, loop_sender: &LoopSender, jobs: &Recei
         };
         let waiting = store.applied().saturating_sub(store.durable());
         let every = if waiting >= PERSIST_ENTRIES_MIN { PERSIST_EVERY } else { PERSIST_FEW_EVERY };
-        // A write buffer is not compressed and keeps deleted data, so it must not be the reason why
-        // writes are refused.
-        let bound = size.bound.load(Ordering::Relaxed);
-        let is_above_bound = bound > 0 && measure() > bound;
-        if waiting > 0 && (job.is_some() || is_above_bound || persisted.elapsed() >= every) {
+        if waiting > 0 && (job.is_some() || persisted.elapsed() >= every) {
             match store.persist() {
                 Ok(_) => {}
                 // No data is lost: the log keeps the entries that the tables can't store.
@@ -88,7 +72,6 @@ pub(crate) fn run(store: &Arc<dyn Store>, loop_sender: &LoopSender, jobs: &Recei
             }
             persisted = Instant::now();
         }
-        size.bytes.store(measure(), Ordering::Relaxed);
         let durable = store.durable();
         if told.replace(durable) != Some(durable) {
             report(store, loop_sender, durable);

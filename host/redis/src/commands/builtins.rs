@@ -6,8 +6,8 @@ use super::spec::IfRefused::{BreaksWatch, ChoosesReplies, EndsConnection, EndsTr
 use super::spec::flag::*;
 use super::spec::{Spec, command, container};
 use super::{
-    acl, client, cluster, config, docs, help, info, login, memory, monitor, pause, pubsub, rdb, sentinel, server,
-    slowlog, tracking, transaction,
+    acl, client, cluster, config, docs, help, info, login, memory, monitor, pause, pubsub, sentinel, server, slowlog,
+    tracking, transaction,
 };
 
 const CLUSTER: &str = "cluster";
@@ -138,7 +138,7 @@ pub(super) static BUILTINS: &[Spec] = &[
     command("exec", 1, TRANSACTIONS, READER | EXEC, Start(transaction::exec)).refused(EndsTransaction)
         .doc("", "Executes the commands since MULTI atomically, as one log entry."),
     container("function", SCRIPTING, REPLACEABLE)
-        .doc("", "A container for commands about functions, which this engine does not have.").with(&[
+        .doc("", "A container for commands about functions, which Outboard does not have.").with(&[
         command("function|flush", -2, SCRIPTING, SHORT, Answer(server::flush_functions))
             .doc("[ASYNC|SYNC]", "Accepted for compatibility; has no effect."),
         command("function|help", 2, SCRIPTING, READER, Answer(help::function))
@@ -193,8 +193,6 @@ pub(super) static BUILTINS: &[Spec] = &[
         .doc("", "Makes the reads of this connection local to this node, so that they may be stale."),
     command("readwrite", 1, CONNECTION, READER | SHORT, Answer(client::read_write))
         .doc("", "Makes the reads of this connection linearizable again."),
-    command("replconf", -1, SERVER, READER | NO_MULTI | REPLACEABLE, Start(rdb::configure))
-        .doc("[CAPA capability] [RDB-ONLY 0|1]", "Prepares SYNC, for redis-cli --rdb."),
     command("reset", 1, CONNECTION, READER | NO_AUTH | SUBSCRIBER | BARRIER, Start(client::reset))
         .refused(EndsConnection)
         .doc("", "Resets the state of the connection."),
@@ -245,8 +243,6 @@ pub(super) static BUILTINS: &[Spec] = &[
         .doc("channel [channel ...]", "Receives the messages of channels."),
     command("sunsubscribe", -1, PUBSUB, READER | SUBSCRIBER | NO_MULTI | REPLACEABLE, Start(pubsub::sunsubscribe))
         .doc("[shardchannel ...]", "Ends subscriptions to shard channels, or all of them."),
-    command("sync", 1, SERVER, READER | ADMIN | NO_MULTI | ALONE | REPLACEABLE, Start(rdb::sync))
-        .doc("", "Sends all keys as an RDB file, for redis-cli --rdb. No changes follow."),
     command("time", 1, SERVER, READER | SHORT, Answer(server::time))
         .doc("", "Returns the time that decides which keys have expired."),
     command("unsubscribe", -1, PUBSUB, READER | SUBSCRIBER | NO_MULTI, Start(pubsub::unsubscribe))

@@ -1,13 +1,11 @@
 //! What a command works on, and the ways in which it replies.
 
 use super::expected::{Expected, ReplyKind, Timed, with_word};
-use super::guards;
 use super::permission::runs_script;
 use super::session::{ConnectionInfo, Session};
 use super::table::Commands;
 use crate::access::patterns::Patterns;
 use crate::access::rules::Rules;
-use crate::features::guards::Refusal;
 use crate::replies::Replies;
 use crate::replies::admission::Concurrency;
 use crate::replies::inbox::Ticket;
@@ -142,25 +140,17 @@ impl Call<'_> {
             rules: self.session.rules.as_ref().filter(|_| runs_script(&arguments[0])).map(Rules::as_bytes),
             caller: self.caller(),
         };
-        let refusal = self.refusal_for(&arguments[0]);
-        let key = (context, [sender.patterns.is_some(), sender.rules.is_some(), sender.caller.is_some()], refusal);
+        let key = (context, [sender.patterns.is_some(), sender.rules.is_some(), sender.caller.is_some()]);
         match &self.session.last_word {
             Some((last, word)) if *last == key => Some(word.clone()),
             // No name of an engine's command looks like a context word.
             _ if key == Default::default() => None,
             _ => {
-                let rules = refusal.map(|refusal| guards::rules(refusal, sender.rules));
-                let word = context.word(Sender { rules: rules.as_deref().or(sender.rules), ..sender });
+                let word = context.word(sender);
                 self.session.last_word = Some((key, word.clone()));
                 Some(word)
             }
         }
-    }
-
-    /// Returns the refusal of writes that a command with this name has to tell the engine.
-    #[inline]
-    pub(super) fn refusal_for(&self, name: &[u8]) -> Option<Refusal> {
-        self.listener.refusal(self.now).filter(|_| runs_script(name) && self.commands.checks_rules())
     }
 
     /// Returns an engine's command with its context word.

@@ -1,14 +1,13 @@
 //! CONFIG: settings that Redis clients ask for, under the names that Redis uses. They are
 //! read-only, because a node is configured by its own files and flags. The settings that only tune
-//! Redis can be set and read back, and have no effect. Only `notify-keyspace-events`, `maxmemory`,
-//! `min-replicas-to-write` and the settings of SLOWLOG have one, until the node restarts.
+//! Redis can be set and read back, and have no effect. Only `notify-keyspace-events` and the
+//! settings of SLOWLOG have one.
 
 use super::call::Call;
 use super::errors::SYNTAX;
 use crate::features::subscriptions::event_mask::EventMask;
 use crate::protocol::glob::{check_pattern, fits};
 use crate::protocol::request::integer;
-use crate::state::log_throttle::LogTopic;
 use bytes::Bytes;
 use outboard_resp::Writer;
 use outboard_wire::limits::redis::{KEEPALIVE, NAMES_MAX, SLOWLOG_ENTRIES_MAX};
@@ -23,8 +22,6 @@ const NAMES: &[&str] = &[
     "maxclients",
     "maxmemory",
     "maxmemory-policy",
-    "min-replicas-to-write",
-    "min-slaves-to-write",
     "notify-keyspace-events",
     "port",
     "proto-max-bulk-len",
@@ -92,9 +89,7 @@ fn value(name: &str, call: &Call<'_>) -> String {
         "cluster-enabled" => of(if call.listener.options.is_cluster { "yes" } else { "no" }),
         "databases" => number(call.commands.databases()),
         "maxclients" => number(call.listener.options.connections_max),
-        "maxmemory" => call.listener.shared.guards.stored_bytes_max().to_string(),
-        "min-replicas-to-write" | "min-slaves-to-write" => call.listener.shared.guards.replicas_min().to_string(),
-        "timeout" => of("0"),
+        "maxmemory" | "timeout" => of("0"),
         "maxmemory-policy" => of("noeviction"),
         "proto-max-bulk-len" => number(call.commands.limits.value_bytes()),
         "slowlog-log-slower-than" => call.listener.shared.slow_log.threshold_us().to_string(),
@@ -151,24 +146,12 @@ pub(super) fn set(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<
                     Change::Mask(mask) => call.listener.subscriptions.set_mask(mask),
                     Change::SlowThreshold(time_us) => call.listener.shared.slow_log.set_threshold_us(time_us),
                     Change::SlowLength(length) => call.listener.shared.slow_log.set_length_max(length),
-                    Change::StoredBytes(bytes) => {
-                        call.listener.shared.guards.set_stored_bytes_max(bytes, &*call.listener.backend);
-                        log_change(call, "maxmemory", bytes);
-                    }
-                    Change::Replicas(count) => {
-                        call.listener.shared.guards.set_replicas_min(count);
-                        log_change(call, "min-replicas-to-write", count.into());
-                    }
                 }
             }
             writer.ok();
         }
         Err(error) => writer.error(error),
     }
-}
-
-fn log_change(call: &Call<'_>, name: &str, value: u64) {
-    call.listener.log_event(LogTopic::Guards, call.info.peer, format_args!("has set {name} to {value} on this node"));
 }
 
 pub(super) fn reset_stat(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
@@ -191,17 +174,6 @@ enum Change {
     /// In microseconds.
     SlowThreshold(i64),
     SlowLength(usize),
-    StoredBytes(u64),
-    Replicas(u32),
-}
-
-/// Parses a size in bytes with the units of Redis, such as `100mb`.
-fn size(text: &[u8]) -> Option<u64> {
-    let (digits, unit) = text.split_at(text.iter().take_while(|byte| byte.is_ascii_digit()).count());
-    let units = [("", 1), ("b", 1), ("k", 1_000), ("m", 1_000_000), ("g", 1_000_000_000)];
-    let mut units = units.into_iter().chain([("kb", 1 << 10), ("mb", 1 << 20), ("gb", 1 << 30)]);
-    let (_, factor) = units.find(|(name, _)| name.as_bytes().eq_ignore_ascii_case(unit))?;
-    std::str::from_utf8(digits).ok()?.parse::<u64>().ok()?.checked_mul(factor)
 }
 
 /// Checks one pair of CONFIG SET.
@@ -226,19 +198,12 @@ fn change(name: &[u8], new: &[u8], call: &Call<'_>) -> Result<Option<Change>, Ve
             Some(length @ ..=SLOWLOG_ENTRIES_MAX) => Ok(Some(Change::SlowLength(length))),
             Some(_) | None => Err(failed(&format!("argument must be between 0 and {SLOWLOG_ENTRIES_MAX} inclusive"))),
         },
-        Some("maxmemory") => match size(new) {
-            Some(bytes) => {
-                Ok((bytes != call.listener.shared.guards.stored_bytes_max()).then_some(Change::StoredBytes(bytes)))
-            }
-            None => Err(failed("argument must be a memory value")),
-        },
-        Some("min-replicas-to-write" | "min-slaves-to-write") => match integer(new) {
-            Some(count @ 0..=0x7fff_ffff) => Ok(Some(Change::Replicas(count as u32))),
-            Some(_) => Err(failed("argument must be between 0 and 2147483647 inclusive")),
-            None => Err(failed("argument couldn't be parsed into an integer")),
-        },
         // Programs may ask for what is the case anyway.
-        Some(known @ ("appendonly" | "maxmemory-policy" | "save")) if value(known, call).as_bytes() == new => Ok(None),
+        Some(known @ ("appendonly" | "maxmemory" | "maxmemory-policy" | "save"))
+            if value(known, call).as_bytes() == new =>
+        {
+            Ok(None)
+        }
         Some(_) => Err(failed("can't set immutable config")),
         None => Err([b"ERR Unknown option or number of arguments for CONFIG SET - '", name, b"'"].concat()),
     }

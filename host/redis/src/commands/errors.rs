@@ -32,12 +32,7 @@ pub(crate) fn retryable_error(kind: &ReplyKind, completion: &Completion, listene
         ReplyKind::Login(..) => {
             return matches!(completion, Completion::Login(LoginOutcome::Busy)).then(|| LOGINS_BUSY.to_owned());
         }
-        ReplyKind::Info(_)
-        | ReplyKind::MemoryStats
-        | ReplyKind::Text
-        | ReplyKind::RdbFile
-        | ReplyKind::Muted(_)
-        | ReplyKind::Ignored => {
+        ReplyKind::Info(_) | ReplyKind::MemoryStats | ReplyKind::Text | ReplyKind::Muted(_) | ReplyKind::Ignored => {
             return None;
         }
     };

@@ -8,7 +8,7 @@ use super::respond::end_wait;
 use super::session::ReplyMode;
 use super::spec::{Handler, IfRefused, Spec, flag};
 use super::table::ParsedCommand;
-use super::{guards, login, monitor, pause, permission, pubsub, sentinel, tracking, transaction};
+use super::{login, monitor, pause, permission, pubsub, sentinel, tracking, transaction};
 use crate::features::blocking::BlockingCommand;
 use crate::features::command_stats::CommandName;
 use crate::features::discovery::is_master_name;
@@ -138,13 +138,6 @@ fn execute_engine(
     count(call, CommandName::Engine(place));
     if !call.session.is_logged_in() {
         call.reply_error(login::NO_LOGIN.as_bytes());
-        return Then::Continue;
-    }
-    if writes
-        && let Some(refusal) = call.listener.refusal(call.now)
-        && let Err(error) = guards::check(refusal, call.commands, &arguments)
-    {
-        call.reply_error(error.as_bytes());
         return Then::Continue;
     }
     monitor::show_engine(call, &arguments);

@@ -54,8 +54,6 @@ pub(crate) enum ReplyKind {
     Login(Bytes, Option<Hello>),
     /// A text that the listener has created.
     Text,
-    /// The end of SYNC: an empty text after its file, or else its error.
-    RdbFile,
     /// The end of a command that may have let its client wait.
     Blocking { writes: bool },
     /// Like the inner kind, but the client does not want the reply.

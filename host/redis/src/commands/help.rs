@@ -67,10 +67,8 @@ const PUBSUB: &[(&str, &str)] = &[
     ("HELP", "Prints this help."),
 ];
 
-const FUNCTION: &[(&str, &str)] = &[
-    ("FLUSH [ASYNC|SYNC]", "Accepted for compatibility; this engine has no functions."),
-    ("HELP", "Prints this help."),
-];
+const FUNCTION: &[(&str, &str)] =
+    &[("FLUSH [ASYNC|SYNC]", "Accepted for compatibility; there are no functions."), ("HELP", "Prints this help.")];
 
 pub(super) fn client(_: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
     write("CLIENT", CLIENT, writer);

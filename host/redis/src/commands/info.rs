@@ -9,14 +9,13 @@ use super::call::Call;
 use super::expected::ReplyKind;
 use super::table::Commands;
 use crate::features::counters::Counters;
-use crate::features::guards::replicas;
-use crate::features::long_counts::SCRIPTS_COMMAND;
 use crate::features::subscriptions::Topic;
 use crate::replies::admission::Concurrency;
-use crate::replies::inbox::{Counts, KeyCount};
+use crate::replies::inbox::KeyCount;
 use crate::state::ListenerState;
 use bytes::Bytes;
 use outboard_resp::Writer;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// The Redis version whose protocol and replies this listener implements with any engine.
@@ -57,25 +56,29 @@ impl Sections {
     }
 }
 
-/// Answers INFO. Another task gets the numbers of keys and scripts from the engine.
+/// Answers INFO. Another task gets the number of keys from the engine.
 pub(super) fn start(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     let sections = Sections::of(&arguments[1..]);
-    let wants_scripts = sections.0.contains(&"memory") && call.commands.find(SCRIPTS_COMMAND.as_bytes()).is_some();
-    if sections.want_keys() || wants_scripts {
+    if sections.want_keys() {
         call.listener.key_counts.push(call.expect(ReplyKind::Info(sections), Concurrency::Alone, 0));
     } else {
-        let text = text(&sections, call.listener, call.commands, &Counts::default());
+        let text = text(&sections, call.listener, call.commands, &BTreeMap::new());
         call.reply(|writer| writer.text(&text));
     }
 }
 
-/// Answers INFO in a transaction, where it cannot wait for the engine.
+/// Answers INFO in a transaction, where it cannot wait for the number of keys.
 pub(super) fn without_keys(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
-    writer.text(&text(&Sections::of(&arguments[1..]), call.listener, call.commands, &Counts::default()));
+    writer.text(&text(&Sections::of(&arguments[1..]), call.listener, call.commands, &BTreeMap::new()));
 }
 
-/// Returns the text of the sections.
-pub(crate) fn text(sections: &Sections, listener: &ListenerState, commands: &Commands, counts: &Counts) -> String {
+/// Returns the text of the sections. `keys` has the number of keys of each database to show.
+pub(crate) fn text(
+    sections: &Sections,
+    listener: &ListenerState,
+    commands: &Commands,
+    keys: &BTreeMap<u8, KeyCount>,
+) -> String {
     let mut text = String::with_capacity(2_048);
     for section in &sections.0 {
         if !text.is_empty() {
@@ -97,7 +100,7 @@ pub(crate) fn text(sections: &Sections, listener: &ListenerState, commands: &Com
                 line("total_blocking_keys", &all);
                 line("total_blocking_keys_on_nokey", &needed);
             }
-            "memory" => memory(listener, counts.scripts, &mut line),
+            "memory" => memory(listener, &mut line),
             "persistence" => {
                 line("loading", &u8::from(commands.manifest().is_none()));
                 line("async_loading", &0);
@@ -110,9 +113,6 @@ pub(crate) fn text(sections: &Sections, listener: &ListenerState, commands: &Com
             "replication" => {
                 line("role", &"master");
                 line("connected_slaves", &0);
-                if listener.shared.guards.replicas_min() > 0 {
-                    line("min_slaves_good_slaves", &replicas(&*listener.backend));
-                }
                 line("master_repl_offset", &listener.backend.summary().applied);
             }
             "cpu" => {
@@ -137,7 +137,7 @@ pub(crate) fn text(sections: &Sections, listener: &ListenerState, commands: &Com
             }
             "cluster" => line("cluster_enabled", &u8::from(listener.options.is_cluster)),
             "keyspace" => {
-                for (database, KeyCount { keys, expires }) in &counts.databases {
+                for (database, KeyCount { keys, expires }) in keys {
                     let expires = expires.map(|expires| format!(",expires={expires}")).unwrap_or_default();
                     line(&format!("db{database}"), &format_args!("keys={keys}{expires}"));
                 }
@@ -165,7 +165,7 @@ fn server(listener: &ListenerState, commands: &Commands, line: &mut Line<'_>) {
     line("uptime_in_days", &(uptime_s / 86_400));
 }
 
-fn memory(listener: &ListenerState, scripts: Option<u64>, line: &mut Line<'_>) {
+fn memory(listener: &ListenerState, line: &mut Line<'_>) {
     let resident = resident_bytes();
     line("used_memory", &resident);
     line("used_memory_human", &human(resident));
@@ -182,13 +182,8 @@ fn memory(listener: &ListenerState, scripts: Option<u64>, line: &mut Line<'_>) {
     // The ratio of `used_memory_rss` to `used_memory`.
     line("mem_fragmentation_ratio", &"1.00");
     line("used_memory_clients", &listener.held_bytes());
-    if let Some(scripts) = scripts {
-        line("number_of_cached_scripts", &scripts);
-    }
-    line("stored_bytes", &listener.backend.stored_bytes());
-    let bytes_max = listener.shared.guards.stored_bytes_max();
-    line("maxmemory", &bytes_max);
-    line("maxmemory_human", &human(bytes_max));
+    line("maxmemory", &0);
+    line("maxmemory_human", &"0B");
     line("maxmemory_policy", &"noeviction");
 }
 

@@ -7,7 +7,6 @@
 //! | `table` `active` | finds a command of the listener or the engine, and checks its arguments |
 //! | `execute` | decides whether a command may start, and runs it or sends it to the node |
 //! | `permission` | what the role, the rules and the key patterns of a user allow |
-//! | `guards` | which writes `maxmemory` and `min-replicas-to-write` refuse |
 //! | `respond` `expected` `errors` | turns a response into the reply |
 //! | `call` `session` | what a command works on |
 //! | `sentinel_port` | the table and the commands of a port that is only a Sentinel |
@@ -24,7 +23,6 @@ mod docs;
 pub(crate) mod errors;
 pub(crate) mod execute;
 pub(crate) mod expected;
-mod guards;
 mod help;
 mod info;
 mod keys;
@@ -34,7 +32,6 @@ mod monitor;
 mod pause;
 mod permission;
 mod pubsub;
-mod rdb;
 pub(crate) mod respond;
 mod sentinel;
 pub(crate) mod sentinel_port;

@@ -88,15 +88,12 @@ fn category_of_builtin(spec: &Spec, arguments: &[Bytes]) -> Category {
 fn check_rules(session: &Session, rules: &Rules, commands: &Commands, words: &[Bytes]) -> Result<(), String> {
     let spec = spec_for_limited(session, commands, words)?.1;
     let is_script = runs_script(&words[0]);
-    let is_of_libraries = spec.name.starts_with("FUNCTION|");
-    let categories: &[Category] = match spec.writes {
-        // Other users run the code of a library.
-        true if is_of_libraries => &[Category::Scripting, Category::Write],
-        _ if is_script || is_of_libraries || spec.name.starts_with("SCRIPT|") => &[Category::Scripting],
-        true => &[Category::Write],
-        false => &[Category::Read],
+    let category = match spec.writes {
+        _ if is_script || spec.name.starts_with("SCRIPT|") => Category::Scripting,
+        true => Category::Write,
+        false => Category::Read,
     };
-    if !categories.iter().all(|category| rules.allow(&spec.name, *category)) {
+    if !rules.allow(&spec.name, category) {
         return Err(no_permission(session, &spec.name));
     }
     if is_script && !commands.checks_rules() {

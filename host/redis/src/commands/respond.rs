@@ -41,18 +41,16 @@ fn write_completion(call: &mut Call<'_>, kind: ReplyKind, completion: Completion
         (ReplyKind::Write | ReplyKind::Publish(_), Completion::Answer(response)) => write_failure(call, &response),
         (ReplyKind::Transaction(plan), Completion::Answer(response)) => transaction::write_exec(call, plan, response),
         (ReplyKind::Watch, Completion::Answer(response)) => transaction::write_watch(call, &response),
-        (ReplyKind::Info(sections), Completion::KeyCounts(counts)) => {
-            let text = info::text(&sections, call.listener, call.commands, &counts);
+        (ReplyKind::Info(sections), Completion::KeyCounts(keys)) => {
+            let text = info::text(&sections, call.listener, call.commands, &keys);
             call.write(|writer| writer.text(&text));
         }
         (ReplyKind::MemoryStats, Completion::KeyCounts(counts)) => {
-            let (listener, keys) = (call.listener, counts.databases.values().map(|count| count.keys).sum());
+            let (listener, keys) = (call.listener, counts.values().map(|count| count.keys).sum());
             call.write(|writer| memory::write_stats(listener, Some(keys), writer));
         }
         (ReplyKind::Login(user, hello), Completion::Login(outcome)) => login::write_login(call, user, outcome, hello),
         (ReplyKind::Text, Completion::Text(text)) => write_text(call, text),
-        (ReplyKind::RdbFile, Completion::Text(error)) if error.is_empty() => {}
-        (ReplyKind::RdbFile, Completion::Text(error)) => call.write_error(&String::from_utf8_lossy(&error)),
         (ReplyKind::Blocking { writes }, completion) => write_blocking(call, writes, completion),
         (ReplyKind::Muted(kind), completion) => {
             call.without_output(|call| write_completion(call, *kind, completion));

@@ -7,7 +7,6 @@ use crate::access::users::{DEFAULT, Revision};
 use crate::features::blocking::Wait;
 use crate::features::command_stats::CommandName;
 use crate::features::discovery::Discovery;
-use crate::features::guards::Refusal;
 use crate::features::subscriptions::{ReceiverCount, Subscribed};
 use crate::features::tracking::TrackingOptions;
 use crate::features::transaction::{Queue, Watch};
@@ -17,9 +16,6 @@ use outboard_wire::client::Consistency;
 use outboard_wire::context::Context;
 use std::net::SocketAddr;
 use std::time::Instant;
-
-/// A context; whether its word has the user's patterns, rules and name; and the refusal in it.
-type WordContent = (Context, [bool; 3], Option<Refusal>);
 
 /// Information about a connection for CLIENT LIST and other connections.
 #[derive(Clone, Debug)]
@@ -57,12 +53,11 @@ pub(crate) struct Session {
     pub(crate) patterns: Option<Patterns>,
     /// The commands of the user; `None` if it may run all.
     pub(crate) rules: Option<Rules>,
-    /// The last context word, with what it has. Most commands can share it.
-    pub(crate) last_word: Option<(WordContent, Bytes)>,
+    /// The last context word, with its context and with whether it has the user's patterns, rules
+    /// and name. Most commands can share it.
+    pub(crate) last_word: Option<((Context, [bool; 3]), Bytes)>,
     /// Set by MONITOR.
     pub(crate) is_monitor: bool,
-    /// Set by REPLCONF RDB-ONLY.
-    pub(crate) wants_only_rdb: bool,
     /// Whether reads may be stale.
     pub(crate) read_only: bool,
     pub(crate) transaction: Option<Queue<&'static Spec>>,
@@ -127,7 +122,6 @@ impl Session {
             rules: None,
             last_word: None,
             is_monitor: false,
-            wants_only_rdb: false,
             read_only: false,
             transaction: None,
             watch: Watch::None,

@@ -15,7 +15,7 @@ use super::expected::ReplyKind;
 use super::respond::{write_failure, write_published, write_read_failure, write_value};
 use super::spec::Spec;
 use super::table::ParsedCommand;
-use super::{client, guards, permission, pubsub, tracking};
+use super::{client, permission, pubsub, tracking};
 use crate::features::transaction::{Queue, QueueError, Queueable, QueuedCommand, Watch};
 use crate::replies::admission::Concurrency;
 use bytes::Bytes;
@@ -52,11 +52,7 @@ pub(super) fn multi(call: &mut Call<'_>, _: Vec<Bytes>) {
 
 /// Adds a command between MULTI and EXEC.
 pub(super) fn queue(call: &mut Call<'_>, command: QueuedCommand<&'static Spec>) {
-    let refusal = if let QueuedCommand::Engine(arguments) = &command { call.refusal_for(&arguments[0]) } else { None };
     let queue = call.session.transaction.as_mut().expect("commands are queued only in a transaction");
-    if let Some(refusal) = refusal {
-        queue.add_bytes(guards::rules(refusal, None).len());
-    }
     if let (Some(rules), QueuedCommand::Engine(arguments)) = (&call.session.rules, &command)
         && permission::runs_script(&arguments[0])
     {
@@ -94,7 +90,7 @@ pub(super) fn exec(call: &mut Call<'_>, _: Vec<Bytes>) {
         clear_watch(call);
         return call.reply_error(ABORTED);
     }
-    if let Err(error) = check_again(call, &queue).and_then(|()| check_guards(call, &queue)) {
+    if let Err(error) = check_again(call, &queue) {
         clear_watch(call);
         return abort(call, error.as_bytes());
     }
@@ -156,15 +152,6 @@ fn check_again(call: &Call<'_>, queue: &Queue<&'static Spec>) -> Result<(), Stri
     }
     queue.commands.iter().try_for_each(|command| match command {
         QueuedCommand::Engine(arguments) => permission::check_engine(call.session, call.commands, false, arguments),
-        QueuedCommand::Builtin(..) | QueuedCommand::Publish(..) => Ok(()),
-    })
-}
-
-/// Checks the queued writes, because a refusal may have begun since they arrived.
-fn check_guards(call: &Call<'_>, queue: &Queue<&'static Spec>) -> Result<(), String> {
-    let Some(refusal) = call.listener.refusal(call.now) else { return Ok(()) };
-    queue.commands.iter().try_for_each(|command| match command {
-        QueuedCommand::Engine(arguments) => Ok(guards::check(refusal, call.commands, arguments)?),
         QueuedCommand::Builtin(..) | QueuedCommand::Publish(..) => Ok(()),
     })
 }

@@ -13,7 +13,6 @@ use crate::memory::Need;
 use crate::protocol::output::Output;
 use crate::state::ListenerState;
 use crate::state::log_throttle::LogTopic;
-use bytes::Bytes;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::limits::redis::{
     HALF_COMMAND_TIMEOUT, HANDSHAKE_TIMEOUT, LINGER, MEMORY_WAIT_TIMEOUT, STUCK_READER_TIMEOUT, UNFINISHED_TIMEOUT,
@@ -94,18 +93,6 @@ impl Connection {
                 Pushed::Done(None)
             }
         }
-    }
-
-    /// Writes a part of the reply to the first command in progress. Returns false and writes nothing
-    /// if more than `unread_max` bytes are unread.
-    pub(crate) fn push_part_of_reply(&mut self, part: &Bytes, unread_max: usize, listener: &ListenerState) -> bool {
-        let has_room = self.stage != Stage::Over && self.replies.output.bytes() <= unread_max;
-        if has_room && !part.is_empty() {
-            self.replies.output.large(part.clone());
-            self.account(listener);
-            self.wake();
-        }
-        has_room
     }
 
     // ---- Timeouts

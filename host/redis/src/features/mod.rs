@@ -8,17 +8,15 @@
 //! | `subscriptions/` | who is subscribed to what, and the messages for them |
 //! | `tracking` | the keys that clients with a cache have read |
 //! | `monitor` `pause` | the lines of MONITOR, and the state of CLIENT PAUSE |
-//! | `guards` | whether `maxmemory` or `min-replicas-to-write` refuses writes |
 //! | `discovery` | what SENTINEL and CLUSTER have in common |
 //! | `sentinel_events` | what a Sentinel reports, and the subscriptions on a Sentinel port |
-//! | `counters` `command_stats` `long_counts` `slow_log` | the numbers of INFO and SLOWLOG |
+//! | `counters` `command_stats` `expiry_counts` `slow_log` | the numbers of INFO and SLOWLOG |
 
 pub(crate) mod blocking;
 pub(crate) mod command_stats;
 pub(crate) mod counters;
 pub(crate) mod discovery;
-pub(crate) mod guards;
-pub(crate) mod long_counts;
+pub(crate) mod expiry_counts;
 pub(crate) mod monitor;
 pub(crate) mod pause;
 pub(crate) mod request_ids;

@@ -42,18 +42,10 @@ pub(crate) enum Completion {
     Login(LoginOutcome),
     /// A text that was created outside of the connection's task.
     Text(Bytes),
-    /// What the engine has counted in time.
-    KeyCounts(Counts),
+    /// The number of keys of each database that has told it in time.
+    KeyCounts(BTreeMap<u8, KeyCount>),
     /// A blocking command has ended without a reply, because its client has left.
     Abandoned,
-}
-
-/// The numbers that only the engine knows.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Counts {
-    /// The databases that have keys.
-    pub(crate) databases: BTreeMap<u8, KeyCount>,
-    pub(crate) scripts: Option<u64>,
 }
 
 /// The keys of one database.

@@ -8,10 +8,9 @@ use crate::tasks::caches::keep_caches_right;
 use crate::tasks::control::{end_pauses, kill_clients};
 use crate::tasks::discovery::follow_master;
 use crate::tasks::follow::follow;
-use crate::tasks::key_counts::{count_all_pages, count_keys};
+use crate::tasks::key_counts::{count_expiries, count_keys};
 use crate::tasks::lists::{list_channels, list_clients};
 use crate::tasks::monitor::{show_changes, show_commands};
-use crate::tasks::rdb::send_rdb_files;
 use crate::tasks::reclaim::reclaim_memory;
 use crate::tasks::reload::reload;
 use crate::tasks::report::report;
@@ -35,7 +34,7 @@ pub(crate) async fn run(worker: Worker, arrivals: Arrivals, sockets: Option<(Soc
     let mut running = JoinSet::new();
     if let Some((sockets, entrances)) = sockets {
         running.spawn_local_on(accept(worker.clone(), sockets, entrances), &tasks);
-        running.spawn_local_on(count_all_pages(worker.clone()), &tasks);
+        running.spawn_local_on(count_expiries(worker.clone()), &tasks);
         running.spawn_local_on(reload(worker.clone()), &tasks);
         running.spawn_local_on(report(worker.clone()), &tasks);
         running.spawn_local_on(reclaim_memory(worker.clone()), &tasks);
@@ -48,7 +47,6 @@ pub(crate) async fn run(worker: Worker, arrivals: Arrivals, sockets: Option<(Soc
     running.spawn_local_on(keep_caches_right(worker.clone()), &tasks);
     running.spawn_local_on(list_clients(worker.clone()), &tasks);
     running.spawn_local_on(list_channels(worker.clone()), &tasks);
-    running.spawn_local_on(send_rdb_files(worker.clone()), &tasks);
     running.spawn_local_on(kill_clients(worker.clone()), &tasks);
     running.spawn_local_on(end_pauses(worker.clone()), &tasks);
     running.spawn_local_on(show_commands(worker.clone()), &tasks);

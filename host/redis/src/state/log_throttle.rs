@@ -28,11 +28,9 @@ pub(crate) enum LogTopic {
     Moved,
     /// A client has closed or paused other connections.
     Control,
-    /// A client has changed when writes are refused.
-    Guards,
 }
 
-const TOPICS: usize = 12;
+const TOPICS: usize = 11;
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Time of the last line of each topic, and the number of lines suppressed since.

@@ -10,7 +10,6 @@ use crate::backend::{Backend, DynBackend, Erased};
 use crate::features::blocking::BlockingCommand;
 use crate::features::counters::Counters;
 use crate::features::discovery::Answers;
-use crate::features::guards::{LastCount, Refusal};
 use crate::features::monitor::Monitors;
 use crate::features::pause::PausedClients;
 use crate::features::subscriptions::Subscriptions;
@@ -53,13 +52,10 @@ pub(crate) struct ListenerState {
     pub(crate) client_lists: Jobs<(Ticket, Wanted)>,
     pub(crate) client_kills: Jobs<(Ticket, Wanted, KillReply)>,
     pub(crate) paused: PausedClients,
-    replicas: LastCount,
     /// The clients of MONITOR, and those of MONITOR CLUSTER.
     pub(crate) command_monitors: Monitors,
     pub(crate) change_monitors: Monitors,
     pub(crate) channel_lists: Jobs<(Ticket, ChannelList)>,
-    /// The SYNC commands whose files have not begun.
-    pub(crate) rdb_files: Jobs<Ticket>,
     /// The INFO commands that wait for the numbers of keys.
     pub(crate) key_counts: Jobs<Ticket>,
     pub(crate) subscriptions: Subscriptions,
@@ -76,7 +72,6 @@ pub(crate) struct ListenerState {
 impl ListenerState {
     pub(crate) fn new(shared: Arc<SharedState>, thread: usize, backend: impl Backend) -> ListenerState {
         let handle = &shared.threads[thread];
-        backend.bound_stored_bytes(shared.guards.stored_bytes_max());
         ListenerState {
             thread,
             backend: Box::new(Erased(backend)),
@@ -88,11 +83,9 @@ impl ListenerState {
             client_lists: Jobs::new(),
             client_kills: Jobs::new(),
             paused: PausedClients::default(),
-            replicas: LastCount::default(),
             command_monitors: Monitors::default(),
             change_monitors: Monitors::default(),
             channel_lists: Jobs::new(),
-            rdb_files: Jobs::new(),
             key_counts: Jobs::new(),
             subscriptions: Subscriptions::new(shared.subscriptions.clone(), thread),
             tracking: Tracking::new(shared.tracking.clone(), thread),
@@ -155,12 +148,6 @@ impl ListenerState {
     }
 
     // ---- The whole listener
-
-    /// Returns why `maxmemory` or `min-replicas-to-write` refuses writes now.
-    #[inline]
-    pub(crate) fn refusal(&self, now: Instant) -> Option<Refusal> {
-        self.shared.guards.refusal(&*self.backend, &self.replicas, now)
-    }
 
     /// Returns the memory budget for replies, which counts them until they are read.
     pub(crate) fn reply_memory(&self) -> &MemoryQuota {

@@ -13,8 +13,7 @@ use crate::features::blocking::BlockedClients;
 use crate::features::command_stats::{CommandStats, Totals};
 use crate::features::counters::Counters;
 use crate::features::discovery::AskedNames;
-use crate::features::guards::Guards;
-use crate::features::long_counts::LongCounts;
+use crate::features::expiry_counts::ExpiryCounts;
 use crate::features::monitor::Backlog;
 use crate::features::pause::Pause;
 use crate::features::slow_log::SlowLog;
@@ -52,14 +51,13 @@ pub(crate) struct SharedState {
     pub(crate) tracking: Arc<TrackingTables>,
     pub(crate) blocked: BlockedClients,
     pub(crate) asked_names: AskedNames,
-    pub(crate) long_counts: LongCounts,
+    pub(crate) expiry_counts: ExpiryCounts,
     /// The node's counts at the last CONFIG RESETSTAT.
     pub(crate) key_stats_at_reset: Lock<KeyStats>,
     pub(crate) slow_log: SlowLog,
     /// The commands that MONITOR shows.
     pub(crate) monitored: Backlog,
     pub(crate) pause: Pause,
-    pub(crate) guards: Guards,
     /// The values that CONFIG SET has given to the settings that only tune Redis, by their index.
     pub(crate) tuning: Lock<BTreeMap<usize, String>>,
     pub(crate) log_throttle: Lock<LogThrottle>,
@@ -103,12 +101,11 @@ impl SharedState {
             tracking: Arc::new(TrackingTables::new(options.tracking_bytes_max, threads)),
             blocked: BlockedClients::new(time_us, options.request_bytes_max / 2),
             asked_names: AskedNames::default(),
-            long_counts: LongCounts::default(),
+            expiry_counts: ExpiryCounts::default(),
             key_stats_at_reset: Lock::default(),
             slow_log: SlowLog::default(),
             monitored: Backlog::default(),
             pause: Pause::default(),
-            guards: Guards::new(&options),
             tuning: Lock::default(),
             log_throttle: Lock::default(),
             options,

@@ -1,22 +1,24 @@
-//! The numbers of keys in each database and of scripts, for INFO. Only the engine knows them.
+//! The number of keys in each database, for `INFO keyspace`. Only the engine knows it.
 //!
-//! An engine counts its scripts and its keys with an expiry in pages. If there is more than one
-//! page, INFO shows the result of the last count of all pages, and causes a new one. INFO is most
-//! needed when something is wrong, so it leaves out a number that is not known in time.
+//! An engine counts its keys with an expiry in pages. If there is more than one page, INFO shows
+//! the result of the last count of all pages, and causes a new one. INFO is most needed when
+//! something is wrong, so it leaves out a number that is not known in time.
 
 use crate::commands::table::ParsedCommand;
-use crate::features::long_counts::{AGE_MAX, Counted, SCRIPTS_COMMAND};
-use crate::replies::inbox::{Completion, Counts, KeyCount};
+use crate::features::expiry_counts::AGE_MAX;
+use crate::replies::inbox::{Completion, KeyCount};
 use crate::worker::Worker;
 use bytes::Bytes;
 use outboard_resp::Reply;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
 use outboard_wire::context::Context;
 use outboard_wire::incidental::incidental;
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Instant;
 
+const EXPIRES: Bytes = Bytes::from_static(b"HOUSEKEEPING-EXPIRES");
 /// Time that INFO waits for a number, in milliseconds.
 const TIMEOUT_MS: u32 = 500;
 /// The pause after a count of all pages is this many times as long as the count.
@@ -30,49 +32,45 @@ pub(crate) async fn count_keys(worker: Rc<Worker>) -> Infallible {
         if waiting.is_empty() {
             continue;
         }
-        let scripts = read_page(&worker, Counted::Scripts, None);
         let databases = (0..=u8::MAX).take(worker.commands().databases());
         let sizes: Vec<_> =
             databases.map(|database| (database, read(&worker, database, vec![incidental("DBSIZE")]))).collect();
         let mut pages = Vec::new();
         for (database, size) in sizes {
             if let Some(keys @ 1..) = size.await.as_ref().and_then(number) {
-                pages.push((database, keys, read_page(&worker, Counted::Expiries(database), None)));
+                pages.push((database, keys, read(&worker, database, vec![EXPIRES])));
             }
         }
-        let mut counts = Counts { scripts: total(&worker, Counted::Scripts, scripts.await), ..Counts::default() };
+        let mut counts = BTreeMap::new();
         for (database, keys, first) in pages {
-            let expires = total(&worker, Counted::Expiries(database), first.await);
-            counts.databases.insert(database, KeyCount { keys, expires: expires.map(|expires| expires.min(keys)) });
+            let expires = match first.await.and_then(page) {
+                Some((count, Some(_))) => {
+                    listener.shared.expiry_counts.last_total(database).map(|total| total.max(count))
+                }
+                first => first.map(|(count, _)| count),
+            };
+            counts.insert(database, KeyCount { keys, expires: expires.map(|expires| expires.min(keys)) });
         }
         waiting.into_iter().for_each(|ticket| listener.inbox.push(ticket, Completion::KeyCounts(counts.clone())));
     }
 }
 
-/// Returns the best number for what has this first page.
-fn total(worker: &Worker, counted: Counted, first: Option<Page>) -> Option<u64> {
-    match first? {
-        (count, Some(_)) => worker.listener.shared.long_counts.last_total(counted).map(|total| total.max(count)),
-        (count, None) => Some(count),
-    }
-}
-
-/// Counts all pages of what has several. One thread does this for all.
-pub(crate) async fn count_all_pages(worker: Rc<Worker>) -> Infallible {
+/// Counts all pages of the databases that have several. One thread does this for all.
+pub(crate) async fn count_expiries(worker: Rc<Worker>) -> Infallible {
     let listener = &worker.listener;
-    let counts = &listener.shared.long_counts;
+    let counts = &listener.shared.expiry_counts;
     loop {
-        let wanted = counts.wanted().await;
+        let databases = counts.wanted().await;
         let began = Instant::now();
-        for counted in wanted {
-            let (mut total, mut next) = (0u64, None);
-            while let Some((count, cursor)) = read_page(&worker, counted, next).await {
+        for database in databases {
+            let (mut total, mut command) = (0u64, vec![EXPIRES]);
+            while let Some((count, cursor)) = read(&worker, database, command).await.and_then(page) {
                 total = total.saturating_add(count);
                 let Some(cursor) = cursor.filter(|_| began.elapsed() <= AGE_MAX) else {
-                    counts.set_total(counted, total, began);
+                    counts.set_total(database, total, began);
                     break;
                 };
-                next = Some(cursor);
+                command = vec![EXPIRES, cursor];
             }
         }
         tokio::time::sleep(began.elapsed() * PAUSE_FACTOR).await;
@@ -105,18 +103,8 @@ fn number(reply: &Reply) -> Option<u64> {
     reply.as_integer()?.try_into().ok()
 }
 
-/// The count of a page, and the cursor of the next one.
-type Page = (u64, Option<Bytes>);
-
-/// Asks for a page at once.
-fn read_page(worker: &Worker, counted: Counted, cursor: Option<Bytes>) -> impl Future<Output = Option<Page>> + use<> {
-    let (database, name) = match counted {
-        Counted::Expiries(database) => (database, "HOUSEKEEPING-EXPIRES"),
-        Counted::Scripts => (0, SCRIPTS_COMMAND),
-    };
-    let reply = read(worker, database, [name.into()].into_iter().chain(cursor).collect());
-    async {
-        let [count, cursor] = <[Reply; 2]>::try_from(reply.await?.into_array()?).ok()?;
-        Some((number(&count)?, cursor.into_bytes()))
-    }
+/// Returns the count of a page, and the cursor of the next one.
+fn page(reply: Reply) -> Option<(u64, Option<Bytes>)> {
+    let [count, cursor] = <[Reply; 2]>::try_from(reply.into_array()?).ok()?;
+    Some((number(&count)?, cursor.into_bytes()))
 }

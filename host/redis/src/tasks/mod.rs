@@ -4,7 +4,6 @@
 //! | --- | --- |
 //! | `blocking` | runs the commands whose clients wait for data |
 //! | `lists` `key_counts` | creates the replies to CLIENT LIST, PUBSUB CHANNELS and INFO |
-//! | `rdb` | sends RDB files |
 //! | `follow` `sender` | turns the node's changes into messages, and hands them to subscribers |
 //! | `monitor` | hands commands and changes to the clients of MONITOR |
 //! | `control` | closes connections for CLIENT KILL, and ends pauses |
@@ -23,7 +22,6 @@ pub(crate) mod follow;
 pub(crate) mod key_counts;
 pub(crate) mod lists;
 pub(crate) mod monitor;
-pub(crate) mod rdb;
 pub(crate) mod reclaim;
 pub(crate) mod reload;
 pub(crate) mod report;

@@ -285,6 +285,6 @@ fn tuning_settings_are_set_together_or_not_at_all() {
     let server = server(Options::default());
     let mut client = server.client();
     assert_eq!(client.ask("CONFIG SET list-max-ziplist-size 5 lua-time-limit 1"), OK);
-    assert!(client.ask("CONFIG SET list-max-ziplist-size 6 databases 1").contains("'databases'"));
+    assert!(client.ask("CONFIG SET list-max-ziplist-size 6 maxmemory 1").contains("'maxmemory'"));
     assert!(server.client().ask("CONFIG GET list-max-listpack-size").ends_with("$1\r\n5\r\n"));
 }

@@ -56,9 +56,6 @@ pub(crate) struct State {
     /// The node's list of subscribers, and the leader.
     pub(crate) subscribers: Mutex<Option<OwnList>>,
     pub(crate) leader: Mutex<Option<NodeAddress>>,
-    /// The size of the node's data, and the bound that the listener has reported.
-    pub(crate) stored_bytes: AtomicU64,
-    pub(crate) stored_bytes_max: AtomicU64,
     /// Number of requests in each call of `submit`.
     pub(crate) batches: Mutex<Vec<usize>>,
     /// All requests, in order.
@@ -163,21 +160,12 @@ impl Backend for Fake {
         self.state.manifest.lock().expect("no panics").clone()
     }
 
-    fn stored_bytes(&self) -> u64 {
-        self.state.stored_bytes.load(Ordering::SeqCst)
-    }
-
-    fn bound_stored_bytes(&self, bound: u64) {
-        self.state.stored_bytes_max.store(bound, Ordering::SeqCst);
-    }
-
     fn summary(&self) -> NodeSummary {
         NodeSummary {
             version: "0.0.0".into(),
             name: "n1".into(),
             role: "leader".into(),
             voters: 3,
-            live_voters: 2,
             time_us: 1_234_567_890_000_012,
             listeners: self.state.listeners.lock().expect("no panics").clone(),
             ports: self.state.ports.lock().expect("no panics").clone(),

@@ -11,7 +11,6 @@ mod contexts;
 mod damage;
 mod fake;
 mod foreign_protocols;
-mod guards;
 mod harness;
 mod lasting;
 mod operators;

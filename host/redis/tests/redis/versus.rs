@@ -16,10 +16,6 @@ const ALIKE: &[&str] = &[
      CLIENT UNBLOCK | CLIENT REPLY ON | CLIENT REPLY maybe | FUNCTION FLUSH | FUNCTION FLUSH async | FUNCTION FLUSH x",
     "CONFIG GET hash-max-ziplist-value | CONFIG SET hash-max-listpack-value 7 | CONFIG GET hash-max-ziplist-value | \
      CONFIG SET list-compress-depth x | CONFIG SET lazyfree-lazy-expire x | CONFIG SET maxmemory 0",
-    "CONFIG SET maxmemory 3GB | CONFIG GET maxmemory | CONFIG SET maxmemory 2g | CONFIG GET maxmemory | \
-     CONFIG SET maxmemory -1 | CONFIG SET maxmemory 1tb | CONFIG SET maxmemory 1.5gb | CONFIG SET maxmemory 0",
-    "CONFIG SET min-slaves-to-write 7 | CONFIG GET min-replicas-to-write | CONFIG SET min-replicas-to-write -1 | \
-     CONFIG SET min-replicas-to-write x | CONFIG SET min-replicas-to-write 0",
     "SELECT 0 | SELECT 1 | SELECT -1 | SELECT abc | SELECT 99999999999 | SELECT 99999999999999999999 | SELECT",
     "QUIT | PING",
     "QUIT now | PING",

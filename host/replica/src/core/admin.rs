@@ -31,11 +31,6 @@ impl Core {
                 self.replies
                     .push(context.reply, Response::AccessLists(Box::new(self.control.access_state.lists(now_ms))));
             }
-            AdminRequest::BackupLists => {
-                let now_ms = self.log_time_ms();
-                let lists = self.control.access_state.backup_lists(now_ms);
-                self.replies.push(context.reply, Response::AccessLists(Box::new(lists)));
-            }
             AdminRequest::LeaderTransfer { to } => self.transfer_leadership(to.map(NodeId), context),
             AdminRequest::EngineUpgrade { digest, change, switches } => {
                 self.upgrade_engine(digest, change, switches, context);

@@ -142,21 +142,15 @@ impl Core {
         state.sent_us = Some(now_us);
     }
 
-    fn is_live(&self, node: NodeId) -> bool {
-        let is_heard = || self.connected_peers.contains(&node) && !self.announcements.is_silent(node, self.now.mono_us);
-        node == self.raft.id() || is_heard()
-    }
-
-    pub(super) fn live_voters(&self) -> usize {
-        self.raft.membership().voters.iter().filter(|voter| self.is_live(**voter)).count()
-    }
-
     /// The Redis listeners of the cluster, as this node sees them now.
     pub(super) fn listeners(&self) -> Listeners {
         let me = self.raft.id();
         let state = &self.announcements;
+        let is_live = |node: NodeId| {
+            node == me || self.connected_peers.contains(&node) && !state.is_silent(node, self.now.mono_us)
+        };
         let own_address = &self.status.own.address;
-        let peers = self.control.directory.iter().filter(|(node, _)| *node != me && self.is_live(*node));
+        let peers = self.control.directory.iter().filter(|(node, _)| *node != me && is_live(*node));
         let peers =
             peers.filter_map(|(node, entry)| Some((node, &entry.address, &state.heard.get(&node)?.announcement)));
         let mut live = Vec::new();
@@ -168,11 +162,12 @@ impl Core {
             serving.extend(announcement.is_serving.then_some(node));
         }
         live.sort_unstable_by_key(|listener| listener.node);
-        let has_majority = 2 * self.live_voters() > self.raft.membership().voters.len();
+        let voters = &self.raft.membership().voters;
+        let has_majority = 2 * voters.iter().filter(|voter| is_live(**voter)).count() > voters.len();
         let choices = [self.raft.leader(), serving.first().copied(), has_majority.then_some(me)];
         let master =
             choices.into_iter().flatten().map(|node| node.0).find(|node| live.iter().any(|it| it.node == *node));
-        let live_peers: Vec<NodeId> = self.connected_peers.iter().copied().filter(|peer| self.is_live(*peer)).collect();
+        let live_peers: Vec<NodeId> = self.connected_peers.iter().copied().filter(|peer| is_live(*peer)).collect();
         let master = master.filter(|_| !state.expects_news(self.raft.leader(), &live_peers, self.now.mono_us));
         Listeners { live, master, has_leader: self.reaches_leader(), has_lookups: state.has_lookups }
     }

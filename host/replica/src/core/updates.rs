@@ -67,9 +67,6 @@ impl Core {
         let (what, again) = match update {
             UpdateRequest::EngineStage(_) => ("the engine", "push the engine"),
             UpdateRequest::Access(AccessCommand::MemberAddress { .. }) => ("a new address", "change the address"),
-            UpdateRequest::Access(AccessCommand::BackupToken(_) | AccessCommand::BackupRole { .. }) => {
-                ("the role backup", "run the command")
-            }
             UpdateRequest::Subscribers { .. } => ("a count of subscribers", "report them"),
             UpdateRequest::WatchIn { .. } => ("another database", "watch the keys"),
             UpdateRequest::Access(_)

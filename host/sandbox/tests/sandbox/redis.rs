@@ -53,7 +53,6 @@ fn the_engine_uses_the_whole_contract() {
     for engine in [&redis, &kv] {
         redis_costs::expired::a_backlog_of_expired_keys_is_cheap(Applier::new(&sandbox, engine.clone(), 1));
     }
-    redis_costs::expired::a_backlog_of_expired_fields_is_cheap(new_applier(), 3_000);
     redis_costs::backlogs::a_trim_costs_the_same_however_much_goes(&sandbox, &redis);
 
     let context = Context { database: 3, is_resp2: true, may_wait: true, ..Context::default() };
@@ -79,14 +78,6 @@ fn large_backlogs_fit_into_an_entry() {
     let sandbox = Sandbox::new(limits, None).expect("a sandbox");
     let redis = common::admitted(&sandbox, outboard_embedded::REDIS);
     redis_costs::backlogs::measure_full_sizes(&sandbox, &redis, &std::env::var("BACKLOG").unwrap_or_default());
-}
-
-#[test]
-#[ignore = "a benchmark that takes minutes; run it with --ignored"]
-fn a_million_expired_fields_are_removed_in_short_steps() {
-    let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
-    let applier = Applier::new(&sandbox, common::admitted(&sandbox, outboard_embedded::REDIS), 1);
-    redis_costs::expired::a_backlog_of_expired_fields_is_cheap(applier, 1_000_000);
 }
 
 fn a_command_waits_and_another_wakes(bench: &mut Bench) {

@@ -1,6 +1,6 @@
 //! The fuel and the memory that Lua scripts of the engine `redis` use in the sandbox.
 
-use crate::{common, redis_costs};
+use crate::common;
 use outboard_sandbox::{Applier, Limits, Outcome, Sandbox};
 
 /// Runs commands on empty tables in a new instance.
@@ -45,7 +45,6 @@ fn scripts_use_little_fuel_and_memory() {
     large_documents_go_there_and_back(bench);
     long_strings_fit_the_memory(bench);
     nested_calls_fit_the_stack(bench);
-    redis_costs::a_function_costs_about_as_much_as_a_script_whatever_else_its_library_has(bench.0);
 }
 
 /// Counts the different strings in `made`, as keys.

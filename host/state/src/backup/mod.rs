@@ -32,7 +32,6 @@
 //!
 //! The current version is 1. A program refuses later versions, and reads all earlier ones.
 
-pub mod piece;
 mod read;
 pub mod write;
 
@@ -54,7 +53,10 @@ const ENGINE: u8 = 2;
 const RECORDS: u8 = 3;
 const END: u8 = 4;
 
+/// Length of the kind and the length of a piece, in bytes.
+const PIECE_HEADER_BYTES: usize = 5;
 const RECORD_HEADER_BYTES: usize = 12;
+const HASH_BYTES: usize = 32;
 /// A piece ends when its content has reached this size, in bytes. Writing or checking a larger one
 /// would occupy a processor for more than a millisecond.
 const PIECE_BYTES: usize = 64 << 10;
@@ -79,8 +81,7 @@ pub struct BackupInfo {
     pub engine: EngineRecord,
     /// The layouts of which the tables may have records.
     pub layouts: BTreeSet<Layout>,
-    /// The names and roles of the clients that were not revoked, except `admin` and those with the
-    /// role `backup`.
+    /// The names and roles of the clients that were not revoked, except `admin`.
     pub clients: Vec<(String, Role)>,
     /// False if the backup has only some of the records, and no component. It cannot be restored.
     pub is_complete: bool,

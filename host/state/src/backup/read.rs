@@ -1,18 +1,24 @@
 //! Reads and checks a backup.
 
-use super::piece::Pieces;
-use super::{BackupError, BackupInfo, END, ENGINE, INFO, MAGIC, PIECE_BYTES_MAX, RECORDS, VERSION};
+use super::{
+    BackupError, BackupInfo, END, ENGINE, HASH_BYTES, INFO, MAGIC, PIECE_BYTES_MAX, PIECE_HEADER_BYTES, RECORDS,
+    VERSION,
+};
 use bytes::{Buf, Bytes};
 use outboard_store::{KEY_BYTES_MAX, Table};
 use outboard_wire::limits::COMPONENT_BYTES_MAX;
-use std::io::Read;
+use std::io::{self, Read};
 
 /// Reads the records of a backup. It checks every piece before it returns a record from it, and the
 /// whole backup before it ends, so the last item is an error if anything is missing or wrong.
 pub struct BackupReader<R> {
-    pieces: Pieces<R>,
+    source: R,
     info: BackupInfo,
     engine: Vec<u8>,
+    /// Number of bytes read so far.
+    bytes: u64,
+    /// Position of the current piece in the file, in bytes.
+    piece_at: u64,
     /// The records of the current piece that were not returned yet.
     rest: Bytes,
     /// The last record, to check the order.
@@ -45,17 +51,31 @@ pub struct BackupSummary {
 
 impl<R: Read> BackupReader<R> {
     /// Reads the beginning of a backup, up to the engine component.
-    pub fn open(source: R) -> Result<BackupReader<R>, BackupError> {
-        let mut pieces = Pieces::new(source, PIECE_BYTES_MAX).after_magic(MAGIC, VERSION)?;
-        let (kind, content) = pieces.require()?;
+    pub fn open(mut source: R) -> Result<BackupReader<R>, BackupError> {
+        let mut begin = Vec::new();
+        source.by_ref().take(MAGIC.len() as u64 + 1).read_to_end(&mut begin)?;
+        match begin.strip_prefix(MAGIC) {
+            Some(&[VERSION]) => {}
+            Some(&[version, ..]) if version > VERSION => return Err(BackupError::Newer(version)),
+            Some(&[]) => return Err(BackupError::Cut { bytes: begin.len() as u64, records: 0 }),
+            Some(_) | None => return Err(BackupError::Foreign),
+        }
+        let bytes = begin.len() as u64;
+        let piece_at = begin.len() as u64;
+        let mut input = Input { source, bytes, piece_at };
+        let damaged = |what| BackupError::Damaged { what, piece_at };
+        let (kind, content) = input.piece(0)?;
         let info: BackupInfo = match postcard::take_from_bytes(&content) {
             Ok((info, [])) if kind == INFO => info,
-            Ok(_) | Err(_) => return Err(pieces.damaged("the description cannot be decoded")),
+            Ok(_) | Err(_) => return Err(damaged("the description cannot be decoded")),
         };
+        let Input { source, bytes, piece_at } = input;
         let mut reader = BackupReader {
-            pieces,
+            source,
             info,
             engine: Vec::new(),
+            bytes,
+            piece_at,
             rest: Bytes::new(),
             last: None,
             records: 0,
@@ -86,16 +106,15 @@ impl<R: Read> BackupReader<R> {
     pub fn summary(self) -> BackupSummary {
         assert!(self.state == State::Complete, "a summary describes a backup that was read to its end");
         let content_hash = self.content.finalize().to_hex().to_string();
-        BackupSummary { info: self.info, records: self.records, bytes: self.pieces.bytes, content_hash }
+        BackupSummary { info: self.info, records: self.records, bytes: self.bytes, content_hash }
     }
 
     /// Reads pieces until there is a record to return, or until the end of the backup.
     fn advance(&mut self) -> Result<(), BackupError> {
         while self.rest.is_empty() && self.state == State::Reading {
-            let (kind, mut content) = match self.pieces.require() {
-                Err(BackupError::Cut { bytes, .. }) => return Err(BackupError::Cut { bytes, records: self.records }),
-                read => read?,
-            };
+            let mut input = Input { source: &mut self.source, bytes: self.bytes, piece_at: self.piece_at };
+            let (kind, mut content) = input.piece(self.records)?;
+            (self.bytes, self.piece_at) = (input.bytes, input.piece_at);
             match kind {
                 ENGINE if self.records == 0 && self.engine.len() + content.len() <= COMPONENT_BYTES_MAX => {
                     self.engine.extend_from_slice(&content);
@@ -111,7 +130,7 @@ impl<R: Read> BackupReader<R> {
                     if count != self.records || content != self.content.finalize().as_bytes()[..] {
                         return Err(self.damaged("the content hash or the number of records is wrong"));
                     }
-                    if self.pieces.source.read(&mut [0])? != 0 {
+                    if self.source.read(&mut [0])? != 0 {
                         return Err(self.damaged("there is more data after the end"));
                     }
                     self.state = State::Complete;
@@ -148,7 +167,7 @@ impl<R: Read> BackupReader<R> {
     }
 
     fn damaged(&self, what: &'static str) -> BackupError {
-        self.pieces.damaged(what)
+        BackupError::Damaged { what, piece_at: self.piece_at }
     }
 }
 
@@ -167,5 +186,52 @@ impl<R: Read> Iterator for BackupReader<R> {
             (self.rest, self.state) = (Bytes::new(), State::Failed);
         }
         Some(next)
+    }
+}
+
+/// The source, and the position in it.
+struct Input<R> {
+    source: R,
+    bytes: u64,
+    piece_at: u64,
+}
+
+impl<R: Read> Input<R> {
+    /// Reads the next piece and checks its hash. Returns its kind and its content.
+    fn piece(&mut self, records: u64) -> Result<(u8, Bytes), BackupError> {
+        let piece_at = self.bytes;
+        self.piece_at = piece_at;
+        let damaged = |what| BackupError::Damaged { what, piece_at };
+        let mut piece = vec![0; PIECE_HEADER_BYTES];
+        self.fill(&mut piece, 0, records)?;
+        let length = (&piece[1..]).get_u32_le() as usize;
+        if length > PIECE_BYTES_MAX {
+            return Err(damaged("its length is wrong"));
+        }
+        piece.resize(PIECE_HEADER_BYTES + length + HASH_BYTES, 0);
+        self.fill(&mut piece, PIECE_HEADER_BYTES, records)?;
+        let mut piece = Bytes::from(piece);
+        let hash = piece.split_off(PIECE_HEADER_BYTES + length);
+        if hash != blake3::hash(&piece).as_bytes()[..] {
+            return Err(damaged("its hash is wrong"));
+        }
+        let kind = piece.get_u8();
+        Ok((kind, piece.slice(PIECE_HEADER_BYTES - 1..)))
+    }
+
+    /// Fills the rest of the buffer.
+    fn fill(&mut self, buffer: &mut [u8], mut filled: usize, records: u64) -> Result<(), BackupError> {
+        while filled < buffer.len() {
+            match self.source.read(&mut buffer[filled..]) {
+                Ok(0) => return Err(BackupError::Cut { bytes: self.bytes, records }),
+                Ok(read) => {
+                    filled += read;
+                    self.bytes += read as u64;
+                }
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
     }
 }

@@ -1,7 +1,9 @@
 //! Writes a backup piece by piece.
 
-use super::piece::{Piece, length};
-use super::{BackupInfo, END, ENGINE, INFO, MAGIC, PIECE_BYTES, RECORD_HEADER_BYTES, RECORDS, VERSION};
+use super::{
+    BackupInfo, END, ENGINE, HASH_BYTES, INFO, MAGIC, PIECE_BYTES, PIECE_HEADER_BYTES, RECORD_HEADER_BYTES, RECORDS,
+    VERSION,
+};
 use bytes::Bytes;
 use outboard_store::RecordIter;
 use outboard_wire::limits::RECORD_BYTES_MAX;
@@ -66,4 +68,33 @@ pub fn write(
     end.0.extend_from_slice(content.finalize().as_bytes());
     take(end.end());
     Ok(())
+}
+
+/// A piece that is being written: its header and the content so far.
+struct Piece(Vec<u8>);
+
+impl Piece {
+    fn new(kind: u8) -> Piece {
+        let mut bytes = Vec::with_capacity(PIECE_BYTES + PIECE_BYTES / 16);
+        bytes.push(kind);
+        bytes.resize(PIECE_HEADER_BYTES, 0);
+        Piece(bytes)
+    }
+
+    fn content(&self) -> &[u8] {
+        &self.0[PIECE_HEADER_BYTES..]
+    }
+
+    /// Fills in the length and adds the hash.
+    fn end(mut self) -> Bytes {
+        let length = length(self.content());
+        self.0[1..PIECE_HEADER_BYTES].copy_from_slice(&length);
+        let hash: [u8; HASH_BYTES] = blake3::hash(&self.0).into();
+        self.0.extend_from_slice(&hash);
+        self.0.into()
+    }
+}
+
+fn length(bytes: &[u8]) -> [u8; 4] {
+    u32::try_from(bytes.len()).expect("records and pieces are shorter than 4 GiB").to_le_bytes()
 }

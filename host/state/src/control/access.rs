@@ -5,8 +5,6 @@
 //! | 6 | token ID (8 bytes, big-endian) | a version byte and `outboard_identity::TokenRecord` |
 //! | 7 | name of the client | a version byte, the client's role, and whether it is revoked |
 //!
-//! Version 2 of both records has the fields of version 1, and means the role `backup`.
-//!
 //! Every request is checked when its entry is applied, with the timestamp of the log. If two
 //! joiners use the last use of a token at the same time, all nodes therefore admit the same one.
 //!
@@ -15,12 +13,12 @@
 //! client stays in the table, so that its old certificates never become valid again.
 
 use super::directory::{Directory, DirectoryError};
-use super::{damaged, decode_fields, encode_version, key_of, known_version, number_of, put_record, read_all};
+use super::{damaged, decode_record, encode_record, key_of, number_of, put_record, read_all};
 use outboard_identity::join::JoinRejection;
 use outboard_identity::{KeyHash, Principal, TokenId, TokenPublicKey, TokenRecord, TokenUse};
 use outboard_store::{StoreError, Table, Transaction, View};
 use outboard_wire::access::{
-    AccessLists, AnyRole, ClientEntry, EnrolRejection, Enrolled, Enrolment, Role, TokenInfo, TokenPurpose, TokenSpec,
+    AccessLists, ClientEntry, EnrolRejection, Enrolled, Enrolment, Role, TokenInfo, TokenPurpose, TokenSpec,
 };
 use outboard_wire::client::Response;
 use outboard_wire::limits::{CLIENTS_MAX, TOKEN_KEPT_MS, TOKEN_TTL_MS_MAX, TOKEN_USES_ALL_MAX, TOKENS_MAX};
@@ -31,17 +29,12 @@ pub(super) const TOKENS: Table = Table::control(6);
 pub(super) const CLIENTS: Table = Table::control(7);
 /// Name of the client that every cluster starts with.
 pub(crate) const ADMIN: &str = "admin";
-/// The version of the record of a token or client with the role `backup`.
-const BACKUP_VERSION: u8 = 2;
 
 /// All tokens and clients.
 #[derive(Clone, Debug)]
 pub struct AccessState {
     tokens: BTreeMap<u64, TokenRecord>,
     clients: BTreeMap<String, Client>,
-    /// The tokens and clients with the role `backup`. Their records have [`AnyRole::listed`].
-    backup_tokens: BTreeSet<u64>,
-    backup_clients: BTreeSet<String>,
 }
 
 #[derive(Copy, Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
@@ -53,12 +46,7 @@ pub(super) struct Client {
 impl Default for AccessState {
     fn default() -> AccessState {
         let admin = Client { role: Role::Admin, revoked: false };
-        AccessState {
-            tokens: BTreeMap::new(),
-            clients: [(ADMIN.to_owned(), admin)].into(),
-            backup_tokens: BTreeSet::new(),
-            backup_clients: BTreeSet::new(),
-        }
+        AccessState { tokens: BTreeMap::new(), clients: [(ADMIN.to_owned(), admin)].into() }
     }
 }
 
@@ -68,15 +56,11 @@ impl AccessState {
         let mut all = AccessState::default();
         for (key, value) in read_all(view, TOKENS)? {
             let id = number_of(&key).ok_or_else(|| damaged("list of tokens"))?;
-            let (version, fields) = known_version("list of tokens", &value, BACKUP_VERSION)?;
-            all.backup_tokens.extend((version == BACKUP_VERSION).then_some(id));
-            all.tokens.insert(id, decode_fields("list of tokens", fields)?);
+            all.tokens.insert(id, decode_record("list of tokens", &value)?);
         }
         for (key, value) in read_all(view, CLIENTS)? {
             let name = String::from_utf8(key.to_vec()).map_err(|_| damaged("list of clients"))?;
-            let (version, fields) = known_version("list of clients", &value, BACKUP_VERSION)?;
-            all.backup_clients.extend((version == BACKUP_VERSION).then(|| name.clone()));
-            all.clients.insert(name, decode_fields("list of clients", fields)?);
+            all.clients.insert(name, decode_record("list of clients", &value)?);
         }
         Ok(all)
     }
@@ -87,9 +71,8 @@ impl AccessState {
     }
 
     /// Role of a client; `None` if the client is unknown or revoked.
-    pub fn role_of(&self, name: &str) -> Option<AnyRole> {
-        let client = self.clients.get(name).filter(|client| !client.revoked)?;
-        Some(if self.backup_clients.contains(name) { AnyRole::Backup } else { client.role.into() })
+    pub fn role_of(&self, name: &str) -> Option<Role> {
+        self.clients.get(name).filter(|client| !client.revoked).map(|client| client.role)
     }
 
     /// Names of the revoked clients. Their certificates are no longer valid.
@@ -118,39 +101,10 @@ impl AccessState {
         }
     }
 
-    /// Like [`AccessState::lists`], with only the tokens and clients of the role `backup`.
-    pub fn backup_lists(&self, now_ms: u64) -> AccessLists {
-        let mut lists = self.lists(now_ms);
-        lists.tokens.retain(|token| self.backup_tokens.contains(&token.id));
-        lists.clients.retain(|client| self.backup_clients.contains(&client.name));
-        lists
-    }
-
     /// Applies the creation of a token, and returns the response.
     pub fn token_create(
         &mut self,
         spec: &TokenSpec,
-        now_ms: u64,
-        txn: &mut Transaction,
-    ) -> Result<Response, StoreError> {
-        self.add_token(spec, false, now_ms, txn)
-    }
-
-    /// Like [`AccessState::token_create`], for clients with the role `backup`.
-    pub fn backup_token_create(
-        &mut self,
-        spec: &TokenSpec,
-        now_ms: u64,
-        txn: &mut Transaction,
-    ) -> Result<Response, StoreError> {
-        let purpose = TokenPurpose::Client(AnyRole::Backup.listed());
-        self.add_token(&TokenSpec { purpose, ..spec.clone() }, true, now_ms, txn)
-    }
-
-    fn add_token(
-        &mut self,
-        spec: &TokenSpec,
-        is_backup: bool,
         now_ms: u64,
         txn: &mut Transaction,
     ) -> Result<Response, StoreError> {
@@ -174,8 +128,7 @@ impl AccessState {
         let expires_ms = now_ms.saturating_add(spec.ttl_ms);
         let record =
             TokenRecord::new(TokenId(spec.id), TokenPublicKey(spec.verifier), spec.purpose, expires_ms, spec.uses);
-        put_record(txn, TOKENS, &key_of(spec.id), encode(&record, is_backup))?;
-        self.backup_tokens.extend(is_backup.then_some(spec.id));
+        put_record(txn, TOKENS, &key_of(spec.id), encode_record(&record))?;
         self.tokens.insert(spec.id, record);
         Ok(Response::Done)
     }
@@ -184,7 +137,7 @@ impl AccessState {
     pub(crate) fn step_back(&mut self, by_ms: u64, txn: &mut Transaction) -> Result<(), StoreError> {
         self.tokens.iter_mut().try_for_each(|(id, record)| {
             record.expires_ms = record.expires_ms.saturating_sub(by_ms);
-            put_record(txn, TOKENS, &key_of(*id), encode(record, self.backup_tokens.contains(id)))
+            put_record(txn, TOKENS, &key_of(*id), encode_record(record))
         })
     }
 
@@ -197,7 +150,6 @@ impl AccessState {
 
     fn delete_token(&mut self, id: u64, txn: &mut Transaction) -> Result<(), StoreError> {
         self.tokens.remove(&id);
-        self.backup_tokens.remove(&id);
         txn.delete(TOKENS, &key_of(id)).map(drop)
     }
 
@@ -221,7 +173,6 @@ impl AccessState {
         let no = |why| Ok(Response::EnrolRefused(why));
         let key = KeyHash(enrolment.key);
         let Some(record) = self.tokens.get(&enrolment.token) else { return no(EnrolRejection::UnknownToken) };
-        let is_backup = self.backup_tokens.contains(&enrolment.token);
         let enrolled = match record.check_use(now_ms, &key) {
             // `check_use` fails for two reasons only.
             Err(JoinRejection::Expired) => return no(EnrolRejection::Expired),
@@ -241,18 +192,15 @@ impl AccessState {
                         Err(DirectoryError::Other(why)) => return no(EnrolRejection::Full(why)),
                     }
                 }
-                TokenPurpose::Client(role) => {
-                    let role = if is_backup { AnyRole::Backup } else { role.into() };
-                    match self.add_client(&enrolment.name, role, txn)? {
-                        Ok(name) => Enrolled::Client { name },
-                        Err(why) => return no(why),
-                    }
-                }
+                TokenPurpose::Client(role) => match self.add_client(&enrolment.name, role, txn)? {
+                    Ok(name) => Enrolled::Client { name },
+                    Err(why) => return no(why),
+                },
             },
         };
         let record = self.tokens.get_mut(&enrolment.token).expect("the token was found above");
         record.record_use(key, principal_of(&enrolled));
-        put_record(txn, TOKENS, &key_of(enrolment.token), encode(record, is_backup))?;
+        put_record(txn, TOKENS, &key_of(enrolment.token), encode_record(record))?;
         Ok(Response::Enrolled(enrolled))
     }
 
@@ -270,7 +218,7 @@ impl AccessState {
     fn add_client(
         &mut self,
         name: &str,
-        role: AnyRole,
+        role: Role,
         txn: &mut Transaction,
     ) -> Result<Result<String, EnrolRejection>, StoreError> {
         if self.clients.len() >= CLIENTS_MAX {
@@ -282,7 +230,7 @@ impl AccessState {
             let what = if client.revoked { "was revoked, and its name cannot be reused" } else { "is already taken" };
             return Ok(Err(EnrolRejection::Name(format!("{name} {what}"))));
         }
-        self.set_role(&name, role, txn)?;
+        self.put_client(&name, Client { role, revoked: false }, txn)?;
         Ok(Ok(name))
     }
 
@@ -291,14 +239,8 @@ impl AccessState {
         names.find(|name| !self.clients.contains_key(name)).expect("there are more names than clients")
     }
 
-    fn set_role(&mut self, name: &str, role: AnyRole, txn: &mut Transaction) -> Result<(), StoreError> {
-        self.backup_clients.remove(name);
-        self.backup_clients.extend((role == AnyRole::Backup).then(|| name.to_owned()));
-        self.put_client(name, Client { role: role.listed(), revoked: false }, txn)
-    }
-
     fn put_client(&mut self, name: &str, client: Client, txn: &mut Transaction) -> Result<(), StoreError> {
-        put_record(txn, CLIENTS, name.as_bytes(), encode(&client, self.backup_clients.contains(name)))?;
+        put_record(txn, CLIENTS, name.as_bytes(), encode_record(&client))?;
         self.clients.insert(name.to_owned(), client);
         Ok(())
     }
@@ -306,16 +248,16 @@ impl AccessState {
     pub(crate) fn client_role(
         &mut self,
         name: &str,
-        role: AnyRole,
+        role: Role,
         txn: &mut Transaction,
     ) -> Result<Response, StoreError> {
         match self.clients.get(name).copied() {
             None => return Ok(refused(format!("there is no client {name}"))),
             Some(client) if client.revoked => return Ok(refused(format!("{name} is revoked"))),
-            Some(_) if role != Role::Admin.into() && self.is_last_admin(name) => return Ok(refused(last_admin(name))),
+            Some(_) if role != Role::Admin && self.is_last_admin(name) => return Ok(refused(last_admin(name))),
             Some(_) => {}
         }
-        self.set_role(name, role, txn)?;
+        self.put_client(name, Client { role, revoked: false }, txn)?;
         Ok(Response::Done)
     }
 
@@ -335,11 +277,6 @@ impl AccessState {
         let mut admins = self.clients.iter().filter(|(_, client)| client.role == Role::Admin && !client.revoked);
         admins.next().is_some_and(|(only, _)| only == name) && admins.next().is_none()
     }
-}
-
-/// Encodes the record of a token or client.
-fn encode<T: Serialize>(record: &T, is_backup: bool) -> Vec<u8> {
-    encode_version(if is_backup { BACKUP_VERSION } else { 1 }, record)
 }
 
 fn last_admin(name: &str) -> String {
@@ -447,9 +384,9 @@ mod tests {
         assert_eq!(access.enrol(7, 1, "ana", 2_000), ana);
         assert!(matches!(access.enrol(7, 2, "ana", 2_000), Response::EnrolRefused(EnrolRejection::Name(_))));
         assert!(matches!(access.enrol(7, 2, "admin", 2_000), Response::EnrolRefused(EnrolRejection::Name(_))));
-        assert_eq!(access.access_state.role_of("ana"), Some(Role::Writer.into()));
-        assert_eq!(access.change(|all, _, txn| all.client_role("ana", Role::Reader.into(), txn)), Response::Done);
-        assert_eq!(access.access_state.role_of("ana"), Some(Role::Reader.into()));
+        assert_eq!(access.access_state.role_of("ana"), Some(Role::Writer));
+        assert_eq!(access.change(|all, _, txn| all.client_role("ana", Role::Reader, txn)), Response::Done);
+        assert_eq!(access.access_state.role_of("ana"), Some(Role::Reader));
         assert_eq!(access.change(|all, _, txn| all.client_revoke("ana", txn)), Response::Done);
         assert_eq!((access.access_state.role_of("ana"), access.access_state.role_of("eve")), (None, None));
         assert_eq!(access.enrol(7, 1, "ana", 2_000), rejection(EnrolRejection::Removed));
@@ -459,31 +396,12 @@ mod tests {
     }
 
     #[test]
-    fn the_role_backup_is_stored_as_version_2_and_ends_with_another_role() {
-        let mut access = TestAccess::new();
-        let purpose = TokenPurpose::Client(Role::Admin);
-        let spec = TokenSpec { id: 7, verifier: [1; 32], purpose, ttl_ms: HOUR, uses: 2 };
-        access.change(|all, _, txn| all.backup_token_create(&spec, 1_000, txn));
-        for (key, name) in [(1, "ana"), (2, "ben")] {
-            access.enrol(7, key, name, 2_000);
-            access.access_state = AccessState::load(&*access.store.view()).expect("sound");
-            assert_eq!(access.access_state.role_of(name), Some(AnyRole::Backup));
-        }
-        assert_eq!(access.store.view().get(CLIENTS, b"ana").expect("memory").as_deref(), Some(&[2, 0, 0][..]));
-        access.change(|all, _, txn| all.client_role("ana", Role::Reader.into(), txn));
-        let read = AccessState::load(&*access.store.view()).expect("sound");
-        assert_eq!(read.role_of("ana"), Some(Role::Reader.into()));
-        let AccessLists { tokens, clients } = read.backup_lists(0);
-        assert_eq!((tokens.len(), clients.len(), clients[0].name.as_str()), (1, 1, "ben"));
-    }
-
-    #[test]
     fn the_only_admin_cannot_be_revoked_or_demoted() {
         let mut access = TestAccess::new();
         for _ in 0..2 {
             let refused = access.change(|all, _, txn| all.client_revoke(ADMIN, txn));
             assert!(matches!(refused, Response::ChangeRefused { .. }), "{refused:?}");
-            let refused = access.change(|all, _, txn| all.client_role(ADMIN, Role::Reader.into(), txn));
+            let refused = access.change(|all, _, txn| all.client_role(ADMIN, Role::Reader, txn));
             assert!(matches!(refused, Response::ChangeRefused { .. }), "{refused:?}");
         }
         access.create(7, TokenPurpose::Client(Role::Admin), 1);

@@ -39,8 +39,7 @@ impl Default for EngineChanges {
 }
 
 impl EngineChanges {
-    /// Loads the changes from the tables.
-    pub fn load(view: &dyn View) -> Result<EngineChanges, StoreError> {
+    pub(super) fn load(view: &dyn View) -> Result<EngineChanges, StoreError> {
         let mut changes = EngineChanges::default();
         let mut ended = Vec::new();
         for (key, value) in read_all(view, CHANGES)? {

@@ -5,7 +5,7 @@ use super::batch::Batch;
 use crate::halt::Halt;
 use outboard_raft::{Membership, NodeId};
 use outboard_store::Transaction;
-use outboard_wire::access::{AccessCommand, AnyRole};
+use outboard_wire::access::AccessCommand;
 use outboard_wire::client::Response;
 use std::sync::Arc;
 
@@ -33,9 +33,7 @@ impl StateMachine {
             AccessCommand::TokenCreate(spec) => permissions.token_create(spec, now_ms, txn)?,
             AccessCommand::TokenRevoke { id } => permissions.token_revoke(*id, txn)?,
             AccessCommand::Enrol(enrolment) => permissions.enrol(enrolment, now_ms, directory, txn)?,
-            AccessCommand::ClientRole { name, role } => permissions.client_role(name, (*role).into(), txn)?,
-            AccessCommand::BackupToken(spec) => permissions.backup_token_create(spec, now_ms, txn)?,
-            AccessCommand::BackupRole { name } => permissions.client_role(name, AnyRole::Backup, txn)?,
+            AccessCommand::ClientRole { name, role } => permissions.client_role(name, *role, txn)?,
             AccessCommand::ClientRevoke { name } => permissions.client_revoke(name, txn)?,
             AccessCommand::MemberAddress { node, address } => {
                 match directory.set_address(NodeId(*node), address, txn)? {

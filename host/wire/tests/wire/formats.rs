@@ -95,8 +95,6 @@ fn entries_are_stored_as_fixed_bytes() {
     check("role-operator", role(Role::Operator));
     check("role-deployer", role(Role::Deployer));
     check("role-admin", role(Role::Admin));
-    check("role-backup", Command::Access(AccessCommand::BackupRole { name: "ben".into() }));
-    check("token-backup", Command::Access(AccessCommand::BackupToken(token(TokenPurpose::Client(Role::Reader)))));
     check("step-time-back", Command::StepTimeBack { to_ms: 1_700_000_000_000 });
     check("full-disks", Command::FullDisks { nodes: vec![2, 3] });
     check("format-level", Command::FormatLevel(2));

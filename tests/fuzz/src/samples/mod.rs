@@ -1,9 +1,7 @@
 //! Valid sample inputs for each target, as a starting point for the fuzzer. Keys and tokens are new
 //! in each run; everything else stays the same.
 
-mod archive;
 mod engine;
-mod rdb;
 
 use crate::snapshot;
 use bytes::Bytes;
@@ -51,7 +49,6 @@ pub fn samples(target: &str) -> Vec<Sample> {
         "redis" => redis(),
         "log" => log(),
         "snapshot" => snapshots(),
-        "archive" => archive::files(),
         "component" => component(),
         "json" => engine::json(),
         "msgpack" => engine::msgpack(),
@@ -59,8 +56,6 @@ pub fn samples(target: &str) -> Vec<Sample> {
         "pattern" => engine::pattern(),
         "lua" => engine::lua(),
         "hyperloglog" => engine::hyperloglog(),
-        "restore" => rdb::payloads(),
-        "rdb" => rdb::files(),
         other => panic!("there is no target {other}"),
     }
 }

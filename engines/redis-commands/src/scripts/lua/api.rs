@@ -18,7 +18,6 @@ pub(super) const NESTING_MAX: u32 = 1000;
 pub(super) enum Slot {
     Caller,
     Json,
-    Registry,
 }
 
 impl Lua {

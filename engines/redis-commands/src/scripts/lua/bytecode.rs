@@ -4,9 +4,7 @@
 //! interpreter without a copy in between.
 //!
 //! The bytecode is a list of strings, the names of all variables as one text, and then the main
-//! function of a script, or any number of functions of a library.
-//!
-//! A function has its two line numbers, four bytes of counts and flags, and lists of its
+//! function. A function has its two line numbers, four bytes of counts and flags, and lists of its
 //! instructions, their lines, its constants, functions, local variables and upvalues. A list begins
 //! with its length, and a name is the length of the next part of the text. Instructions and their
 //! lines have 4 bytes, doubles 8, all little-endian; `codec.rs` encodes the rest.
@@ -20,8 +18,8 @@ use rilua::vm::proto::Proto;
 use super::machine::{Local, Prototype, Strings, Val, Word};
 use crate::codec::{Reader, put_bytes, put_number};
 
-/// Changes with the format, with that of images, with the records that hold them, with the version
-/// of rilua, and with what `source.rs` makes of a script. It is never 0.
+/// Changes with the format, with the records that hold it, with the version of rilua, and with what
+/// `source.rs` makes of a script. It is never 0.
 pub(in crate::scripts) const BYTECODE_VERSION: u8 = 3;
 
 // The first number of a constant.
@@ -31,9 +29,9 @@ const TRUE: u64 = 2;
 const DOUBLE: u64 = 3;
 const FIRST_STRING: u64 = 4;
 
-pub(super) fn encode(functions: &[&Proto]) -> Vec<u8> {
+pub(super) fn encode(main: &Proto) -> Vec<u8> {
     let mut encoder = Encoder::default();
-    functions.iter().for_each(|function| encoder.function(function));
+    encoder.function(main);
     let mut bytecode = Vec::new();
     put_number(&mut bytecode, encoder.numbers.len() as u64);
     bytecode.extend_from_slice(&encoder.strings);
@@ -115,21 +113,10 @@ pub(super) enum Constants {
 
 /// Returns the main function of bytecode from [`encode`], and creates its strings.
 pub(super) fn decode(strings: &mut Strings, bytecode: &[u8], chunk_name: &str, constants: Constants) -> Rc<Prototype> {
-    decode_all(strings, bytecode, chunk_name, constants).pop().expect("a script has a main function")
-}
-
-/// Returns all functions of bytecode from [`encode`], and creates their strings.
-pub(super) fn decode_all(
-    strings: &mut Strings,
-    bytecode: &[u8],
-    chunk_name: &str,
-    constants: Constants,
-) -> Vec<Rc<Prototype>> {
     let reader = &mut Reader(bytecode);
     let strings = list(reader, |reader| Val::Str(strings.intern(reader.bytes())).into());
     let names = &mut str::from_utf8(reader.bytes()).expect("names are ASCII");
-    let chunk = Chunk { strings, source: chunk_name.into(), constants };
-    std::iter::from_fn(|| (!reader.is_empty()).then(|| function(reader, names, &chunk))).collect()
+    function(reader, names, &Chunk { strings, source: chunk_name.into(), constants })
 }
 
 /// What all functions of a script share.

@@ -1,9 +1,9 @@
-//! Scripts and programs of libraries that are decoded, and the cache that keeps them between calls.
+//! Scripts whose bytecode has been decoded, and the cache that keeps them between calls.
 //!
 //! Decoding costs more than running a typical script of a job queue. Its result is immutable:
-//! strings, the prototypes of functions, and an image. Every call builds a new interpreter around
-//! them, so a script sees nothing of earlier calls, not even in the addresses of its values or in
-//! the collector's counts.
+//! strings and the prototypes of functions. Every call builds a new interpreter around them, so a
+//! script sees nothing of earlier calls, not even in the addresses of its values or in the
+//! collector's counts.
 //!
 //! The cache finds a script by the SHA-256 of its bytecode, so it is never outdated. It changes
 //! only the fuel of an entry: a fresh instance pays once more for decoding each cached script, and
@@ -15,10 +15,9 @@ use std::rc::Rc;
 
 use sha2::{Digest as _, Sha256};
 
+use super::CHUNK_NAME;
 use super::bytecode::{self, Constants};
-use super::machine::{Image, Prototype, Strings};
-use super::{Bytecode, CHUNK_NAME, LIBRARY_CHUNK_NAME};
-use crate::codec::Reader;
+use super::machine::{Prototype, Strings};
 
 /// The cache holds at most this many scripts, with this many bytes of bytecode in all.
 const SCRIPTS_MAX: usize = 64;
@@ -29,26 +28,7 @@ pub(in crate::scripts) type Digest = [u8; 32];
 
 /// Returns the digest of bytecode, unless it is too large for the cache.
 pub(in crate::scripts) fn digest(bytecode: &[u8]) -> Option<Digest> {
-    can_stay(bytecode).then(|| Sha256::digest(bytecode).into())
-}
-
-/// Whether bytecode is small enough for the cache.
-pub(super) fn can_stay(bytecode: &[u8]) -> bool {
-    bytecode.len() <= BYTECODE_BYTES_MAX / 2
-}
-
-/// What stored bytes are. The same bytes could be valid as both.
-#[derive(Copy, Clone, Eq, PartialEq)]
-pub(super) enum Form {
-    Script,
-    /// A program of a library.
-    Program,
-}
-
-/// What a call begins with.
-pub(super) enum Start {
-    Main(Rc<Prototype>),
-    Image(Image),
+    (bytecode.len() <= BYTECODE_BYTES_MAX / 2).then(|| Sha256::digest(bytecode).into())
 }
 
 thread_local! {
@@ -61,42 +41,22 @@ pub(super) struct Loaded {
     /// `None` if the script is not for the cache.
     digest: Option<Digest>,
     bytecode_bytes: usize,
-    form: Form,
-    pub(super) start: Start,
+    pub(super) main: Rc<Prototype>,
     /// The constants. The interpreter has them during a call.
     strings: Option<Strings>,
 }
 
 impl Loaded {
-    /// Takes a script out of the cache, or decodes it.
-    pub(super) fn get(code: Bytecode, form: Form) -> Loaded {
-        match code {
-            Bytecode::Given(bytecode) => Loaded::decode(bytecode, form, None),
-            Bytecode::Stored(digest, read) => {
-                let cached = digest.and_then(|digest| Loaded::take(digest, form));
-                cached.unwrap_or_else(|| Loaded::decode(&read(), form, digest))
-            }
-        }
-    }
-
-    fn decode(bytes: &[u8], form: Form, digest: Option<Digest>) -> Loaded {
+    pub(super) fn decode(bytecode: &[u8], digest: Option<Digest>) -> Loaded {
         let mut strings = Strings::new();
-        let start = match form {
-            Form::Script => Start::Main(bytecode::decode(&mut strings, bytes, CHUNK_NAME, Constants::Fixed)),
-            Form::Program => {
-                let mut reader = Reader(bytes);
-                let functions =
-                    bytecode::decode_all(&mut strings, reader.bytes(), LIBRARY_CHUNK_NAME, Constants::Fixed);
-                Start::Image(Image::decode(reader.0, &mut strings, &functions))
-            }
-        };
+        let main = bytecode::decode(&mut strings, bytecode, CHUNK_NAME, Constants::Fixed);
         strings.fix();
-        Loaded { digest, bytecode_bytes: bytes.len(), form, start, strings: Some(strings) }
+        Loaded { digest, bytecode_bytes: bytecode.len(), main, strings: Some(strings) }
     }
 
-    fn take(digest: Digest, form: Form) -> Option<Loaded> {
-        let is_it = |loaded: &Loaded| loaded.digest == Some(digest) && loaded.form == form;
-        CACHE.with_borrow_mut(|cache| Some(cache.remove(cache.iter().rposition(is_it)?)))
+    /// Takes a script out of the cache.
+    pub(super) fn take(digest: Digest) -> Option<Loaded> {
+        CACHE.with_borrow_mut(|cache| Some(cache.remove(cache.iter().rposition(|it| it.digest == Some(digest))?)))
     }
 
     /// Hands the script's strings to an interpreter.

@@ -5,7 +5,7 @@ use outboard_sdk::log::{self, Level};
 
 use super::api::{Lua, LuaError, Outcome, Slot, Val, until_zero};
 use super::machine::Member::{Function, Number, Text};
-use super::machine::{Member, Members};
+use super::machine::Members;
 use super::{numbers, replies};
 use crate::numbers::format_double;
 use crate::scripts::Sha;
@@ -17,38 +17,22 @@ pub(super) const LIBRARY: Members = &[
     ("error_reply", Function(error_reply)),
     ("status_reply", Function(status_reply)),
     ("sha1hex", Function(sha1_hex)),
-    LOG,
+    ("log", Function(write_log)),
     ("setresp", Function(set_resp)),
     ("set_repl", Function(set_repl)),
+    ("replicate_commands", Function(|lua| lua.give(Val::Bool(true)))),
     ("acl_check_cmd", Function(acl_check_cmd)),
-    LEVELS[0],
-    LEVELS[1],
-    LEVELS[2],
-    LEVELS[3],
+    ("breakpoint", Function(|lua| lua.give(Val::Bool(false)))),
+    ("debug", Function(|_| Ok(0))),
+    ("LOG_DEBUG", Number(0.0)),
+    ("LOG_VERBOSE", Number(1.0)),
+    ("LOG_NOTICE", Number(2.0)),
+    ("LOG_WARNING", Number(3.0)),
     ("REPL_NONE", Number(0.0)),
     ("REPL_AOF", Number(1.0)),
     ("REPL_SLAVE", Number(2.0)),
     ("REPL_REPLICA", Number(2.0)),
     ("REPL_ALL", Number(3.0)),
-    VERSION[0],
-    VERSION[1],
-    ("replicate_commands", Function(|lua| lua.give(Val::Bool(true)))),
-    ("breakpoint", Function(|lua| lua.give(Val::Bool(false)))),
-    ("debug", Function(|_| Ok(0))),
-];
-
-/// The functions of libraries lack the last three members.
-pub(super) const LIBRARY_OF_FUNCTIONS: Members = LIBRARY.split_at(LIBRARY.len() - 3).0;
-
-// The members that a library also has while it is loaded.
-pub(super) const LOG: (&str, Member) = ("log", Function(write_log));
-pub(super) const LEVELS: Members = &[
-    ("LOG_DEBUG", Number(0.0)),
-    ("LOG_VERBOSE", Number(1.0)),
-    ("LOG_NOTICE", Number(2.0)),
-    ("LOG_WARNING", Number(3.0)),
-];
-pub(super) const VERSION: Members = &[
     ("REDIS_VERSION", Text(caller::REDIS_VERSION)),
     ("REDIS_VERSION_NUM", Number(caller::REDIS_VERSION_NUMBER as f64)),
 ];
@@ -116,7 +100,7 @@ fn error_table(lua: &mut Lua, problem: &str) -> Val {
     Val::Table(lua.record("err", text))
 }
 
-pub(super) fn refuse(lua: &mut Lua, problem: &str) -> LuaError {
+fn refuse(lua: &mut Lua, problem: &str) -> LuaError {
     LuaError::Raised(error_table(lua, problem))
 }
 

@@ -5,23 +5,18 @@
 
 use rilua::LuaError;
 use rilua::error::SyntaxError;
-use rilua::vm::proto::ProtoRef;
 
 use super::api::NESTING_MAX;
 use super::{bytecode, numbers};
 
 /// Returns bytecode. The source is never taken for a binary chunk.
 pub(super) fn compile(source: &[u8], chunk_name: &str) -> Result<Vec<u8>, LuaError> {
-    parse(source, chunk_name).map(|main| bytecode::encode(&[&main]))
-}
-
-/// Returns the main function in the form of the compiler.
-pub(super) fn parse(source: &[u8], chunk_name: &str) -> Result<ProtoRef, LuaError> {
     let prepared = prepare(source).map_err(|line| {
         let message = "chunk has too many syntax levels".to_owned();
         LuaError::Syntax(SyntaxError { message, source: chunk_name.to_owned(), line, raw_message: None })
     })?;
-    rilua::compiler::compile(&prepared, chunk_name)
+    let main = rilua::compiler::compile(&prepared, chunk_name)?;
+    Ok(bytecode::encode(&main))
 }
 
 /// An upper bound for the depth of the syntax tree within one pair of brackets, or one block.

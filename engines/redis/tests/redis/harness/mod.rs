@@ -5,7 +5,7 @@
 //!   so `expired` events are not compared.
 //! - A sequence may contain SELECT. Commands that can wait run as in a transaction.
 //! - A command that fails must have changed nothing, because a script may continue after it.
-//! - Without long values, libraries and expiries of fields, the layout `redis/2` is never reported.
+//! - Without long values, the layout `redis/2` must never be reported.
 //! - At the end, all keys are deleted, and HOUSEKEEPING must leave nothing of them.
 
 mod dice;
@@ -38,22 +38,14 @@ struct Outcome {
 
 /// Compares one sequence for each seed below `seeds`: in RESP2 for even seeds, else in RESP3.
 pub(crate) fn compare(seeds: u64, generate: impl Fn(&mut Dice) -> Vec<Step>) {
-    compare_seeds(&Server::start(), seeds, generate);
-}
-
-/// Like [`compare`], for commands that Redis 7.2 lacks.
-pub(crate) fn compare_with_newer(seeds: u64, generate: impl Fn(&mut Dice) -> Vec<Step>) {
-    compare_seeds(&Server::newer(), seeds, generate);
-}
-
-fn compare_seeds(server: &Server, seeds: u64, generate: impl Fn(&mut Dice) -> Vec<Step>) {
+    let server = Server::start();
     let seeds = std::env::var("REDIS_SEEDS").map_or(0..seeds, |range| {
         let (start, end) = range.split_once("..").expect("REDIS_SEEDS is a range such as 0..1000");
         start.parse().expect("a seed is a number")..end.parse().expect("a seed is a number")
     });
     for seed in seeds {
         let protocol = if seed % 2 == 0 { Protocol::Resp2 } else { Protocol::Resp3 };
-        compare_on(server, protocol, &generate(&mut Dice::new(seed)), &format!("seed {seed}"));
+        compare_on(&server, protocol, &generate(&mut Dice::new(seed)), &format!("seed {seed}"));
     }
 }
 
@@ -90,17 +82,12 @@ fn compare_on(server: &Server, protocol: Protocol, steps: &[Step], title: &str) 
     if steps.iter().any(|step| step.words.iter().map(Vec::len).sum::<usize>() > SHORT_COMMAND_BYTES_MAX) {
         compare_with::<Unlimited>(server, protocol, steps, title);
     } else {
-        let (engine, ours) = compare_with::<TestEngine>(server, protocol, steps, title);
-        let mut events = ours.iter().flat_map(|outcome| &outcome.events);
-        let has_field_expiries = events.any(|(channel, _)| channel.bytes().ends_with(b":hexpire"));
-        let layouts = engine.tables().reported_layouts();
-        if !steps.iter().any(|step| step.words[0] == b"FUNCTION") {
-            assert_eq!(layouts.len(), usize::from(has_field_expiries), "{title}: the layouts {layouts:?} are reported");
-        }
+        let engine = compare_with::<TestEngine>(server, protocol, steps, title);
+        assert_eq!(engine.tables().reported_layouts(), [], "{title}: short values have the layout redis/1");
     }
 }
 
-fn compare_with<R: Runner>(server: &Server, protocol: Protocol, steps: &[Step], title: &str) -> (R, Vec<Outcome>) {
+fn compare_with<R: Runner>(server: &Server, protocol: Protocol, steps: &[Step], title: &str) -> R {
     let mut trace = Trace { title: format!("{title} in {protocol:?}"), steps: &[] };
     let mut engine = native::engine_at_present::<R>(protocol);
     let mut ours = Vec::new();
@@ -126,5 +113,5 @@ fn compare_with<R: Runner>(server: &Server, protocol: Protocol, steps: &[Step], 
         }
     }
     assert_nothing_is_left(&mut engine);
-    (engine, ours)
+    engine
 }

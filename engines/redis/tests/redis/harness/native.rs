@@ -55,8 +55,7 @@ fn decode(reply: &[u8], protocol: Protocol) -> Value {
 
 /// Runs a failed command again, on tables that count what it changes.
 fn assert_fails_before_it_writes(engine: &mut impl Runner, words: &[Vec<u8>]) {
-    let name = words[0].to_ascii_uppercase();
-    if name.starts_with(b"EVAL") || name.starts_with(b"FCALL") {
+    if words[0].to_ascii_uppercase().starts_with(b"EVAL") {
         return;
     }
     // With this seed, the command does not sweep.

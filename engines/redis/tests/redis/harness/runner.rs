@@ -46,12 +46,6 @@ pub(crate) struct Unlimited {
     moment: Moment,
 }
 
-impl Unlimited {
-    pub(crate) fn advance_ms(&mut self, by: u64) {
-        self.moment.time_ms += by;
-    }
-}
-
 impl Runner for Unlimited {
     fn at(now_ms: u64) -> Unlimited {
         Unlimited { moment: Moment { time_ms: now_ms, ..Moment::default() }, ..Unlimited::default() }

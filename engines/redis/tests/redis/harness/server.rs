@@ -1,4 +1,4 @@
-//! Runs commands on a real Redis, and collects what each of them causes.
+//! Runs commands on Redis 7.2, and collects what each of them causes.
 
 use outboard_sdk::Protocol;
 use outboard_test_support::{Connection, RedisServer};
@@ -7,18 +7,13 @@ use super::{Outcome, Value};
 
 /// A message on this channel follows the events of each command.
 const END: &str = "end of the command";
-const SETTINGS: &[&str] = &["--notify-keyspace-events", "EA", "--client-output-buffer-limit", "pubsub 0 0 0"];
 
 pub(super) struct Server(RedisServer);
 
 impl Server {
     pub(super) fn start() -> Server {
-        Server(RedisServer::of_version("7.2", SETTINGS))
-    }
-
-    /// Starts a server that has the commands of Redis 8.
-    pub(super) fn newer() -> Server {
-        Server(RedisServer::start(&RedisServer::newer_program(), SETTINGS))
+        let settings = ["--notify-keyspace-events", "EA", "--client-output-buffer-limit", "pubsub 0 0 0"];
+        Server(RedisServer::of_version("7.2", &settings))
     }
 
     /// Empties the server and runs commands on it.
@@ -27,7 +22,6 @@ impl Server {
         client.ask(&["HELLO", if protocol == Protocol::Resp2 { "2" } else { "3" }]);
         client.ask(&["FLUSHALL"]);
         client.ask(&["SCRIPT", "FLUSH"]);
-        client.ask(&["FUNCTION", "FLUSH"]);
         subscriber.ask(&["PSUBSCRIBE", "*"]);
         let waits = |words: &[Vec<u8>]| redis_engine::ENGINE.command(&words[0]).is_some_and(|command| command.waits());
         for words in commands {

@@ -36,7 +36,7 @@ fn outside_scripts_call_what_redis_lets_them_call_except_for_what_the_manual_lis
         let error = text(&Value::parse(&engine.call(&[&["EVAL", script, "0"], &words[..]].concat()).expect("a reply")));
         let is_refused = error.ends_with("from script") && !error.contains("Wrong number");
         if flags.elements().iter().any(|flag| text(flag) == "noscript") {
-            assert!(is_refused, "scripts can call {name}");
+            assert!(is_refused || error.ends_with("cluster support disabled"), "scripts can call {name}");
         } else if is_refused {
             let entry = listed.iter().find(|entry| [name.as_str(), words[0]].contains(entry));
             used.push(*entry.unwrap_or_else(|| panic!("scripts cannot call {name}, and the manual does not say so")));

@@ -1,11 +1,9 @@
 //! Scripts: their commands, what they call, and what they keep.
 
 mod allowed;
-mod functions;
 mod libraries;
 mod loaded;
 mod machine;
-mod refusals;
 
 use outboard_sdk::testing::{TestEngine, continue_script};
 

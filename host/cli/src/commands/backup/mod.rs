@@ -1,11 +1,6 @@
 //! `backup`: saves all data of a cluster to one file, checks such a file, and creates a new cluster
-//! from it. `backup follow` keeps an archive instead, a directory from which any moment can be
-//! restored. `outboard_node::backup` describes the formats.
+//! from it. `outboard_node::backup` describes the format.
 
-mod archive;
-mod follow;
-mod log;
-mod moment;
 mod restore;
 mod save;
 mod source;
@@ -38,39 +33,18 @@ Writes continue while the backup is taken. It contains the data as of one index,
 names and roles of the clients, but no keys, certificates, tokens or sessions. An existing file is
 replaced when the new backup is complete.")]
     Save(save::SaveArgs),
-    /// Keep a base backup and the log since then, so that any moment can be restored
-    #[command(after_help = "\
-Examples:
-  outboard token create --client backup
-  outboard backup follow /backups --keep 3d
-
-Runs until it is stopped, and continues where it has stopped. It takes the role backup, or admin. The
-directory holds all data and every write, but no private keys, certificates or tokens.")]
-    Follow(follow::FollowArgs),
-    /// List the entries around a time in a directory of `backup follow`
-    #[command(after_help = "\
-Examples:
-  outboard backup log /backups --around 14:02 --command flushall
-  outboard backup log /backups --around '2026-03-04 13:02:11Z' --limit 50
-
-A time without a zone is in that of this machine, or of the variable TZ. To get the state before an
-entry, restore until its index minus 1.")]
-    Log(log::LogArgs),
-    /// Check every byte of a backup, or of a directory of `backup follow`
+    /// Check every byte of a backup and print its content hash
     #[command(after_help = "\
 Examples:
   outboard backup verify nightly.obk
   zstd -dc nightly.obk.zst | outboard backup verify -
-  outboard backup verify /backups
 
-Two backups of the same stored records have the same content hash, even if they come from different clusters.
-For a directory, it prints the spans that can be restored, and names all gaps and damage.")]
+Two backups of the same stored records have the same content hash, even if they come from different clusters.")]
     Verify(VerifyArgs),
     /// Create a new one-node cluster from a backup
     #[command(after_help = "\
 Examples:
   outboard backup restore nightly.obk --data-dir n1
-  outboard backup restore /backups --until '2026-03-04 14:02' --data-dir n1
   outboard start --data-dir n1
 
 The new cluster has its own certificate authority and an admin context. Other nodes join it as usual.
@@ -81,16 +55,13 @@ Clients of the old cluster have to join again.")]
 /// Flags of `backup verify`.
 #[derive(Args, Debug)]
 pub(crate) struct VerifyArgs {
-    /// File with the backup, also compressed with gzip; - for stdin; or a directory of `backup follow`
+    /// File with the backup, also compressed with gzip, or - for stdin
     file: PathBuf,
 }
 
 pub(crate) async fn run(global: &Global, command: BackupCommand, out: &mut Output) -> Result<(), CliError> {
     match command {
         BackupCommand::Save(args) => save::run(global, &args, out).await,
-        BackupCommand::Follow(args) => follow::run(global, &args, out).await,
-        BackupCommand::Log(args) => log::run(&args, out),
-        BackupCommand::Verify(args) if args.file.is_dir() => archive::verify(&args.file, out),
         BackupCommand::Verify(args) => verify(global, &args.file, out),
         BackupCommand::Restore(args) => restore::run(global, args, out).await,
     }

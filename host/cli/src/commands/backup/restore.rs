@@ -1,9 +1,7 @@
-//! `backup restore`: creates the data directory of a new one-node cluster from a backup, or from
-//! a moment of an archive.
+//! `backup restore`: creates the data directory of a new one-node cluster from a backup.
 
-use super::moment::{self, Until};
-use super::source::{Source, open};
-use super::{archive, bar, document, unusable};
+use super::source::open;
+use super::{bar, document, unusable};
 use crate::error::node::{not_formed, not_started};
 use crate::error::{CliError, Code};
 use crate::hint::hint;
@@ -14,10 +12,7 @@ use crate::node::owner::KeepOwner;
 use crate::output::Output;
 use crate::units;
 use clap::Args;
-use indicatif::ProgressBar;
-use outboard_node::backup::archive::Archive;
 use outboard_node::backup::{BackupReader, BackupSummary, Restore, RestoreError};
-use outboard_node::formation::NodeSpec;
 use serde_json::json;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -30,12 +25,8 @@ const CLIENTS_SHOWN_MAX: usize = 20;
 /// Flags of `backup restore`.
 #[derive(Args, Debug)]
 pub(crate) struct RestoreArgs {
-    /// File with the backup, also compressed with gzip; - for stdin; or a directory of `backup follow`
+    /// File with the backup, also compressed with gzip, or - for stdin
     file: PathBuf,
-    /// Last moment to restore from a directory: an index, or a time such as 14:02,
-    /// '2026-03-04 14:02:11.204+01:00' or '10m ago' [default: the newest]
-    #[arg(long, value_name = "TIME|INDEX", value_parser = moment::parse_until)]
-    until: Option<Until>,
     /// New or empty data directory for the first node of the new cluster
     #[arg(long, env = "OUTBOARD_DATA_DIR", value_name = "DIR")]
     data_dir: PathBuf,
@@ -53,71 +44,27 @@ pub(crate) struct RestoreArgs {
     dry_run: bool,
 }
 
-/// What is restored.
-enum Origin {
-    File(Source),
-    /// With the last index, unless that is the newest.
-    Archive(Archive, Option<u64>),
-}
-
-impl Origin {
-    fn open(path: &Path, until: Option<Until>, bar: &ProgressBar, stop: &Arc<AtomicBool>) -> Result<Origin, CliError> {
-        if !path.is_dir() {
-            let source = open(path, bar, stop)?;
-            let one_moment = CliError::new(Code::Usage, format!("{} has only one moment", path.display()))
-                .help("leave out --until, or name a directory of outboard backup follow");
-            return if until.is_none() { Ok(Origin::File(source)) } else { Err(one_moment) };
-        }
-        bar.finish_and_clear();
-        let archive = archive::open(path)?;
-        let until = match until {
-            None => None,
-            Some(Until::Index(index)) => Some(index),
-            Some(Until::Time(time_ms)) => {
-                hint!("restoring the state as of {}", moment::show(time_ms));
-                Some(archive.index_at(time_ms).map_err(|error| not_restored(path, error.into()))?)
-            }
-        };
-        Ok(Origin::Archive(archive, until))
-    }
-
-    /// Reads all of it. With a directory, it fills that.
-    fn restore(
-        self,
-        target: Option<(&Path, &NodeSpec)>,
-        stop: &AtomicBool,
-    ) -> Result<(Option<Restore>, BackupSummary), RestoreError> {
-        match (self, target) {
-            (Origin::File(source), None) => Ok((None, BackupReader::open(source)?.verify()?)),
-            (Origin::Archive(archive, until), None) => Ok((None, archive.rehearse(until, stop)?)),
-            (Origin::File(source), Some((dir, node))) => {
-                // An unusable file is refused before anything is created.
-                let backup = BackupReader::open(source)?;
-                let restore = Restore::begin(dir, node)?;
-                restore.fill(backup).map(|summary| (Some(restore), summary))
-            }
-            (Origin::Archive(archive, until), Some((dir, node))) => {
-                let restore = Restore::begin(dir, node)?;
-                restore.replay(&archive, until, stop).map(|summary| (Some(restore), summary))
-            }
-        }
-    }
-}
-
 pub(super) async fn run(global: &Global, args: RestoreArgs, out: &mut Output) -> Result<(), CliError> {
-    let RestoreArgs { file, until, data_dir, listen, advertise, name, dry_run } = args;
+    let RestoreArgs { file, data_dir, listen, advertise, name, dry_run } = args;
     let bar = bar(global, "restore", &file);
     let interrupted = Arc::new(AtomicBool::new(false));
-    let origin = Origin::open(&file, until, &bar, &interrupted)?;
+    let source = open(&file, &bar, &interrupted)?;
     let node = NewNode { dir: &data_dir, listen, advertise, name }.founder();
     if dry_run {
         check_vacant(&data_dir)?;
+        let summary = BackupReader::open(source).and_then(BackupReader::verify);
+        bar.finish_and_clear();
+        return report(&file, &data_dir, &summary.map_err(|error| unusable(&file, error))?, None, out);
     }
-    let _owner = (!dry_run).then(|| KeepOwner::of(&data_dir));
+    let _owner = KeepOwner::of(&data_dir);
     let dir = data_dir.clone();
     let address = node.address.clone();
-    let stop = interrupted.clone();
-    let mut restoring = tokio::task::spawn_blocking(move || origin.restore((!dry_run).then_some((&dir, &node)), &stop));
+    let mut restoring = tokio::task::spawn_blocking(move || {
+        // An unusable file is refused before anything is created.
+        let backup = BackupReader::open(source)?;
+        let restore = Restore::begin(&dir, &node)?;
+        restore.fill(backup).map(|summary| (restore, summary))
+    });
     let restored = tokio::select! {
         restored = &mut restoring => restored,
         _ = tokio::signal::ctrl_c() => {
@@ -132,10 +79,6 @@ pub(super) async fn run(global: &Global, args: RestoreArgs, out: &mut Output) ->
     bar.finish_and_clear();
     let (restore, summary) =
         restored.expect("restoring a backup doesn't panic").map_err(|error| not_restored(&file, error))?;
-    if file.is_dir() {
-        hint!("the last entry is {} of {}", summary.info.index, moment::show(summary.info.time_ms));
-    }
-    let Some(restore) = restore else { return report(&file, &data_dir, &summary, None, out) };
     let cluster = restore.cluster().to_string();
     let known = NewNode::save_admin(&data_dir, &address, restore.admin())?;
     restore.finish().map_err(not_formed)?;
@@ -192,7 +135,6 @@ fn name_clients(summary: &BackupSummary) {
 fn not_restored(file: &Path, error: RestoreError) -> CliError {
     match error {
         RestoreError::Backup(error) => unusable(file, error),
-        RestoreError::Archive(error) => archive::unusable(file, error),
         RestoreError::Incomplete => CliError::new(Code::BackupUnusable, format!("{}: {error}", file.display())),
         RestoreError::Form(error) => not_formed(error),
         RestoreError::Node(error) => not_started(error),

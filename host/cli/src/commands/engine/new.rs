@@ -17,17 +17,8 @@ const PLACEHOLDER: &str = "my-engine";
 /// Maximum length of an engine's name, as in `wit/engine.wit`.
 const NAME_BYTES_MAX: usize = 64;
 /// Crates of the SDK and of Rust, whose names a project cannot have.
-const CRATES: [&str; 9] = [
-    "outboard-sdk",
-    "outboard-sdk-macros",
-    "outboard-tables",
-    "redis-commands",
-    "redis-rdb",
-    "kv-commands",
-    "std",
-    "core",
-    "test",
-];
+const CRATES: [&str; 8] =
+    ["outboard-sdk", "outboard-sdk-macros", "outboard-tables", "redis-commands", "kv-commands", "std", "core", "test"];
 
 /// Flags of `engine new`.
 #[derive(Args, Debug)]

@@ -2,7 +2,7 @@
 
 use crate::error::{CliError, Code};
 use outboard_client::ClientError;
-use outboard_interchange::import::{Ambiguity, ImportError, Obstacle, Stage, UPGRADE};
+use outboard_interchange::import::{Ambiguity, ImportError, Stage};
 
 impl From<ImportError> for CliError {
     fn from(error: ImportError) -> CliError {
@@ -26,12 +26,6 @@ impl From<ImportError> for CliError {
             ImportError::Redis { stage, .. } => {
                 CliError { help: redis_help(stage).map(str::to_owned), ..with_code(Code::ReadFile) }
             }
-            ImportError::Follow { obstacle, .. } => {
-                let (code, help) = obstacle_help(&obstacle);
-                with_code(code).help(help)
-            }
-            ImportError::Spool(..) => with_code(Code::WriteFile)
-                .help("set TMPDIR to a directory with room for the server's snapshot and the changes during the copy"),
             ImportError::Cluster(error) => error.into(),
             // Another attempt would not help.
             ImportError::Stopped { unit, at, source: source @ ClientError::Forbidden(_) } => {
@@ -41,29 +35,6 @@ impl From<ImportError> for CliError {
                 .with_context(&format!("the import stopped at {unit} {at}"))
                 .help("run the import again when the cluster is healthy; writing the same values twice is safe"),
         }
-    }
-}
-
-fn obstacle_help(obstacle: &Obstacle) -> (Code, String) {
-    const WITHOUT: &str = "stop the writers, and import without --follow";
-    let code = Code::NotMoved;
-    match obstacle {
-        Obstacle::NoReplication(_) => (code, format!("allow this user PSYNC and REPLCONF; or {WITHOUT}")),
-        Obstacle::NoPause(_) => (code, format!("a switch needs Redis 6.2 or later, and CLIENT PAUSE; or {WITHOUT}")),
-        Obstacle::Replica(primary) => (code, format!("give --from the address of the primary, {primary}")),
-        Obstacle::Shards(_) => (code, WITHOUT.to_owned()),
-        Obstacle::NoDatabase => (Code::Usage, "with --database, end the address with a number, such as /0".to_owned()),
-        Obstacle::Database(number) => (code, format!("follow one database: --from redis://…/{number} --database N")),
-        Obstacle::OnlyStrings => (code, UPGRADE.to_owned()),
-        Obstacle::NotEmpty(_) => (
-            Code::Conflict,
-            "add --replace to delete its keys, or follow into an empty one: --from redis://…/0 --database N".to_owned(),
-        ),
-        Obstacle::Unequal(_) => (
-            code,
-            "delete them at the source, stop any writers of the cluster, and begin again with --replace".to_owned(),
-        ),
-        Obstacle::NoSwitch(_) => (code, "the source remains the one to use; to begin again, add --replace".to_owned()),
     }
 }
 

@@ -1,9 +1,7 @@
 //! The flags of `import`.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
-use crate::units::parse_duration;
 use clap::{Args, ValueEnum};
 use outboard_interchange::import::{Format, HasHeader, TextOptions, TlsFiles};
 
@@ -16,7 +14,6 @@ Examples:
   outboard import dump.rdb.gz                      # a snapshot of Redis or Valkey
   outboard import UnicodeData.txt --separator ';'
   outboard import --from redis://10.0.0.7:6379     # the password, if any, is in REDISCLI_AUTH
-  outboard import --from redis://old --follow      # move while the clients keep writing
   etcdctl get --prefix '' -w json | outboard import -")]
 pub(crate) struct ImportArgs {
     /// File to import, or - for stdin: JSON, CSV, TSV or an RDB file, each also with gzip
@@ -30,38 +27,12 @@ pub(crate) struct ImportArgs {
     pub(super) from: Option<String>,
     #[command(flatten)]
     pub(super) tls: TlsArgs,
-    #[command(flatten)]
-    pub(super) follow: FollowArgs,
     /// Maximum number of concurrent writes
     #[arg(long, value_name = "N", default_value_t = 256, value_parser = clap::value_parser!(u32).range(1..=8192))]
     pub(super) pipeline: u32,
     /// Read and check the input; write nothing
     #[arg(long)]
     pub(super) dry_run: bool,
-}
-
-/// The flags for moving a Redis that is in use.
-#[derive(Args, Debug)]
-pub(super) struct FollowArgs {
-    /// Keep applying the server's changes after the copy; on Enter or SIGUSR1, pause its writers and
-    /// check that both sides are equal
-    #[arg(long, requires = "from", conflicts_with = "file")]
-    pub(super) follow: bool,
-    /// Switch as soon as the cluster has caught up, without waiting for Enter
-    #[arg(long, requires = "follow")]
-    pub(super) switch: bool,
-    /// Delete the keys that the cluster has in the followed databases
-    #[arg(long, requires = "follow")]
-    pub(super) replace: bool,
-    /// Keep the server's writers paused for this time after the switch
-    #[arg(long, value_name = "TIME", default_value = "24h", value_parser = parse_hold, requires = "follow")]
-    pub(super) hold: Duration,
-}
-
-fn parse_hold(text: &str) -> Result<Duration, String> {
-    let hold = parse_duration(text)?;
-    let is_usable = (60..=365 * 86_400).contains(&hold.as_secs());
-    if is_usable { Ok(hold) } else { Err("expected a time from 1m to 365d, in which all clients move".to_owned()) }
 }
 
 /// The flags that say how to read a text.

@@ -3,7 +3,6 @@
 mod bar;
 mod errors;
 mod flags;
-mod follow;
 mod report;
 
 use std::sync::Arc;
@@ -46,16 +45,6 @@ pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> 
         timeout: global.timeout.max(TIMEOUT_MIN),
         advice: upgrade_help,
         nearest: nearest_of,
-    };
-    let source = match source {
-        Source::Redis(redis) if args.follow.follow => {
-            let moved = follow::run(redis, &target, &args.follow, bar, out).await;
-            if let Some(client) = target.client {
-                client.close().await;
-            }
-            return moved;
-        }
-        Source::Redis(_) | Source::File(_) => source,
     };
     let began = Instant::now();
     let Outcome { tally, ended } = import::run(source, &target, bar.clone()).await?;

@@ -24,7 +24,6 @@ pub(super) fn print(tally: &Tally, elapsed: Duration, dry_run: bool, out: &mut O
             "$type": "imported",
             "records": tally.written,
             "rows": tally.rows,
-            "libraries": tally.libraries,
             "refused": tally.refused,
             "expired": tally.expired,
             "bytes": tally.bytes,
@@ -37,9 +36,8 @@ pub(super) fn print(tally: &Tally, elapsed: Duration, dry_run: bool, out: &mut O
         }));
     }
     out.line(format!(
-        "{} records{} {}, {} refused, {} in {} ({}/s)",
+        "{} records {}, {} refused, {} in {} ({}/s)",
         thousands(tally.written),
-        units::and_libraries(tally.libraries),
         if dry_run { "checked" } else { "imported" },
         thousands(tally.refused),
         units::size(tally.bytes),

@@ -172,17 +172,13 @@ fn first_row_as_header(rows: &Sample) -> Option<Header> {
     })
 }
 
-/// Whether the first two cells of a first row, in the form of names, may be a header.
-pub(in crate::import) fn is_like_header(first: &str, second: &str) -> bool {
-    first == "key" || (COLUMN_NAMES.contains(&first) && COLUMN_NAMES.contains(&second))
-}
-
 fn unambiguous_header(rows: &Sample) -> Result<Option<Header>, Ambiguity> {
     let Some(first) = first_row_as_header(rows) else { return Ok(None) };
+    let is_name = |index: usize| COLUMN_NAMES.contains(&first.names[index].as_str());
     match named_header(rows) {
         Some(header) if header.line == first.line => Ok(Some(header)),
         Some(header) => Err(Ambiguity::LateHeader { header: header.line, record: first.line }),
-        None if is_like_header(&first.names[first.key], &first.names[first.value]) => {
+        None if first.names[first.key] == "key" || (is_name(first.key) && is_name(first.value)) => {
             let names = show(first.names.join(", ").as_bytes());
             Err(Ambiguity::FirstRow { line: first.line, names })
         }

@@ -11,7 +11,7 @@ use crate::encoding::show;
 use crate::piece::Piece;
 pub use layout::HasHeader;
 use layout::Header;
-pub(super) use layout::{Layout, is_like_header, stated_separator};
+pub(super) use layout::{Layout, stated_separator};
 use rows::{Cells, Row, Rows, is_blank, width};
 
 pub(super) fn read(text: impl BufRead, layout: &Layout, sink: &Sink) -> io::Result<()> {

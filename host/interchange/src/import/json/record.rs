@@ -9,9 +9,8 @@ use super::scanner::{Fault, Raw, Scanner};
 use crate::encoding::show;
 use crate::import::collector::{ELEMENT_BYTES_MAX, is_full};
 use crate::import::fields::{Ignored, expiry, whole_number};
-use crate::import::library;
 use crate::import::sink::{Sink, check_lengths, weight};
-use crate::piece::{self, Kind, LIBRARY, Piece, STRING};
+use crate::piece::{Kind, Piece, STRING};
 use bytes::Bytes;
 use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
 use serde_json::{Map, Value};
@@ -72,9 +71,6 @@ impl<'a> Records<'a> {
             self.sink.row(line, row);
             return Ok(());
         }
-        if members.text("$type").is_some_and(|kind| kind == LIBRARY.name) && members.get("value").is_none() {
-            return self.add_library(line, members);
-        }
         let mut piece =
             if etcd::is_record(members) { etcd::record(members, self.sink)? } else { self.head(line, members)? };
         check_lengths(&piece)?;
@@ -101,18 +97,6 @@ impl<'a> Records<'a> {
             })?;
         }
         self.sink.piece(line, piece);
-        Ok(())
-    }
-
-    /// The field `name` is for readers of the file; the name in the code counts.
-    fn add_library(&mut self, line: u64, members: &Members) -> Result<(), String> {
-        let code = members.get("code").ok_or("the field \"code\" is missing")?;
-        let code = parse_field("code", code).and_then(|code| piece::bytes(&code));
-        let code = code.map_err(|what| format!("the field \"code\" is invalid: {what}"))?;
-        for (name, raw) in members.0.iter().filter(|(name, _)| !["$type", "name", "code"].contains(&name.as_str())) {
-            self.ignored.add(self.sink, line, name, unquoted(raw))?;
-        }
-        library::offer(self.sink, line, Ok(code));
         Ok(())
     }
 

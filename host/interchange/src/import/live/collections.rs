@@ -3,21 +3,18 @@
 
 use std::io;
 
-use super::hash;
 use super::server::{Head, Server, Value, unexpected};
 use crate::import::collector::{Collector, Fields, RANGE_BYTES, now_ms, word};
 use crate::piece::{HASH, Kind, LIST, SET, STREAM, STREAM_GROUP, STREAM_PENDING, stream_id};
 use bytes::Bytes;
 
 /// Number of elements that one command asks for.
-pub(super) const COUNT: u64 = 256;
+const COUNT: u64 = 256;
 
 /// What the next command reads.
 enum Step {
     /// A page of a hash, a set or a sorted set, from this cursor on.
     Scan(Bytes),
-    /// A hash whose fields can expire.
-    Hash(hash::Pages),
     /// Elements of a list from this index on.
     Elements(u64),
     /// Bytes of a string of this length, from this offset on.
@@ -66,14 +63,9 @@ impl Collection {
         Collection { key, step: Step::Bytes { length, offset: 0 }, groups: Vec::new() }
     }
 
-    /// Begins to read a hash with the expiries of its fields.
-    pub(super) fn expiring_hash(key: Collector) -> Collection {
-        Collection { key, step: Step::Hash(hash::Pages::new()), groups: Vec::new() }
-    }
-
-    /// Whether the rest can take much memory: the groups of a stream, or long fields of a hash.
-    pub(super) fn must_be_alone(&self) -> bool {
-        matches!(self.step, Step::Groups) || matches!(&self.step, Step::Hash(pages) if pages.is_alone())
+    /// Whether only the groups of a stream remain.
+    pub(super) fn is_at_groups(&self) -> bool {
+        matches!(self.step, Step::Groups)
     }
 
     /// The next command, or `None` if there is nothing more to read.
@@ -90,7 +82,6 @@ impl Collection {
                     scans.into_iter().find(|(kind, _)| *kind == self.key.kind()).map_or("ZSCAN", |(_, name)| name);
                 vec![name.into(), key, cursor.clone(), "COUNT".into(), count]
             }
-            Step::Hash(pages) => return pages.request(key),
             Step::Elements(index) => vec!["LRANGE".into(), key, word(index), word(index + COUNT - 1)],
             Step::Bytes { offset, .. } => vec!["GETRANGE".into(), key, word(offset), word(offset + RANGE_BYTES - 1)],
             Step::Stream => vec!["XINFO".into(), "STREAM".into(), key],
@@ -140,7 +131,6 @@ impl Collection {
                 }
                 cursor.map(|cursor| if cursor == "0" { Step::Done } else { Step::Scan(cursor) })
             }
-            (Step::Hash(pages), head) => pages.advance(&head, server, &mut self.key)?.map(Step::Hash),
             (Step::Elements(index), Head::Array(length)) => {
                 (0..length).try_for_each(|_| server.word().map(|element| self.key.push([element])))?;
                 Some(if length < COUNT { Step::Done } else { Step::Elements(index + COUNT) })
@@ -226,9 +216,7 @@ impl Collection {
     fn on_pending(&mut self, row: Value) -> Option<Bytes> {
         let [id, consumer, idle_ms, deliveries] = row.into_tuple()?;
         let id = id.to_word()?;
-        // After XNACK, an entry has the empty consumer and no idle time, and can be claimed at once.
-        let delivered_ms = if idle_ms == Value::Integer(-1) { word(0) } else { ago(idle_ms.to_number()?) };
-        self.key.push([id.clone(), consumer.to_word()?, delivered_ms, deliveries.to_word()?].map(Ok));
+        self.key.push([id.clone(), consumer.to_word()?, ago(idle_ms.to_number()?), deliveries.to_word()?].map(Ok));
         Some(id)
     }
 

@@ -8,7 +8,6 @@ use std::collections::VecDeque;
 use std::io;
 
 use super::collections::Collection;
-use super::hash;
 use super::server::{Server, Value, unexpected};
 use crate::encoding::show;
 use crate::import::collector::{Collector, check_key, now_ms};
@@ -36,18 +35,11 @@ pub(super) struct Keys<'a> {
     count: &'a mut u64,
     /// Servers before version 7 tell only the time that is left.
     has_expiry_times: bool,
-    /// Whether the server tells the expiries of hash fields. It is asked at the first hash.
-    has_field_expiries: Option<bool>,
 }
 
 impl<'a> Keys<'a> {
     pub(super) fn new(server: &'a mut Server, sink: &'a Sink, types: Types, count: &'a mut u64) -> Keys<'a> {
-        Keys { server, sink, types, count, has_expiry_times: true, has_field_expiries: None }
-    }
-
-    /// Whether hashes were read without the expiries of their fields.
-    pub(super) fn lacks_field_expiries(&self) -> bool {
-        self.has_field_expiries == Some(false)
+        Keys { server, sink, types, count, has_expiry_times: true }
     }
 
     /// Reads the database with this number. Its pieces name the database `target`.
@@ -65,17 +57,6 @@ impl<'a> Keys<'a> {
                 return Ok(());
             }
         }
-    }
-
-    /// Whether the expiries so far were exact. Otherwise they are off by the time of a request.
-    pub(super) fn has_exact_expiries(&self) -> bool {
-        self.has_expiry_times
-    }
-
-    /// Like [`Keys::page`], but fails at a key that is too long.
-    pub(super) fn all_of_page(&mut self, cursor: &mut Bytes) -> io::Result<Vec<Bytes>> {
-        let (before, keys) = (*self.count, self.page(cursor)?);
-        if *self.count == before { Ok(keys) } else { Err(io::Error::other("a key is too long for the cluster")) }
     }
 
     /// Lists the next page of keys, and advances the cursor.
@@ -102,8 +83,7 @@ impl<'a> Keys<'a> {
         Ok(keys)
     }
 
-    /// Reads these keys of the selected database. Those that do not exist are skipped.
-    pub(super) fn read_keys(&mut self, keys: &[Bytes], database: Option<u8>) -> io::Result<()> {
+    fn read_keys(&mut self, keys: &[Bytes], database: Option<u8>) -> io::Result<()> {
         let (names, expiries) = (self.server.call_each("TYPE", keys)?, self.expiries(keys)?);
         let (mut strings, mut collections) = (Vec::new(), VecDeque::new());
         for ((key, name), expiry) in keys.iter().cloned().zip(names).zip(expiries) {
@@ -124,13 +104,8 @@ impl<'a> Keys<'a> {
                 continue;
             };
             let piece = Piece { database, ..Piece::new(key, kind, expires_ms) };
-            if kind == HASH && self.has_field_expiries.is_none() {
-                self.has_field_expiries = Some(hash::tells_expiries(self.server, &piece.key)?);
-            }
             if kind == STRING {
                 strings.push(piece);
-            } else if kind == HASH && !self.lacks_field_expiries() {
-                collections.push_back(Collection::expiring_hash(self.collector(piece)));
             } else {
                 collections.push_back(Collection::new(self.collector(piece)));
             }
@@ -140,7 +115,7 @@ impl<'a> Keys<'a> {
     }
 
     /// Returns the replies of PEXPIRETIME, or the same computed from those of PTTL.
-    pub(super) fn expiries(&mut self, keys: &[Bytes]) -> io::Result<Vec<Value>> {
+    fn expiries(&mut self, keys: &[Bytes]) -> io::Result<Vec<Value>> {
         if self.has_expiry_times {
             let times = self.server.call_each("PEXPIRETIME", keys)?;
             self.has_expiry_times = times.iter().any(|time| matches!(time, Value::Integer(_)));
@@ -190,13 +165,14 @@ impl<'a> Keys<'a> {
 
     /// Reads several collections at a time, with one open request for each.
     fn read_collections(&mut self, mut waiting: VecDeque<Collection>) -> io::Result<()> {
-        let (mut asked, mut alone) = (VecDeque::<Collection>::new(), Vec::new());
+        let (mut asked, mut with_groups) = (VecDeque::<Collection>::new(), Vec::new());
         loop {
             while asked.len() < COLLECTIONS_AT_ONCE
                 && let Some(collection) = waiting.pop_front()
             {
                 match collection.request() {
-                    Some(_) if collection.must_be_alone() => alone.push(collection),
+                    // Its groups can take much memory, so a stream reads them alone.
+                    Some(_) if collection.is_at_groups() => with_groups.push(collection),
                     Some(request) => {
                         self.server.send(request);
                         asked.push_back(collection);
@@ -208,12 +184,12 @@ impl<'a> Keys<'a> {
             collection.read_reply(self.server)?;
             waiting.push_front(collection);
         }
-        for mut collection in alone {
-            while let Some(request) = collection.request() {
+        for mut stream in with_groups {
+            while let Some(request) = stream.request() {
                 self.server.send(request);
-                collection.read_reply(self.server)?;
+                stream.read_reply(self.server)?;
             }
-            collection.finish();
+            stream.finish();
         }
         Ok(())
     }
@@ -233,7 +209,7 @@ impl<'a> Keys<'a> {
 }
 
 /// Splits items into batches of about [`BATCH_BYTES`].
-pub(super) fn batches<T>(items: Vec<T>, bytes_of: impl Fn(&T) -> usize) -> impl Iterator<Item = Vec<T>> {
+fn batches<T>(items: Vec<T>, bytes_of: impl Fn(&T) -> usize) -> impl Iterator<Item = Vec<T>> {
     let mut items = items.into_iter();
     std::iter::from_fn(move || {
         let (mut batch, mut bytes) = (Vec::new(), 0);

@@ -1,46 +1,81 @@
 //! Reads a running Redis, with all of its databases and, if it is a cluster, all of its shards.
-//!
-//! Each server is asked for a snapshot (`replication`). One that gives none is read key by key
-//! (`keys`), and must not change meanwhile (`writes`). `follow` also applies what comes after the
-//! snapshot.
 
-mod access;
 mod collections;
-pub(super) mod follow;
-mod hash;
-mod info;
 mod keys;
-mod libraries;
-mod replication;
 mod server;
 mod shards;
 mod tls;
 mod url;
-mod writes;
 
-use std::io;
-use std::sync::{Arc, Mutex};
+use std::io::{self, ErrorKind};
 use std::time::Duration;
 
-use super::collector::{Scope, now_ms};
-use super::error::ImportError;
-use super::sink::{Event, Omission, Sink, lock};
-use access::Access;
-use info::{Database, Info};
+use super::collector::Scope;
+use super::error::{ImportError, Stage};
+use super::sink::{Event, Omission, Sink};
+use crate::encoding::show;
+use crate::types::Types;
 use keys::Keys;
 use server::{Server, Value};
 use shards::{SLOTS, Shards};
 use tls::Tls;
 pub use tls::TlsFiles;
 use url::{Address, RedisUrl};
-use writes::{Fingerprint, WriteCount};
 
 /// Minimum time for which a server may be silent. One command on a large value can take long.
 const TIMEOUT_MIN: Duration = Duration::from_secs(30);
 
+/// How to reach the servers of a Redis.
+struct Access {
+    url: RedisUrl,
+    tls: Option<Tls>,
+    timeout: Duration,
+}
+
+impl Access {
+    /// Connects and logs in. The password is that of the environment variable `REDISCLI_AUTH`.
+    fn connect(&self, address: &Address) -> io::Result<Server> {
+        let mut server = Server::connect(address, self.tls.as_ref(), self.timeout)?;
+        if let Some(password) = std::env::var("REDISCLI_AUTH").ok().filter(|password| !password.is_empty()) {
+            server.call(["AUTH"].into_iter().chain(self.url.user.as_deref()).chain([password.as_str()]))?;
+        }
+        // Without this, a missing password would be noticed only after the import has begun.
+        server.call(["PING"])?;
+        Ok(server)
+    }
+
+    fn describe(&self, error: &io::Error) -> String {
+        if [ErrorKind::WouldBlock, ErrorKind::TimedOut].contains(&error.kind()) {
+            format!("the server has not answered for {:.2} s", self.timeout.as_secs_f64())
+        } else if error.kind() == ErrorKind::UnexpectedEof {
+            "the server has closed the connection".to_owned()
+        } else {
+            error.to_string()
+        }
+    }
+
+    fn failure_at(&self, stage: Stage, error: &io::Error) -> ImportError {
+        ImportError::Redis { url: self.url.to_string(), stage, reason: self.describe(error) }
+    }
+
+    fn failure(&self, error: &io::Error) -> ImportError {
+        self.failure_at(Stage::Read, error)
+    }
+
+    fn unreachable(&self, error: &io::Error) -> ImportError {
+        let stage = match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+            Some(rustls::Error::InvalidCertificate(_)) => Stage::Certificate,
+            Some(_) => Stage::Handshake,
+            None => Stage::Connect,
+        };
+        self.failure_at(stage, error)
+    }
+}
+
 /// A Redis that has accepted a connection.
 pub struct Redis {
     access: Access,
+    server: Server,
     shards: Option<Shards>,
 }
 
@@ -57,22 +92,22 @@ impl Redis {
         let access = Access { url, tls, timeout: timeout.max(TIMEOUT_MIN) };
         let mut server = access.connect(&access.url.address).map_err(|error| access.unreachable(&error))?;
         let shards = Shards::of(&mut server, &access.url.address).map_err(|error| access.failure(&error))?;
-        Ok(Redis { access, shards })
-    }
-
-    /// The `HOST:PORT` of the server.
-    pub fn address(&self) -> String {
-        self.access.url.address.to_string()
+        Ok(Redis { access, server, shards })
     }
 
     pub(super) fn read(self, scope: Scope, sink: &Sink) -> Result<(), ImportError> {
-        let Redis { access, shards } = self;
+        let Redis { access, mut server, shards } = self;
         let url = &access.url;
-        let scope = Scope { only: url.database.map(u64::from), ..scope };
-        let mut reading = Reading { access: &access, scope, sink, count: 0 };
-        let Some(shards) = shards else { return reading.read(&url.address).map_err(|error| access.failure(&error)) };
+        name_functions(&mut server, sink).map_err(|error| access.failure(&error))?;
+        let mut count = 0;
+        let Some(shards) = shards else {
+            return read_server(&mut server, url, scope, sink, &mut count).map_err(|error| access.failure(&error));
+        };
+        drop(server);
         for address in shards.0.keys() {
-            if let Err(error) = reading.read(address) {
+            let read =
+                access.connect(address).and_then(|mut shard| read_server(&mut shard, url, scope, sink, &mut count));
+            if let Err(error) = read {
                 sink.leave_out(format!("keys of the shard {address}: {}", access.describe(&error)));
             }
         }
@@ -87,67 +122,27 @@ impl Redis {
     }
 }
 
-/// Reads the servers of a Redis, one after the other.
-struct Reading<'a> {
-    access: &'a Access,
-    scope: Scope,
-    sink: &'a Sink,
-    /// The number of keys that were read one by one.
-    count: u64,
+fn name_functions(server: &mut Server, sink: &Sink) -> io::Result<()> {
+    // Servers before version 7 have no functions, and answer with an error.
+    for library in server.ask(["FUNCTION", "LIST"])?.into_array().unwrap_or_default() {
+        let name = library.field("library_name").and_then(Value::to_word).unwrap_or_default();
+        sink.leave_out(format!("the function library {}", show(&name)));
+    }
+    Ok(())
 }
 
-impl Reading<'_> {
-    fn read(&mut self, address: &Address) -> io::Result<()> {
-        // Each step has its own connection, because a server may close those that are idle.
-        let write_count = || self.access.connect(address).and_then(|mut server| WriteCount::of(&mut server));
-        let before = write_count()?;
-        let checked = replication::snapshot(self.access.connect(address)?)
-            .and_then(|mut snapshot| snapshot.read(self.scope, &Sink::discarding()).map(|()| snapshot));
-        match checked {
-            Ok(mut snapshot) => snapshot.read(self.scope, self.sink)?,
-            Err(error) => return self.read_without_snapshot(address, &self.access.describe(&error)),
-        }
-        if before.zip(write_count().ok().flatten()).is_some_and(|(before, after)| after.shows_writes_since(&before)) {
-            self.sink.note(format!(
-                "{address} is taking writes, and those after its snapshot are not imported; to move without losing \
-                 any, use --follow"
-            ));
-        }
-        Ok(())
+/// Reads the database that the address names, or all that the scope has, and names the others.
+fn read_server(server: &mut Server, url: &RedisUrl, scope: Scope, sink: &Sink, count: &mut u64) -> io::Result<()> {
+    let info = server.ask(["INFO", "keyspace"])?.into_bytes();
+    if info.is_none() && url.database.is_none() {
+        return Err(io::Error::other(format!("INFO does not list the databases; name one, as in {url}/0")));
     }
-
-    /// `why` is the reason for which there is no snapshot.
-    fn read_without_snapshot(&mut self, address: &Address, why: &str) -> io::Result<()> {
-        self.sink.note(format!("{address} is read key by key, because it gives no usable snapshot: {why}"));
-        let mut server = self.access.connect(address)?;
-        libraries::read(&mut server, self.sink)?;
-        let (before, began_ms) = (WriteCount::of(&mut server)?, now_ms());
-        let [first, second] = [(); 2].map(|()| Arc::new(Mutex::new(Fingerprint::new(began_ms))));
-        read_keys(&mut server, self.scope, &self.sink.observed_by(first.clone()), &mut self.count)?;
-        if before.is_some() && WriteCount::of(&mut server)? == before {
-            return Ok(());
-        }
-        let again = Sink::discarding().observed_by(second.clone());
-        read_keys(&mut self.access.connect(address)?, self.scope, &again, &mut 0)?;
-        if !lock(&first).matches(&lock(&second)) {
-            self.sink.leave_out(format!(
-                "what has changed in {address} while it was read, so keys and elements may be missing or repeated; \
-                 stop its writers and import again, or let it give a snapshot"
-            ));
-        }
-        Ok(())
-    }
-}
-
-/// Reads the databases that the scope has, and names the others.
-fn read_keys(server: &mut Server, scope: Scope, sink: &Sink, count: &mut u64) -> io::Result<()> {
-    let listed = match (Info::of(server, "keyspace")?, scope.only) {
-        (Some(info), _) => info.databases(),
-        (None, Some(_)) => Vec::new(),
-        (None, None) => probe_databases(server, sink)?,
-    };
-    let mut chosen = vec![(scope.only.unwrap_or(0), None)];
-    for Database { number, keys, .. } in listed.iter().filter(|database| scope.only.is_none() && database.number > 0) {
+    let listed: Vec<_> =
+        String::from_utf8_lossy(&info.unwrap_or_default()).lines().filter_map(Database::parse).collect();
+    let first = url.database.map_or(0, u64::from);
+    let mut chosen = vec![(first, None)];
+    for Database { number, keys, .. } in listed.iter().filter(|database| url.database.is_none() && database.number > 0)
+    {
         match scope.database(*number) {
             Some(target) => chosen.push((*number, target)),
             None => sink.send(Event::LeftOut(Omission::Database { number: *number, keys: *keys })),
@@ -157,31 +152,28 @@ fn read_keys(server: &mut Server, scope: Scope, sink: &Sink, count: &mut u64) ->
     for (number, target) in chosen {
         keys.read(number, target)?;
         let hashes = listed.iter().find(|database| database.number == number).map_or(0, |it| it.expiring_hashes);
-        if hashes > 0 && keys.lacks_field_expiries() {
+        if hashes > 0 && scope.types == Types::All {
             sink.leave_out(format!(
-                "the expiries of fields in {hashes} hashes of database {number}, because HPEXPIRETIME is \
-                 refused; those fields stay"
+                "the expiries of fields in {hashes} hashes of database {number}; those fields stay"
             ));
         }
     }
     Ok(())
 }
 
-/// Finds the databases after the first that have keys, for a user who may not run INFO.
-fn probe_databases(server: &mut Server, sink: &Sink) -> io::Result<Vec<Database>> {
-    let mut found = Vec::new();
-    for number in 1..=u64::from(u16::MAX) {
-        if let Value::Error(why) = server.ask(["SELECT", &number.to_string()])? {
-            if why.starts_with("NOPERM") {
-                sink.note("only database 0 is read, because this user may not run SELECT");
-            }
-            if number > 1 {
-                server.call(["SELECT", "0"])?;
-            }
-            break;
-        }
-        let keys = server.call(["DBSIZE"])?.to_number().filter(|keys| *keys > 0);
-        found.extend(keys.map(|keys| Database { number, keys, expiring_hashes: 0 }));
+/// A line of INFO, such as `db3:keys=2,expires=0,avg_ttl=0,subexpiry=1`.
+struct Database {
+    number: u64,
+    keys: u64,
+    /// The number of hashes with fields that expire.
+    expiring_hashes: u64,
+}
+
+impl Database {
+    fn parse(line: &str) -> Option<Database> {
+        let (number, counters) = line.strip_prefix("db")?.split_once(':')?;
+        let counter = |name: &str| counters.split(',').find_map(|counter| counter.strip_prefix(name)?.parse().ok());
+        let expiring_hashes = counter("subexpiry=").or(counter("keys_with_volatile_items=")).unwrap_or(0);
+        Some(Database { number: number.parse().ok()?, keys: counter("keys=")?, expiring_hashes })
     }
-    Ok(found)
 }

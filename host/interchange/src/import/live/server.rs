@@ -76,8 +76,6 @@ pub(super) enum Head {
 /// A connection to a Redis server.
 pub(super) struct Server {
     stream: BufReader<Box<dyn Transport>>,
-    /// The socket below the stream, for its options.
-    socket: TcpStream,
     /// The commands that leave with the next read.
     unsent: Vec<u8>,
 }
@@ -93,11 +91,10 @@ impl Server {
                     socket.set_write_timeout(Some(timeout))?;
                     socket.set_nodelay(true)?;
                     let transport: Box<dyn Transport> = match tls {
-                        Some(tls) => Box::new(tls.wrap(&address.host, socket.try_clone()?)?),
-                        None => Box::new(socket.try_clone()?),
+                        Some(tls) => Box::new(tls.wrap(&address.host, socket)?),
+                        None => Box::new(socket),
                     };
-                    let stream = BufReader::with_capacity(64 << 10, transport);
-                    return Ok(Server { stream, socket, unsent: Vec::new() });
+                    return Ok(Server { stream: BufReader::with_capacity(64 << 10, transport), unsent: Vec::new() });
                 }
                 Err(error) => last = error,
             }
@@ -136,32 +133,33 @@ impl Server {
 
     /// Like [`Server::receive`], but leaves the elements of an array to further calls.
     pub(super) fn begin(&mut self) -> io::Result<Head> {
-        self.flush()?;
-        read_head(&mut self.stream)
-    }
-
-    /// Sends the commands that are queued.
-    pub(super) fn flush(&mut self) -> io::Result<()> {
         if !self.unsent.is_empty() {
             self.stream.get_mut().write_all(&std::mem::take(&mut self.unsent))?;
             self.stream.get_mut().flush()?;
         }
-        Ok(())
-    }
-
-    /// The bytes from the server, for what is not a reply.
-    pub(super) fn input(&mut self) -> &mut impl BufRead {
-        &mut self.stream
-    }
-
-    /// Reads a line, without its end.
-    pub(super) fn line(&mut self) -> io::Result<Vec<u8>> {
-        read_line(&mut self.stream)
-    }
-
-    /// Sets the time after which a read without any data fails.
-    pub(super) fn set_read_timeout(&self, timeout: Duration) -> io::Result<()> {
-        self.socket.set_read_timeout(Some(timeout))
+        let mut line = Vec::new();
+        self.stream.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line)?;
+        if line.is_empty() {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        let line = line.strip_suffix(b"\r\n").ok_or_else(malformed)?;
+        let (kind, text) = line.split_first().ok_or_else(malformed)?;
+        let number = || std::str::from_utf8(text).ok().and_then(|text| text.parse::<i64>().ok()).ok_or_else(malformed);
+        let length = || u64::try_from(number()?).map_err(|_| malformed());
+        Ok(Head::Whole(match kind {
+            b'+' => Value::Bytes(Bytes::copy_from_slice(text)),
+            b'-' => Value::Error(String::from_utf8_lossy(text).into_owned()),
+            b':' => Value::Integer(number()?),
+            b'$' | b'*' if number()? == -1 => Value::Nil,
+            b'*' => return length().map(Head::Array),
+            b'$' => {
+                let value = read_word(&mut self.stream, length()?)?.map_or(Value::TooLong, Value::Bytes);
+                let mut end = [0; 2];
+                self.stream.read_exact(&mut end)?;
+                if end == *b"\r\n" { value } else { return Err(malformed()) }
+            }
+            _ => return Err(malformed()),
+        }))
     }
 
     /// Begins an array that must come next, and returns its length.
@@ -207,39 +205,7 @@ impl Server {
     }
 }
 
-fn read_line(stream: &mut impl BufRead) -> io::Result<Vec<u8>> {
-    let mut line = Vec::new();
-    stream.take(LINE_BYTES_MAX).read_until(b'\n', &mut line)?;
-    if line.is_empty() {
-        return Err(io::ErrorKind::UnexpectedEof.into());
-    }
-    line.truncate(line.strip_suffix(b"\r\n").ok_or_else(malformed)?.len());
-    Ok(line)
-}
-
-/// Reads a value, or the beginning of an array.
-pub(super) fn read_head(stream: &mut impl BufRead) -> io::Result<Head> {
-    let line = read_line(stream)?;
-    let (kind, text) = line.split_first().ok_or_else(malformed)?;
-    let number = || std::str::from_utf8(text).ok().and_then(|text| text.parse::<i64>().ok()).ok_or_else(malformed);
-    let length = || u64::try_from(number()?).map_err(|_| malformed());
-    Ok(Head::Whole(match kind {
-        b'+' => Value::Bytes(Bytes::copy_from_slice(text)),
-        b'-' => Value::Error(String::from_utf8_lossy(text).into_owned()),
-        b':' => Value::Integer(number()?),
-        b'$' | b'*' if number()? == -1 => Value::Nil,
-        b'*' => return length().map(Head::Array),
-        b'$' => {
-            let value = read_word(stream, length()?)?.map_or(Value::TooLong, Value::Bytes);
-            let mut end = [0; 2];
-            stream.read_exact(&mut end)?;
-            if end == *b"\r\n" { value } else { return Err(malformed()) }
-        }
-        _ => return Err(malformed()),
-    }))
-}
-
-pub(super) fn malformed() -> io::Error {
+fn malformed() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "the server does not speak the Redis protocol")
 }
 

@@ -8,11 +8,12 @@
 use super::{RecoveryPlan, open};
 use crate::data_dir::folder::DataFolder;
 use crate::error::StartError;
-use crate::recovery::{RecoveredNode, Recovery, history, migration, not_applied, raft_config};
+use crate::recovery::{RecoveredNode, Recovery, history, migration, raft_config};
 use outboard_raft::{Entry, HardState, Membership, Payload};
 use outboard_sandbox::{Limits, Sandbox};
 use outboard_state::component_store::ComponentStore;
 use outboard_state::state_machine::StateMachine;
+use outboard_state::{Halt, HaltKind};
 use outboard_store::{DiskStore, Store};
 use outboard_wal::Inspection;
 use outboard_wire::FORMAT_LEVEL;
@@ -89,4 +90,15 @@ fn copy_component(plan: &RecoveryPlan, engine: &EngineRecord, own: &ComponentSto
 fn components_in(dir: &Path, sandbox: Sandbox) -> Result<ComponentStore, StartError> {
     let path = dir.join("engines");
     ComponentStore::open(path.clone(), sandbox).map_err(|source| StartError::Folder { path, source })
+}
+
+fn not_applied(halt: Halt) -> StartError {
+    let reason = format!("the rest of the log cannot be applied: {}", halt.reason);
+    if halt.kind == HaltKind::Corruption {
+        StartError::Corrupt(reason)
+    } else if halt.kind == HaltKind::NewerFormat {
+        StartError::NewerFormat(reason)
+    } else {
+        StartError::Storage(reason)
+    }
 }

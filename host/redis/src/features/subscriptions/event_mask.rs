@@ -53,7 +53,7 @@ fn class(event: &[u8]) -> u8 {
         b"set" | b"setrange" | b"setbit" | b"append" | b"incrby" | b"incrbyfloat" | b"pfadd" => b'$',
         b"lpush" | b"rpush" | b"lpop" | b"rpop" | b"linsert" | b"lset" | b"lrem" | b"ltrim" | b"sortstore" => b'l',
         b"sadd" | b"srem" | b"spop" | b"sinterstore" | b"sunionstore" | b"sdiffstore" => b's',
-        b"hset" | b"hdel" | b"hincrby" | b"hincrbyfloat" | b"hexpire" | b"hpersist" | b"hexpired" => b'h',
+        b"hset" | b"hdel" | b"hincrby" | b"hincrbyfloat" => b'h',
         [b'z', ..] | b"georadiusstore" | b"geosearchstore" => b'z',
         [b'x', ..] => b't',
         b"expired" => b'x',

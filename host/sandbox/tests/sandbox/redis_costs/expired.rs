@@ -1,4 +1,4 @@
-//! What commands cost while many expired keys or fields are still stored.
+//! What commands cost while many expired keys are still stored.
 
 use outboard_sandbox::{Applier, Moment, Outcome};
 use outboard_store::Transaction;
@@ -36,41 +36,16 @@ pub(crate) fn a_backlog_of_expired_keys_is_cheap(applier: Applier) {
             assert!(found.0 == reply && found.1 <= fuel_max, "after {write}: {found:?}");
         }
     }
-    let steps = sweep_until_100(applier, txn);
-    assert!(steps <= KEYS / 400, "{steps} steps");
-}
-
-/// A hash has this many expired fields beside a few others, and then many hashes have one each.
-pub(crate) fn a_backlog_of_expired_fields_is_cheap(applier: Applier, fields: u64) {
-    let (applier, txn) = (&mut applier.with_limits(Some(EntryLimits::default().short())), &mut common::transaction());
-    for batch in 0..fields / 100 {
-        let pairs: String = (0..100).map(|number| format!(" field:{batch}:{number} value")).collect();
-        let expires_ms = if batch == 0 { 99 } else { 10 + batch % 10 };
-        run(applier, txn, 0, &format!("HSETEX hash PXAT {expires_ms} FIELDS 100{pairs}"));
-    }
-    for key in 0..500 {
-        run(applier, txn, 0, &format!("HSETEX {key} PXAT 25 FIELDS 1 token value"));
-        run(applier, txn, 0, &format!("HSET {key} name value"));
-    }
-    for (line, reply) in [("HLEN hash", ":100\r\n"), ("HGET hash field:1:1", "_\r\n")] {
-        let found = run(applier, txn, 30, line);
-        assert!(found.0 == reply && found.1 < 200_000, "{line}: {found:?}");
-    }
-    let steps = sweep_until_100(applier, txn);
-    assert!(steps <= fields / 350 + 10, "{steps} steps");
-}
-
-/// Runs HOUSEKEEPING until it is next due at 100 ms, and returns the number of steps.
-fn sweep_until_100(applier: &mut Applier, txn: &mut Transaction) -> u64 {
     let mut steps = 0;
     loop {
         let (due, fuel) = run(applier, txn, 30, "HOUSEKEEPING");
         assert!(fuel < WARM_FUEL * 3 / 4, "a step needs {fuel} fuel, and is close to running twice");
         steps += 1;
         if due == ":100\r\n" {
-            return steps;
+            break;
         }
     }
+    assert!(steps <= KEYS / 400, "{steps} steps");
 }
 
 /// The fuel of a warm instance. A command that needs more runs again on a fresh one.

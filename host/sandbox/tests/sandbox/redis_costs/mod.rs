@@ -60,30 +60,3 @@ pub(crate) fn a_script_is_decoded_once_and_replies_alike(new_applier: impl Fn() 
     assert_eq!(reply, fresh_reply);
     assert!(fuel < 160_000 && 4 * fuel < fresh_fuel, "{fuel} when warm, {fresh_fuel} when fresh");
 }
-
-pub(crate) fn a_function_costs_about_as_much_as_a_script_whatever_else_its_library_has(
-    new_applier: impl Fn() -> Applier,
-) {
-    const BODY: &str = "redis.call('set', KEYS[1], ARGV[1]) return tostring({})";
-    let (warm, txn) = (&mut new_applier(), &mut common::transaction());
-    let (loaded, _) = run(warm, txn, 1, &[b"SCRIPT", b"LOAD", BODY.as_bytes()]);
-    let mut script = || run(warm, txn, 2, &[b"EVALSHA", &loaded[5..45], b"1", b"key", b"value"]).1;
-    let script_fuel = script().min(script());
-    // The largest library is too large to stay loaded as a whole.
-    for count in [1, 100, 2_000] {
-        let function = |number| {
-            format!(
-                "redis.register_function{{function_name = 'f{number}', callback = function(KEYS, ARGV) {BODY} end}}\n"
-            )
-        };
-        let functions: String = (0..count).map(function).collect();
-        let source =
-            format!("#!lua name=many\nlocal squares = {{}} for i = 1, 10000 do squares[i] = i * i end {functions}");
-        run(warm, txn, 3, &[b"FUNCTION", b"LOAD", b"REPLACE", source.as_bytes()]);
-        let call: &[&[u8]] = &[b"FCALL", b"f0", b"1", b"key", b"value"];
-        run(warm, txn, 4, call);
-        let (reply, fuel) = run(warm, txn, 5, call);
-        assert_eq!(reply, run(&mut new_applier(), txn, 5, call).0);
-        assert!(5 * fuel < 6 * script_fuel, "{fuel} among {count} functions, {script_fuel} for the script");
-    }
-}

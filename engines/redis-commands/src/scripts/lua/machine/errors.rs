@@ -40,11 +40,6 @@ impl Lua {
         None
     }
 
-    /// The number of calls that have not returned.
-    pub(crate) fn active_calls(&self) -> usize {
-        self.frames.len()
-    }
-
     /// The start of a message about the call at a level, such as `user_script:1: `.
     pub(crate) fn position(&self, level: u64) -> String {
         self.line(level).map_or(String::new(), |(source, line)| format!("{}:{line}: ", rilua::error::chunkid(source)))

@@ -8,7 +8,6 @@
 //! - `execute` runs instructions. It leaves calls to `calls`, and metamethods to `operators`.
 //! - `coroutines` suspends and resumes calls, and `errors` describes what has failed and where.
 //! - `library` creates the members of read-only tables when a script first uses them.
-//! - `image` carries functions with their upvalues from one interpreter to others.
 
 mod calls;
 mod collector;
@@ -16,7 +15,6 @@ mod coroutines;
 mod errors;
 mod execute;
 mod heap;
-mod image;
 mod library;
 mod operators;
 mod prototype;
@@ -33,7 +31,6 @@ pub(super) use coroutines::ThreadRef;
 pub(super) use errors::{LuaError, Outcome, failure};
 pub(super) use heap::{Closure, Function};
 use heap::{Heap, Upvalue};
-pub(super) use image::{Builtins, Captured, Image};
 pub(super) use library::{Member, Members};
 pub(super) use prototype::{Local, Prototype};
 pub(super) use strings::{StringRef, Strings};
@@ -63,7 +60,7 @@ pub(super) struct Lua {
     /// Values that are created at most once, by [`Anchor`].
     anchors: [Word; 4],
     /// Rust values that libraries keep during the script.
-    pub(super) slots: [Option<Box<dyn Any>>; 3],
+    pub(super) slots: [Option<Box<dyn Any>>; 2],
     /// The state of `math.random`.
     pub(super) random: u64,
 }
@@ -97,7 +94,7 @@ impl Lua {
             running: None,
             libraries,
             anchors: [Word::UNUSED; 4],
-            slots: [None, None, None],
+            slots: [None, None],
             random: 0,
         }
     }

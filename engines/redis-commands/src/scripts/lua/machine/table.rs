@@ -19,18 +19,18 @@ pub(super) struct Node {
     /// Stays when the value becomes nil, so that a traversal can go on from it.
     pub(super) key: Word,
     pub(super) value: Word,
-    pub(super) next: u32,
+    next: u32,
 }
 
 const FREE: Node = Node { key: Word::NIL, value: Word::NIL, next: END };
 
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub(crate) struct Table {
     pub(crate) array: Box<[Word]>,
     /// Their number is 0 or a power of two.
     pub(super) nodes: Box<[Node]>,
     /// No node from this one on is free.
-    pub(super) free_end: u32,
+    free_end: u32,
     pub(crate) metatable: Option<TableRef>,
     /// The number of the library, if the table is one.
     pub(super) library: Option<u8>,

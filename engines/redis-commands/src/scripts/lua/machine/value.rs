@@ -169,21 +169,6 @@ impl Word {
     pub(crate) fn address(self) -> u32 {
         self.0 as u32
     }
-
-    /// The object of the same type with another address.
-    #[inline(always)]
-    pub(super) fn with_address(self, address: u32) -> Word {
-        Word(self.0 >> 32 << 32 | u64::from(address))
-    }
-
-    /// The form in which images store a value.
-    pub(super) fn bits(self) -> u64 {
-        self.0
-    }
-
-    pub(super) fn from_bits(bits: u64) -> Word {
-        Word(bits)
-    }
 }
 
 impl From<Val> for Word {
