@@ -238,8 +238,9 @@ fn outside_cluster_clients_learn_the_keys_of_every_command() {
     let commands = items(run(&mut client, "COMMAND")).into_iter().map(items);
     let movable: BTreeSet<String> =
         commands.filter(|it| text(&it[2]).contains("movablekeys")).map(|it| text(&it[0])).collect();
-    let expected = "blmpop bzmpop eval eval_ro evalsha evalsha_ro georadius georadiusbymember lmpop sintercard sort \
-                    xread xreadgroup zdiff zdiffstore zinter zintercard zinterstore zmpop zunion zunionstore";
+    let expected = "blmpop bzmpop eval eval_ro evalsha evalsha_ro fcall fcall_ro georadius georadiusbymember lmpop \
+                    sintercard sort xread xreadgroup zdiff zdiffstore zinter zintercard zinterstore zmpop zunion \
+                    zunionstore";
     assert_eq!(Vec::from_iter(movable).join(" "), expected);
 
     let python = installation::python();

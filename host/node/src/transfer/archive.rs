@@ -33,11 +33,14 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Interval of the empty pieces that an idle node sends.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Takes bytes, and returns whether it wants more.
+type Take<'a> = &'a mut (dyn FnMut(Bytes) -> bool + Send);
+
 /// Returns a function that passes the bytes of a base of these tables to its argument.
 pub(super) fn base(
     context: &TaskContext,
     published: &Published,
-) -> Result<impl FnOnce(&mut (dyn FnMut(Bytes) -> bool + Send)) -> Result<(), String> + Send + use<>, String> {
+) -> Result<impl FnOnce(Take<'_>) -> Result<(), String> + Send + use<>, String> {
     let changes = EngineChanges::load(&*published.view).map_err(|error| error.to_string())?;
     let active = published.state.active.iter().map(|active| active.engine.digest);
     let standby = changes.current().filter(|change| change.needs_standby()).map(|change| change.standby());
@@ -45,7 +48,7 @@ pub(super) fn base(
     let records = context.loop_sender.reporting_damage(published.snapshot_records(context.id));
     let origin = (context.cluster.0, log_point(&published.state));
     let (founders, components) = (context.founders.clone(), context.component_store.clone());
-    Ok(move |take: &mut (dyn FnMut(Bytes) -> bool + Send)| {
+    Ok(move |take: Take<'_>| {
         write_base(origin, &founders, (engines, |digest: &Digest| components.bytes(digest)), records, take)
     })
 }
