@@ -213,9 +213,10 @@ fn the_checks_find_every_mutation() {
             Mutation::WaitersPoll => &["waiting"],
             Mutation::LossesAllowed => &["linearizability", "queues", "stale reads", "expiry"],
         };
-        // Few schedules need a forgotten vote, and the first ones that do not would take minutes.
-        let first = if mutation == Mutation::VotesForgotten { 175 } else { 0 };
-        let outcome = campaign(first..first + 150, 1, |seed| Plan { mutation: Some(mutation), ..Plan::of(seed) });
+        // Few schedules show these two, and the first ones that do not would take minutes.
+        let rare = [(Mutation::VotesForgotten, 175), (Mutation::LossesAllowed, 150)];
+        let first = rare.into_iter().find(|(it, _)| *it == mutation).map_or(0, |(_, seed)| seed);
+        let outcome = campaign(first..first + 500, 1, |seed| Plan { mutation: Some(mutation), ..Plan::of(seed) });
         let Some((plan, failure)) = outcome.failures.first() else { panic!("no check found {}", mutation.name()) };
         let check = failure.violation.check;
         assert!(checks.contains(&check), "{} was found by {check}: {}", mutation.name(), plan.line());
