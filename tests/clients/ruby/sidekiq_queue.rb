@@ -103,11 +103,13 @@ def verify_jobs(jobs)
   end
 end
 
-# Checks the figures of Sidekiq's dashboard, which a worker completes when it stops.
+# Checks the figures of Sidekiq's dashboard, which a worker updates with each heartbeat. It must still run:
+# a heartbeat during its exit can lose counts, or register the worker again.
 def verify_statistics(jobs)
   failures = jobs.times.sum { |number| CountingJob.attempts_needed(number) - 1 }
   expected = { processed: jobs + failures, failed: failures, enqueued: 0, scheduled_size: 0, retry_size: 0,
-               dead_size: 0, processes_size: 0 }
+               dead_size: 0, processes_size: 1 }
+  wait_for('the statistics of all jobs') { Sidekiq::Stats.new.processed >= expected[:processed] }
   statistics = Sidekiq::Stats.new
   expected.each { |name, count| expect(statistics.public_send(name), count, name) }
 end
@@ -120,8 +122,8 @@ if $PROGRAM_NAME == __FILE__
   with_worker do
     enqueue(jobs, ARGV[3] == 'hold' ? jobs - (jobs / 4) : nil)
     complete(jobs)
+    verify_statistics(jobs)
   end
   verify_jobs(jobs)
-  verify_statistics(jobs)
   puts "verified #{jobs} jobs"
 end
