@@ -23,7 +23,7 @@
 use crate::component::Component;
 use crate::engine_log::{EngineLog, Messages, failure_line};
 use crate::host::Tables;
-use crate::instance::{CallBudget, Instance};
+use crate::instance::Instance;
 use crate::level_zero;
 use crate::limits::{Limits, REUSED_BYTES_MAX, VALUE_BYTES_MAX, WARM_FUEL_MAX, WARM_FUEL_PART, WARM_MEMORY_BYTES_MAX};
 use crate::outcome::{CallError, Done, Failure, Moment, NodeFault, Outcome, Part, TransactionOutcome};
@@ -280,7 +280,7 @@ impl Applier {
         limit: u32,
     ) -> Result<Result<Vec<Change>, String>, NodeFault> {
         let tables = take_tables(&mut self.placeholder, txn);
-        let (tables, listed) = instance.records(&self.component, tables, CallBudget::fuel(fuel), after, limit);
+        let (tables, listed) = instance.records(&self.component, tables, fuel, after, limit);
         restore_tables(&mut self.placeholder, txn, tables);
         self.fuel_spent += fuel - instance.fuel_left();
         let records = match listed {
@@ -363,7 +363,7 @@ impl Applier {
         };
         instance.set_level_zero(self.is_level_zero);
         let tables = take_tables(&mut self.placeholder, txn);
-        let (tables, opened) = instance.open(tables, CallBudget::fuel(self.limits.open_fuel));
+        let (tables, opened) = instance.open(tables, self.limits.open_fuel);
         restore_tables(&mut self.placeholder, txn, tables);
         self.fuel_spent += self.limits.open_fuel - instance.fuel_left();
         self.detail = instance.take_panic();
@@ -384,10 +384,8 @@ impl Applier {
         done.reserve_exact(calls.len());
         let mut reply_bytes = 0;
         let mut fuel_left = fuel;
-        let mut deadline_ticks = CallBudget::fuel(fuel).deadline_ticks;
         if let Some(flag) = self.cancel.clone() {
-            instance.check_every_tick(Box::new(move || !flag.load(Ordering::Relaxed)));
-            deadline_ticks = 1;
+            instance.watch(fuel, Box::new(move || !flag.load(Ordering::Relaxed)));
         }
         let is_level_zero = self.is_level_zero;
         self.messages = Messages::default();
@@ -398,7 +396,7 @@ impl Applier {
             if keeps_going {
                 txn.set_savepoint();
             }
-            let ended = self.call(&mut instance, txn, CallBudget { fuel: fuel_left, deadline_ticks }, place, call);
+            let ended = self.call(&mut instance, txn, fuel_left, place, call);
             self.messages.add(&self.component, (Source::Write, call.at, call.command), instance.take_lines());
             let used = fuel_left - instance.fuel_left();
             self.fuel_spent += used;
@@ -465,7 +463,7 @@ impl Applier {
         &mut self,
         instance: &mut Instance,
         txn: &mut Transaction,
-        budget: CallBudget,
+        fuel: u64,
         place: usize,
         call: &Call<'_>,
     ) -> Result<Outcome, CallError> {
@@ -474,11 +472,8 @@ impl Applier {
         // A failed command may have left some.
         drop(instance.take_changed());
         let tables = take_tables(&mut self.placeholder, txn);
-        let (tables, outcome) = if reads {
-            instance.query(tables, budget, at, command)
-        } else {
-            instance.apply(tables, budget, at, command)
-        };
+        let (tables, outcome) =
+            if reads { instance.query(tables, fuel, at, command) } else { instance.apply(tables, fuel, at, command) };
         restore_tables(&mut self.placeholder, txn, tables);
         outcome
     }

@@ -56,12 +56,9 @@ pub(crate) fn engine() -> wasmtime::Result<Engine> {
 fn config() -> wasmtime::Result<Config> {
     let mut config = Config::new();
 
-    // Fuel limits the cost of commands, because it is the same on every node. Epochs limit the time
-    // of queries. One engine supports both, so that a component is compiled and kept only once. As
-    // a result, commands also check epochs, although theirs never end. This costs up to 10 % in an
-    // empty loop, and nothing measurable in a SET or a GET.
+    // Fuel limits the cost of commands, because it is the same on every node. `watch.rs` also uses it
+    // to limit the time of queries.
     config.consume_fuel(true);
-    config.epoch_interruption(true);
 
     // Compile for the baseline of the architecture instead of the processor of this machine. The
     // machine code then depends only on the component, so stack frames have the same size on all

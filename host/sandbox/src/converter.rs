@@ -9,7 +9,7 @@ use crate::applier::{restore_tables, take_tables};
 use crate::component::Component;
 use crate::engine_log::EngineLog;
 use crate::index;
-use crate::instance::{CallBudget, Instance, one_line};
+use crate::instance::{Instance, one_line};
 use crate::limits::{Limits, WARM_FUEL_PART, WARM_MEMORY_BYTES_MAX};
 use crate::outcome::{CallError, Failure, NodeFault};
 use crate::sandbox::Sandbox;
@@ -101,8 +101,7 @@ impl Converter {
         changes: &[Change],
     ) -> Result<Result<(), String>, NodeFault> {
         let tables = take_tables(&mut self.placeholder, txn);
-        let budget = CallBudget::fuel(fuel);
-        let (tables, ended) = instance.convert(component, tables, budget, conversion, changes);
+        let (tables, ended) = instance.convert(component, tables, fuel, conversion, changes);
         restore_tables(&mut self.placeholder, txn, tables);
         self.fuel_spent += fuel - instance.fuel_left();
         self.log.add_lines(component, &Source::Conversion, instance.take_lines());

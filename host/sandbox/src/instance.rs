@@ -5,7 +5,7 @@
 //! the instance must drop it then. The tests are in `tests/sandbox/outcomes.rs`.
 
 use wasmtime::component::TypedFunc;
-use wasmtime::{OutOfMemory, Store, Trap, UpdateDeadline};
+use wasmtime::{OutOfMemory, Store, Trap};
 
 use crate::component::Component;
 use crate::contract::{
@@ -19,6 +19,7 @@ use crate::large_reads::LargeTurn;
 use crate::limits::{Limits, REJECTION_BYTES_MAX, REUSED_BYTES_MAX};
 use crate::outcome::{CallError, Done, Failure, Moment, NodeFault, Outcome, Part};
 use crate::prefetch::FirstLookups;
+use crate::watch::{self, ContinueCheck};
 use bytes::Bytes;
 use outboard_store::Change;
 use outboard_wire::command::Conversion;
@@ -50,30 +51,6 @@ enum CommandFunction {
     V0_2(TypedFunc<CommandParamsV2<'static>, CommandResults>),
     V0_3(TypedFunc<CommandParams<'static>, CommandResults>),
 }
-
-/// The limits of a call.
-#[derive(Copy, Clone)]
-pub(crate) struct CallBudget {
-    pub(crate) fuel: u64,
-    /// Ticks of the epoch until the deadline.
-    pub(crate) deadline_ticks: u64,
-}
-
-impl CallBudget {
-    /// Limits a call by fuel only.
-    pub(crate) fn fuel(fuel: u64) -> CallBudget {
-        CallBudget { fuel, deadline_ticks: u64::MAX / 4 }
-    }
-
-    /// Limits a call by the function that was set with [`Instance::check_every_tick`].
-    pub(crate) fn every_tick() -> CallBudget {
-        // Not `u64::MAX`, because wasmtime stores fuel as a signed number.
-        CallBudget { fuel: u64::MAX / 4, deadline_ticks: 1 }
-    }
-}
-
-/// Returns whether a call may continue.
-pub(crate) type ContinueCheck = Box<dyn Fn() -> bool + Send + Sync>;
 
 impl Instance {
     /// Creates a fresh instance that is not opened yet. `Limits::open_fuel` pays for the start
@@ -135,8 +112,8 @@ impl Instance {
     }
 
     /// Lets the engine fill its caches from `tables`, which are always returned.
-    pub(crate) fn open(&mut self, tables: Tables, budget: CallBudget) -> (Tables, Result<(), CallError>) {
-        self.begin(Phase::Open, tables, budget);
+    pub(crate) fn open(&mut self, tables: Tables, fuel: u64) -> (Tables, Result<(), CallError>) {
+        self.begin(Phase::Open, tables, fuel);
         let called = self.open.call(&mut self.store, ());
         self.end(called)
     }
@@ -145,22 +122,22 @@ impl Instance {
     pub(crate) fn apply(
         &mut self,
         tables: Tables,
-        budget: CallBudget,
+        fuel: u64,
         at: Moment,
         command: &[&[u8]],
     ) -> (Tables, Result<Outcome, CallError>) {
-        self.command(Phase::Apply, self.apply, tables, budget, at, command)
+        self.command(Phase::Apply, self.apply, tables, fuel, at, command)
     }
 
     /// Runs a command that only reads.
     pub(crate) fn query(
         &mut self,
         tables: Tables,
-        budget: CallBudget,
+        fuel: u64,
         at: Moment,
         command: &[&[u8]],
     ) -> (Tables, Result<Outcome, CallError>) {
-        self.command(Phase::Query, self.query, tables, budget, at, command)
+        self.command(Phase::Query, self.query, tables, fuel, at, command)
     }
 
     /// Applies changes of records to tables with another layout. The inner error is the reason why
@@ -169,12 +146,12 @@ impl Instance {
         &mut self,
         component: &Component,
         tables: Tables,
-        budget: CallBudget,
+        fuel: u64,
         conversion: &Conversion,
         changes: &[Change],
     ) -> (Tables, Result<Result<(), String>, CallError>) {
         self.begin_entry();
-        self.begin(Phase::Apply, tables, budget);
+        self.begin(Phase::Apply, tables, fuel);
         let convert = self.convert.get_or_insert_with(|| {
             let [convert, _] = component.code.conversion.expect("its manifest has conversions");
             self.instance.get_typed_func(&mut self.store, convert).expect("admission checked the types of the exports")
@@ -193,11 +170,11 @@ impl Instance {
         &mut self,
         component: &Component,
         tables: Tables,
-        budget: CallBudget,
+        fuel: u64,
         after: Option<(u32, &[u8])>,
         limit: u32,
     ) -> (Tables, Result<Vec<WitChange>, CallError>) {
-        self.begin(Phase::Query, tables, budget);
+        self.begin(Phase::Query, tables, fuel);
         let [_, records] = component.code.conversion.expect("only components with this export publish records");
         let records: TypedFunc<RecordsParams<'_>, RecordsResults> =
             self.instance.get_typed_func(&mut self.store, records).expect("admission checked the types of the exports");
@@ -269,12 +246,15 @@ impl Instance {
         self.store.data().memory.bytes
     }
 
-    /// Sets a function that is called at every tick of the epoch, during calls with
-    /// [`CallBudget::every_tick`]. If it returns false, the call ends.
-    pub(crate) fn check_every_tick(&mut self, check: ContinueCheck) {
-        self.store.epoch_deadline_callback(move |_| {
-            if check() { Ok(UpdateDeadline::Continue(1)) } else { Err(Trap::Interrupt.into()) }
-        });
+    /// Calls a function every few milliseconds during the next calls, which share `fuel`. If it
+    /// returns false, the call ends.
+    pub(crate) fn watch(&mut self, fuel: u64, check: ContinueCheck) {
+        watch::start(&mut self.store, fuel, check);
+    }
+
+    /// Ends the effect of [`Instance::watch`].
+    pub(crate) fn stop_watching(&mut self) {
+        watch::stop(&mut self.store);
     }
 
     /// Whether the last call was refused memory, even if the engine could handle it.
@@ -287,11 +267,11 @@ impl Instance {
         phase: Phase,
         function: CommandFunction,
         tables: Tables,
-        budget: CallBudget,
+        fuel: u64,
         at: Moment,
         command: &[&[u8]],
     ) -> (Tables, Result<Outcome, CallError>) {
-        self.begin(phase, tables, budget);
+        self.begin(phase, tables, fuel);
         let sender = sender(command);
         let (context, command) = Context::split(command);
         if u32::from(context.database) >= self.store.data().databases {
@@ -356,9 +336,8 @@ impl Instance {
         Ok(())
     }
 
-    fn begin(&mut self, phase: Phase, tables: Tables, budget: CallBudget) {
-        self.store.set_fuel(budget.fuel).expect("fuel is configured");
-        self.store.set_epoch_deadline(budget.deadline_ticks);
+    fn begin(&mut self, phase: Phase, tables: Tables, fuel: u64) {
+        self.store.set_fuel(fuel).expect("fuel is configured");
         let host = self.store.data_mut();
         host.phase = phase;
         host.set_tables(tables);
@@ -440,7 +419,6 @@ pub(crate) fn store(
 ) -> Store<Host> {
     let mut store = Store::new(engine, Host::new(name, generation, limits));
     store.limiter(|host| host);
-    store.set_epoch_deadline(CallBudget::fuel(0).deadline_ticks);
     // Limits how much the host copies out of the guest at once, which is a reply. (Keys and values
     // are read in place, but count too.)
     store.set_hostcall_fuel(limits.transfer_bytes_max());

@@ -16,7 +16,8 @@
 //! | `sandbox` `admit` `manifest` `component` | checks and compiles components |
 //! | `compile` `container` `cache` | runs the compiler within the free memory, saves compiled components |
 //! | `installed` | finds the compiled engines of a package |
-//! | `config` `limits` | settings, limits, deadlines |
+//! | `config` `limits` | settings and limits |
+//! | `watch` | ends reads and dry runs that take too long |
 //! | `contract` `index` `host` `instance` `spares` | the guest interface, and instances |
 //! | `large_reads` | lets one read at a time use much memory |
 //! | `engine_log` | the latest messages of engines |
@@ -60,6 +61,7 @@ mod sandbox;
 mod spares;
 mod subscribers;
 mod table_map;
+mod watch;
 
 pub use admit::AdmissionError;
 pub use applier::{Applier, Call};

@@ -23,14 +23,17 @@ use rustix::time::{ClockId, clock_gettime};
 use crate::component::Component;
 use crate::engine_log::{Messages, failure_line};
 use crate::host::Tables;
-use crate::instance::{CallBudget, ContinueCheck, Instance};
+use crate::instance::Instance;
 use crate::limits::{Limits, WARM_MEMORY_BYTES_MAX};
 use crate::outcome::{CallError, Failure, Moment, NodeFault, Outcome};
 use crate::sandbox::Sandbox;
+use crate::watch::ContinueCheck;
+
+/// The fuel of a query that has a limit of time. Wasmtime stores fuel as a signed number.
+const ENDLESS_FUEL: u64 = u64::MAX / 4;
 
 /// Runs queries on its own instance. A node has one for each thread that runs queries.
 pub struct Querier {
-    /// Also keeps the ticker running, which enforces the time limits.
     sandbox: Sandbox,
     component: Arc<Component>,
     generation: u32,
@@ -130,8 +133,8 @@ impl Querier {
         self.query_while(view, at, command, || true)
     }
 
-    /// Like [`Querier::query`], but also calls `wanted` every 10 ms. If it returns false, the
-    /// command ends with [`Failure::TimedOut`].
+    /// Like [`Querier::query`], but also calls `wanted` every few milliseconds. If it returns
+    /// false, the command ends with [`Failure::TimedOut`].
     pub fn query_while(
         &mut self,
         view: Arc<dyn View>,
@@ -230,7 +233,7 @@ impl Querier {
         // `open` has no time limit: otherwise, a cache that takes longer to fill than a query may
         // take would never be filled.
         let fuel = if let Cost::Fuel(fuel) = cost { fuel } else { self.limits.open_fuel };
-        let (_, opened) = instance.open(Tables::View(view.clone()), CallBudget::fuel(fuel));
+        let (_, opened) = instance.open(Tables::View(view.clone()), fuel);
         self.sandbox.engine_log().add_lines(&self.component, &Source::Open, instance.take_lines());
         match opened {
             Ok(()) => Ok(Warm { instance, opened_at: view.applied() }),
@@ -255,15 +258,18 @@ impl Querier {
         at: Moment,
         command: &[&[u8]],
     ) -> (Result<Outcome, CallError>, bool) {
-        let meter = match cost {
-            Cost::Fuel(fuel) => CallBudget::fuel(fuel),
+        let (fuel, is_watched) = match cost {
+            Cost::Fuel(fuel) => (fuel, false),
             Cost::Time(go_on) => {
-                warm.instance.check_every_tick(go_on);
-                CallBudget::every_tick()
+                warm.instance.watch(ENDLESS_FUEL, go_on);
+                (ENDLESS_FUEL, true)
             }
         };
-        let (_, outcome) = warm.instance.query(Tables::View(view.clone()), meter, at, command);
-        self.fuel_spent = meter.fuel - warm.instance.fuel_left();
+        let (_, outcome) = warm.instance.query(Tables::View(view.clone()), fuel, at, command);
+        if is_watched {
+            warm.instance.stop_watching();
+        }
+        self.fuel_spent = fuel - warm.instance.fuel_left();
         self.stats = warm.instance.stats();
         self.detail = warm.instance.take_panic();
         self.messages = Messages::default();

@@ -34,8 +34,8 @@ struct Inner {
     spares: Arc<Spares>,
     large_reads: Arc<LargeReads>,
     engine_log: Arc<EngineLog>,
-    /// These stop when the last clone is dropped.
-    _tickers: [Ticker; 2],
+    /// It stops when the last clone is dropped.
+    _maintenance: Ticker,
 }
 
 /// The reason why a sandbox can't be created on this machine.
@@ -60,16 +60,11 @@ impl Sandbox {
         let linker = contract::linker(&engine).map_err(unsupported)?;
         let cache = cache.map(|folder| Cache::new(folder, &engine));
         let spares = Arc::new(Spares::default());
-        let epochs = Ticker::start("outboard-epoch", TICK, {
-            let engine = engine.clone();
-            move || engine.increment_epoch()
-        })?;
-        let maintenance = Ticker::start("outboard-spares", SPARES_EVERY, {
+        let _maintenance = Ticker::start("outboard-spares", SPARES_EVERY, {
             let spares = spares.clone();
             let limits = limits.clone();
             move || spares.maintain(&limits)
         })?;
-        let _tickers = [epochs, maintenance];
         Ok(Sandbox {
             inner: Arc::new(Inner {
                 limits,
@@ -80,7 +75,7 @@ impl Sandbox {
                 spares,
                 large_reads: Arc::default(),
                 engine_log: Arc::new(EngineLog::new()),
-                _tickers,
+                _maintenance,
             }),
         })
     }
@@ -152,8 +147,6 @@ impl Sandbox {
         }
     }
 }
-
-pub(crate) const TICK: Duration = Duration::from_millis(10);
 
 /// Interval at which spare instances are created and retired ones destroyed. The thread is not
 /// woken for a request, because it would take the processor from the one that switches the engine.

@@ -12,7 +12,7 @@
 
 use crate::component::Component;
 use crate::host::Tables;
-use crate::instance::{CallBudget, Instance};
+use crate::instance::Instance;
 use crate::limits::{Limits, WARM_FUEL_PART, WARM_MEMORY_BYTES_MAX};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -47,7 +47,7 @@ impl Spare {
         let start = || Instance::start(component, 1, limits).ok();
         let is_small = |instance: &Instance| instance.memory_bytes() <= WARM_MEMORY_BYTES_MAX;
         let mut instance = start().filter(|instance| is_small(instance))?;
-        let (_, opened) = instance.open(Tables::Closed, CallBudget::fuel(limits.open_fuel / WARM_FUEL_PART));
+        let (_, opened) = instance.open(Tables::Closed, limits.open_fuel / WARM_FUEL_PART);
         let is_open = opened.is_ok() && is_small(&instance);
         Some(Spare { instance: if is_open { instance } else { start()? }, is_open })
     }
