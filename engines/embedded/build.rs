@@ -60,7 +60,7 @@ fn main() -> Result<()> {
         target_dir: guest_target_dir(&out_dir)?,
         locked: true,
     };
-    let built = build.run()?;
+    let built = build.run_optimized()?;
     ensure!(built.len() == ENGINES.len(), "cargo built {} modules for {} engines", built.len(), ENGINES.len());
     for engine in built {
         std::fs::write(out_dir.join(format!("{}.wasm", engine.name)), &engine.component)?;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use serde_json::Value;
 
 use crate::{TARGET, componentize};
 
@@ -14,9 +15,6 @@ use crate::{TARGET, componentize};
 ///
 /// Integer overflow traps. The host then discards the command, while a wrapped number would be
 /// written to the tables.
-///
-/// Cargo applies link-time optimization only to a crate that is no `rlib`, and most engines are one
-/// for their tests. Forcing it would compile all of `redis` again for each change of an extension.
 const PROFILE: [(&str, &str); 9] = [
     ("OPT_LEVEL", "3"),
     ("LTO", "fat"),
@@ -57,13 +55,28 @@ const LEAKING_NAMES: [&str; 10] = [
     "OPT_LEVEL",
 ];
 
+/// How much work goes into the speed of an engine.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub enum Linking {
+    /// An engine that is also an `rlib`, as most are for their tests, is optimized crate by crate.
+    /// A change of an extension is built in seconds.
+    Quick,
+    /// All crates are optimized together, so each change compiles the base of an extension again.
+    Optimized,
+}
+
 /// Builds the engine in `package_dir` and returns its component. Cargo stores its intermediate
 /// files in `target_dir`.
-pub fn build(package_dir: &Path, target_dir: &Path) -> Result<Vec<u8>> {
+pub fn build(package_dir: &Path, target_dir: &Path, linking: Linking) -> Result<Vec<u8>> {
     let manifest = package_dir.join("Cargo.toml");
     ensure!(manifest.is_file(), "{} does not contain a Cargo.toml", package_dir.display());
     let build = Build { manifest, packages: Vec::new(), target_dir: target_dir.to_owned(), locked: false };
-    let mut components = build.run_as(Sharing::WithOtherAuthors)?.into_iter();
+    let sharing = Sharing::WithOtherAuthors;
+    let components = match linking {
+        Linking::Quick => build.run_cargo(&build.packages, sharing, linking)?,
+        Linking::Optimized => build.run_each(&Toolchain::find(&build.manifest)?.engines(&build.manifest)?, sharing)?,
+    };
+    let mut components = components.into_iter();
     match (components.next(), components.next()) {
         (Some(one), None) => Ok(one.component),
         (None, _) => bail!(
@@ -110,13 +123,29 @@ impl Build {
     /// Builds the engines and returns their components, ordered by name. Cargo's messages go to
     /// stderr. No other workspace that uses the target directory may have packages of these names.
     pub fn run(&self) -> Result<Vec<Built>> {
-        self.run_as(Sharing::WithKnownBuilds)
+        self.run_cargo(&self.packages, Sharing::WithKnownBuilds, Linking::Quick)
     }
 
-    fn run_as(&self, sharing: Sharing) -> Result<Vec<Built>> {
+    /// Like [`Build::run`] with [`Linking::Optimized`], for the named packages in their order.
+    pub fn run_optimized(&self) -> Result<Vec<Built>> {
+        self.run_each(&self.packages, Sharing::WithKnownBuilds)
+    }
+
+    /// Cargo overrides the type of only one crate at a time.
+    fn run_each(&self, packages: &[String], sharing: Sharing) -> Result<Vec<Built>> {
+        let mut components = Vec::new();
+        for package in packages.chunks(1) {
+            components.extend(self.run_cargo(package, sharing, Linking::Optimized)?);
+        }
+        Ok(components)
+    }
+
+    fn run_cargo(&self, packages: &[String], sharing: Sharing, linking: Linking) -> Result<Vec<Built>> {
         let toolchain = Toolchain::find(&self.manifest)?;
         toolchain.ensure_target()?;
-        let output = self.command(&toolchain, sharing)?.output().context("failed to start cargo")?;
+        let mut cargo = self.command(&toolchain, sharing, linking)?;
+        cargo.args(packages.iter().flat_map(|package| ["--package", package]));
+        let output = cargo.output().context("failed to start cargo")?;
         let modules = modules_built(&output.stdout);
         if !output.status.success() {
             bail!("failed to build the engine: cargo ended with {}", output.status);
@@ -130,18 +159,20 @@ impl Build {
         Ok(components)
     }
 
-    fn command(&self, toolchain: &Toolchain, sharing: Sharing) -> Result<Command> {
+    fn command(&self, toolchain: &Toolchain, sharing: Sharing, linking: Linking) -> Result<Command> {
         let mut cargo = toolchain.clean_command(&toolchain.cargo);
-        cargo.args(["build", "--release", "--lib", "--target", TARGET, "--message-format", "json-render-diagnostics"]);
+        match linking {
+            Linking::Quick => cargo.arg("build"),
+            // Cargo applies link-time optimization only to a crate that is no `rlib`.
+            Linking::Optimized => cargo.args(["rustc", "--crate-type", "cdylib"]),
+        };
+        cargo.args(["--release", "--lib", "--target", TARGET, "--message-format", "json-render-diagnostics"]);
         // Cargo runs in another directory than the caller, so both paths must be absolute.
         let manifest = self.manifest.canonicalize()?;
         let target_dir = std::path::absolute(&self.target_dir)?;
         cargo.arg("--manifest-path").arg(manifest).arg("--target-dir").arg(target_dir);
         if self.locked {
             cargo.arg("--locked");
-        }
-        for package in &self.packages {
-            cargo.args(["--package", package]);
         }
         for (key, value) in PROFILE {
             cargo.env(format!("CARGO_PROFILE_RELEASE_{key}"), value);
@@ -174,17 +205,21 @@ impl Build {
 fn modules_built(stdout: &[u8]) -> BTreeMap<String, PathBuf> {
     let mut modules = BTreeMap::new();
     for line in String::from_utf8_lossy(stdout).lines() {
-        let Ok(message) = serde_json::from_str::<serde_json::Value>(line) else { continue };
+        let Ok(message) = serde_json::from_str::<Value>(line) else { continue };
         if message["reason"] != "compiler-artifact" {
             continue;
         }
-        let files = message["filenames"].as_array().into_iter().flatten().filter_map(|file| file.as_str());
+        let files = items(&message["filenames"]).filter_map(|file| file.as_str());
         for file in files.filter(|file| file.ends_with(".wasm")) {
             let name = message["target"]["name"].as_str().unwrap_or_default().replace('-', "_");
             modules.insert(name, PathBuf::from(file));
         }
     }
     modules
+}
+
+fn items(array: &Value) -> impl Iterator<Item = &Value> {
+    array.as_array().into_iter().flatten()
 }
 
 /// The cargo and rustc that build the engine: those that are configured for its directory.
@@ -259,6 +294,20 @@ impl Toolchain {
         let arguments = ["locate-project", "--workspace", "--message-format", "plain", "--manifest-path", manifest];
         let root = PathBuf::from(self.ask(&self.cargo, &arguments)?);
         Ok(root.parent().context("a manifest is in a directory")?.to_owned())
+    }
+
+    /// Returns the ids of the packages from which `cargo build` would make a Wasm module.
+    fn engines(&self, manifest: &Path) -> Result<Vec<String>> {
+        let manifest = manifest.canonicalize()?;
+        let manifest = manifest.to_str().context("the path of the manifest is not UTF-8")?;
+        let arguments = ["metadata", "--no-deps", "--format-version", "1", "--manifest-path", manifest];
+        let metadata: Value = serde_json::from_str(&self.ask(&self.cargo, &arguments)?)?;
+        let is_module = |target: &Value| items(&target["crate_types"]).any(|kind| kind == "cdylib");
+        let engines = items(&metadata["packages"]).filter(|package| {
+            items(&metadata["workspace_default_members"]).any(|id| *id == package["id"])
+                && items(&package["targets"]).any(is_module)
+        });
+        Ok(engines.filter_map(|package| package["id"].as_str().map(str::to_owned)).collect())
     }
 
     /// Installs the Wasm target if rustup can do it. Otherwise, returns an error with the command

@@ -12,7 +12,7 @@
 
 mod build;
 
-pub use build::{Build, Built, build};
+pub use build::{Build, Built, Linking, build};
 
 use anyhow::{Context, Result, ensure};
 use wit_component::ComponentEncoder;

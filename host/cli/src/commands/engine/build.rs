@@ -10,10 +10,11 @@ use crate::hint::hint;
 use crate::output::Output;
 use crate::output::json;
 use crate::units;
+use outboard_component::Linking;
 use outboard_wire::client::engine_title;
 
 pub(super) fn run(out: &mut Output) -> Result<(), CliError> {
-    let file = Project::find(Path::new("."))?.build()?;
+    let file = Project::find(Path::new("."))?.build(Linking::Optimized)?;
     let here = std::env::current_dir().unwrap_or_default();
     let path = file.strip_prefix(&here).unwrap_or(&file).to_string_lossy();
     hint!("checking {path} as a node does");

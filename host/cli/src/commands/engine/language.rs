@@ -7,6 +7,7 @@ use super::sdk;
 use crate::error::{CliError, Code, unreadable, unwritable};
 use crate::hint::hint;
 use clap::ValueEnum;
+use outboard_component::Linking;
 
 /// The language of an engine's project.
 #[derive(Copy, Clone, Eq, PartialEq, Debug, ValueEnum)]
@@ -51,12 +52,12 @@ impl Language {
     }
 
     /// Builds the project in `folder`, with intermediate files in `target`.
-    pub(super) fn build(self, folder: &Path, target: &Path) -> Result<Vec<u8>, CliError> {
+    pub(super) fn build(self, folder: &Path, target: &Path, linking: Linking) -> Result<Vec<u8>, CliError> {
         let sdk = format!("{}/sdk", sdk::FOLDER);
         match self {
             Language::Rust => {
                 let shared = std::env::var_os("CARGO_TARGET_DIR").filter(|path| !path.is_empty()).map(PathBuf::from);
-                let built = outboard_component::build(folder, shared.as_deref().unwrap_or(target));
+                let built = outboard_component::build(folder, shared.as_deref().unwrap_or(target), linking);
                 built.map_err(|error| failed(format!("{error:#}")))
             }
             // Without `--disable all` and `--stub-wasi`, the components would import WASI.

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use super::language::Language;
 use super::{sdk, undeclared};
 use crate::error::{CliError, Code, unreadable, unwritable};
+use outboard_component::Linking;
 
 /// The folder of an engine's sources.
 #[derive(Clone, Debug)]
@@ -28,10 +29,10 @@ impl Project {
     }
 
     /// Builds the component and returns its path. The compiler's messages go to stderr.
-    pub(super) fn build(&self) -> Result<PathBuf, CliError> {
+    pub(super) fn build(&self, linking: Linking) -> Result<PathBuf, CliError> {
         self.sdk_users().into_iter().try_for_each(sdk::unpack)?;
         let target = self.folder.join("target");
-        let component = self.language.build(&self.folder, &target)?;
+        let component = self.language.build(&self.folder, &target, linking)?;
         undeclared::check(&component, Some(&self.folder))?;
         undeclared::warn(&component, &self.folder);
         // Another command may be reading the file, so it is replaced as a whole.

@@ -23,6 +23,7 @@ use crate::hint::{self, hint};
 use crate::output::Output;
 use crate::output::json;
 use fuel::FuelUse;
+use outboard_component::Linking;
 use script::{Script, Tested};
 
 /// What `engine test` runs.
@@ -55,7 +56,7 @@ pub(crate) fn run(options: &Options, out: &mut Output) -> Result<(), CliError> {
         if paths.is_empty() { usual_scripts(&folder.join("tests"), runs_cargo)? } else { named_scripts(&paths)? };
     let file = match named {
         Some(named) => named.clone(),
-        None => project.clone()?.build()?,
+        None => project.clone()?.build(Linking::Quick)?,
     };
 
     // The interpreters of other languages contain Rust code too.

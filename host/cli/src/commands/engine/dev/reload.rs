@@ -12,6 +12,7 @@ use crate::input::global::Global;
 use crate::output::print_error;
 use crate::units;
 use outboard_client::Client;
+use outboard_component::Linking;
 use outboard_wire::client::engine_title;
 use outboard_wire::command::{Digest, EngineRecord};
 
@@ -22,7 +23,9 @@ const REFUSED_HELP: &str =
 pub(super) async fn build(project: &Project) -> Result<Component, CliError> {
     let (sender, built) = tokio::sync::oneshot::channel();
     let project = project.clone();
-    std::thread::spawn(move || sender.send(project.build().and_then(|file| component::from_file(&file))).is_ok());
+    std::thread::spawn(move || {
+        sender.send(project.build(Linking::Quick).and_then(|file| component::from_file(&file))).is_ok()
+    });
     built.await.expect("a build does not panic")
 }
 
