@@ -102,6 +102,10 @@ pub mod bindings;
 pub mod args;
 pub mod call;
 mod caller;
+// The compiler calls this function with raw pointers.
+#[cfg(any(target_family = "wasm", test))]
+#[allow(unsafe_code)]
+mod compare;
 mod context;
 mod conversion;
 mod deprecated;

@@ -1,4 +1,4 @@
-//! Compares byte strings a word at a time. In the sandbox, `==` and `cmp` take one byte at a time.
+//! Compares byte strings that may be long, a block at a time. `==` and `cmp` take one word at a time.
 
 use std::cmp::Ordering;
 
