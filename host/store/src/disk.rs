@@ -22,6 +22,7 @@ mod error;
 mod fjall;
 mod gaps;
 mod garbage;
+mod hot_records;
 mod pass;
 mod reclaim;
 mod runs;

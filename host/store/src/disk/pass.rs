@@ -127,7 +127,7 @@ impl Pass {
         }
         let runs = Runs::of(&tree.inner);
         let drained = Run { level: DRAINED_LEVEL, files: runs.files(DRAINED_LEVEL..LOWEST_LEVEL).cloned().collect() };
-        let drained = Arc::new(Runs { version: runs.version, runs: vec![drained] });
+        let drained = Arc::new(Runs::new(runs.version, vec![drained]));
         // A copy of its first record makes a file take part in a merge.
         let rewritten = runs.files(LOWEST_LEVEL..).filter(|file| self.needs_rewrite(file));
         let copies: Vec<_> = rewritten.filter_map(|file| file.iter().next()).collect();

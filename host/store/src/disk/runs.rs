@@ -11,9 +11,15 @@ use std::{
     sync::Arc,
 };
 
+use bytes::Bytes;
 use lsm_tree::{
     AbstractTree, AnyTree, BoxedIterator, InternalValue, SeqNo, Slice, merge::Merger, mvcc_stream::MvccStream,
     table::filter::standard_bloom,
+};
+
+use crate::{
+    disk::hot_records::HotRecords,
+    key::{self, Hashed},
 };
 
 /// A sorted file. It stays on disk as long as a clone exists.
@@ -28,6 +34,7 @@ pub(crate) struct Runs {
     pub(crate) version: u64,
     /// The runs, newest first.
     pub(crate) runs: Vec<Run>,
+    hot: HotRecords,
 }
 
 /// Files that do not overlap, in the order of their keys.
@@ -37,6 +44,10 @@ pub(crate) struct Run {
 }
 
 impl Runs {
+    pub(crate) fn new(version: u64, runs: Vec<Run>) -> Runs {
+        Runs { version, runs, hot: HotRecords::default() }
+    }
+
     /// Returns the files of the current version.
     pub(crate) fn of(tree: &AnyTree) -> Runs {
         let version = tree.current_version();
@@ -44,7 +55,7 @@ impl Runs {
         for (level, of_level) in (0..).zip(version.iter_levels()) {
             runs.extend(of_level.iter().map(|run| Run { level, files: run.to_vec() }));
         }
-        Runs { version: version.id(), runs }
+        Runs::new(version.id(), runs)
     }
 
     /// Iterates over the files of these levels.
@@ -60,6 +71,14 @@ impl Runs {
     /// Returns whether the level has a file.
     pub(crate) fn has_level(&self, level: u8) -> bool {
         self.runs.iter().any(|run| run.level == level)
+    }
+
+    /// Returns the value of a key.
+    pub(crate) fn value(&self, key: Hashed<'_>) -> lsm_tree::Result<Option<Bytes>> {
+        self.hot.get_or_load(key, || {
+            let record = key::with_encoded(key.table, key.key, |encoded| self.get(encoded))?;
+            Ok(record.filter(|record| !record.is_tombstone()).map(|record| record.value.into()))
+        })
     }
 
     /// Returns the newest record of a key, which can be a deletion.

@@ -43,7 +43,7 @@ use crate::{
     disk::pass::Shadows,
     disk::runs::Runs,
     disk::worker::Worker,
-    key::{self, Hashed, Span},
+    key::{Hashed, Span},
     merge::{Merge, Step},
     writes::Lent,
 };
@@ -400,9 +400,8 @@ impl Tree {
         if let Some(found) = snapshot.buffers.in_memory().find_map(found) {
             return Ok(found);
         }
-        let record = key::with_encoded(key.table, key.key, |encoded| snapshot.buffers.runs.get(encoded));
-        let record = record.map_err(|error| self.read_error(error))?.filter(|record| !record.is_tombstone());
-        Ok(record.map(|record| read(Lent::Shared(&Bytes::from(record.value)))))
+        let value = snapshot.buffers.runs.value(key).map_err(|error| self.read_error(error))?;
+        Ok(value.map(|value| read(Lent::Shared(&value))))
     }
 
     /// Iterates over the records and deletions of a range, forward or in reverse.
