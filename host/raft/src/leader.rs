@@ -254,10 +254,11 @@ impl Leader {
     fn confirm_reads(&mut self, shared: &mut Shared) {
         let round = |id| if id == shared.id { u64::MAX } else { self.trusted_peer(id).map_or(0, |peer| peer.round) };
         let confirmed = membership::highest_on_quorum(shared.membership(), round);
-        let Some(confirmed) = self.reads.confirm(confirmed) else { return };
-        shared.next_ready.barriers.extend(confirmed.barrier);
-        for (to, ticket) in confirmed.answers {
-            shared.send(to, Message::ReadIndexReply { ticket, index: confirmed.index });
+        while let Some(confirmed) = self.reads.confirm(confirmed) {
+            shared.next_ready.barriers.extend(confirmed.barrier);
+            for (to, ticket) in confirmed.answers {
+                shared.send(to, Message::ReadIndexReply { ticket, index: confirmed.index });
+            }
         }
     }
 

@@ -287,6 +287,15 @@ impl Raft {
         leader.read(id)
     }
 
+    /// Lets the reads that wait on the leader have their round of heartbeats at once, instead of after
+    /// the open one. That saves them up to a round trip, and costs more messages. At most 16 rounds
+    /// are open.
+    pub fn hurry_reads(&mut self) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.reads.hurry();
+        }
+    }
+
     /// Starts a linearizable read on this node. A follower or learner asks the leader for the index
     /// that the read has to wait for. The result arrives like that of [`Raft::read`]. Fails with
     /// [`RaftError::NotLeader`] if no leader is known.

@@ -5,18 +5,22 @@ use crate::message::Message;
 use crate::ready::{Barrier, ReadId};
 use crate::shared::Shared;
 use crate::types::{Index, NodeId};
+use std::collections::VecDeque;
 
 /// Linearizable reads without log entries. A round of heartbeats proves that this node was still
 /// the leader when the round began (thesis, section 6.4).
 ///
-/// Reads that arrive during a round share the next one. So there are never more than two groups,
-/// and more reads do not cause more heartbeats. A request from a follower is treated like a read of
+/// Reads that arrive during a round share the next one, so more reads do not cause more heartbeats,
+/// unless the owner asks for another round. A request from a follower is treated like a read of
 /// the leader itself. The numbers of the rounds ascend and are never reused, so a late answer to an
 /// earlier round cannot confirm a later one.
 #[derive(Clone, Eq, PartialEq, Hash, Debug, Default)]
 pub(crate) struct Reads {
     waiting: Vec<ReadOrigin>,
-    round: Option<Round>,
+    /// The open rounds, oldest first.
+    rounds: VecDeque<Round>,
+    /// Whether the waiting reads get a round although others are open.
+    is_hurried: bool,
 }
 
 /// The origin of a read.
@@ -47,6 +51,8 @@ struct Round {
 
 /// The maximum number of reads that may wait for a barrier on one node.
 pub const READS_WAITING_MAX: usize = 1 << 16;
+/// The maximum number of open rounds.
+pub(crate) const ROUNDS_MAX: usize = 16;
 
 impl Reads {
     /// Adds a read. Returns false if too many are waiting already.
@@ -60,19 +66,25 @@ impl Reads {
         fits
     }
 
+    pub(crate) fn hurry(&mut self) {
+        self.is_hurried = !self.waiting.is_empty();
+    }
+
     pub(crate) fn wants_round(&self) -> bool {
-        self.round.is_none() && !self.waiting.is_empty()
+        let rounds_max = if self.is_hurried { ROUNDS_MAX } else { 1 };
+        self.rounds.len() < rounds_max && !self.waiting.is_empty()
     }
 
     /// Begins a round for all reads that are waiting.
     pub(crate) fn begin(&mut self, number: u64, index: Index) {
-        assert!(self.wants_round(), "only one round is open at a time");
-        self.round = Some(Round { number, index, origins: std::mem::take(&mut self.waiting) });
+        assert!(self.wants_round(), "a round has reads, and the open ones are bounded");
+        self.is_hurried = false;
+        self.rounds.push_back(Round { number, index, origins: std::mem::take(&mut self.waiting) });
     }
 
-    /// Ends the current round if a quorum has confirmed all rounds up to `confirmed`.
+    /// Ends the oldest round if a quorum has confirmed all rounds up to `confirmed`.
     pub(crate) fn confirm(&mut self, confirmed: u64) -> Option<Confirmed> {
-        let round = self.round.take_if(|round| round.number <= confirmed)?;
+        let round = self.rounds.pop_front_if(|round| round.number <= confirmed)?;
         let mut ids = Vec::new();
         let mut answers = Vec::new();
         for origin in round.origins {
@@ -88,7 +100,7 @@ impl Reads {
     /// Returns this node's reads that are lost because it is no longer the leader. Followers notice
     /// the change themselves.
     pub(crate) fn into_lost(self) -> impl Iterator<Item = ReadId> {
-        let all = self.round.into_iter().flat_map(|round| round.origins).chain(self.waiting);
+        let all = self.rounds.into_iter().flat_map(|round| round.origins).chain(self.waiting);
         all.filter_map(|origin| match origin {
             ReadOrigin::Own(id) => Some(id),
             ReadOrigin::Peer { .. } => None,

@@ -8,6 +8,7 @@
 pub(crate) mod long_writes;
 mod positions;
 mod proposals;
+mod read_rounds;
 mod reads;
 mod request;
 mod waiters;

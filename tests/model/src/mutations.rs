@@ -287,8 +287,8 @@ pub const ALL: [Mutation; 44] = [
         "read-round",
         "a leader serves a read without confirming that it is still the leader",
         "reads.rs",
-        "let round = self.round.take_if(|round| round.number <= confirmed)?;",
-        "let round = self.round.take_if(|round| round.number > 0 || round.number <= confirmed)?;",
+        "let round = self.rounds.pop_front_if(|round| round.number <= confirmed)?;",
+        "let round = self.rounds.pop_front_if(|round| round.number > 0 || round.number <= confirmed)?;",
     ),
     mutation(
         "read-this-round",

@@ -78,8 +78,10 @@ impl Core {
         if let Some(queries) = self.pending.reads.next_group() {
             let id = self.pending.reads.next_id();
             self.pending.reads.wait(id, queries);
-            if self.raft.read(id).is_err() {
-                self.on_reads_lost(id, out);
+            self.pending.reads.rounds.on_started(id, self.now.mono_us);
+            match self.raft.read(id) {
+                Ok(()) => self.raft.hurry_reads(),
+                Err(_) => self.on_reads_lost(id, out),
             }
         }
     }
@@ -156,6 +158,7 @@ impl Core {
     /// Raft has confirmed these reads. They may run once the tables have applied the log up to the
     /// barrier's index.
     pub(super) fn on_barrier(&mut self, barrier: Barrier, out: &mut Vec<Action>) {
+        barrier.ids.iter().for_each(|id| self.pending.reads.rounds.on_confirmed(*id, self.now.mono_us));
         let mut queries: Vec<Query> = barrier.ids.into_iter().flat_map(|id| self.pending.reads.take(id)).collect();
         if !queries.is_empty() {
             let now_ms = self.log_time_ms();
@@ -175,6 +178,7 @@ impl Core {
 
     /// Leadership was lost before these reads were confirmed.
     pub(super) fn on_reads_lost(&mut self, id: ReadId, out: &mut Vec<Action>) {
+        self.pending.reads.rounds.on_lost();
         let lost = self.pending.reads.take(id);
         self.reroute_reads(lost, out);
     }

@@ -1,5 +1,6 @@
 //! Reads, from their arrival until they may run.
 
+use super::read_rounds::ReadRounds;
 use super::request::is_due;
 use crate::event::Now;
 use crate::jobs::{Query, RunningReads};
@@ -9,8 +10,8 @@ use std::collections::BTreeMap;
 /// Reads that wait for their read index, and reads whose read index is not applied yet.
 ///
 /// The leader collects linearizable reads, and confirms its leadership once for a group of them. A
-/// group starts when the reads of the previous one have run. A single read therefore starts at
-/// once, and many clients share the messages to the other nodes.
+/// group starts when the reads of the previous one have run, or sooner if the nodes are distant. A
+/// single read therefore starts at once, and many clients share the messages to the other nodes.
 #[derive(Default)]
 pub(crate) struct Reads {
     next: u64,
@@ -22,6 +23,7 @@ pub(crate) struct Reads {
     released: BTreeMap<Index, Vec<Query>>,
     /// The reads that the query worker is running.
     pub(crate) running: RunningReads,
+    pub(crate) rounds: ReadRounds,
 }
 
 impl Reads {
@@ -41,7 +43,8 @@ impl Reads {
 
     /// Removes and returns the next group if it may start now.
     pub(crate) fn next_group(&mut self) -> Option<Vec<Query>> {
-        let starts = !self.collected.is_empty() && self.waiting_count == 0 && self.running.are_finished();
+        let has_room = self.waiting_count == 0 || self.waiting.len() < self.rounds.groups_max();
+        let starts = !self.collected.is_empty() && has_room && self.running.are_finished();
         starts.then(|| self.take_collected())
     }
 
