@@ -549,7 +549,7 @@ impl Core {
         if self.log.on_applied(report.index) {
             out.push(Action::PersistTables);
         }
-        self.pending.waiters.on_wakes(&report.wakes, self.now.mono_us, &mut self.replies);
+        self.pending.waiters.on_applied(report.index.0, &report.wakes, self.now.mono_us, &mut self.replies);
         if let Some((control, component)) = report.control {
             if component.as_ref().map(|new| new.digest()) != self.component.as_ref().map(|old| old.digest()) {
                 self.pending.waiters.forget_wakes(report.index.0, self.now.mono_us, &mut self.replies);

@@ -143,7 +143,10 @@ impl Core {
             return self.refuse(refusal, || "EXEC".to_owned(), context);
         }
         match self.propose(commands.to_entry(&context.owner, with_callers), context) {
-            Ok(position) => self.pending.writes.on_proposed(position.index, fuel),
+            Ok(position) => {
+                self.pending.writes.on_proposed(position.index, fuel);
+                self.pending.waiters.on_proposed(position.index.0, &commands, self.now.mono_us, &mut self.replies);
+            }
             Err((error, context)) => self.on_refused(error, PendingRequest { body: commands.into(), context }),
         }
     }

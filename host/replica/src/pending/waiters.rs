@@ -7,6 +7,10 @@
 //! only in a long run. Nothing here is replicated: after a change of the leader, the clients ask
 //! the new one, with their old places.
 //!
+//! If a write is likely to wake a key, the first client gets its turn when that write is proposed. Its
+//! attempt then follows the write in the log, and both commit in about the time of one. After a wrong
+//! guess, the client finds nothing and keeps its place.
+//!
 //! A first attempt at a key whose clients have turns is held back until they are served, so that
 //! it does not take their elements. It is held for one [`TURN_TIME`] at most.
 //!
@@ -14,6 +18,7 @@
 //! that queue makes another attempt.
 
 use super::request::{PendingRequest, RequestContext};
+use super::write::WriteCommands;
 use crate::reply::{ClientId, Replies};
 use outboard_raft::NodeId;
 use outboard_sandbox::queue_key;
@@ -23,9 +28,11 @@ use outboard_wire::context::Context;
 use outboard_wire::limits::{TURN_TIME, WAIT_KEYS_MAX, WAITED_KEYS_MAX};
 use outboard_wire::waiting::{Place, Queues, WaitRequest};
 use std::collections::{BTreeMap, BTreeSet};
+use wakers::Wakers;
 
 #[cfg(test)]
 mod tests;
+mod wakers;
 
 /// Number of hashes of keys for which a node remembers the last wake.
 const WAKE_SLOTS: u64 = 1 << 14;
@@ -35,6 +42,9 @@ const TURNS_MAX: u32 = 256;
 const EARLY_US: u64 = 500_000;
 /// How long a client keeps its place after that, in microseconds.
 const GRACE_US: u64 = 2_000_000;
+/// Number of the arguments of a write that are taken for possible keys, and their maximum length.
+const GUESSED_KEYS_MAX: usize = 16;
+const GUESSED_KEY_BYTES_MAX: usize = 128;
 
 /// A place, and a hash of its owner.
 type WaiterId = (Place, u64);
@@ -61,6 +71,7 @@ pub(crate) struct Waiters {
     newcomers: BTreeMap<u64, Newcomers>,
     /// Number of the attempts in `arrived` and `newcomers`.
     pub(crate) held: usize,
+    wakers: Wakers,
 }
 
 type Newcomer = (CommandRequest, RequestContext);
@@ -120,8 +131,39 @@ impl Waiters {
         self.on_wakes(&[(index, Wake::All(None))], now_us, replies);
     }
 
-    /// Entries with these indexes and wakes were applied.
-    pub(crate) fn on_wakes(&mut self, wakes: &[(u64, Wake)], now_us: u64, replies: &mut Replies) {
+    /// Gives an early turn if the write with this index is likely to wake a client that writes.
+    pub(crate) fn on_proposed(&mut self, index: u64, write: &WriteCommands, now_us: u64, replies: &mut Replies) {
+        if self.queues.is_empty() {
+            return;
+        }
+        let commands = write.all().iter().map(|command| Context::split(command));
+        let arguments = commands
+            .filter(|(context, _)| !context.may_wait)
+            .flat_map(|(context, words)| words.iter().skip(1).map(move |word| (context.database, word)));
+        let mut keys = arguments.take(GUESSED_KEYS_MAX).filter(|(_, word)| word.len() <= GUESSED_KEY_BYTES_MAX);
+        let named = keys.find_map(|(database, word)| {
+            let key = queue_key(database, word);
+            // Clients of several classes may compete for one element.
+            let queues = self.queues.range((key, Some(0))..=(key, Some(u64::MAX)));
+            queues.filter_map(|(queue_id, queue)| Some((*queue.waiting.first()?, *queue_id))).min()
+        });
+        if let Some((id, queue_id @ (key, _))) = named
+            && self.wakers.on_proposed(index, write.key(), key)
+            && !self.has_turns(key)
+            && self.by_id[&id].request.as_ref().is_some_and(|request| !request.reply.is_disconnected())
+        {
+            let left = self.give_turn(queue_id, id, now_us, replies);
+            self.drop_unused(left);
+        }
+    }
+
+    /// The entries up to `applied` were applied, with these wakes.
+    pub(crate) fn on_applied(&mut self, applied: u64, wakes: &[(u64, Wake)], now_us: u64, replies: &mut Replies) {
+        self.wakers.on_applied(applied, wakes);
+        self.on_wakes(wakes, now_us, replies);
+    }
+
+    fn on_wakes(&mut self, wakes: &[(u64, Wake)], now_us: u64, replies: &mut Replies) {
         let mut woken = BTreeSet::new();
         for &(index, wake) in wakes {
             let (ids, database, count) = match wake {
@@ -240,17 +282,27 @@ impl Waiters {
                 left.extend(self.take_out(id, Response::Turn(true), replies));
                 continue;
             }
-            queue.turns += 1;
-            waiter.turn = Some(queue_id);
-            if let Some(request) = waiter.request.take() {
-                replies.push(request.reply, Response::Turn(true));
-            }
-            let ids: Vec<QueueId> = queue_ids(&waiter.queues).collect();
-            ids.iter().for_each(|queue| self.dequeue(*queue, id));
-            left.extend(ids);
-            self.set_deadline(id, now_us + TURN_TIME.as_micros() as u64);
+            left.extend(self.give_turn(queue_id, id, now_us, replies));
         }
-        for id in left {
+        self.drop_unused(left);
+    }
+
+    /// Returns the queues that the client has left.
+    fn give_turn(&mut self, queue_id: QueueId, id: WaiterId, now_us: u64, replies: &mut Replies) -> Vec<QueueId> {
+        self.queues.get_mut(&queue_id).expect("the client waits in this queue").turns += 1;
+        let waiter = self.by_id.get_mut(&id).expect("every client in a queue is known");
+        waiter.turn = Some(queue_id);
+        if let Some(request) = waiter.request.take() {
+            replies.push(request.reply, Response::Turn(true));
+        }
+        let ids: Vec<QueueId> = queue_ids(&waiter.queues).collect();
+        ids.iter().for_each(|queue| self.dequeue(*queue, id));
+        self.set_deadline(id, now_us + TURN_TIME.as_micros() as u64);
+        ids
+    }
+
+    fn drop_unused(&mut self, ids: Vec<QueueId>) {
+        for id in ids {
             if self.queues.get(&id).is_some_and(|queue| queue.waiting.is_empty() && queue.turns == 0) {
                 self.queues.remove(&id);
             }

@@ -33,7 +33,15 @@ impl Bench {
     }
 
     fn wake(&mut self, index: u64, key: u64, count: u32) {
-        self.waiters.on_wakes(&[(index, Wake::Key { key, count })], self.now_us, &mut self.replies);
+        self.waiters.on_applied(index, &[(index, Wake::Key { key, count })], self.now_us, &mut self.replies);
+    }
+
+    /// Returns the places that get a turn when this write is proposed.
+    fn propose(&mut self, index: u64, line: &'static str) -> Vec<u64> {
+        let arguments = line.split(' ').map(Into::into).collect();
+        let write = WriteCommands::One(CommandRequest { arguments, consistency: Consistency::default(), id: None });
+        self.waiters.on_proposed(index, &write, self.now_us, &mut self.replies);
+        self.turns()
     }
 
     fn leave(&mut self, place: u64) {
@@ -176,4 +184,27 @@ fn a_first_attempt_is_held_back_while_others_have_turns_but_not_for_long() {
     assert_eq!(bench.waiters.take_newcomers(1).len(), 0, "the second client has its turn");
     bench.leave(2);
     assert_eq!((bench.waiters.take_newcomers(1).len(), bench.waiters.held), (1, 0));
+}
+
+#[test]
+fn a_command_that_has_woken_a_client_gives_the_next_turn_before_it_commits_until_that_is_wrong() {
+    let (mut bench, jobs) = (Bench::default(), queue_key(0, b"jobs"));
+    (1..=3).for_each(|place| bench.wait(place, place, &[jobs]));
+    assert_eq!(bench.propose(4, "PUSH jobs a"), []);
+    bench.wake(4, jobs, 1);
+    assert_eq!(bench.turns(), [1]);
+    bench.wake(5, jobs, 0);
+    bench.leave(1);
+
+    assert_eq!(bench.propose(6, "PUSH other a"), []);
+    assert_eq!(bench.propose(7, "TRIM jobs"), []);
+    assert_eq!(bench.propose(8, "PUSH jobs b"), [2]);
+    assert_eq!(bench.propose(9, "PUSH jobs c"), [], "clients still take their turns one after the other");
+
+    // Neither push has woken anybody, and the attempt has found nothing.
+    bench.wake(10, jobs, 0);
+    bench.wait(2, 10, &[jobs]);
+    assert_eq!(bench.propose(11, "PUSH jobs d"), []);
+    bench.wake(11, jobs, 1);
+    assert_eq!(bench.turns(), [2]);
 }
