@@ -1,169 +1,36 @@
 //! Benchmarks Outboard against other systems: the same load on the same machine, alternating within
 //! one run.
 //!
-//! ```text
-//! apt-get install etcd-server protobuf-compiler        (etcd's client needs protobuf-compiler)
-//! cargo run --release --manifest-path tests/versus/Cargo.toml -- \
-//!     [--seconds 10] [--rounds 3] [--outboard PATH] [--against PATH] [--etcd-connections 16] [--json]
-//!
-//! apt-get install redis-server                         (includes redis-benchmark)
-//! cargo run --release --manifest-path tests/versus/Cargo.toml -- redis \
-//!     [--requests 100000] [--rounds 3] [--tests set,get,…] [--outboard PATH] [--against PATH] \
-//!     [--valkey DIR] [--kvrocks PATH] [--raft-kv PATH] [--json] [--publish] [--build NAME]
-//!
-//! cargo run --release --manifest-path tests/versus/Cargo.toml -- draw [FILE]
-//! ```
-//!
-//! `README.md` and `redis/` describe the second benchmark, whose saved results `draw` turns into a
-//! table and a picture. The rest of this page describes the first, against etcd.
-//!
-//! Each system runs three processes on the loopback, with data directories on the disk that
-//! contains this build. etcd runs with its defaults, without TLS; Outboard runs with its defaults,
-//! so with mutual TLS. Both sync to disk before they acknowledge a write, and both serve
-//! linearizable gets. Both loads run in one thread and talk to the leader: `outboard bench` for
-//! Outboard, and an equivalent load on a current-thread runtime for etcd. While one system is
-//! measured, the other is idle.
-//!
-//! The program prints the measurements next to the targets and does not fail if a target is missed.
+//! | first argument | benchmark | described in |
+//! | --- | --- | --- |
+//! | `redis` | servers for Redis clients | `README.md`, `redis/` |
+//! | `draw` | none: it makes the table and the picture of a saved run of `redis` | `README.md` |
+//! | `distant` | the same servers with a slower network and disk | `DISTANT.md`, `distant/` |
+//! | a flag, or none | etcd | `etcd/` |
 
+#[cfg(feature = "etcd")]
 mod baseline;
-mod claims;
+#[cfg(target_os = "linux")]
+mod distant;
+#[cfg(feature = "etcd")]
 mod etcd;
+mod figures;
 mod outboard;
+mod pages;
 mod process;
 mod redis;
-mod report;
+mod site;
 
-use anyhow::{Context, Result, bail};
-use report::{Report, Round};
-use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-/// Size of a value, in bytes.
-const VALUE_BYTES: usize = 256;
-/// Small enough that every key can be written before gets are measured.
-const KEYS: u64 = 10_000;
-/// Time at the start of each measurement that is not counted.
-const WARMUP: Duration = Duration::from_secs(1);
-
-/// A load that both systems get.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
-struct Load {
-    is_get: bool,
-    clients: usize,
-}
-
-/// The measurements of a round. The last one measures latency.
-const LOADS: [Load; 4] = [
-    Load { is_get: false, clients: 50 },
-    Load { is_get: false, clients: 256 },
-    Load { is_get: true, clients: 50 },
-    Load { is_get: false, clients: 1 },
-];
-
-/// Result of a measurement.
-#[derive(Copy, Clone, Debug)]
-struct Measured {
-    per_second: f64,
-    p50_us: f64,
-    p99_us: f64,
-    errors: u64,
-}
-
-fn main() -> Result<()> {
+fn main() -> anyhow::Result<()> {
     let mut args = std::env::args().skip(1).peekable();
-    if args.next_if_eq("redis").is_some() {
-        return redis::compare(args);
-    }
-    if args.next_if_eq("draw").is_some() {
-        return redis::draw(args);
-    }
-    let arguments = Arguments::parse(args)?;
-    let program = match &arguments.outboard {
-        Some(path) => path.clone(),
-        None => outboard::build()?,
-    };
-    let folder = folder()?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(compare(&arguments, &program, folder.path()))
-}
-
-/// Creates the data directory next to this build, because a temporary directory may be in memory,
-/// where a sync costs nothing.
-fn folder() -> Result<tempfile::TempDir> {
-    let exe = std::env::current_exe()?;
-    let disk = exe.parent().context("the path of this program has no directory")?;
-    Ok(tempfile::Builder::new().prefix("versus-").tempdir_in(disk)?)
-}
-
-async fn compare(arguments: &Arguments, program: &Path, folder: &Path) -> Result<()> {
-    let duration = Duration::from_secs(arguments.seconds);
-    let etcd = etcd::Cluster::start(&folder.join("etcd"), arguments.connections).await?;
-    let outboard = outboard::Cluster::start(program, &folder.join("outboard"))?;
-    let earlier = arguments.against.as_ref().map(|program| outboard::Cluster::start(program, &folder.join("earlier")));
-    let earlier = earlier.transpose()?;
-    let mut report = Report::new(etcd.version(), outboard.version(), arguments.seconds);
-    eprintln!("{}", report.title());
-    etcd.fill().await?;
-    outboard.fill()?;
-    earlier.iter().try_for_each(outboard::Cluster::fill)?;
-    for number in 1..=arguments.rounds {
-        let mut round = Round::new(baseline::sync_us(folder)?, baseline::round_trip_us()?);
-        for load in LOADS {
-            let etcd_result = etcd.measure(load, duration).await?;
-            let outboard_result = outboard.measure(load, duration)?;
-            eprintln!("{}", report::line(&format!("round {number}"), load, ("etcd", etcd_result), outboard_result));
-            let earlier_result = earlier.as_ref().map(|earlier| earlier.measure(load, duration)).transpose()?;
-            round.push(etcd_result, outboard_result, earlier_result);
-        }
-        let bare_us = baseline::bare_write_us(folder)?;
-        eprintln!("round {number}  {}, a bare write on two nodes {bare_us:.0} µs", round.baseline());
-        report.push(round);
-    }
-    outboard.check()?;
-    if arguments.json {
-        println!("{:#}", report.document());
-    } else {
-        println!("{}", report.text());
-    }
-    Ok(())
-}
-
-/// Help for the command-line arguments.
-const USAGE: &str = "[--seconds 10] [--rounds 3] [--outboard PATH] [--against PATH] [--etcd-connections 16] [--json]";
-
-/// Command-line arguments.
-#[derive(Debug)]
-struct Arguments {
-    seconds: u64,
-    rounds: u32,
-    outboard: Option<PathBuf>,
-    /// Path of an earlier version of Outboard.
-    against: Option<PathBuf>,
-    /// Connections of etcd's client; `outboard bench` uses its own default.
-    connections: usize,
-    json: bool,
-}
-
-impl Arguments {
-    fn parse(mut args: impl Iterator<Item = String>) -> Result<Arguments> {
-        let mut arguments =
-            Arguments { seconds: 10, rounds: 3, outboard: None, against: None, connections: 16, json: false };
-        while let Some(argument) = args.next() {
-            let mut value = || args.next().with_context(|| format!("{argument} needs a value"));
-            match argument.as_str() {
-                "--seconds" => arguments.seconds = value()?.parse()?,
-                "--rounds" => arguments.rounds = value()?.parse()?,
-                "--outboard" => arguments.outboard = Some(value()?.into()),
-                "--against" => arguments.against = Some(value()?.into()),
-                "--etcd-connections" => arguments.connections = value()?.parse()?,
-                "--json" => arguments.json = true,
-                _ => bail!("unknown argument {argument}; usage: {USAGE}"),
-            }
-        }
-        if arguments.seconds == 0 || arguments.rounds == 0 || arguments.connections == 0 {
-            bail!("--seconds, --rounds and --etcd-connections must not be 0");
-        }
-        Ok(arguments)
+    match args.peek().map(String::as_str) {
+        Some("redis") => redis::compare(args.skip(1)),
+        Some("draw") => redis::draw(args.skip(1)),
+        #[cfg(target_os = "linux")]
+        Some("distant") => distant::compare(args.skip(1)),
+        #[cfg(feature = "etcd")]
+        _ => etcd::run(args),
+        #[cfg(not(feature = "etcd"))]
+        _ => anyhow::bail!("this build lacks the feature `etcd`; choose `redis`, `distant` or `draw`"),
     }
 }

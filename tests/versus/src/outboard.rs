@@ -1,21 +1,20 @@
-//! Runs three Outboard nodes, and `outboard bench` on them. (`redis/` runs redis-benchmark.)
+//! Builds Outboard and runs three nodes of it.
 
 use crate::process::{Server, free_ports, output};
-use crate::{KEYS, Load, Measured, VALUE_BYTES, WARMUP};
-use anyhow::{Context, Result, ensure};
+use crate::site::Site;
+use anyhow::{Context, Result};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-const NODES: usize = 3;
+pub(crate) const NODES: usize = 3;
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The nodes and the administrator's context.
 pub(crate) struct Cluster {
     program: PathBuf,
     context: PathBuf,
-    version: String,
     /// Ports for Redis clients; empty if the nodes serve none.
     redis_ports: Vec<u16>,
     servers: Vec<Server>,
@@ -37,24 +36,21 @@ pub(crate) fn build() -> Result<PathBuf> {
 
 impl Cluster {
     /// Creates a cluster, starts its nodes and waits until all of them serve.
-    pub(crate) fn start(program: &Path, folder: &Path) -> Result<Cluster> {
-        Cluster::start_serving(program, folder, Vec::new())
-    }
-
-    /// Like [`Cluster::start`], and the nodes also serve Redis clients.
-    pub(crate) fn start_with_redis(program: &Path, folder: &Path) -> Result<Cluster> {
-        Cluster::start_serving(program, folder, free_ports(NODES)?)
-    }
-
-    fn start_serving(program: &Path, folder: &Path, redis_ports: Vec<u16>) -> Result<Cluster> {
+    /// `redis_ports` has a port for each node, or none.
+    pub(crate) fn start(program: &Path, folder: &Path, redis_ports: Vec<u16>, site: &dyn Site) -> Result<Cluster> {
         let ports = free_ports(NODES)?;
-        let nodes: Vec<String> = (1..).zip(&ports).map(|(n, port)| format!("n{n}=127.0.0.1:{port}")).collect();
+        let advertised = ports.iter().map(|port| site.udp_route(*port)).collect::<Result<Vec<u16>>>()?;
+        let nodes: Vec<String> = (1..).zip(&advertised).map(|(n, port)| format!("n{n}=127.0.0.1:{port}")).collect();
         let mut init = Command::new(program);
         output(init.args(["cluster", "init", "--nodes", &nodes.join(","), "--out"]).arg(folder))?;
         let start = |number: usize| {
             let name = format!("n{number}");
-            let mut command = Command::new(program);
+            let mut command = site.command(program);
             command.args(["start", "--data-dir"]).arg(folder.join(&name));
+            if advertised != ports {
+                command.args(["--listen", &format!("127.0.0.1:{}", ports[number - 1])]);
+                command.args(["--advertise", &format!("127.0.0.1:{}", advertised[number - 1])]);
+            }
             // By default, all nodes would compete for one fixed port.
             command.env("OUTBOARD_HTTP", format!("127.0.0.1:{}", free_ports(1)?[0]));
             if let Some(port) = redis_ports.get(number - 1) {
@@ -63,63 +59,19 @@ impl Cluster {
             Server::start(&mut command, &folder.join(format!("{name}.log")))
         };
         let servers = (1..=NODES).map(start).collect::<Result<Vec<Server>>>()?;
-        let version = String::from_utf8(output(Command::new(program).arg("--version"))?)?;
-        let version = version.trim().replace("outboard ", "");
         let context = folder.join("admin.toml");
-        let cluster = Cluster { program: program.to_owned(), context, version, redis_ports, servers };
+        let cluster = Cluster { program: program.to_owned(), context, redis_ports, servers };
         cluster.wait_until_healthy()?;
         Ok(cluster)
-    }
-
-    pub(crate) fn version(&self) -> &str {
-        &self.version
     }
 
     pub(crate) fn servers(&self) -> &[Server] {
         &self.servers
     }
 
-    /// Writes a value to every key.
-    pub(crate) fn fill(&self) -> Result<()> {
-        let keys = KEYS.to_string();
-        let load =
-            ["bench", "put", "--distribution", "sequential", "--requests", &keys, "--keys", &keys, "--clients", "256"];
-        self.document(&load).map(drop)
-    }
-
-    /// Runs `outboard bench` with its default number of connections.
-    pub(crate) fn measure(&self, load: Load, duration: Duration) -> Result<Measured> {
-        let operation = if load.is_get { "get" } else { "put" };
-        let clients = load.clients.to_string();
-        let keys = KEYS.to_string();
-        let bytes = VALUE_BYTES.to_string();
-        let duration = format!("{}s", duration.as_secs());
-        let warmup = format!("{}s", WARMUP.as_secs());
-        let document = self.document(&[
-            "bench",
-            operation,
-            "--clients",
-            &clients,
-            "--keys",
-            &keys,
-            "--value-size",
-            &bytes,
-            "--duration",
-            &duration,
-            "--warmup",
-            &warmup,
-        ])?;
-        let number = |value: &Value| value.as_f64().with_context(|| format!("a measurement is missing: {document}"));
-        ensure!(document["durability"] == "sync", "the nodes do not sync: {document}");
-        ensure!(document["missing"] == 0, "some gets found no value: {document}");
-        let errors = document["errors"].as_object().context("`outboard bench` did not report errors")?;
-        let latency = &document["latency_us"][operation];
-        Ok(Measured {
-            per_second: number(&document["requests_per_second"])?,
-            p50_us: number(&latency["p50"])?,
-            p99_us: number(&latency["p99"])?,
-            errors: errors.values().filter_map(Value::as_u64).sum(),
-        })
+    /// The ports for Redis clients, in the order of [`Cluster::servers`].
+    pub(crate) fn redis_ports(&self) -> &[u16] {
+        &self.redis_ports
     }
 
     /// Returns the leader's port for Redis clients.
@@ -151,7 +103,8 @@ impl Cluster {
         }
     }
 
-    fn document(&self, arguments: &[&str]) -> Result<Value> {
+    /// Runs a command as the administrator, and returns its output.
+    pub(crate) fn document(&self, arguments: &[&str]) -> Result<Value> {
         let mut command = Command::new(&self.program);
         command.arg("-c").arg(&self.context).args(["-o", "json"]).args(arguments);
         Ok(serde_json::from_slice(&output(&mut command)?)?)

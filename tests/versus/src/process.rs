@@ -1,4 +1,4 @@
-//! Child processes that end together with this one.
+//! Child processes that end together with this one, and their ports and directory.
 
 use anyhow::{Context, Result, bail};
 use std::fs::File;
@@ -19,6 +19,10 @@ impl Server {
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         let child = command.spawn().with_context(|| format!("{} can't be started", program.to_string_lossy()))?;
         Ok(Server(child))
+    }
+
+    pub(crate) fn id(&self) -> u32 {
+        self.0.id()
     }
 
     /// Returns the processor time of the process and of its finished children so far, in
@@ -48,6 +52,14 @@ pub(crate) fn output(command: &mut Command) -> Result<Vec<u8>> {
         bail!("{command:?} failed ({}): {}", output.status, String::from_utf8_lossy(&output.stderr).trim());
     }
     Ok(output.stdout)
+}
+
+/// Creates the data directory next to this build, because a temporary directory may be in memory,
+/// where a sync costs nothing.
+pub(crate) fn folder() -> Result<tempfile::TempDir> {
+    let exe = std::env::current_exe()?;
+    let disk = exe.parent().context("the path of this program has no directory")?;
+    Ok(tempfile::Builder::new().prefix("versus-").tempdir_in(disk)?)
 }
 
 /// Keeps consecutive calls from returning the same ports.

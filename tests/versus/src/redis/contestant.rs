@@ -1,39 +1,49 @@
-//! Fills a running server with keys, and measures loads on it.
+//! Measures loads on a running server.
 
 use super::bullmq::Bullmq;
-use super::load::{BULLMQ, Load};
+use super::length::Length;
+use super::load::{BULLMQ, LPUSH, Load, RPOP};
 use super::peer::{Peer, Processes, Servers};
-use super::protocol::{replies, set};
+use super::protocol::{Connection, replies};
+use super::threads::Clocks;
 use super::{CLIENTS, KEYS, Measured, Rate};
 use crate::process::{Server, output};
-use anyhow::{Context, Result, ensure};
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use anyhow::{Context, Result};
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
-/// Timeout after which a server counts as stuck.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
-/// Number of commands that are sent before their replies are read.
-const FILL_PIPELINE: u64 = 200;
+/// Number of requests that cost about as much as one job of BullMQ.
+const REQUESTS_PER_JOB: u64 = 10;
+/// Number of requests or jobs in the first run that estimates a rate.
+const TRIAL_REQUESTS: u64 = 2_000;
+/// Number of elements in an LPUSH that fills the list.
+const PUSH_ELEMENTS: usize = 1_000;
 /// Kvrocks gets this many times fewer writes, because it would otherwise take most of a round.
 const KVROCKS_WRITES_DIVISOR: u64 = 4;
 /// Valkey writes for one second for each of this many requests. With a fixed number, the last waits
 /// could take up to a second, because idle replicas report their syncs only that often.
 const VALKEY_REQUESTS_PER_SECOND: u64 = 15_000;
 
-/// A running server.
-pub(super) struct Contestant {
-    peer: Peer,
-    servers: Servers,
-    /// Unlike redis-benchmark, this program can send a sequence of commands.
-    valkey_benchmark: Option<PathBuf>,
+/// The programs that make the load.
+pub(super) struct Clients {
+    /// Unlike redis-benchmark, this program can send a sequence of commands and run for a time.
+    pub(super) valkey_benchmark: Option<PathBuf>,
+    pub(super) bullmq: Option<Bullmq>,
 }
 
-impl Contestant {
-    pub(super) fn new(peer: Peer, servers: Servers, valkey_benchmark: Option<PathBuf>) -> Contestant {
-        Contestant { peer, servers, valkey_benchmark }
+/// A running server.
+pub(super) struct Contestant<'a> {
+    peer: Peer,
+    servers: Servers,
+    clients: &'a Clients,
+    /// The latest rate of each load, per second.
+    rates: HashMap<Load, f64>,
+}
+
+impl<'a> Contestant<'a> {
+    pub(super) fn new(peer: Peer, servers: Servers, clients: &'a Clients) -> Contestant<'a> {
+        Contestant { peer, servers, clients, rates: HashMap::new() }
     }
 
     pub(super) fn peer(&self) -> Peer {
@@ -43,7 +53,7 @@ impl Contestant {
     /// Whether the server takes part in this load.
     pub(super) fn supports(&self, load: Load) -> bool {
         match self.peer {
-            Peer::Outboard | Peer::Earlier => {
+            Peer::Outboard | Peer::Earlier(_) => {
                 load.needs_only_strings() || replies(self.servers.port, "LLEN mylist\r\n", ":").unwrap_or(false)
             }
             // BullMQ does not wait for replicas.
@@ -53,95 +63,116 @@ impl Contestant {
         }
     }
 
-    /// Writes a value to every key of the benchmark.
-    pub(super) fn fill(&self) -> Result<()> {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.servers.port))?;
-        stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
-        for first in (0..KEYS).step_by(FILL_PIPELINE as usize) {
-            // The key format of redis-benchmark.
-            let keys = (first..KEYS.min(first + FILL_PIPELINE)).map(|key| format!("key:{key:012}"));
-            let commands: Vec<String> = match self.peer {
-                // It would sync each SET of a pipeline.
-                Peer::Kvrocks => vec![format!("MSET{}\r\n", keys.map(|key| format!(" {key} VXK")).collect::<String>())],
-                _ => keys.map(|key| set(&key)).collect(),
-            };
-            stream.write_all(commands.concat().as_bytes())?;
-            let mut replies = vec![0; 5 * commands.len()];
-            stream.read_exact(&mut replies)?;
-            ensure!(replies.chunks(5).all(|reply| reply == b"+OK\r\n"), "{} rejected a SET", self.peer.title());
+    /// Runs the benchmark once.
+    pub(super) fn run(&mut self, load: Load, length: Length) -> Result<Measured> {
+        if load == RPOP {
+            return self.run_pops(length);
         }
-        Ok(())
+        let length = self.adapt(load, length, load)?;
+        self.measure(load, length)
     }
 
-    /// Runs the benchmark once.
-    pub(super) fn run(&self, load: Load, requests: u64) -> Result<Measured> {
-        self.measure(|| match load.write.zip(self.peer.wait()) {
-            Some((write, wait)) => self.run_with_waits(load, &format!("{} {write} ; {wait}", load.pipeline), requests),
-            None => {
-                let (Load { test, pipeline, .. }, requests) = (load, requests * load.times);
-                let rate =
-                    self.benchmark("redis-benchmark".as_ref(), &format!("-n {requests} -P {pipeline} -t {test}"))?;
-                Ok((rate, requests as f64))
+    pub(super) fn check(&self) -> Result<()> {
+        self.servers.check(self.peer)
+    }
+
+    /// Measures RPOP on a list that never gets empty, because a pop would then write nothing.
+    fn run_pops(&mut self, length: Length) -> Result<Measured> {
+        let length = self.adapt(RPOP, length, LPUSH)?;
+        let mut elements = match length {
+            Length::Requests(requests) => requests + 2 * u64::from(CLIENTS),
+            Length::Seconds(seconds) => 2 * seconds * self.estimate(LPUSH)?.ceil() as u64,
+        };
+        let mut connection = Connection::open(self.servers.port)?;
+        let push = format!("LPUSH mylist{}", " VXK".repeat(PUSH_ELEMENTS));
+        loop {
+            while connection.integer("LLEN mylist")? < elements {
+                connection.integer(&push)?;
             }
+            let measured = self.measure(RPOP, length)?;
+            if connection.integer("LLEN mylist")? > 0 {
+                return Ok(measured);
+            }
+            elements *= 2;
+        }
+    }
+
+    /// Turns the planned length into one that suits the load, the server and the client. A client
+    /// that can't run for a time gets a count from the rate of the load `similar`.
+    fn adapt(&mut self, load: Load, length: Length, similar: Load) -> Result<Length> {
+        Ok(match length {
+            Length::Seconds(_) if self.has_timer(load) => length,
+            Length::Seconds(seconds) => Length::Requests(seconds * self.estimate(similar)?.ceil() as u64),
+            Length::Requests(requests) => match (self.peer, load.write) {
+                _ if load == BULLMQ => Length::Requests(requests.div_ceil(REQUESTS_PER_JOB)),
+                (Peer::Valkey, Some(_)) => Length::Seconds(requests.div_ceil(VALKEY_REQUESTS_PER_SECOND)),
+                (Peer::Kvrocks, Some(_)) => Length::Requests(requests.div_ceil(KVROCKS_WRITES_DIVISOR)),
+                _ => Length::Requests(requests * load.times),
+            },
         })
     }
 
-    /// Repeats a pipeline of writes that ends with a wait. Returns the rate and the number of the
-    /// writes alone, and no latencies, because the benchmark measures only the first reply.
-    fn run_with_waits(&self, load: Load, sequence: &str, requests: u64) -> Result<(Rate, f64)> {
-        let program = self.valkey_benchmark.as_ref().context("a wait needs valkey-benchmark")?;
-        let pipeline = u64::from(load.pipeline);
-        let run = |length: String| -> Result<Rate> {
-            let commands = self.benchmark(program, &format!("{length} -- {sequence}"))?.per_second;
-            let per_second = commands * pipeline as f64 / (pipeline + 1) as f64;
-            Ok(Rate { per_second, p50_ms: f64::NAN, p99_ms: f64::NAN })
+    fn has_timer(&self, load: Load) -> bool {
+        load != BULLMQ && self.clients.valkey_benchmark.is_some()
+    }
+
+    /// Returns the latest rate of a load. If there is none, it runs the load for about a second.
+    fn estimate(&mut self, load: Load) -> Result<f64> {
+        if let Some(rate) = self.rates.get(&load) {
+            return Ok(*rate);
+        }
+        let length = if self.has_timer(load) {
+            Length::Seconds(1)
+        } else {
+            let trial = self.measure(load, Length::Requests(TRIAL_REQUESTS * load.times))?;
+            Length::Requests(trial.rate.per_second.ceil() as u64)
         };
-        if self.peer == Peer::Valkey {
-            let seconds = requests.div_ceil(VALKEY_REQUESTS_PER_SECOND);
-            let rate = run(format!("--duration {seconds}"))?;
-            return Ok((rate, rate.per_second * seconds as f64));
-        }
-        let pipelines = requests.div_ceil(KVROCKS_WRITES_DIVISOR * pipeline);
-        Ok((run(format!("-n {}", pipelines * (pipeline + 1)))?, (pipelines * pipeline) as f64))
+        Ok(self.measure(load, length)?.rate.per_second)
     }
 
-    /// Makes sure that RPOP never finds an empty list, even if it runs for a time.
-    pub(super) fn prepare(&self, load: Load, requests: u64) -> Result<()> {
-        if (self.peer, load.test) == (Peer::Valkey, "rpop") {
-            let pushes = requests.div_ceil(VALKEY_REQUESTS_PER_SECOND) * 200;
-            let push = format!("-n {pushes} LPUSH mylist{}", " VXK".repeat(1_000));
-            self.benchmark("redis-benchmark".as_ref(), &push)?;
-        }
-        Ok(())
-    }
-
-    fn benchmark(&self, program: &Path, load: &str) -> Result<Rate> {
-        let arguments = format!("-p {} -c {CLIENTS} -r {KEYS} --csv {load}", self.servers.port);
-        parse(&String::from_utf8_lossy(&output(Command::new(program).args(arguments.split(' ')))?))
-    }
-
-    /// Adds and completes jobs of BullMQ.
-    pub(super) fn run_jobs(&self, bullmq: &Bullmq, jobs: u64) -> Result<Measured> {
-        self.measure(|| Ok((bullmq.measure(self.servers.port, jobs)?, jobs as f64)))
-    }
-
-    /// Adds the processor time of the servers to what a client returns: a rate and a count.
-    fn measure(&self, client: impl FnOnce() -> Result<(Rate, f64)>) -> Result<Measured> {
-        let processes = match &self.servers.processes {
-            Processes::Outboard(cluster) => cluster.servers(),
-            Processes::Others(servers) => servers,
+    /// Runs the client, and adds the processor time of the servers to its result.
+    fn measure(&mut self, load: Load, length: Length) -> Result<Measured> {
+        let (processes, cluster) = match &self.servers.processes {
+            Processes::Outboard(cluster) => (cluster.servers(), Some(cluster)),
+            Processes::Others(servers) => (servers.as_slice(), None),
         };
         let processor_us = || processes.iter().map(Server::processor_us).sum::<f64>();
-        let before = processor_us();
-        let (rate, count) = client().with_context(|| format!("failed to measure {}", self.peer.title()))?;
-        Ok(Measured { rate, processor_us: (processor_us() - before) / count })
+        let clocks = || cluster.map(|cluster| Clocks::read(cluster, self.servers.port));
+        let (before_us, before) = (processor_us(), clocks());
+        let rate = match (&self.clients.bullmq, length) {
+            (Some(bullmq), Length::Requests(jobs)) if load == BULLMQ => bullmq.measure(self.servers.port, jobs),
+            _ => self.benchmark(load, length),
+        };
+        let rate = rate.with_context(|| format!("failed to measure {}", self.peer.title()))?;
+        let count = match length {
+            Length::Requests(requests) => requests as f64,
+            Length::Seconds(seconds) => rate.per_second * seconds as f64,
+        };
+        let threads = clocks().zip(before).map(|(after, before)| after.since(&before, count));
+        self.rates.insert(load, rate.per_second);
+        Ok(Measured { rate, processor_us: (processor_us() - before_us) / count, threads })
     }
 
-    /// Checks that the leader has not changed and that the states of all nodes are equal.
-    pub(super) fn check(&self) -> Result<()> {
-        let Processes::Outboard(cluster) = &self.servers.processes else { return Ok(()) };
-        ensure!(cluster.leaders_redis_port()? == self.servers.port, "{}: the leader has changed", self.peer.title());
-        cluster.check()
+    /// Runs the same client and command for every server. If a pipeline ends with a wait, the rate
+    /// is that of the writes alone. It has no latencies, because only the first reply is timed.
+    fn benchmark(&self, load: Load, length: Length) -> Result<Rate> {
+        let pipeline = u64::from(load.pipeline);
+        let (sequence, commands) = match (load.write, self.peer.wait()) {
+            (Some(write), Some(wait)) => (format!("-- {pipeline} {write} ; {wait}"), pipeline + 1),
+            (Some(write), None) => (format!("-P {pipeline} {write}"), pipeline),
+            (None, _) => (format!("-P {pipeline} -t {}", load.test), pipeline),
+        };
+        let length = match length {
+            Length::Requests(requests) => format!("-n {}", requests.div_ceil(pipeline) * commands),
+            Length::Seconds(seconds) => format!("--duration {seconds}"),
+        };
+        let program = self.clients.valkey_benchmark.as_deref().unwrap_or(Path::new("redis-benchmark"));
+        let arguments = format!("-p {} -c {CLIENTS} -r {KEYS} --csv {length} {sequence}", self.servers.port);
+        let rate = parse(&String::from_utf8_lossy(&output(Command::new(program).args(arguments.split(' ')))?))?;
+        if commands == pipeline {
+            return Ok(rate);
+        }
+        Ok(Rate { per_second: rate.per_second * pipeline as f64 / commands as f64, p50_ms: f64::NAN, p99_ms: f64::NAN })
     }
 }
 

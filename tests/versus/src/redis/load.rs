@@ -1,14 +1,14 @@
 //! The loads: the tests of redis-benchmark, and BullMQ.
 
 /// Parameters of redis-benchmark.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+#[derive(Copy, Clone, Eq, PartialEq, Hash, Debug)]
 pub(super) struct Load {
     /// Name of the test in redis-benchmark, or `bullmq`.
     pub(super) test: &'static str,
     pub(super) pipeline: u32,
     /// Factor for the number of requests, so that all measurements take about the same time.
     pub(super) times: u64,
-    /// The command of a test that writes, for peers that need a wait after it.
+    /// The command of a test that writes.
     pub(super) write: Option<&'static str>,
 }
 
@@ -20,6 +20,10 @@ pub(super) const SET: Load = write("set", "SET key:__rand_int__ VXK");
 pub(super) const GET: Load = Load { test: "get", pipeline: 1, times: 2, write: None };
 pub(super) const PIPELINED_SET: Load = Load { pipeline: 16, times: 5, ..SET };
 pub(super) const PIPELINED_GET: Load = Load { pipeline: 16, times: 15, ..GET };
+pub(super) const LPUSH: Load = write("lpush", "LPUSH mylist VXK");
+pub(super) const RPOP: Load = write("rpop", "RPOP mylist");
+pub(super) const SADD: Load = write("sadd", "SADD myset element:__rand_int__");
+pub(super) const ZADD: Load = write("zadd", "ZADD myzset __rand_int__ element:__rand_int__");
 pub(super) const BULLMQ: Load = Load { test: "bullmq", pipeline: 1, times: 1, write: None };
 
 /// The measurements of a round. RPOP takes what LPUSH has added.
@@ -34,15 +38,25 @@ pub(super) const LOADS: [Load; 12] = [
         "MSET key:__rand_int__ VXK key:__rand_int__ VXK key:__rand_int__ VXK key:__rand_int__ VXK key:__rand_int__ VXK \
          key:__rand_int__ VXK key:__rand_int__ VXK key:__rand_int__ VXK key:__rand_int__ VXK key:__rand_int__ VXK",
     ),
-    write("lpush", "LPUSH mylist VXK"),
-    write("rpop", "RPOP mylist"),
+    LPUSH,
+    RPOP,
     write("hset", "HSET myhash element:__rand_int__ VXK"),
-    write("sadd", "SADD myset element:__rand_int__"),
-    write("zadd", "ZADD myzset __rand_int__ element:__rand_int__"),
+    SADD,
+    ZADD,
     BULLMQ,
 ];
 
 impl Load {
+    /// The name that chooses only this load in `--tests`.
+    pub(super) fn name(self) -> String {
+        if self.is_set_or_get() { format!("{}:{}", self.test, self.pipeline) } else { self.test.to_owned() }
+    }
+
+    /// Whether a word of `--tests` chooses this load. A test includes its pipelined load.
+    pub(super) fn is_named(self, word: &str) -> bool {
+        word == self.test || word == self.name()
+    }
+
     pub(super) fn is_set_or_get(self) -> bool {
         ["set", "get"].contains(&self.test)
     }

@@ -1,37 +1,42 @@
-//! Benchmarks three Outboard nodes against other servers of the Redis protocol. `redis-benchmark`
+//! Benchmarks three Outboard nodes against other servers of the Redis protocol. The same client
 //! runs on each of them in turn, round by round, so that changes in the speed of the machine affect
 //! all of them. While one is measured, the others are idle.
 //!
-//! `peer.rs` describes and starts the servers, `load.rs` lists the loads, `contestant.rs` runs one
-//! on a server, `goals.rs` has the ratios to reach, and `report.rs` prints the medians.
+//! `lineup.rs` chooses the servers and `peer.rs` starts them. `load.rs` lists the loads, and
+//! `contestant.rs` runs one for as long as `length.rs` says. `threads.rs` divides the processor
+//! time, `goals.rs` has the ratios to reach, and `report.rs` prints the medians.
 //! `summary.rs` reads a saved run, `picture.rs` draws it, and `page.rs` puts it into `README.md`.
 
 mod bullmq;
 mod contestant;
 mod goals;
+mod length;
+pub(crate) mod lineup;
 mod load;
 mod page;
-mod peer;
+pub(crate) mod peer;
 mod picture;
-mod protocol;
+pub(crate) mod protocol;
 mod report;
 mod summary;
+mod threads;
 
-use crate::outboard;
+use crate::site::Local;
+use crate::{pages, process};
 use anyhow::{Context, Result, bail, ensure};
 use bullmq::Bullmq;
-use contestant::Contestant;
-use load::{LOADS, Load};
+use contestant::{Clients, Contestant};
+use length::Plan;
+use lineup::Lineup;
+use load::{BULLMQ, LOADS, Load};
 use peer::Peer;
 use report::Report;
 use std::path::PathBuf;
+use threads::ThreadTimes;
 
 /// Number of keys. All of them are written before gets are measured.
-const KEYS: u64 = 100_000;
+pub(crate) const KEYS: u64 = 100_000;
 const CLIENTS: u32 = 50;
-
-/// Number of requests that cost about as much as one job of BullMQ.
-const REQUESTS_PER_JOB: u64 = 10;
 
 /// What the client reports.
 #[derive(Copy, Clone, Debug)]
@@ -42,67 +47,59 @@ struct Rate {
 }
 
 /// Result of a measurement.
-#[derive(Copy, Clone, Debug)]
+#[derive(Clone, Debug)]
 struct Measured {
     rate: Rate,
     /// Processor time of all processes of the server for one request or job, in microseconds.
     processor_us: f64,
+    /// The same by thread, for a build of Outboard.
+    threads: Option<ThreadTimes>,
 }
 
 /// Runs all measurements and prints the results.
 pub(crate) fn compare(args: impl Iterator<Item = String>) -> Result<()> {
     let arguments = Arguments::parse(args)?;
-    let programs = [
-        (Peer::Outboard, Some(arguments.outboard.clone().map_or_else(outboard::build, Ok)?)),
-        (Peer::Earlier, arguments.against.clone()),
-        (Peer::Valkey, arguments.valkey.as_ref().map(|folder| folder.join("valkey-server"))),
-        (Peer::Kvrocks, arguments.kvrocks.clone()),
-        (Peer::RaftKv, arguments.raft_kv.clone()),
-        (Peer::RedisSynced, Some("redis-server".into())),
-        (Peer::Redis, Some("redis-server".into())),
-    ];
-    let valkey_benchmark = arguments.valkey.as_ref().map(|folder| folder.join("valkey-benchmark"));
-    let folder = crate::folder()?;
-    let is_chosen =
-        |load: &Load| arguments.tests.as_ref().is_none_or(|tests| tests.iter().any(|test| test == load.test));
-    let needs_bullmq = LOADS.iter().any(|load| load.test == "bullmq" && is_chosen(load));
-    let bullmq = needs_bullmq.then(|| Bullmq::install(&folder.path().join("bullmq"))).transpose()?;
-    let start = |(peer, program): (Peer, Option<PathBuf>)| {
-        let started = peer.start(&program?, &folder.path().join(format!("{peer:?}")));
-        Some(started.map(|servers| Contestant::new(peer, servers, valkey_benchmark.clone())))
-    };
-    let contestants: Vec<Contestant> = programs.into_iter().filter_map(start).collect::<Result<_>>()?;
-    let build = arguments.build.clone().unwrap_or_else(report::checkout);
-    let mut report = Report::new(contestants.iter().map(Contestant::peer).collect(), arguments.requests, build);
+    let programs = arguments.lineup.programs(&[Peer::RedisSynced, Peer::Redis])?;
+    let valkey_benchmark = arguments.lineup.valkey_benchmark();
+    ensure!(
+        valkey_benchmark.is_some() || !programs.contains_key(&Peer::Kvrocks),
+        "--kvrocks needs --valkey, because only valkey-benchmark can send WAIT after each write"
+    );
+    let folder = process::folder()?;
+    let bullmq = arguments.loads.contains(&BULLMQ).then(|| Bullmq::install(&folder.path().join("bullmq")));
+    let clients = Clients { valkey_benchmark, bullmq: bullmq.transpose()? };
+    let build = arguments.build.unwrap_or_else(pages::checkout);
+    let mut report = Report::new(programs.keys().copied().collect(), arguments.plan, build);
     eprintln!("{}", report.title());
-    for contestant in &contestants {
-        contestant.fill()?;
+    let mut contestants = Vec::new();
+    for (index, (peer, program)) in programs.into_iter().enumerate() {
+        let servers = peer.start(&program, &folder.path().join(index.to_string()), &Local)?;
+        servers.fill(peer)?;
+        contestants.push(Contestant::new(peer, servers, &clients));
     }
     for number in 1..=arguments.rounds {
-        for load in LOADS.into_iter().filter(is_chosen) {
+        for &load in &arguments.loads {
             // The order rotates, so that no server is always first.
-            let mut turn: Vec<usize> = (0..contestants.len()).collect();
-            turn.rotate_left(number as usize % contestants.len());
-            turn.retain(|index| contestants[*index].supports(load));
-            for index in turn {
-                let contestant = &contestants[index];
-                contestant.prepare(load, arguments.requests)?;
-                let measured = match bullmq.as_ref().filter(|_| load.test == "bullmq") {
-                    Some(bullmq) => contestant.run_jobs(bullmq, arguments.requests.div_ceil(REQUESTS_PER_JOB))?,
-                    None => contestant.run(load, arguments.requests)?,
-                };
-                report.push(load, contestant.peer(), measured);
+            let mut turn: Vec<_> = contestants
+                .iter_mut()
+                .filter(|contestant| contestant.supports(load))
+                .filter_map(|contestant| Some((arguments.plan.length(load, contestant.peer())?, contestant)))
+                .collect();
+            let Some(first) = (number as usize).checked_rem(turn.len()) else { continue };
+            turn.rotate_left(first);
+            for (length, contestant) in turn {
+                report.push(load, contestant.peer(), contestant.run(load, length)?);
             }
             eprintln!("round {number}  {}", report.last(load));
         }
-    }
-    for contestant in &contestants {
-        contestant.check()?;
     }
     if arguments.json {
         println!("{:#}", report.document());
     } else {
         println!("{}", report.text()?);
+    }
+    for contestant in &contestants {
+        contestant.check()?;
     }
     if arguments.publish {
         page::publish(&report.document())?;
@@ -118,25 +115,16 @@ pub(crate) fn draw(mut args: impl Iterator<Item = String>) -> Result<()> {
 }
 
 /// Help for the command-line arguments.
-const USAGE: &str = "[--requests 100000] [--rounds 3] [--tests set,get,…] [--outboard PATH] [--against PATH] \
-                     [--valkey DIR] [--kvrocks PATH] [--raft-kv PATH] [--json] [--publish] [--build NAME]";
+const USAGE: &str = "[--seconds 10] [--other-seconds N] [--requests N] [--rounds 3] [--tests set,get:16,…] \
+                     [--raft-kv PATH] [--json] [--publish] [--build NAME]";
 
 /// Command-line arguments.
-#[derive(Default, Debug)]
+#[derive(Debug)]
 struct Arguments {
-    requests: u64,
+    plan: Plan,
     rounds: u32,
-    outboard: Option<PathBuf>,
-    /// Path of an earlier version of Outboard.
-    against: Option<PathBuf>,
-    /// Path of the program of raft-kv.
-    raft_kv: Option<PathBuf>,
-    /// Directory with valkey-server and valkey-benchmark, of version 9 or later.
-    valkey: Option<PathBuf>,
-    /// Path of the program of Kvrocks, of version 2.14 or later.
-    kvrocks: Option<PathBuf>,
-    /// The tests to run; `None` for all.
-    tests: Option<Vec<String>>,
+    lineup: Lineup,
+    loads: Vec<Load>,
     json: bool,
     /// Whether the results replace those of the page.
     publish: bool,
@@ -146,36 +134,41 @@ struct Arguments {
 
 impl Arguments {
     fn parse(mut args: impl Iterator<Item = String>) -> Result<Arguments> {
-        let mut arguments = Arguments { requests: 100_000, rounds: 3, ..Arguments::default() };
+        let (mut requests, mut seconds, mut other_seconds) = (None, None, None);
+        let (mut rounds, mut lineup, mut loads) = (3, Lineup::default(), LOADS.to_vec());
+        let (mut json, mut publish, mut build) = (false, false, None);
         while let Some(argument) = args.next() {
             let mut value = || args.next().with_context(|| format!("{argument} needs a value"));
             match argument.as_str() {
-                "--requests" => arguments.requests = value()?.parse()?,
-                "--rounds" => arguments.rounds = value()?.parse()?,
-                "--outboard" => arguments.outboard = Some(value()?.into()),
-                "--against" => arguments.against = Some(value()?.into()),
-                "--raft-kv" => arguments.raft_kv = Some(value()?.into()),
-                "--valkey" => arguments.valkey = Some(value()?.into()),
-                "--kvrocks" => arguments.kvrocks = Some(value()?.into()),
-                "--tests" => arguments.tests = Some(value()?.split(',').map(str::to_owned).collect()),
-                "--json" => arguments.json = true,
-                "--publish" => arguments.publish = true,
-                "--build" => arguments.build = Some(value()?),
-                _ => bail!("unknown argument {argument}; usage: redis {USAGE}"),
+                "--requests" => requests = Some(value()?.parse()?),
+                "--seconds" => seconds = Some(value()?.parse()?),
+                "--other-seconds" => other_seconds = Some(value()?.parse()?),
+                "--rounds" => rounds = value()?.parse()?,
+                "--tests" => loads = chosen_loads(&value()?)?,
+                "--json" => json = true,
+                "--publish" => publish = true,
+                "--build" => build = Some(value()?),
+                flag if lineup::FLAGS.contains(&flag) => lineup.set(flag, &value()?)?,
+                _ => bail!("unknown argument {argument}; usage: redis {USAGE} {}", lineup::USAGE),
             }
         }
-        if arguments.requests == 0 || arguments.rounds == 0 {
-            bail!("--requests and --rounds must not be 0");
-        }
-        ensure!(
-            arguments.kvrocks.is_none() || arguments.valkey.is_some(),
-            "--kvrocks needs --valkey, because only valkey-benchmark can send WAIT after each write"
-        );
-        let runs = |name: &str| arguments.tests.as_ref().is_none_or(|tests| tests.iter().any(|test| test == name));
-        ensure!(runs("lpush") || !runs("rpop"), "the test rpop needs lpush, which fills its list");
-        if let Some(test) = arguments.tests.iter().flatten().find(|test| LOADS.iter().all(|load| load.test != *test)) {
-            bail!("there is no test {test}");
-        }
-        Ok(arguments)
+        ensure!(rounds > 0, "--rounds must not be 0");
+        Ok(Arguments {
+            plan: Plan::new(requests, seconds, other_seconds)?,
+            rounds,
+            lineup,
+            loads,
+            json,
+            publish,
+            build,
+        })
     }
+}
+
+/// The loads that the value of `--tests` names.
+fn chosen_loads(tests: &str) -> Result<Vec<Load>> {
+    if let Some(word) = tests.split(',').find(|word| !LOADS.iter().any(|load| load.is_named(word))) {
+        bail!("there is no test {word}; choose from {}", LOADS.map(Load::name).join(", "));
+    }
+    Ok(LOADS.into_iter().filter(|load| tests.split(',').any(|word| load.is_named(word))).collect())
 }

@@ -1,20 +1,27 @@
 //! The servers that take part, their guarantees, and how each is started.
 
-use super::protocol::{await_reply, await_set, set};
-use crate::outboard::Cluster;
+use super::KEYS;
+use super::protocol::{REPLY_TIMEOUT, await_reply, await_set, set};
+use crate::outboard::{Cluster, NODES};
 use crate::process::{Server, free_ports, output};
-use anyhow::{Context, Result};
+use crate::site::Site;
+use anyhow::{Context, Result, ensure};
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
-/// A server and its configuration.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
-pub(super) enum Peer {
+/// Number of commands that are sent before their replies are read.
+const FILL_PIPELINE: u64 = 200;
+
+/// A server and its configuration, in the order of the columns of a table.
+#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
+pub(crate) enum Peer {
     /// Three nodes that sync every batch. Requests go to the leader, and reads are linearizable.
     Outboard,
-    /// The same with another version of the program.
-    Earlier,
+    /// The same with another version of the program, and its title.
+    Earlier(&'static str),
     /// A primary and two replicas that sync every write. After a write, the client waits until the
     /// primary and one replica have it on disk. Reads are not linearizable across a failover.
     Valkey,
@@ -30,37 +37,85 @@ pub(super) enum Peer {
 }
 
 /// The processes of a peer.
-pub(super) struct Servers {
+pub(crate) struct Servers {
     /// The port to which requests go.
-    pub(super) port: u16,
-    pub(super) processes: Processes,
+    pub(crate) port: u16,
+    pub(crate) processes: Processes,
 }
 
-pub(super) enum Processes {
+pub(crate) enum Processes {
     Outboard(Cluster),
     Others(Vec<Server>),
 }
 
-impl Peer {
-    /// In the order of the columns of a table.
-    pub(super) const ALL: [Peer; 7] =
-        [Peer::Outboard, Peer::Earlier, Peer::Valkey, Peer::Kvrocks, Peer::RaftKv, Peer::RedisSynced, Peer::Redis];
+impl Servers {
+    /// Writes a value to every key of the benchmark.
+    pub(crate) fn fill(&self, peer: Peer) -> Result<()> {
+        let mut stream = TcpStream::connect(("127.0.0.1", self.port))?;
+        stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
+        for first in (0..KEYS).step_by(FILL_PIPELINE as usize) {
+            // The key format of redis-benchmark.
+            let keys = (first..KEYS.min(first + FILL_PIPELINE)).map(|key| format!("key:{key:012}"));
+            let commands: Vec<String> = match peer {
+                // It would sync each SET of a pipeline.
+                Peer::Kvrocks => vec![format!("MSET{}\r\n", keys.map(|key| format!(" {key} VXK")).collect::<String>())],
+                _ => keys.map(|key| set(&key)).collect(),
+            };
+            stream.write_all(commands.concat().as_bytes())?;
+            let mut replies = vec![0; 5 * commands.len()];
+            stream.read_exact(&mut replies)?;
+            ensure!(replies.chunks(5).all(|reply| reply == b"+OK\r\n"), "{} rejected a SET", peer.title());
+        }
+        Ok(())
+    }
 
-    /// The argument that adds this server to a run, unless it always takes part.
-    pub(super) fn flag(self) -> Option<&'static str> {
+    /// Checks that the leader has not changed and that the states of all nodes are equal.
+    pub(crate) fn check(&self, peer: Peer) -> Result<()> {
+        let Processes::Outboard(cluster) = &self.processes else { return Ok(()) };
+        ensure!(cluster.leaders_redis_port()? == self.port, "{}: the leader has changed", peer.title());
+        cluster.check()
+    }
+
+    /// The port of another node that accepts all commands, if there is one.
+    pub(crate) fn follower_port(&self) -> Option<u16> {
+        let Processes::Outboard(cluster) = &self.processes else { return None };
+        cluster.redis_ports().iter().copied().find(|port| *port != self.port)
+    }
+}
+
+impl Peer {
+    /// The build of `--against PATH`.
+    pub(crate) const UNNAMED: Peer = Peer::Earlier("earlier Outboard");
+
+    /// The build of `--against NAME=PATH`. Its title lives until the program ends.
+    pub(crate) fn named(name: &str) -> Peer {
+        Peer::Earlier(format!("Outboard {name}").leak())
+    }
+
+    pub(crate) fn from_title(title: &str) -> Option<Peer> {
+        let fixed =
+            [Peer::Outboard, Peer::UNNAMED, Peer::Valkey, Peer::Kvrocks, Peer::RaftKv, Peer::RedisSynced, Peer::Redis];
+        let peer = fixed.into_iter().find(|peer| peer.title() == title);
+        peer.or_else(|| title.strip_prefix("Outboard ").map(Peer::named))
+    }
+
+    /// The name in `--peers`.
+    pub(crate) fn name(self) -> &'static str {
         match self {
-            Peer::Earlier => Some("--against PATH"),
-            Peer::Valkey => Some("--valkey DIR"),
-            Peer::Kvrocks => Some("--kvrocks PATH"),
-            Peer::RaftKv => Some("--raft-kv PATH"),
-            Peer::Outboard | Peer::RedisSynced | Peer::Redis => None,
+            Peer::Outboard => "outboard",
+            Peer::Earlier(title) => title.strip_prefix("Outboard ").unwrap_or("earlier"),
+            Peer::Valkey => "valkey",
+            Peer::Kvrocks => "kvrocks",
+            Peer::RaftKv => "raft-kv",
+            Peer::RedisSynced => "redis-sync",
+            Peer::Redis => "redis",
         }
     }
 
-    pub(super) fn title(self) -> &'static str {
+    pub(crate) fn title(self) -> &'static str {
         match self {
             Peer::Outboard => "Outboard",
-            Peer::Earlier => "earlier Outboard",
+            Peer::Earlier(title) => title,
             Peer::Valkey => "Valkey, WAITAOF",
             Peer::Kvrocks => "Kvrocks, WAIT",
             Peer::RaftKv => "raft-kv, no sync",
@@ -70,47 +125,47 @@ impl Peer {
     }
 
     /// The command that waits until earlier writes are on two disks, if replies come before that.
-    pub(super) fn wait(self) -> Option<&'static str> {
+    pub(crate) fn wait(self) -> Option<&'static str> {
         match self {
             Peer::Valkey => Some("WAITAOF 1 1 0"),
             // Without a timeout, this sometimes never ends.
             Peer::Kvrocks => Some("WAIT 1 2000"),
-            Peer::Outboard | Peer::Earlier | Peer::RaftKv | Peer::RedisSynced | Peer::Redis => None,
+            Peer::Outboard | Peer::Earlier(_) | Peer::RaftKv | Peer::RedisSynced | Peer::Redis => None,
         }
     }
 
     /// Starts the processes in a new directory, and waits until they accept writes.
-    pub(super) fn start(self, program: &Path, folder: &Path) -> Result<Servers> {
+    pub(crate) fn start(self, program: &Path, folder: &Path, site: &dyn Site) -> Result<Servers> {
         let servers = match self {
-            Peer::Outboard | Peer::Earlier => outboard(program, folder),
-            Peer::Valkey => valkey(program, folder),
-            Peer::Kvrocks => kvrocks(program, folder),
+            Peer::Outboard | Peer::Earlier(_) => outboard(program, folder, site),
+            Peer::Valkey => valkey(program, folder, site),
+            Peer::Kvrocks => kvrocks(program, folder, site),
             Peer::RaftKv => raft_kv(program, folder),
-            Peer::RedisSynced => redis(program, "--appendonly yes --appendfsync always", folder),
-            Peer::Redis => redis(program, "--appendonly no", folder),
+            Peer::RedisSynced => redis(program, "--appendonly yes --appendfsync always", folder, site),
+            Peer::Redis => redis(program, "--appendonly no", folder, site),
         };
         servers.with_context(|| format!("failed to start {}", self.title()))
     }
 }
 
-fn outboard(program: &Path, folder: &Path) -> Result<Servers> {
-    let cluster = Cluster::start_with_redis(program, folder)?;
+fn outboard(program: &Path, folder: &Path, site: &dyn Site) -> Result<Servers> {
+    let cluster = Cluster::start(program, folder, free_ports(NODES)?, site)?;
     Ok(Servers { port: cluster.leaders_redis_port()?, processes: Processes::Outboard(cluster) })
 }
 
-fn redis(program: &Path, settings: &str, folder: &Path) -> Result<Servers> {
+fn redis(program: &Path, settings: &str, folder: &Path, site: &dyn Site) -> Result<Servers> {
     output(Command::new("redis-benchmark").arg("--version"))
         .and(output(Command::new(program).arg("--version")))
         .context("redis-server or redis-benchmark is missing: apt-get install redis-server")?;
-    let servers = start_group(program, 1, folder, |command, _| {
+    let servers = start_group(program, 1, folder, site, |command, _| {
         command.args(["--save", ""]).args(settings.split(' '));
     })?;
     await_set(servers.port)?;
     Ok(servers)
 }
 
-fn valkey(program: &Path, folder: &Path) -> Result<Servers> {
-    let servers = start_group(program, 3, folder, |command, primary| {
+fn valkey(program: &Path, folder: &Path, site: &dyn Site) -> Result<Servers> {
+    let servers = start_group(program, 3, folder, site, |command, primary| {
         command.args(["--save", "", "--appendonly", "yes", "--appendfsync", "always"]);
         command.args(["--repl-diskless-sync-delay", "0"]);
         if let Some(port) = primary {
@@ -121,8 +176,8 @@ fn valkey(program: &Path, folder: &Path) -> Result<Servers> {
     Ok(servers)
 }
 
-fn kvrocks(program: &Path, folder: &Path) -> Result<Servers> {
-    let servers = start_group(program, 3, folder, |command, primary| {
+fn kvrocks(program: &Path, folder: &Path, site: &dyn Site) -> Result<Servers> {
+    let servers = start_group(program, 3, folder, site, |command, primary| {
         command.args(["--rocksdb.write_options.sync", "yes", "--replication-group-sync", "yes"]);
         if let Some(port) = primary {
             command.args(["--slaveof", &format!("127.0.0.1 {port}")]);
@@ -138,15 +193,17 @@ fn start_group(
     program: &Path,
     count: usize,
     folder: &Path,
+    site: &dyn Site,
     configure: impl Fn(&mut Command, Option<u16>),
 ) -> Result<Servers> {
     let ports = free_ports(count)?;
+    let primary = site.tcp_route(ports[0])?;
     let start = |port: &u16| {
         let folder = folder.join(port.to_string());
         std::fs::create_dir_all(&folder)?;
-        let mut command = Command::new(program);
+        let mut command = site.command(program);
         command.args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--dir"]).arg(&folder);
-        configure(&mut command, Some(ports[0]).filter(|first| first != port));
+        configure(&mut command, (*port != ports[0]).then_some(primary));
         Server::start(&mut command, &folder.join("log"))
     };
     Ok(Servers { port: ports[0], processes: Processes::Others(ports.iter().map(start).collect::<Result<_>>()?) })

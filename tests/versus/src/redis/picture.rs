@@ -1,7 +1,8 @@
 //! Draws a run as an SVG picture: one panel for each load, with one bar for each server.
 
 use super::peer::Peer;
-use super::summary::{Row, Summary, rounded};
+use super::summary::{Row, Summary};
+use crate::figures::rounded;
 
 const COLUMNS: usize = 2;
 

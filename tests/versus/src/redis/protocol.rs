@@ -1,11 +1,13 @@
-//! As much of the Redis protocol as it takes to wait for a server and to fill it.
+//! As much of the Redis protocol as it takes to wait for a server, to fill it and to time it.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout after which a server counts as stuck.
+pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Encodes a SET with the value that redis-benchmark uses.
 pub(super) fn set(key: &str) -> String {
@@ -35,4 +37,112 @@ pub(super) fn replies(port: u16, request: &str, expected: &str) -> std::io::Resu
     let mut reply = vec![0; expected.len()];
     stream.read_exact(&mut reply)?;
     Ok(reply == expected.as_bytes())
+}
+
+/// A blocking connection that counts the replies which are due. An error or a null reply fails.
+pub(crate) struct Connection {
+    stream: TcpStream,
+    input: Vec<u8>,
+    /// Number of bytes of `input` that are complete replies.
+    parsed: usize,
+    replies_due: usize,
+}
+
+impl Connection {
+    pub(crate) fn open(port: u16) -> Result<Connection> {
+        let stream = TcpStream::connect(("127.0.0.1", port))?;
+        stream.set_nodelay(true)?;
+        stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
+        Ok(Connection { stream, input: Vec::new(), parsed: 0, replies_due: 0 })
+    }
+
+    pub(crate) fn stream(&self) -> &TcpStream {
+        &self.stream
+    }
+
+    /// Sends a command, whose words are separated by spaces, and its wait as one pipeline.
+    pub(crate) fn send(&mut self, command: &str, wait: Option<&str>) -> Result<()> {
+        assert!(self.is_answered(), "a connection has one request at a time");
+        self.input.clear();
+        self.parsed = 0;
+        let mut output = Vec::with_capacity(128);
+        for command in [command].into_iter().chain(wait) {
+            write!(output, "*{}\r\n", command.split(' ').count())?;
+            command.split(' ').try_for_each(|word| write!(output, "${}\r\n{word}\r\n", word.len()))?;
+            self.replies_due += 1;
+        }
+        Ok(self.stream.write_all(&output)?)
+    }
+
+    pub(crate) fn is_answered(&self) -> bool {
+        self.replies_due == 0
+    }
+
+    /// Reads from the socket once.
+    pub(crate) fn receive(&mut self) -> Result<()> {
+        let mut buffer = [0; 512];
+        let length = self.stream.read(&mut buffer).context("the server has not replied")?;
+        ensure!(length > 0, "the server has closed the connection");
+        self.input.extend_from_slice(&buffer[..length]);
+        while let Some(length) = reply_length(&self.input[self.parsed..])? {
+            self.parsed += length;
+            self.replies_due = self.replies_due.checked_sub(1).context("the server has sent too many replies")?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn await_replies(&mut self) -> Result<()> {
+        while !self.is_answered() {
+            self.receive()?;
+        }
+        Ok(())
+    }
+
+    /// Runs a command that returns a count.
+    pub(super) fn integer(&mut self, command: &str) -> Result<u64> {
+        self.send(command, None)?;
+        self.await_replies()?;
+        Ok(str::from_utf8(&self.input)?.trim_start_matches(':').trim_end().parse()?)
+    }
+}
+
+/// Returns the length of the first reply in bytes, or `None` if it is incomplete.
+fn reply_length(input: &[u8]) -> Result<Option<usize>> {
+    let Some(end) = input.iter().position(|byte| *byte == b'\n') else { return Ok(None) };
+    let line = str::from_utf8(&input[..end])?.trim_end();
+    let count = || line[1..].parse::<u32>().with_context(|| format!("the server has found no value: {line}"));
+    let mut length = end + 1;
+    match input[0] {
+        b'+' | b':' => {}
+        b'$' => length += count()? as usize + 2,
+        b'*' => {
+            for _ in 0..count()? {
+                let Some(element) = reply_length(&input[length..])? else { return Ok(None) };
+                length += element;
+            }
+        }
+        _ => bail!("the server has replied {line}"),
+    }
+    Ok((length <= input.len()).then_some(length))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reply_is_complete_with_its_last_byte() -> Result<()> {
+        let reply = b"*2\r\n:1\r\n$3\r\na\nb\r\n";
+        for length in 0..=reply.len() {
+            assert_eq!(reply_length(&reply[..length])?, (length == reply.len()).then_some(length));
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn errors_and_nulls_fail() {
+        for reply in ["-ERR no\r\n", "$-1\r\n", "*-1\r\n", "\n"] {
+            assert!(reply_length(reply.as_bytes()).is_err(), "{reply}");
+        }
+    }
 }

@@ -1,20 +1,21 @@
 //! Collects the rounds, computes medians, and prints them as text with Markdown tables, or as JSON.
 
-use super::goals::GOALS;
+use super::goals::{GOALS, Goal, Target};
+use super::length::Plan;
 use super::load::{LOADS, Load};
 use super::peer::Peer;
-use super::summary::{Summary, markdown};
+use super::summary::Summary;
+use super::threads::ThreadTimes;
 use super::{CLIENTS, KEYS, Measured, Rate};
-use crate::process::output;
-use crate::report::median;
+use crate::figures::{markdown, median};
+use crate::pages::machine;
 use anyhow::Result;
 use serde_json::{Value, json};
-use std::process::Command;
 
 /// All measurements.
 pub(super) struct Report {
     peers: Vec<Peer>,
-    requests: u64,
+    plan: Plan,
     /// Name of the measured build of Outboard.
     build: String,
     /// In the order of the rounds.
@@ -22,8 +23,8 @@ pub(super) struct Report {
 }
 
 impl Report {
-    pub(super) fn new(peers: Vec<Peer>, requests: u64, build: String) -> Report {
-        Report { peers, requests, build, results: Vec::new() }
+    pub(super) fn new(peers: Vec<Peer>, plan: Plan, build: String) -> Report {
+        Report { peers, plan, build, results: Vec::new() }
     }
 
     pub(super) fn push(&mut self, load: Load, peer: Peer, measured: Measured) {
@@ -32,9 +33,9 @@ impl Report {
 
     pub(super) fn title(&self) -> String {
         format!(
-            "redis-benchmark -c {CLIENTS} -r {KEYS} -n {}, with more requests for GET and for pipelines\n\
+            "{CLIENTS} clients, {KEYS} keys, {}\n\
              all servers and the client on one machine with {}",
-            self.requests,
+            self.plan.flags(),
             machine()
         )
     }
@@ -48,7 +49,7 @@ impl Report {
     }
 
     pub(super) fn text(&self) -> Result<String> {
-        Ok([self.details(), Summary::read(&self.document())?.table(), self.goals_table()].join("\n\n"))
+        Ok([self.details(), self.threads(), Summary::read(&self.document())?.table(), self.goals_table()].join("\n\n"))
     }
 
     pub(super) fn document(&self) -> Value {
@@ -56,16 +57,21 @@ impl Report {
             let each = self.peers.iter().filter_map(|&peer| {
                 Some(json!({
                     "name": peer.title(),
-                    "median": to_json(self.median(load, peer)?),
+                    "median": to_json(&self.median(load, peer)?),
+                    "short": self.plan.is_short(load, peer),
                     "outboard_ratio": self.ratio(load, peer),
                     "rounds": self.rounds(load, peer).map(to_json).collect::<Vec<_>>(),
                 }))
             });
             json!({ "test": load.test, "pipeline": load.pipeline, "contestants": each.collect::<Vec<_>>() })
         });
-        let claims = self.goals().map(
-            |(text, value, limit)| json!({ "claim": text, "value": value, "limit": limit, "met": value >= limit }),
-        );
+        let claims = self.goals().map(|(goal, value)| {
+json!({ "claim": goal.title(), "value": value, "limit": goal.ratio, "met": goal.is_met(value) })
+});
+        let (requests, seconds, other_seconds) = match self.plan {
+            Plan::Requests(requests) => (Some(requests), None, None),
+            Plan::Timed { seconds, other_seconds } => (None, Some(seconds), Some(other_seconds)),
+        };
         json!({
             "$type": "versus_redis",
             "build": self.build,
@@ -73,7 +79,9 @@ impl Report {
             "rounds": self.loads().map(|load| self.rounds(load, Peer::Outboard).count()).max(),
             "clients": CLIENTS,
             "keys": KEYS,
-            "requests": self.requests,
+            "requests": requests,
+            "seconds": seconds,
+            "other_seconds": other_seconds,
             "loads": loads.collect::<Vec<_>>(),
             "claims": claims.collect::<Vec<_>>(),
         })
@@ -98,17 +106,34 @@ impl Report {
         [head].into_iter().chain(lines).collect::<Vec<_>>().join("\n")
     }
 
+    /// One line for each load and build of Outboard, with the processor time of its threads.
+    fn threads(&self) -> String {
+        let line = |load: Load, peer: Peer| {
+            let threads = self.median(load, peer)?.threads?;
+            Some(format!("{:<11}{:<25}{threads}", load.title(), peer.title()))
+        };
+        let lines = self.loads().flat_map(|load| self.peers.iter().filter_map(move |peer| line(load, *peer)));
+        let head = "µs for one request by thread, summed over the nodes".to_owned();
+        [head].into_iter().chain(lines).collect::<Vec<_>>().join("\n")
+    }
+
     fn goals_table(&self) -> String {
-        let rows = self.goals().map(|(text, ratio, goal)| {
-            vec![text, format!("{ratio:.2}"), format!("{goal:.2}"), if ratio >= goal { "yes" } else { "no" }.to_owned()]
+        let rows = self.goals().map(|(goal, ratio)| {
+            let met = if goal.is_met(ratio) { "yes" } else { "no" };
+            vec![goal.title(), format!("{ratio:.2}"), format!("{:.2}", goal.ratio), met.to_owned()]
         });
         markdown(&["ratio of medians", "measured", "goal", "met"], rows)
     }
 
-    /// Returns each goal whose load and peer have run: its description, the ratio and the goal.
-    fn goals(&self) -> impl Iterator<Item = (String, f64, f64)> {
-        GOALS.into_iter().filter_map(|(load, peer, goal)| {
-            Some((format!("{} against {}", load.title(), peer.title()), self.ratio(load, peer)?, goal))
+    /// Returns each goal whose load and peer have run, with the measured ratio.
+    fn goals(&self) -> impl Iterator<Item = (Goal, f64)> {
+        GOALS.into_iter().filter_map(|goal| {
+            let apply_us = |peer| Some(self.median(goal.load, peer)?.threads?.leader_apply_us);
+            let ratio = match goal.target {
+                Target::Rate => self.ratio(goal.load, goal.peer)?,
+                Target::ApplyTime => apply_us(Peer::Outboard)? / apply_us(goal.peer)?,
+            };
+            Some((goal, ratio))
         })
     }
 
@@ -117,19 +142,20 @@ impl Report {
         LOADS.into_iter().filter(|load| self.results.iter().any(|(run, ..)| run == load))
     }
 
-    fn rounds(&self, load: Load, peer: Peer) -> impl Iterator<Item = Measured> {
-        self.results.iter().filter(move |result| (result.0, result.1) == (load, peer)).map(|result| result.2)
+    fn rounds(&self, load: Load, peer: Peer) -> impl Iterator<Item = &Measured> {
+        self.results.iter().filter(move |result| (result.0, result.1) == (load, peer)).map(|result| &result.2)
     }
 
     fn median(&self, load: Load, peer: Peer) -> Option<Measured> {
         self.rounds(load, peer).next()?;
-        let of = |pick: fn(Measured) -> f64| median(self.rounds(load, peer).map(pick).collect());
+        let of = |pick: fn(&Measured) -> f64| median(self.rounds(load, peer).map(pick).collect());
         let rate = Rate {
             per_second: of(|each| each.rate.per_second),
             p50_ms: of(|each| each.rate.p50_ms),
             p99_ms: of(|each| each.rate.p99_ms),
         };
-        Some(Measured { rate, processor_us: of(|each| each.processor_us) })
+        let threads: Vec<_> = self.rounds(load, peer).filter_map(|each| each.threads.as_ref()).collect();
+        Some(Measured { rate, processor_us: of(|each| each.processor_us), threads: ThreadTimes::median(&threads) })
     }
 
     /// Outboard's median rate as a multiple of that of a peer.
@@ -138,25 +164,12 @@ impl Report {
     }
 }
 
-/// Names the commit of this checkout.
-pub(super) fn checkout() -> String {
-    let mut git = Command::new("git");
-    git.args(["describe", "--always", "--dirty= with changes", "--exclude=*"]).current_dir(env!("CARGO_MANIFEST_DIR"));
-    match output(&mut git) {
-        Ok(commit) => format!("commit {}", String::from_utf8_lossy(&commit).trim()),
-        Err(_) => "an unknown commit".to_owned(),
+fn to_json(measured: &Measured) -> Value {
+    let Measured { rate: Rate { per_second, p50_ms, p99_ms }, processor_us, threads } = measured;
+    let mut object =
+        json!({ "per_second": per_second, "p50_ms": p50_ms, "p99_ms": p99_ms, "processor_us": processor_us });
+    if let Some(threads) = threads {
+        object["leader_apply_us"] = threads.leader_apply_us.into();
     }
-}
-
-/// The number of cores, and the processor if the system names it.
-fn machine() -> String {
-    let cores = std::thread::available_parallelism().map_or(0, usize::from);
-    let processors = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let model = processors.lines().find_map(|line| Some(line.strip_prefix("model name")?.split_once(": ")?.1));
-    format!("{cores} cores of {}", model.unwrap_or(std::env::consts::ARCH))
-}
-
-fn to_json(measured: Measured) -> Value {
-    let Measured { rate: Rate { per_second, p50_ms, p99_ms }, processor_us } = measured;
-    json!({ "per_second": per_second, "p50_ms": p50_ms, "p99_ms": p99_ms, "processor_us": processor_us })
+    object
 }

@@ -1,9 +1,12 @@
 //! The medians of a run, read from its JSON document, and their table.
 
+use super::length::Plan;
 use super::load::{LOADS, Load};
 use super::peer::Peer;
+use crate::figures::{markdown, rounded};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// What the page shows of a run.
 pub(super) struct Summary {
@@ -13,7 +16,7 @@ pub(super) struct Summary {
     pub(super) rounds: u64,
     pub(super) clients: u64,
     pub(super) keys: u64,
-    pub(super) requests: u64,
+    pub(super) plan: Plan,
     /// A remark on the method, which can be added to a saved run.
     pub(super) note: Option<String>,
     pub(super) rows: Vec<Row>,
@@ -31,6 +34,8 @@ pub(super) struct Median {
     pub(super) per_second: f64,
     /// Processor time for one request, in microseconds, if the system has reported it.
     processor_us: Option<f64>,
+    /// Whether the measurements have lasted `--other-seconds` instead of `--seconds`.
+    pub(super) is_short: bool,
 }
 
 impl Summary {
@@ -42,7 +47,12 @@ impl Summary {
             rounds: field(document, "rounds", Value::as_u64)?,
             clients: field(document, "clients", Value::as_u64)?,
             keys: field(document, "keys", Value::as_u64)?,
-            requests: field(document, "requests", Value::as_u64)?,
+            plan: match document["seconds"].as_u64() {
+                Some(seconds) => {
+                    Plan::Timed { seconds, other_seconds: field(document, "other_seconds", Value::as_u64)? }
+                }
+                None => Plan::Requests(field(document, "requests", Value::as_u64)?),
+            },
             note: document["note"].as_str().map(str::to_owned),
             rows: field(document, "loads", Value::as_array)?.iter().map(Row::read).collect::<Result<_>>()?,
         })
@@ -50,7 +60,7 @@ impl Summary {
 
     /// The servers that have taken part.
     pub(super) fn peers(&self) -> impl Iterator<Item = Peer> {
-        Peer::ALL.into_iter().filter(|peer| self.rows.iter().any(|row| row.median(*peer).is_some()))
+        self.rows.iter().flat_map(|row| &row.medians).map(|median| median.peer).collect::<BTreeSet<_>>().into_iter()
     }
 
     /// The medians as a Markdown table.
@@ -81,16 +91,17 @@ impl Row {
 impl Median {
     fn read(contestant: &Value) -> Result<Median> {
         let name = field(contestant, "name", Value::as_str)?;
-        let peer = Peer::ALL.into_iter().find(|peer| peer.title() == name);
+        let peer = Peer::from_title(name);
         Ok(Median {
             peer: peer.with_context(|| format!("there is no server {name}"))?,
             per_second: field(&contestant["median"], "per_second", Value::as_f64)?,
             processor_us: contestant["median"]["processor_us"].as_f64(),
+            is_short: contestant["short"] == true,
         })
     }
 
     fn cell(&self) -> String {
-        let rate = rounded(self.per_second);
+        let rate = rounded(self.per_second) + if self.is_short { "†" } else { "" };
         match self.processor_us {
             None => rate,
             Some(us) if us < 10.0 => format!("{rate} ({us:.1} µs)"),
@@ -101,19 +112,4 @@ impl Median {
 
 fn field<'a, T>(object: &'a Value, name: &str, read: impl Fn(&'a Value) -> Option<T>) -> Result<T> {
     read(&object[name]).with_context(|| format!("the run has no valid `{name}`"))
-}
-
-pub(super) fn markdown(head: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
-    let lines = [head.join(" | "), vec!["---"; head.len()].join(" | ")].into_iter();
-    lines.chain(rows.map(|row| row.join(" | "))).map(|line| format!("| {line} |")).collect::<Vec<_>>().join("\n")
-}
-
-/// Formats a number with at most three significant digits, and commas between thousands.
-pub(super) fn rounded(number: f64) -> String {
-    let unit = 10_f64.powf((number.log10().floor() - 2.0).max(0.0));
-    let mut digits = format!("{:.0}", (number / unit).round() * unit);
-    for at in (1..digits.len().saturating_sub(2)).rev().step_by(3) {
-        digits.insert(at, ',');
-    }
-    digits
 }

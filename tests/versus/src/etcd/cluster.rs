@@ -1,7 +1,7 @@
 //! Runs three etcd servers with default settings, and a load on them.
 
+use super::{KEYS, Load, Measured, VALUE_BYTES, WARMUP};
 use crate::process::{Server, free_ports, output};
-use crate::{KEYS, Load, Measured, VALUE_BYTES, WARMUP};
 use anyhow::{Context, Result, bail};
 use etcd_client::{Client, KvClient};
 use std::cell::RefCell;
@@ -15,7 +15,7 @@ const NODES: usize = 3;
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The servers, and connections to the leader.
-pub(crate) struct Cluster {
+pub(super) struct Cluster {
     version: String,
     connections: Vec<KvClient>,
     _servers: Vec<Server>,
@@ -23,7 +23,7 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Starts the servers and waits for a leader.
-    pub(crate) async fn start(folder: &Path, connections: usize) -> Result<Cluster> {
+    pub(super) async fn start(folder: &Path, connections: usize) -> Result<Cluster> {
         let version = output(Command::new("etcd").arg("--version"));
         let version = version.context("etcd is missing: apt-get install etcd-server protobuf-compiler")?;
         let version =
@@ -54,12 +54,12 @@ impl Cluster {
         Ok(Cluster { version, connections: to_leader, _servers: servers })
     }
 
-    pub(crate) fn version(&self) -> &str {
+    pub(super) fn version(&self) -> &str {
         &self.version
     }
 
     /// Writes a value to every key.
-    pub(crate) async fn fill(&self) -> Result<()> {
+    pub(super) async fn fill(&self) -> Result<()> {
         let mut one = self.connections[0].clone();
         for keys in (0..KEYS).collect::<Vec<_>>().chunks(100) {
             let puts = keys.iter().map(|number| etcd_client::TxnOp::put(key(*number), value(*number), None));
@@ -69,7 +69,7 @@ impl Cluster {
     }
 
     /// Runs one task per client; each task waits for a response before it sends the next request.
-    pub(crate) async fn measure(&self, load: Load, duration: Duration) -> Result<Measured> {
+    pub(super) async fn measure(&self, load: Load, duration: Duration) -> Result<Measured> {
         let counted_from = Instant::now() + WARMUP;
         let tally = Rc::new(RefCell::new(Tally::default()));
         let tasks = LocalSet::new();

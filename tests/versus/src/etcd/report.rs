@@ -1,11 +1,12 @@
 //! Collects the rounds, computes medians, and prints both as text or JSON.
 
-use crate::claims::{self, Claim};
-use crate::{KEYS, LOADS, Load, Measured, VALUE_BYTES};
+use super::claims::{self, Claim};
+use super::{KEYS, LOADS, Load, Measured, VALUE_BYTES};
+use crate::figures::median;
 use serde_json::{Value, json};
 
 /// All rounds.
-pub(crate) struct Report {
+pub(super) struct Report {
     etcd: String,
     outboard: String,
     seconds: u64,
@@ -13,7 +14,7 @@ pub(crate) struct Report {
 }
 
 /// One measurement of every load; for each load, etcd first, then Outboard.
-pub(crate) struct Round {
+pub(super) struct Round {
     sync_us: f64,
     round_trip_us: f64,
     pairs: Vec<(Measured, Measured)>,
@@ -22,47 +23,47 @@ pub(crate) struct Round {
 }
 
 /// Medians over all rounds.
-pub(crate) struct Medians {
-    pub(crate) sync_us: f64,
-    pub(crate) round_trip_us: f64,
+pub(super) struct Medians {
+    pub(super) sync_us: f64,
+    pub(super) round_trip_us: f64,
     /// In the order of the loads.
-    pub(crate) loads: Vec<Pair>,
+    pub(super) loads: Vec<Pair>,
 }
 
 /// The medians of one load.
-pub(crate) struct Pair {
-    pub(crate) etcd: Measured,
-    pub(crate) outboard: Measured,
+pub(super) struct Pair {
+    pub(super) etcd: Measured,
+    pub(super) outboard: Measured,
     earlier: Option<Measured>,
     /// Outboard's throughput divided by etcd's.
-    pub(crate) ratio: f64,
+    pub(super) ratio: f64,
 }
 
 impl Round {
-    pub(crate) fn new(sync_us: f64, round_trip_us: f64) -> Round {
+    pub(super) fn new(sync_us: f64, round_trip_us: f64) -> Round {
         Round { sync_us, round_trip_us, pairs: Vec::new(), earlier: Vec::new() }
     }
 
-    pub(crate) fn push(&mut self, etcd: Measured, outboard: Measured, earlier: Option<Measured>) {
+    pub(super) fn push(&mut self, etcd: Measured, outboard: Measured, earlier: Option<Measured>) {
         self.earlier.extend(earlier);
         self.pairs.push((etcd, outboard));
     }
 
-    pub(crate) fn baseline(&self) -> String {
+    pub(super) fn baseline(&self) -> String {
         baseline(self.sync_us, self.round_trip_us)
     }
 }
 
 impl Report {
-    pub(crate) fn new(etcd: &str, outboard: &str, seconds: u64) -> Report {
+    pub(super) fn new(etcd: &str, outboard: &str, seconds: u64) -> Report {
         Report { etcd: etcd.to_owned(), outboard: outboard.to_owned(), seconds, rounds: Vec::new() }
     }
 
-    pub(crate) fn push(&mut self, round: Round) {
+    pub(super) fn push(&mut self, round: Round) {
         self.rounds.push(round);
     }
 
-    pub(crate) fn title(&self) -> String {
+    pub(super) fn title(&self) -> String {
         let Report { etcd, outboard, seconds, .. } = self;
         let cores = std::thread::available_parallelism().map_or(0, usize::from);
         format!(
@@ -72,7 +73,7 @@ impl Report {
         )
     }
 
-    pub(crate) fn text(&self) -> String {
+    pub(super) fn text(&self) -> String {
         let medians = self.medians();
         let mut lines = Vec::new();
         for (load, pair) in LOADS.into_iter().zip(&medians.loads) {
@@ -87,7 +88,7 @@ impl Report {
         lines.join("\n")
     }
 
-    pub(crate) fn document(&self) -> Value {
+    pub(super) fn document(&self) -> Value {
         let medians = self.medians();
         let loads = LOADS.into_iter().zip(&medians.loads).enumerate().map(|(index, (load, pair))| {
             let rounds = self.rounds.iter().map(|round| {
@@ -148,7 +149,7 @@ fn middle<'a>(rounds: impl Iterator<Item = &'a Measured> + Clone) -> Measured {
 }
 
 /// Formats one load of both systems as a line.
-pub(crate) fn line(label: &str, load: Load, (name, other): (&str, Measured), outboard: Measured) -> String {
+pub(super) fn line(label: &str, load: Load, (name, other): (&str, Measured), outboard: Measured) -> String {
     let verb = if load.is_get { "get" } else { "put" };
     let side = |name: &str, measured: Measured| {
         let errors = if measured.errors == 0 { String::new() } else { format!(" ERRORS: {}", measured.errors) };
@@ -168,14 +169,4 @@ fn baseline(sync_us: f64, round_trip_us: f64) -> String {
 fn to_json(measured: Measured) -> Value {
     let Measured { per_second, p50_us, p99_us, errors } = measured;
     json!({ "per_second": per_second, "p50_us": p50_us, "p99_us": p99_us, "errors": errors })
-}
-
-/// Returns the median; for an even number of values, the mean of the middle two.
-pub(crate) fn median(mut values: Vec<f64>) -> f64 {
-    if values.is_empty() {
-        return f64::NAN;
-    }
-    values.sort_unstable_by(f64::total_cmp);
-    let middle = values.len() / 2;
-    if values.len() % 2 == 1 { values[middle] } else { (values[middle - 1] + values[middle]) / 2.0 }
 }

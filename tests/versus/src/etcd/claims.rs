@@ -1,13 +1,13 @@
 //! Performance targets, compared with the measurements.
 
-use crate::report::Medians;
+use super::report::Medians;
 
 /// A target and its result.
-pub(crate) struct Claim {
-    pub(crate) text: String,
-    pub(crate) value: f64,
-    pub(crate) limit: f64,
-    pub(crate) is_met: bool,
+pub(super) struct Claim {
+    pub(super) text: String,
+    pub(super) value: f64,
+    pub(super) limit: f64,
+    pub(super) is_met: bool,
 }
 
 /// Minimum throughput, as a multiple of etcd's.
@@ -16,7 +16,7 @@ const RATIO_MIN: f64 = 5.0;
 const LATENCY_MAX: f64 = 2.2;
 
 /// Compares the measurements with the targets.
-pub(crate) fn check(medians: &Medians) -> Vec<Claim> {
+pub(super) fn check(medians: &Medians) -> Vec<Claim> {
     let at_least = |text: &str, value: f64| Claim {
         text: format!("throughput of {text}, as a multiple of etcd's"),
         value,

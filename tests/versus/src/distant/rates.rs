@@ -1,0 +1,76 @@
+//! Measures the rate and the latency of each load in alternating rounds, and tabulates the medians.
+
+use super::generator::{self, Load, Operation, Speed};
+use super::group::{Achieved, Delays, Group, ms};
+use crate::figures::{markdown, median, rounded};
+use crate::redis::peer::Peer;
+use anyhow::{Result, ensure};
+use std::time::Duration;
+
+const DELAYS: Delays = Delays { round_trip: Duration::from_millis(1), sync: Duration::from_millis(1) };
+const CLIENTS: [usize; 3] = [1, 50, 500];
+const HEAD: [&str; 8] =
+    ["load", "clients", "server", "per second", "median, ms", "p99, ms", "round trip, ms", "sync, ms"];
+
+/// Returns the results as Markdown.
+pub(super) fn measure(groups: &[Group], rounds: usize, seconds: u64) -> Result<String> {
+    let writes =
+        CLIENTS.map(|clients| [Operation::Set, Operation::SetThenWait].map(|operation| Load { operation, clients }));
+    let loads = [writes.as_flattened(), &CLIENTS.map(|clients| Load { operation: Operation::Get, clients })].concat();
+    for group in groups {
+        group.observe(Delays::default(), || group.servers.fill(group.peer))?;
+    }
+    let mut results = vec![vec![Vec::new(); groups.len()]; loads.len()];
+    for round in 1..=rounds {
+        for (&load, results) in loads.iter().zip(&mut results) {
+            // The order rotates, so that no server is always first.
+            for (index, group) in groups.iter().enumerate().cycle().skip(round).take(groups.len()) {
+                if load.operation == Operation::SetThenWait && !group.stalls_pipelined_waits() {
+                    continue;
+                }
+                let result = measure_once(group, load, Duration::from_secs(seconds))?;
+                eprintln!("round {round}  {}", row(load, group.peer, &[result]).join(" | "));
+                results[index].push(result);
+            }
+        }
+    }
+    let rows = loads.iter().zip(&results).flat_map(|(load, results)| {
+        groups
+            .iter()
+            .zip(results)
+            .filter(|(_, rounds)| !rounds.is_empty())
+            .map(|(group, rounds)| row(*load, group.peer, rounds))
+    });
+    Ok(format!("The figures are medians of {rounds} alternating rounds of {seconds} s.\n\n{}", markdown(&HEAD, rows)))
+}
+
+fn measure_once(group: &Group, load: Load, length: Duration) -> Result<(Speed, Achieved)> {
+    let (speed, achieved) = group.observe(DELAYS, || generator::run(group, load, DELAYS.round_trip, length))?;
+    if load.operation != Operation::Get {
+        let round_trips = if group.peer == Peer::RedisSynced { 1 } else { 2 };
+        let is_delayed =
+            achieved.sync_ms.is_finite() && speed.p50_ms >= ms(DELAYS.round_trip * round_trips + DELAYS.sync);
+        ensure!(is_delayed, "the writes of {} bypass a delay: {speed:?}, {achieved:?}", group.peer.title());
+    }
+    Ok((speed, achieved))
+}
+
+fn row(load: Load, peer: Peer, rounds: &[(Speed, Achieved)]) -> Vec<String> {
+    let of = |pick: fn(&(Speed, Achieved)) -> f64| median(rounds.iter().map(pick).collect());
+    let time = |ms: f64| if ms < 100.0 { format!("{ms:.2}") } else { rounded(ms) };
+    let (name, sync) = match load.operation {
+        Operation::Set => ("SET", time(of(|(_, achieved)| achieved.sync_ms))),
+        Operation::SetThenWait => ("SET, then wait", time(of(|(_, achieved)| achieved.sync_ms))),
+        Operation::Get => ("GET", String::new()),
+    };
+    vec![
+        name.to_owned(),
+        load.clients.to_string(),
+        peer.title().to_owned(),
+        rounded(of(|(speed, _)| speed.per_second)),
+        time(of(|(speed, _)| speed.p50_ms)),
+        time(of(|(speed, _)| speed.p99_ms)),
+        time(of(|(_, achieved)| achieved.round_trip_ms)),
+        sync,
+    ]
+}

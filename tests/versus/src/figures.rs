@@ -1,0 +1,26 @@
+//! Computes medians, and formats numbers and tables.
+
+/// Returns the median; for an even number of values, the mean of the middle two.
+pub(crate) fn median(mut values: Vec<f64>) -> f64 {
+    if values.is_empty() {
+        return f64::NAN;
+    }
+    values.sort_unstable_by(f64::total_cmp);
+    let middle = values.len() / 2;
+    if values.len() % 2 == 1 { values[middle] } else { (values[middle - 1] + values[middle]) / 2.0 }
+}
+
+pub(crate) fn markdown(head: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
+    let lines = [head.join(" | "), vec!["---"; head.len()].join(" | ")].into_iter();
+    lines.chain(rows.map(|row| row.join(" | "))).map(|line| format!("| {line} |")).collect::<Vec<_>>().join("\n")
+}
+
+/// Formats a number with at most three significant digits, and commas between thousands.
+pub(crate) fn rounded(number: f64) -> String {
+    let unit = 10_f64.powf((number.log10().floor() - 2.0).max(0.0));
+    let mut digits = format!("{:.0}", (number / unit).round() * unit);
+    for at in (1..digits.len().saturating_sub(2)).rev().step_by(3) {
+        digits.insert(at, ',');
+    }
+    digits
+}
