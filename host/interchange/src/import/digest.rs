@@ -130,7 +130,7 @@ impl Open {
     }
 }
 
-fn parse<T: std::str::FromStr>(word: &[u8]) -> Option<T> {
+pub(super) fn parse<T: std::str::FromStr>(word: &[u8]) -> Option<T> {
     std::str::from_utf8(word).ok()?.parse().ok()
 }
 

@@ -9,9 +9,10 @@ use std::io;
 use super::info::Info;
 use super::server::Server;
 use crate::import::collector::now_ms;
-use crate::import::digest::Digester;
+use crate::import::digest::{Digester, parse};
 use crate::import::sink::Observer;
-use crate::piece::Piece;
+use crate::piece::{EXPIRING_HASH, Piece};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// A key that expires within this time may do so between two readings, in milliseconds.
 const SOON_MS: u64 = 24 * 3_600 * 1_000;
@@ -42,7 +43,8 @@ impl WriteCount {
 pub(super) struct Fingerprint {
     digester: Digester,
     soon_ms: u64,
-    /// The sum of the digests of the keys that expire in each second. The last has all later ones.
+    /// The sum of the digests of the keys and fields that expire in each second. The last has all
+    /// later ones.
     sums: BTreeMap<u64, u64>,
 }
 
@@ -53,20 +55,56 @@ impl Fingerprint {
         Fingerprint { digester: Digester::new(soon_ms), soon_ms, sums: BTreeMap::new() }
     }
 
-    /// Whether two readings have found the same, apart from the keys that have expired by now.
+    /// Whether two readings have found the same, apart from what has expired by now.
     pub(super) fn matches(&self, other: &Fingerprint) -> bool {
         let first = (now_ms() + SKEW_MS).min(self.soon_ms) / 1_000;
         let sum = |reading: &Fingerprint| reading.sums.range(first..).fold(0, |all, (_, sum)| sum.wrapping_add(all));
         sum(self) == sum(other)
     }
+
+    fn add(&mut self, database: Option<u8>, expires_ms: u64, hash: u64) {
+        let sum = self.sums.entry(expires_ms.clamp(self.soon_ms - SOON_MS, self.soon_ms) / 1_000).or_default();
+        *sum = sum.wrapping_add(hash.rotate_left(database.unwrap_or(0).into()));
+    }
 }
 
 impl Observer for Fingerprint {
     fn on_piece(&mut self, piece: &Piece) {
+        let key_ms = piece.expires_ms.unwrap_or(u64::MAX);
         if let Some(digest) = self.digester.add(piece) {
-            let expires_ms = digest.expires_ms.unwrap_or(u64::MAX).clamp(self.soon_ms - SOON_MS, self.soon_ms);
-            let sum = self.sums.entry(expires_ms / 1_000).or_default();
-            *sum = sum.wrapping_add(digest.hash.rotate_left(piece.database.unwrap_or(0).into()));
+            self.add(piece.database, key_ms, digest.hash);
         }
+        if piece.kind != EXPIRING_HASH {
+            return;
+        }
+        // A digest lacks the fields that expire soon, so each one with an expiry counts by itself.
+        for words in &piece.elements {
+            if let Some(field_ms) = words.last().and_then(|word| parse::<u64>(word)) {
+                let hash = words.iter().chain([&piece.key]).fold(0, |hash, word| xxh3_64_with_seed(word, hash));
+                self.add(piece.database, field_ms.min(key_ms), hash);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::import::collector::word;
+
+    #[test]
+    fn a_change_of_a_field_is_noticed_unless_it_has_expired() {
+        let began_ms = now_ms();
+        let reading = |value: u32, expires_ms: u64| {
+            let elements = vec![vec![word("field"), word(value), word(expires_ms)]];
+            let mut reading = Fingerprint::new(began_ms);
+            reading.on_piece(&Piece { elements, ..Piece::new(word("key"), EXPIRING_HASH, None) });
+            reading
+        };
+        let later_ms = began_ms + SOON_MS / 2;
+        assert!(reading(1, later_ms).matches(&reading(1, later_ms)));
+        assert!(!reading(1, later_ms).matches(&reading(2, later_ms)));
+        assert!(!reading(1, later_ms).matches(&Fingerprint::new(began_ms)));
+        assert!(reading(1, began_ms).matches(&Fingerprint::new(began_ms)));
     }
 }
