@@ -246,7 +246,9 @@ pub(crate) fn import(database: &mut Database<'_, '_>, key: &[u8], mut words: Arg
     while !words.is_empty() {
         let (field, value) = (words.take()?, words.take()?);
         check_value(&field).and(check_value(&value))?;
-        elements.push((field, value, optional_number(&mut words)?));
+        // Valkey has later times. Redis refuses a whole RDB file that holds one.
+        let expires_ms = optional_number(&mut words)?.map(|ms| ms.min(options::EXPIRES_MS_MAX));
+        elements.push((field, value, expires_ms));
     }
     let mut open = database.collection::<Hash>(key)?;
     let (hash, mut parts) = open.edit(database);

@@ -9,7 +9,7 @@ use crate::elements::at_least;
 use crate::numbers::integer;
 
 /// The latest expiry that a command can set, in milliseconds since 1970.
-const EXPIRES_MS_MAX: u64 = (1 << 46) - 1;
+pub(super) const EXPIRES_MS_MAX: u64 = (1 << 46) - 1;
 /// An error quotes this many bytes of an argument.
 const QUOTED_BYTES_MAX: usize = 128;
 

@@ -209,14 +209,19 @@ fn an_import_checks_all_words_before_it_writes() {
     for line in ["h expiring_hash a 1 \"\" b", "h expiring_hash a 1 -1", "h expiring_hash a 1 x", "s expiring_hash"] {
         assert!(engine.run(&format!("HOUSEKEEPING-IMPORT {line}")).starts_with("(error)"), "{line}");
     }
-    continue_script(
-        &mut engine,
+    continue_script(&mut engine, "EXISTS h => (integer) 0");
+    harness::assert_nothing_is_left(&mut engine);
+}
+
+#[test]
+fn an_imported_expiry_is_at_most_the_latest_that_redis_loads() {
+    let mut engine = run_script(
+        &ENGINE,
         r#"
-        EXISTS h                                                             => (integer) 0
         HOUSEKEEPING-IMPORT h expiring_hash a 1 "" b 2 9223372036854775807   => OK
-        HEXPIRETIME h FIELDS 2 a b                                           =>
+        HPEXPIRETIME h FIELDS 2 a b                                          =>
             | 1) (integer) -1
-            | 2) (integer) 9223372036854776
+            | 2) (integer) 70368744177663
         "#,
     );
     harness::assert_nothing_is_left(&mut engine);
