@@ -1,13 +1,13 @@
 //! Commands that read: on views, with limits of time and fuel.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::common::component_builder::{ANSWER, ComponentBuilder};
 use crate::common::{admitted, at, limits, reply, sandbox, words};
 use bytes::Bytes;
-use outboard_sandbox::{Failure, Limits, Outcome, Querier, Sandbox};
+use outboard_sandbox::{Applier, Failure, Limits, Outcome, Querier, Sandbox};
 use outboard_store::{MemoryStore, Store, Table, Transaction, View};
 
 const TABLES: &str = r#"
@@ -169,5 +169,37 @@ fn a_cache_that_was_filled_from_one_view_is_never_shown_on_another() {
     for _ in 0..2 {
         assert_eq!(querier.query(before.clone(), at(1), &words("ASK")).unwrap(), reply(":0\r\n"));
         assert_eq!(querier.query(after.clone(), at(2), &words("ASK")).unwrap(), reply(":1\r\n"));
+    }
+}
+
+#[test]
+fn watching_a_query_hardly_changes_its_fuel_and_ends_with_it() {
+    // Each turn spins, asks for memory and calls the host. Together they need several portions.
+    let turns = "(i32.store (i32.const 200) (i32.const 0)) (loop $turn
+        (loop (i32.store (i32.const 200) (i32.add (i32.load (i32.const 200)) (i32.const 1)))
+            (br_if 0 (i32.rem_u (i32.load (i32.const 200)) (i32.const 10000))))
+        (drop (memory.grow (i32.const 0)))";
+    let again = "(br_if $turn (i32.lt_u (i32.load (i32.const 200)) (i32.const 6000000))))";
+    let sandbox = sandbox();
+    let mut querier = querier(&sandbox, &with_query(&format!("{turns} {LOOK} {again} {OK}")));
+    let (view, is_wanted) = (views().0, Arc::new(AtomicBool::new(true)));
+    let flag = is_wanted.clone();
+    let watched = querier.query_while(view.clone(), at(1), &words("ASK"), move || flag.load(Ordering::Relaxed));
+    assert_eq!(watched.unwrap(), reply("+OK\r\n"));
+    let fuel = querier.fuel_spent();
+    is_wanted.store(false, Ordering::Relaxed);
+    assert_eq!(querier.try_query(view, at(1), &words("ASK"), 2 * fuel).unwrap(), Some(reply("+OK\r\n")));
+    assert!(fuel > 50_000_000 && fuel.abs_diff(querier.fuel_spent()) < 1_000, "{fuel}, {}", querier.fuel_spent());
+}
+
+#[test]
+fn an_endless_dry_run_ends_with_its_fuel_or_when_it_is_cancelled() {
+    let sandbox = Sandbox::new(Limits { apply_fuel: 100_000_000, ..limits() }, None).unwrap();
+    let endless = ComponentBuilder { apply: format!("(loop (br 0)) {OK}"), ..ComponentBuilder::default() };
+    let mut applier = Applier::new(&sandbox, admitted(&sandbox, &endless.build()), 1);
+    for (is_cancelled, failure) in [(true, Failure::TimedOut), (false, Failure::OutOfFuel)] {
+        applier.cancel_on(Arc::new(AtomicBool::new(is_cancelled)));
+        let outcome = applier.apply(&mut Transaction::new(views().0), at(1), &words("DO")).unwrap();
+        assert_eq!((outcome, applier.fuel_spent() < 100_000_000), (Outcome::Failed(failure), is_cancelled));
     }
 }
