@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 const VALUE_BYTES: u64 = 1_000;
 /// The writes are sent in this many pipelines per second.
 const TICKS: u64 = 100;
+/// The time until the switch begins with the first lag below this.
+const CAUGHT_UP_MS: u64 = 100;
 
 #[test]
 #[ignore = "a measurement: FOLLOW_MB move to FOLLOW_NODES nodes, under FOLLOW_RATE writes/s for FOLLOW_SECONDS"]
@@ -31,7 +33,7 @@ fn follow() {
             let kib =
                 status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB")?.trim().parse().ok());
             peak_kib = kib.unwrap_or(peak_kib);
-            if following.is_none() && import.stdout_text().contains("import_following") {
+            if following.is_none() && lags_ms(&import.stdout_text()).iter().any(|lag| *lag < CAUGHT_UP_MS) {
                 following = Some((Instant::now(), sent.load(Ordering::Relaxed)));
             }
             if let Some((since, before)) = following.filter(|(since, _)| !is_switching && since.elapsed() >= duration) {
