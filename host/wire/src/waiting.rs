@@ -5,7 +5,7 @@
 //! 1. It sends the command with [`Context::may_wait`]. If the engine finds nothing, the response is
 //!    [`Blocked`].
 //! 2. It sends [`WaitRequest::Turn`], which the leader answers when an engine has woken one of its
-//!    keys. The leader keeps its queues in memory, so this writes nothing to the log.
+//!    keys, or is about to. The leader keeps its queues in memory, so this writes nothing to the log.
 //! 3. It sends the command again, with [`Context::has_waited`], and continues at 2 if it is blocked
 //!    again. Each attempt that writes needs its own request id.
 //! 4. When it has a reply, gives up or disconnects, it sends [`WaitRequest::Leave`]. At its
