@@ -40,9 +40,21 @@ fn a_fixed_set_of_seeds_violates_no_invariant() {
         "too few membership changes: {figures}"
     );
     assert!(figures.taken > 500 && figures.turns > 200 && figures.left > 50, "too few waiting clients: {figures}");
-    assert!(figures.losses_prevented > 2 && figures.rollbacks > 0, "too few faulty conversions: {figures}");
+    assert!(figures.losses_prevented > 2, "too few faulty conversions: {figures}");
     assert!(figures.of(Fault::Wipe) > 5, "too few lost disks: {figures}");
     assert!(figures.set_aside > 5 && figures.restored > 2, "too few repaired tables: {figures}");
+}
+
+/// Among all faults, a rollback succeeds too rarely for a fixed set of seeds to have one.
+#[test]
+fn a_rollback_succeeds_in_a_schedule_whose_only_faults_are_upgrades() {
+    let others = Fault::ALL.into_iter().filter(|fault| *fault != Fault::Upgrade).collect();
+    let plans = (0..3_000).map(|seed| Plan::of(seed).without(&others));
+    assert!(plans.filter(|plan| plan.faulty_conversions && !plan.rates.is_empty()).any(|plan| {
+        let report = simulation::run(&plan, &ENGINES, false);
+        assert_eq!(report.failure, None, "to repeat it: {}", plan.line());
+        report.figures.rollbacks > 0
+    }));
 }
 
 #[test]
@@ -214,7 +226,7 @@ fn the_checks_find_every_mutation() {
             Mutation::LossesAllowed => &["linearizability", "queues", "stale reads", "expiry"],
         };
         // Few schedules show these two, and the first ones that do not would take minutes.
-        let rare = [(Mutation::VotesForgotten, 175), (Mutation::LossesAllowed, 150)];
+        let rare = [(Mutation::VotesForgotten, 360), (Mutation::LossesAllowed, 302)];
         let first = rare.into_iter().find(|(it, _)| *it == mutation).map_or(0, |(_, seed)| seed);
         let outcome = campaign(first..first + 500, 1, |seed| Plan { mutation: Some(mutation), ..Plan::of(seed) });
         let Some((plan, failure)) = outcome.failures.first() else { panic!("no check found {}", mutation.name()) };
