@@ -195,7 +195,11 @@ fn outside_full_disks_reject_only_writes_that_add_data_and_nodes_can_restart() {
 
     let mut redis = cluster.redis_client(2);
     assert_eq!(redis.call(["GET", "k0"]), Reply::bulk(noise(0, 60_000)));
-    assert!(redis.call(["SET", "new", "1"]).is_error_of("DISKFULL"));
+    // A restart can free some space.
+    let mut replies =
+        (0..written / 2).map(|n| redis.call([&b"SET"[..], format!("more{n}").as_bytes(), &noise(0, 60_000)]));
+    let refusal = replies.find(Reply::is_error);
+    assert!(refusal.as_ref().is_some_and(|reply| reply.is_error_of("DISKFULL")), "{refusal:?}");
     for number in 0..written / 2 {
         assert!(!redis.call(["DEL", &format!("k{number}")]).is_error());
     }

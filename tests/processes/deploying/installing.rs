@@ -16,7 +16,9 @@ fn outside_the_readme_leads_from_the_package_to_three_nodes_with_the_data_of_a_r
     let script = packaging("package");
     // Compressing a debug build would take long.
     let fast = "DPKG_DEB_COMPRESSOR_TYPE=none GZIP=-1";
-    let built = machine.sh(&format!("{fast} '{}' --program '{OUTBOARD}' --out .", utf8(&script)));
+    // On a busy machine, compiling engines takes minutes.
+    let patiently = |script: &str| machine.spawn(["sh", "-ec", script]).finish_within(4 * TEST_TIMEOUT).ok();
+    let built = patiently(&format!("{fast} '{}' --program '{OUTBOARD}' --out .", utf8(&script)));
     let [tarball, deb] = built.text().lines().collect::<Vec<_>>()[..] else { panic!("{built}") };
     let page = read(packaging("../../../README.md"));
     assert!(page.contains(&format!("outboard_{}_", env!("CARGO_PKG_VERSION"))), "the README names another version");
@@ -38,7 +40,7 @@ fn outside_the_readme_leads_from_the_package_to_three_nodes_with_the_data_of_a_r
     }
     // Neither program compiles its engine, unless others could have changed the package's files.
     let compiles = |prefix: &str| {
-        let demo = machine.sh(&format!("OUTBOARD_LOG=info {prefix}/bin/outboard {DEMO} 2>&1"));
+        let demo = patiently(&format!("OUTBOARD_LOG=info {prefix}/bin/outboard {DEMO} 2>&1"));
         demo.text().contains("compiling an engine")
     };
     assert_eq!(["local", "root/usr"].map(compiles), [false, false]);
