@@ -4,7 +4,7 @@
 use super::engine;
 use super::finding::{wait_for_master, wait_for_members, without};
 use super::installation::{self, Client};
-use super::libraries::wait_for_acknowledged;
+use super::libraries::{wait_for_acknowledged, wait_for_further};
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, Program, Reply, wait_for};
 
@@ -110,8 +110,7 @@ fn test_failover(mut cluster: Cluster, client: &Client, script: &[&str], mode: &
         let used = used_node(&cluster);
         cluster.kill(used);
         killed = Some(used);
-        let before = wait_for_acknowledged(&mut load, 0);
-        wait_for_acknowledged(&mut load, before + ACKNOWLEDGED);
+        wait_for_further(&mut load, ACKNOWLEDGED);
     }
     load.type_line("stop");
     let result = load.finish().ok();

@@ -38,15 +38,23 @@ fn test_leader_failure(client: &Client, script: &[&str]) {
     let scripts = script.iter().map(|name| client.folder.join(name).into_os_string());
     let addresses = cluster.all().into_iter().map(|n| cluster.redis(n).to_string().into());
     let mut load = Program::new(&client.program, cluster.folder()).spawn(scripts.chain(addresses));
-    let before = wait_for_acknowledged(&mut load, ACKNOWLEDGED);
+    wait_for_acknowledged(&mut load, ACKNOWLEDGED);
     let leader = cluster.leader();
     cluster.kill(leader);
-    wait_for_acknowledged(&mut load, before + ACKNOWLEDGED);
+    wait_for_further(&mut load, ACKNOWLEDGED);
     load.type_line("stop");
     let result = load.finish().ok();
     assert!(result.text().lines().any(|line| line.starts_with("verified ")), "{result}");
     cluster.start_node(leader);
     cluster.settled();
+}
+
+/// Waits for `count` commands that are acknowledged from now on. The last report lags, so the next
+/// one still adds earlier commands.
+pub(super) fn wait_for_further(load: &mut Running, count: u64) {
+    let last = wait_for_acknowledged(load, 0);
+    let next = wait_for_acknowledged(load, last + 1);
+    wait_for_acknowledged(load, next + count);
 }
 
 pub(super) fn wait_for_acknowledged(load: &mut Running, count: u64) -> u64 {
