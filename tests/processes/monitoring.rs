@@ -36,10 +36,11 @@ fn nodes_are_ready_while_they_have_a_leader_and_alive_without_one() {
     for page in &pages {
         wait_for("the node to be ready", || (get(*page, "/readyz")?.0 == 200).then_some(()));
     }
-    cluster.run(["put", "color", "secret-value"]).ok();
-    let metrics = wait_for("the metrics of the leader", || {
+    let metrics = wait_for("the metrics of the leader that took the write", || {
+        let term = cluster.status().term();
+        cluster.run(["put", "color", "secret-value"]).ok();
         let (_, metrics) = get(pages[cluster.leader() - 1], "/metrics")?;
-        metrics.contains("outboard_role{role=\"leader\"} 1\n").then_some(metrics)
+        (metrics.contains("outboard_role{role=\"leader\"} 1\n") && cluster.status().term() == term).then_some(metrics)
     });
     let writes = metrics.lines().find_map(|line| line.strip_prefix("outboard_write_duration_seconds_count "));
     assert_ne!(writes, Some("0"), "the write was measured");
@@ -157,11 +158,11 @@ fn outside_prometheus_scrapes_three_nodes_and_reports_one_that_is_down() {
         Some(found.filter_map(|sample| Some(sample["metric"]["instance"].as_str()?.to_owned())).collect::<Vec<_>>())
     };
     wait_for("three scraped nodes", || (instances("outboard_has_leader", "1")?.len() == 3).then_some(()));
-    let leader = cluster.leader();
-    let leads = wait_for("one leader", || {
-        instances("outboard_role%7Brole%3D%22leader%22%7D", "1").filter(|leaders| leaders.len() == 1)
+    // The last scrape may be from before an election.
+    let leader = wait_for("Prometheus to name only the leader", || {
+        let leads = instances("outboard_role%7Brole%3D%22leader%22%7D", "1")?;
+        cluster.try_leader().filter(|leader| leads == [pages[*leader - 1].to_string()])
     });
-    assert_eq!(leads, [pages[leader - 1].to_string()]);
     cluster.kill(leader);
     wait_for("the alert about it", || {
         let alerts = instances("ALERTS%7Balertname%3D%22OutboardNodeDown%22%7D", "1")?;

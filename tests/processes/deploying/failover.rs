@@ -21,7 +21,10 @@ fn outside_busy_followers_learn_that_the_process_of_their_leader_has_ended() {
     });
     let context = format!("{out}/admin.toml");
     network.hub.wait_for_voters(&context, 3);
-    network.hub.outboard(&format!("-c {context} leader transfer n0")).finish().ok();
+    // A transfer fails while its target lags.
+    let transfer = || network.hub.outboard(&format!("-c {context} leader transfer n0 --timeout 10s")).finish();
+    let make_leader = || wait_for("n0 to lead", || (transfer().code == Some(0)).then_some(()));
+    make_leader();
 
     // Each follower forwards writes, so that its QUIC packets use up the errors.
     let _load = [1, 2].map(|n| machines[n].spawn(["redis-benchmark", "-q", "-l", "incr", &format!("load-{n}")]));
@@ -29,6 +32,8 @@ fn outside_busy_followers_learn_that_the_process_of_their_leader_has_ended() {
         let writes = || machines[n].sh(&format!("redis-cli get load-{n}")).text().parse::<u64>().ok();
         wait_for("the load", || writes().filter(|count| *count > 500));
     }
+    // On a busy machine, the load may have caused an election.
+    make_leader();
     drop(leader);
     assert_eq!(machines[1].sh("redis-cli incr after").text(), "1");
     // A follower asks only until its election timeout, so this line shows that it has not waited.

@@ -101,7 +101,8 @@ fn fields_expire_by_themselves_and_are_exported_and_imported() {
 #[test]
 fn fields_keep_their_expiries_and_are_removed_after_a_lost_leader_and_a_restart() {
     let mut cluster = engine::cluster(3);
-    let (leader, other) = (cluster.leader(), follower_of(cluster.leader()));
+    let leader = cluster.leader();
+    let other = follower_of(leader);
     fill(&mut cluster.redis_client(other));
     let add_brief_fields = |cluster: &Cluster| {
         for line in ["HSETEX small PX 700 FIELDS 1 brief x", "HSETEX session PX 700 FIELDS 1 brief x"] {

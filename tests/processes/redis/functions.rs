@@ -43,7 +43,8 @@ fn libraries_are_replicated_and_backed_up_and_bind_limited_users() {
     let users: String = users.iter().map(|(name, flags)| user_line(&cluster, name, flags)).collect();
     let mut cluster = start_with_users(cluster, &users);
     cluster.run(["limits", "set", "fuel", "200000000"]).ok();
-    let (leader, follower) = (cluster.leader(), follower_of(cluster.leader()));
+    let leader = cluster.leader();
+    let follower = follower_of(leader);
     let [mut root, mut shop, mut careful, mut viewer, mut other] =
         ["root", "shop", "careful", "viewer", "other"].map(|name| log_in(&cluster, follower, name));
     assert_eq!(load(&mut root, LIBRARY), Reply::bulk("shop"));
