@@ -10,13 +10,17 @@ fn chaos(nodes: usize) -> Cluster {
     cluster.with_engine(&file).started()
 }
 
+fn printed(logs: &Running) -> Vec<Value> {
+    let text = logs.stdout_text();
+    let all = text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    all.filter(|item| item["$type"] == "engine_message").collect()
+}
+
 /// Writes a message of this length, and returns all messages up to it.
 fn until_length(cluster: &Cluster, logs: &Running, length: usize) -> Vec<Value> {
     cluster.run(["call", "LOGSPAM", "k", "1", &length.to_string()]).ok();
     wait_for("the message", || {
-        let text = logs.stdout_text();
-        let all = text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
-        let messages: Vec<Value> = all.filter(|item| item["$type"] == "engine_message").collect();
+        let messages = printed(logs);
         messages.iter().any(|message| message["text"] == "!".repeat(length)).then_some(messages)
     })
 }
@@ -26,11 +30,15 @@ fn each_message_appears_once_while_the_leader_dies_and_all_nodes_restart() {
     let mut cluster = chaos(3);
     cluster.run(["call", "LOGSPAM", "k", "2", "1"]).ok();
     let logs = cluster.spawn(["engine", "logs", "--level", "info", "-o", "json"]);
-    let follower = cluster.address(cluster.leader() % 3 + 1).to_string();
+    // Only one node has the message of a read, and a later message of another node can overtake it.
+    let until_count = |count: usize| wait_for("the read", || Some(printed(&logs)).filter(|all| all.len() >= count));
     cluster.run(["call", "TRAP", "k"]).assert_exit(7);
     cluster.run(["call", "LOGSPAMQ", "1", "2"]).ok();
+    let follower = cluster.address(if until_count(4)[3]["node"] == "n1" { 2 } else { 1 }).to_string();
     cluster.run(["call", "LOGSPAMQ", "1", "2", "--consistency", "follower", "--endpoint", &follower]).ok();
+    until_count(5);
     cluster.run(["call", "TRAPQ"]).assert_exit(7);
+    until_count(6);
     until_length(&cluster, &logs, 3);
     let leader = cluster.leader();
     cluster.kill(leader);
