@@ -91,7 +91,11 @@ fn outside_stat_and_latency_print_measurements() {
         (stat.stdout_text().lines().filter(|line| is_line(line)).count() >= 3).then_some(())
     });
     drop(stat);
-    let latency = tools.cli(at, ["--latency", "-i", "0.3"]).ok();
+    // If the first PING takes the whole interval, it is the only sample.
+    let latency = wait_for("a second sample", || {
+        let result = tools.cli(at, ["--latency", "-i", "0.3"]).ok();
+        (result.text().split_whitespace().last() != Some("1")).then_some(result)
+    });
     let values: Vec<f64> = latency.text().split_whitespace().filter_map(|column| column.parse().ok()).collect();
     // Columns: minimum, maximum, average and number of samples.
     assert!(values.len() == 4 && values[3] > 1.0 && values[1] < 10_000.0, "{latency}");
