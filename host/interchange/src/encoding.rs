@@ -1,5 +1,7 @@
 //! Hexadecimal and base64 (standard alphabet, padded), and a readable form of bytes for messages.
 
+use std::borrow::Cow;
+
 use data_encoding::{BASE64, BASE64_NOPAD, DecodeError, DecodeKind, HEXLOWER_PERMISSIVE};
 
 /// Decodes pairs of hexadecimal digits. Whitespace is ignored.
@@ -20,8 +22,12 @@ pub(crate) fn to_base64(bytes: &[u8]) -> String {
     BASE64.encode(bytes)
 }
 
-fn without_whitespace(text: &[u8]) -> Vec<u8> {
-    text.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).collect()
+fn without_whitespace(text: &[u8]) -> Cow<'_, [u8]> {
+    let mut digits = Cow::Borrowed(text);
+    if text.iter().any(u8::is_ascii_whitespace) {
+        digits.to_mut().retain(|byte| !byte.is_ascii_whitespace());
+    }
+    digits
 }
 
 fn cause(encoding: &str, digits: &[u8], error: DecodeError) -> String {

@@ -121,10 +121,10 @@ impl Kind {
     }
 
     /// Reads the words of an element from a line of an export.
-    pub(crate) fn element_from_json(&self, element: &Value) -> Result<Vec<Bytes>, String> {
+    pub(crate) fn element_from_json(&self, mut element: Value) -> Result<Vec<Bytes>, String> {
         match self.element {
             [_] => bytes(element).map(|word| vec![word]),
-            fields => decode(fields, element),
+            fields => decode(fields, &mut element),
         }
     }
 }
@@ -270,13 +270,13 @@ impl Piece {
 
     /// Reads a line of an export, without its expiry and its elements. A line without a kind is a
     /// string with the field `value`.
-    pub(crate) fn from_json(kind: Option<&'static Kind>, line: &Value) -> Result<Piece, String> {
-        let key = decode(&[("key", Codec::Bytes)], line)?.swap_remove(0);
-        let header = decode(kind.map_or(&[("value", Codec::Bytes)], |kind| kind.header), line)?;
+    pub(crate) fn from_json(kind: Option<&'static Kind>, mut line: Value) -> Result<Piece, String> {
+        let key = decode(&[("key", Codec::Bytes)], &mut line)?.swap_remove(0);
+        let header = decode(kind.map_or(&[("value", Codec::Bytes)], |kind| kind.header), &mut line)?;
         let part = line.get("part").map_or(Some(0), Value::as_u64).ok_or("the field \"part\" is not a number")?;
         let more =
             line.get("more").map_or(Some(false), Value::as_bool).ok_or("the field \"more\" is not true or false")?;
-        Ok(Piece { database: database(line)?, part, more, header, ..Piece::new(key, kind.unwrap_or(STRING), None) })
+        Ok(Piece { database: database(&line)?, part, more, header, ..Piece::new(key, kind.unwrap_or(STRING), None) })
     }
 }
 
@@ -319,18 +319,18 @@ fn encode(fields: Fields, words: &[Bytes], spell: Spelling) -> Value {
     Value::Object(fields.iter().zip(words).enumerate().map(field).collect())
 }
 
-/// Returns the words of an object's fields.
-fn decode(fields: Fields, object: &Value) -> Result<Vec<Bytes>, String> {
+/// Takes the words of an object's fields, so that a long one is not in memory twice.
+fn decode(fields: Fields, object: &mut Value) -> Result<Vec<Bytes>, String> {
     let mut words = Vec::with_capacity(fields.len());
     for (name, codec) in fields {
-        let value = object.get(name).or((*codec == Codec::Optional).then_some(&Value::Null));
+        let value = object.get_mut(name).map(Value::take).or((*codec == Codec::Optional).then_some(Value::Null));
         let value = value.ok_or_else(|| format!("the field {name:?} is missing"))?;
         decode_field(*codec, value, &mut words).map_err(|what| format!("the field {name:?} is invalid: {what}"))?;
     }
     Ok(words)
 }
 
-fn decode_field(codec: Codec, value: &Value, words: &mut Vec<Bytes>) -> Result<(), String> {
+fn decode_field(codec: Codec, mut value: Value, words: &mut Vec<Bytes>) -> Result<(), String> {
     let text = match codec {
         Codec::Bytes => return bytes(value).map(|word| words.push(word)),
         Codec::Optional if value.is_null() => String::new(),
@@ -345,10 +345,10 @@ fn decode_field(codec: Codec, value: &Value, words: &mut Vec<Bytes>) -> Result<(
             text.ok_or("expected an id, such as \"1700000000000-0\"")?.to_owned()
         }
         Codec::Words => {
-            let items = value.as_array().filter(|items| !items.is_empty() && items.len() % 2 == 0);
+            let items = value.as_array_mut().filter(|items| !items.is_empty() && items.len() % 2 == 0);
             let items = items.ok_or("expected an array of names and values")?;
             words.push(items.len().to_string().into());
-            return items.iter().try_for_each(|item| bytes(item).map(|word| words.push(word)));
+            return items.drain(..).try_for_each(|item| bytes(item).map(|word| words.push(word)));
         }
     };
     words.push(text.into());
@@ -362,10 +362,10 @@ pub(crate) fn stream_id(id: &[u8]) -> Option<(u64, u64)> {
 }
 
 /// Decodes a string, or the encodings that this program writes: `{"utf8": …}` and `{"base64": …}`.
-pub(crate) fn bytes(value: &Value) -> Result<Bytes, String> {
-    let text = value.as_str().or_else(|| value.get("utf8").and_then(Value::as_str));
-    if let Some(text) = text {
-        return Ok(Bytes::copy_from_slice(text.as_bytes()));
+pub(crate) fn bytes(mut value: Value) -> Result<Bytes, String> {
+    let text = if value.is_string() { Some(&mut value) } else { value.get_mut("utf8") };
+    if let Some(Value::String(text)) = text {
+        return Ok(std::mem::take(text).into());
     }
     match value.get("base64").and_then(Value::as_str) {
         Some(base64) => encoding::from_base64(base64.as_bytes()).map(Bytes::from),
@@ -382,7 +382,7 @@ mod tests {
         let spelling = |value: Vec<u8>| {
             let piece = Piece { elements: vec![vec![value.into()]], ..Piece::new("k".into(), LIST, None) };
             let line = piece.to_json();
-            assert!(LIST.element_from_json(&line["elements"][0]).as_ref() == Ok(&piece.elements[0]));
+            assert!(LIST.element_from_json(line["elements"][0].clone()).as_ref() == Ok(&piece.elements[0]));
             line["elements"][0].as_object().and_then(|object| object.keys().next().cloned()).expect("an object")
         };
         assert_eq!(spelling(vec![0; 100]), "utf8");
@@ -397,6 +397,6 @@ mod tests {
         assert_eq!(string.to_json().to_string(), line);
         let other = Piece { database: Some(3), ..string };
         assert!(other.to_json().get("value").is_none());
-        assert_eq!(Piece::from_json(Some(STRING), &other.to_json()), Ok(Piece { expires_ms: None, ..other }));
+        assert_eq!(Piece::from_json(Some(STRING), other.to_json()), Ok(Piece { expires_ms: None, ..other }));
     }
 }

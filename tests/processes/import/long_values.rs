@@ -44,6 +44,14 @@ fn long_values_of_every_type_are_exported_and_imported() {
 }
 
 #[test]
+fn the_longest_field_with_the_longest_value_is_imported() {
+    let (cluster, word) = (cluster(1), json!({ "base64": "////".repeat(17 * MIB / 3) }));
+    let line = format!(r#"{{"$type":"hash","key":"h","elements":[{{"field":{word},"value":{word}}}]}}"#);
+    import(&cluster, &[&save(&cluster, "a.jsonl", line.as_bytes())]).ok();
+    assert_eq!(cluster.redis_client(1).call(["HLEN", "h"]), Reply::Integer(1));
+}
+
+#[test]
 #[ignore = "needs outside programs"]
 fn outside_long_values_are_imported_from_a_server_and_from_its_snapshot() {
     let mut server = Source::any(&NO_SNAPSHOT);

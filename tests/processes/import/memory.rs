@@ -58,6 +58,8 @@ fn json_of_any_shape_is_read() {
     assert_eq!(check(&cluster, "etcd", etcd.as_bytes()).ok().document()["records"], 48_000);
     let longest = format!(r#"{{"key":"k","value":"\n{}"}}"#, "x".repeat(47 * MIB));
     check(&cluster, "longest", longest.as_bytes()).assert_exit(1).assert_stderr(["k: a value is longer"]);
+    let escaped = format!(r#"{{"key":"k","value":"{}"}}"#, r#"\u0000\"\\"#.repeat(4 * MIB));
+    assert_eq!(check(&cluster, "escaped", escaped.as_bytes()).ok().document()["bytes"], 12 * MIB + 1);
     let name = "k".repeat(60_000);
     let open = |number| format!(r#"{{"$type":"set","key":"{name}{number}","more":true,"elements":[]}}"#);
     let open: String = (0..100).map(open).collect();

@@ -1,6 +1,7 @@
 //! Parses the command line, starts the log, runs the command, and turns its result into an exit
 //! code.
 
+mod allocator;
 pub(crate) mod args;
 mod environment;
 
@@ -25,6 +26,9 @@ pub fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return usage(&error),
     };
+    if matches!(cli.command, Command::Import(_)) {
+        allocator::release_freed_memory_at_once();
+    }
     let format = cli.global.output;
     let quiet = cli.global.quiet;
     match environment::check().and_then(|()| run(cli)) {

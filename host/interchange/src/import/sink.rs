@@ -161,9 +161,14 @@ pub(super) fn check_lengths(piece: &Piece) -> Result<(), String> {
         return Err(format!("{}: a key is longer than {KEY_BYTES_MAX} bytes", show(&piece.key)));
     }
     if piece.words().any(|word| word.len() > LONG_VALUE_BYTES_MAX) {
-        return Err(format!("{}: a value is longer than {LONG_VALUE_BYTES_MAX} bytes", show(&piece.key)));
+        return Err(long_value(&piece.key));
     }
     Ok(())
+}
+
+/// Says that a value of this key is too long for every cluster.
+pub(super) fn long_value(key: &[u8]) -> String {
+    format!("{}: a value is longer than {LONG_VALUE_BYTES_MAX} bytes", show(key))
 }
 
 #[derive(Default)]

@@ -10,7 +10,7 @@ use crate::encoding::show;
 use crate::import::collector::{ELEMENT_BYTES_MAX, is_full};
 use crate::import::fields::{Ignored, expiry, whole_number};
 use crate::import::library;
-use crate::import::sink::{Sink, check_lengths, weight};
+use crate::import::sink::{Sink, check_lengths, long_value, weight};
 use crate::piece::{self, Kind, LIBRARY, Piece, STRING};
 use bytes::Bytes;
 use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
@@ -107,7 +107,7 @@ impl<'a> Records<'a> {
     /// The field `name` is for readers of the file; the name in the code counts.
     fn add_library(&mut self, line: u64, members: &Members) -> Result<(), String> {
         let code = members.get("code").ok_or("the field \"code\" is missing")?;
-        let code = parse_field("code", code).and_then(|code| piece::bytes(&code));
+        let code = parse_field("code", code).and_then(piece::bytes);
         let code = code.map_err(|what| format!("the field \"code\" is invalid: {what}"))?;
         for (name, raw) in members.0.iter().filter(|(name, _)| !["$type", "name", "code"].contains(&name.as_str())) {
             self.ignored.add(self.sink, line, name, unquoted(raw))?;
@@ -132,6 +132,10 @@ impl<'a> Records<'a> {
                 // Files of other programs may have a field with this name that means something
                 // else.
                 "database" if kind.is_none() && !matches!(raw.text[0], b'-' | b'0'..=b'9') => unknown.push((name, raw)),
+                "value" if raw.has_long_string => {
+                    let key = known.remove("key").and_then(|key| piece::bytes(key).ok()).unwrap_or_default();
+                    return Err(long_value(&key));
+                }
                 _ if Piece::has_field(kind, name) => {
                     let value = parse_field(name, raw).map_err(|what| format!("the field {name:?} is invalid: {what}"));
                     known.insert(name.clone(), value?);
@@ -139,7 +143,7 @@ impl<'a> Records<'a> {
                 _ => unknown.push((name, raw)),
             }
         }
-        let mut piece = Piece::from_json(kind, &Value::Object(known))?;
+        let mut piece = Piece::from_json(kind, Value::Object(known))?;
         piece.expires_ms = expiry(&members.text("expires_ms").unwrap_or_default())?;
         unknown.into_iter().try_for_each(|(name, raw)| self.ignored.add(self.sink, line, name, unquoted(raw)))?;
         Ok(piece)
@@ -169,7 +173,7 @@ fn each_element(kind: &Kind, elements: &Raw, mut add: impl FnMut(Vec<Bytes>)) ->
     let (mut scanner, mut count, mut problem) = (Scanner::new(&elements.text[1..]), 0u64, None);
     let read = scanner.items(b']', |scanner| {
         count += 1;
-        let element = scanner.parsed_value()?.and_then(|element| kind.element_from_json(&element));
+        let element = scanner.parsed_value()?.and_then(|element| kind.element_from_json(element));
         match element {
             Ok(words) if words.iter().map(Bytes::len).sum::<usize>() > ELEMENT_BYTES_MAX => {
                 problem = Some(format!("it is longer than {ELEMENT_BYTES_MAX} bytes"));

@@ -5,12 +5,19 @@ use std::io::{self, BufRead};
 
 use crate::import::collector::ENTRY_WORDS_MAX;
 use crate::import::position::Position;
+use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
 use serde_json::Value;
 
 /// A parsed object takes about as much memory as this many other values.
 const OBJECT_NODES: usize = 10;
 /// Maximum size of a value that is parsed. An entry of a stream can have an object for each word.
 const NODES_MAX: usize = (OBJECT_NODES + 2) * (ENTRY_WORDS_MAX + 8);
+/// Maximum length of a string that is parsed, which takes two copies of it. The longest value fits
+/// as base64 with line breaks.
+const STRING_BYTES_MAX: usize = LONG_VALUE_BYTES_MAX / 2 * 3;
+/// A longer text gets all of its room at once. Growing would copy it, and unused room takes no
+/// memory.
+const GROWING_BYTES_MAX: usize = 4 << 20;
 
 /// Why the scanner cannot continue at its place.
 pub(super) enum Fault {
@@ -33,6 +40,8 @@ pub(super) struct Raw {
     pub(super) text: Vec<u8>,
     pub(super) length: usize,
     nodes: usize,
+    /// Whether a string in it is too long for a value in every encoding.
+    pub(super) has_long_string: bool,
 }
 
 impl Raw {
@@ -43,6 +52,9 @@ impl Raw {
     fn parse_text(&self, text: &[u8]) -> Result<Value, String> {
         if self.nodes > NODES_MAX || self.length > text.len() {
             return Err("it has too many items".to_owned());
+        }
+        if self.has_long_string {
+            return Err(format!("a value is longer than {LONG_VALUE_BYTES_MAX} bytes"));
         }
         if std::str::from_utf8(text).is_err() {
             return Err("it is not UTF-8; save the file as UTF-8".to_owned());
@@ -126,6 +138,8 @@ impl<R: BufRead> Scanner<R> {
             return Err(Fault::Syntax("a value is missing"));
         }
         let (mut raw, mut depth, mut is_in_string, mut is_escaped) = (Raw::default(), 0u64, false, false);
+        // Where the current string begins, plus the most that its escapes can shrink it.
+        let mut string_start = 0;
         loop {
             let chunk = self.text.fill_buf()?;
             if chunk.is_empty() {
@@ -138,9 +152,15 @@ impl<R: BufRead> Scanner<R> {
                     b'\n' | b'\r' if is_in_string => {
                         end = Some(Err(Fault::Syntax("a string does not end in its line")))
                     }
-                    _ if is_escaped => is_escaped = false,
+                    _ if is_escaped => {
+                        is_escaped = false;
+                        string_start += if byte == b'u' { 5 } else { 1 };
+                    }
                     b'\\' if is_in_string => is_escaped = true,
-                    b'"' if is_in_string => is_in_string = false,
+                    b'"' if is_in_string => {
+                        is_in_string = false;
+                        raw.has_long_string |= raw.length + count > string_start + STRING_BYTES_MAX;
+                    }
                     _ if is_in_string => {}
                     // The byte after a number or a word such as `null`.
                     b'"' | b'{' | b'[' | b'}' | b']' | b',' | b':' | ..=b' '
@@ -149,7 +169,7 @@ impl<R: BufRead> Scanner<R> {
                         end = Some(Ok(()));
                     }
                     b'{' if self.expects_lines && self.position.is_at_line_start() => end = Some(Err(CUT)),
-                    b'"' => is_in_string = true,
+                    b'"' => (is_in_string, string_start) = (true, raw.length + count),
                     b'{' => (depth, raw.nodes) = (depth + 1, raw.nodes + OBJECT_NODES),
                     b'[' => (depth, raw.nodes) = (depth + 1, raw.nodes + 2),
                     b'}' | b']' => depth -= 1,
@@ -163,6 +183,9 @@ impl<R: BufRead> Scanner<R> {
                         end = Some(Ok(()));
                     }
                 }
+            }
+            if raw.text.len() > GROWING_BYTES_MAX {
+                raw.text.reserve_exact(room - raw.text.len());
             }
             raw.text.extend_from_slice(&chunk[..count.min(room - raw.text.len())]);
             raw.length += count;
