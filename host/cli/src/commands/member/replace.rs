@@ -21,6 +21,9 @@ use tokio::time::{Instant, sleep};
 
 /// Time in which the leader notices that a node has just died.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
+/// A node is dead after it has been unreachable for this long. A stall makes a running node
+/// unreachable for a moment, and so does a new leader.
+const SILENCE_MIN: Duration = Duration::from_secs(3);
 const TOKEN_TTL: Duration = Duration::from_secs(3_600);
 
 pub(super) async fn run(global: &Global, args: &ReplaceArgs, out: &mut Output) -> Result<(), CliError> {
@@ -79,21 +82,37 @@ pub(super) async fn run(global: &Global, args: &ReplaceArgs, out: &mut Output) -
 
 /// Returns the node to replace, and the others with the leader first.
 async fn find_dead(client: &Client, args: &ReplaceArgs) -> Result<(MemberInfo, Vec<MemberInfo>), CliError> {
-    let deadline = Instant::now() + SILENCE_TIMEOUT;
+    let (start, mut silence) = (Instant::now(), Silence::default());
     loop {
         let mut members = client.members().await.map_err(change_error)?;
         let old = find(&members, &args.old)?.clone();
-        if !old.is_reachable || args.flags.force && members.len() > 1 {
+        let is_dead = silence.judge(old.is_reachable, start.elapsed());
+        if is_dead == Some(true) || args.flags.force && members.len() > 1 {
             members.retain(|member| member.node != old.node);
             members.sort_by_key(|member| (!member.leader, !member.is_reachable));
             return Ok((old, members));
         }
-        if Instant::now() >= deadline {
+        if is_dead == Some(false) {
             let name = old.name;
             let help = format!("stop it first, or add a learner and run: outboard member replace {name} LEARNER");
             return Err(CliError::new(Code::Conflict, format!("{name} is running; nothing was changed")).help(help));
         }
         sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Since when a node has been unreachable without a break. Times count from the first question.
+#[derive(Default)]
+struct Silence(Option<Duration>);
+
+impl Silence {
+    /// Returns whether the node is dead, or `None` if that is still open.
+    fn judge(&mut self, is_reachable: bool, now: Duration) -> Option<bool> {
+        if is_reachable {
+            self.0 = None;
+            return (now >= SILENCE_TIMEOUT).then_some(false);
+        }
+        (now >= *self.0.get_or_insert(now) + SILENCE_MIN).then_some(true)
     }
 }
 
@@ -103,5 +122,21 @@ async fn wait_until_unlisted(client: &Client, old: &MemberInfo, timeout: Duratio
     let is_gone = |members: Vec<MemberInfo>| members.iter().all(|member| member.node != old.node);
     while !client.members().await.is_ok_and(is_gone) && Instant::now() < deadline {
         sleep(POLL_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_lasting_silence_is_a_death() {
+        // One sign per second: `+` is reachable.
+        for (signs, is_dead) in [("++++", false), ("--++", false), ("-+---+", false), ("----", true), ("++----", true)]
+        {
+            let mut silence = Silence::default();
+            let judge = |(second, sign)| silence.judge(sign == '+', Duration::from_secs(second));
+            assert_eq!((0..).zip(signs.chars()).find_map(judge), Some(is_dead), "{signs}");
+        }
     }
 }
