@@ -23,6 +23,9 @@ use std::io::{self, Read, Seek, Write};
 
 pub use checksum::crc64;
 
+/// The latest expiry of a field in Redis, in the year 4199. Valkey takes later ones.
+pub const FIELD_EXPIRES_MS_MAX: u64 = (1 << 46) - 1;
+
 /// Temporary storage, in memory or on disk.
 pub trait Spool: Read + Write + Seek {}
 

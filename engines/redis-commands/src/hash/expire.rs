@@ -247,7 +247,7 @@ pub(crate) fn import(database: &mut Database<'_, '_>, key: &[u8], mut words: Arg
         let (field, value) = (words.take()?, words.take()?);
         check_value(&field).and(check_value(&value))?;
         // Valkey has later times. Redis refuses a whole RDB file that holds one.
-        let expires_ms = optional_number(&mut words)?.map(|ms| ms.min(options::EXPIRES_MS_MAX));
+        let expires_ms = optional_number(&mut words)?.map(|ms| ms.min(redis_rdb::FIELD_EXPIRES_MS_MAX));
         elements.push((field, value, expires_ms));
     }
     let mut open = database.collection::<Hash>(key)?;

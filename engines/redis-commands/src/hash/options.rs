@@ -4,12 +4,11 @@
 use kv_commands::options::Unit;
 use outboard_sdk::args::parse_i64;
 use outboard_sdk::{Args, Error, Result};
+use redis_rdb::FIELD_EXPIRES_MS_MAX;
 
 use crate::elements::at_least;
 use crate::numbers::integer;
 
-/// The latest expiry that a command can set, in milliseconds since 1970.
-pub(super) const EXPIRES_MS_MAX: u64 = (1 << 46) - 1;
 /// An error quotes this many bytes of an argument.
 const QUOTED_BYTES_MAX: usize = 128;
 
@@ -27,7 +26,7 @@ pub(super) fn scale(unit: Unit, now_ms: u64) -> (u64, u64) {
 pub(super) fn expires_ms(unit: Unit, number: &[u8], now_ms: u64, command: &str) -> Result<u64> {
     let number = u64::try_from(integer(number)?).map_err(|_| "ERR invalid expire time, must be >= 0")?;
     let (unit_ms, start_ms) = scale(unit, now_ms);
-    let ms = Some(number.saturating_mul(unit_ms).saturating_add(start_ms)).filter(|ms| *ms <= EXPIRES_MS_MAX);
+    let ms = Some(number.saturating_mul(unit_ms).saturating_add(start_ms)).filter(|ms| *ms <= FIELD_EXPIRES_MS_MAX);
     ms.ok_or_else(|| Error::new(format!("ERR invalid expire time in '{command}' command")))
 }
 

@@ -13,9 +13,6 @@ const STRING_BYTES_MAX: u64 = 1 << 20;
 /// Length of a range of a longer string, in bytes.
 const RANGE_BYTES: u64 = 512 << 10;
 
-/// The latest expiry of a field in Redis, in the year 4199. Valkey takes later ones.
-const FIELD_EXPIRES_MS_MAX: u64 = (1 << 46) - 1;
-
 /// A data type, as TYPE names it.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub enum Kind {
@@ -202,5 +199,5 @@ fn scored(member: Word, score: f64) -> io::Result<Item> {
 
 /// A time of 0 or less means that the field never expires.
 fn field(name: Word, value: Word, expires_ms: i64) -> Item {
-    Item::Field(name, value, (expires_ms > 0).then_some(expires_ms.cast_unsigned().min(FIELD_EXPIRES_MS_MAX)))
+    Item::Field(name, value, (expires_ms > 0).then_some(expires_ms.cast_unsigned().min(crate::FIELD_EXPIRES_MS_MAX)))
 }

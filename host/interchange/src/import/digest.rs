@@ -10,6 +10,7 @@ use crate::piece::{
     BITMAP, EXPIRING_HASH, HASH, LIST, Piece, SORTED_SET, STREAM, STREAM_GROUP, STREAM_PENDING, STRING,
 };
 use bytes::Bytes;
+use redis_rdb::FIELD_EXPIRES_MS_MAX;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
 /// Where a HyperLogLog caches its result.
@@ -91,7 +92,11 @@ impl Open {
                 }
                 [_, _, expiry] if *kind == EXPIRING_HASH => match parse::<u64>(expiry) {
                     None => self.put(HASH.name, words.take(2)),
-                    Some(expires_ms) if expires_ms > horizon_ms => self.put(HASH.name, words),
+                    Some(expires_ms) if expires_ms > horizon_ms => {
+                        // An import makes a later time of Valkey this one.
+                        let expiry = expires_ms.min(FIELD_EXPIRES_MS_MAX).to_le_bytes();
+                        self.put(HASH.name, words.take(2).chain([&expiry[..]]));
+                    }
                     Some(_) => {}
                 },
                 [id, consumer, ..] if *kind == STREAM_PENDING => self.put(kind.name, [&first[..], id, consumer]),
@@ -175,5 +180,12 @@ mod tests {
         assert_eq!(hash(EXPIRING_HASH, "", "a 1 ,b 2 100"), hash(HASH, "", "a 1"));
         assert_ne!(hash(EXPIRING_HASH, "", "a 1 101"), hash(HASH, "", "a 1"));
         assert_eq!(hash(EXPIRING_HASH, "", "a 1 100"), None);
+    }
+
+    #[test]
+    fn an_expiry_of_a_field_counts_up_to_the_latest_that_the_cluster_stores() {
+        let latest = hash(EXPIRING_HASH, "", "a 1 70368744177663");
+        assert_eq!(hash(EXPIRING_HASH, "", "a 1 9223372036854775807"), latest);
+        assert_ne!(hash(EXPIRING_HASH, "", "a 1 70368744177662"), latest);
     }
 }
