@@ -211,6 +211,8 @@ fn stats(listener: &ListenerState, line: &mut Line<'_>) {
     line("pubsub_channels", &listener.subscriptions.count(Topic::Channel));
     line("pubsub_patterns", &listener.subscriptions.count(Topic::Pattern));
     line("pubsubshard_channels", &listener.subscriptions.count(Topic::Shard));
+    // There is no MIGRATE.
+    line("migrate_cached_sockets", &0);
     line("tracking_total_items", &listener.tracking.entries());
     line("tracking_total_prefixes", &listener.subscriptions.count(Topic::Prefix));
     line("cut_off_connections", &shared.sum(|counters| counters.cut_off.get()));
