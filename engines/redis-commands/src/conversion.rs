@@ -5,7 +5,7 @@
 use outboard_sdk::{Converted, Error, Record, Result, stable_hash};
 
 use crate::keyspace::{self, DATABASES, DatabaseTables, Kind, expiry_key};
-use crate::{long_string, scripts};
+use crate::{long_string, scripts, settings};
 
 /// The tables of `kv/1`.
 const KV_RECORDS: u32 = 0;
@@ -39,6 +39,9 @@ pub const TABLES_THAT_KV_LACKS: [u32; 2 * DATABASES as usize + scripts::TABLES.l
     }
     tables
 };
+
+/// The table of the settings from CONFIG SET, which [`to_kv`] gives up too.
+pub const SETTINGS_TABLE: u32 = settings::TABLE;
 
 /// An error quotes this many bytes of a key.
 const QUOTED_BYTES_MAX: usize = 64;

@@ -58,6 +58,7 @@ mod patterns;
 mod rest;
 mod scripts;
 mod set;
+mod settings;
 mod sort;
 mod sorted_set;
 mod stream;
@@ -67,7 +68,7 @@ mod tree;
 
 use outboard_sdk::{Command, concat_commands};
 
-pub use conversion::{EXPIRY_TABLES, TABLES_THAT_KV_LACKS, from_kv, to_kv};
+pub use conversion::{EXPIRY_TABLES, SETTINGS_TABLE, TABLES_THAT_KV_LACKS, from_kv, to_kv};
 pub use functions::*;
 pub use keyspace::DATABASES;
 
@@ -79,11 +80,11 @@ outboard_sdk::engine! {
     converts: [
         "kv/1" => {
             forward: { _ => from_kv },
-            back: { EXPIRY_TABLES => rebuilt, TABLES_THAT_KV_LACKS => dropped, _ => to_kv },
+            back: { EXPIRY_TABLES => rebuilt, TABLES_THAT_KV_LACKS => dropped, SETTINGS_TABLE => dropped, _ => to_kv },
         },
         "kv-basic/1" => {
             forward: { _ => from_kv },
-            back: { EXPIRY_TABLES => rebuilt, TABLES_THAT_KV_LACKS => dropped, _ => to_kv },
+            back: { EXPIRY_TABLES => rebuilt, TABLES_THAT_KV_LACKS => dropped, SETTINGS_TABLE => dropped, _ => to_kv },
         },
     ],
     databases: DATABASES,
@@ -113,4 +114,5 @@ pub const COMMANDS: &[Command] = concat_commands![
     patterns::COMMANDS,
     scripts::rules::COMMANDS,
     scripts::libraries::COMMANDS,
+    settings::COMMANDS,
 ];

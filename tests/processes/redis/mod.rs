@@ -12,6 +12,7 @@
 //! - `bounds.rs`: `maxmemory` and `min-replicas-to-write`, and the number of scripts.
 //! - `transfer.rs`: exports, imports and other commands of the program with all types.
 //! - `field_expiry.rs`: fields of hashes that expire.
+//! - `settings.rs`: the settings that the engine stores, and the order of fields.
 //! - `listeners.rs`: passwords, TLS, and listeners that would be open to everyone.
 //! - `users.rs`: users that only read, and the reloading of users and certificates.
 //! - `patterns.rs`: applications that share a cluster, each within its key patterns.
@@ -56,6 +57,7 @@ mod programs;
 mod rolling;
 mod scripts_of_releases;
 mod sentinels;
+pub(crate) mod settings;
 mod subscriber_counts;
 mod subscriptions;
 mod tools;

@@ -2,6 +2,7 @@
 //!
 //! The stored form is their number, and then each name and value after its length.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use crate::codec::{Reader, put_bytes, put_number};
@@ -31,7 +32,12 @@ impl Packed {
         self.len
     }
 
-    /// Whether the collection must move its elements to parts.
+    /// The size of the stored elements.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// Whether the collection must move its elements to parts, unless it is a hash with other bounds.
     pub(crate) fn is_too_large(&self) -> bool {
         self.len > ELEMENTS_MAX || self.bytes.len() > BYTES_MAX
     }
@@ -77,6 +83,14 @@ impl Packed {
         self.bytes.drain(at);
         self.len -= 1;
         true
+    }
+
+    /// Returns the elements that have none of these names. Removing each would move all behind it.
+    pub(crate) fn without(&self, names: impl Iterator<Item = Vec<u8>>) -> Packed {
+        let names: BTreeSet<Vec<u8>> = names.collect();
+        let mut rest = Packed { len: 0, bytes: Vec::with_capacity(self.bytes.len()) };
+        self.iter().filter(|(name, _)| !names.contains(*name)).for_each(|(name, value)| rest.push(name, value));
+        rest
     }
 
     /// Returns the bytes that an element occupies, and its value.

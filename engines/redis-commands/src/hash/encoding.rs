@@ -1,6 +1,6 @@
 //! How a hash is stored.
 //!
-//! The body of a small hash is the byte 0 and its [`Packed`] fields. That of a large one is the
+//! The body of a [`small`] hash is the byte 0 and its [`Packed`] fields. That of a large one is the
 //! byte 1 and the number of its fields, which are in a [`dictionary`]. In the layout `redis/2`, the
 //! byte is 2 once a value has had a part of its own. A hash never returns to an earlier form.
 //!
@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use outboard_sdk::{Random, Result};
 
 use super::expiries::{Alongside, Expiries, is_live};
+use super::small;
 use crate::codec::{Reader, put_number};
 use crate::elements::dictionary::{self, Stored, Values};
 use crate::elements::{Packed, Sample, pick};
@@ -145,11 +146,8 @@ impl Hash {
 
     /// Returns the fields of a small hash without those that have expired.
     fn live_packed<'p>(&self, parts: Parts<'_>, packed: &'p Packed) -> Cow<'p, Packed> {
-        let mut live = Cow::Borrowed(packed);
-        if let Some(expiries) = self.overdue(&parts) {
-            expiries.expired_fields(parts).for_each(|field| _ = live.to_mut().remove(&field));
-        }
-        live
+        let without_expired = |expiries: &Expiries| Cow::Owned(packed.without(expiries.expired_fields(parts)));
+        self.overdue(&parts).map_or(Cow::Borrowed(packed), without_expired)
     }
 
     /// Iterates over the records of a large hash without those that have expired.
@@ -220,9 +218,9 @@ impl Hash {
     /// Sets the value of a field, which keeps its expiry. Returns true if it is new.
     pub(super) fn insert(&mut self, parts: &mut PartsMut<'_, '_>, field: &[u8], value: &[u8]) -> bool {
         match &mut self.form {
-            Form::Small(packed) if Packed::can_hold(field.len() + value.len()) => {
+            Form::Small(packed) if small::can_hold(parts.read().view(), field, value) => {
                 let is_new = packed.insert(field, value);
-                if packed.is_too_large() {
+                if !small::stays(parts.read().view(), packed, field, value) {
                     self.make_large(parts);
                 }
                 is_new
@@ -297,9 +295,11 @@ impl Hash {
                 break;
             }
         }
-        expiries.take_first(parts, count, &mut |parts, field| match form {
-            Form::Small(packed) => _ = packed.remove(field),
-            Form::Large { len, values } => {
+        if let Form::Small(packed) = form {
+            *packed = packed.without(expiries.expired_fields(parts.read()).take(count as usize));
+        }
+        expiries.take_first(parts, count, &mut |parts, field| {
+            if let Form::Large { len, values } = form {
                 dictionary::remove_existing(parts, field, *values);
                 *len -= 1;
             }

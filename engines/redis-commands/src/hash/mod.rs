@@ -5,6 +5,7 @@ mod encoding;
 mod expire;
 mod expiries;
 mod options;
+mod small;
 pub(crate) mod sweep;
 
 use outboard_sdk::args::parse_i64;

@@ -83,6 +83,10 @@ impl<'a> Parts<'a> {
         Parts { view, table: DatabaseTables::of(view.context().database).parts, owner: owner.number }
     }
 
+    pub(crate) fn view(&self) -> View<'a> {
+        self.view
+    }
+
     /// The time of the command, in milliseconds since 1970.
     pub(crate) fn now_ms(&self) -> u64 {
         self.view.now_ms()

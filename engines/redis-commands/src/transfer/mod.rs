@@ -36,9 +36,9 @@ pub(crate) const COMMANDS: &[Command] =
     concat_commands![export::COMMANDS, import::COMMANDS, dump::COMMANDS, restore::COMMANDS];
 
 /// A piece ends after this many elements. Every small hash and set fits into one.
-const PIECE_ELEMENTS: usize = 512;
+pub(crate) const PIECE_ELEMENTS: usize = 512;
 /// A piece ends when it has reached this size, in bytes.
-const PIECE_BYTES: usize = 128 << 10;
+pub(crate) const PIECE_BYTES: usize = 128 << 10;
 
 /// Where a piece begins in its value. Each type gives the numbers a meaning.
 #[derive(Copy, Clone, Default)]

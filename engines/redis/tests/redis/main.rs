@@ -16,6 +16,7 @@ mod field_expiry;
 mod geo;
 mod harness;
 mod hash;
+mod hash_order;
 mod hyperloglog;
 mod keys;
 mod list;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use outboard_sdk::testing::{TestEngine, continue_script, run_script};
-use redis_commands::TABLES_THAT_KV_LACKS;
+use redis_commands::{SETTINGS_TABLE, TABLES_THAT_KV_LACKS};
 use redis_engine::ENGINE;
 
 use crate::harness::{self, Dice};
@@ -116,7 +116,12 @@ const STRINGS: &[&str] = &[
 ];
 
 /// Commands of `redis` that write what `kv` lacks, but no key that it cannot hold.
-const SCRIPTS: &[&str] = &["SCRIPT LOAD return-<0..9>", "EVAL return-<10..19> 0", "SWAPDB <1..15> <1..15>"];
+const SCRIPTS: &[&str] = &[
+    "SCRIPT LOAD return-<0..9>",
+    "EVAL return-<10..19> 0",
+    "SWAPDB <1..15> <1..15>",
+    "HOUSEKEEPING-CONFIG hash-max-listpack-value <0..9>",
+];
 
 fn run_some(engine: &mut TestEngine, dice: &mut Dice, patterns: &[&[&str]]) {
     for _ in 0..dice.below(100) {
@@ -182,7 +187,8 @@ fn redis_passes_the_checks_of_an_upgrade_to_kv_after_any_use() {
             assert_keeps_strings(&mut engine, TestEngine::rollback);
         }
     }
-    let unused: Vec<_> = TABLES_THAT_KV_LACKS.iter().filter(|table| !left_behind.contains(table)).collect();
+    let unused: Vec<_> =
+        TABLES_THAT_KV_LACKS.iter().chain(&[SETTINGS_TABLE]).filter(|table| !left_behind.contains(table)).collect();
     assert!(unused.is_empty(), "no upgrade has found records in the tables {unused:?}");
 }
 

@@ -1,7 +1,7 @@
 //! The commands that the listener implements itself. Each has one line of facts: its name, its
 //! number of arguments, its group, its flags and its handler. Its texts for COMMAND DOCS follow.
 
-use super::spec::Handler::{Answer, Either, Start};
+use super::spec::Handler::{Answer, Consult, Either, Start};
 use super::spec::IfRefused::{BreaksWatch, ChoosesReplies, EndsConnection, EndsTransaction, OpensTransaction};
 use super::spec::flag::*;
 use super::spec::{Spec, command, container};
@@ -119,7 +119,7 @@ pub(super) static BUILTINS: &[Spec] = &[
     ]),
     container("config", SERVER, 0)
         .doc("", "A container for commands about settings, under the names that Redis uses.").with(&[
-        command("config|get", -3, SERVER, READER, Answer(config::get))
+        command("config|get", -3, SERVER, READER | ALONE, Consult(config::ask_get, config::get))
             .doc("pattern [pattern ...]", "Returns matching settings."),
         command("config|help", 2, SERVER, READER, Answer(help::config))
             .doc("", "Lists the subcommands of CONFIG."),
@@ -127,9 +127,9 @@ pub(super) static BUILTINS: &[Spec] = &[
             .doc("", "Resets the counters of INFO."),
         command("config|rewrite", 2, SERVER, ADMIN, Answer(config::rewrite))
             .doc("", "Not supported: settings are read-only."),
-        command("config|set", -4, SERVER, ADMIN | SECRET, Answer(config::set))
+        command("config|set", -4, SERVER, ADMIN | SECRET | ALONE, Consult(config::ask_set, config::set))
             .doc("parameter value [parameter value ...]",
-                 "Accepts the tuning settings of Redis, which have no effect. Other settings are read-only."),
+                 "Changes settings. Most of those that tune Redis have no effect, and many others are read-only."),
     ]),
     command("discard", 1, TRANSACTIONS, READER, Start(transaction::discard)).refused(EndsTransaction)
         .doc("", "Discards a transaction."),

@@ -1,10 +1,12 @@
 //! CONFIG: settings that Redis clients ask for, under the names that Redis uses. They are
-//! read-only, because a node is configured by its own files and flags. The settings that only tune
-//! Redis can be set and read back, and have no effect. Only `notify-keyspace-events`, `maxmemory`,
-//! `min-replicas-to-write` and the settings of SLOWLOG have one, until the node restarts.
+//! read-only, because a node is configured by its own files and flags. The exceptions are those of
+//! `tuning.rs`, and `notify-keyspace-events`, `maxmemory`, `min-replicas-to-write` and the settings
+//! of SLOWLOG, which hold for one node until it restarts.
 
 use super::call::Call;
 use super::errors::SYNTAX;
+use super::spec::{Need, Question};
+use super::tuning::{self, Tuning};
 use crate::features::subscriptions::event_mask::EventMask;
 use crate::protocol::glob::{check_pattern, fits};
 use crate::protocol::request::integer;
@@ -36,47 +38,15 @@ const NAMES: &[&str] = &[
     "tls-port",
 ];
 
-/// The settings that only tune Redis: the names of each, and its default.
-const TUNING: &[(&[&str], &str)] = &[
-    (&["busy-reply-threshold", "lua-time-limit"], "5000"),
-    (&["hash-max-listpack-entries", "hash-max-ziplist-entries"], "512"),
-    (&["hash-max-listpack-value", "hash-max-ziplist-value"], "64"),
-    (&["hll-sparse-max-bytes"], "3000"),
-    (&["lazyfree-lazy-eviction"], "no"),
-    (&["lazyfree-lazy-expire"], "no"),
-    (&["lazyfree-lazy-server-del"], "no"),
-    (&["lazyfree-lazy-user-del"], "no"),
-    (&["lazyfree-lazy-user-flush"], "no"),
-    (&["list-compress-depth"], "0"),
-    (&["list-max-listpack-size", "list-max-ziplist-size"], "-2"),
-    (&["sanitize-dump-payload"], "no"),
-    (&["set-max-intset-entries"], "512"),
-    (&["set-max-listpack-entries"], "128"),
-    (&["set-max-listpack-value"], "64"),
-    (&["stream-node-max-bytes"], "4096"),
-    (&["stream-node-max-entries"], "100"),
-    (&["zset-max-listpack-entries", "zset-max-ziplist-entries"], "128"),
-    (&["zset-max-listpack-value", "zset-max-ziplist-value"], "64"),
-];
-
-fn tuning_index(name: &[u8]) -> Option<usize> {
-    TUNING.iter().position(|(names, _)| names.iter().any(|known| known.as_bytes().eq_ignore_ascii_case(name)))
-}
-
-/// Checks that a value is of the same kind as the default.
-fn tuning_value(value: &[u8], default: &str) -> Result<String, &'static str> {
-    if integer(default.as_bytes()).is_some() {
-        integer(value).map(|number| number.to_string()).ok_or("argument couldn't be parsed into an integer")
-    } else {
-        let word = ["yes", "no"].into_iter().find(|word| word.as_bytes().eq_ignore_ascii_case(value));
-        word.map(str::to_owned).ok_or("argument must be 'yes' or 'no'")
+/// Returns the value of a tuning setting. `None` if the engine has it, and has not told it.
+fn tuning_value(setting: Tuning, call: &Call<'_>, of_engine: Option<&Bytes>) -> Option<String> {
+    if setting.is_of_engine(call.commands) {
+        return setting.value_in(of_engine?);
     }
+    Some(call.listener.shared.tuning.lock().get(&setting.0).map_or(setting.default(), String::as_str).to_owned())
 }
 
 fn value(name: &str, call: &Call<'_>) -> String {
-    if let Some(index) = tuning_index(name.as_bytes()) {
-        return call.listener.shared.tuning.lock().get(&index).map_or(TUNING[index].1, String::as_str).to_owned();
-    }
     let local = call.info.local;
     let tls = call.listener.options.tls.is_some();
     let number = |number: usize| number.to_string();
@@ -109,23 +79,42 @@ fn value(name: &str, call: &Call<'_>) -> String {
     }
 }
 
-/// Answers CONFIG GET.
-pub(super) fn get(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+/// Returns the patterns of CONFIG GET.
+fn patterns(arguments: &[Bytes]) -> Result<&[Bytes], String> {
     let patterns = &arguments[2..];
     if patterns.len() > NAMES_MAX {
-        return writer.error("ERR too many parameter names; request fewer at once, or use *");
+        return Err("ERR too many parameter names; request fewer at once, or use *".into());
     }
-    if let Err(error) = patterns.iter().try_for_each(|pattern| check_pattern(pattern)) {
-        return writer.error(error);
-    }
-    // Redis repeats a name without wildcards as the client wrote it.
-    let shown = |name: &'static str| {
-        let plain = patterns.iter().find(|pattern| pattern.eq_ignore_ascii_case(name.as_bytes()));
-        let fitting = patterns.iter().any(|pattern| fits(pattern, name.as_bytes()));
-        fitting.then(|| (plain.map_or(name.as_bytes(), |pattern| &pattern[..]), value(name, call)))
+    patterns.iter().try_for_each(|pattern| check_pattern(pattern)).map(|()| patterns)
+}
+
+/// Returns a name as the reply has it, if it matches. Redis repeats a name without wildcards as the
+/// client wrote it.
+fn shown<'a>(name: &'a str, patterns: &'a [Bytes]) -> Option<&'a [u8]> {
+    let plain = patterns.iter().find(|pattern| pattern.eq_ignore_ascii_case(name.as_bytes()));
+    let fitting = patterns.iter().any(|pattern| fits(pattern, name.as_bytes()));
+    fitting.then(|| plain.map_or(name.as_bytes(), |pattern| &pattern[..]))
+}
+
+/// Asks the engine if CONFIG GET matches one of its settings. Tools for monitoring ask for all
+/// settings, and must not have to wait for the cluster.
+pub(super) fn ask_get(call: &Call<'_>, arguments: &[Bytes]) -> Option<Question> {
+    let patterns = patterns(arguments).ok()?;
+    let is_wanted = |name: &str| shown(name, patterns).is_some();
+    let asks = Tuning::names().any(|(name, setting)| setting.is_of_engine(call.commands) && is_wanted(name));
+    asks.then(|| tuning::read(if NAMES.iter().copied().any(is_wanted) { Need::Glance } else { Need::Read }))
+}
+
+/// Answers CONFIG GET.
+pub(super) fn get(call: &mut Call<'_>, arguments: &[Bytes], of_engine: Option<Bytes>, writer: &mut Writer<'_>) {
+    let patterns = match patterns(arguments) {
+        Ok(patterns) => patterns,
+        Err(error) => return writer.error(error),
     };
-    let names = NAMES.iter().chain(TUNING.iter().flat_map(|(names, _)| *names));
-    let found: Vec<(&[u8], String)> = names.filter_map(|name| shown(name)).collect();
+    let own = NAMES.iter().filter_map(|name| Some((shown(name, patterns)?, value(name, call))));
+    let tuning = Tuning::names()
+        .filter_map(|(name, setting)| Some((shown(name, patterns)?, tuning_value(setting, call, of_engine.as_ref())?)));
+    let found: Vec<(&[u8], String)> = own.chain(tuning).collect();
     writer.map(found.len());
     for (name, value) in found {
         writer.bulk(name);
@@ -133,21 +122,33 @@ pub(super) fn get(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<
     }
 }
 
+/// Checks all pairs of CONFIG SET.
+fn changes(call: &Call<'_>, arguments: &[Bytes]) -> Result<Vec<Change>, Vec<u8>> {
+    let (pairs, []) = arguments[2..].as_chunks() else { return Err(SYNTAX.into()) };
+    if pairs.len() > NAMES_MAX {
+        return Err("ERR too many parameters; set fewer at once".into());
+    }
+    pairs.iter().filter_map(|[name, new]| change(name, new, call).transpose()).collect()
+}
+
+/// Passes its settings to the engine if all pairs of CONFIG SET are valid.
+pub(super) fn ask_set(call: &Call<'_>, arguments: &[Bytes]) -> Option<Question> {
+    tuning::write(changes(call, arguments).ok()?.into_iter().filter_map(|change| match change {
+        Change::Tuning(setting, value) if setting.is_of_engine(call.commands) => Some((setting, value)),
+        _ => None,
+    }))
+}
+
 /// Answers CONFIG SET, for all pairs or none.
-pub(super) fn set(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
-    let pairs = &arguments[2..];
-    if !pairs.len().is_multiple_of(2) {
-        return writer.error(SYNTAX);
+pub(super) fn set(call: &mut Call<'_>, arguments: &[Bytes], of_engine: Option<Bytes>, writer: &mut Writer<'_>) {
+    if let Some(error) = of_engine.filter(|reply| reply.starts_with(b"-")) {
+        return writer.raw(&error);
     }
-    if pairs.len() > 2 * NAMES_MAX {
-        return writer.error("ERR too many parameters; set fewer at once");
-    }
-    let changes: Result<Vec<_>, _> = pairs.chunks_exact(2).map(|pair| change(&pair[0], &pair[1], call)).collect();
-    match changes {
+    match changes(call, arguments) {
         Ok(changes) => {
-            for change in changes.into_iter().flatten() {
+            for change in changes {
                 match change {
-                    Change::Tuning(index, value) => drop(call.listener.shared.tuning.lock().insert(index, value)),
+                    Change::Tuning(setting, value) => drop(call.listener.shared.tuning.lock().insert(setting.0, value)),
                     Change::Mask(mask) => call.listener.subscriptions.set_mask(mask),
                     Change::SlowThreshold(time_us) => call.listener.shared.slow_log.set_threshold_us(time_us),
                     Change::SlowLength(length) => call.listener.shared.slow_log.set_length_max(length),
@@ -185,8 +186,7 @@ pub(super) fn rewrite(_: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
 
 /// The effect of one pair of CONFIG SET.
 enum Change {
-    /// The index of a tuning setting, and its value.
-    Tuning(usize, String),
+    Tuning(Tuning, String),
     Mask(EventMask),
     /// In microseconds.
     SlowThreshold(i64),
@@ -209,8 +209,8 @@ fn change(name: &[u8], new: &[u8], call: &Call<'_>) -> Result<Option<Change>, Ve
     let name = &name[..name.len().min(128)];
     let failed =
         |why: &str| [b"ERR CONFIG SET failed (possibly related to argument '", name, b"') - ", why.as_bytes()].concat();
-    if let Some(index) = tuning_index(name) {
-        return tuning_value(new, TUNING[index].1).map(|new| Some(Change::Tuning(index, new))).map_err(failed);
+    if let Some(setting) = Tuning::find(name) {
+        return setting.parse(new).map(|new| Some(Change::Tuning(setting, new))).map_err(failed);
     }
     match NAMES.iter().copied().find(|known| known.as_bytes().eq_ignore_ascii_case(name)) {
         Some("notify-keyspace-events") => match (EventMask::parse(new), call.commands.is_redis()) {

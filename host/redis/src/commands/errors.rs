@@ -1,6 +1,7 @@
 //! The errors that several commands share, and those for a response that is not a reply.
 
 use super::expected::ReplyKind;
+use super::spec::Need;
 use crate::access::logins::LoginOutcome;
 use crate::replies::inbox::Completion;
 use crate::state::ListenerState;
@@ -28,11 +29,13 @@ pub(crate) fn retryable_error(kind: &ReplyKind, completion: &Completion, listene
     let reads = match kind {
         ReplyKind::Read(..) | ReplyKind::ReadInLog | ReplyKind::Watch | ReplyKind::Channels => true,
         ReplyKind::Write | ReplyKind::Publish(_) | ReplyKind::Transaction(_) => false,
+        ReplyKind::Consulted(consultation) if consultation.need != Need::Glance => consultation.need == Need::Read,
         ReplyKind::Blocking { writes } => !writes,
         ReplyKind::Login(..) => {
             return matches!(completion, Completion::Login(LoginOutcome::Busy)).then(|| LOGINS_BUSY.to_owned());
         }
         ReplyKind::Info(_)
+        | ReplyKind::Consulted(_)
         | ReplyKind::MemoryStats
         | ReplyKind::Text
         | ReplyKind::RdbFile

@@ -8,7 +8,7 @@ use super::respond::end_wait;
 use super::session::ReplyMode;
 use super::spec::{Handler, IfRefused, Spec, flag};
 use super::table::ParsedCommand;
-use super::{guards, login, monitor, pause, permission, pubsub, sentinel, tracking, transaction};
+use super::{consult, guards, login, monitor, pause, permission, pubsub, sentinel, tracking, transaction};
 use crate::features::blocking::BlockingCommand;
 use crate::features::command_stats::CommandName;
 use crate::features::discovery::is_master_name;
@@ -213,26 +213,31 @@ fn execute_builtin(call: &mut Call<'_>, spec: &'static Spec, arguments: Vec<Byte
     let queues = call.session.transaction.is_some();
     match spec.handler.expect("a container without a handler was rejected") {
         _ if queues && spec.has(flag::NO_MULTI) => call.reply_error(b"ERR Command not allowed inside a transaction"),
-        Handler::Answer(_) | Handler::Either(..) if queues => {
+        Handler::Answer(_) | Handler::Either(..) | Handler::Consult(..) if queues => {
             transaction::queue(call, QueuedCommand::Builtin(spec, arguments));
         }
         Handler::Answer(_) => call.reply_with(|call, writer| answer(call, spec, &arguments, writer)),
         Handler::Start(start) | Handler::Either(start, _) => start(call, arguments),
+        Handler::Consult(ask, consulted) => match ask(call, &arguments) {
+            Some(question) => consult::start(call, question, consulted, arguments),
+            None => call.reply_with(|call, writer| answer(call, spec, &arguments, writer)),
+        },
     }
     if spec.has(flag::CLOSES) { Then::Close } else { Then::Continue }
 }
 
 /// Writes the reply to a command that needs nothing from the node, alone or in a transaction.
 pub(super) fn answer(call: &mut Call<'_>, spec: &Spec, arguments: &[Bytes], writer: &mut Writer<'_>) {
-    let Some(Handler::Answer(handler) | Handler::Either(_, handler)) = spec.handler else {
-        unreachable!("{} is never answered at once", spec.name)
-    };
     if spec.has(flag::CLUSTERED) && !call.listener.options.is_cluster {
         writer.error("ERR This instance has cluster support disabled");
     } else if spec.has(flag::MASTER) && !is_master_name(&arguments[2]) {
         writer.error("ERR No such master with that name");
     } else {
-        handler(call, arguments, writer);
+        match spec.handler {
+            Some(Handler::Answer(handler) | Handler::Either(_, handler)) => handler(call, arguments, writer),
+            Some(Handler::Consult(_, handler)) => handler(call, arguments, None, writer),
+            Some(Handler::Start(_)) | None => unreachable!("{} is never answered at once", spec.name),
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! What a connection remembers about a command in progress, to turn its response into the reply.
 
+use super::consult::Consultation;
 use super::info::Sections;
 use super::login::Hello;
 use super::transaction::TransactionPlan;
@@ -46,6 +47,8 @@ pub(crate) enum ReplyKind {
     Transaction(TransactionPlan),
     /// The reply to WATCH.
     Watch,
+    /// The engine's reply to what a command of the listener has asked it.
+    Consulted(Box<Consultation>),
     /// The number of keys from the engine, for INFO.
     Info(Sections),
     /// The same for MEMORY STATS.
@@ -65,7 +68,14 @@ pub(crate) enum ReplyKind {
 impl ReplyKind {
     /// Returns whether the reply may describe the engine, and so needs the current command table.
     pub(crate) fn describes_engine(&self) -> bool {
-        matches!(self, ReplyKind::Transaction(_) | ReplyKind::Info(_) | ReplyKind::Login(..) | ReplyKind::Muted(_))
+        matches!(
+            self,
+            ReplyKind::Transaction(_)
+                | ReplyKind::Consulted(_)
+                | ReplyKind::Info(_)
+                | ReplyKind::Login(..)
+                | ReplyKind::Muted(_)
+        )
     }
 }
 

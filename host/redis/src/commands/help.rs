@@ -49,7 +49,7 @@ const COMMAND: &[(&str, &str)] = &[
 
 const CONFIG: &[(&str, &str)] = &[
     ("GET <pattern>", "Return parameters matching the glob-like <pattern> and their values."),
-    ("SET <directive> <value>", "Set notify-keyspace-events, slowlog-*, or a tuning setting without effect."),
+    ("SET <directive> <value>", "Change a setting. Most of those that tune Redis have no effect."),
     ("RESETSTAT", "Reset statistics reported by the INFO command."),
     ("REWRITE", "Not supported: settings are read-only."),
     ("HELP", "Prints this help."),

@@ -6,6 +6,7 @@
 //! | `builtins` `spec` | one line of facts for each command of the listener, and what the facts mean |
 //! | `table` `active` | finds a command of the listener or the engine, and checks its arguments |
 //! | `execute` | decides whether a command may start, and runs it or sends it to the node |
+//! | `consult` | runs a command of the engine on behalf of one of the listener |
 //! | `permission` | what the role, the rules and the key patterns of a user allow |
 //! | `guards` | which writes `maxmemory` and `min-replicas-to-write` refuse |
 //! | `respond` `expected` `errors` | turns a response into the reply |
@@ -20,6 +21,7 @@ pub(crate) mod call;
 pub(crate) mod client;
 mod cluster;
 mod config;
+mod consult;
 mod docs;
 pub(crate) mod errors;
 pub(crate) mod execute;
@@ -45,4 +47,5 @@ pub(crate) mod spec;
 pub(crate) mod table;
 mod tracking;
 mod transaction;
+mod tuning;
 mod usage;

@@ -41,6 +41,7 @@ fn write_completion(call: &mut Call<'_>, kind: ReplyKind, completion: Completion
         (ReplyKind::Write | ReplyKind::Publish(_), Completion::Answer(response)) => write_failure(call, &response),
         (ReplyKind::Transaction(plan), Completion::Answer(response)) => transaction::write_exec(call, plan, response),
         (ReplyKind::Watch, Completion::Answer(response)) => transaction::write_watch(call, &response),
+        (ReplyKind::Consulted(consultation), Completion::Answer(response)) => consultation.respond(call, response),
         (ReplyKind::Info(sections), Completion::KeyCounts(counts)) => {
             let text = info::text(&sections, call.listener, call.commands, &counts);
             call.write(|writer| writer.text(&text));

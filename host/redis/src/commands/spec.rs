@@ -29,6 +29,27 @@ pub(super) type AnswerFn = fn(&mut Call<'_>, &[Bytes], &mut Writer<'_>);
 /// Starts a command, and replies through the call, now or later.
 pub(super) type StartFn = fn(&mut Call<'_>, Vec<Bytes>);
 
+/// Returns the command that the engine has to run before the reply, if there is one.
+pub(super) type AskFn = fn(&Call<'_>, &[Bytes]) -> Option<Question>;
+/// Like [`AnswerFn`], given the engine's reply if there is one.
+pub(super) type ConsultedFn = fn(&mut Call<'_>, &[Bytes], Option<Bytes>, &mut Writer<'_>);
+
+/// A command of the engine that the listener runs on behalf of one of its own.
+pub(super) struct Question {
+    pub(super) command: Vec<Bytes>,
+    pub(super) need: Need,
+}
+
+/// What a [`Question`] needs from the cluster.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(super) enum Need {
+    Write,
+    /// A read like any other, or one of the node's own data while it has no leader.
+    Read,
+    /// A read of the node's own data. If it fails, the listener says what it knows itself.
+    Glance,
+}
+
 /// How a command runs.
 #[derive(Copy, Clone, Debug)]
 pub(super) enum Handler {
@@ -38,6 +59,8 @@ pub(super) enum Handler {
     Start(StartFn),
     /// Like `Start` outside of a transaction, and like `Answer` in one.
     Either(StartFn, AnswerFn),
+    /// Like `Answer`, but the engine may have to run a command first. It needs [`flag::ALONE`].
+    Consult(AskFn, ConsultedFn),
 }
 
 /// A set of the constants in [`flag`].

@@ -9,11 +9,12 @@
 //! (EXECABORT), unless [`Options::keeps_going`](crate::Options::keeps_going) is set.
 
 use super::call::Call;
+use super::consult::Consultation;
 use super::errors::failure;
 use super::execute::answer;
 use super::expected::ReplyKind;
 use super::respond::{write_failure, write_published, write_read_failure, write_value};
-use super::spec::Spec;
+use super::spec::{Handler, Question, Spec};
 use super::table::ParsedCommand;
 use super::{client, guards, permission, pubsub, tracking};
 use crate::features::transaction::{Queue, QueueError, Queueable, QueuedCommand, Watch};
@@ -33,6 +34,8 @@ enum Step {
     Engine,
     /// The next reply of the engine, which is to a PUBLISH with this many receivers.
     Publish(usize),
+    /// A command that the listener answers with the next reply of the engine.
+    Consulted(Consultation),
     /// A command that the listener answers.
     Builtin(&'static Spec, Vec<Bytes>),
 }
@@ -109,7 +112,14 @@ pub(super) fn exec(call: &mut Call<'_>, _: Vec<Bytes>) {
                 if builtin.selects() {
                     database = client::selected(&arguments[1], call.commands).unwrap_or(database);
                 }
-                Step::Builtin(builtin, arguments)
+                if let Some(Handler::Consult(ask, answer)) = builtin.handler
+                    && let Some(Question { command, need }) = ask(call, &arguments)
+                {
+                    engine.push(command);
+                    Step::Consulted(Consultation { answer, arguments, need })
+                } else {
+                    Step::Builtin(builtin, arguments)
+                }
             }
             QueuedCommand::Publish(arguments, receivers) => {
                 engine.push(pubsub::with_caller(call, arguments));
@@ -233,6 +243,7 @@ fn write_replies(call: &mut Call<'_>, TransactionPlan(steps): TransactionPlan, r
         match step {
             Step::Engine => write_value(call, next()),
             Step::Publish(receivers) => write_published(call, receivers, next()),
+            Step::Consulted(consultation) => consultation.write(call, Some(next())),
             Step::Builtin(..) => {
                 write_step(call, step, &mut reply);
                 call.replies.output.small().append(&mut reply);

@@ -60,6 +60,24 @@ pub(crate) fn a_backlog_of_expired_fields_is_cheap(applier: Applier, fields: u64
     assert!(steps <= fields / 350 + 10, "{steps} steps");
 }
 
+/// Removing them one by one would move the fields behind each.
+pub(crate) fn expired_fields_of_the_largest_small_hashes_are_cheap(applier: Applier) {
+    let (applier, txn) = (&mut applier.with_limits(Some(EntryLimits::default().short())), &mut common::transaction());
+    run(applier, txn, 0, "HOUSEKEEPING-CONFIG hash-max-listpack-value 1000");
+    for key in 0..4 {
+        // The fields expire from the first on in one hash, and from the last on in the next.
+        for number in 0..510 {
+            let name = if key % 2 == 0 { number } else { 999 - number };
+            run(applier, txn, 0, &format!("HSETEX {key} PXAT 10 FIELDS 1 {name:03}:field {number:0240}"));
+        }
+        run(applier, txn, 0, &format!("HSETEX {key} PXAT 99 FIELDS 1 stays value"));
+        assert_eq!(run(applier, txn, 0, &format!("OBJECT ENCODING {key}")).0, "$10\r\nlistpackex\r\n");
+        let (fields, fuel) = run(applier, txn, 30, &format!("HKEYS {key}"));
+        assert!(fields == "*1\r\n$5\r\nstays\r\n" && fuel < WARM_FUEL / 2, "{fuel} for {fields}");
+    }
+    sweep_until_100(applier, txn);
+}
+
 /// Runs HOUSEKEEPING until it is next due at 100 ms, and returns the number of steps.
 fn sweep_until_100(applier: &mut Applier, txn: &mut Transaction) -> u64 {
     let mut steps = 0;
