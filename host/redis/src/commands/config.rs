@@ -133,9 +133,9 @@ fn changes(call: &Call<'_>, arguments: &[Bytes]) -> Result<Vec<Change>, Vec<u8>>
 
 /// Passes its settings to the engine if all pairs of CONFIG SET are valid.
 pub(super) fn ask_set(call: &Call<'_>, arguments: &[Bytes]) -> Option<Question> {
-    tuning::write(changes(call, arguments).ok()?.into_iter().filter_map(|change| match change {
-        Change::Tuning(setting, value) if setting.is_of_engine(call.commands) => Some((setting, value)),
-        _ => None,
+    tuning::write(changes(call, arguments).ok()?.into_iter().filter_map(|change| {
+        let Change::Tuning(setting, value) = change else { return None };
+        setting.is_of_engine(call.commands).then_some((setting, value))
     }))
 }
 
