@@ -35,7 +35,8 @@ fn each_message_appears_once_while_the_leader_dies_and_all_nodes_restart() {
     cluster.run(["call", "TRAP", "k"]).assert_exit(7);
     cluster.run(["call", "LOGSPAMQ", "1", "2"]).ok();
     let follower = cluster.address(if until_count(4)[3]["node"] == "n1" { 2 } else { 1 }).to_string();
-    cluster.run(["call", "LOGSPAMQ", "1", "2", "--consistency", "follower", "--endpoint", &follower]).ok();
+    // Only a stale read is sure to run there: a node that has just started may forward any other.
+    cluster.run(["call", "LOGSPAMQ", "1", "2", "--consistency", "stale", "--endpoint", &follower]).ok();
     until_count(5);
     cluster.run(["call", "TRAPQ"]).assert_exit(7);
     until_count(6);
