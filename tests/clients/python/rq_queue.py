@@ -30,6 +30,9 @@ def main() -> None:
         enqueued.append(job)
 
     command = ["-m", "rq.cli", "worker", "--url", url(), "--with-scheduler", "--logging_level", "CRITICAL"]
+    # If two workers release dependent jobs at once, RQ leaves one to its maintenance, with Redis too.
+    # That is due every ten minutes by default, and an idle worker wakes 15 s before its TTL ends.
+    command += ["--maintenance-interval", "1", "--worker-ttl", "17"]
     with worker(*command), worker(*command):
         wait_for("both workers to register", lambda: Worker.count(connection=client) == 2)
         jobs = run_jobs(client, enqueue)
