@@ -93,6 +93,24 @@ fn a_setting_takes_its_place_in_pipelines_and_transactions() {
 }
 
 #[test]
+fn a_size_takes_a_unit_and_a_negative_bound_is_refused() {
+    let cluster = engine::cluster(1);
+    let mut client = cluster.redis_client(1);
+    let sizes = [VALUE, "zset-max-ziplist-value", "stream-node-max-bytes"].map(|name| (name, "8kb", "8192"));
+    let counts = ["hash-max-listpack-entries", "set-max-listpack-value"].map(|name| (name, "300", "300"));
+    for (name, value, shown) in sizes.into_iter().chain(counts) {
+        assert_eq!(client.call(["CONFIG", "SET", name, value]), Reply::ok());
+        for wrong in ["-1", "9223372036854775808", "1.5kb", ""] {
+            assert!(client.call(["CONFIG", "SET", name, wrong]).is_error(), "{name} {wrong}");
+        }
+        assert_eq!(client.call(["CONFIG", "GET", name]), setting(name, shown));
+    }
+    assert_eq!(run(&mut client, "CONFIG SET list-max-listpack-size -1"), Reply::ok());
+    fill(&mut client, "h");
+    assert!(is_ordered(&mut client, "h"));
+}
+
+#[test]
 fn the_order_survives_exports_and_a_rollback_to_the_released_engine() {
     let cluster = Cluster::create(OUTBOARD, 1).with_redis();
     let released = cluster.engine_file("redis", &built_redis("e7a8f6e"));

@@ -6,7 +6,7 @@
 use super::call::Call;
 use super::errors::SYNTAX;
 use super::spec::{Need, Question};
-use super::tuning::{self, Tuning};
+use super::tuning::{self, Tuning, size};
 use crate::features::subscriptions::event_mask::EventMask;
 use crate::protocol::glob::{check_pattern, fits};
 use crate::protocol::request::integer;
@@ -193,15 +193,6 @@ enum Change {
     SlowLength(usize),
     StoredBytes(u64),
     Replicas(u32),
-}
-
-/// Parses a size in bytes with the units of Redis, such as `100mb`.
-fn size(text: &[u8]) -> Option<u64> {
-    let (digits, unit) = text.split_at(text.iter().take_while(|byte| byte.is_ascii_digit()).count());
-    let units = [("", 1), ("b", 1), ("k", 1_000), ("m", 1_000_000), ("g", 1_000_000_000)];
-    let mut units = units.into_iter().chain([("kb", 1 << 10), ("mb", 1 << 20), ("gb", 1 << 30)]);
-    let (_, factor) = units.find(|(name, _)| name.as_bytes().eq_ignore_ascii_case(unit))?;
-    std::str::from_utf8(digits).ok()?.parse::<u64>().ok()?.checked_mul(factor)
 }
 
 /// Checks one pair of CONFIG SET.

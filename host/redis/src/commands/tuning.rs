@@ -38,6 +38,10 @@ const SETTINGS: &[(&[&str], &str)] = &[
     (&["zset-max-listpack-value", "zset-max-ziplist-value"], "64"),
 ];
 
+/// The settings that take a size with a unit.
+const SIZES: [&str; 4] =
+    ["hash-max-listpack-value", "hll-sparse-max-bytes", "stream-node-max-bytes", "zset-max-listpack-value"];
+
 /// One of the settings, by its index.
 #[derive(Copy, Clone)]
 pub(super) struct Tuning(pub(super) usize);
@@ -60,10 +64,17 @@ impl Tuning {
         SETTINGS[self.0].1
     }
 
-    /// Checks that a value is of the same kind as the default.
+    /// Checks that a value is of the same kind as the default. It may be negative only if that is.
     pub(super) fn parse(self, value: &[u8]) -> Result<String, &'static str> {
-        if integer(self.default().as_bytes()).is_some() {
-            integer(value).map(|number| number.to_string()).ok_or("argument couldn't be parsed into an integer")
+        if SIZES.contains(&self.name()) {
+            let bytes = size(value).and_then(|bytes| i64::try_from(bytes).ok());
+            bytes.map(|bytes| bytes.to_string()).ok_or("argument must be a memory value")
+        } else if let Some(default) = integer(self.default().as_bytes()) {
+            match integer(value) {
+                Some(..0) if default >= 0 => Err("argument must be between 0 and 9223372036854775807 inclusive"),
+                Some(number) => Ok(number.to_string()),
+                None => Err("argument couldn't be parsed into an integer"),
+            }
         } else {
             let word = ["yes", "no"].into_iter().find(|word| word.as_bytes().eq_ignore_ascii_case(value));
             word.map(str::to_owned).ok_or("argument must be 'yes' or 'no'")
@@ -82,6 +93,15 @@ impl Tuning {
         });
         Some(String::from_utf8_lossy(stored.as_deref().unwrap_or(self.default().as_bytes())).into_owned())
     }
+}
+
+/// Parses a size in bytes with the units of Redis, such as `100mb`.
+pub(super) fn size(text: &[u8]) -> Option<u64> {
+    let (digits, unit) = text.split_at(text.iter().take_while(|byte| byte.is_ascii_digit()).count());
+    let units = [("", 1), ("b", 1), ("k", 1_000), ("m", 1_000_000), ("g", 1_000_000_000)];
+    let mut units = units.into_iter().chain([("kb", 1 << 10), ("mb", 1 << 20), ("gb", 1 << 30)]);
+    let (_, factor) = units.find(|(name, _)| name.as_bytes().eq_ignore_ascii_case(unit))?;
+    std::str::from_utf8(digits).ok()?.parse::<u64>().ok()?.checked_mul(factor)
 }
 
 /// Returns the command that asks the engine for its settings.
