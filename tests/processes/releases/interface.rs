@@ -17,7 +17,7 @@ const ANY: &str = "any";
 
 /// The command lines whose exit codes and JSON fields are compared, in the order in which they run.
 /// `TMP` is a directory. `NODE`, `FREE` and `PAGE` are addresses. `TOKEN` and `ID` belong to the
-/// last token.
+/// last token. `with ENGINE` replaces the cluster by a new one that has one node.
 const COMMAND_LINES: &[&str] = &[
     "status",
     "explain OB4001",
@@ -78,18 +78,56 @@ const COMMAND_LINES: &[&str] = &[
     "cluster renew TMP/other/admin.toml --ca TMP/other/n1/ca",
     "cluster authority create TMP/other/admin.toml --out TMP/authority",
     "cluster authority trust TMP/other/admin.toml --ca TMP/authority",
+    "cluster authority switch TMP/other/admin.toml --ca TMP/authority",
+    "cluster authority finish TMP/other/admin.toml --ca TMP/authority",
     "start --data-dir TMP/cluster/n1",
     STOP,
     "get color --timeout 100ms",
     "recover plan TMP/cluster/n1",
     "recover apply TMP/cluster/n1 --dry-run",
     "explain OB0000",
+    "with redis",
+    "redis user bo --keys bo:*",
+    "limits set fuel 60s --dry-run",
+    "limits set fuel 60s",
+    "limits",
+    "limits reset",
+    "limits fit 512MiB --dry-run",
+    "token create --client backup",
+    FOLLOW,
+    "backup verify TMP/archive",
+    "backup log TMP/archive --command set",
+    "backup restore TMP/archive --data-dir TMP/restored --dry-run",
+    "with stock",
+    "call ADD ana a1",
+    "table list",
+    "table describe items",
+    "table describe nothing",
+    "table scan items --by owner ana",
+    "table get items --by code a1",
+    "table get items 99",
+    "table get item_ids",
+    "export TMP/rows.jsonl",
+    "import TMP/rows.jsonl",
+    "with chaos",
+    "call LOGSPAM k 1 1",
+    "engine logs --no-follow",
+    "with kv-basic",
+    "engine extract kv TMP/kv.wasm",
+    "engine upgrade TMP/kv.wasm --trial 0",
+    "engine rollback",
+    "engine abort",
+    "member address n1 FREE --dry-run",
+    "member replace n9 --out TMP/n9",
+    "cluster admin TMP/cluster/n1",
 ];
 
 /// Stands for the moment at which the listeners are asked.
 const LISTENERS: &str = "listeners";
 /// Stands for the moment at which all nodes are killed.
 const STOP: &str = "stop";
+/// Stands for `backup follow TMP/archive`, which runs until it is stopped.
+const FOLLOW: &str = "follow";
 
 #[test]
 fn the_interface_of_every_release_is_kept() {
@@ -142,8 +180,7 @@ fn describe(program: &str) -> Interface {
         interface.insert(format!("setting {}", text(&setting["key"])), ANY.into());
     }
 
-    let folder = cluster.folder().display().to_string();
-    let [node, free, page] = [cluster.address(1), free_addresses(1)[0], pages[0]].map(|address| address.to_string());
+    let [free, page] = [free_addresses(1)[0], pages[0]].map(|address| address.to_string());
     let mut token = Value::Null;
     for &line in COMMAND_LINES {
         if line == LISTENERS {
@@ -154,6 +191,18 @@ fn describe(program: &str) -> Interface {
             cluster.kill_all();
             continue;
         }
+        if line == FOLLOW {
+            add_archive(&mut interface, &cluster);
+            continue;
+        }
+        if let Some(engine) = line.strip_prefix("with ") {
+            cluster = single_node(program, engine);
+            if engine == "redis" {
+                add_redis_commands(&mut interface, "redis [engine redis]", &cluster);
+            }
+            continue;
+        }
+        let folder = cluster.folder().display().to_string();
         // These commands show or need what all nodes have applied.
         if ["status", "engine", "debug", "join", "leader", "member list"].iter().any(|name| line.starts_with(name)) {
             wait_for("a settled cluster", || is_settled(&cluster).then_some(()));
@@ -161,7 +210,7 @@ fn describe(program: &str) -> Interface {
         let argument = |word: &str| match word {
             "TOKEN" => text(&token["token"]).to_owned(),
             "ID" => text(&token["id"]).to_owned(),
-            "NODE" => node.clone(),
+            "NODE" => cluster.address(1).to_string(),
             "PAGE" => page.clone(),
             _ => word.replace("FREE", &free).replace("TMP", &folder),
         };
@@ -187,6 +236,18 @@ fn describe(program: &str) -> Interface {
     interface
 }
 
+fn single_node(program: &str, engine: &str) -> Cluster {
+    let cluster = Cluster::create(program, 1).with_redis();
+    let engine = match engine {
+        "stock" => cluster.engine_file(engine, outboard_test_engines::STOCK),
+        "chaos" => cluster.engine_file(engine, outboard_test_engines::CHAOS),
+        _ => engine.to_owned(),
+    };
+    let cluster = cluster.with_engine(&engine).started();
+    wait_for("a settled cluster", || is_settled(&cluster).then_some(()));
+    cluster
+}
+
 fn is_settled(cluster: &Cluster) -> bool {
     let status = cluster.run(["status", "-o", "json"]);
     status.code == Some(0) && {
@@ -194,7 +255,7 @@ fn is_settled(cluster: &Cluster) -> bool {
         let nodes = status["nodes"].as_array().expect("there is a list of nodes");
         let is_ready =
             |node: &Value| node["status"]["applied"] == status["commit"] && node["status"]["engine"].is_object();
-        status["state"]["comparison"] == "equal" && nodes.iter().all(is_ready)
+        (nodes.len() == 1 || status["state"]["comparison"] == "equal") && nodes.iter().all(is_ready)
     }
 }
 
@@ -245,15 +306,10 @@ fn add_option(interface: &mut Interface, command: &str, head: &str, entry: &str)
     }
 }
 
-/// Adds what the listeners for Redis and HTTP offer, and the output of `watch`. Release cf07655 has
-/// only the first of these.
+/// Adds what the listeners for Redis and HTTP offer, and the output of `watch`.
 fn add_listeners(interface: &mut Interface, cluster: &Cluster, pages: &[SocketAddr]) {
     wait_for("a settled cluster", || is_settled(cluster).then_some(()));
-    let Reply::Array(commands) = cluster.redis_client(1).call(["COMMAND", "LIST"]) else { panic!("it is a list") };
-    for command in commands {
-        let Reply::Bulk(name) = command else { panic!("a name is a string") };
-        interface.insert(format!("redis {}", String::from_utf8_lossy(&name)), ANY.into());
-    }
+    add_redis_commands(interface, "redis", cluster);
     if interface.contains_key("command outboard watch") {
         let watch = cluster.spawn(["watch", "color", "--values", "-o", "jsonl"]);
         let change = wait_for("a change", || {
@@ -262,6 +318,15 @@ fn add_listeners(interface: &mut Interface, cluster: &Cluster, pages: &[SocketAd
         });
         add_fields(interface, "json [watch] change", &change);
     }
+    // These appear once the engine has counted the keys, and once a node has noted the backup.
+    let late = ["metric outboard_keys", "metric outboard_backup_time_seconds"];
+    wait_for(&late.join(" and "), || {
+        add_pages(interface, pages);
+        late.iter().all(|item| interface.contains_key(*item)).then_some(())
+    });
+}
+
+fn add_pages(interface: &mut Interface, pages: &[SocketAddr]) {
     for page in pages {
         let (Some((_, metrics)), Some((_, status))) = (get(*page, "/metrics"), get(*page, "/status")) else { continue };
         add_fields(interface, "json [/status] ", &serde_json::from_str(&status).expect("the page is JSON"));
@@ -275,6 +340,32 @@ fn add_listeners(interface: &mut Interface, cluster: &Cluster, pages: &[SocketAd
             }
         }
     }
+}
+
+fn add_redis_commands(interface: &mut Interface, prefix: &str, cluster: &Cluster) {
+    let Reply::Array(commands) = cluster.redis_client(1).call(["COMMAND", "LIST"]) else { panic!("it is a list") };
+    for command in commands {
+        let Reply::Bulk(name) = command else { panic!("a name is a string") };
+        interface.insert(format!("{prefix} {}", String::from_utf8_lossy(&name)), ANY.into());
+    }
+}
+
+/// Writes an archive with a base and one later write, and adds the output of `backup follow`.
+fn add_archive(interface: &mut Interface, cluster: &Cluster) {
+    let archive = cluster.folder().join("archive").display().to_string();
+    let follower = cluster.spawn(["backup", "follow", &archive, "-o", "jsonl"]);
+    for kind in ["archive_base", "archive_following"] {
+        let document = wait_for(kind, || {
+            follower.stdout_text().lines().flat_map(serde_json::from_str::<Value>).find(|line| line["$type"] == kind)
+        });
+        add_fields(interface, &format!("json [backup follow] {kind}"), &document);
+    }
+    cluster.run(["put", "color", "magenta"]).ok();
+    wait_for("the write in the archive", || {
+        cluster.run(["backup", "log", &archive, "--command", "set"]).text().contains("color").then_some(())
+    });
+    follower.interrupt();
+    follower.finish();
 }
 
 /// Adds the path and the type of a value and of everything in it.

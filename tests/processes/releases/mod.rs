@@ -10,7 +10,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 /// All releases, the oldest first.
-const RELEASES: [&str; 3] = ["cf07655", "654df0a", "e7a8f6e"];
+const RELEASES: [&str; 4] = ["cf07655", "654df0a", "e7a8f6e", "7c94ccb"];
 
 fn fixture(release: &str, name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/releases").join(release).join(name)

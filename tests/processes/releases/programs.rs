@@ -29,11 +29,20 @@ mod of_e7a8f6e {
     pub mod raft;
 }
 
+#[allow(deprecated, unreachable_pub, clippy::all, reason = "these programs never change")]
+#[path = "../../fixtures/releases/7c94ccb"]
+mod of_7c94ccb {
+    pub mod client;
+    pub mod engine;
+    pub mod raft;
+}
+
 #[test]
 fn the_sources_of_engines_run() {
     of_cf07655::engine::run();
     of_654df0a::engine::run();
     of_e7a8f6e::engine::run();
+    of_7c94ccb::engine::run();
 }
 
 #[test]
@@ -46,6 +55,7 @@ fn the_users_of_raft_run() {
     of_cf07655::raft::run();
     of_654df0a::raft::run().expect("the state is valid");
     of_e7a8f6e::raft::run().expect("the state is valid");
+    of_7c94ccb::raft::run().expect("the state is valid");
 }
 
 #[test]
@@ -56,13 +66,26 @@ fn the_clients_run() {
     runtime().block_on(of_654df0a::client::run(&context)).expect("the client of 654df0a succeeds");
 }
 
+/// Starts a node with the engine `redis` of a release, and then a node with that of this version.
+fn with_each_redis(release: &str) -> impl Iterator<Item = Cluster> {
+    [true, false].into_iter().map(move |is_released| {
+        let cluster = Cluster::create(OUTBOARD, 1);
+        let engine = if is_released { cluster.engine_file("redis", &built_redis(release)) } else { "redis".into() };
+        cluster.with_engine(&engine).started()
+    })
+}
+
 #[test]
 fn the_client_of_e7a8f6e_runs_with_the_engine_redis_of_that_release_and_of_this_version() {
-    for is_released in [true, false] {
-        let cluster = Cluster::create(OUTBOARD, 1);
-        let engine = if is_released { cluster.engine_file("redis", &built_redis("e7a8f6e")) } else { "redis".into() };
-        let cluster = cluster.with_engine(&engine).started();
+    for cluster in with_each_redis("e7a8f6e") {
         runtime().block_on(of_e7a8f6e::client::run(&cluster.client_context())).expect("the client succeeds");
+    }
+}
+
+#[test]
+fn the_client_of_7c94ccb_runs_with_the_engine_redis_of_that_release_and_of_this_version() {
+    for cluster in with_each_redis("7c94ccb") {
+        runtime().block_on(of_7c94ccb::client::run(&cluster.client_context())).expect("the client succeeds");
     }
 }
 
