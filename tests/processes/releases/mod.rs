@@ -5,6 +5,7 @@ mod engine_sources;
 mod interface;
 mod programs;
 mod protocol_1;
+mod public_items;
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
