@@ -40,7 +40,7 @@ impl Dice {
     pub(crate) fn step(&mut self, pattern: &str, names: &[(&str, &str)]) -> Step {
         let mut words = Vec::new();
         self.expand(pattern, names, &mut words);
-        Step::new(words)
+        Step::from(words)
     }
 
     /// Removes, repeats or replaces an argument in one of `one_in` cases.

@@ -1,5 +1,7 @@
-//! Runs sequences of commands on the engine and on a real redis-server, in RESP2 and RESP3, and
+//! Runs sequences of commands on an engine and on a real redis-server, in RESP2 and RESP3, and
 //! compares their replies, keyspace events and messages.
+//!
+//! [`Timed`] runs any engine at the time of Redis. The functions of this file run `redis`:
 //!
 //! - Both begin empty. The engine's clock stands still at the time at which the sequence begins,
 //!   so `expired` events are not compared.
@@ -13,16 +15,18 @@ mod native;
 mod runner;
 mod server;
 mod step;
+mod timed;
 
 use outboard_sdk::Protocol;
 use outboard_sdk::testing::TestEngine;
 
 pub(crate) use dice::Dice;
-pub(crate) use native::{assert_nothing_is_left, engine};
+pub(crate) use native::{ask, assert_nothing_is_left, engine};
 pub(crate) use outboard_test_support::Value;
 pub(crate) use runner::{Runner, Unlimited};
-use server::Server;
+pub(crate) use server::Server;
 pub(crate) use step::{Compare, Step};
+pub(crate) use timed::{Mismatch, SOON_MS, Timed, WAIT};
 
 /// A sequence with a longer command than this, in bytes, runs without the limits of the test bench.
 const SHORT_COMMAND_BYTES_MAX: usize = 1_000_000;
@@ -38,30 +42,34 @@ struct Outcome {
 
 /// Compares one sequence for each seed below `seeds`: in RESP2 for even seeds, else in RESP3.
 pub(crate) fn compare(seeds: u64, generate: impl Fn(&mut Dice) -> Vec<Step>) {
-    compare_seeds(&Server::start(), seeds, generate);
+    compare_seeds(&mut Server::start(), seeds, generate);
 }
 
 /// Like [`compare`], for commands that Redis 7.2 lacks.
 pub(crate) fn compare_with_newer(seeds: u64, generate: impl Fn(&mut Dice) -> Vec<Step>) {
-    compare_seeds(&Server::newer(), seeds, generate);
+    compare_seeds(&mut Server::newer(), seeds, generate);
 }
 
-fn compare_seeds(server: &Server, seeds: u64, generate: impl Fn(&mut Dice) -> Vec<Step>) {
-    let seeds = std::env::var("REDIS_SEEDS").map_or(0..seeds, |range| {
+/// Returns the seeds below `count`, or those in `REDIS_SEEDS`, each with its protocol.
+pub(crate) fn seeds(count: u64) -> impl Iterator<Item = (u64, Protocol)> {
+    let seeds = std::env::var("REDIS_SEEDS").map_or(0..count, |range| {
         let (start, end) = range.split_once("..").expect("REDIS_SEEDS is a range such as 0..1000");
         start.parse().expect("a seed is a number")..end.parse().expect("a seed is a number")
     });
-    for seed in seeds {
-        let protocol = if seed % 2 == 0 { Protocol::Resp2 } else { Protocol::Resp3 };
+    seeds.map(|seed| (seed, if seed % 2 == 0 { Protocol::Resp2 } else { Protocol::Resp3 }))
+}
+
+fn compare_seeds(server: &mut Server, count: u64, generate: impl Fn(&mut Dice) -> Vec<Step>) {
+    for (seed, protocol) in seeds(count) {
         compare_on(server, protocol, &generate(&mut Dice::new(seed)), &format!("seed {seed}"));
     }
 }
 
 /// Compares one fixed sequence in both protocols.
 pub(crate) fn compare_steps(steps: &[Step]) {
-    let server = Server::start();
+    let mut server = Server::start();
     for protocol in [Protocol::Resp2, Protocol::Resp3] {
-        compare_on(&server, protocol, steps, "fixed sequence");
+        compare_on(&mut server, protocol, steps, "fixed sequence");
     }
 }
 
@@ -86,7 +94,7 @@ impl Drop for Trace<'_> {
     }
 }
 
-fn compare_on(server: &Server, protocol: Protocol, steps: &[Step], title: &str) {
+fn compare_on(server: &mut Server, protocol: Protocol, steps: &[Step], title: &str) {
     if steps.iter().any(|step| step.words.iter().map(Vec::len).sum::<usize>() > SHORT_COMMAND_BYTES_MAX) {
         compare_with::<Unlimited>(server, protocol, steps, title);
     } else {
@@ -100,7 +108,7 @@ fn compare_on(server: &Server, protocol: Protocol, steps: &[Step], title: &str) 
     }
 }
 
-fn compare_with<R: Runner>(server: &Server, protocol: Protocol, steps: &[Step], title: &str) -> (R, Vec<Outcome>) {
+fn compare_with<R: Runner>(server: &mut Server, protocol: Protocol, steps: &[Step], title: &str) -> (R, Vec<Outcome>) {
     let mut trace = Trace { title: format!("{title} in {protocol:?}"), steps: &[] };
     let mut engine = native::engine_at_present::<R>(protocol);
     let mut ours = Vec::new();
@@ -109,20 +117,12 @@ fn compare_with<R: Runner>(server: &Server, protocol: Protocol, steps: &[Step], 
         ours.push(native::run(&mut engine, &step.words));
     }
     let commands: Vec<_> = steps.iter().zip(&ours).map(|(step, ours)| step.words_for_redis(&ours.reply)).collect();
-    for (at, (ours, theirs)) in ours.iter().zip(server.run(protocol, &commands)).enumerate() {
+    server.reset(protocol);
+    let (theirs, _) = server.run(&commands);
+    for (at, (ours, theirs)) in ours.iter().zip(&theirs).enumerate() {
         trace.steps = &steps[..=at];
-        let step = &steps[at];
-        let differ = |what: &str, ours: &dyn std::fmt::Debug, theirs: &dyn std::fmt::Debug| {
-            panic!("{title}: the {what} of {step} differ\n  engine: {ours:?}\n  Redis:  {theirs:?}")
-        };
-        if !step.accepts(&ours.reply, &theirs.reply) {
-            differ("replies", &ours.reply, &theirs.reply);
-        }
-        if step.compares_events && ours.events != theirs.events {
-            differ("events", &ours.events, &theirs.events);
-        }
-        if ours.messages != theirs.messages {
-            differ("messages", &ours.messages, &theirs.messages);
+        if let Some(difference) = steps[at].difference(ours, theirs) {
+            panic!("{title}: {difference}");
         }
     }
     assert_nothing_is_left(&mut engine);

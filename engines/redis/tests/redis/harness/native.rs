@@ -27,12 +27,24 @@ pub(super) fn run(engine: &mut impl Runner, words: &[Vec<u8>]) -> Outcome {
         engine.context_mut().database = String::from_utf8_lossy(&words[1]).parse().expect("SELECT has a number");
         return Outcome { reply: Value::parse(b"+OK\r\n"), events: Vec::new(), messages: Vec::new() };
     }
-    let reply = match engine.apply(words) {
+    let result = engine.apply(words);
+    if result.is_err() {
+        assert_fails_before_it_writes(engine, words);
+    }
+    outcome(engine, result)
+}
+
+/// Runs a command on any engine, and returns the reply as a client gets it.
+pub(crate) fn ask(engine: &mut TestEngine, words: &[impl AsRef<[u8]>]) -> Value {
+    let result = engine.call(words);
+    outcome(engine, result).reply
+}
+
+/// Collects what the last command has caused.
+pub(super) fn outcome(engine: &mut impl Runner, result: Result<Vec<u8>, String>) -> Outcome {
+    let reply = match result {
         Ok(reply) => decode(&reply, engine.context_mut().protocol),
-        Err(text) => {
-            assert_fails_before_it_writes(engine, words);
-            Value::Line('-', text)
-        }
+        Err(text) => Value::Line('-', text),
     };
     let effects = engine.tables().effects();
     let message = |channel: &[u8], text: &[u8]| (Value::Bulk(channel.to_vec()), Value::Bulk(text.to_vec()));

@@ -4,6 +4,8 @@ use std::fmt;
 
 use outboard_test_support::{Value, quoted};
 
+use super::Outcome;
+
 type Words = Vec<Vec<u8>>;
 
 /// How two replies are compared. Errors must always be equal.
@@ -22,13 +24,13 @@ pub(crate) enum Compare {
 pub(crate) struct Step {
     pub(crate) words: Words,
     compare: Compare,
-    pub(super) compares_events: bool,
+    compares_events: bool,
     for_redis: Option<fn(&Step, &Value) -> Words>,
 }
 
 impl Step {
     pub(crate) fn new(words: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Step {
-        Step { words: Vec::new(), compare: Compare::Exact, compares_events: true, for_redis: None }.args(words)
+        Step::from(Vec::new()).args(words)
     }
 
     /// Parses a command that is written as for `redis-cli`.
@@ -63,7 +65,28 @@ impl Step {
         self.for_redis.filter(|_| !ours.is_error()).map_or_else(|| self.words.clone(), |words| words(self, ours))
     }
 
-    pub(super) fn accepts(&self, ours: &Value, theirs: &Value) -> bool {
+    /// Whether this is the command of this name, in any case.
+    pub(crate) fn is(&self, name: &str) -> bool {
+        self.words[0].eq_ignore_ascii_case(name.as_bytes())
+    }
+
+    /// Describes how the engine's outcome differs from that of Redis, if it does.
+    pub(super) fn difference(&self, ours: &Outcome, theirs: &Outcome) -> Option<String> {
+        let differ = |what: &str, ours: &dyn fmt::Debug, theirs: &dyn fmt::Debug| {
+            Some(format!("the {what} of {self} differ\n  engine: {ours:?}\n  Redis:  {theirs:?}"))
+        };
+        if !self.accepts(&ours.reply, &theirs.reply) {
+            differ("replies", &ours.reply, &theirs.reply)
+        } else if self.compares_events && ours.events != theirs.events {
+            differ("events", &ours.events, &theirs.events)
+        } else if ours.messages != theirs.messages {
+            differ("messages", &ours.messages, &theirs.messages)
+        } else {
+            None
+        }
+    }
+
+    fn accepts(&self, ours: &Value, theirs: &Value) -> bool {
         match self.compare {
             Compare::Custom(agree) if !ours.is_error() && !theirs.is_error() => agree(ours, theirs),
             Compare::Exact | Compare::Custom(_) => ours == theirs,
@@ -73,6 +96,12 @@ impl Step {
                 ours.sorted(group) == theirs.sorted(group)
             }
         }
+    }
+}
+
+impl From<Words> for Step {
+    fn from(words: Words) -> Step {
+        Step { words, compare: Compare::Exact, compares_events: true, for_redis: None }
     }
 }
 

@@ -1,14 +1,14 @@
-//! Tests the intended differences that do not occur in random sequences, on both sides. The header
-//! of `engines/kv-commands/src/lib.rs` lists them.
+//! The intended differences, which the header of `engines/kv-commands/src/lib.rs` lists.
+//! [`explain`] recognizes those that occur in random sequences, and the tests show the others.
 
 use std::collections::BTreeSet;
 
 use kv::ENGINE;
-use outboard_sdk::Protocol;
+use outboard_sdk::ReadTables;
+use outboard_sdk::testing::TestEngine;
 use outboard_test_support::{Connection, RedisServer, Value};
 
-use crate::redis::native::Native;
-use crate::redis::real;
+use crate::harness::{Mismatch, ask};
 
 /// The commands on keys and strings that Redis 7.0 has and `kv` lacks. All except INCRBYFLOAT are
 /// rarely used. INCRBYFLOAT computes with the machine's `long double`, so that even two builds of
@@ -17,8 +17,40 @@ const MISSING: [&str; 10] =
     ["DUMP", "INCRBYFLOAT", "LCS", "MIGRATE", "MOVE", "OBJECT", "RESTORE", "RESTORE-ASKING", "SUBSTR", "SWAPDB"];
 
 /// The commands that `kv` has and Redis does not.
-pub(crate) const OWN_COMMANDS: [&str; 5] =
+pub(super) const OWN_COMMANDS: [&str; 5] =
     ["CAS", "HOUSEKEEPING", "HOUSEKEEPING-DUE", "HOUSEKEEPING-EXPIRES", "HOUSEKEEPING-WATCH"];
+
+pub(super) const OTHER_RANDOM_KEY: &str = "RANDOMKEY returns other random keys";
+pub(super) const FOREIGN_CURSOR: &str = "SCAN continues elsewhere from a cursor that it never returned";
+
+/// The table of expiries (see `engines/kv-commands/src/record.rs`).
+const EXPIRY: u32 = 2;
+
+pub(super) fn explain(Mismatch { step, ours, theirs, engine, has_removed_expired }: Mismatch) -> Option<&'static str> {
+    let now = engine.now_ms().to_be_bytes();
+    let some_expired = has_removed_expired || !engine.tables().scan(EXPIRY, b"", Some(&now), 1, false).is_empty();
+    let live = ask(engine, &["KEYS", "*"]);
+    let is_live = |key: &Value| live.elements().contains(key);
+    let are_live = |reply: &Value| matches!(reply, Value::Many('*', keys) if keys.iter().all(is_live));
+    let counts_live =
+        |reply: &Value| matches!(reply, Value::Line(':', _)) && reply.number() >= Some(live.elements().len() as f64);
+    let is_foreign = |cursor: &Vec<u8>| !matches!(&cursor[..], b"" | b"0" | b"00" | b"+0" | b"-0");
+    let scans_for_none = step.is("SCAN") && step.words.iter().any(|word| word.eq_ignore_ascii_case(b"none"));
+    if step.is("RANDOMKEY") && is_live(ours) && is_live(theirs) {
+        Some(OTHER_RANDOM_KEY)
+    } else if step.is("SCAN") && step.words.get(1).is_some_and(is_foreign) && are_live(ours) && are_live(theirs) {
+        // Redis iterates over its hash table, and `kv` in the order of its own hashes.
+        Some(FOREIGN_CURSOR)
+    } else if step.is("DBSIZE") && some_expired && counts_live(ours) && counts_live(theirs) {
+        // Redis removes them in the background, and `kv` while it writes.
+        Some("DBSIZE counts expired keys until they are removed")
+    } else if scans_for_none && some_expired && !theirs.is_error() && *ours == Value::Many('*', Vec::new()) {
+        // Redis checks the expiry only when it looks up the type, which then is "none".
+        Some("SCAN TYPE none returns no expired keys")
+    } else {
+        None
+    }
+}
 
 #[test]
 #[ignore = "needs outside programs"]
@@ -40,7 +72,7 @@ fn outside_the_commands_on_keys_and_strings_that_kv_lacks_are_these() {
     assert_eq!(lacking, MISSING.map(str::to_owned).into());
     for name in MISSING {
         let unknown = error(&format!("ERR unknown command '{name}', with args beginning with: 'k' "));
-        assert_eq!(engine.answer(&[name, "k"]), unknown);
+        assert_eq!(ask(&mut engine, &[name, "k"]), unknown);
     }
 }
 
@@ -51,8 +83,8 @@ fn outside_redis_lacks_the_commands_that_are_kvs_own() {
     for name in OWN_COMMANDS {
         assert_eq!(redis.ask(&[name]), error(&format!("ERR unknown command '{name}', with args beginning with: ")));
     }
-    assert_eq!(engine.answer(&["SET", "k", "old"]), ok());
-    assert_eq!(engine.answer(&["CAS", "k", "old", "new"]), integer(1));
+    assert_eq!(ask(&mut engine, &["SET", "k", "old"]), ok());
+    assert_eq!(ask(&mut engine, &["CAS", "k", "old", "new"]), integer(1));
 }
 
 #[test]
@@ -61,22 +93,20 @@ fn outside_keys_are_shorter_than_64_kib() {
     let (_server, mut redis, mut engine) = sides();
     for (bytes, answer) in [(65_280, ok()), (65_281, error("ERR key is too long"))] {
         let set = ["SET".to_owned(), "k".repeat(bytes), "v".to_owned()];
-        assert_eq!((redis.ask(&set), engine.answer(&set)), (ok(), answer), "{bytes} bytes");
+        assert_eq!((redis.ask(&set), ask(&mut engine, &set)), (ok(), answer), "{bytes} bytes");
     }
 }
 
-/// The other tests set the limit of Redis to that of the engine.
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_values_are_no_longer_than_1_mib() {
     let (_server, mut redis, mut engine) = sides();
-    assert_eq!(redis.ask(&["CONFIG", "SET", "proto-max-bulk-len", "512mb"]), ok());
     for (offset, answer) in [
         ("1048575", integer(1 << 20)),
         ("1048576", error("ERR string exceeds maximum allowed size (proto-max-bulk-len)")),
     ] {
         let set = ["SETRANGE", "k", offset, "v"];
-        assert_eq!(engine.answer(&set), answer);
+        assert_eq!(ask(&mut engine, &set), answer);
         assert!(!redis.ask(&set).is_error());
     }
 }
@@ -94,9 +124,9 @@ fn outside_a_flush_removes_15_000_keys_at_most_and_else_none() {
         } else {
             (ok(), 0)
         };
-        assert_eq!((redis.ask(&fill), engine.answer(&fill)), (ok(), ok()));
-        assert_eq!((redis.ask(&[flush]), engine.answer(&[flush])), (ok(), answer), "{flush} of {keys}");
-        assert_eq!((redis.ask(&["DBSIZE"]), engine.answer(&["DBSIZE"])), (integer(0), integer(left as i64)));
+        assert_eq!((redis.ask(&fill), ask(&mut engine, &fill)), (ok(), ok()));
+        assert_eq!((redis.ask(&[flush]), ask(&mut engine, &[flush])), (ok(), answer), "{flush} of {keys}");
+        assert_eq!((redis.ask(&["DBSIZE"]), ask(&mut engine, &["DBSIZE"])), (integer(0), integer(left as i64)));
     }
 }
 
@@ -104,23 +134,23 @@ fn outside_a_flush_removes_15_000_keys_at_most_and_else_none() {
 #[ignore = "needs outside programs"]
 fn outside_there_is_one_database() {
     let (_server, mut redis, mut engine) = sides();
-    assert_eq!((redis.ask(&["SET", "k", "v"]), engine.answer(&["SET", "k", "v"])), (ok(), ok()));
+    assert_eq!((redis.ask(&["SET", "k", "v"]), ask(&mut engine, &["SET", "k", "v"])), (ok(), ok()));
     let copy = ["COPY", "k", "l", "DB", "1"];
-    assert_eq!((redis.ask(&copy), engine.answer(&copy)), (integer(1), error("ERR DB index is out of range")));
+    assert_eq!((redis.ask(&copy), ask(&mut engine, &copy)), (integer(1), error("ERR DB index is out of range")));
 }
 
 #[test]
 fn keys_come_in_the_order_of_their_bytes() {
-    let mut engine = Native::new(Protocol::Resp3);
-    assert_eq!(engine.answer(&["MSET", "c", "", "a", "", "b", ""]), ok());
+    let mut engine = TestEngine::new(&ENGINE);
+    assert_eq!(ask(&mut engine, &["MSET", "c", "", "a", "", "b", ""]), ok());
     let bulk = |text: &str| Value::Bulk(text.as_bytes().to_vec());
-    assert_eq!(engine.answer(&["KEYS", "*"]), Value::Many('*', ["a", "b", "c"].map(bulk).into()));
+    assert_eq!(ask(&mut engine, &["KEYS", "*"]), Value::Many('*', ["a", "b", "c"].map(bulk).into()));
 }
 
-fn sides() -> (RedisServer, Connection, Native) {
-    let server = real::start();
+fn sides() -> (RedisServer, Connection, TestEngine) {
+    let server = RedisServer::of_version(super::VERSION, &[]);
     let redis = server.connect();
-    (server, redis, Native::new(Protocol::Resp3))
+    (server, redis, TestEngine::new(&ENGINE))
 }
 
 fn ok() -> Value {
