@@ -262,6 +262,7 @@ impl TestCluster {
             data_dir,
             engine,
             durability,
+            election_timeout: outboard_node::ELECTION_TIMEOUT,
             listen: None,
             advertise: None,
             memory,

@@ -82,7 +82,7 @@ mod workers;
 pub use error::StartError;
 pub use gateway::Gateway;
 pub use node::Node;
-pub use outboard_replica::settings::Durability;
+pub use outboard_replica::settings::{Durability, ELECTION_TIMEOUT, ELECTION_TIMEOUTS};
 pub use outboard_state::inspect::{AdmittedEngine, Inspection, inspect};
 pub use outboard_state::{Halt, HaltKind, described, rehearsal};
 pub use outboard_wire::gateway::{GatewayRequest, NodeSummary};

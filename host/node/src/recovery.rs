@@ -16,7 +16,7 @@ use crate::data_dir::folder::DataFolder;
 use crate::error::StartError;
 use crate::settings::{APPLIED_ENTRIES_BYTES_MAX, START_TAIL_BYTES};
 use outboard_raft::{Config, Entry, Index, NodeId, Payload, Position, Raft, Suspension};
-use outboard_replica::settings::{ELECTION_TIMEOUT_TICKS, HEARTBEAT_TICKS};
+use outboard_replica::settings::{ELECTION_TIMEOUT, HEARTBEAT_TICKS, ticks};
 use outboard_state::component_store::ComponentStore;
 use outboard_state::control::InitialMembers;
 use outboard_state::state_machine::{StateMachine, Stopwatch};
@@ -27,6 +27,7 @@ use outboard_wire::limits::{MEMBERS_MAX, MemoryBudget};
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A node that was opened from its disks. Log, tables and Raft state are consistent.
 pub(crate) struct RecoveredNode {
@@ -83,17 +84,20 @@ impl<'a> Recovery<'a> {
 
     /// Recovery that only looks at the log in this data directory.
     pub(crate) fn offline(folder: &'a DataFolder) -> Recovery<'a> {
-        Recovery::of(folder, outboard_wire::FORMAT_LEVEL, raft_config(0, MemoryBudget::default()), 0, || 0)
+        let config = raft_config(0, MemoryBudget::default(), ELECTION_TIMEOUT);
+        Recovery::of(folder, outboard_wire::FORMAT_LEVEL, config, 0, || 0)
     }
 }
 
 /// The Raft configuration of a node: its timeouts, and the memory limits for entries. The Raft core
 /// gets half of the entries' share of the budget; the other half is for entries on their way to the
 /// tables and to the peers. `seed` randomizes the election timeouts.
-pub(crate) fn raft_config(seed: u64, memory: MemoryBudget) -> Config {
+pub(crate) fn raft_config(seed: u64, memory: MemoryBudget, election_timeout: Duration) -> Config {
     let entries = usize::try_from(memory.entries()).unwrap_or(usize::MAX);
     Config {
-        election_timeout_ticks: ELECTION_TIMEOUT_TICKS,
+        election_timeout_ticks: ticks(election_timeout),
+        // A stalled disk deposes a leader no sooner than a stalled process does.
+        stall_ticks_max: Config::default().stall_ticks_max.max(ticks(election_timeout)),
         heartbeat_ticks: HEARTBEAT_TICKS,
         // The longest command fits beside a few others.
         uncommitted_bytes_max: entries / 2,

@@ -18,6 +18,9 @@ pub struct NodeSettings {
     pub engine: Arc<[u8]>,
     /// When a write is acknowledged.
     pub durability: Durability,
+    /// How long the leader may be silent before another node takes over. It must be within
+    /// [`ELECTION_TIMEOUTS`](outboard_replica::settings::ELECTION_TIMEOUTS).
+    pub election_timeout: Duration,
     /// Address to listen on, instead of the one in the data directory.
     pub listen: Option<SocketAddr>,
     /// The address as `host:port` at which others reach the node, if it is not the one that it

@@ -74,6 +74,8 @@ pub struct Settings {
     pub compare_pause: Duration,
     /// Number of the last data loss that its log has recorded.
     pub last_loss: u64,
+    /// How long the leader may be silent.
+    pub election_timeout: Duration,
     /// Randomizes the election timeouts. It should be different for each node and each start.
     pub seed: u64,
     /// Changes the limits of the Raft configuration. The timeouts are those of a real node.
@@ -215,7 +217,7 @@ impl SteppedNode {
             begun: settings.begun,
             tables_removed: settings.diverged,
             format_level_max: settings.format_level,
-            config: (settings.limits)(raft_config(settings.seed, MemoryBudget::default())),
+            config: (settings.limits)(raft_config(settings.seed, MemoryBudget::default(), settings.election_timeout)),
             loss_name: now.wall_ms.max(settings.last_loss + 1),
             stopwatch: || 0,
         };

@@ -7,7 +7,7 @@ use crate::ready::{LogAnswer, LogPurpose, PersistId, ReadId, Ready, SnapshotMeta
 use crate::replicate::{self, Progress, State};
 use crate::role::{CampaignPhase, Role, RoleChange};
 use crate::shared::{InitialState, InvalidState, Shared};
-use crate::types::{HardState, Index, NodeId, PeerProgress, PeerState, Position, RaftError, RoleKind, Term};
+use crate::types::{Config, HardState, Index, NodeId, PeerProgress, PeerState, Position, RaftError, RoleKind, Term};
 use std::sync::Arc;
 
 /// The protocol state of one Raft node. The [crate documentation](crate) explains how to drive it.
@@ -220,6 +220,17 @@ impl Raft {
         }
     }
 
+    /// Reports that there is no connection to a peer. Until it responds again, a leader prefers
+    /// other successors, and does not count on it for a change of the membership. The leader still
+    /// steps down only after an election timeout without a quorum.
+    pub fn on_disconnected(&mut self, peer: NodeId) {
+        if let Role::Leader(leader) = &mut self.role
+            && let Some(peer) = leader.peers.get_mut(&peer)
+        {
+            peer.on_disconnected();
+        }
+    }
+
     /// Returns the leader of this follower if its heartbeat is overdue. The owner may then try to
     /// find out whether it still runs; see [`Raft::on_peer_stopped`].
     pub fn silent_leader(&self) -> Option<NodeId> {
@@ -365,6 +376,11 @@ impl Raft {
     /// Returns the id of this node.
     pub fn id(&self) -> NodeId {
         self.shared.id
+    }
+
+    /// Returns the limits and timeouts with which this node was created.
+    pub fn config(&self) -> &Config {
+        &self.shared.config
     }
 
     /// Returns the newest term that this node knows.

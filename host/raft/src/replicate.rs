@@ -24,8 +24,8 @@ pub(crate) struct Progress {
     /// Index of the next entry to send.
     pub(crate) next: Index,
     pub(crate) inflight: Inflight,
-    /// The peer has responded at least once in this term.
-    heard_this_term: bool,
+    /// Whether the peer has responded in this term, and since it was last disconnected.
+    has_responded: bool,
     /// Ticks since the last message from the peer, or since the leader began to track it.
     ticks_since_heard: u32,
     /// Set if the peer reported that it lost data.
@@ -84,7 +84,7 @@ impl Progress {
             matched: Index(0),
             next,
             inflight: Inflight::new(config.inflight_messages_max, config.inflight_bytes_max),
-            heard_this_term: false,
+            has_responded: false,
             ticks_since_heard: 0,
             readmission: None,
             catch_up: CatchUp::default(),
@@ -125,13 +125,17 @@ impl Progress {
     }
 
     pub(crate) fn on_heard(&mut self) {
-        self.heard_this_term = true;
+        self.has_responded = true;
         self.ticks_since_heard = 0;
+    }
+
+    pub(crate) fn on_disconnected(&mut self) {
+        self.has_responded = false;
     }
 
     /// Returns whether the peer has responded within an election timeout.
     pub(crate) fn is_live(&self, election_timeout_ticks: u32) -> bool {
-        self.heard_this_term && self.may_be_live(election_timeout_ticks)
+        self.has_responded && self.may_be_live(election_timeout_ticks)
     }
 
     /// Like [`Progress::is_live`], but a new peer gets an election timeout to send its first

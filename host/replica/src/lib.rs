@@ -14,6 +14,7 @@
 //! | `pending` | all requests that wait, and their deadlines |
 //! | `node_session` | the session that makes writes of this node's own listeners safe to retry |
 //! | `lifecycle` | stopping, and leaving the cluster |
+//! | `elections` | early elections, if the election timeout is long |
 //! | `clock` | the log's time, and the clocks of the nodes |
 //! | [`pacing`] | delays the messages that no quorum needs |
 //! | [`permission`] | whether a client may make a request |
@@ -28,6 +29,7 @@
 pub mod action;
 mod clock;
 pub mod core;
+mod elections;
 pub mod event;
 pub mod jobs;
 mod lifecycle;

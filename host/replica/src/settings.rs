@@ -7,6 +7,7 @@ use outboard_wire::limits::MemoryBudget;
 use outboard_wire::metrics::Metrics;
 use outboard_wire::report::Repair;
 use outboard_wire::status::Divergence;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -70,10 +71,18 @@ pub const RELEASED_LEVEL_MIN: u8 = 3;
 /// Interval between two ticks of the core. All values in ticks refer to it.
 pub const TICK: Duration = Duration::from_millis(50);
 
-/// A follower starts an election after 12 to 24 ticks (600 to 1200 ms) without a message from the
-/// leader. With a minimum of 300 ms, pauses of a fully loaded machine deposed a leader within
+/// Converts a time to ticks, rounding up.
+pub const fn ticks(time: Duration) -> u32 {
+    time.as_micros().div_ceil(TICK.as_micros()) as u32
+}
+
+/// The default election timeout. A follower starts an election after one to two timeouts without a
+/// message from the leader. With 300 ms, pauses of a fully loaded machine depose a leader within
 /// minutes.
-pub const ELECTION_TIMEOUT_TICKS: u32 = 12;
+pub const ELECTION_TIMEOUT: Duration = Duration::from_millis(600);
+
+/// The election timeouts that a node accepts. The shortest lasts three heartbeats.
+pub const ELECTION_TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(300)..=Duration::from_secs(60);
 
 /// A leader sends a heartbeat every 2 ticks (100 ms).
 pub const HEARTBEAT_TICKS: u32 = 2;
@@ -82,7 +91,8 @@ pub const HEARTBEAT_TICKS: u32 = 2;
 /// 20 ticks (1 s).
 pub(crate) const STATE_HASH_TICKS: u32 = 20;
 
-/// How long a node that is stopping tries to transfer leadership.
+/// How long a node that is stopping tries to transfer leadership. No single attempt of any node
+/// takes longer either.
 pub(crate) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long `status` waits for the answers of other nodes, in milliseconds.

@@ -94,6 +94,19 @@ fn a_cache_is_never_left_with_an_old_value_and_is_emptied_when_its_node_loses_th
 }
 
 #[test]
+fn a_cache_is_emptied_before_a_long_election_timeout_has_passed() {
+    let cluster =
+        Cluster::create(crate::OUTBOARD, 2).with_redis().with_arguments(["--election-timeout", "1m"]).started();
+    let leader = cluster.leader();
+    let follower = 3 - leader;
+    let mut client = caching(&cluster, follower, &["CLIENT TRACKING ON", "GET k"]);
+    let before = cluster.log(follower).len();
+    cluster.freeze(leader);
+    assert_eq!(client.reply().expect("an invalidation"), invalidation(&[]));
+    assert!(!cluster.log(follower)[before..].contains("there is no leader"));
+}
+
+#[test]
 fn all_types_scripts_and_flushes_invalidate_and_info_counts_expiries() {
     let cluster = engine::cluster(1);
     let mut writer = cluster.redis_client(1);

@@ -88,6 +88,7 @@ impl Simulation<'_> {
             compare_pause: Duration::from_micros(self.plan.compare_us),
             last_loss: node.last_loss,
             seed: self.plan.seed.wrapping_mul(0x9e37_79b9).wrapping_add(node.epoch << 8 | node.id.0),
+            election_timeout: outboard_node::ELECTION_TIMEOUT,
             limits: if self.plan.narrow { narrow } else { |config| config },
             wal: Options { segment_bytes: self.plan.segment_bytes, sync: true },
             log_keep_bytes: self.plan.log_keep_bytes,

@@ -29,7 +29,7 @@ use crate::units;
 use clap::{Args, ValueEnum};
 use outboard_identity::Token;
 use outboard_node::formation;
-use outboard_node::{Durability, Node, NodeSettings, StartError};
+use outboard_node::{Durability, ELECTION_TIMEOUT, ELECTION_TIMEOUTS, Node, NodeSettings, StartError};
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::limits::reads::SHORT_READ_THREADS_MAX;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -81,6 +81,10 @@ pub(crate) struct StartArgs {
     /// a power failure can lose it (none) [default: sync]
     #[arg(long, env = "OUTBOARD_DURABILITY", value_enum)]
     durability: Option<DurabilityArg>,
+    /// How long the leader may be silent before another node takes over, from 300ms to 1m; raise it
+    /// on all nodes if the network is slow or the machines pause [default: 600ms]
+    #[arg(long, env = "OUTBOARD_ELECTION_TIMEOUT", value_name = "TIME", value_parser = election_timeout)]
+    election_timeout: Option<Duration>,
     /// Memory that the node may use, at least 512MiB [default: a quarter of the memory of the
     /// machine or container]
     #[arg(long, env = "OUTBOARD_MEMORY", value_name = "SIZE", value_parser = memory::parse)]
@@ -104,6 +108,12 @@ pub(crate) struct StartArgs {
     /// /etc/outboard]
     #[arg(long, env = "OUTBOARD_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
+}
+
+fn election_timeout(text: &str) -> Result<Duration, String> {
+    let timeout = Some(units::parse_duration(text)?).filter(|timeout| ELECTION_TIMEOUTS.contains(timeout));
+    let [min, max] = [ELECTION_TIMEOUTS.start(), ELECTION_TIMEOUTS.end()].map(|time| humantime::format_duration(*time));
+    timeout.ok_or_else(|| format!("expected a time from {min} to {max}"))
 }
 
 fn read_threads(text: &str) -> Result<usize, String> {
@@ -131,6 +141,9 @@ impl StartArgs {
             join: self.join.map_or_else(|| file.parsed("join", address::node), |address| Ok(Some(address)))?,
             token_file: self.token_file.or_else(|| file.path_of("token-file")),
             durability: self.durability.map_or_else(|| file.choice("durability"), |choice| Ok(Some(choice)))?,
+            election_timeout: self
+                .election_timeout
+                .map_or_else(|| file.parsed("election-timeout", election_timeout), |time| Ok(Some(time)))?,
             memory: self.memory.map_or_else(|| file.parsed("memory", memory::parse), |budget| Ok(Some(budget)))?,
             disk_reserve: self
                 .disk_reserve
@@ -154,6 +167,7 @@ impl StartArgs {
             (self.listen.is_some(), "--listen"),
             (self.advertise.is_some(), "--advertise"),
             (self.durability.is_some(), "--durability"),
+            (self.election_timeout.is_some(), "--election-timeout"),
             (self.memory.is_some(), "--memory"),
             (self.disk_reserve.is_some(), "--disk-reserve"),
             (self.read_threads.is_some(), "--read-threads"),
@@ -255,6 +269,7 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
         data_dir: data_dir.clone(),
         engine: Arc::from(engine.bytes.as_ref()),
         durability,
+        election_timeout: args.election_timeout.unwrap_or(ELECTION_TIMEOUT),
         listen: args.listen,
         advertise,
         memory,

@@ -34,7 +34,7 @@ pub(crate) struct Key {
 }
 
 /// All settings.
-pub(crate) const KEYS: [Key; 30] = [
+pub(crate) const KEYS: [Key; 31] = [
     Key { name: "data-dir", environment: "OUTBOARD_DATA_DIR", default: "" },
     Key { name: "cluster-file", environment: "OUTBOARD_CLUSTER_FILE", default: "" },
     Key { name: "engine", environment: "OUTBOARD_ENGINE", default: DEFAULT_ENGINE },
@@ -44,6 +44,7 @@ pub(crate) const KEYS: [Key; 30] = [
     Key { name: "join", environment: "OUTBOARD_JOIN", default: "" },
     Key { name: "token-file", environment: "OUTBOARD_TOKEN_FILE", default: "" },
     Key { name: "durability", environment: "OUTBOARD_DURABILITY", default: "sync" },
+    Key { name: "election-timeout", environment: "OUTBOARD_ELECTION_TIMEOUT", default: "600ms" },
     Key { name: "memory", environment: "OUTBOARD_MEMORY", default: "a quarter of the machine's memory" },
     Key { name: "disk-reserve", environment: "OUTBOARD_DISK_RESERVE", default: "5 % of the disk, at least 1GiB" },
     Key { name: "read-threads", environment: "OUTBOARD_READ_THREADS", default: "half of the cores, 1 to 8" },

@@ -68,7 +68,7 @@ impl NodeParts {
         let layout = DiskLayout::of(disk.measure(0).map_err(unmeasured)?.total);
         let seed = folder.node.0 ^ u64::from(std::process::id()) << 32 ^ (folder.cluster.0 as u64);
         let loss_name = Clock::start().now().wall_ms.max(folder.last_loss + 1);
-        let mut config = raft_config(seed, settings.memory);
+        let mut config = raft_config(seed, settings.memory, settings.election_timeout);
         config.uncommitted_bytes_max = config.uncommitted_bytes_max.min(layout.uncommitted as usize);
         let mut recovery = Recovery::of(folder, settings.format_level, config, loss_name, stopwatch);
         let segment_bytes = settings.log.segment_bytes.min(layout.log_segment);

@@ -17,7 +17,8 @@ pub(crate) async fn keep_caches_right(worker: Rc<Worker>) -> Infallible {
             sender.invalidate_all_of(id).await;
         }
         let summary = worker.listener.backend.summary();
-        let has_leader = summary.role == "leader" || summary.role == "follower" && summary.leader.is_some();
+        // With a long election timeout, a follower loses its connection before it gives up its leader.
+        let has_leader = summary.role == "leader" || summary.role == "follower" && summary.listeners.has_leader;
         if std::mem::replace(&mut had_leader, has_leader) && !has_leader {
             sender.invalidate_all(u64::MAX).await;
         }

@@ -82,6 +82,7 @@ mod writes;
 
 use crate::action::{Action, OwnerAction, StopReason};
 use crate::clock::LogClock;
+use crate::elections::{self, Elections};
 use crate::event::{ApplyReport, Event, Now};
 use crate::jobs::{AppendJob, ApplyJob, RunningReads};
 use crate::lifecycle::{Lifecycle, RemainingWork};
@@ -122,6 +123,7 @@ use writes::Gate;
 /// The decision-making part of one node. See the [module documentation](self).
 pub struct Core {
     raft: Raft,
+    elections: Elections,
     now: Now,
     ticks: u32,
     clock: LogClock,
@@ -181,6 +183,7 @@ impl Core {
         let environment = machine.component_store().sandbox().environment();
         let mut core = Core {
             leader_before: (raft.term(), None),
+            elections: Elections::new(&raft),
             raft,
             now,
             ticks: 0,
@@ -402,6 +405,7 @@ impl Core {
     fn on_tick(&mut self, refused: u64, out: &mut Vec<Action>) {
         self.status.rejected = refused;
         self.raft.tick();
+        self.elections.on_tick(&mut self.raft);
         out.extend(self.raft.silent_leader().map(|leader| Action::Owner(OwnerAction::ProbePeer(leader))));
         self.clock.on_tick(&self.raft.membership().voters, self.now);
         self.check_log_readable();
@@ -501,6 +505,7 @@ impl Core {
             );
             return out.push(Action::Log(AppendJob::RecordLoss { reason, at_ms: self.now.wall_ms }));
         }
+        elections::notice_resignation(&mut self.raft, &envelope);
         self.raft.step(envelope);
     }
 
@@ -511,6 +516,7 @@ impl Core {
             self.add_event(format!("connected to {}", self.name_of(peer)));
         }
         self.raft.on_unreachable(peer);
+        self.elections.reset_delay();
         self.announcements.on_peer_up(peer, self.now.mono_us);
         out.push(self.send_clock(peer));
         out.push(Action::SendPeer { to: peer, message: PeerMessage::Program(self.format_levels.own_program()) });
@@ -527,6 +533,7 @@ impl Core {
         self.format_levels.on_peer_down(peer);
         self.capacities.on_peer_down(peer);
         self.raft.on_unreachable(peer);
+        elections::notice_disconnection(&mut self.raft, peer);
         self.pending.on_peer_lost(peer, &mut self.replies);
         self.pending.waiters.on_peer_lost(peer, self.now.mono_us, &mut self.replies);
         self.reroute(out);

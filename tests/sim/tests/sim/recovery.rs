@@ -32,6 +32,7 @@ impl SingleNode {
             diverged: false,
             compare_pause: std::time::Duration::MAX,
             last_loss: 0,
+            election_timeout: outboard_node::ELECTION_TIMEOUT,
             seed: 1,
             limits: |config| config,
             wal: Options { segment_bytes: 4096, sync: true },

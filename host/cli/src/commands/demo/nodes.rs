@@ -195,6 +195,7 @@ fn spawn_start(dir: PathBuf, settings: Settings) -> tokio::task::JoinHandle<Resu
         data_dir: dir,
         engine,
         durability,
+        election_timeout: outboard_node::ELECTION_TIMEOUT,
         listen: None,
         advertise: None,
         memory,

@@ -19,8 +19,9 @@ use outboard_wire::access::{MemberChange, MemberInfo, MemberState, NodeRole, Tok
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-/// Time in which the leader notices that a node has just died.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time in which the leader notices that a node has just died. With a long election timeout, it
+/// does so when the connection times out.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
 /// A node is dead after it has been unreachable for this long. A stall makes a running node
 /// unreachable for a moment, and so does a new leader.
 const SILENCE_MIN: Duration = Duration::from_secs(3);
@@ -132,7 +133,8 @@ mod tests {
     #[test]
     fn only_a_lasting_silence_is_a_death() {
         // One sign per second: `+` is reachable.
-        for (signs, is_dead) in [("++++", false), ("--++", false), ("-+---+", false), ("----", true), ("++----", true)]
+        for (signs, is_dead) in
+            [("+++++", false), ("--+++", false), ("-+---+", false), ("----", true), ("++----", true)]
         {
             let mut silence = Silence::default();
             let judge = |(second, sign)| silence.judge(sign == '+', Duration::from_secs(second));

@@ -8,16 +8,14 @@
 use super::{RecoveryPlan, open};
 use crate::data_dir::folder::DataFolder;
 use crate::error::StartError;
-use crate::recovery::{RecoveredNode, Recovery, history, migration, not_applied, raft_config};
+use crate::recovery::{RecoveredNode, Recovery, history, migration, not_applied};
 use outboard_raft::{Entry, HardState, Membership, Payload};
 use outboard_sandbox::{Limits, Sandbox};
 use outboard_state::component_store::ComponentStore;
 use outboard_state::state_machine::StateMachine;
 use outboard_store::{DiskStore, Store};
 use outboard_wal::Inspection;
-use outboard_wire::FORMAT_LEVEL;
 use outboard_wire::command::EngineRecord;
-use outboard_wire::limits::MemoryBudget;
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
@@ -37,7 +35,7 @@ pub(super) fn begin(plan: &RecoveryPlan, membership: Membership) -> Result<(), S
     migration::migrate(&folder, &log, &options, &sandbox)?;
     let store = Arc::new(DiskStore::open(dir.join("tables"), options).map_err(in_tables)?);
     let components = components_in(dir, sandbox)?;
-    let recovery = Recovery::of(&folder, FORMAT_LEVEL, raft_config(0, MemoryBudget::default()), 0, || 0);
+    let recovery = Recovery::offline(&folder);
     let RecoveredNode { mut wal, mut machine, .. } = recovery.open_node(log, store.clone(), components)?;
     let last = wal.last().index;
     while machine.applied_state().position.index < last {

@@ -331,6 +331,7 @@ pub(crate) fn settings(id: u64, sandbox: &Sandbox, engine: &Arc<Component>) -> S
         diverged: false,
         compare_pause: COMPARE_PAUSE,
         last_loss: 0,
+        election_timeout: outboard_node::ELECTION_TIMEOUT,
         seed: id,
         limits: same,
         wal: Options { segment_bytes: 4 << 10, sync: true },
