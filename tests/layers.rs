@@ -4,6 +4,8 @@
 //!
 //! Only normal dependencies count: the tests of a crate may use any other crate.
 
+mod tiers;
+
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -46,7 +48,16 @@ const SHARED: [&str; 2] = ["sdk/tables", "engines/redis-rdb"];
 const TOOLS: [&str; 2] = ["sdk/component", "engines/embedded"];
 
 /// Crates that only test the others.
-const TESTS: [&str; 6] = ["tests", "tests/engines", "tests/model", "tests/sim", "tests/support", "tests/fuzz"];
+const TESTS: [&str; 8] = [
+    "tests",
+    "tests/engines",
+    "tests/engines/samples",
+    "tests/unoptimized",
+    "tests/model",
+    "tests/sim",
+    "tests/support",
+    "tests/fuzz",
+];
 
 /// Dependencies that only one crate may have.
 const EXCLUSIVE: [(&str, &str); 3] = [("wasmtime", "host/sandbox"), ("lsm-tree", "host/store"), ("quinn", "host/net")];
@@ -295,66 +306,6 @@ fn anchors(page: &str) -> impl Iterator<Item = String> {
     headings.map(|heading| {
         heading.to_lowercase().replace(|c: char| !c.is_alphanumeric() && !" -_".contains(c), "").replace(' ', "-")
     })
-}
-
-/// `test = false` and `doctest = false` save the time to build and start programs without tests.
-#[test]
-fn no_test_is_in_a_target_whose_tests_are_turned_off() {
-    let metadata = metadata();
-    let packages = metadata["packages"].as_array().expect("cargo lists packages");
-    for target in packages.iter().flat_map(|package| package["targets"].as_array().expect("cargo lists targets")) {
-        let root = PathBuf::from(text(&target["src_path"]));
-        let is_library = root.ends_with("src/lib.rs");
-        // The programs of the workspace are single files on top of their libraries.
-        let files = if is_library { rust_files(&root.with_file_name("")) } else { vec![root] };
-        for file in files {
-            let code = std::fs::read_to_string(&file).expect("sources are text");
-            let has_test = code.lines().any(is_test_attribute);
-            assert!(target["test"] == true || !has_test, "{}: remove `test = false`", file.display());
-            let runs_examples = target["doctest"] == true || !is_library;
-            assert!(runs_examples || !has_doc_test(&code), "{}: remove `doctest = false`", file.display());
-        }
-    }
-}
-
-/// `cargo test -- --ignored outside_` runs exactly the tests that need outside programs.
-#[test]
-fn the_tests_that_need_outside_programs_are_ignored_and_named_so() {
-    const MARK: &str = "#[ignore = \"needs outside programs\"]";
-    for file in ["engines", "host", "sdk", "tests"].iter().flat_map(|folder| rust_files(&root().join(folder))) {
-        let code = std::fs::read_to_string(&file).expect("sources are text");
-        let lines: Vec<&str> = code.lines().map(str::trim).collect();
-        for (attribute, line) in lines.iter().zip(lines.iter().skip(1)) {
-            let name = line.trim_start_matches("async ").trim_start_matches("fn ");
-            let is_consistent = match *attribute {
-                MARK => name.starts_with("outside_"),
-                other if other.starts_with("#[ignore") => !name.contains("outside_"),
-                other => !is_test_attribute(other) || !name.starts_with("outside_"),
-            };
-            assert!(is_consistent, "{}: {line}: see tests/support/src/outside.rs", file.display());
-        }
-    }
-}
-
-fn is_test_attribute(line: &str) -> bool {
-    ["#[test]", "#[tokio::test"].iter().any(|attribute| line.trim_start().starts_with(attribute))
-}
-
-/// Whether documentation includes a page, or has a block of code that is not marked as something
-/// else.
-fn has_doc_test(code: &str) -> bool {
-    let comments = code.lines().filter_map(|line| line.trim().strip_prefix("///").or(line.trim().strip_prefix("//!")));
-    let mut languages = comments.filter_map(|comment| comment.trim().strip_prefix("```")).step_by(2);
-    code.contains("doc = include_str!") || languages.any(|language| !["text", "toml", "console"].contains(&language))
-}
-
-/// The Rust files below a directory, without what builds have left there.
-fn rust_files(folder: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).expect("the directory can be read");
-    let paths = entries.map(|entry| entry.expect("the directory can be read").path());
-    let below = |path: PathBuf| if path.is_dir() { rust_files(&path) } else { vec![path] };
-    let files = paths.filter(|path| !path.ends_with("target")).flat_map(below);
-    files.filter(|path| path.extension().is_some_and(|extension| extension == "rs")).collect()
 }
 
 /// Words of a page that end like a source file or a page and have a directory before them.

@@ -2,8 +2,10 @@
 //! lists the sources that the program carries for authors of engines.
 //!
 //! The inner cargo has its own target directory beside the profile directories of the outer one. So
-//! neither waits for the lock of the other, and debug and release builds of the program share one
-//! build of the engines.
+//! neither waits for the lock of the other.
+//!
+//! Only release builds use link-time optimization. It makes an engine about 2 % faster, but the
+//! engines of the tests could not share its libraries.
 
 use std::path::{Path, PathBuf};
 
@@ -54,13 +56,14 @@ fn main() -> Result<()> {
     list_sources(&workspace, &out_dir)?;
     list_versions(&workspace, &out_dir)?;
 
+    let is_release = std::env::var("PROFILE").context("cargo sets PROFILE")? == "release";
     let build = Build {
         manifest: workspace.join("Cargo.toml"),
         packages: ENGINES.map(|(package, _)| package.to_owned()).to_vec(),
-        target_dir: guest_target_dir(&out_dir)?,
+        target_dir: target_dir(&out_dir)?.join(if is_release { "engines-lto" } else { "engines" }),
         locked: true,
     };
-    let built = build.run_optimized()?;
+    let built = if is_release { build.run_optimized()? } else { build.run()? };
     ensure!(built.len() == ENGINES.len(), "cargo built {} modules for {} engines", built.len(), ENGINES.len());
     for engine in built {
         std::fs::write(out_dir.join(format!("{}.wasm", engine.name)), &engine.component)?;
@@ -104,10 +107,9 @@ fn list_versions(workspace: &Path, out_dir: &Path) -> Result<()> {
     Ok(std::fs::write(out_dir.join("versions.rs"), format!("{versions:?}"))?)
 }
 
-/// Returns the target directory for engines. `OUT_DIR` is `<target>/<profile>/build/<package>/out`.
-fn guest_target_dir(out_dir: &Path) -> Result<PathBuf> {
-    let target = out_dir.ancestors().nth(4).context("OUT_DIR is four directories below the target directory")?;
-    Ok(target.join("engines"))
+/// Returns the target directory. `OUT_DIR` is `<target>/<profile>/build/<package>/out`.
+fn target_dir(out_dir: &Path) -> Result<&Path> {
+    out_dir.ancestors().nth(4).context("OUT_DIR is four directories below the target directory")
 }
 
 /// The paths are relative, so that a copy of a checkout with its target directory watches its own

@@ -1,5 +1,5 @@
 //! Builds the test engines as components. The inner cargo shares its target directory with that of
-//! `engines/embedded`, so the SDK is compiled once.
+//! `engines/embedded` in a debug build, so the libraries are compiled once.
 
 use anyhow::{Context, Result, ensure};
 use outboard_component::Build;

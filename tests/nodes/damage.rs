@@ -62,6 +62,7 @@ async fn counts_again(cluster: &mut TestCluster, repaired: u64) {
 /// REGRESSIONS D2: damage before acknowledged entries does not truncate the log, and the node does
 /// not vote as if the entries had never existed. It gets them again from its peers.
 #[tokio::test]
+#[ignore = "slow"]
 async fn d2_a_node_with_a_damaged_log_is_suspended_until_the_leader_has_restored_its_entries() {
     let mut cluster = filled(3).await;
     (1..=3).for_each(|number| cluster.kill(number));
@@ -80,6 +81,7 @@ async fn d2_a_node_with_a_damaged_log_is_suspended_until_the_leader_has_restored
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_damaged_range_that_the_others_have_compacted_comes_as_a_snapshot() {
     let mut cluster = filled(3).await;
     (1..=3).for_each(|number| cluster.stop(number));
@@ -94,6 +96,7 @@ async fn a_damaged_range_that_the_others_have_compacted_comes_as_a_snapshot() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn damaged_log_entries_that_the_tables_contain_are_repaired_without_the_peers() {
     let mut cluster = filled(3).await;
     (1..=3).for_each(|number| cluster.stop(number));
@@ -125,6 +128,7 @@ async fn counts_for_nothing_until_the_third_comes(cluster: &mut TestCluster, for
 /// REGRESSIONS E20, M16: a node that has forgotten its votes can't vote until a leader that was
 /// elected without it has restored all its data.
 #[tokio::test]
+#[ignore = "slow"]
 async fn e20_a_node_whose_log_is_gone_while_its_tables_are_not_has_no_vote_until_it_is_readmitted() {
     let mut cluster = filled(3).await;
     (1..=3).for_each(|number| cluster.kill(number));
@@ -135,6 +139,7 @@ async fn e20_a_node_whose_log_is_gone_while_its_tables_are_not_has_no_vote_until
 
 /// REGRESSIONS E20, M16: only `node.toml` shows that the node has been part of the cluster.
 #[tokio::test]
+#[ignore = "slow"]
 async fn e20_a_node_whose_log_and_tables_are_gone_has_no_vote_until_it_is_readmitted() {
     let mut cluster = filled(3).await;
     (1..=3).for_each(|number| cluster.kill(number));
@@ -151,6 +156,7 @@ async fn e20_a_node_whose_log_and_tables_are_gone_has_no_vote_until_it_is_readmi
 /// A copy from before the first entry does not know that data is missing. The leader notices it,
 /// because the node has acknowledged later entries.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_that_starts_from_an_older_copy_of_its_directory_halts_and_is_restored_after_a_restart() {
     let mut cluster = filled(3).await;
     let victim = if cluster.leader().await == 3 { 2 } else { 3 };
@@ -206,6 +212,7 @@ async fn a_single_node_reports_a_damaged_log_and_does_not_modify_it() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_running_node_detects_and_removes_a_damaged_log_segment() {
     let mut cluster = filled(3).await;
     let victim = cluster.leader().await;

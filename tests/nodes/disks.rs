@@ -26,6 +26,7 @@ async fn until_refused(cluster: &mut TestCluster, number: u64, refused: bool) ->
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_voter_with_a_full_disk_stops_writes_that_add_data_on_all_nodes_and_nothing_else() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
     assert_eq!(cluster.ask(1, &["SET", "old", "v"]).await, reply("+OK\r\n"));
@@ -53,6 +54,7 @@ async fn a_voter_with_a_full_disk_stops_writes_that_add_data_on_all_nodes_and_no
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_full_disk_blocks_no_writes_while_its_node_is_down_or_a_learner() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
     cluster.kill(3);

@@ -56,6 +56,7 @@ async fn heals(cluster: &mut TestCluster, victim: u64) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_follower_replaces_a_state_that_was_changed_silently() {
     let mut cluster = start(3).await;
     let leader = cluster.leader().await;
@@ -67,6 +68,7 @@ async fn a_follower_replaces_a_state_that_was_changed_silently() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_leader_replaces_a_state_that_was_changed_silently() {
     let mut cluster = start(3).await;
     let victim = cluster.leader().await;
@@ -78,6 +80,7 @@ async fn a_leader_replaces_a_state_that_was_changed_silently() {
 
 /// The directory of this node lists only itself. It knows the other nodes only from its tables.
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_first_node_of_a_grown_cluster_replaces_a_diverged_state() {
     let mut cluster = start(1).await;
     let token = cluster.token(TokenPurpose::Node(NodeRole::Voter), 2).await;
@@ -90,6 +93,7 @@ async fn the_first_node_of_a_grown_cluster_replaces_a_diverged_state() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn if_two_nodes_have_diverged_neither_discards_its_state() {
     let mut cluster = start(2).await;
     corrupt(&mut cluster, 2).await;

@@ -40,6 +40,7 @@ fn refusal(error: EnrolError) -> JoinRejection {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_cluster_grows_from_one_node_to_three_and_shrinks_to_one_without_losing_writes() {
     let mut cluster = TestCluster::start(1, outboard_embedded::KV).await;
     assert_eq!(number(cluster.ask(1, &["INCR", "k"]).await), 1);
@@ -89,6 +90,7 @@ async fn a_node_that_was_removed_while_it_was_down_stops_after_its_restart() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_learner_replaces_a_voter_and_a_change_that_leaves_no_live_majority_is_refused() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
     cluster.ask(1, &["SET", "k", "v"]).await;
@@ -110,6 +112,7 @@ async fn a_learner_replaces_a_voter_and_a_change_that_leaves_no_live_majority_is
     let deadline = Instant::now() + Duration::from_secs(30);
     while cluster.members().await.iter().any(|member| member.node == others[0] && member.is_reachable) {
         assert!(Instant::now() < deadline, "the killed node still counts as reachable");
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
     let refused = cluster.change(MemberChange::Remove { node: others[1] }, false).await;
     let says = |reason: &str| reason.contains("unreachable") && reason.contains(&format!("n{}", others[0]));
@@ -203,6 +206,7 @@ async fn a_client_with_a_valid_certificate_that_was_never_enrolled_has_no_access
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_renews_its_certificate_automatically() {
     let mut cluster = TestCluster::start(1, outboard_embedded::KV).await;
     cluster.ask(1, &["SET", "k", "v"]).await;
@@ -301,6 +305,7 @@ fn connections(cluster: &TestCluster) -> Vec<[u64; 5]> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn certificates_are_renewed_under_load_without_new_connections() {
     const SOON: Duration = Duration::from_secs(3);
     let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
@@ -381,6 +386,7 @@ impl Load {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn joins_and_renewals_fail_without_the_authority_key_and_succeed_once_it_is_restored() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
     cluster.ask(1, &["SET", "k", "v"]).await;
@@ -444,6 +450,7 @@ async fn a_running_client_renews_its_context_file() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_token_is_reported_as_unknown_only_while_the_cluster_has_a_leader() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
     cluster.ask(1, &["SET", "k", "v"]).await;

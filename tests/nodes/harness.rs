@@ -8,6 +8,7 @@ use outboard_net::ClientConnection;
 use outboard_node::enrolment::{EnrolError, join_client, join_node};
 use outboard_node::formation::{NodeSpec, create_cluster};
 use outboard_node::{Durability, LogOptions, Node, NodeSettings};
+use outboard_tests::{PATIENT_ELECTION_TIMEOUT, TestFolder, free_addresses};
 use outboard_wire::access::{AccessCommand, MemberChange, MemberInfo, MemberState, TokenPurpose, TokenSpec};
 use outboard_wire::bulk::{BulkHeader, BulkReply, Readiness};
 use outboard_wire::client::{
@@ -18,7 +19,6 @@ use outboard_wire::status::{ClusterStatus, NodeStatus, StateComparison};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// Maximum time to wait for something. Only a broken cluster needs this long.
@@ -34,7 +34,7 @@ pub(crate) struct TestCluster {
     cluster: u128,
     log: LogOptions,
     disk_reserves: BTreeMap<u64, u64>,
-    _folder: tempfile::TempDir,
+    _folder: TestFolder,
 }
 
 impl TestCluster {
@@ -46,8 +46,10 @@ impl TestCluster {
 
     /// Like [`TestCluster::start`], with other options for the log.
     pub(crate) async fn start_with_log(nodes: u64, engine: &[u8], log: LogOptions) -> TestCluster {
-        let folder = tempfile::tempdir().expect("a directory");
-        let addresses: BTreeMap<_, _> = (1..=nodes).zip(free_addresses(nodes)).collect();
+        // A failed test shows the log of its nodes. Only the first test of a process sets this up.
+        drop(tracing_subscriber::fmt().with_test_writer().with_ansi(false).with_thread_names(true).try_init());
+        let folder = TestFolder::create();
+        let addresses: BTreeMap<_, _> = (1..=nodes).zip(free_addresses(nodes as usize)).collect();
         let plan = |(id, address): (&u64, &std::net::SocketAddr)| NodeSpec {
             name: format!("n{id}"),
             address: address.to_string(),
@@ -262,7 +264,7 @@ impl TestCluster {
             data_dir,
             engine,
             durability,
-            election_timeout: outboard_node::ELECTION_TIMEOUT,
+            election_timeout: PATIENT_ELECTION_TIMEOUT,
             listen: None,
             advertise: None,
             memory,
@@ -625,16 +627,4 @@ impl TestCluster {
 fn settled(status: &ClusterStatus) -> bool {
     let all: Vec<&NodeStatus> = status.members.iter().filter_map(|member| member.status.as_ref()).collect();
     all.len() == status.members.len() && all.iter().all(|node| node.applied == all[0].applied)
-}
-
-/// Returns free addresses, none of them twice. Their ports are below the ephemeral range, so that
-/// no client takes the port of a node that is down.
-fn free_addresses(count: u64) -> Vec<std::net::SocketAddr> {
-    const PORTS: std::ops::Range<u64> = 10_000..20_000;
-    static NEXT: AtomicU64 = AtomicU64::new(0);
-    // Processes that run at the same time often have similar ids. The factor spreads them.
-    let start = u64::from(std::process::id()) * 6_181;
-    let port = |_| PORTS.start + (start + NEXT.fetch_add(1, Ordering::Relaxed)) % (PORTS.end - PORTS.start);
-    let addresses = PORTS.map(port).map(|port| std::net::SocketAddr::from(([127, 0, 0, 1], port as u16)));
-    addresses.filter(|address| std::net::UdpSocket::bind(address).is_ok()).take(count as usize).collect()
 }

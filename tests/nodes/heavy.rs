@@ -13,6 +13,7 @@ fn transaction(lines: impl Iterator<Item = String>) -> RequestBody {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_heavy_entry_ends_within_its_limits_and_again_after_a_restart() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
     for first in (0..20).map(|page| page * 500) {

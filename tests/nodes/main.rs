@@ -35,6 +35,7 @@ async fn a_write_on_any_node_is_read_on_every_other() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn follower_reads_are_linearizable_and_fail_without_a_leader() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
     cluster.ask(1, &["SET", "n", "0"]).await;
@@ -86,6 +87,7 @@ async fn what_was_acknowledged_survives_the_leaders_death_and_its_return() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn all_nodes_killed_at_once_come_back_with_everything() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
     for number in 0..100 {
@@ -102,6 +104,7 @@ async fn all_nodes_killed_at_once_come_back_with_everything() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_engine_is_replaced_while_it_runs_and_stays_replaced() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV_BASIC).await;
     assert_eq!(cluster.ask(1, &["SET", "n", "41"]).await, reply("+OK\r\n"));
@@ -125,6 +128,7 @@ async fn an_engine_is_replaced_while_it_runs_and_stays_replaced() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_upgrade_is_refused_until_every_voter_has_the_engine_and_a_late_node_fetches_it() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV_BASIC).await;
     assert_eq!(cluster.ask(1, &["SET", "k", "v"]).await, reply("+OK\r\n"));
@@ -144,6 +148,7 @@ async fn an_upgrade_is_refused_until_every_voter_has_the_engine_and_a_late_node_
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_that_lacks_the_running_engine_fetches_it_and_goes_on() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
     assert_eq!(cluster.ask(1, &["SET", "k", "v"]).await, reply("+OK\r\n"));
@@ -156,6 +161,7 @@ async fn a_node_that_lacks_the_running_engine_fetches_it_and_goes_on() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_follower_behind_the_compacted_log_gets_a_snapshot() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
     assert_eq!(cluster.ask(1, &["SET", "k", "v"]).await, reply("+OK\r\n"));

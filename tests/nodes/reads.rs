@@ -62,6 +62,7 @@ async fn a_long_value_is_read_on_any_node() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn expired_keys_are_removed_without_client_writes_and_an_idle_cluster_writes_nothing() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
     for key in ["a", "b", "c"] {

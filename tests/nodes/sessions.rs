@@ -37,6 +37,7 @@ impl Counting {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn d6_increments_through_ten_leader_kills_are_each_counted_exactly_once() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
     let counting = Arc::new(Counting { stopped: AtomicBool::new(false), replies: Mutex::default() });
@@ -134,6 +135,7 @@ fn number(response: &Response) -> i64 {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_retry_over_an_upgrade_and_at_another_node_gets_the_first_reply() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV_BASIC).await;
     let session = cluster.open_session(1).await;

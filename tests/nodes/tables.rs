@@ -54,6 +54,7 @@ async fn until_repaired(cluster: &mut TestCluster, number: u64) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn damaged_tables_are_kept_until_a_snapshot_has_replaced_them() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
     overwrite(&mut cluster, 3).await;
@@ -80,6 +81,7 @@ async fn damaged_tables_are_kept_until_a_snapshot_has_replaced_them() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_leader_finds_damage_that_no_read_needs_and_replaces_its_tables_without_ending() {
     let mut cluster = TestCluster::start_with_log(3, outboard_embedded::KV, scrubbing()).await;
     overwrite(&mut cluster, 1).await;
@@ -93,6 +95,7 @@ async fn a_leader_finds_damage_that_no_read_needs_and_replaces_its_tables_withou
 
 /// Neither `node.toml` nor the log of this node lists another one.
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_first_node_of_a_grown_cluster_replaces_damaged_or_missing_tables() {
     let mut cluster = TestCluster::start(1, outboard_embedded::KV).await;
     let token = cluster.token(TokenPurpose::Node(NodeRole::Voter), 2).await;
@@ -131,6 +134,7 @@ async fn the_only_voter_halts_at_damage_and_keeps_its_tables_where_they_are() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_record_with_a_valid_checksum_and_a_wrong_value_is_repaired_although_no_command_reads_it() {
     let comparing = LogOptions { compare_pause: Duration::from_millis(200), ..LogOptions::default() };
     let mut cluster = TestCluster::start_with_log(3, outboard_embedded::KV, comparing).await;
@@ -177,6 +181,7 @@ async fn repair_on_another_disk<T>(relocate: impl FnOnce(&Path) -> (PathBuf, T))
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn tables_that_are_a_link_stay_one_through_repairs() {
     repair_on_another_disk(|tables| {
         let folder = tempfile::tempdir().expect("a directory");

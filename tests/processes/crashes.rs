@@ -7,45 +7,10 @@ mod damage;
 mod recovery;
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Log, Writer};
+use outboard_tests::{Cluster, Writer};
 
 /// Number of nodes that are killed, one after another.
 const ROUNDS: usize = 6;
-
-#[test]
-fn a_leader_failure_under_load_loses_no_acknowledged_write() {
-    let mut cluster = Cluster::start(OUTBOARD, 3);
-    let writer = Writer::start(&cluster);
-    writer.wait_for_more(200);
-    let leader = cluster.leader();
-    cluster.kill(leader);
-    writer.wait_for_more(200);
-    cluster.start_node(leader);
-    writer.wait_for_more(200);
-    let acknowledged = writer.finish();
-    cluster.settled();
-    for n in cluster.all() {
-        let records = cluster.records_of(n);
-        let is_complete = acknowledged.iter().all(|(key, value)| records.get(key) == Some(value));
-        assert!(is_complete, "n{n} lost acknowledged writes");
-    }
-}
-
-#[test]
-fn a_torn_tail_is_truncated_and_no_acknowledged_write_is_lost() {
-    let mut cluster = Cluster::start(OUTBOARD, 1);
-    for key in ["a", "b", "c"] {
-        cluster.run(["put", key, "kept"]).ok();
-    }
-    cluster.kill(1);
-    Log::of(cluster.dir(1)).leave_a_torn_tail();
-    cluster.start_node(1);
-    cluster.wait_for_log(1, "torn tail");
-    for key in ["a", "b", "c"] {
-        assert_eq!(cluster.run(["get", key]).ok().text(), "kept");
-    }
-    cluster.run(["put", "d", "new"]).ok();
-}
 
 #[test]
 fn nodes_that_are_killed_in_turn_under_load_lose_no_acknowledged_write() {

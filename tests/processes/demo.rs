@@ -1,19 +1,7 @@
 //! `outboard demo`, the first command that a new user runs.
 
-use crate::{OUTBOARD, title};
+use crate::OUTBOARD;
 use outboard_tests::{Program, occupy_default_port};
-
-#[test]
-fn a_demo_script_survives_a_leader_failure_and_replaces_the_engine() {
-    occupy_default_port();
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
-    let program = Program::new(OUTBOARD, home.path());
-    let script = "put hello world; get hello; :kill leader; get hello; :upgrade kv; incr visits; :status";
-    let result = program.run(["demo", "--engine", "kv-basic", "--exec", script]).ok();
-    assert_eq!(result.text().lines().filter(|line| line.starts_with("world")).count(), 2, "{result}");
-    assert!(result.text().contains(&format!("{} -> {} at index ", title("kv-basic"), title("kv"))), "{result}");
-    assert!(result.text().contains("state equal"), "{result}");
-}
 
 #[test]
 fn a_failed_command_ends_a_demo_script_with_its_exit_code() {

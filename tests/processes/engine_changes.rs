@@ -224,7 +224,7 @@ const CLIENTS: usize = 64;
 
 #[test]
 #[ignore = "a measurement: how long a broken engine runs under load if there is no trial"]
-fn fallback_under_load() {
+fn fallback_under_load_manually() {
     let cluster = Cluster::start(OUTBOARD, 3);
     let clients = Clients::start(&cluster, CLIENTS, Duration::ZERO);
     for (misbehaviour, _) in MISBEHAVIOURS {
@@ -250,7 +250,7 @@ fn fallback_under_load() {
 /// ```
 #[test]
 #[ignore = "a measurement that takes minutes"]
-fn changes_under_load() {
+fn changes_under_load_manually() {
     let setting = |name, default| std::env::var(name).map_or(default, |text| text.parse().expect("a number"));
     let records = setting("CHANGES_RECORDS", 1_000_000);
     let runs = [(["kv", "redb"], 2, records / 10), (["kv", "kv-basic"], 50, records), (["kv", "chaos-2"], 20, records)];

@@ -1,10 +1,9 @@
 //! `engine test` runs scripts on a component under the limits of a node.
 
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
 
 use crate::OUTBOARD;
-use outboard_component::Build;
+use crate::samples::sample;
 use outboard_sdk::testing::TestEngine;
 use outboard_tests::{CommandResult, Program};
 use serde_json::json;
@@ -17,29 +16,10 @@ fn sdk() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sdk").canonicalize().expect("the SDK")
 }
 
-/// The component of the engine `desk`.
-static DESK: LazyLock<Vec<u8>> = LazyLock::new(|| {
-    let folder = tempfile::tempdir().expect("a temporary directory can be created");
-    let (sdk, manifest) = (sdk(), folder.path().join("Cargo.toml"));
-    let source = sdk.join("tests/bench/desk.rs");
-    let text = format!(
-        "[package]\nname = \"desk\"\nedition = \"2024\"\n[lib]\ncrate-type = [\"cdylib\"]\npath = {source:?}\n\
-         [dependencies]\noutboard-sdk = {{ path = {sdk:?} }}\n[workspace]\n"
-    );
-    std::fs::write(&manifest, text).expect("the file can be written");
-    for file in ["Cargo.lock", "rust-toolchain.toml"] {
-        std::fs::copy(sdk.join("..").join(file), folder.path().join(file)).expect("the file can be copied");
-    }
-    let target_dir = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("engines");
-    let built = Build { manifest, packages: Vec::new(), target_dir, locked: false }.run();
-    built.expect("the engine can be built").remove(0).component
-});
-
 /// Runs these scripts, which are named `1.txt` and so on, on `desk`.
 fn test(scripts: &[&str], arguments: &[&str]) -> CommandResult {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
-    let component = folder.path().join("desk.wasm");
-    std::fs::write(&component, &*DESK).expect("the file can be written");
+    let component = PathBuf::from(sample("desk"));
     for (number, script) in (1..).zip(scripts) {
         std::fs::write(folder.path().join(format!("{number}.txt")), script).expect("the file can be written");
     }

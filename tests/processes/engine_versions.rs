@@ -1,7 +1,7 @@
 //! Users learn that the program has a newer engine or base, and that an upgrade leads back.
 
 use crate::releases::built_kv_basic;
-use crate::{OUTBOARD, title, undeclared};
+use crate::{OUTBOARD, samples, title};
 use outboard_tests::Cluster;
 use serde_json::{Value, json};
 
@@ -41,7 +41,8 @@ fn an_embedded_engine_of_a_release_causes_a_warning_and_then_a_notice() {
 
 #[test]
 fn an_extension_with_an_older_base_causes_a_warning_and_then_a_notice() {
-    let ([_, current, _], version) = (&*undeclared::ENGINES, outboard_embedded::version("kv").expect("it is embedded"));
+    let current = &samples::sample_bytes("undeclared_extension");
+    let version = outboard_embedded::version("kv").expect("it is embedded");
     // The names of interfaces and the paths of crates have versions too.
     let mut older = current.clone();
     for at in 1..current.len() {

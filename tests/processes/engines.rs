@@ -183,6 +183,7 @@ fn padded_component(bytes: usize) -> Vec<u8> {
 /// profiles.
 fn core_module(name: &str) -> Option<PathBuf> {
     let target = Path::new(OUTBOARD).ancestors().nth(2)?;
-    let module = target.join("engines/wasm32-unknown-unknown/release").join(format!("{name}.wasm"));
+    let engines = if cfg!(debug_assertions) { "engines" } else { "engines-lto" };
+    let module = target.join(engines).join("wasm32-unknown-unknown/release").join(format!("{name}.wasm"));
     module.is_file().then_some(module)
 }

@@ -1,29 +1,14 @@
 //! Engines that extend `redis` and `kv`, in running clusters.
 
 use crate::OUTBOARD;
-use crate::sdk_examples::Examples;
-use outboard_component::Build;
+use crate::samples::{example, sample};
 use outboard_tests::{Cluster, Reply};
-use std::path::Path;
-
-/// Shares the compiled libraries with the embedded engines.
-fn build_rate_limiter() -> Vec<u8> {
-    let build = Build {
-        manifest: Path::new(env!("CARGO_MANIFEST_DIR")).join("../../Cargo.toml"),
-        packages: vec!["rate-limiter".to_owned()],
-        target_dir: Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("engines"),
-        locked: true,
-    };
-    build.run().expect("the example can be built").remove(0).component
-}
 
 #[test]
 fn a_default_cluster_takes_the_rate_limiter_without_a_conversion_and_goes_back() {
-    let component = build_rate_limiter();
+    let file = example("rate-limiter");
     let cluster = Cluster::create(OUTBOARD, 1).with_engine("redis").with_redis().started();
-    let file = cluster.folder().join("rate_limiter.wasm");
-    std::fs::write(&file, component).expect("the file can be written");
-    let upgrade = ["engine", "upgrade", file.to_str().expect("the path is text"), "--trial", "0s"];
+    let upgrade = ["engine", "upgrade", &file, "--trial", "0s"];
     let mut client = cluster.redis_client(1);
     assert_eq!(client.call(["SELECT", "3"]), Reply::ok());
     assert_eq!(client.call(["RPUSH", "jobs", "mail"]), Reply::Integer(1));
@@ -48,11 +33,7 @@ fn a_default_cluster_takes_the_rate_limiter_without_a_conversion_and_goes_back()
 
 #[test]
 fn the_tables_of_an_extension_are_converted_even_after_another_engine_has_run() {
-    let examples = Examples::new();
-    let [first, second] = examples.build([
-        ("counts", "engines/kv/tests/kv/extending/counts.rs"),
-        ("counts_2", "engines/kv/tests/kv/extending/counts_2.rs"),
-    ]);
+    let [first, second] = ["counts", "counts_2"].map(sample);
     let mut cluster = Cluster::start_with_redis(OUTBOARD, 1);
     let upgrade = |cluster: &Cluster, engine: &str| {
         cluster.run(["engine", "upgrade", engine, "--trial", "0s", "--allow-removed", "VISIT", "--strict"])

@@ -1,16 +1,14 @@
 //! Tests of the program with real processes, used as a user would use it.
 //!
 //! This is a test target of `host/cli` (with the path `tests/processes/`), so that cargo builds the
-//! program first and provides its path. The test harness is the crate `outboard-tests`. Long
-//! measurements are marked `#[ignore]`; each one documents its command. So are the tests that need
-//! outside programs, whose names begin with `outside_`.
+//! program first and provides its path. The test harness is the crate `outboard-tests`. Only the
+//! full tier runs it, or `cargo test --test processes`; `tests/README.md` has the rules.
 
 mod access;
 mod archives;
 mod authoring;
 mod authority;
 mod background;
-mod backups;
 mod clocks;
 mod command_line;
 mod crashes;
@@ -42,6 +40,7 @@ mod redis;
 mod releases;
 mod repairs;
 mod rows;
+mod samples;
 mod sdk_examples;
 mod second_masters;
 mod sessions;
@@ -53,14 +52,10 @@ mod table_changes;
 mod typed_input;
 mod unauthorized;
 mod undeclared;
-mod upgrades;
 mod versions;
 mod watching;
 
+use outboard_tests::title;
+
 /// The program under test.
 const OUTBOARD: &str = env!("CARGO_BIN_EXE_outboard");
-
-/// The name and the version of an embedded engine, as the program prints them.
-fn title(engine: &str) -> String {
-    format!("{engine} {}", outboard_embedded::version(engine).expect("the engine is embedded"))
-}

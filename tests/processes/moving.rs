@@ -19,7 +19,7 @@ fn two_of_three_nodes_move_to_new_ports_while_a_client_writes() {
         cluster.start_node(n);
         let new = cluster.address(n).to_string();
         wait_for("the new address in the status", || (registered(&cluster, n) == new).then_some(()));
-        cluster.settled();
+        cluster.caught_up();
         writer.wait_for_more(100);
     }
     let written = writer.finish_without_errors();

@@ -43,7 +43,7 @@ fn a_history_under_kills_partitions_and_packet_loss_is_linearizable_and_all_node
 
 #[test]
 #[ignore = "runs for an hour, or for NEMESIS_MINUTES"]
-fn nemesis() {
+fn nemesis_manually() {
     let [seed, nodes, minutes] = [("SEED", 1), ("NODES", 5), ("MINUTES", 60)].map(|(name, default)| {
         let value = std::env::var(format!("NEMESIS_{name}")).ok();
         value.map_or(default, |text| text.parse().expect("the variable is a number"))
@@ -89,7 +89,7 @@ pub(crate) fn watch_memory(cluster: &Cluster) -> MemoryWatch {
 
 #[test]
 #[ignore = "requires a release build and an otherwise idle machine"]
-fn hostile_clients_neither_change_the_leader_nor_exceed_a_node_s_memory() {
+fn hostile_clients_neither_change_the_leader_nor_exceed_a_node_s_memory_manually() {
     let cluster = Cluster::create(OUTBOARD, 3).with_redis().with_engine("redis");
     let cluster = cluster.with_arguments(["--memory", "1GiB"]).started();
     let memory = watch_memory(&cluster);
@@ -119,7 +119,7 @@ fn check_history(cluster: &Cluster, registers: Registers, nemesis: &Nemesis) -> 
 
 #[test]
 #[ignore = "a measurement: how long a write takes when the leader is killed"]
-fn takeover() {
+fn takeover_manually() {
     let mut cluster = Cluster::start(OUTBOARD, 3);
     let runtime = runtime();
     let mut waited: Vec<Duration> = (0..TAKEOVERS)

@@ -4,61 +4,8 @@ mod ledger;
 
 use crate::OUTBOARD;
 use crate::mistakes::{tried, under_load};
-use outboard_component::Build;
+use crate::samples::{example, sample};
 use outboard_tests::Cluster;
-use std::path::{Path, PathBuf};
-
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().expect("the workspace")
-}
-
-/// A workspace for engines. Their components exist as long as it does.
-pub(crate) struct Examples {
-    folder: tempfile::TempDir,
-}
-
-impl Examples {
-    pub(crate) fn new() -> Examples {
-        Examples { folder: tempfile::tempdir().expect("a temporary directory can be created") }
-    }
-
-    /// Builds engines from their names and source files, and returns the paths of their components.
-    /// All tests share a target directory, so each uses names of its own.
-    pub(crate) fn build<const N: usize>(&self, engines: [(&str, &str); N]) -> [String; N] {
-        let (root, folder, names) = (root(), self.folder.path(), engines.map(|(name, _)| name));
-        let write = |path: &str, bytes: &[u8]| std::fs::write(folder.join(path), bytes).expect("the file is written");
-        write("Cargo.toml", format!("[workspace]\nresolver = \"3\"\nmembers = {names:?}\n").as_bytes());
-        for file in ["Cargo.lock", "rust-toolchain.toml"] {
-            std::fs::copy(root.join(file), folder.join(file)).expect("the file can be copied");
-        }
-        for (name, source) in engines {
-            std::fs::create_dir(folder.join(name)).expect("the folder can be created");
-            let (source, sdk) = (root.join(source), root.join("sdk"));
-            let [kv, redis] = ["kv", "redis"].map(|base| root.join(format!("engines/{base}-commands")));
-            let is_for_redis = std::fs::read_to_string(&source).is_ok_and(|text| text.contains("redis_commands"));
-            let base = if is_for_redis {
-                format!("redis-commands = {{ path = {redis:?} }}")
-            } else {
-                format!("kv-commands = {{ path = {kv:?} }}")
-            };
-            let manifest = format!(
-                "[package]\nname = {name:?}\nedition = \"2024\"\n[lib]\ncrate-type = [\"cdylib\"]\npath = {source:?}\n\
-                 [dependencies]\noutboard-sdk = {{ path = {sdk:?} }}\n{base}\n"
-            );
-            write(&format!("{name}/Cargo.toml"), manifest.as_bytes());
-        }
-        let build = Build {
-            manifest: folder.join("Cargo.toml"),
-            packages: names.map(str::to_owned).to_vec(),
-            target_dir: Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("engines"),
-            locked: false,
-        };
-        for built in build.run().expect("the examples can be built") {
-            write(&format!("{}.wasm", built.name), &built.component);
-        }
-        names.map(|name| folder.join(format!("{name}.wasm")).display().to_string())
-    }
-}
 
 /// Upgrades to an engine that must cause no warning.
 fn passes(cluster: &Cluster, engine: &str) {
@@ -67,13 +14,7 @@ fn passes(cluster: &Cluster, engine: &str) {
 
 #[test]
 fn the_examples_pass_all_checks_there_and_back() {
-    let examples = Examples::new();
-    let [visits, visits_2, bank, bank_2] = examples.build([
-        ("visits", "sdk/tests/readme/visits.rs"),
-        ("visits_2", "sdk/tests/readme/visits_2.rs"),
-        ("bank", "sdk/tests/readme/bank.rs"),
-        ("bank_2", "sdk/tests/readme/bank_2.rs"),
-    ]);
+    let [visits, visits_2, bank, bank_2] = ["visits", "visits_2", "bank", "bank_2"].map(sample);
 
     let cluster = Cluster::start_with(OUTBOARD, 1, &visits);
     under_load(&cluster, &[&["VISIT", "busy"], &["VISITS", "busy"]], || {
@@ -99,8 +40,7 @@ fn the_examples_pass_all_checks_there_and_back() {
 
 #[test]
 fn a_waiting_worker_gets_a_job_whose_lease_has_ended() {
-    let examples = Examples::new();
-    let [engine] = examples.build([("job_queue", "engines/examples/job-queue/src/lib.rs")]);
+    let engine = example("job-queue");
     let cluster = Cluster::start_with(OUTBOARD, 1, &engine);
     let call = |line: &str| cluster.run(["call", "--timeout", "60s"].into_iter().chain(line.split(' ')));
     call("PUSH mail welcome DELAY 500").ok();

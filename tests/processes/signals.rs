@@ -1,31 +1,7 @@
-//! How nodes stop after a signal.
+//! How nodes stop after a signal, and what happens while SIGSTOP pauses the leader.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Status, Writer, wait_for};
-
-#[test]
-fn a_leader_transfers_leadership_at_sigterm_and_exits_0_while_clients_continue() {
-    let mut cluster = Cluster::start(OUTBOARD, 3);
-    let writer = Writer::start(&cluster);
-    writer.wait_for_more(100);
-    // On a busy machine, the leader can change just before the signal.
-    let (leader, log) = wait_for("a node that leads when it gets the signal", || {
-        let status = cluster.try_status().filter(Status::is_formed)?;
-        let leader = cluster.all().into_iter().find(|n| status.leader() == Some(&format!("n{n}")))?;
-        assert_eq!(cluster.terminate(leader), Some(0), "{}", cluster.log(leader));
-        let log = cluster.log(leader).split_once("stopping: transferring leadership").map(|(_, rest)| rest.to_owned());
-        if log.is_none() {
-            cluster.start_node(leader);
-        }
-        Some((leader, log?))
-    });
-    assert!(log.contains("leader changed"), "the node did not wait for its successor: {log}");
-    writer.wait_for_more(100);
-    assert_ne!(cluster.leader(), leader);
-    cluster.start_node(leader);
-    writer.finish_without_errors();
-    cluster.settled();
-}
+use outboard_tests::{Cluster, Writer, wait_for};
 
 #[test]
 fn a_client_with_several_addresses_loses_no_request_while_each_node_is_restarted() {
@@ -39,7 +15,7 @@ fn a_client_with_several_addresses_loses_no_request_while_each_node_is_restarted
         assert_eq!(cluster.terminate(n), Some(0), "{}", cluster.log(n));
         writer.wait_for_more(100);
         cluster.start_node(n);
-        cluster.settled();
+        cluster.caught_up();
     }
     let leader = cluster.leader();
     assert_eq!(cluster.terminate(leader), Some(0), "{}", cluster.log(leader));
@@ -72,7 +48,7 @@ fn leadership_moves_to_the_requested_node() {
 
 #[test]
 fn a_leader_that_was_paused_while_another_one_led_serves_no_stale_read() {
-    let cluster = Cluster::start(OUTBOARD, 3);
+    let cluster = Cluster::create(OUTBOARD, 3).with_default_election_timeout().started();
     for round in 0..2 {
         let value = format!("written during pause {round}");
         cluster.run(["put", "k", "before"]).ok();
@@ -88,4 +64,18 @@ fn a_leader_that_was_paused_while_another_one_led_serves_no_stale_read() {
         assert_eq!(cluster.run(["get", "k", "--endpoint", &endpoint]).ok().text(), value);
     }
     cluster.settled();
+}
+
+#[test]
+fn a_backup_and_an_export_that_begin_while_the_leader_fails_wait_for_the_next_one() {
+    let cluster = Cluster::create(OUTBOARD, 3).with_default_election_timeout().started();
+    cluster.run(["put", "k", "v"]).ok();
+    let leader = cluster.leader();
+    let [first, second] = [leader % 3 + 1, (leader + 1) % 3 + 1].map(|n| cluster.address(n).to_string());
+    let file = cluster.folder().join("backup.obk").display().to_string();
+    cluster.freeze(leader);
+    let backup = cluster.spawn(["backup", "save", &file, "--endpoint", &first, "--timeout", "60s"]);
+    assert_eq!(cluster.run(["export", "-", "--endpoint", &second, "--timeout", "60s"]).ok().documents().len(), 1);
+    backup.finish().ok();
+    cluster.run(["backup", "verify", &file]).ok();
 }

@@ -15,7 +15,7 @@ const RESTART_MAX: Duration = Duration::from_secs(3);
 
 #[test]
 #[ignore = "writes gigabytes and takes minutes"]
-fn five_million_values_fit_into_a_gigabyte_of_memory_and_a_clean_restart_takes_at_most_three_seconds() {
+fn five_million_values_fit_into_a_gigabyte_of_memory_and_a_clean_restart_takes_at_most_three_seconds_manually() {
     let mut cluster = Cluster::start(OUTBOARD, 3);
     let values = VALUES.to_string();
     let began = Instant::now();

@@ -125,7 +125,7 @@ fn setting(name: &str, default: u64) -> u64 {
 /// `SPEED_THREADS` has the numbers of threads for the listener and for reads, such as `1,2,4`.
 #[test]
 #[ignore = "a measurement: which thread of the leader is the limit if each has a core of its own"]
-fn threads() {
+fn threads_manually() {
     let counts = std::env::var("SPEED_THREADS").unwrap_or_else(|_| "1,4".into());
     let operations = setting("SPEED_OPERATIONS", 100_000);
     for count in counts.split(',') {
@@ -152,7 +152,7 @@ fn threads() {
 
 #[test]
 #[ignore = "a measurement: memory, disk, pauses and elections during SOAK_OPERATIONS operations"]
-fn soak() {
+fn soak_manually() {
     let operations = setting("SOAK_OPERATIONS", 100_000_000);
     // With the smallest budget, the caches are soon full, and any further growth is a leak.
     let (cluster, leader) = filled_within("512MiB", 3, SETS.keys);
@@ -205,7 +205,7 @@ fn assert_stops_growing(what: &str, tenths: &[Vec<u64>], slack_mib: u64) {
 /// costs are means over all rounds, so that they include the occasional flushes and merges.
 #[test]
 #[ignore = "a measurement: the cost of a SET by the number of keys, up to CURVE_KEYS"]
-fn curve() {
+fn curve_manually() {
     const FEW: u64 = 10_000;
     const ROUNDS: u64 = 10;
     const OPERATIONS: u64 = 80_000;
@@ -264,7 +264,7 @@ fn read_files(path: &Path) {
 
 #[test]
 #[ignore = "a measurement: the time from kill -9 of a busy single node until it answers again"]
-fn restart() {
+fn restart_manually() {
     for (engine, operations) in [("kv", 100_000), ("redb", 10_000)] {
         let mut cluster = Cluster::create(OUTBOARD, 1).with_redis().with_arguments(["--engine", engine]).started();
         cluster.leader();
@@ -282,7 +282,7 @@ fn restart() {
 
 #[test]
 #[ignore = "a measurement: the cost of applying a SET while another engine stands by"]
-fn mirror() {
+fn mirror_manually() {
     let [(mirrored, _), (plain, _)] = [(); 2].map(|()| filled(1, SETS.keys));
     let file = plain.engine_file("chaos-2", outboard_test_engines::CHAOS_2);
     for (name, engine) in [("chaos-2", file.as_str()), ("kv", "kv")] {
@@ -302,7 +302,7 @@ fn mirror() {
 
 #[test]
 #[ignore = "a measurement: the latency of writes during backups, and a restore of 5 million records"]
-fn backup() {
+fn backup_manually() {
     // `kv` has two records for each key.
     let (cluster, leader) = filled(3, setting("BACKUP_KEYS", 2_500_000));
     let path = |name: &str| cluster.folder().join(name).display().to_string();

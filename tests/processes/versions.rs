@@ -139,7 +139,7 @@ fn crc32c(bytes: &[u8]) -> u32 {
 /// --nocapture`
 #[test]
 #[ignore = "needs the program of an earlier release"]
-fn a_rolling_upgrade_from_a_released_program_fails_no_request() {
+fn a_rolling_upgrade_from_a_released_program_fails_no_request_manually() {
     let released = std::env::var("RELEASED_PROGRAM").expect("RELEASED_PROGRAM is the path of a released program");
     let mut cluster = Cluster::start(&released, 3);
     let level = format_level(&cluster);

@@ -122,7 +122,7 @@ fn a_watcher_continues_where_it_stopped_or_is_told_that_it_missed_something() {
 #[test]
 #[ignore = "a measurement"]
 #[allow(clippy::print_stdout, reason = "the measurement shows its result")]
-fn ten_thousand_watchers_need_little_memory_and_each_sees_its_key() {
+fn ten_thousand_watchers_need_little_memory_and_each_sees_its_key_manually() {
     const WATCHERS: usize = 10_000;
     let cluster = Cluster::start(OUTBOARD, 1);
     let client = || Client::new(&cluster.client_context(), cluster.client_options()).expect("the context is valid");

@@ -1,22 +1,21 @@
 //! A cluster of real node processes, created by `cluster init` in a temporary directory.
 
 mod engines;
+mod waiting;
 
-use crate::{CommandResult, Program, Proxy, Redis, Running, Status, TEST_TIMEOUT, free_addresses, program, wait_for};
+use crate::{CommandResult, Program, Proxy, Redis, Running, TEST_TIMEOUT, free_addresses, program, wait_for};
 use outboard_client::{Consistency, Context, Options};
+use outboard_test_support::TestFolder;
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::{File, OpenOptions};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
-use tempfile::TempDir;
 
 /// Free disk space that each test node reserves. It is small so that tests also pass on a nearly
 /// full disk.
 const DISK_RESERVE: &str = "64MiB";
-/// Number of log lines that are printed for each node when a test fails.
-const LOG_LINES_SHOWN: usize = 40;
 
 /// Nodes named n1, n2 and so on, numbered from 1. Dropping the cluster kills them.
 #[derive(Debug)]
@@ -28,8 +27,9 @@ pub struct Cluster {
     /// Proxy between the nodes and their clients; `None` if they connect directly.
     proxy: Option<Proxy>,
     disk_reserve: Option<&'static str>,
+    has_default_election_timeout: bool,
     // Must be the last field, so that the directory is deleted after the processes have ended.
-    folder: TempDir,
+    folder: TestFolder,
 }
 
 #[derive(Debug)]
@@ -58,17 +58,17 @@ impl Cluster {
         Cluster::create_at(program, free_addresses(count), None)
     }
 
-    /// Like [`Cluster::create`], but nodes and clients connect through [`Cluster::proxy`].
+    /// Like [`Cluster::create`], but nodes and clients connect through [`Cluster::proxy`]. It hides
+    /// closed ports, so the nodes have the default election timeout.
     pub fn create_behind_proxy(program: &str, count: usize) -> Cluster {
         let listen_addresses = free_addresses(count);
         let proxy = Proxy::start(listen_addresses.clone());
-        Cluster::create_at(program, listen_addresses, Some(proxy))
+        Cluster::create_at(program, listen_addresses, Some(proxy)).with_default_election_timeout()
     }
 
     fn create_at(program: &str, listen_addresses: Vec<SocketAddr>, proxy: Option<Proxy>) -> Cluster {
         assert!(!listen_addresses.is_empty(), "there are no free ports");
-        let folder =
-            tempfile::Builder::new().prefix("outboard-test-").tempdir().expect("a temporary directory can be created");
+        let folder = TestFolder::create();
         let program = Program::new(program, folder.path());
         let out = folder.path().join("cluster");
         let address = |n: usize| proxy.as_ref().map_or(listen_addresses[n - 1], |proxy| proxy.proxy_address(n));
@@ -102,6 +102,8 @@ impl Cluster {
             nodes,
             proxy,
             disk_reserve: Some(DISK_RESERVE),
+            // Measurements are about the default settings.
+            has_default_election_timeout: std::thread::current().name().is_some_and(|test| test.ends_with("_manually")),
             folder,
         }
     }
@@ -143,6 +145,16 @@ impl Cluster {
         self
     }
 
+    /// For a test in which the nodes have to notice that another one is silent, or which checks that
+    /// a leader stays. A busy machine can then cause an election, so `tests/nextest.toml` must let
+    /// the test run alone.
+    pub fn with_default_election_timeout(mut self) -> Cluster {
+        let group = std::env::var("NEXTEST_TEST_GROUP");
+        assert!(!group.is_ok_and(|group| group != "alone"), "add this test to `alone` in tests/nextest.toml");
+        self.has_default_election_timeout = true;
+        self
+    }
+
     /// Adds command-line arguments to all nodes.
     pub fn with_arguments<A: AsRef<OsStr>>(mut self, arguments: impl IntoIterator<Item = A>) -> Cluster {
         let arguments: Vec<OsString> = arguments.into_iter().map(|argument| argument.as_ref().to_owned()).collect();
@@ -162,13 +174,6 @@ impl Cluster {
         self.node_mut(n).program = Some(Program::new(program, self.folder.path()));
     }
 
-    /// Starts all nodes, and waits until each of them follows the leader and runs the engine.
-    pub fn started(mut self) -> Cluster {
-        self.start_all();
-        wait_for("all nodes to follow a leader", || self.try_status().filter(Status::is_formed));
-        self
-    }
-
     /// Returns the numbers of all nodes.
     pub fn all(&self) -> Vec<usize> {
         (1..=self.nodes.len()).collect()
@@ -186,9 +191,11 @@ impl Cluster {
     /// Starts a node with the cluster's engine and redirects its output to its log file.
     pub fn start_node(&mut self, n: usize) {
         self.add_compiled_first_engine(n);
-        let mut command = self.node(n).program.as_ref().unwrap_or(&self.program).command();
+        let mut command = self.node(n).program.as_ref().unwrap_or(&self.program).node_command();
         command.arg("start").arg("--data-dir").arg(&self.node(n).dir);
-        command.env("OUTBOARD_ENGINE", program::QUICK_ENGINE);
+        if self.has_default_election_timeout {
+            command.env_remove(program::ELECTION_TIMEOUT_VARIABLE);
+        }
         if let Some(engine) = &self.engine {
             command.args(["--engine", engine]);
         }
@@ -338,52 +345,9 @@ impl Cluster {
         }
     }
 
-    /// Returns the status of the cluster, or `None` if the command fails.
-    pub fn try_status(&self) -> Option<Status> {
-        let result = self.run(["status", "-o", "json", "--timeout", "5s"]);
-        // Exit code 10 means that the cluster is not healthy; the status is still printed.
-        matches!(result.code, Some(0 | 10)).then(|| Status(result.document()))
-    }
-
-    /// Returns the status of the cluster.
-    pub fn status(&self) -> Status {
-        wait_for("a response to `status`", || self.try_status())
-    }
-
-    /// Waits for a leader and returns its number.
-    pub fn leader(&self) -> usize {
-        wait_for("a leader", || self.try_leader())
-    }
-
-    /// Returns the number of the leader, if it is known.
-    pub fn try_leader(&self) -> Option<usize> {
-        let status = self.try_status()?;
-        let leader = status.leader()?;
-        self.all().into_iter().find(|n| self.node(*n).name == leader)
-    }
-
-    /// Makes a node the leader. A transfer fails while that node starts or lags, so this repeats
-    /// it.
-    pub fn make_leader(&self, n: usize) {
-        wait_for(&format!("n{n} to lead"), || {
-            self.run(["leader", "transfer", &self.node(n).name, "--timeout", "10s"]);
-            self.try_leader().filter(|leader| *leader == n)
-        });
-    }
-
     /// Returns the proxy between the nodes.
     pub fn proxy(&self) -> &Proxy {
         self.proxy.as_ref().expect("the cluster runs behind a proxy")
-    }
-
-    /// Waits until all nodes are reachable, have applied every entry, and `status` reports equal
-    /// states.
-    pub fn settled(&self) -> Status {
-        wait_for("equal states on all nodes", || {
-            let status = self.try_status()?;
-            assert_ne!(status.comparison(), "differs", "the replicas have diverged: {}", status.0);
-            status.is_settled().then_some(status)
-        })
     }
 
     /// Returns client options with generous timeouts.
@@ -474,10 +438,7 @@ impl Drop for Cluster {
         }
         if std::thread::panicking() {
             for n in self.all() {
-                let log = self.log(n);
-                let lines: Vec<&str> = log.lines().collect();
-                let shown = &lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..];
-                eprintln!("--- last lines of the log of n{n}:\n{}", shown.join("\n"));
+                program::print_log(&self.node(n).name, &self.log(n));
             }
         }
     }

@@ -1,9 +1,11 @@
 //! Runs `outboard demo`: three nodes in one process, controlled through its shell.
 
 use crate::{CommandResult, Program, Running, TEST_TIMEOUT, wait_for};
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use outboard_test_support::TestFolder;
+use rustix::net::{self, AddressFamily, SocketType};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::os::fd::OwnedFd;
 use std::sync::OnceLock;
-use tempfile::TempDir;
 
 /// A running demo. Dropping it ends the process.
 #[derive(Debug)]
@@ -11,22 +13,27 @@ pub struct Demo {
     running: Running,
     redis: Vec<SocketAddr>,
     // Must be the last field, so that the directory is deleted after the process has ended.
-    _home: TempDir,
+    _home: TestFolder,
 }
 
 /// Keeps the default port of nodes in use, so that every demo chooses other ports. Another test
 /// could otherwise take the default port while a node of the demo is stopped.
 pub fn occupy_default_port() {
-    static TAKEN: OnceLock<Option<UdpSocket>> = OnceLock::new();
-    TAKEN.get_or_init(|| UdpSocket::bind("127.0.0.1:4410").ok());
+    static TAKEN: OnceLock<Option<OwnedFd>> = OnceLock::new();
+    TAKEN.get_or_init(|| {
+        // Tests in other processes hold the port too, and each of them may end first.
+        let socket = net::socket(AddressFamily::INET, SocketType::DGRAM, None).ok()?;
+        net::sockopt::set_socket_reuseport(&socket, true).ok()?;
+        net::bind(&socket, &SocketAddr::from((Ipv4Addr::LOCALHOST, 4410))).ok()?;
+        Some(socket)
+    });
 }
 
 impl Demo {
     /// Starts a demo with three nodes and the engine `kv`, and waits until it is ready.
     pub fn start(program: &str) -> Demo {
         occupy_default_port();
-        let home =
-            tempfile::Builder::new().prefix("outboard-test-").tempdir().expect("a temporary directory can be created");
+        let home = TestFolder::create();
         let mut running = Program::new(program, home.path()).spawn(["demo", "--engine", "kv"]);
         let banner = wait_for("the demo", || {
             assert!(running.is_running(), "the demo exited: {}", running.stderr_text());

@@ -1,12 +1,15 @@
 //! Test harness for whole processes: runs the program and clusters of real nodes, and injects
-//! faults. The tests are in `tests/processes/`, a test target of `host/cli`, so that cargo builds
-//! the program first. `tests/nodes/` runs whole nodes in one process, `tests/layers.rs` checks the
+//! faults. The tests are in `tests/stories/` and `tests/processes/`, test targets of `host/cli`, so
+//! that cargo builds the program first.
+//!
+//! `tests/nodes/` runs whole nodes in one process, `tests/layers.rs` checks the
 //! dependencies between crates and modules, and `tests/versus/` compares the performance with etcd,
 //! Redis, Valkey and Kvrocks.
 //!
 //! - `program.rs` runs command lines and checks how they end. `cluster.rs` runs nodes as processes,
 //!   `status.rs` reads their status, and `demo.rs` controls the shell of `outboard demo`.
-//! - `cluster/engines.rs` gives nodes their engines already compiled.
+//! - `cluster/engines.rs` gives nodes their engines already compiled. `cluster/waiting.rs` waits
+//!   for a leader or for equal states.
 //! - `redis.rs` is a Redis client that can also send malformed input. `redis_tools.rs` runs
 //!   redis-cli and redis-benchmark.
 //! - `damage.rs` damages files. `tmpfs.rs` provides small and read-only disks, `wall_clock.rs`
@@ -50,7 +53,9 @@ pub use demo::{Demo, occupy_default_port};
 pub use hostile::{ATTACKS, Attack, Attacks, Hostile};
 pub use memory::MemoryWatch;
 pub use nemesis::{FAULTS, Fault, Nemesis};
-pub use outboard_test_support::{RedisServer, command, free_addresses, is_installed, require, require_program, skip};
+pub use outboard_test_support::{
+    RedisServer, TestFolder, by_tier, command, free_addresses, is_installed, require, require_program, skip,
+};
 pub use program::{CommandResult, Program, Running};
 pub use proxy::{LinkConditions, Proxy};
 pub use redis::{Redis, Reply};
@@ -68,6 +73,9 @@ use tokio::runtime::Runtime;
 
 /// Timeout for every wait in a test. It is long enough that only a defect can exceed it.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(120);
+/// The election timeout of nodes in tests that are not about elections, so that no stall of a busy
+/// machine deposes their leader. A leader that is killed or stopped is still replaced at once.
+pub const PATIENT_ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Polls until `poll` returns a value.
@@ -92,4 +100,9 @@ pub fn is_root() -> bool {
     use std::os::unix::fs::MetadataExt;
     // A new file belongs to the user who creates it.
     tempfile::tempfile().and_then(|file| file.metadata()).expect("a temporary file can be created").uid() == 0
+}
+
+/// Returns the name and the version of an embedded engine, as the program prints them.
+pub fn title(engine: &str) -> String {
+    format!("{engine} {}", outboard_embedded::version(engine).expect("the engine is embedded"))
 }

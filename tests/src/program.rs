@@ -3,7 +3,7 @@
 //! Every run has a clean environment and its own home directory, so the user's contexts and
 //! settings do not affect tests.
 
-use crate::TEST_TIMEOUT;
+use crate::{PATIENT_ELECTION_TIMEOUT, TEST_TIMEOUT};
 use serde_json::Value;
 use std::ffi::{OsStr, OsString};
 use std::io::{Read, Write};
@@ -24,6 +24,12 @@ const COMMAND_TIMEOUT: &str = "60s";
 /// The engine of nodes for which a test selects none. The default one takes five times as long
 /// to load and to compile.
 pub(crate) const QUICK_ENGINE: &str = "kv";
+
+/// Programs of earlier releases ignore this variable, but would refuse the flag.
+pub(crate) const ELECTION_TIMEOUT_VARIABLE: &str = "OUTBOARD_ELECTION_TIMEOUT";
+
+/// Number of log lines that are printed for each process when a test fails.
+const LOG_LINES_SHOWN: usize = 40;
 
 /// A program and the home directory that it runs with.
 #[derive(Clone, Debug)]
@@ -51,6 +57,14 @@ impl Program {
         command
     }
 
+    /// Returns a command with the settings of a node in a test.
+    pub(crate) fn node_command(&self) -> Command {
+        let mut command = self.command();
+        command.env("OUTBOARD_ENGINE", QUICK_ENGINE);
+        command.env(ELECTION_TIMEOUT_VARIABLE, format!("{}s", PATIENT_ELECTION_TIMEOUT.as_secs()));
+        command
+    }
+
     /// Runs the program until it exits.
     pub fn run<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> CommandResult {
         self.spawn(arguments).finish()
@@ -73,10 +87,8 @@ impl Program {
     /// Starts the program.
     pub fn spawn<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> Running {
         let arguments: Vec<OsString> = arguments.into_iter().map(|argument| argument.as_ref().to_owned()).collect();
-        let mut command = self.command();
-        if arguments.iter().any(|argument| argument.to_string_lossy().contains("--data-dir")) {
-            command.env("OUTBOARD_ENGINE", QUICK_ENGINE);
-        }
+        let is_node = arguments.iter().any(|argument| argument.to_string_lossy().contains("--data-dir"));
+        let mut command = if is_node { self.node_command() } else { self.command() };
         command.args(&arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap_or_else(|error| panic!("{} can't be run: {error}", self.path.display()));
         let stdout = drain(child.stdout.take().expect("stdout is piped"));
@@ -204,7 +216,17 @@ impl Drop for Running {
         // The process may have ended already.
         self.child.kill().unwrap_or_default();
         self.child.wait().map(drop).unwrap_or_default();
+        if std::thread::panicking() {
+            print_log(&format!("{} {:?}", self.name, self.arguments), &self.stderr_text());
+        }
     }
+}
+
+/// Adds the end of a log to the output of a failed test.
+pub(crate) fn print_log(name: &str, log: &str) {
+    let lines: Vec<&str> = log.lines().collect();
+    let shown = &lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..];
+    eprintln!("--- last lines of the log of {name}:\n{}", shown.join("\n"));
 }
 
 /// The result of a program run.

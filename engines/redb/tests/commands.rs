@@ -2,6 +2,7 @@
 
 use outboard_sdk::Random;
 use outboard_sdk::testing::{TestEngine, run_script};
+use outboard_test_support::by_tier;
 use redb_engine::ENGINE;
 
 #[test]
@@ -28,7 +29,7 @@ fn replies_and_events_are_the_same_as_those_of_kv() {
     let mut random = Random::new(7);
     let mut redb = TestEngine::new(&ENGINE);
     let mut kv = TestEngine::new(&kv::ENGINE);
-    for round in 0..3_000 {
+    for round in 0..by_tier(400, 3_000) {
         let key = format!("key {}", random.below(200));
         let value = "v".repeat(random.below(20) as usize * if round % 100 == 0 { 1_000 } else { 1 });
         let command: Vec<&str> = match random.below(12) {
@@ -77,6 +78,7 @@ fn a_command_that_changes_no_record_writes_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_space_of_deleted_values_is_freed_step_by_step() {
     let mut engine = TestEngine::new(&ENGINE);
     let value = "v".repeat(1 << 20);

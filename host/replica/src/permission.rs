@@ -91,7 +91,6 @@ fn with_article(role: AnyRole) -> String {
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use outboard_sandbox::{Limits, Sandbox};
     use outboard_wire::access::{AccessCommand, Enrolment, MemberChange, NodeRole, TokenPurpose, TokenSpec};
     use outboard_wire::changes::{ChangeFilter, KeyFilter};
     use outboard_wire::client::{
@@ -127,7 +126,7 @@ mod tests {
     }
 
     fn kv() -> Arc<Component> {
-        Sandbox::new(Limits::default(), None).expect("a sandbox").admit(outboard_embedded::KV).expect("an engine")
+        outboard_test_engines::sandbox().admit(outboard_embedded::KV).expect("an engine")
     }
 
     fn command(words: &[&str]) -> RequestBody {

@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn only_an_engine_that_opens_without_its_tables_is_opened_in_advance() {
-        let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
+        let sandbox = Sandbox::new(Limits::default(), Some(outboard_test_engines::CACHE.into())).expect("a sandbox");
         let loops = outboard_test_engines::misbehaving(b"sticks");
         for (engine, is_open) in
             [(outboard_test_engines::CHAOS_2, true), (outboard_test_engines::CHAOS_CACHE, false), (&loops, false)]
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn a_spare_instance_is_used_once_and_with_the_tables_of_its_applier() {
-        let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
+        let sandbox = Sandbox::new(Limits::default(), Some(outboard_test_engines::CACHE.into())).expect("a sandbox");
         let component = sandbox.admit(outboard_embedded::KV_BASIC).expect("an engine");
         sandbox.prepare(&component);
         while sandbox.spares().lock().ready.is_empty() {

@@ -55,6 +55,9 @@ const LEAKING_NAMES: [&str; 10] = [
     "OPT_LEVEL",
 ];
 
+/// The flag of cargo that selects the library of a package.
+const LIBRARY: &str = "--lib";
+
 /// How much work goes into the speed of an engine.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub enum Linking {
@@ -73,7 +76,7 @@ pub fn build(package_dir: &Path, target_dir: &Path, linking: Linking) -> Result<
     let build = Build { manifest, packages: Vec::new(), target_dir: target_dir.to_owned(), locked: false };
     let sharing = Sharing::WithOtherAuthors;
     let components = match linking {
-        Linking::Quick => build.run_cargo(&build.packages, sharing, linking)?,
+        Linking::Quick => build.run_cargo(&build.packages, LIBRARY, sharing, linking)?,
         Linking::Optimized => build.run_each(&Toolchain::find(&build.manifest)?.engines(&build.manifest)?, sharing)?,
     };
     let mut components = components.into_iter();
@@ -123,7 +126,7 @@ impl Build {
     /// Builds the engines and returns their components, ordered by name. Cargo's messages go to
     /// stderr. No other workspace that uses the target directory may have packages of these names.
     pub fn run(&self) -> Result<Vec<Built>> {
-        self.run_cargo(&self.packages, Sharing::WithKnownBuilds, Linking::Quick)
+        self.run_cargo(&self.packages, LIBRARY, Sharing::WithKnownBuilds, Linking::Quick)
     }
 
     /// Like [`Build::run`] with [`Linking::Optimized`], for the named packages in their order.
@@ -131,20 +134,31 @@ impl Build {
         self.run_each(&self.packages, Sharing::WithKnownBuilds)
     }
 
+    /// Like [`Build::run`], for the `[[example]]` with this name instead of the library.
+    pub fn run_example(&self, name: &str) -> Result<Vec<Built>> {
+        self.run_cargo(&self.packages, &format!("--example={name}"), Sharing::WithKnownBuilds, Linking::Quick)
+    }
+
     /// Cargo overrides the type of only one crate at a time.
     fn run_each(&self, packages: &[String], sharing: Sharing) -> Result<Vec<Built>> {
         let mut components = Vec::new();
         for package in packages.chunks(1) {
-            components.extend(self.run_cargo(package, sharing, Linking::Optimized)?);
+            components.extend(self.run_cargo(package, LIBRARY, sharing, Linking::Optimized)?);
         }
         Ok(components)
     }
 
-    fn run_cargo(&self, packages: &[String], sharing: Sharing, linking: Linking) -> Result<Vec<Built>> {
+    fn run_cargo(
+        &self,
+        packages: &[String],
+        selection: &str,
+        sharing: Sharing,
+        linking: Linking,
+    ) -> Result<Vec<Built>> {
         let toolchain = Toolchain::find(&self.manifest)?;
         toolchain.ensure_target()?;
         let mut cargo = self.command(&toolchain, sharing, linking)?;
-        cargo.args(packages.iter().flat_map(|package| ["--package", package]));
+        cargo.arg(selection).args(packages.iter().flat_map(|package| ["--package", package]));
         let output = cargo.output().context("failed to start cargo")?;
         let modules = modules_built(&output.stdout);
         if !output.status.success() {
@@ -166,7 +180,7 @@ impl Build {
             // Cargo applies link-time optimization only to a crate that is no `rlib`.
             Linking::Optimized => cargo.args(["rustc", "--crate-type", "cdylib"]),
         };
-        cargo.args(["--release", "--lib", "--target", TARGET, "--message-format", "json-render-diagnostics"]);
+        cargo.args(["--release", "--target", TARGET, "--message-format", "json-render-diagnostics"]);
         // Cargo runs in another directory than the caller, so both paths must be absolute.
         let manifest = self.manifest.canonicalize()?;
         let target_dir = std::path::absolute(&self.target_dir)?;

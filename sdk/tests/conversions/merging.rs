@@ -1,5 +1,6 @@
 //! Merged records depend only on the current pieces, however the host divides their changes.
 
+use outboard_test_support::by_tier;
 use std::collections::{BTreeMap, BTreeSet};
 
 use outboard_sdk::testing::{MemoryTables, TestEngine};
@@ -139,7 +140,7 @@ fn at_once(conversion: &Conversion, records: &Records) -> MemoryTables {
 fn changes_in_any_calls_have_the_result_of_merging_all_pieces_at_once() {
     let merges =
         [&merges_back::ENGINE.conversions[1], &merges_forward::ENGINE.conversions[0], &one_way::ENGINE.conversions[0]];
-    for seed in 0..300 {
+    for seed in 0..by_tier(30, 300) {
         let (merge, random) = (merges[seed as usize % 3], &mut Random::new(seed));
         let (mut pieces, mut tables) = (Records::new(), MemoryTables::default());
         for step in 0..30 {

@@ -5,13 +5,14 @@
 //! an earlier build is either right or ignored. The cache is where `target/debug/outboard` looks for
 //! the compiled engines of a package, so the commands and demos that tests start use it too.
 
-use outboard_sandbox::{Digest, Limits, Sandbox};
-use std::fs::{self, DirBuilder};
+use outboard_sandbox::{AdmissionError, Component, Digest, Limits, Sandbox};
+use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::Arc;
 
-const CACHE: &str = env!("COMPILED_DIR");
+/// The directory of the shared cache.
+pub const CACHE: &str = env!("COMPILED_DIR");
 
 /// Returns a sandbox with the default limits that uses the shared cache.
 pub fn sandbox() -> Sandbox {
@@ -21,6 +22,15 @@ pub fn sandbox() -> Sandbox {
 /// Returns a sandbox that uses the shared cache.
 pub fn sandbox_with(limits: Limits) -> Sandbox {
     Sandbox::new(limits, Some(CACHE.into())).expect("a sandbox can be created")
+}
+
+/// Admits an engine. If another test is compiling it, waits for the result instead.
+pub fn admit(sandbox: &Sandbox, engine: &[u8]) -> Result<Arc<Component>, AdmissionError> {
+    let locks = Path::new(CACHE).with_extension("locks");
+    let file = fs::create_dir_all(&locks).and_then(|()| File::create(locks.join(Digest::of(engine).to_string())));
+    let lock = file.expect("the target directory is writable");
+    lock.lock().expect("the file can be locked");
+    sandbox.admit(engine)
 }
 
 /// Puts the compiled form of an engine into the cache of a data directory, unless it is there. If
@@ -38,20 +48,13 @@ pub fn add_compiled(data_dir: &Path, engine: &[u8]) {
     }
 }
 
-/// Compiles an engine, once for all threads, and returns its files in the shared cache.
+/// Returns the files of an engine in the shared cache. Compiles the engine if it has none.
 fn compiled_files(engine: &[u8]) -> Vec<PathBuf> {
-    static ENGINES: Mutex<Vec<(Digest, Arc<OnceLock<()>>)>> = Mutex::new(Vec::new());
-    let digest = Digest::of(engine);
-    let once = {
-        let mut engines = ENGINES.lock().expect("no thread panics while it holds this lock");
-        let known = engines.iter().position(|(known, _)| *known == digest).unwrap_or_else(|| {
-            engines.push((digest, Arc::default()));
-            engines.len() - 1
-        });
-        engines[known].1.clone()
-    };
-    // It is for the node to report an engine that is refused.
-    once.get_or_init(|| drop(sandbox().admit(engine)));
+    let (sandbox, digest) = (sandbox(), Digest::of(engine));
+    if !sandbox.has_compiled(digest) {
+        // It is for the node to report an engine that is refused.
+        drop(admit(&sandbox, engine));
+    }
     let prefix = digest.to_string();
     let is_of_engine = |name: &str| name.starts_with(&prefix) && name.ends_with(".compiled");
     let files = fs::read_dir(CACHE).into_iter().flatten().flatten();

@@ -4,7 +4,7 @@
 
 mod compiled;
 
-pub use compiled::{add_compiled, sandbox, sandbox_with};
+pub use compiled::{CACHE, add_compiled, admit, sandbox, sandbox_with};
 
 /// The engine that misbehaves on command.
 pub const CHAOS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/chaos.wasm"));

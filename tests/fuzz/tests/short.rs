@@ -5,11 +5,12 @@
 use outboard_fuzz::samples::samples;
 use outboard_fuzz::short_run::{corpus, run};
 use outboard_fuzz::{TARGETS, Target};
+use outboard_test_support::by_tier;
 use std::collections::BTreeSet;
 
 fn check(name: &str) {
     let target: &Target = TARGETS.iter().find(|target| target.name == name).unwrap();
-    let statistics = run(target).unwrap();
+    let statistics = run(&Target { tries: by_tier(target.tries / 4, target.tries), ..*target }).unwrap();
     assert!(statistics.files_read > 0, "{name}: no file of the corpus is valid: {statistics:?}");
     assert!(statistics.read > 0, "{name}: no modified input is valid: {statistics:?}");
 }

@@ -10,7 +10,7 @@
 //! - `tests/checks/differential.rs` compares the core with another implementation on the same
 //!   schedules.
 //!
-//! `cargo test -p outboard-model` searches small versions of the models, runs three mutations,
+//! `cargo test --test checks` searches small versions of the models, runs three mutations,
 //! checks `MUTATIONS.md` against the source, and runs the last two items.
 
 pub mod bounded_model;

@@ -35,6 +35,7 @@ impl Project {
         let mut line = ["-c", "cd \"$0\" && exec env \"$@\""].map(str::to_owned).to_vec();
         line.push(self.folder.display().to_string());
         line.extend(tools.iter().chain(&caches).map(|(name, path)| format!("{name}={}", path.display())));
+        line.extend(["CARGO_PROFILE_DEV_DEBUG=false", "CARGO_INCREMENTAL=0"].map(str::to_owned));
         line.extend([program].iter().chain(arguments).map(|word| (*word).to_owned()));
         Program::new("/bin/sh", self.home.path()).spawn(line)
     }

@@ -14,12 +14,13 @@ const MIB: usize = 1 << 20;
 fn fill(client: &mut Redis) {
     let zeros = [vec![0; 17 * MIB - 1], vec![1]].concat();
     let (binary, member) = (b"\xff\0ab".repeat(4 * MIB), vec![b'"'; 2 * MIB]);
+    let text = b"job ".repeat(4 * MIB);
     let commands: [&[&[u8]]; 6] = [
         &[b"SET", b"string", &binary],
         &[b"RPUSH", b"list", b"first", &zeros[MIB..], b"last"],
         &[b"HSET", b"hash", &member, &zeros],
-        &[b"SADD", b"set", &member],
-        &[b"ZADD", b"zset", b"1", &member, b"2", b"short"],
+        &[b"SADD", b"set", &text],
+        &[b"ZADD", b"zset", b"1", &member, b"3", &text, b"2", b"short"],
         &[b"XADD", b"stream", b"1-1", b"payload", &binary],
     ];
     commands.into_iter().for_each(|command| assert!(!client.call(command).is_error()));

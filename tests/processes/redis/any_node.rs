@@ -1,5 +1,5 @@
-//! Every node serves Redis clients in the same way. Also tests the errors without a leader, and
-//! increments while the leader fails.
+//! What Redis clients get from any node: errors without a leader, WAIT, and increments
+//! while the leader fails.
 
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, Redis, Reply, wait_for};
@@ -10,28 +10,6 @@ use std::thread::JoinHandle;
 
 /// Number of connections that increment through each surviving node.
 const COUNTERS_EACH: usize = 3;
-
-#[test]
-fn every_node_accepts_every_command() {
-    let cluster = Cluster::start_with_redis(OUTBOARD, 3);
-    let mut clients: Vec<Redis> = cluster.all().into_iter().map(|n| cluster.redis_client(n)).collect();
-    let bulk = |text: &str| Reply::bulk(text);
-    for (round, redis) in clients.iter_mut().enumerate() {
-        let round = round as i64;
-        assert_eq!(redis.call(["PING"]), Reply::Simple("PONG".to_owned()));
-        assert_eq!(redis.call(["INCR", "counter"]), Reply::Integer(round + 1));
-        assert_eq!(redis.call(["SET", "a", "1", "EX", "1000"]), Reply::ok());
-        assert_eq!(redis.call(["SET", "a", "2", "NX"]), Reply::Nil);
-        assert_eq!(redis.call(["TTL", "a"]), Reply::Integer(1_000));
-        assert_eq!(redis.call(["APPEND", "a", "+1"]), Reply::Integer(3));
-        assert_eq!(redis.call(["MSET", "b", "2", "c", "3"]), Reply::ok());
-        assert_eq!(redis.call(["MGET", "a", "b", "none"]), Reply::Array(vec![bulk("1+1"), bulk("2"), Reply::Nil]));
-        assert_eq!(redis.call(["DBSIZE"]), Reply::Integer(4));
-        assert_eq!(redis.call(["DEL", "a", "b", "c", "none"]), Reply::Integer(3));
-        assert_eq!(redis.call(["KEYS", "*"]), Reply::Array(vec![bulk("counter")]));
-        assert!(redis.call(["NOSUCH"]).is_error_of("ERR"));
-    }
-}
 
 #[test]
 fn without_a_leader_commands_return_clusterdown_and_readonly_allows_local_reads() {

@@ -3,7 +3,6 @@
 use super::engine::{cluster, fields, run};
 use outboard_client::Client;
 use outboard_tests::{Cluster, Redis, Reply, command as encode, runtime, wait_for};
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 fn blocked_clients(cluster: &Cluster, node: usize) -> u64 {
@@ -55,41 +54,6 @@ fn the_first_waiter_is_served_first_through_any_node_and_one_that_has_left_takes
     let entry = Reply::Array(vec![Reply::bulk("1-1"), popped("f", "v")]);
     let stream = Reply::Array(vec![Reply::Array(vec![Reply::bulk("s"), Reply::Array(vec![entry])])]);
     readers.iter_mut().for_each(|reader| assert_eq!(reader.reply().expect("a reply"), stream));
-}
-
-#[test]
-fn waiters_lose_and_repeat_no_job_when_the_leader_is_killed() {
-    const JOBS: usize = 300;
-    let mut cluster = cluster(3);
-    let leader = cluster.leader();
-    let followers: Vec<usize> = cluster.all().into_iter().filter(|node| *node != leader).collect();
-    let work = |mut worker: Redis| {
-        let mut jobs = Vec::new();
-        loop {
-            let reply = run(&mut worker, "BRPOP jobs 0");
-            let Reply::Array(pair) = &reply else { panic!("{reply:?}") };
-            let Reply::Bulk(job) = &pair[1] else { panic!("{reply:?}") };
-            if job == b"end" {
-                return jobs;
-            }
-            jobs.push(job.clone());
-        }
-    };
-    let workers: Vec<Redis> = (0..4).map(|number| cluster.redis_client(followers[number % 2])).collect();
-    let workers: Vec<_> = workers.into_iter().map(|worker| std::thread::spawn(move || work(worker))).collect();
-    let mut producer = cluster.redis_client(followers[0]);
-    // The script pushes a job once, however often it runs.
-    let once = "if redis.call('sadd', 'pushed', ARGV[1]) == 1 then redis.call('lpush', 'jobs', ARGV[1]) end return 1";
-    for job in 0..JOBS {
-        if job == JOBS / 2 {
-            cluster.kill(leader);
-        }
-        let mut pushed = || producer.call(["EVAL", once, "0", &job.to_string()]) == Reply::Integer(1);
-        wait_for("a push", || pushed().then_some(()));
-    }
-    run(&mut producer, "LPUSH jobs end end end end");
-    let done: Vec<Vec<u8>> = workers.into_iter().flat_map(|worker| worker.join().expect("it has jobs")).collect();
-    assert_eq!((done.len(), done.iter().collect::<BTreeSet<_>>().len()), (JOBS, JOBS));
 }
 
 #[test]

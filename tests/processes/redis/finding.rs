@@ -182,13 +182,8 @@ fn in_cluster_mode_the_members_are_one_shard() {
         cluster.all().iter().map(|n| text(&run(&mut connect(&cluster, *n), "CLUSTER MYID"))).collect();
     assert_eq!(ids.iter().filter(|id| id.len() == 40).collect::<BTreeSet<_>>().len(), 3);
     let mut client = connect(&cluster, 1);
-    // On a busy machine, the leader can change between the commands.
-    let (leader, slots, nodes, shards) = wait_for("replies about the same leader", || {
-        let term = fields(&mut client, "outboard")["term"].clone();
-        let leader = wait_for_master(&cluster, &[1]);
-        let [slots, nodes, shards] = ["SLOTS", "NODES", "SHARDS"].map(|word| text(&client.call(["CLUSTER", word])));
-        (fields(&mut client, "outboard")["term"] == term).then_some((leader, slots, nodes, shards))
-    });
+    let leader = wait_for_master(&cluster, &[1]);
+    let [slots, nodes, shards] = ["SLOTS", "NODES", "SHARDS"].map(|word| text(&client.call(["CLUSTER", word])));
     let order: Vec<usize> = [leader].into_iter().chain(without(&cluster, leader)).collect();
     let listed: Vec<String> = order.iter().map(|n| format!("{} {}", address(&cluster, *n), ids[n - 1])).collect();
     assert_eq!(slots, format!("0 16383 {}", listed.join(" ")));

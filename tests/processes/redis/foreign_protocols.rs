@@ -126,7 +126,7 @@ fn a_client_that_does_not_read_a_gigabyte_of_replies_costs_little_memory_and_del
 
 #[test]
 #[ignore = "takes a minute: cargo test -p outboard --test processes -- --ignored for_a_minute"]
-fn a_client_that_reads_no_replies_for_a_minute_is_disconnected_and_logged() {
+fn a_client_that_reads_no_replies_for_a_minute_is_disconnected_and_logged_manually() {
     let cluster = Cluster::start_with_redis(OUTBOARD, 1);
     let mut valid_client = cluster.redis_client(1);
     assert_eq!(valid_client.call([&b"SET"[..], b"large", &vec![b'x'; VALUE_BYTES_MAX]]), Reply::ok());

@@ -6,7 +6,6 @@ use outboard_tests::{is_installed, require, require_program};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::OnceLock;
 
 /// Where Debian installs the sources of Go libraries.
 const GO_LIBRARIES: &str = "/usr/share/gocode";
@@ -32,10 +31,9 @@ pub(super) fn rust() -> Client {
 }
 
 pub(super) fn go() -> Client {
-    static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
     let is_present = is_installed("go") && Path::new(GO_LIBRARIES).join("src/gopkg.in/redis.v5").exists();
     require(is_present, "go with go-redis (apt-get install golang-go golang-gopkg-redis.v5-dev)");
-    Client { program: PROGRAM.get_or_init(build_go).clone(), folder: sources("go") }
+    Client { program: build_go(), folder: sources("go") }
 }
 
 pub(super) fn ruby() -> Client {
@@ -74,10 +72,7 @@ fn install(
     }
     let sources = sources(language);
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("clients").join(language);
-    std::fs::create_dir_all(&folder).expect("the target directory is writable");
-    // A lock, so that two parallel test runs install the library only once.
-    let lock = File::create(folder.with_extension("lock")).expect("the target directory is writable");
-    lock.lock().expect("the file can be locked");
+    let _lock = lock(&folder);
     copy(&sources, &folder);
     let required = std::fs::read(sources.join(lock_file)).expect("the lock file exists");
     let stamp = folder.join("installed");
@@ -89,6 +84,14 @@ fn install(
         fetch(&folder).unwrap_or_else(|error| panic!("the client library for {language} cannot be installed: {error}"));
     std::fs::write(stamp, required).expect("the target directory is writable");
     Client { program, folder }
+}
+
+/// Creates a directory, and keeps other tests from installing into it while the result lives.
+fn lock(folder: &Path) -> File {
+    std::fs::create_dir_all(folder).expect("the target directory is writable");
+    let lock = File::create(folder.with_extension("lock")).expect("the target directory is writable");
+    lock.lock().expect("the file can be locked");
+    lock
 }
 
 fn is_up_to_date(folder: &Path) -> bool {
@@ -130,6 +133,7 @@ fn build_crate(folder: &Path) {
 
 fn build_go() -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("clients/go");
+    let _lock = lock(&folder);
     let program = folder.join("failover");
     let mut build = Command::new("go");
     build.envs([("GO111MODULE", "off"), ("GOPATH", GO_LIBRARIES), ("CGO_ENABLED", "0")]);

@@ -9,6 +9,12 @@ use std::time::Duration;
 /// Ends at once unless the key `stuck` exists.
 const SOMETIMES_ENDLESS: &str = "if redis.call('exists', 'stuck') == 1 then while true do end end return 1";
 
+/// Starts nodes that would replace a leader which a long command blocks.
+fn impatient_cluster() -> Cluster {
+    let cluster = Cluster::create(crate::OUTBOARD, 3).with_redis().with_engine("redis").with_arguments(super::THREADS);
+    cluster.with_default_election_timeout().started()
+}
+
 fn is_not_executed(reply: &Reply) -> bool {
     reply.is_error_of("TRYAGAIN") || reply.is_error_of("CLUSTERDOWN")
 }
@@ -20,7 +26,7 @@ fn refused_for_fuel(cluster: &Cluster) -> u64 {
 /// The command waits in the log for longer than the timeout of a request, however fast the machine.
 #[test]
 fn a_client_gets_the_reply_to_its_long_command_and_the_others_a_truthful_error() {
-    let cluster = engine::cluster(3);
+    let cluster = impatient_cluster();
     cluster.run(["limits", "set", "fuel", "30m"]).ok();
     let (node, term) = (follower_of(cluster.leader()), cluster.status().term());
     let (mut long, mut other) = (cluster.redis_client(node), cluster.redis_client(node));
@@ -122,7 +128,7 @@ fn assert_others_work(cluster: &Cluster, key: &str) {
 
 #[test]
 fn endless_scripts_do_not_stop_the_others_even_if_they_were_cheap_or_are_all_different() {
-    let cluster = engine::cluster(3);
+    let cluster = impatient_cluster();
     cluster.run(["limits", "set", "fuel", "1000000000"]).ok();
     let term = cluster.status().term();
     let mut client = cluster.redis_client(1);
@@ -141,7 +147,7 @@ fn endless_scripts_do_not_stop_the_others_even_if_they_were_cheap_or_are_all_dif
 #[test]
 #[ignore = "a benchmark"]
 #[allow(clippy::print_stdout, reason = "it prints its figures")]
-fn rate_beside_endless_scripts() {
+fn rate_beside_endless_scripts_manually() {
     let cluster = engine::cluster(3);
     let mut client = cluster.redis_client(follower_of(cluster.leader()));
     (0..200).for_each(|_| drop(client.call(["EVAL", SOMETIMES_ENDLESS, "0"])));

@@ -1,6 +1,6 @@
 //! Values, elements and messages of 16 MiB, and how a cluster of the last release gets them.
 
-use super::engine::{self, run};
+use super::engine::run;
 use super::programs::follower_of;
 use crate::OUTBOARD;
 use crate::releases::built_redis;
@@ -91,22 +91,4 @@ fn a_cluster_gets_long_values_in_place_and_keeps_its_way_back_until_it_stores_on
     let context = format!("{dir}/admin.toml");
     let refused = program.run(["--context", &context, "engine", "upgrade", &released, "--trial", "0"]);
     assert!(refused.code != Some(0) && refused.stderr.contains("redis/2"), "{refused}");
-}
-
-#[test]
-fn long_values_of_every_type_are_exported_and_imported() {
-    let (from, to) = (engine::cluster(1), engine::cluster(1));
-    let mut client = from.redis_client(1);
-    let value = b"job ".repeat(4 << 20);
-    for line in ["SET string $", "RPUSH list a $", "HSET hash f $", "SADD set $", "ZADD zset 1 $", "XADD stream 1 f $"]
-    {
-        assert!(!with(&mut client, line, &value).is_error(), "{line}");
-    }
-    let file = from.folder().join("all.jsonl").display().to_string();
-    from.run(["export", &file, "--timeout", "100s"]).ok();
-    to.run(["import", &file, "--timeout", "100s"]).ok();
-    let mut client = to.redis_client(1);
-    for line in ["GET string", "RPOP list", "HGET hash f", "SPOP set", "ZPOPMIN zset", "XRANGE stream - +"] {
-        assert!(has(&run(&mut client, line), &value), "{line}");
-    }
 }

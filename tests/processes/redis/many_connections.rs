@@ -22,7 +22,7 @@ fn outside_hundreds_of_idle_connections_do_not_affect_other_clients() {
 
 #[test]
 #[ignore = "a measurement: cargo test --release -p outboard --test processes -- --ignored --nocapture ten_thousand"]
-fn ten_thousand_idle_and_five_hundred_busy_connections_work_at_the_same_time() {
+fn ten_thousand_idle_and_five_hundred_busy_connections_work_at_the_same_time_manually() {
     let tools = RedisTools::find();
     if !may_open_files(2 * IDLE) {
         return skip(&format!(

@@ -88,10 +88,6 @@ fn two_applications_share_a_cluster_and_learn_nothing_of_each_other() {
 
     // Sentinel's messages get through, and a node that applies the log again keeps to the patterns.
     run(&mut a, "SENTINEL GET-MASTER-ADDR-BY-NAME main");
-    // On a busy machine there may have been an election.
-    if cluster.leader() != leader {
-        cluster.make_leader(leader);
-    }
     cluster.kill(leader);
     while !matches!(next(&mut subscriber), Reply::Array(words) if words[2] == Reply::bulk("+switch-master")) {}
     cluster.start_node(leader);

@@ -44,7 +44,7 @@ fn lpop_a_script_and_a_transaction_lose_no_element_when_the_leader_is_killed() {
 
 #[test]
 #[ignore = "takes minutes"]
-fn none_of_3_000_elements_is_lost_in_six_kills() {
+fn none_of_3_000_elements_is_lost_in_six_kills_manually() {
     test_pops(&[Pop::Blocking, Pop::Plain, Pop::Script, Pop::Transaction], 6, 500);
 }
 

@@ -83,10 +83,6 @@ fn test_leader_failure(client: &Client, script: &str, database: u8) {
     // With `hold`, the queue can't finish before the leader is killed.
     let mut queue = spawn(&cluster, follower_of(leader), client, script, database, &[&JOBS.to_string(), "hold"]);
     wait_for_progress(&mut queue, JOBS / 4);
-    // On a busy machine there may have been an election.
-    if cluster.leader() != leader {
-        cluster.make_leader(leader);
-    }
     cluster.kill(leader);
     queue.type_line("continue");
     wait_for_progress(&mut queue, JOBS);

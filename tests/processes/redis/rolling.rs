@@ -86,7 +86,7 @@ fn elements(client: &mut Redis, key: &str) -> Vec<Vec<u8>> {
 
 #[test]
 #[ignore = "needs the program of an earlier release"]
-fn a_queue_loses_nothing_in_an_upgrade_and_then_takes_elements_of_16_mib() {
+fn a_queue_loses_nothing_in_an_upgrade_and_then_takes_elements_of_16_mib_manually() {
     let released = std::env::var("RELEASED_PROGRAM").expect("RELEASED_PROGRAM is the path of a released program");
     let cluster = Cluster::create(&released, 3).with_redis().with_engine("redis");
     let mut cluster = cluster.with_arguments(["--memory", "1GiB"]).started();

@@ -138,11 +138,7 @@ fn the_libraries_for_java_and_dotnet_follow_the_master_through_the_sentinel_port
         assert!(!run(&mut cluster.redis_client(leader), &format!("PUBLISH {channel} secret")).is_error());
     }
     while text(&application.reply().expect("a message")) != "pmessage * news secret" {}
-    // On a busy machine, there may have been an election.
-    wait_for("the same leader as before", || {
-        cluster.make_leader(leader);
-        (wait_for_master(&cluster, &cluster.all()) == leader).then_some(())
-    });
+    assert_eq!(wait_for_master(&cluster, &cluster.all()), leader);
     cluster.kill(leader);
     let switch = format!("pmessage * +switch-master mymaster {}", address(&cluster, leader));
     loop {

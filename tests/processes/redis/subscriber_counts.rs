@@ -92,7 +92,7 @@ fn scripts_count_the_subscribers_of_all_nodes_while_clients_and_nodes_come_and_g
 #[test]
 #[ignore = "a measurement: the rate of SUBSCRIBE and UNSUBSCRIBE on a follower, and how exact the counts are"]
 #[allow(clippy::print_stdout, reason = "the measurement shows its result")]
-fn subscription_rates() {
+fn subscription_rates_manually() {
     let program = std::env::var("SPEED_PROGRAM").unwrap_or_else(|_| crate::OUTBOARD.into());
     let cluster = Cluster::create(&program, 3).with_redis().with_engine("redis").started();
     let leader = cluster.leader();

@@ -119,7 +119,7 @@ fn acknowledged_writes_survive_kill_9_of_all_nodes() {
 
 #[test]
 fn a_read_through_any_node_returns_the_last_acknowledged_write() {
-    let cluster = Cluster::start_with_redis(OUTBOARD, 3);
+    let cluster = Cluster::create(OUTBOARD, 3).with_default_election_timeout().with_redis().started();
     let mut clients: Vec<Redis> = cluster.all().into_iter().map(|n| cluster.redis_client(n)).collect();
     for round in 0..60 {
         let writer = round % 3;

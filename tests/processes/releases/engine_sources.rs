@@ -84,7 +84,7 @@ fn the_program_knows_the_versions_in_the_manifests_of_its_engines() {
 
 #[test]
 #[ignore = "writes a fixture: see tests/fixtures/releases/README.md"]
-fn record() {
+fn record_manually() {
     let variable = |name: &str| std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set"));
     let root = PathBuf::from(variable("CHECKOUT"));
     let lines = ENGINES.map(|(name, folder)| {

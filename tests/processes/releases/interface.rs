@@ -150,7 +150,7 @@ fn the_interface_of_every_release_is_kept() {
 
 #[test]
 #[ignore = "writes a fixture: see tests/fixtures/releases/README.md"]
-fn record() {
+fn record_manually() {
     let release = std::env::var("RELEASE").expect("RELEASE is the name of the release");
     let program = std::env::var("PROGRAM").expect("PROGRAM is the path of its program");
     // Whatever depends on timing is no promise.

@@ -1,14 +1,13 @@
 //! The example ledger as a component: its fuel, and its upgrades in a cluster.
 
-use super::{Examples, passes};
+use super::passes;
 use crate::OUTBOARD;
 use crate::mistakes::under_load;
+use crate::samples::{example, sample};
 use outboard_sandbox::{Applier, Moment, Outcome};
 use outboard_store::{MemoryStore, Store, Transaction};
 use outboard_tests::Cluster;
 use std::collections::BTreeMap;
-
-const SOURCE: &str = "engines/examples/ledger/src/lib.rs";
 
 /// Runs each command in an entry of its own. Returns its outcome and its fuel.
 fn run(engine: &str, commands: &[String]) -> Vec<(Outcome, u64)> {
@@ -28,9 +27,7 @@ fn run(engine: &str, commands: &[String]) -> Vec<(Outcome, u64)> {
 
 #[test]
 fn each_command_costs_at_most_30_percent_more_fuel_than_on_raw_tables() {
-    let raw = "tests/processes/sdk_examples/raw_ledger.rs";
-    let examples = Examples::new();
-    let [typed, raw] = &examples.build([("typed_ledger", SOURCE), ("raw_ledger", raw)]);
+    let [typed, raw] = &[example("ledger"), sample("raw_ledger")];
     let account = |number: u32| format!("account-{:04}", number % 100);
     let mut commands = Vec::new();
     commands.extend((0..100).map(|n| format!("OPEN {} owner-{} OVERDRAFT 100000", account(n), n / 8)));
@@ -55,16 +52,7 @@ fn each_command_costs_at_most_30_percent_more_fuel_than_on_raw_tables() {
 
 #[test]
 fn a_changed_type_is_refused_and_the_second_layout_passes_all_checks() {
-    let examples = Examples::new();
-    let renamed = examples.folder.path().join("renamed.rs");
-    let source = std::fs::read_to_string(super::root().join(SOURCE)).expect("the example");
-    let source = source.replace("overdraft", "credit");
-    std::fs::write(&renamed, source).expect("the file can be written");
-    let [first, renamed, second] = &examples.build([
-        ("ledger", SOURCE),
-        ("renamed_ledger", renamed.to_str().expect("a plain path")),
-        ("ledger_2", "engines/examples/ledger-2/src/lib.rs"),
-    ]);
+    let [first, renamed, second] = &[example("ledger"), sample("renamed_ledger"), example("ledger-2")];
     let cluster = Cluster::start_with(OUTBOARD, 1, first);
     let call = |line: &str| cluster.run(["call"].into_iter().chain(line.split(' ')));
     for line in ["OPEN bank bank OVERDRAFT 1000000", "OPEN giro ana", "TRANSFER bank giro 70 salary"] {

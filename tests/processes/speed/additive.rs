@@ -2,23 +2,17 @@
 
 use super::{median, setting};
 use crate::OUTBOARD;
-use crate::sdk_examples::Examples;
+use crate::samples::{example, sample};
 use outboard_client::Client;
 use outboard_tests::{Cluster, runtime};
 use std::time::Instant;
-
-const SOURCE: &str = include_str!("../../../engines/examples/orders/src/lib.rs");
 
 /// Gives 10,000 rows of `engines/examples/orders` a field and an index, in a cluster without other
 /// keys and in one with `ADDITIVE_KEYS`, in turn.
 #[test]
 #[ignore = "a measurement: an additive change beside a million keys and beside none"]
-fn additive() {
-    let (examples, folder) = (Examples::new(), tempfile::tempdir().expect("a directory can be created"));
-    let changed = folder.path().join("lib.rs").display().to_string();
-    std::fs::write(&changed, SOURCE.replace("    // #[index]", "    #[index]").replace("    // note:", "    note:"))
-        .expect("the file can be written");
-    let [old, new] = examples.build([("orders_1", "engines/examples/orders/src/lib.rs"), ("orders_2", &changed)]);
+fn additive_manually() {
+    let [old, new] = [example("orders"), sample("orders_2")];
     let clusters = [0, setting("ADDITIVE_KEYS", 1_000_000)].map(|keys| {
         let cluster = Cluster::create(OUTBOARD, 1).with_engine(&old).started();
         let pushed = cluster.run(["engine", "push", &new, "--timeout", "5m", "-o", "json"]).ok().document();

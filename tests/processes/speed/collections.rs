@@ -53,7 +53,7 @@ fn filled(elements: u64) -> Cluster {
 /// The two nodes are measured in turn. A cost includes the flushes and merges that follow.
 #[test]
 #[ignore = "a measurement: the cost of commands on collections with SCALE_ELEMENTS elements"]
-fn scale() {
+fn scale_manually() {
     const FEW: u64 = 100_000;
     const ROUNDS: usize = 5;
     const REQUESTS: u64 = 20_000;
@@ -92,7 +92,7 @@ fn scale() {
 
 #[test]
 #[ignore = "a measurement: the processor time of three nodes while 10,000 clients wait at a follower"]
-fn waiters() {
+fn waiters_manually() {
     const WAITERS: usize = 10_000;
     const INTERVAL: Duration = Duration::from_secs(3);
     let clusters = [cluster(3), cluster(3)];
@@ -126,7 +126,7 @@ fn waiters() {
 /// The workers wait, and one client pushes the next element when a worker has got the last one.
 #[test]
 #[ignore = "a measurement: the time from a push until a waiting worker has the element"]
-fn handover() {
+fn handover_manually() {
     const WORKERS: usize = 10;
     const ELEMENTS: usize = 2_000;
     let cluster = cluster(3);

@@ -8,7 +8,7 @@ use std::time::Instant;
 /// Changes between `kv` and the engine `CHECKS_ENGINE`, there and back in each round.
 #[test]
 #[ignore = "a measurement: the time and the memory of checking a conversion of a million keys"]
-fn checks() {
+fn checks_manually() {
     let other = std::env::var("CHECKS_ENGINE").unwrap_or_else(|_| "redis".to_owned());
     let (nodes, keys) = (setting("CHECKS_NODES", 3) as usize, setting("CHECKS_KEYS", 1_000_000));
     let (cluster, _) = filled_within("512MiB", nodes, keys);

@@ -14,7 +14,7 @@ fn now_ms() -> u64 {
 
 #[test]
 #[ignore = "a measurement: how long EXPIRY_KEYS expired keys stay on EXPIRY_NODES nodes"]
-fn expiry() {
+fn expiry_manually() {
     let keys = setting("EXPIRY_KEYS", 1_000_000);
     for engine in ["redis", "kv"] {
         let nodes = setting("EXPIRY_NODES", 1) as usize;

@@ -15,7 +15,7 @@ const CAUGHT_UP_MS: u64 = 100;
 
 #[test]
 #[ignore = "a measurement: FOLLOW_MB move to FOLLOW_NODES nodes, under FOLLOW_RATE writes/s for FOLLOW_SECONDS"]
-fn follow() {
+fn follow_manually() {
     let (keys, rate) = (setting("FOLLOW_MB", 2_000) * 1_000_000 / VALUE_BYTES, setting("FOLLOW_RATE", 10_000));
     let mut server = Source::any(&["--enable-debug-command", "yes", "--rdbcompression", "no"]);
     server.run(&format!("DEBUG POPULATE {keys} key {VALUE_BYTES}"));

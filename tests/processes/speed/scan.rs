@@ -8,7 +8,7 @@ use std::time::Instant;
 /// measured in turn. A third of the keys has an expiry.
 #[test]
 #[ignore = "a measurement: the cost of a full SCAN with SCAN_KEYS keys and with a tenth of them"]
-fn scan() {
+fn scan_manually() {
     let many = setting("SCAN_KEYS", 1_000_000);
     let rounds = setting("SCAN_ROUNDS", 3);
     for engine in ["redis", "kv"] {

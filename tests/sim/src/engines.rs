@@ -38,8 +38,9 @@ impl Engines {
             ..Limits::default()
         };
         let sandbox = outboard_test_engines::sandbox_with(limits);
-        let admit =
-            |bytes: &[u8], name| sandbox.admit(bytes).with_context(|| format!("the sandbox rejects engine {name}"));
+        let admit = |bytes: &[u8], name| {
+            outboard_test_engines::admit(&sandbox, bytes).with_context(|| format!("the sandbox rejects engine {name}"))
+        };
         Ok(Engines {
             kv: admit(outboard_embedded::KV, "kv")?,
             kv_basic: admit(outboard_embedded::KV_BASIC, "kv-basic")?,

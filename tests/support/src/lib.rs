@@ -1,14 +1,17 @@
 //! What the tests of several crates share. It depends on no crate of the workspace.
 //!
 //! - `outside.rs` finds outside programs, and explains how the tests that need them are marked.
+//! - `folder.rs` keeps the files of a failed test.
 //! - `value.rs` reads replies in RESP and encodes commands.
 //! - `redis_server.rs` runs a real redis-server, on one of the free ports of `ports.rs`.
 
+mod folder;
 mod outside;
 mod ports;
 mod redis_server;
 mod value;
 
+pub use folder::TestFolder;
 pub use outside::{is_installed, require, require_program};
 pub use ports::free_addresses;
 pub use redis_server::{Connection, RedisServer};
@@ -16,9 +19,16 @@ pub use value::{Value, command, quoted};
 
 use std::io::Write;
 
+/// Returns `quick`, or `full` if `FULL_TIER` is set, as `tests/full` does. Random tests choose their
+/// number of seeds with it.
+pub fn by_tier<T>(quick: T, full: T) -> T {
+    if std::env::var_os("FULL_TIER").is_some() { full } else { quick }
+}
+
 /// Reports that a test was skipped because its build or its process lacks `requirement`, which no
-/// package provides. `.ci/run` fails if it sees this report.
+/// package provides. In CI, the test fails instead.
 pub fn skip(requirement: &str) {
+    assert!(std::env::var_os("CI").is_none(), "CI skips no test, but this one requires {requirement}");
     let thread = std::thread::current();
     print_line(&format!("SKIPPED {}: it requires {requirement}", thread.name().unwrap_or("a test")));
 }

@@ -1,13 +1,8 @@
 //! `cargo test` needs only Rust, a C compiler and the basic tools of Unix. A test that needs
 //! another program, a library from a registry or the rights of root has a name that begins with
-//! `outside_` and the attribute `#[ignore = "needs outside programs"]`. This command runs these
-//! tests, without another build:
+//! `outside_` and the attribute `#[ignore = "needs outside programs"]`. The full tier runs it.
 //!
-//! ```text
-//! cargo test -- --ignored outside_
-//! ```
-//!
-//! Such a test fails if something is missing. `tests/layers.rs` checks the names and attributes.
+//! Such a test fails if something is missing. `tests/tiers.rs` checks the names and attributes.
 
 /// Fails the test unless `is_met`. `requirement` says what to install. Also fails a test that is
 /// not ignored, so that a machine which has everything notices the missing mark.

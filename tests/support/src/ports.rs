@@ -1,24 +1,43 @@
-//! Allocates ports below the ephemeral range, so that no client connection takes the port of a node
-//! that was killed and restarts.
+//! Gives each test ports that no other test gets, also one in another process. They are below the
+//! ephemeral range, so no client connection takes the port of a node that was killed and restarts.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::ops::Range;
+use std::sync::Mutex;
 
-const FIRST: u16 = 20_000;
-const COUNT: u16 = 10_000;
+const PORTS: Range<u16> = 20_000..30_000;
+const BLOCK: u16 = 20;
 
-/// Shared by the tests of this process. Other processes start at a distant port.
-static NEXT: AtomicU16 = AtomicU16::new(0);
+/// A process owns a block of ports by listening on the first one until it ends.
+struct Blocks {
+    owned: Vec<TcpListener>,
+    unused: Range<u16>,
+}
 
-/// Returns `count` loopback addresses that are free for UDP and TCP. This process never returns the
-/// same address twice.
+impl Blocks {
+    fn next_port(&mut self) -> u16 {
+        if self.unused.is_empty() {
+            // Each process begins elsewhere, so that a port is not used again at once.
+            let firsts = PORTS.step_by(BLOCK.into());
+            let count = firsts.len();
+            let mut firsts = firsts.cycle().skip(std::process::id() as usize % count).take(count);
+            let claimed = firsts.find_map(|first| Some((first, TcpListener::bind(loopback(first)).ok()?)));
+            let (first, listener) = claimed.expect("a block of ports is free");
+            self.owned.push(listener);
+            self.unused = first + 1..first + BLOCK;
+        }
+        self.unused.next().expect("a block has several ports")
+    }
+}
+
+/// Returns `count` loopback addresses that are free for UDP and TCP.
 pub fn free_addresses(count: usize) -> Vec<SocketAddr> {
-    // Processes that run at the same time often have similar ids. The factor spreads them.
-    let start = (u64::from(std::process::id()) * 6_181 % u64::from(COUNT)) as u16;
-    let candidates = std::iter::repeat_with(|| {
-        let step = NEXT.fetch_add(1, Ordering::Relaxed);
-        SocketAddr::from((Ipv4Addr::LOCALHOST, FIRST + (start + step % COUNT) % COUNT))
-    });
+    static BLOCKS: Mutex<Blocks> = Mutex::new(Blocks { owned: Vec::new(), unused: 0..0 });
+    let mut blocks = BLOCKS.lock().expect("a block of ports was free");
     let free = |address: &SocketAddr| UdpSocket::bind(address).is_ok() && TcpListener::bind(address).is_ok();
-    candidates.take(usize::from(COUNT)).filter(free).take(count).collect()
+    std::iter::repeat_with(|| loopback(blocks.next_port())).filter(free).take(count).collect()
+}
+
+fn loopback(port: u16) -> SocketAddr {
+    (Ipv4Addr::LOCALHOST, port).into()
 }

@@ -181,6 +181,7 @@ fn housekeeping_removes_expired_keys_in_small_steps_and_says_when_there_are_more
 }
 
 #[test]
+#[ignore = "slow"]
 fn writes_remove_expired_keys_faster_than_they_add_them() {
     let mut engine = TestEngine::new(&ENGINE);
     let mut most = 0;

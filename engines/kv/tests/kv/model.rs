@@ -1,6 +1,7 @@
 //! Compares random commands on `kv` with a very simple model, and checks after each command that
 //! the tables are consistent.
 
+use outboard_test_support::by_tier;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kv::ENGINE;
@@ -164,7 +165,7 @@ fn assert_the_tables_agree(tables: &MemoryTables) {
 
 #[test]
 fn random_commands_do_what_a_simple_model_does() {
-    for seed in 0..60 {
+    for seed in 0..by_tier(10, 60) {
         let mut random = Random::new(seed);
         let mut engine = TestEngine::new(&ENGINE);
         let mut model = Model { now_ms: engine.now_ms(), ..Model::default() };

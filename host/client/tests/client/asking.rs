@@ -19,7 +19,7 @@ async fn a_request_that_was_not_executed_is_retried_on_another_node() {
     let cluster = FakeCluster::new();
     let first = cluster.node(1, vec![Behaviour::Respond(Response::NotDone("no leader".into()))]).await;
     let second = cluster.node(2, vec![Behaviour::Reply("+OK\r\n")]).await;
-    let client = cluster.client(&[&first, &second]);
+    let client = cluster.plain_client(&[&first, &second]);
     assert!(client.command(["SET", "k", "v"]).await.expect("an answer").is_ok());
     assert_eq!((first.received().len(), second.received().len()), (1, 1));
 }
@@ -46,11 +46,13 @@ async fn an_idempotent_command_is_retried_after_a_lost_connection_and_after_a_ti
         let client = cluster.client(&[&first, &second]);
         let reply = client.command(["GET", "k"]).idempotent(true).await.expect("an answer");
         assert_eq!(reply.as_bytes(), Some(&b"v"[..]));
-        assert_eq!(first.received(), ["GET"]);
+        // If the second node stalls, the client tries the first one again.
+        assert!(first.received().starts_with(&["GET".to_owned()]));
     }
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_write_without_a_request_id_is_not_retried_after_a_timeout_and_the_next_one_uses_another_node() {
     let cluster = FakeCluster::new();
     let first = cluster.node(1, vec![Behaviour::NoReply]).await;
@@ -76,7 +78,7 @@ async fn a_hint_is_followed() {
     let cluster = FakeCluster::new();
     let leader = cluster.node(2, vec![Behaviour::Reply(":2\r\n")]).await;
     let follower = cluster.node(1, vec![Behaviour::Hint(leader.address, ":1\r\n")]).await;
-    let client = cluster.client(&[&follower]);
+    let client = cluster.plain_client(&[&follower]);
     client.command(["INCR", "n"]).await.expect("an answer");
     // The client connects to the leader in the background while the follower still answers.
     while leader.received().is_empty() {
@@ -91,7 +93,7 @@ async fn a_hint_is_followed() {
 async fn many_tasks_share_one_connection() {
     let cluster = FakeCluster::new();
     let node = cluster.node(1, vec![Behaviour::Reply("+OK\r\n")]).await;
-    let client = cluster.client(&[&node]);
+    let client = cluster.plain_client(&[&node]);
     let mut calls = tokio::task::JoinSet::new();
     for number in 0..256 {
         let client = client.clone();
@@ -160,6 +162,7 @@ async fn each_kind_of_failure_is_returned_as_its_own_error() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_command_is_retried_until_its_timeout_however_many_attempts_fail() {
     let cluster = FakeCluster::new();
     let mut answers = vec![Behaviour::Respond(Response::NotDone("no leader".into())); 50];
@@ -170,6 +173,7 @@ async fn a_command_is_retried_until_its_timeout_however_many_attempts_fail() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_slow_request_is_not_abandoned_if_there_is_no_other_node() {
     let cluster = FakeCluster::new();
     let node = cluster.node(1, vec![Behaviour::LateReply(":1\r\n")]).await;

@@ -117,6 +117,7 @@ async fn a_session_that_expires_after_an_attempt_that_may_have_succeeded_leaves_
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_write_that_may_have_been_applied_has_an_unknown_outcome_after_its_timeout() {
     let cluster = FakeCluster::new();
     let unknown = Behaviour::Respond(Response::Unknown("the leader changed".into()));

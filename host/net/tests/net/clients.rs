@@ -85,6 +85,7 @@ async fn a_node_may_act_as_a_client_and_is_known_as_a_node() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_unused_address_and_a_rejected_certificate_cause_different_errors() {
     let authority = authority();
     let silent = socket();

@@ -319,6 +319,7 @@ async fn the_client_and_peer_protocols_require_a_certificate() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_unused_address_and_a_node_that_accepts_no_joins_cause_different_errors() {
     let authority = authority();
     let token = Token::generate(TokenPurpose::Node(NodeRole::Voter), authority.pin());

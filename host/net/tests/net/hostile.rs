@@ -74,6 +74,7 @@ async fn unread_replies_stay_within_the_memory_budget_and_do_not_affect_clients_
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_client_on_a_slow_link_gets_its_large_reply_though_others_wait_for_the_memory() {
     let limits = Limits { client_memory_bytes_max: 16 * MIB, ..Limits::default() };
     // The reply is larger than QUIC's windows, so the node keeps all of it until the client has

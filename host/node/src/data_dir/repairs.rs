@@ -125,7 +125,6 @@ fn write(dir: &Path, repairs: &mut Vec<Repair>) -> io::Result<()> {
 mod tests {
     use super::*;
     use outboard_raft::{HardState, Term};
-    use outboard_sandbox::{Limits, Sandbox};
     use outboard_wal::{LockedLog, MemDisk};
     use outboard_wire::Blob;
     use outboard_wire::command::Owner;
@@ -169,7 +168,7 @@ mod tests {
             Command::FormatLevel(4),
             Command::Transaction { commands: transaction, watcher: None, id: None, owner: Owner::Node(1) },
         ]);
-        let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
+        let sandbox = outboard_test_engines::sandbox();
         let engine = sandbox.admit(outboard_embedded::KV_BASIC).expect("an engine");
         let named = |equal_at, differs_at| {
             let stage = DivergenceStage::Isolated;

@@ -231,7 +231,6 @@ impl ApplyWorker {
 mod tests {
     use super::*;
     use outboard_raft::{NodeId, Payload, Term};
-    use outboard_sandbox::{Limits, Sandbox};
     use outboard_state::component_store::ComponentStore;
     use outboard_state::control::Member;
     use outboard_store::{MemoryStore, Store};
@@ -241,7 +240,7 @@ mod tests {
     #[test]
     fn a_node_that_stops_does_not_first_apply_its_backlog() {
         let store = Arc::new(MemoryStore::new());
-        let components = ComponentStore::in_memory(Sandbox::new(Limits::default(), None).expect("a sandbox"));
+        let components = ComponentStore::in_memory(outboard_test_engines::sandbox());
         let members = [(NodeId(1), Member { name: "n1".into(), address: "h1:1".into() })].into();
         let machine = StateMachine::open(store.clone(), components, members, 7, FORMAT_LEVEL, || 0).expect("memory");
         let published = PublishedState::new(machine.publish());

@@ -12,7 +12,9 @@ use std::path::{Path, PathBuf};
 
 #[test]
 fn every_script_produces_the_expected_events() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
+    // tests/unoptimized builds this file too.
+    let package = if env!("CARGO_PKG_NAME") == "outboard-raft" { "" } else { "../../host/raft" };
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(package).join("tests/scripts");
     let mut paths: Vec<PathBuf> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "txt"));
     paths.sort();

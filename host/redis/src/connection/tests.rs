@@ -44,10 +44,12 @@ struct Pair {
     worker: Worker,
     shared: ConnectionRef,
     client: TcpStream,
+    created: Instant,
 }
 
 impl Pair {
     async fn new(tls: bool) -> Pair {
+        let created = Instant::now();
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("the listener is bound");
         let client = TcpStream::connect(address).await.expect("the listener accepts connections");
@@ -62,7 +64,7 @@ impl Pair {
         let worker = Worker::new(Common::new(Options::default(), address, 1, 0), 0, Large);
         let shared = register(&worker, 0, 1, transport, peer, address);
         worker.adopt(1, shared.clone());
-        Pair { worker, shared, client }
+        Pair { worker, shared, client, created }
     }
 
     /// Polls the connection until it has nothing to do, and delivers the responses.
@@ -86,7 +88,16 @@ impl Pair {
     }
 
     fn is_over_after(&self, time: Duration) -> bool {
-        self.shared.lock().check_timeouts(Instant::now() + time, &self.worker.listener);
+        self.is_over_at(Instant::now() + time)
+    }
+
+    /// Counts from before any timeout began, so that the speed of the test does not matter.
+    fn lasts(&self, time: Duration) -> bool {
+        !self.is_over_at(self.created + time)
+    }
+
+    fn is_over_at(&self, now: Instant) -> bool {
+        self.shared.lock().check_timeouts(now, &self.worker.listener);
         self.shared.lock().stage == Stage::Over
     }
 }
@@ -98,13 +109,13 @@ async fn an_incomplete_command_times_out_but_an_idle_connection_does_not() {
     let mut pair = Pair::new(false).await;
     pair.client.write_all(b"PING\r\n").await.expect("open");
     pair.drive().await;
-    assert!(!pair.is_over_after(10 * HALF_COMMAND_TIMEOUT), "an idle connection stays");
+    assert!(pair.lasts(10 * HALF_COMMAND_TIMEOUT), "an idle connection stays");
     for half in [&b"*2\r\n$3\r\nGET\r\n$5\r\nab"[..], b"*2\r\n", b"*", b"GET k"] {
         let mut pair = Pair::new(false).await;
         pair.client.write_all(half).await.expect("open");
         pair.client.readable_soon().await;
         pair.drive().await;
-        assert!(!pair.is_over_after(HALF_COMMAND_TIMEOUT - MOMENT));
+        assert!(pair.lasts(HALF_COMMAND_TIMEOUT - MOMENT));
         assert!(pair.is_over_after(HALF_COMMAND_TIMEOUT + MOMENT), "{}", half.escape_ascii());
     }
 }
@@ -115,7 +126,7 @@ async fn a_client_that_reads_nothing_is_disconnected_but_a_slow_one_is_not() {
     pair.client.write_all(b"GET k\r\nGET k\r\nGET k\r\n").await.expect("open");
     pair.client.readable_soon().await;
     pair.drive().await;
-    assert!(!pair.is_over_after(STUCK_READER_TIMEOUT - MOMENT));
+    assert!(pair.lasts(STUCK_READER_TIMEOUT - MOMENT));
     let before = pair.shared.lock().socket.stuck_since.expect("more than the sockets hold is to be written");
     // When the client reads some data, the timeout starts again.
     tokio::time::sleep(Duration::from_millis(5)).await;
@@ -145,7 +156,7 @@ async fn a_tls_handshake_that_does_not_go_on_is_cut_off() {
     let mut pair = Pair::new(true).await;
     pair.client.write_all(b"\x16\x03\x01\x00\xa5\x01").await.expect("open");
     pair.drive().await;
-    assert!(!pair.is_over_after(HANDSHAKE_TIMEOUT - MOMENT));
+    assert!(pair.lasts(HANDSHAKE_TIMEOUT - MOMENT));
     assert!(pair.is_over_after(HANDSHAKE_TIMEOUT + MOMENT));
 }
 
@@ -158,7 +169,7 @@ async fn a_client_has_a_short_time_to_read_the_last_reply() {
     let mut word = [0; 5];
     pair.client.read_exact(&mut word).await.expect("the last word");
     assert_eq!((&word, pair.client.read(&mut [0; 9]).await.expect("the end")), (b"+OK\r\n", 0));
-    assert!(!pair.is_over_after(Duration::ZERO));
+    assert!(pair.lasts(LINGER / 2));
     assert!(pair.is_over_after(2 * LINGER));
 }
 

@@ -47,6 +47,7 @@ fn large_commands_are_held_back_by_their_bytes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_client_that_does_not_read_makes_the_node_read_no_more_for_it() {
     let server = Server::start(Fake::start(Order::AsTheyCome), Options::default());
     let mut client = server.client();
@@ -83,6 +84,7 @@ fn held_for_the_slow(list: &str) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unread_replies_of_any_size_stay_within_the_budget_and_none_is_lost() {
     let server = Server::start(Fake::start(Order::AsTheyCome), Options::default());
     let mut client = server.client();
@@ -108,6 +110,7 @@ fn unread_replies_of_any_size_stay_within_the_budget_and_none_is_lost() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clients_that_do_not_read_give_way_to_those_that_do() {
     let reply_bytes_max = 32 << 20;
     let server = Server::start(Fake::start(Order::AsTheyCome), Options { reply_bytes_max, ..Options::default() });

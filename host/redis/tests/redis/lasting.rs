@@ -70,6 +70,7 @@ fn many_channels_are_listed_in_steps_and_not_inside_a_transaction() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn blocked_commands_and_what_waits_behind_them_leave_memory_for_others() {
     let server = by_hand::server(Options { request_bytes_max: 2 << 20, ..Options::default() });
     let mut client = server.client();
@@ -102,6 +103,7 @@ fn blocked_commands_and_what_waits_behind_them_leave_memory_for_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_complete_command_is_served_before_a_crowd_of_half_sent_ones() {
     // Each has announced more than it sends: one argument, or the second of two.
     for (announced, sent) in

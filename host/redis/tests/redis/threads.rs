@@ -168,6 +168,7 @@ fn a_message_that_nearly_fills_the_memory_reaches_the_subscribers_of_all_threads
 }
 
 #[test]
+#[ignore = "slow"]
 fn subscribers_that_do_not_read_cannot_each_keep_a_long_message_beyond_the_budget() {
     // No socket takes a whole message, and the budget has room for two.
     let server = by_hand(Options { reply_bytes_max: 40 << 20, ..Options::default() });

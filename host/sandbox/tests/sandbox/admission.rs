@@ -3,7 +3,7 @@
 use crate::common;
 use crate::common::component_builder::{Command, ComponentBuilder, command};
 use crate::common::{admitted, limits, reply, sandbox};
-use outboard_sandbox::{AdmissionError, Applier, Digest, Limits, Sandbox};
+use outboard_sandbox::{AdmissionError, Applier, Digest, Limits};
 use outboard_wire::command::Layout;
 
 fn admission_error(bytes: &[u8]) -> AdmissionError {
@@ -73,7 +73,7 @@ fn a_component_with_any_byte_flipped_does_no_harm() {
 
 #[test]
 fn a_component_over_the_limit_is_refused_before_anything_else() {
-    let sandbox = Sandbox::new(Limits { component_bytes_max: 10, ..limits() }, None).unwrap();
+    let sandbox = outboard_test_engines::sandbox_with(Limits { component_bytes_max: 10, ..limits() });
     assert_eq!(sandbox.admit(&[0; 11]).expect_err("too large"), AdmissionError::TooLarge { bytes: 11, max: 10 });
     assert_eq!(sandbox.admit(&[0; 10]).expect_err("not wasm"), AdmissionError::NotWasm);
 }
@@ -322,7 +322,7 @@ fn features_that_could_differ_between_machines_are_refused() {
 
 #[test]
 fn the_environment_changes_with_what_decides_an_outcome_and_with_nothing_else() {
-    let environment = |limits: Limits| Sandbox::new(limits, None).unwrap().environment();
+    let environment = |limits: Limits| outboard_test_engines::sandbox_with(limits).environment();
     let usual = environment(limits());
     assert_eq!(usual, environment(limits()));
     assert_eq!(usual, environment(Limits { component_bytes_max: 1, log_lines_max: 1, ..limits() }));

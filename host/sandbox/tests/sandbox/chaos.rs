@@ -10,7 +10,7 @@ use outboard_store::{MemoryStore, Store, Transaction};
 
 fn chaos() -> (Sandbox, Arc<Component>) {
     let limits = Limits { apply_fuel: 100_000_000, query_timeout: Duration::from_millis(100), ..limits() };
-    let sandbox = Sandbox::new(limits, None).expect("a sandbox");
+    let sandbox = outboard_test_engines::sandbox_with(limits);
     let component = admitted(&sandbox, outboard_test_engines::CHAOS);
     (sandbox, component)
 }

@@ -22,7 +22,7 @@ struct Node {
 impl Node {
     fn new() -> Node {
         let limits = Limits { memory_bytes_max: 8 << 20, apply_fuel: 50_000_000, ..limits() };
-        let sandbox = Sandbox::new(limits, None).expect("a sandbox");
+        let sandbox = outboard_test_engines::sandbox_with(limits);
         let component = admitted(&sandbox, outboard_test_engines::CHAOS);
         let applier = Applier::new(&sandbox, component.clone(), 1);
         let querier = Querier::new(&sandbox, component.clone(), 1);
@@ -113,9 +113,15 @@ fn commands_cost_the_same_fuel_as_in_release_e7a8f6e() {
     assert_eq!(fuel, [13_916, 11_400, 1_144_381, 1_135_243, 3_739, 652_431, 35_328, 4_476]);
 }
 
+#[test]
+fn commands_cost_the_same_fuel_as_in_release_7c94ccb() {
+    let fuel = fuel_of_commands(include_bytes!("../../../../tests/fixtures/releases/7c94ccb/kv-basic.wasm"));
+    assert_eq!(fuel, [13_403, 10_952, 1_143_707, 1_134_766, 3_425, 651_681, 34_622, 7_683]);
+}
+
 /// Returns the fuel of some commands, each on a fresh instance.
 fn fuel_of_commands(kv_basic: &[u8]) -> [u64; 8] {
-    let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
+    let sandbox = outboard_test_engines::sandbox();
     let component = admitted(&sandbox, kv_basic);
     let mut txn = common::transaction();
     let large = format!("SET large {}", "x".repeat(500_000));
@@ -132,5 +138,5 @@ fn fuel_of_commands(kv_basic: &[u8]) -> [u64; 8] {
 /// The voters need the same number to change engines, also during a rolling upgrade.
 #[test]
 fn every_architecture_has_the_environment_of_release_654df0a_on_x86() {
-    assert_eq!(Sandbox::new(Limits::default(), None).expect("a sandbox").environment(), 558_473_362);
+    assert_eq!(outboard_test_engines::sandbox().environment(), 558_473_362);
 }

@@ -2,7 +2,7 @@
 //! patterns.
 
 use crate::common::{admitted, at, reply};
-use outboard_sandbox::{Applier, Limits, Outcome, Sandbox};
+use outboard_sandbox::{Applier, Outcome};
 use outboard_store::{MemoryStore, Store, Transaction};
 use outboard_wire::context::PATTERNS_UNCHECKED;
 
@@ -11,7 +11,7 @@ const FLUSHED_KEYS_MAX: usize = 15_000;
 
 #[test]
 fn the_largest_flush_fits_into_an_entry() {
-    let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
+    let sandbox = outboard_test_engines::sandbox();
     let kv = admitted(&sandbox, outboard_embedded::KV);
     let mut applier = Applier::new(&sandbox, kv, 1);
     let store = MemoryStore::new();
@@ -33,7 +33,7 @@ fn the_largest_flush_fits_into_an_entry() {
 
 #[test]
 fn a_command_with_key_patterns_is_rejected_because_the_engine_would_ignore_them() {
-    let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
+    let sandbox = outboard_test_engines::sandbox();
     let mut applier = Applier::new(&sandbox, admitted(&sandbox, outboard_embedded::KV), 1);
     let mut txn = Transaction::new(MemoryStore::new().view());
     let outcome = applier.apply(&mut txn, at(1), &[b"\0\0\0~a:*", b"FLUSHALL"]).expect("no fault");

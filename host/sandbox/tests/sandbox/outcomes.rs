@@ -355,7 +355,7 @@ fn if_open_fails_every_command_fails_and_nothing_is_written() {
         "(call $remove (i32.const 0) (i32.const 0) (i32.const 1))",
     ];
     for open in ["unreachable", "(loop (br 0))"].into_iter().chain(writes_in_open) {
-        let sandbox = Sandbox::new(Limits { open_fuel: 1_000_000, ..limits() }, None).unwrap();
+        let sandbox = outboard_test_engines::sandbox_with(Limits { open_fuel: 1_000_000, ..limits() });
         let mut applier =
             applier(&sandbox, &ComponentBuilder { open: open.into(), ..with_apply(&format!("{PUT} {OK}")) });
         let mut txn = transaction();

@@ -57,7 +57,7 @@ fn a_query_sees_the_view_that_it_is_given() {
 
 #[test]
 fn an_endless_query_ends_after_its_processor_time_and_the_next_one_runs() {
-    let sandbox = Sandbox::new(Limits { query_timeout: Duration::from_millis(30), ..limits() }, None).unwrap();
+    let sandbox = outboard_test_engines::sandbox_with(Limits { query_timeout: Duration::from_millis(30), ..limits() });
     // Loops forever if the command has an argument.
     let spin = format!("(if (i32.gt_u (local.get 4) (i32.const 1)) (then (loop (br 0)))) {OK}");
     let mut querier = querier(&sandbox, &with_query(&spin));
@@ -110,7 +110,7 @@ fn the_fuel_limit_of_try_query_includes_filling_caches() {
 
 #[test]
 fn a_query_may_use_more_fuel_than_a_command() {
-    let sandbox = Sandbox::new(Limits { apply_fuel: 1_000_000, ..limits() }, None).unwrap();
+    let sandbox = outboard_test_engines::sandbox_with(Limits { apply_fuel: 1_000_000, ..limits() });
     let loops = format!(
         "(loop (br_if 0 (i32.lt_u (local.tee $n (i32.add (local.get $n) (i32.const 1))) (i32.const 2000000)))) {OK}"
     );
@@ -194,7 +194,7 @@ fn watching_a_query_hardly_changes_its_fuel_and_ends_with_it() {
 
 #[test]
 fn an_endless_dry_run_ends_with_its_fuel_or_when_it_is_cancelled() {
-    let sandbox = Sandbox::new(Limits { apply_fuel: 100_000_000, ..limits() }, None).unwrap();
+    let sandbox = outboard_test_engines::sandbox_with(Limits { apply_fuel: 100_000_000, ..limits() });
     let endless = ComponentBuilder { apply: format!("(loop (br 0)) {OK}"), ..ComponentBuilder::default() };
     let mut applier = Applier::new(&sandbox, admitted(&sandbox, &endless.build()), 1);
     for (is_cancelled, failure) in [(true, Failure::TimedOut), (false, Failure::OutOfFuel)] {

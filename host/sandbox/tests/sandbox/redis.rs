@@ -3,9 +3,7 @@
 use crate::{common, redis_costs};
 
 use bytes::Bytes;
-use outboard_sandbox::{
-    Applier, Call, Done, Failure, Limits, Report, Sandbox, TableMap, TransactionOutcome, queue_key,
-};
+use outboard_sandbox::{Applier, Call, Done, Failure, Limits, Report, TableMap, TransactionOutcome, queue_key};
 use outboard_store::Transaction;
 use outboard_wire::context::Context;
 use std::collections::BTreeSet;
@@ -41,7 +39,7 @@ impl Bench {
 /// One test, because compiling the engine takes seconds.
 #[test]
 fn the_engine_uses_the_whole_contract() {
-    let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
+    let sandbox = outboard_test_engines::sandbox();
     let [redis, kv] = [outboard_embedded::REDIS, outboard_embedded::KV].map(|bytes| common::admitted(&sandbox, bytes));
     let names = redis.manifest().commands.iter().filter_map(|spec| spec.name.split('|').next());
     let added: BTreeSet<&str> = names.filter(|name| kv.command(name.as_bytes()).is_none()).collect();
@@ -67,7 +65,7 @@ fn the_engine_uses_the_whole_contract() {
 /// `BACKLOG=LTRIM` selects commands, and `BACKLOG_MEMORY_MIB` sets the memory of an instance.
 #[test]
 #[ignore = "a benchmark that takes minutes and 2 GiB of memory; run it with --ignored --nocapture"]
-fn large_backlogs_fit_into_an_entry() {
+fn large_backlogs_fit_into_an_entry_manually() {
     let memory_mib = std::env::var("BACKLOG_MEMORY_MIB").map_or(256, |mib| mib.parse().expect("a number"));
     let limits = Limits {
         apply_fuel: 10_000_000_000,
@@ -77,15 +75,15 @@ fn large_backlogs_fit_into_an_entry() {
         write_bytes_max: 128 << 20,
         ..Limits::default()
     };
-    let sandbox = Sandbox::new(limits, None).expect("a sandbox");
+    let sandbox = outboard_test_engines::sandbox_with(limits);
     let redis = common::admitted(&sandbox, outboard_embedded::REDIS);
     redis_costs::backlogs::measure_full_sizes(&sandbox, &redis, &std::env::var("BACKLOG").unwrap_or_default());
 }
 
 #[test]
 #[ignore = "a benchmark that takes minutes; run it with --ignored"]
-fn a_million_expired_fields_are_removed_in_short_steps() {
-    let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
+fn a_million_expired_fields_are_removed_in_short_steps_manually() {
+    let sandbox = outboard_test_engines::sandbox();
     let applier = Applier::new(&sandbox, common::admitted(&sandbox, outboard_embedded::REDIS), 1);
     redis_costs::expired::a_backlog_of_expired_fields_is_cheap(applier, 1_000_000);
 }

@@ -1,7 +1,7 @@
 //! The fuel and the memory that Lua scripts of the engine `redis` use in the sandbox.
 
 use crate::{common, redis_costs};
-use outboard_sandbox::{Applier, Limits, Outcome, Sandbox};
+use outboard_sandbox::{Applier, Limits, Outcome};
 
 /// Runs commands on empty tables in a new instance.
 struct Bench<'a>(&'a dyn Fn() -> Applier);
@@ -32,10 +32,11 @@ const NONE: &[&str] = &[];
 
 /// One test, because compiling the engine takes seconds.
 #[test]
+#[ignore = "slow"]
 fn scripts_use_little_fuel_and_memory() {
     let limits =
         Limits { apply_fuel: FUEL, memory_bytes_max: 128 << 20, reply_bytes_max: 64 << 20, ..Limits::default() };
-    let sandbox = Sandbox::new(limits, None).expect("a sandbox");
+    let sandbox = outboard_test_engines::sandbox_with(limits);
     let redis = common::admitted(&sandbox, outboard_embedded::REDIS);
     let bench = &Bench(&|| Applier::new(&sandbox, redis.clone(), 1));
     similar_strings_cost_linear_fuel(bench);

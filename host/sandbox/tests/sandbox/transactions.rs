@@ -109,7 +109,7 @@ fn all_commands_of_a_transaction_share_one_budget_of_fuel_on_a_warm_instance_and
 
 #[test]
 fn what_a_transaction_writes_and_answers_together_is_bounded() {
-    let sandbox = Sandbox::new(Limits { apply_fuel: 1 << 40, ..limits() }, None).expect("a sandbox");
+    let sandbox = outboard_test_engines::sandbox_with(Limits { apply_fuel: 1 << 40, ..limits() });
     // Writes 1 MiB to the key in the argument, and replies with the same data.
     let megabyte: usize = 1 << 20;
     let apply = format!(

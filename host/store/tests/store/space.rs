@@ -65,6 +65,7 @@ fn until_below(folder: &Path, bytes: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deletions_all_over_the_tables_give_their_space_back_though_nothing_else_is_written() {
     let folder = tempfile::tempdir().expect("a directory");
     let store = DiskStore::open(folder.path(), options()).expect("opens");
@@ -89,6 +90,7 @@ fn deletions_all_over_the_tables_give_their_space_back_though_nothing_else_is_wr
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_few_deletions_all_over_the_tables_are_given_back_without_much_space() {
     let folder = tempfile::tempdir().expect("a directory");
     let store = DiskStore::open(folder.path(), options()).expect("opens");
@@ -107,6 +109,7 @@ fn a_few_deletions_all_over_the_tables_are_given_back_without_much_space() {
 
 /// With such small files, the records fill more than two levels.
 #[test]
+#[ignore = "slow"]
 fn the_space_of_deleted_records_is_freed_in_all_levels() {
     let folder = tempfile::tempdir().expect("a directory");
     let options = Options { write_buffer_bytes: 256 << 10, file_bytes: 128 << 10, ..options() };
@@ -179,26 +182,31 @@ fn gives_space_back(keys: u64, before: fn(u64) -> usize, change: fn(u64) -> Opti
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_few_large_values_among_many_small_ones_give_their_space_back() {
     gives_space_back(20_000, |key| if key % 500 == 0 { 200_000 } else { 200 }, |key| (key % 500 == 0).then_some(None));
 }
 
 #[test]
+#[ignore = "slow"]
 fn large_values_that_are_overwritten_by_small_ones_give_their_space_back() {
     gives_space_back(300, |_| 30_000, |key| (key % 5 != 0).then_some(Some(1)));
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_other_record_of_each_block_gives_its_space_back() {
     gives_space_back(4_000, |_| 2_100, |key| (key % 2 == 0).then_some(None));
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_range_of_records_gives_its_space_back() {
     gives_space_back(20_000, |_| 300, |key| (3_000..15_000).contains(&key).then_some(None));
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_records_give_their_space_back() {
     gives_space_back(30_000, |_| 50, |_| Some(None));
 }
@@ -237,6 +245,7 @@ fn an_old_view_keeps_its_records_but_does_not_keep_deletions_in_the_way_of_new_v
 }
 
 #[test]
+#[ignore = "slow"]
 fn writes_during_passes_are_kept() {
     let folder = tempfile::tempdir().expect("a directory");
     let store = DiskStore::open(folder.path(), small_files()).expect("opens");

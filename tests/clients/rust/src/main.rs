@@ -27,7 +27,9 @@ async fn run(addresses: &[String]) -> Result<()> {
             let mut one = connect(address, protocol).await?;
             let mut other = connect(&addresses[(index + 1) % addresses.len()], protocol).await?;
             let context = || format!("{address} with {protocol}");
-            basics::commands(&mut one, &mut other, &format!("basics/{index}/{protocol}")).await.with_context(context)?;
+            basics::commands(&mut one, &mut other, &format!("basics/{index}/{protocol}"))
+                .await
+                .with_context(context)?;
             let prefix = format!("transactions/{index}/{protocol}");
             basics::transactions(&mut one, &mut other, &prefix).await.with_context(context)?;
         }

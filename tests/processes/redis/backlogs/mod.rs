@@ -135,7 +135,7 @@ fn test_rows(names: &[&str]) {
 /// if a node exceeds its memory budget.
 #[test]
 #[ignore = "a benchmark that takes minutes and writes gigabytes"]
-fn full() {
+fn full_manually() {
     report(|row| {
         let cluster = start_cluster(3);
         let memory = watch_memory(&cluster);
@@ -153,7 +153,7 @@ fn full() {
 /// Runs the rows at their full sizes on redis-server, which shows that the scenarios are right.
 #[test]
 #[ignore = "a benchmark that takes minutes"]
-fn reference() {
+fn reference_manually() {
     let program = RedisServer::programs().pop().expect("there is one");
     report(|row| {
         let server = RedisServer::start(&program, &[]);

@@ -20,7 +20,7 @@ fn outside_bullmq_completes_every_job_after_its_workers_and_the_leader_are_kille
 
 #[test]
 #[ignore = "a benchmark that takes minutes"]
-fn of_100_000_jobs() {
+fn of_100_000_jobs_manually() {
     test_recovery(100_000, 5_000, 10);
 }
 

@@ -60,7 +60,7 @@ fn a_search_ends_within_a_factor_of_one_and_a_half_or_at_its_cap() {
 
 #[test]
 #[ignore = "a benchmark that takes minutes and writes gigabytes"]
-fn of_one_entry() {
+fn of_one_entry_manually() {
     println!("\n| scenario | works | seconds | fails | error |\n| --- | --- | --- | --- | --- |");
     for &(name, scenario, first, cap) in selected(SEARCHES, |search| search.0) {
         // On a new node, no earlier attempt has left garbage or caused a command to be held back.

@@ -62,7 +62,7 @@ fn the_public_items_of_every_release_are_kept() {
 
 #[test]
 #[ignore = "writes a fixture: see tests/fixtures/releases/README.md"]
-fn record() {
+fn record_manually() {
     let variable = |name: &str| std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set"));
     let recording = recording(&read(Path::new(&variable("CHECKOUT"))));
     std::fs::write(fixture(&variable("RELEASE"), "public-items.txt"), recording).expect("the file can be written");

@@ -3,3 +3,7 @@
 mod recovery;
 mod stepped;
 mod worlds;
+
+/// The allocator of nodes, with which simulations are faster too.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

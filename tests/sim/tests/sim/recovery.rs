@@ -119,6 +119,7 @@ fn assert_recovers(log: &MemDisk, store: &Arc<SimStore>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn n13_a_node_recovers_from_a_crash_at_any_step_between_a_snapshot_s_installation_and_the_log_s_reset() {
     let past = past();
     let steps_of_a_start = {

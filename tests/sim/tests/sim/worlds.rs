@@ -1,4 +1,4 @@
-//! Simulations that run with every test: a fixed set of seeds, every seed that has found a bug, and
+//! Simulations: a fixed set of seeds, every seed that has found a bug, and
 //! mutations that the checks must find.
 //!
 //! A seed reproduces a bug only in the version of the simulator that found it. So each of these
@@ -9,6 +9,7 @@ use outboard_sim::engines::Engines;
 use outboard_sim::mutation::Mutation;
 use outboard_sim::plan::{Fault, Plan};
 use outboard_sim::{shrink, simulation};
+use outboard_test_support::by_tier;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::LazyLock;
@@ -27,6 +28,7 @@ fn assert_holds(seed: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fixed_set_of_seeds_violates_no_invariant() {
     let outcome = campaign(0..140, 1, Plan::of);
     let failures: Vec<_> = outcome.failures.iter().map(|(plan, failure)| (plan.line(), failure)).collect();
@@ -45,8 +47,14 @@ fn a_fixed_set_of_seeds_violates_no_invariant() {
     assert!(figures.set_aside > 5 && figures.restored > 2, "too few repaired tables: {figures}");
 }
 
+#[test]
+fn further_seeds_violate_no_invariant() {
+    (140..by_tier(145, 640)).for_each(assert_holds);
+}
+
 /// Among all faults, a rollback succeeds too rarely for a fixed set of seeds to have one.
 #[test]
+#[ignore = "slow"]
 fn a_rollback_succeeds_in_a_schedule_whose_only_faults_are_upgrades() {
     let others = Fault::ALL.into_iter().filter(|fault| *fault != Fault::Upgrade).collect();
     let plans = (0..3_000).map(|seed| Plan::of(seed).without(&others));
@@ -60,7 +68,8 @@ fn a_rollback_succeeds_in_a_schedule_whose_only_faults_are_upgrades() {
 #[test]
 fn two_runs_of_a_seed_are_identical_and_runs_of_two_seeds_differ() {
     let mut hashes = BTreeSet::new();
-    for seed in 200..212 {
+    let count = by_tier(2, 12);
+    for seed in (200..).take(count) {
         let plan = Plan::of(seed);
         let first = simulation::run(&plan, &ENGINES, false);
         let recorded = simulation::run(&plan, &ENGINES, true);
@@ -69,10 +78,11 @@ fn two_runs_of_a_seed_are_identical_and_runs_of_two_seeds_differ() {
         assert!(first.lines.is_empty() && !recorded.lines.is_empty());
         hashes.insert(first.trace_hash);
     }
-    assert_eq!(hashes.len(), 12);
+    assert_eq!(hashes.len(), count);
 }
 
 #[test]
+#[ignore = "slow"]
 fn parallel_simulations_do_not_affect_each_other() {
     let single = simulation::run(&Plan::of(300), &ENGINES, false);
     let parallel: Vec<_> = std::thread::scope(|scope| {
@@ -85,12 +95,14 @@ fn parallel_simulations_do_not_affect_each_other() {
 /// REGRESSIONS D1. Test in the log:
 /// `d1_entries_that_recovery_reports_after_a_failed_sync_are_durable`.
 #[test]
+#[ignore = "slow"]
 fn seed_5_data_that_is_read_after_a_failed_sync_is_written_again() {
     assert_holds(5);
 }
 
 /// Test in the Raft core: `tickets_are_not_reused_after_a_restart`.
 #[test]
+#[ignore = "slow"]
 fn seed_220_a_response_to_an_earlier_run_of_a_process_is_ignored() {
     assert_holds(220);
 }
@@ -98,23 +110,27 @@ fn seed_220_a_response_to_an_earlier_run_of_a_process_is_ignored() {
 /// Test in the append worker:
 /// `a_snapshot_is_installed_only_after_earlier_log_writes_are_durable`.
 #[test]
+#[ignore = "slow"]
 fn seed_9402_tables_are_never_ahead_of_the_terms_in_the_log() {
     assert_holds(9402);
 }
 
 /// Test in the state machine: `a_granted_write_behind_a_deferred_one_is_still_known_to_be_long`.
 #[test]
+#[ignore = "slow"]
 fn seed_82_two_long_writes_do_not_defer_each_other_for_ever() {
     assert_holds(82);
 }
 
 /// A granted write outlasts a short timeout, also if the leader then loses its majority.
 #[test]
+#[ignore = "slow"]
 fn seed_2538_a_granted_write_that_does_not_commit_gets_a_response() {
     assert_holds(2_538);
 }
 
 #[test]
+#[ignore = "slow"]
 fn seeds_305_and_3804_a_lost_message_about_a_format_level_is_repeated() {
     assert_holds(305);
     assert_holds(3804);
@@ -123,6 +139,7 @@ fn seeds_305_and_3804_a_lost_message_about_a_format_level_is_repeated() {
 /// Test in the network crate:
 /// `a_node_connects_back_to_an_unlisted_peer_as_long_as_that_peer_connects_to_it`.
 #[test]
+#[ignore = "slow"]
 fn seed_92_a_restarted_node_responds_to_a_leader_that_joined_in_the_meantime() {
     assert_holds(92);
 }
@@ -130,6 +147,7 @@ fn seed_92_a_restarted_node_responds_to_a_leader_that_joined_in_the_meantime() {
 /// Test in the state machine:
 /// `an_engine_switch_waits_for_its_component_even_if_the_running_one_has_just_arrived`.
 #[test]
+#[ignore = "slow"]
 fn seed_10327_a_new_node_pauses_at_an_engine_switch_until_it_has_the_component() {
     assert_holds(10_327);
 }
@@ -137,6 +155,7 @@ fn seed_10327_a_new_node_pauses_at_an_engine_switch_until_it_has_the_component()
 /// Test in the log:
 /// `an_unused_new_segment_is_counted_as_one_spare_when_its_number_is_reused`.
 #[test]
+#[ignore = "slow"]
 fn seed_28309_a_spare_segment_is_counted_once() {
     assert_holds(28_309);
 }
@@ -144,12 +163,14 @@ fn seed_28309_a_spare_segment_is_counted_once() {
 /// REGRESSIONS D5. Test in the Raft core: the script
 /// `a_leader_that_cannot_read_its_log_leaves_the_lead`.
 #[test]
+#[ignore = "slow"]
 fn seed_28466_a_leader_that_cannot_read_entries_that_others_lack_steps_down() {
     assert_holds(28_466);
 }
 
 /// Test in the node: `a_leader_with_outdated_tables_does_not_add_a_removed_node_again`.
 #[test]
+#[ignore = "slow"]
 fn seed_127767_a_leader_with_old_tables_does_not_add_a_removed_node_again() {
     assert_holds(127_767);
 }
@@ -157,6 +178,7 @@ fn seed_127767_a_leader_with_old_tables_does_not_add_a_removed_node_again() {
 /// Test in the node:
 /// `writes_that_wait_for_slow_tables_get_a_response_after_a_snapshot`.
 #[test]
+#[ignore = "slow"]
 fn seed_315991_a_request_that_waits_for_slow_tables_gets_a_response_after_a_snapshot() {
     assert_holds(315_991);
 }
@@ -164,12 +186,14 @@ fn seed_315991_a_request_that_waits_for_slow_tables_gets_a_response_after_a_snap
 /// Test in the log:
 /// `a_crash_while_a_lost_log_is_replaced_leaves_no_log_or_one_with_the_loss_recorded`.
 #[test]
+#[ignore = "slow"]
 fn seed_600172_an_interrupted_attempt_to_record_a_loss_does_not_prevent_a_start() {
     assert_holds(600_172);
 }
 
 /// Test in the log: `a_log_that_replaces_a_lost_one_reuses_no_epoch`.
 #[test]
+#[ignore = "slow"]
 fn seed_604356_a_node_that_lost_its_log_ignores_responses_to_its_earlier_runs() {
     assert_holds(604_356);
 }
@@ -177,12 +201,14 @@ fn seed_604356_a_node_that_lost_its_log_ignores_responses_to_its_earlier_runs() 
 /// Test in the node:
 /// `a_data_loss_gets_a_higher_id_than_the_last_one_even_if_the_clock_went_back`.
 #[test]
+#[ignore = "slow"]
 fn seed_759742_two_data_losses_have_different_ids_even_if_the_clock_went_back() {
     assert_holds(759_742);
 }
 
 /// Test in the node: `a_leader_asks_a_reconnected_peer_whether_its_snapshot_is_installed`.
 #[test]
+#[ignore = "slow"]
 fn seed_702411_a_leader_does_not_wait_for_a_snapshot_that_is_installed() {
     assert_holds(702_411);
 }
@@ -190,6 +216,7 @@ fn seed_702411_a_leader_does_not_wait_for_a_snapshot_that_is_installed() {
 /// A component arrived after the installation of a snapshot and before the log was reset to start
 /// after that snapshot.
 #[test]
+#[ignore = "slow"]
 fn seed_841505_an_installed_snapshot_is_reported_before_the_entries_after_it() {
     assert_holds(841_505);
 }
@@ -197,6 +224,7 @@ fn seed_841505_an_installed_snapshot_is_reported_before_the_entries_after_it() {
 /// One of five voters was permanently lost, and a leader with a wrong state sent it to another node
 /// in a snapshot. Two nodes had one state and two nodes another.
 #[test]
+#[ignore = "slow"]
 fn seeds_1169_1791_and_4888_the_operator_decides_if_no_majority_has_the_same_state() {
     [1_169, 1_791, 4_888].into_iter().for_each(assert_holds);
 }
@@ -204,6 +232,7 @@ fn seeds_1169_1791_and_4888_the_operator_decides_if_no_majority_has_the_same_sta
 /// The checks must find every mutation within a limited number of seeds, with a check that is
 /// related to it.
 #[test]
+#[ignore = "slow"]
 fn the_checks_find_every_mutation() {
     for mutation in Mutation::ALL {
         let checks: &[&str] = match mutation {
@@ -236,6 +265,7 @@ fn the_checks_find_every_mutation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failing_plan_shrinks_and_fails_in_the_same_way() {
     let outcome = campaign(0..50, 5, |seed| Plan { mutation: Some(Mutation::WritesInvented), ..Plan::of(seed) });
     // The earliest failure needs the least time to shrink.

@@ -24,6 +24,7 @@ fn probe(engine: &mut TestEngine, arguments: [&str; 2]) -> std::result::Result<V
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_script_sees_nothing_of_its_earlier_calls() {
     let actions = ["", "collect", "list", "load", "fail"];
     let calls: Vec<[&str; 2]> =

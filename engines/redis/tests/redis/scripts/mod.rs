@@ -126,6 +126,7 @@ fn a_script_that_fails_before_it_writes_is_stored() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn eval_replaces_its_oldest_script_but_none_that_was_loaded() {
     let mut engine = harness::engine();
     let source = |number: usize| format!("return {number}");

@@ -160,9 +160,12 @@ fn bind_ports<T>(
 mod tests {
     use super::*;
 
+    /// Other tests start nodes on the default and the spare ports, which a search would disturb.
+    const UNUSED_PORT: u16 = SPARE_PORTS.start - 20;
+
     #[test]
     fn addresses_are_free_and_different() {
-        let addresses = free_addresses(3, crate::input::address::PORT).expect("free ports");
+        let addresses = free_addresses(3, UNUSED_PORT).expect("free ports");
         assert_eq!(addresses.len(), 3);
         assert!(
             addresses[0] != addresses[1] && addresses[1] != addresses[2] && addresses.iter().all(|a| a.port() != 0)
@@ -173,14 +176,15 @@ mod tests {
     fn a_kept_demo_is_found_again_and_a_temporary_one_goes_away() {
         let home = tempfile::tempdir().expect("a directory");
         let kept = home.path().join("kept");
-        let first = DemoWorkspace::prepare(Some(&kept), 3, None).expect("formed");
+        let first = DemoWorkspace::prepare(Some(&kept), 3, Some(UNUSED_PORT + 10)).expect("formed");
         let second = DemoWorkspace::prepare(Some(&kept), 5, None).expect("found again");
         assert_eq!(
             (second.node_dirs.clone(), second.context.cluster),
             (first.node_dirs.clone(), first.context.cluster)
         );
         assert_eq!(second.node_dirs.len(), 3);
-        let temporary = DemoWorkspace::prepare(None, 1, None).expect("formed").folder.path().to_owned();
+        let temporary =
+            DemoWorkspace::prepare(None, 1, Some(UNUSED_PORT + 10)).expect("formed").folder.path().to_owned();
         assert!(!temporary.exists());
     }
 }

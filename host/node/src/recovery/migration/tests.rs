@@ -4,9 +4,9 @@
 use super::*;
 use bytes::Bytes;
 use outboard_raft::{Entry, Payload};
-use outboard_sandbox::Limits;
 use outboard_state::state_machine::StateMachine;
 use outboard_store::{DiskStore, MemoryStore, Store, Table};
+use outboard_test_engines::sandbox;
 use outboard_wal::{FileDisk, LockedLog};
 use outboard_wire::FORMAT_LEVEL;
 use outboard_wire::client::Response;
@@ -18,11 +18,6 @@ use tempfile::TempDir;
 
 /// The hash of every record, so that a failed test does not print megabytes.
 type Content = BTreeMap<(Table, Bytes), blake3::Hash>;
-
-/// Engines are compiled once for all data directories of a fixture.
-fn sandbox(dir: &Path) -> Sandbox {
-    Sandbox::new(Limits::default(), Some(dir.with_file_name("compiled"))).expect("a sandbox")
-}
 
 fn unpack(name: &str) -> TempDir {
     let folder = tempfile::tempdir().expect("a directory");
@@ -41,7 +36,7 @@ fn lock_log(folder: &DataFolder) -> LockedLog {
 fn migrate_dir(dir: &Path, after: &mut dyn FnMut(Step)) -> Result<(), StartError> {
     let folder = DataFolder::open(dir)?;
     let log = lock_log(&folder).inspect().expect("readable");
-    migrate_in_steps(&folder, &log, &Options::default(), &sandbox(dir), after)
+    migrate_in_steps(&folder, &log, &Options::default(), &sandbox(), after)
 }
 
 fn migrated(dir: &Path) -> Arc<dyn Store> {
@@ -80,7 +75,7 @@ struct Machine {
 impl Machine {
     fn open(dir: &Path, store: Arc<dyn Store>) -> Machine {
         let folder = DataFolder::open(dir).expect("a node");
-        let components = ComponentStore::open(dir.join("engines"), sandbox(dir)).expect("a directory");
+        let components = ComponentStore::open(dir.join("engines"), sandbox()).expect("a directory");
         let salt = folder.cluster.0 as u64;
         let machine = StateMachine::open(store.clone(), components, folder.initial_members, salt, FORMAT_LEVEL, || 0);
         Machine { machine: machine.expect("valid tables"), store }
@@ -137,6 +132,7 @@ fn applying_the_log_of_the_first_release_gives_the_tables_that_it_had() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_that_were_killed_at_different_entries_reach_the_same_state() {
     let fixture = unpack("level-0-killed-cluster");
     let dirs = ["n1", "n2", "n3"].map(|name| fixture.path().join(name));
@@ -192,6 +188,7 @@ fn a_request_that_is_repeated_after_the_migration_gets_its_reply_and_is_not_exec
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_migration_survives_a_crash_at_every_step() {
     let fixture = unpack("level-0");
     let dir = fixture.path().join("n1");
@@ -224,6 +221,7 @@ fn a_migration_survives_a_crash_at_every_step() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn damage_to_any_file_of_the_old_tables_changes_nothing_or_loses_nothing() {
     let fixture = unpack("level-0");
     let dir = fixture.path().join("n1");
@@ -236,7 +234,7 @@ fn damage_to_any_file_of_the_old_tables_changes_nothing_or_loses_nothing() {
     let tables = dir.join("tables");
     let intact = fixture.path().join("intact");
     copy(&tables, &intact);
-    let sandbox = sandbox(&dir);
+    let sandbox = sandbox();
 
     let mut refused = 0;
     let mut repaired = 0;

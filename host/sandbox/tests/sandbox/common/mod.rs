@@ -14,11 +14,11 @@ pub fn limits() -> Limits {
 }
 
 pub fn sandbox() -> Sandbox {
-    Sandbox::new(limits(), None).expect("a sandbox")
+    outboard_test_engines::sandbox_with(limits())
 }
 
 pub fn admitted(sandbox: &Sandbox, bytes: &[u8]) -> Arc<Component> {
-    sandbox.admit(bytes).unwrap_or_else(|refusal| panic!("{refusal}"))
+    outboard_test_engines::admit(sandbox, bytes).unwrap_or_else(|refusal| panic!("{refusal}"))
 }
 
 pub fn at(index: u64) -> Moment {

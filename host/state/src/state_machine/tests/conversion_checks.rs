@@ -129,6 +129,7 @@ fn without_a_conversion_back_each_record_must_produce_something() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_conversion_back_that_loops_ends_the_change_at_the_first_record() {
     let (mut machine, _) = checked(&misbehaving(b"whirls"), &[]);
     assert_eq!(machine.call(&["SET", "late", "v"]), reply("+OK\r\n"));

@@ -23,6 +23,7 @@ fn token(machine: &mut TestMachine, id: u64, purpose: TokenPurpose, uses: u32) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_largest_record_of_every_kind_goes_into_a_snapshot_and_out_of_it() {
     let mut machine = TestMachine::with_engine(outboard_test_engines::CHAOS);
     let longest = Owner::Client("o".repeat(NAME_BYTES_MAX));

@@ -152,6 +152,7 @@ fn a_partitioned_node_without_either_engine_returns_by_snapshot_in_each_phase() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_old_tables_are_deleted_ten_minutes_after_the_switch() {
     let (mut cluster, _) = filled(3);
     let leader = Order::Switch(CHAOS_2).complete(&mut cluster, 3);

@@ -1,8 +1,8 @@
 //! A cluster of three nodes that run step by step in one thread.
 
 use bytes::Bytes;
-use outboard_node::Durability;
 use outboard_node::stepped::{Now, Settings, SteppedNode, Waiting, record};
+use outboard_node::{Durability, ELECTION_TIMEOUT};
 use outboard_raft::{Config, NodeId, RoleKind, SnapshotMeta, SnapshotRequest};
 use outboard_sandbox::{Component, Sandbox};
 use outboard_store::{Batch, MemoryStore, Store, Table};
@@ -13,11 +13,12 @@ use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::Divergence;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Logs are compacted when they exceed this size, in bytes.
 const LOG_KEEP_BYTES: u64 = 8 << 10;
 /// Pause between two comparisons of the content of the tables: 400 ticks.
-const COMPARE_PAUSE: std::time::Duration = std::time::Duration::from_secs(20);
+const COMPARE_PAUSE: Duration = Duration::from_secs(20);
 /// Maximum number of ticks to wait for something; no test needs nearly as many.
 const TICKS_MAX: u32 = 600;
 
@@ -26,6 +27,9 @@ pub(crate) struct SteppedCluster {
     disks: Vec<(MemDisk, Arc<MemoryStore>)>,
     sandbox: Sandbox,
     ticks: u64,
+    election_timeout: Duration,
+    /// Varies the random timeouts of the nodes.
+    seed: u64,
     /// A node that writes to its log, but whose disk never completes a sync.
     pub(crate) stalled: Option<usize>,
     /// A node that does not apply entries.
@@ -71,8 +75,17 @@ impl SteppedCluster {
 
     /// A cluster with the engine at this index of `engines`.
     pub(crate) fn with_engine(first: usize) -> SteppedCluster {
+        SteppedCluster::create(first, ELECTION_TIMEOUT, 0)
+    }
+
+    /// A cluster with the engine `kv-basic` and another election timeout.
+    pub(crate) fn with_election_timeout(timeout: Duration, seed: u64) -> SteppedCluster {
+        SteppedCluster::create(0, timeout, seed)
+    }
+
+    fn create(first: usize, election_timeout: Duration, seed: u64) -> SteppedCluster {
         let sandbox = outboard_test_engines::sandbox();
-        let admit = |component| sandbox.admit(component).expect("an engine");
+        let admit = |component| outboard_test_engines::admit(&sandbox, component).expect("an engine");
         let engines = [
             outboard_embedded::KV_BASIC,
             outboard_embedded::KV,
@@ -85,6 +98,8 @@ impl SteppedCluster {
             disks: (0..3).map(|_| (MemDisk::new(), Arc::new(MemoryStore::new()))).collect(),
             sandbox,
             ticks: 0,
+            election_timeout,
+            seed,
             stalled: None,
             behind: None,
             disconnected: None,
@@ -110,7 +125,13 @@ impl SteppedCluster {
     fn open(&self, number: usize, begun: bool, diverged: bool) -> SteppedNode {
         let (disk, store) = self.disks[number].clone();
         let id = number as u64 + 1;
-        let settings = Settings { begun, diverged, ..settings(id, &self.sandbox, &self.engines[self.first]) };
+        let settings = Settings {
+            begun,
+            diverged,
+            election_timeout: self.election_timeout,
+            seed: self.seed * 3 + id,
+            ..settings(id, &self.sandbox, &self.engines[self.first])
+        };
         let mut node = SteppedNode::open(settings, Box::new(disk), store, self.now()).expect("sound disks");
         (1..=3).filter(|peer| *peer != id).for_each(|peer| node.on_peer_up(NodeId(peer), self.now()));
         node
@@ -331,7 +352,7 @@ pub(crate) fn settings(id: u64, sandbox: &Sandbox, engine: &Arc<Component>) -> S
         diverged: false,
         compare_pause: COMPARE_PAUSE,
         last_loss: 0,
-        election_timeout: outboard_node::ELECTION_TIMEOUT,
+        election_timeout: ELECTION_TIMEOUT,
         seed: id,
         limits: same,
         wal: Options { segment_bytes: 4 << 10, sync: true },

@@ -2,6 +2,7 @@
 //! changes them.
 
 mod divergence;
+mod election_timeout;
 mod engine_changes;
 mod harness;
 mod housekeeping;

@@ -1,5 +1,5 @@
 //! `engines/examples/ledger` on raw tables, written for low fuel: it reads and writes no record that
-//! it can do without, and decodes only what it needs. This is an engine, not a module of the tests.
+//! it can do without, and decodes only what it needs.
 
 use outboard_sdk::reply::{Encoded, write_array_header, write_bytes};
 use outboard_sdk::{Args, ArgumentSpec, Error, FromArgs, Key, Reply, Result, Store, View, command};

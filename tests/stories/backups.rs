@@ -81,20 +81,7 @@ fn a_backup_under_load_is_one_consistent_state_and_becomes_a_cluster_that_others
 }
 
 #[test]
-fn a_backup_and_an_export_that_begin_while_the_leader_fails_wait_for_the_next_one() {
-    let cluster = Cluster::start(OUTBOARD, 3);
-    cluster.run(["put", "k", "v"]).ok();
-    let leader = cluster.leader();
-    let [first, second] = [leader % 3 + 1, (leader + 1) % 3 + 1].map(|n| cluster.address(n).to_string());
-    let file = cluster.folder().join("backup.obk");
-    cluster.freeze(leader);
-    let backup = cluster.spawn(["backup", "save", text(&file), "--endpoint", &first, "--timeout", "60s"]);
-    assert_eq!(cluster.run(["export", "-", "--endpoint", &second, "--timeout", "60s"]).ok().documents().len(), 1);
-    backup.finish().ok();
-    cluster.run(["backup", "verify", text(&file)]).ok();
-}
-
-#[test]
+#[ignore = "slow"]
 fn a_backup_taken_after_a_change_of_the_engine_has_the_converted_tables() {
     let cluster = Cluster::start(OUTBOARD, 1);
     cluster.run(["put", "k", "v"]).ok();

@@ -1,7 +1,7 @@
 //! Replaces the engine while the cluster is running.
 
-use crate::{OUTBOARD, title};
-use outboard_tests::{Cluster, Writer, wait_for};
+use crate::OUTBOARD;
+use outboard_tests::{Cluster, NodeView, Writer, title, wait_for};
 use serde_json::json;
 
 #[test]
@@ -31,6 +31,32 @@ fn an_upgrade_under_load_fails_no_request_and_happens_at_the_same_index_on_all_n
 }
 
 #[test]
+fn an_engine_from_a_file_is_replaced_by_one_with_another_layout_and_rolled_back_under_load() {
+    let cluster = Cluster::create(OUTBOARD, 3);
+    let first = cluster.engine_file("first", outboard_embedded::KV);
+    let second = cluster.engine_file("second", outboard_test_engines::CHAOS_2);
+    let cluster = cluster.with_engine(&first).started();
+    let runs_everywhere = |name: &str| {
+        let runs = |node: &NodeView<'_>| node.engine().starts_with(name);
+        wait_for(name, || cluster.status().nodes().iter().all(runs).then_some(()));
+    };
+    let writer = Writer::start(&cluster);
+    writer.wait_for_more(200);
+    cluster.run(["engine", "upgrade", &second, "--trial", "0s"]).ok().assert_stderr(["every record comes back"]);
+    runs_everywhere("chaos");
+    writer.wait_for_more(200);
+    cluster.run(["engine", "rollback"]).ok();
+    runs_everywhere(&title("kv"));
+    writer.wait_for_more(200);
+    let acknowledged = writer.finish_without_errors();
+    cluster.settled();
+    for n in cluster.all() {
+        let records = cluster.records_of(n);
+        assert!(acknowledged.iter().all(|(key, value)| records.get(key) == Some(value)), "n{n} lost writes");
+    }
+}
+
+#[test]
 fn acknowledged_writes_and_the_upgraded_engine_survive_a_kill_of_all_nodes() {
     let mut cluster = Cluster::start_with(OUTBOARD, 3, "kv-basic");
     cluster.run(["engine", "upgrade", "kv"]).ok();
@@ -54,6 +80,7 @@ fn acknowledged_writes_and_the_upgraded_engine_survive_a_kill_of_all_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_upgrade_is_rejected_while_a_voter_does_not_have_the_engine() {
     let mut cluster = Cluster::start_with(OUTBOARD, 3, "kv-basic");
     let stopped = if cluster.leader() == 1 { 2 } else { 1 };

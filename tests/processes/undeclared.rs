@@ -2,21 +2,11 @@
 //! open its tables is not healthy. `authoring` has the same for the commands that build a project.
 
 use crate::OUTBOARD;
-use crate::sdk_examples::Examples;
+use crate::samples::{sample, sample_bytes};
 use outboard_sdk::marks::TABLE_TAG;
 use outboard_tests::Cluster;
-use std::sync::LazyLock;
 
-/// The components of `plain.rs`, `extension.rs` and `converting.rs`.
-pub(crate) static ENGINES: LazyLock<[Vec<u8>; 3]> = LazyLock::new(|| {
-    let examples = Examples::new();
-    let files = examples.build([
-        ("undeclared_plain", "tests/processes/undeclared/plain.rs"),
-        ("undeclared_extension", "tests/processes/undeclared/extension.rs"),
-        ("undeclared_converting", "tests/processes/undeclared/converting.rs"),
-    ]);
-    files.map(|file| std::fs::read(file).expect("it was built"))
-});
+const ENGINES: [&str; 2] = ["undeclared_plain", "undeclared_extension"];
 
 /// Gives `TOTALS` another number.
 fn with_number(component: &[u8], number: u32) -> Vec<u8> {
@@ -29,7 +19,7 @@ fn with_number(component: &[u8], number: u32) -> Vec<u8> {
 fn a_table_with_the_number_of_a_declared_one_or_of_its_indexes_is_refused() {
     let cluster = Cluster::start(OUTBOARD, 1);
     let file = cluster.folder().join("colliding.wasm").display().to_string();
-    for component in &ENGINES[..2] {
+    for component in &ENGINES.map(sample_bytes) {
         for (number, other) in [(0, "table PAGES"), (1, "table IDS"), (1_000, "indexes of the declared table PAGES")] {
             std::fs::write(&file, with_number(component, number)).expect("the file can be written");
             for command in [&["push"][..], &["upgrade"], &["upgrade", "--dry-run"], &["inspect"]] {
@@ -39,12 +29,12 @@ fn a_table_with_the_number_of_a_declared_one_or_of_its_indexes_is_refused() {
         }
     }
     assert_eq!(cluster.run(["engine", "list"]).ok().text().lines().count(), 2, "nothing was pushed");
-    cluster.run(["engine", "push", &cluster.engine_file("converting", &ENGINES[2])]).ok();
+    cluster.run(["engine", "push", &sample("undeclared_converting")]).ok();
 }
 
 #[test]
 fn a_cluster_whose_engine_cannot_open_its_tables_is_not_healthy() {
-    for component in &ENGINES[..2] {
+    for component in &ENGINES.map(sample_bytes) {
         let cluster = Cluster::create(OUTBOARD, 1);
         let file = cluster.engine_file("engine", component);
         let mut cluster = cluster.with_engine(&file).started();

@@ -1,0 +1,70 @@
+//! Every test belongs to a tier, so that none is left out unnoticed. `tests/README.md` has the rules.
+
+use super::{metadata, root, text};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+/// `default-members` and `test = false` save the time to build programs without tests. `tests/full`
+/// runs the library and every `[[test]]` of each default member.
+#[test]
+fn the_full_tier_runs_every_target_that_has_a_test() {
+    let metadata = metadata();
+    let source = |target: &Value| Path::new(&text(&target["src_path"])).canonicalize().expect("the file exists");
+    let is_default = |package: &&Value| items(&metadata["workspace_default_members"]).any(|id| *id == package["id"]);
+    let targets = items(&metadata["packages"]).filter(is_default).flat_map(|package| items(&package["targets"]));
+    let run: BTreeSet<PathBuf> =
+        targets.filter(|target| !["bin", "example"].contains(&text(&target["kind"][0]).as_str())).map(source).collect();
+
+    let all = items(&metadata["packages"]).flat_map(|package| items(&package["targets"])).map(source);
+    for root in all.filter(|root| !run.contains(root)) {
+        // The programs of the workspace are single files on top of their libraries.
+        let has_modules = root.ends_with("lib.rs") || root.ends_with("main.rs") && !root.ends_with("src/main.rs");
+        let files = if has_modules { rust_files(&root.with_file_name("")) } else { vec![root] };
+        for file in &files {
+            let has_test = std::fs::read_to_string(file).expect("sources are text").lines().any(is_test_attribute);
+            assert!(!has_test, "{}: add it to `default-members` or to tests/unoptimized", file.display());
+        }
+    }
+}
+
+/// The full tier selects ignored tests by their names.
+#[test]
+fn the_name_of_a_test_agrees_with_the_reason_why_it_is_ignored() {
+    for file in ["engines", "host", "sdk", "tests"].iter().flat_map(|folder| rust_files(&root().join(folder))) {
+        let code = std::fs::read_to_string(&file).expect("sources are text");
+        let lines: Vec<&str> = code.lines().map(str::trim).collect();
+        for (number, line) in lines.iter().enumerate() {
+            let Some(signature) = line.trim_start_matches("async ").strip_prefix("fn ") else { continue };
+            let name = signature.split('(').next().unwrap_or_default();
+            let mut attributes = lines[..number].iter().rev().take_while(|line| line.starts_with("#["));
+            if !attributes.clone().any(|line| is_test_attribute(line)) {
+                continue;
+            }
+            let expected = match attributes.find_map(|line| line.strip_prefix("#[ignore")) {
+                None | Some(" = \"slow\"]") => (false, false),
+                Some(" = \"needs outside programs\"]") => (true, false),
+                Some(_) => (false, true),
+            };
+            let found = (name.starts_with("outside_"), name.ends_with("_manually"));
+            assert_eq!(found, expected, "{}: {name}: see tests/README.md", file.display());
+        }
+    }
+}
+
+fn items(array: &Value) -> impl Iterator<Item = &Value> {
+    array.as_array().expect("cargo writes a list").iter()
+}
+
+fn is_test_attribute(line: &str) -> bool {
+    ["#[test]", "#[tokio::test"].iter().any(|attribute| line.trim_start().starts_with(attribute))
+}
+
+/// The Rust files below a directory, without what builds have left there.
+fn rust_files(folder: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(folder).expect("the directory can be read");
+    let paths = entries.map(|entry| entry.expect("the directory can be read").path());
+    let below = |path: PathBuf| if path.is_dir() { rust_files(&path) } else { vec![path] };
+    let files = paths.filter(|path| !path.ends_with("target")).flat_map(below);
+    files.filter(|path| path.extension().is_some_and(|extension| extension == "rs")).collect()
+}
