@@ -28,6 +28,7 @@ use outboard_replica::action::{Action, OwnerAction, StopReason};
 use outboard_replica::core::Core;
 use outboard_replica::event::{EngineCheck, Event};
 use outboard_replica::jobs::{AppendJob, ApplyJob};
+use outboard_replica::reply::{GatewayReply, ReplyHandle};
 use outboard_replica::settings::{CoreSettings, Durability};
 use outboard_sandbox::{Component, Sandbox};
 use outboard_state::component_store::ComponentStore;
@@ -40,6 +41,7 @@ use outboard_wire::Parts;
 use outboard_wire::client::{Owner, Request, Response};
 use outboard_wire::command::{Digest, EngineRecord};
 use outboard_wire::engine_change::EngineChange;
+use outboard_wire::gateway::ReplyTo;
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::{Divergence, NodeStatus, StateHash};
@@ -138,6 +140,20 @@ pub struct FlushOutput {
 
 /// A request that waits for its response.
 pub struct Waiting(oneshot::Receiver<Response>);
+
+/// A connection of a listener. It is closed when its last clone is dropped.
+#[derive(Clone, Debug)]
+pub struct ListenerClient {
+    id: usize,
+    alive: Arc<()>,
+}
+
+impl ListenerClient {
+    /// Opens a connection. No other one may ever have this id.
+    pub fn new(id: usize) -> ListenerClient {
+        ListenerClient { id, alive: Arc::default() }
+    }
+}
 
 /// The node has dropped a request without a response.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
@@ -319,6 +335,17 @@ impl SteppedNode {
     /// Handles a request of a client.
     pub fn on_request(&mut self, owner: Owner, request: Request, now: Now) -> Waiting {
         let (reply, waiting) = task_handle();
+        self.on_event(Event::Request { request, encoded: None, owner, reply }, now);
+        Waiting(waiting)
+    }
+
+    /// Handles a request from a connection of a listener on this node.
+    pub fn on_listener_request(&mut self, client: &ListenerClient, request: Request, now: Now) -> Waiting {
+        let (sender, waiting) = oneshot::channel();
+        // An error means that nobody waits any more.
+        let answer = ReplyTo::callback(Box::new(|response| drop(sender.send(response))));
+        let reply = ReplyHandle::Gateway(GatewayReply::with_id(client.id, Arc::downgrade(&client.alive), answer));
+        let owner = Owner::Node(self.raft().id().0);
         self.on_event(Event::Request { request, encoded: None, owner, reply }, now);
         Waiting(waiting)
     }

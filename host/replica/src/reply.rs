@@ -55,6 +55,8 @@ pub struct PeerReply {
 
 /// Where the response to a client of a listener goes.
 pub struct GatewayReply {
+    /// Identifies the client as long as anybody holds `client`.
+    id: usize,
     /// Can be upgraded until the client disconnects. It is `Weak::new()` for an unknown client.
     pub client: Weak<()>,
     /// Passes the response to the listener.
@@ -66,7 +68,12 @@ pub struct GatewayReply {
 impl GatewayReply {
     /// Creates the handle of a request without an id from this node's session.
     pub fn new(client: Weak<()>, answer: ReplyTo) -> GatewayReply {
-        GatewayReply { client, answer, id_guard: None }
+        GatewayReply::with_id(client.as_ptr() as usize, client, answer)
+    }
+
+    /// Like [`GatewayReply::new`], for a simulation, which must not depend on memory addresses.
+    pub fn with_id(id: usize, client: Weak<()>, answer: ReplyTo) -> GatewayReply {
+        GatewayReply { id, client, answer, id_guard: None }
     }
 
     pub(crate) fn attach_id(&mut self, guard: RequestIdGuard) {
@@ -153,7 +160,7 @@ impl ReplyHandle {
     pub fn client(&self) -> ClientId {
         match self {
             ReplyHandle::Client(connection) => ClientId::Connection(connection.id()),
-            ReplyHandle::Gateway(reply) => ClientId::Listener(reply.client.as_ptr() as usize),
+            ReplyHandle::Gateway(reply) => ClientId::Listener(reply.id),
             ReplyHandle::Peer(reply) => ClientId::Remote(reply.to, reply.client),
             ReplyHandle::Core(OwnRequest::Housekeeping(id)) => ClientId::Housekeeping(*id),
             ReplyHandle::Local(_) | ReplyHandle::Core(_) | ReplyHandle::Discard => ClientId::Own,

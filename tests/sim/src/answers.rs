@@ -67,6 +67,7 @@ impl Simulation<'_> {
             }
             Purpose::Trap { client } => self.schedule_next_request(client, false),
             Purpose::Queue { client, round } => self.on_queue_response(client, round, response)?,
+            Purpose::Pipelined { connection, number } => self.on_pipelined_response(connection, number, response)?,
             Purpose::QueueContents { decided } => self.on_queue_contents(decided, &response)?,
             Purpose::Stage(digest) => self.on_stage_response(digest, &response),
             Purpose::Upgrade { digest } => self.on_upgrade_response(digest, &response),

@@ -126,6 +126,11 @@ pub(crate) enum Purpose {
         client: usize,
         round: u64,
     },
+    /// A command on a connection of a listener.
+    Pipelined {
+        connection: usize,
+        number: i64,
+    },
     /// Reads the queues after all faults have ended.
     QueueContents {
         decided: u64,
@@ -159,6 +164,7 @@ impl Purpose {
             | Purpose::TimedRead { client, .. }
             | Purpose::Trap { client } => Owner::Client(format!("client-{client}")),
             Purpose::Queue { client, .. } => Owner::Client(format!("queue-client-{client}")),
+            Purpose::Pipelined { .. } => unreachable!("the node owns the requests of its listener"),
             Purpose::Probe { .. }
             | Purpose::QueueContents { .. }
             | Purpose::Stage(_)
@@ -339,17 +345,23 @@ impl Simulation<'_> {
         Request { timeout_ms: *self.streams.clients.pick(&TIMEOUT_MS), body }
     }
 
-    /// Sends a request to a node.
-    pub(crate) fn send_request(&mut self, node: usize, request: Request, purpose: Purpose) {
+    /// Registers a request, so that its response is recognized.
+    pub(crate) fn new_ticket(&mut self, node: usize, request: &Request, purpose: Purpose) -> Ticket {
         let ticket = self.next_timestamp();
         self.figures.requests += 1;
+        self.trace.note(&[13, self.now, node as u64, ticket]);
+        self.trace.line(self.now, || format!("request {ticket} to n{}: {} ({purpose:?})", node + 1, describe(request)));
+        self.tickets.insert(ticket, PendingRequest { purpose, request: None });
+        ticket
+    }
+
+    /// Sends a request to a node.
+    pub(crate) fn send_request(&mut self, node: usize, request: Request, purpose: Purpose) {
+        let ticket = self.new_ticket(node, &request, purpose);
         let (low, high) = self.plan.latency_us;
         let latency = self.streams.clients.between(low, high);
         let timeout = u64::from(request.timeout_ms) * 1_000 + CLIENT_TIMEOUT_US;
-        self.trace.note(&[13, self.now, node as u64, ticket]);
-        self.trace
-            .line(self.now, || format!("request {ticket} to n{}: {} ({purpose:?})", node + 1, describe(&request)));
-        self.tickets.insert(ticket, PendingRequest { purpose, request: Some(request) });
+        self.tickets.entry(ticket).and_modify(|pending| pending.request = Some(request));
         self.plan_in(latency, Step::RequestArrive { ticket, node });
         self.plan_in(timeout, Step::RequestTimeout { ticket });
     }
@@ -372,6 +384,10 @@ impl Simulation<'_> {
 
     /// Sends a response to the client; `None` means that the connection broke.
     pub(crate) fn send_response(&mut self, ticket: Ticket, response: Option<Response>) {
+        // A listener is part of the node's process.
+        if self.tickets.get(&ticket).is_some_and(|pending| matches!(pending.purpose, Purpose::Pipelined { .. })) {
+            return self.plan_in(0, Step::ResponseArrive { ticket, response: response.map(Box::new) });
+        }
         if self.should_inject(Fault::Loss) {
             return;
         }
@@ -411,7 +427,7 @@ pub(crate) fn command(arguments: Vec<String>, consistency: Consistency, id: Opti
     RequestBody::Command(CommandRequest { arguments: encoded(arguments), consistency, id })
 }
 
-fn encoded(arguments: Vec<String>) -> Vec<Bytes> {
+pub(crate) fn encoded(arguments: Vec<String>) -> Vec<Bytes> {
     arguments.into_iter().map(Bytes::from).collect()
 }
 

@@ -11,6 +11,7 @@
 //!             ├─ network                      frames and connections
 //!             ├─ clients, operator, members   requests
 //!             ├─ queues                       producers and waiting clients
+//!             ├─ pipelines                    connections that do not wait for replies
 //!             ├─ faults, clocks               injected faults
 //!             └─ heal                         after the faults: every node must serve requests
 //!   │
@@ -46,6 +47,7 @@ pub mod mutation;
 mod network;
 mod node;
 mod operator;
+mod pipelines;
 pub mod plan;
 mod queues;
 pub mod random;

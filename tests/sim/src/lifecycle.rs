@@ -92,7 +92,7 @@ impl Simulation<'_> {
             limits: if self.plan.narrow { narrow } else { |config| config },
             wal: Options { segment_bytes: self.plan.segment_bytes, sync: true },
             log_keep_bytes: self.plan.log_keep_bytes,
-            format_level: outboard_wire::FORMAT_LEVEL,
+            format_level: self.plan.format_level(),
             entry_fuel: 16_000_000,
             durability: Durability::Sync,
             // Some seeds treat every read as a long one.
@@ -305,7 +305,7 @@ impl Simulation<'_> {
         let inbox = std::mem::take(&mut node.inbox);
         let waiting = std::mem::take(&mut node.waiting);
         let unprocessed = inbox.into_iter().filter_map(|input| match input {
-            Input::Request { ticket, .. } => Some(ticket),
+            Input::Request { ticket, .. } | Input::ListenerRequest { ticket, .. } => Some(ticket),
             Input::Frame { .. }
             | Input::PeerUp(_)
             | Input::PeerDown(_)

@@ -10,7 +10,7 @@ use crate::plan::{MILLI, Plan};
 use crate::random::Random;
 use crate::store::SimStore;
 use bytes::Bytes;
-use outboard_node::stepped::{Now, SteppedNode, Waiting};
+use outboard_node::stepped::{ListenerClient, Now, SteppedNode, Waiting};
 use outboard_raft::{NodeId, Position};
 use outboard_store::View;
 use outboard_wal::MemDisk;
@@ -27,6 +27,7 @@ pub(crate) enum Input {
     PeerDown(usize),
     PeerStopped(NodeId),
     Request { ticket: Ticket, owner: Owner, request: Request },
+    ListenerRequest { ticket: Ticket, client: ListenerClient, request: Request },
     SnapshotSent { to: NodeId, at: Position, ok: bool },
     Component { digest: Digest, is_found: bool },
     Stop,

@@ -235,6 +235,8 @@ pub struct Plan {
     pub engine: usize,
     /// Producers and waiting clients use queues.
     pub queues: bool,
+    /// Number of connections that send commands without waiting for replies.
+    pub pipelines: u64,
     /// The operator also offers engines with faulty conversions, and rolls upgrades back.
     pub faulty_conversions: bool,
     /// Rate of each fault.
@@ -278,6 +280,7 @@ impl Plan {
             narrow: random.percent(40),
             engine: *random.pick(&[0, 0, 0, 0, 0, 0, 0, 1, 2, 2]),
             queues: false,
+            pipelines: *Random::of(seed, "pipelines").pick(&[0, 0, 0, 0, 2, 3]),
             faulty_conversions: Random::of(seed, "conversions").percent(FAULTY_CONVERSIONS_PERCENT),
             rates: rates(&mut random),
             mutation: None,
@@ -286,6 +289,11 @@ impl Plan {
             (plan.queues, plan.engine) = (true, QUEUE_ENGINE);
         }
         plan
+    }
+
+    /// Returns the highest format level that the nodes support.
+    pub fn format_level(&self) -> u8 {
+        outboard_wire::FORMAT_LEVEL
     }
 
     /// Returns the maximum number of nodes over the whole run.

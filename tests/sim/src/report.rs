@@ -60,6 +60,10 @@ pub struct Figures {
     pub turns: u64,
     /// Clients that timed out or died between their attempts.
     pub left: u64,
+    /// Pipelined commands with a result.
+    pub pipelined: u64,
+    /// Pipelined commands that were refused, or whose outcome is unknown.
+    pub pipelined_errors: u64,
     /// Engine upgrades that were acknowledged.
     pub upgrades: u64,
     /// Returns to the old engine that were acknowledged.
@@ -135,6 +139,8 @@ impl Figures {
             waits,
             turns,
             left,
+            pipelined,
+            pipelined_errors,
             upgrades,
             rollbacks,
             losses_prevented,
@@ -170,6 +176,8 @@ impl Figures {
         self.waits += waits;
         self.turns += turns;
         self.left += left;
+        self.pipelined += pipelined;
+        self.pipelined_errors += pipelined_errors;
         self.upgrades += upgrades;
         self.rollbacks += rollbacks;
         self.losses_prevented += losses_prevented;
@@ -205,6 +213,7 @@ impl fmt::Display for Figures {
         writeln!(f, "{} frames sent, {} frames blocked", self.frames, self.frames_blocked)?;
         write!(f, "{} elements taken from queues, {} blocked commands, ", self.taken, self.waits)?;
         writeln!(f, "{} turns, {} waiting clients left", self.turns, self.left)?;
+        writeln!(f, "{} pipelined commands with a result, {} without", self.pipelined, self.pipelined_errors)?;
         write!(f, "{} elected leaders, {} leadership transfers, ", self.terms, self.transfers)?;
         writeln!(f, "{} engine upgrades, {} snapshots", self.upgrades, self.snapshots)?;
         writeln!(f, "{} rollbacks, {} losses of records prevented", self.rollbacks, self.losses_prevented)?;

@@ -17,6 +17,7 @@ use crate::linear;
 use crate::members::OperatorState;
 use crate::network::Links;
 use crate::node::SimNode;
+use crate::pipelines::{PipelineStep, Pipelines};
 use crate::plan::{Fault, Plan, Rate};
 use crate::queues::{QueueStep, Queues};
 use crate::random::Random;
@@ -113,6 +114,7 @@ pub(crate) enum Step {
         ticket: Ticket,
     },
     Queue(QueueStep),
+    Pipeline(PipelineStep),
     /// The operator registers an engine again.
     Stage {
         digest: Digest,
@@ -195,6 +197,7 @@ pub(crate) struct Simulation<'a> {
     /// Keys with a time to live that clients have set.
     pub(crate) timed: Vec<TimedKey>,
     pub(crate) queues: Queues,
+    pub(crate) pipelines: Pipelines,
     pub(crate) real_time: RealTime,
     pub(crate) operations: Vec<Operation>,
     /// Number of timestamps that the history has used.
@@ -254,6 +257,7 @@ impl<'a> Simulation<'a> {
             operator: OperatorState::default(),
             timed: Vec::new(),
             queues: Queues::new(plan),
+            pipelines: Pipelines::new(plan),
             real_time: RealTime::default(),
             operations: Vec::new(),
             timestamps: 0,
@@ -283,6 +287,7 @@ impl<'a> Simulation<'a> {
             self.plan_in(after, Step::ClientRequest { client });
         }
         self.start_queue_clients();
+        self.start_pipelines();
         for (fault, rate) in &self.plan.rates {
             if let Rate::EveryUs(mean) = rate {
                 self.plan_fault(*fault, *mean);
@@ -341,6 +346,7 @@ impl<'a> Simulation<'a> {
             }
             Step::RequestTimeout { ticket } => self.on_request_timeout(ticket),
             Step::Queue(step) => self.on_queue_step(step),
+            Step::Pipeline(step) => self.on_pipeline_step(step),
             Step::Stage { digest } => self.on_stage(digest),
             Step::Upgrade { digest } => self.on_upgrade(digest),
             Step::Rollback => self.on_rollback(),
@@ -375,6 +381,7 @@ impl<'a> Simulation<'a> {
             | Step::ResponseArrive { .. }
             | Step::RequestTimeout { .. }
             | Step::Queue(_)
+            | Step::Pipeline(_)
             | Step::Stage { .. }
             | Step::Upgrade { .. }
             | Step::Rollback

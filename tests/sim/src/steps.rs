@@ -9,7 +9,7 @@ use crate::plan::{Fault, MILLI, SECOND};
 use crate::simulation::{Simulation, Step};
 use outboard_node::Halt;
 use outboard_raft::{Entry, NodeId, Payload};
-use outboard_wire::client::ResponseFrame;
+use outboard_wire::client::{Request, ResponseFrame};
 use outboard_wire::command::TimestampedCommand;
 use outboard_wire::peer::PeerMessage;
 
@@ -152,6 +152,7 @@ impl Simulation<'_> {
         let node = &mut self.nodes[number];
         let now = node.clock(self.now);
         let Some(live) = &mut node.live else { return Ok(()) };
+        let late_us = |request: &Request| now.mono_us + u64::from(request.timeout_ms) * 1_000 + RESPONSE_LATE_US;
         match input {
             Input::Frame { from, bytes } => {
                 let sender = NodeId(from as u64 + 1);
@@ -167,9 +168,12 @@ impl Simulation<'_> {
             Input::PeerDown(peer) => live.on_peer_down(NodeId(peer as u64 + 1), now),
             Input::PeerStopped(peer) => live.on_peer_stopped(peer, now),
             Input::Request { ticket, owner, request } => {
-                let late = now.mono_us + u64::from(request.timeout_ms) * 1_000 + RESPONSE_LATE_US;
-                let waiting = live.on_request(owner, request, now);
-                node.waiting.push((ticket, waiting, late));
+                let late = late_us(&request);
+                node.waiting.push((ticket, live.on_request(owner, request, now), late));
+            }
+            Input::ListenerRequest { ticket, client, request } => {
+                let late = late_us(&request);
+                node.waiting.push((ticket, live.on_listener_request(&client, request, now), late));
             }
             Input::SnapshotSent { to, at, ok } => live.on_snapshot_sent(to, at, ok, now),
             Input::Component { digest, is_found } => {
