@@ -3,12 +3,14 @@
 
 use crate::loop_sender::LoopSender;
 use crate::transport::{self, PeerTransport};
-use bytes::Bytes;
 use outboard_net::Responder;
 use outboard_raft::Index;
 use outboard_replica::event::Event;
-use outboard_replica::reply::{Answer, Connection, PeerReply, Replies, ReplyHandle, has_left_listener};
+use outboard_replica::reply::{
+    Answer, Connection, ForwardedAnswer, PeerReply, Replies, ReplyHandle, has_left_listener,
+};
 use outboard_wire::client::{NodeAddress, Response, ResponseFrame};
+use outboard_wire::engine_change::LogMoment;
 use outboard_wire::metrics::{Metrics, ResponseKind};
 use outboard_wire::peer::{ForwardOutcome, PeerMessage};
 use outboard_wire::wakeups;
@@ -31,8 +33,8 @@ impl ReplySender {
             for (to, answer) in replies {
                 match answer {
                     Answer::Response(response) => self.send(to, response),
-                    Answer::Redirect(response, leader) => self.send_with_hint(to, response, leader),
-                    Answer::Forwarded(encoded, outcome) => self.pass_on(to, encoded, outcome),
+                    Answer::Redirect(response, leader) => self.deliver(to, response, leader, None),
+                    Answer::Forwarded(answer) => self.pass_on(to, answer),
                 }
             }
         });
@@ -45,7 +47,13 @@ impl ReplySender {
 
     /// Sends one response.
     pub(crate) fn send(&self, to: ReplyHandle, response: Response) {
-        self.send_with_hint(to, response, None);
+        self.deliver(to, response, None, None);
+    }
+
+    /// Sends the response to a read. With the state that it has seen, a listener can tell whether
+    /// it has overtaken an earlier read of its connection.
+    pub(crate) fn send_read(&self, to: ReplyHandle, response: Response, seen: Option<LogMoment>) {
+        self.deliver(to, response, None, seen);
     }
 
     /// Tells the node that has forwarded a read to run it itself, once it has applied `index`.
@@ -54,12 +62,12 @@ impl ReplySender {
         if !transport::send_other(&*self.transport, to.to, &message) {
             // That node sends the read again.
             let why = "the leader has too many pending replies for the node that forwarded the read";
-            self.send_to_peer(to, Response::NotDone(why.into()), None);
+            self.send_to_peer(to, Response::NotDone(why.into()), None, None);
         }
     }
 
     /// Sends a response, and tells a client the leader's address.
-    fn send_with_hint(&self, to: ReplyHandle, response: Response, leader: Option<NodeAddress>) {
+    fn deliver(&self, to: ReplyHandle, response: Response, leader: Option<NodeAddress>, seen: Option<LogMoment>) {
         match to {
             ReplyHandle::Client(connection) => {
                 self.metrics.count_response(ResponseKind::from(&response));
@@ -67,20 +75,20 @@ impl ReplySender {
             }
             ReplyHandle::Gateway(reply) => {
                 self.metrics.count_response(ResponseKind::from(&response));
-                reply.answer.send(response);
+                reply.send(response, seen);
             }
-            ReplyHandle::Peer(peer) => self.send_to_peer(peer, response, leader),
+            ReplyHandle::Peer(peer) => self.send_to_peer(peer, response, leader, seen),
             ReplyHandle::Local(answer) => answer(response),
             ReplyHandle::Core(request) => self.loop_sender.event(Event::Answered { request, response }),
             ReplyHandle::Discard => {}
         }
     }
 
-    fn send_to_peer(&self, peer: PeerReply, response: Response, leader: Option<NodeAddress>) {
+    fn send_to_peer(&self, peer: PeerReply, response: Response, leader: Option<NodeAddress>, seen: Option<LogMoment>) {
         let PeerReply { to, ticket, own_address, .. } = peer;
         let send = |answer: &ResponseFrame| {
             let outcome = ForwardOutcome::from(&answer.response);
-            let message = PeerMessage::ForwardReply { ticket, outcome, response: answer.encode().into() };
+            let message = PeerMessage::ForwardReply { ticket, outcome, seen, response: answer.encode().into() };
             transport::send_other(&*self.transport, to, &message)
         };
         if ResponseKind::of_forwarded(ForwardOutcome::from(&response)).is_none() {
@@ -95,8 +103,8 @@ impl ReplySender {
         }
     }
 
-    /// Sends an encoded response that came from another node. `outcome` is its kind.
-    fn pass_on(&self, to: ReplyHandle, encoded: Bytes, outcome: ForwardOutcome) {
+    /// Sends an encoded response that came from another node.
+    fn pass_on(&self, to: ReplyHandle, ForwardedAnswer { encoded, outcome, seen }: ForwardedAnswer) {
         if let ReplyHandle::Client(_) | ReplyHandle::Gateway(_) = &to
             && let Some(kind) = ResponseKind::of_forwarded(outcome)
         {
@@ -108,7 +116,7 @@ impl ReplySender {
         };
         match to {
             ReplyHandle::Client(connection) => responder(connection).send(encoded),
-            ReplyHandle::Gateway(reply) => reply.answer.send(decode()),
+            ReplyHandle::Gateway(reply) => reply.send(decode(), seen),
             ReplyHandle::Peer(_) | ReplyHandle::Local(_) | ReplyHandle::Core(_) => self.send(to, decode()),
             ReplyHandle::Discard => {}
         }

@@ -25,6 +25,7 @@
 //! | [`event`] | the input of the core |
 //! | [`proposer`] | who waits for the outcome of an entry |
 //! | [`reply`] | who waits for a response, and the answers that are not sent yet |
+//! | `pipelined` | the position of a write among those of its connection, until it is answered |
 
 pub mod action;
 mod clock;
@@ -37,6 +38,7 @@ mod node_session;
 pub mod pacing;
 mod pending;
 pub mod permission;
+mod pipelined;
 pub mod proposer;
 pub mod reply;
 mod rules;

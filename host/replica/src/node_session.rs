@@ -22,8 +22,8 @@ pub(crate) const OPEN_TIMEOUT_MS: u32 = 2_000;
 const REFUSED_PAUSE_US: u64 = 50_000;
 /// Maximum number of sessions: enough for all requests that can be pending.
 const SESSIONS_MAX: usize = PENDING_REQUESTS_MAX / SESSION_OUTSTANDING_MAX as usize;
-/// A session is given up long before the cluster closes it, because a write that has to be sent
-/// again with another id could overtake a later one. In microseconds.
+/// A session is given up long before the cluster closes it, so that no write has to be sent again
+/// with another id. In microseconds.
 const UNUSED_US_MAX: u64 = SESSION_IDLE_MS_MAX * 1_000 / 2;
 
 /// The node's own sessions.
@@ -72,8 +72,7 @@ impl NodeSession {
         !self.is_awaited(now) && self.open.len() < SESSIONS_MAX && !self.open.iter().any(Session::has_room)
     }
 
-    /// Whether writes wait for a session. They do so until it is open even if another one has room
-    /// again, so that they keep their order.
+    /// Whether writes wait for a session.
     pub(crate) fn is_awaited(&self, now: Now) -> bool {
         self.opening.as_ref().is_some_and(|opening| now.mono_us < opening.until_us)
     }

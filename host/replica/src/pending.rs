@@ -1,11 +1,13 @@
-//! Pending requests, each with its deadline. There are four kinds:
+//! Pending requests, each with its deadline. There are five kinds:
 //!
 //! - A proposal waits until its entry is applied.
 //! - A read waits for its read index, and then until the tables have applied the log up to it.
 //! - A forwarded request waits for the leader's answer.
 //! - A parked request waits for a leader, or for the component of the engine.
+//! - A held request waits for earlier writes of its connection.
 
 pub(crate) mod long_writes;
+pub(crate) mod pipelines;
 mod positions;
 mod proposals;
 mod read_rounds;
@@ -25,6 +27,7 @@ use long_writes::LongWrites;
 use outboard_raft::NodeId;
 use outboard_wire::client::Response;
 use outboard_wire::metrics::PendingCounts;
+use pipelines::Pipelines;
 use positions::UncheckedPositions;
 use proposals::Proposals;
 use reads::Reads;
@@ -58,6 +61,8 @@ pub(crate) struct PendingRequests {
     pub(crate) awaiting_leader: VecDeque<PendingRequest>,
     /// Requests that are routed again at the next tick or leader change.
     pub(crate) postponed: Vec<PendingRequest>,
+    /// The writes of the listeners' connections.
+    pub(crate) pipelines: Pipelines,
     /// The leadership transfer that an operator is waiting for.
     pub(crate) transfer: Option<Transfer>,
     tickets: u64,
@@ -96,7 +101,7 @@ impl PendingRequests {
     pub(crate) fn len(&self) -> usize {
         let pending =
             self.awaiting_leader.len() + self.postponed.len() + self.writes.len() + self.forwarded_waits.len();
-        let pending = pending + self.waiters.held + self.long_writes.len() + self.deferred.len();
+        let pending = pending + self.waiters.held + self.long_writes.len() + self.deferred.len() + self.pipelines.len();
         self.proposals.len() + self.reads.len() + self.positions.len() + self.forwarded.len() + pending
     }
 
@@ -107,7 +112,7 @@ impl PendingRequests {
             write_queue: self.writes.len() + self.long_writes.len() + self.deferred.len(),
             reads: self.reads.len() + self.positions.len(),
             forwarded: self.forwarded.len(),
-            leader: self.awaiting_leader.len() + self.postponed.len(),
+            leader: self.awaiting_leader.len() + self.postponed.len() + self.pipelines.len(),
         }
     }
 
@@ -151,6 +156,8 @@ impl PendingRequests {
                 self.awaiting_leader.push_back(request);
             }
         }
+        self.pipelines.end_due(now.mono_us, why, replies);
+        self.pipelines.reclaim();
         for postponed in self.postponed.extract_if(.., |postponed| late(postponed.context.deadline_us)) {
             postponed.context.end("no leader accepted the request before the timeout", replies);
         }
@@ -173,6 +180,7 @@ impl PendingRequests {
     pub(crate) fn extend(&mut self, until_us: u64, applies: impl Fn(&RequestContext) -> bool) {
         let parked = self.awaiting_leader.iter_mut().chain(&mut self.postponed).map(|request| &mut request.context);
         let all = self.forwarded.values_mut().map(|forwarded| &mut forwarded.context).chain(parked);
+        let all = all.chain(self.pipelines.contexts());
         all.filter(|context| applies(context)).for_each(|context| context.extend(until_us));
     }
 
@@ -196,6 +204,7 @@ impl PendingRequests {
     /// changed.
     pub(crate) fn end(&mut self, why: &str, replies: &mut Replies) {
         self.positions.end_due(u64::MAX, why, replies);
+        self.pipelines.end_due(u64::MAX, why, replies);
         for query in self.reads.drain() {
             replies.push(query.reply, Response::NotDone(why.into()));
         }

@@ -4,11 +4,14 @@
 //! example with the log entry of a write, and is used exactly once. It cannot send anything: the
 //! core pairs it with an answer, and the owner of the core delivers that.
 
+use crate::pipelined::Pipelined;
 use bytes::Bytes;
 use outboard_raft::NodeId;
 use outboard_wire::client::{NodeAddress, Response};
+use outboard_wire::engine_change::LogMoment;
 use outboard_wire::gateway::ReplyTo;
 use outboard_wire::peer::ForwardOutcome;
+use outboard_wire::pipeline::WriteOrder;
 use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -49,6 +52,8 @@ pub struct PeerReply {
     pub client: u64,
     /// The number by which that node recognizes the response.
     pub ticket: u64,
+    /// The position of a write among those of its connection on that node.
+    pub order: Option<WriteOrder>,
     /// The address of this node. The response passes it on, so that the client finds the leader.
     pub own_address: Arc<NodeAddress>,
 }
@@ -56,13 +61,15 @@ pub struct PeerReply {
 /// Where the response to a client of a listener goes.
 pub struct GatewayReply {
     /// Identifies the client as long as anybody holds `client`.
-    id: usize,
+    pub(crate) id: usize,
     /// Can be upgraded until the client disconnects. It is `Weak::new()` for an unknown client.
     pub client: Weak<()>,
     /// Passes the response to the listener.
-    pub answer: ReplyTo,
+    answer: ReplyTo,
     /// Marks the request id as in use, if this node has assigned one from its own session.
     id_guard: Option<RequestIdGuard>,
+    /// Set for the writes of a known client.
+    pub(crate) pipelined: Option<Pipelined>,
 }
 
 impl GatewayReply {
@@ -73,7 +80,15 @@ impl GatewayReply {
 
     /// Like [`GatewayReply::new`], for a simulation, which must not depend on memory addresses.
     pub fn with_id(id: usize, client: Weak<()>, answer: ReplyTo) -> GatewayReply {
-        GatewayReply { id, client, answer, id_guard: None }
+        GatewayReply { id, client, answer, id_guard: None, pipelined: None }
+    }
+
+    /// Passes the response to the listener. `seen` is the state on which a read has run.
+    pub fn send(self, response: Response, seen: Option<LogMoment>) {
+        if let Some(write) = self.pipelined {
+            write.end(&response);
+        }
+        self.answer.send_seen(response, seen);
     }
 
     pub(crate) fn attach_id(&mut self, guard: RequestIdGuard) {
@@ -151,6 +166,12 @@ impl ReplyHandle {
         matches!(self, ReplyHandle::Gateway(GatewayReply { id_guard: Some(_), .. }))
     }
 
+    /// The id of the connection and the position of the request, if it is a write of a listener.
+    pub(crate) fn pipelined(&self) -> Option<(usize, &Pipelined)> {
+        let ReplyHandle::Gateway(reply) = self else { return None };
+        Some((reply.id, reply.pipelined.as_ref()?))
+    }
+
     /// Whether a client waits for the reply, and not this node itself.
     pub fn is_for_client(&self) -> bool {
         matches!(self, ReplyHandle::Client(_) | ReplyHandle::Peer(_) | ReplyHandle::Gateway(_))
@@ -183,8 +204,18 @@ pub enum Answer {
     Response(Response),
     /// A response of this node, with the address of the leader if it knows one.
     Redirect(Response, Option<NodeAddress>),
-    /// An encoded response of another node, and its kind.
-    Forwarded(Bytes, ForwardOutcome),
+    /// A response of another node.
+    Forwarded(ForwardedAnswer),
+}
+
+/// The response to a request that this node has forwarded.
+pub struct ForwardedAnswer {
+    /// An encoded `ResponseFrame`.
+    pub encoded: Bytes,
+    /// Its kind.
+    pub outcome: ForwardOutcome,
+    /// The state on which a read has run.
+    pub seen: Option<LogMoment>,
 }
 
 /// Answers that are not sent yet, each with its receiver, in order.
@@ -222,7 +253,7 @@ impl ReplyHandle {
     /// The handle of a request from a client of another node.
     pub(crate) fn of_peer(client: u64, ticket: u64) -> ReplyHandle {
         let own_address = Arc::new(NodeAddress { node: 1, address: String::new() });
-        ReplyHandle::Peer(PeerReply { to: NodeId(2), client, ticket, own_address })
+        ReplyHandle::Peer(PeerReply { to: NodeId(2), client, ticket, order: None, own_address })
     }
 
     pub(crate) fn ticket(&self) -> u64 {

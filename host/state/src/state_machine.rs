@@ -11,7 +11,8 @@
 //!
 //! | file | content |
 //! | --- | --- |
-//! | `commands` | engine commands: single, in a session, in a transaction |
+//! | `commands` | engine commands: single, or in a transaction |
+//! | `writes` | lets a write run only once, and only in its turn |
 //! | `running` | runs commands on the active engine, and on the old one if that fails |
 //! | `deferral` | the limits of entries, and writes that exceed them |
 //! | `layouts` | records of a later layout, which end the way back |
@@ -47,6 +48,7 @@ mod subscribers;
 mod tables;
 mod time_step;
 mod trial;
+mod writes;
 
 use crate::awaited::AwaitedReplies;
 use crate::changes::EncodedChanges;
@@ -54,7 +56,7 @@ use crate::command_costs::CommandCosts;
 use crate::component_store::ComponentStore;
 use crate::control::content::{RecordPosition, Slice};
 use crate::control::level_zero::LevelZero;
-use crate::control::{AppliedState, Chain, Control, InitialMembers, Sessions, Watchers};
+use crate::control::{AppliedState, Chain, Control, InitialMembers, Pipelines, Sessions, Watchers};
 use crate::halt::Halt;
 use crate::housekeeping::Steps;
 use crate::reuse::emptied;
@@ -78,7 +80,7 @@ use std::sync::Arc;
 use trial::TrialInstance;
 
 pub(crate) use commands::rejection_by_reply;
-pub use deferral::{Deferred, Refused};
+pub use deferral::{Cause, Deferred, Refused};
 pub use effects::Wake;
 
 #[cfg(test)]
@@ -167,6 +169,7 @@ pub struct StateMachine {
     control: Control,
     sessions: Sessions,
     watchers: Watchers,
+    pipelines: Pipelines,
     level_zero: LevelZero,
     /// What commands cost on this node, for the core.
     command_costs: Arc<CommandCosts>,
@@ -218,6 +221,7 @@ impl StateMachine {
             control,
             sessions,
             watchers,
+            pipelines: Pipelines::load(&*view)?,
             level_zero: LevelZero::load(&*view)?,
             command_costs: Arc::default(),
             housekeeping_steps: Arc::default(),
@@ -350,9 +354,8 @@ impl StateMachine {
             }
             Payload::Command(bytes) => self.command(index, bytes, batch)?,
         };
-        if let (outcome::DEFERRED | outcome::SKIPPED, Payload::Command(payload)) = (outcome, &entry.payload) {
-            let is_long = outcome == outcome::DEFERRED || index.0 == self.applied_state.allowance.granted;
-            batch.deferred.push(Deferred { index: index.0, payload: payload.clone(), is_long });
+        if let (Some(cause), Payload::Command(payload)) = (self.cause_of_deferral(outcome), &entry.payload) {
+            batch.deferred.push(Deferred { index: index.0, payload: payload.clone(), cause });
         }
         let text = chained(&response);
         batch.bytes += entry.bytes() + text.len();
@@ -411,31 +414,21 @@ impl StateMachine {
             return Ok((outcome::EMPTY, Response::Done));
         }
         match &stamped.command {
-            Command::Engine(arguments) => self.engine_command(at, arguments, batch),
-            Command::SessionCommand { id, owner, arguments } => {
-                self.once(*id, owner, batch, |machine, batch| machine.engine_command(at, arguments, batch))
+            Command::Engine(arguments) | Command::SessionCommand { arguments, .. } => {
+                self.write(stamped, batch, |machine, batch| machine.engine_command(at, arguments, batch))
             }
-            Command::Transaction { commands, watcher, id: None, owner } => {
-                self.transaction(at, commands, *watcher, owner, batch)
-            }
-            Command::Transaction { commands, watcher, id: Some(id), owner } => {
-                self.once(*id, owner, batch, |machine, batch| machine.transaction(at, commands, *watcher, owner, batch))
+            Command::Transaction { commands, watcher, owner, .. } => {
+                self.write(stamped, batch, |machine, batch| machine.transaction(at, commands, *watcher, owner, batch))
             }
             Command::Limits(change) => self.change_allowance(batch, |allowance| {
                 allowance.setting = Some(change.applied_to(allowance.setting.as_ref()));
             }),
             Command::Grant => self.change_allowance(batch, |allowance| allowance.granted = index.0 + 1),
             Command::Resume => self.change_allowance(batch, |allowance| allowance.is_deferring = false),
-            Command::Refusal { id, watcher, owner, exceeded } => {
-                let refuse = |machine: &mut StateMachine, batch: &mut Batch| {
-                    watcher.inspect(|watcher| _ = machine.watchers.consume(*watcher, owner, at.time_ms));
-                    Ok(deferral::refusal(at, exceeded, batch))
-                };
-                match id {
-                    Some(id) => self.once(*id, owner, batch, refuse),
-                    None => refuse(self, batch),
-                }
-            }
+            Command::Refusal { watcher, owner, exceeded, .. } => self.write(stamped, batch, |machine, batch| {
+                watcher.inspect(|watcher| _ = machine.watchers.consume(*watcher, owner, at.time_ms));
+                Ok(deferral::refusal(at, exceeded, batch))
+            }),
             Command::Watch { watcher, owner, keys } => self.watch(at, (*watcher, owner), 0, keys, batch),
             Command::WatchIn { database, watcher, owner, keys } => {
                 self.watch(at, (*watcher, owner), *database, keys, batch)
@@ -515,6 +508,7 @@ impl StateMachine {
         if !batch.responses.is_empty() {
             self.sessions.save(&mut batch.txn)?;
             self.watchers.save(&mut batch.txn)?;
+            self.pipelines.save(&mut batch.txn)?;
             self.level_zero.save(&mut batch.txn)?;
             self.applied_state.save(&mut batch.txn)?;
             self.store.commit(batch.txn.into_batch(index.0))?;
@@ -583,6 +577,7 @@ impl StateMachine {
         self.control = Control::load(&*view, &state, &self.initial_members)?;
         self.sessions = Sessions::load(&*view)?;
         self.watchers = Watchers::load(&*view)?;
+        self.pipelines = Pipelines::load(&*view)?;
         self.level_zero = LevelZero::load(&*view)?;
         self.applied_state = state;
         self.applier = None;

@@ -10,6 +10,7 @@ use crate::access::{AccessCommand, BACKUP_ROLE_LEVEL};
 use crate::codec::{self, Blob, CodecError};
 use crate::conversion_check::{CONVERSION_CHECK_LEVEL, Census, Losses, TableName};
 use crate::entry_limits::{Limit, LimitChange};
+use crate::pipeline::{PIPELINE_LEVEL, WriteOrder};
 use crate::subscribers::{ListUpdate, SUBSCRIBERS_LEVEL};
 use crate::{level_zero, numbered};
 use serde::{Deserialize, Serialize};
@@ -37,7 +38,8 @@ pub struct Digest(pub [u8; 32]);
 /// - Level 5: the limits of an entry are a replicated setting ([`crate::entry_limits`]), and engines
 ///   can have contract 0.4. Commands can have a [`crate::sender`].
 ///   Listeners report their [`crate::subscribers`]. Clients can have the role `backup`.
-pub const FORMAT_LEVEL: u8 = 5;
+/// - Level 6: the writes of a connection run only in their order ([`crate::pipeline`]).
+pub const FORMAT_LEVEL: u8 = 6;
 
 /// The format level from which the limits of an entry can be set, and which engines of contract 0.4
 /// need.
@@ -66,6 +68,10 @@ pub struct TimestampedCommand<'a> {
     /// How far log time was behind real time, in milliseconds. After the whole cluster was down for
     /// long, it catches up slowly.
     pub behind_ms: u64,
+    /// The position of a write among those of its connection. Entries have this field from format
+    /// level 6 on.
+    #[serde(skip)]
+    pub order: Option<WriteOrder>,
 }
 
 /// The commands that a log entry can contain.
@@ -503,12 +509,16 @@ impl TimestampedCommand<'_> {
             let entry = EngineEntryV1 { number, engine, time_ms: self.time_ms, behind_ms: self.behind_ms };
             return codec::encode_version(level, &entry, Vec::new()).into();
         }
-        let room = self.size_hint();
-        if room < codec::LONG_BYTES_MIN {
-            codec::encode_version(level, self, Vec::with_capacity(room)).into()
-        } else {
-            codec::encode_shared(level, self)
+        if level >= PIPELINE_LEVEL {
+            return encode_entry(level, &(self, self.order), self.size_hint() + size_of::<WriteOrder>());
         }
+        assert!(self.order.is_none(), "an entry has the format level that it needs");
+        encode_entry(level, self, self.size_hint())
+    }
+
+    /// The lowest format level in which the entry can be written.
+    pub fn format_level(&self) -> u8 {
+        self.command.format_level().max(self.order.map_or(0, |_| PIPELINE_LEVEL))
     }
 
     /// Returns the format level that a node must support to apply an entry: the level that the
@@ -579,10 +589,22 @@ impl TimestampedCommand<'_> {
         {
             let EngineEntryV1 { number, engine, time_ms, behind_ms } = codec::decode_body(body)?;
             let command = if number == number::INIT_ENGINE { Command::InitEngine } else { Command::EngineStage };
-            return Ok(TimestampedCommand { command: command(engine.into()), time_ms, behind_ms });
+            return Ok(TimestampedCommand { command: command(engine.into()), time_ms, behind_ms, order: None });
         }
-        let (_, body) = payload.split_first().ok_or(CodecError::Empty)?;
-        codec::decode_body(body)
+        let (level, body) = payload.split_first().ok_or(CodecError::Empty)?;
+        if *level < PIPELINE_LEVEL {
+            return codec::decode_body(body);
+        }
+        codec::decode_body(body).map(|(stamped, order)| TimestampedCommand { order, ..stamped })
+    }
+}
+
+/// Encodes an entry of about `room` bytes.
+fn encode_entry(level: u8, entry: &impl Serialize, room: usize) -> Arc<[u8]> {
+    if room < codec::LONG_BYTES_MIN {
+        codec::encode_version(level, entry, Vec::with_capacity(room)).into()
+    } else {
+        codec::encode_shared(level, entry)
     }
 }
 
@@ -654,7 +676,7 @@ mod tests {
     #[test]
     fn an_engine_command_survives_and_borrows() {
         let command = Command::Engine(vec![Blob(b"SET"), Blob(b"k"), Blob(b"\0")]);
-        let stamped = TimestampedCommand { command, time_ms: 7, behind_ms: 0 };
+        let stamped = TimestampedCommand { command, time_ms: 7, behind_ms: 0, order: None };
         let bytes = stamped.to_payload(FORMAT_LEVEL);
         assert_eq!(TimestampedCommand::decode(&bytes).expect("own bytes"), stamped);
     }
@@ -665,7 +687,7 @@ mod tests {
         let id = Some(RequestId { session: 300, sequence: 9, acked_below: 4 });
         let owner = Owner::Client("ana".into());
         let command = Command::Transaction { commands, watcher: Some(5), id, owner };
-        let stamped = TimestampedCommand { command, time_ms: 7, behind_ms: 0 };
+        let stamped = TimestampedCommand { command, time_ms: 7, behind_ms: 0, order: None };
         let bytes = stamped.to_payload(FORMAT_LEVEL);
         assert_eq!(TimestampedCommand::decode(&bytes).expect("own bytes"), stamped);
         for cut in 0..bytes.len() {

@@ -2,6 +2,7 @@
 
 use crate::codec::{Blob, CodecError};
 use crate::command::{Command, TimestampedCommand, number};
+use crate::pipeline::PIPELINE_LEVEL;
 
 impl<'a> TimestampedCommand<'a> {
     /// Works like [`TimestampedCommand::decode`]. A [`Command::Engine`] takes the memory of `spare`
@@ -10,8 +11,13 @@ impl<'a> TimestampedCommand<'a> {
         if let Some(mut arguments) = Arguments::of(payload) {
             spare.clear();
             spare.extend(&mut arguments);
-            if let (0, Ok(((time_ms, behind_ms), []))) = (arguments.left, postcard::take_from_bytes(arguments.rest)) {
-                return Ok(TimestampedCommand { command: Command::Engine(spare), time_ms, behind_ms });
+            let end = if payload[0] >= PIPELINE_LEVEL {
+                postcard::take_from_bytes(arguments.rest)
+            } else {
+                postcard::take_from_bytes(arguments.rest).map(|(times, rest)| ((times, None), rest))
+            };
+            if let (0, Ok((((time_ms, behind_ms), order), []))) = (arguments.left, end) {
+                return Ok(TimestampedCommand { command: Command::Engine(spare), time_ms, behind_ms, order });
             }
         }
         TimestampedCommand::decode(payload)
@@ -53,14 +59,17 @@ impl<'a> Iterator for Arguments<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::pipeline::WriteOrder;
 
     #[test]
     fn both_decoders_agree_on_intact_shortened_extended_and_altered_entries() {
         let long = [7; 200];
-        for command in [vec![], vec![Blob(b"SET"), Blob(b""), Blob(&long)], vec![Blob(b"x"); 130]] {
+        let commands = [vec![], vec![Blob(b"SET"), Blob(b""), Blob(&long)], vec![Blob(b"x"); 130]];
+        let levels = [(4, None), (6, None), (6, Some(WriteOrder { pipeline: 1 << 40, number: 300, distance: 1 }))];
+        for (command, (level, order)) in commands.iter().flat_map(|it| levels.map(|level| (it.clone(), level))) {
             let stamped =
-                TimestampedCommand { command: Command::Engine(command.clone()), time_ms: 1 << 40, behind_ms: 5 };
-            let entry = [&[4][..], &postcard::to_stdvec(&stamped).expect("it can be encoded")].concat();
+                TimestampedCommand { command: Command::Engine(command.clone()), time_ms: 1 << 40, behind_ms: 5, order };
+            let entry = stamped.to_payload(level).to_vec();
             assert!(TimestampedCommand::engine_arguments(&entry).eq(command));
             let mut variants = vec![entry.clone(), [&entry[..], &[0]].concat()];
             for at in 0..entry.len() {

@@ -3,6 +3,7 @@
 
 use crate::client::{NodeAddress, RequestBody, Response};
 use crate::command::EngineRecord;
+use crate::engine_change::LogMoment;
 use crate::entry_limits::EntryLimits;
 use crate::listeners::{Endpoint, Listeners, Port};
 use crate::subscribers::OwnList;
@@ -17,8 +18,9 @@ pub struct GatewayRequest {
     /// How long to wait for the response, in milliseconds.
     pub timeout_ms: u32,
     /// Identifies the client. All requests of a client hold the same pointer, which can be upgraded
-    /// until the client disconnects. Long reads are scheduled fairly between clients, and end when
-    /// their client disconnects. Use `Weak::new()` if the client is not known.
+    /// until the client disconnects. Its writes take effect in order. Long reads are scheduled
+    /// fairly between clients, and end when their client disconnects. Use `Weak::new()` if the
+    /// client is not known.
     pub client: Weak<()>,
     /// Called once with the response, on one of the node's threads. It must not block: pass the
     /// response on and return.
@@ -63,8 +65,8 @@ impl From<Submission> for GatewayRequest {
 /// Takes the responses to many requests, such as all those of one connection.
 pub trait ReplySink: Send + Sync {
     /// Takes the response to the request with this tag, on one of the node's threads. It must not
-    /// block.
-    fn take(&self, tag: u64, response: Response);
+    /// block. `seen` is the state on which a read has run, if that is known.
+    fn take(&self, tag: u64, response: Response, seen: Option<LogMoment>);
 }
 
 /// Where the response to one request goes.
@@ -95,9 +97,16 @@ impl ReplyTo {
 
     /// Sends the response.
     pub fn send(self, response: Response) {
+        self.send_seen(response, None);
+    }
+
+    /// Sends the response, with the state that a read has seen.
+    pub fn send_seen(self, response: Response, seen: Option<LogMoment>) {
         match self.0 {
             Target::Callback(callback) => callback(response),
-            Target::Sink(mut tagged) => tagged.sink.take().expect("a response is sent once").take(tagged.tag, response),
+            Target::Sink(mut tagged) => {
+                tagged.sink.take().expect("a response is sent once").take(tagged.tag, response, seen)
+            }
         }
     }
 }
@@ -105,7 +114,7 @@ impl ReplyTo {
 impl Drop for Tagged {
     fn drop(&mut self) {
         if let Some(sink) = &self.sink {
-            sink.take(self.tag, Response::Unknown("the node did not respond".into()));
+            sink.take(self.tag, Response::Unknown("the node did not respond".into()), None);
         }
     }
 }

@@ -38,6 +38,7 @@ pub mod manifest;
 pub mod metrics;
 mod numbered;
 pub mod peer;
+pub mod pipeline;
 pub mod protocol_1;
 pub mod report;
 pub mod sender;

@@ -4,8 +4,10 @@
 use crate::client::Response;
 use crate::codec::{self, Blob, CodecError, Parts};
 use crate::command::Owner;
+use crate::engine_change::LogMoment;
 use crate::entry_limits::Capacity;
 use crate::listeners::{Announcement, FurtherPorts};
+use crate::pipeline::WriteOrder;
 use crate::status::{DiskSpace, StateHash};
 use bytes::Bytes;
 use outboard_raft::{Entry, Envelope, Index, Membership, Message, NodeId, Payload, Position, SnapshotMeta, Term};
@@ -24,8 +26,11 @@ pub enum PeerMessage {
         ticket: u64,
         /// The owner of the request, authenticated by the sender.
         owner: Owner,
-        /// The sender's number for the client. Requests of one client are executed in order.
+        /// The sender's number for the client. The leader queues the requests of one client in
+        /// the order of their arrival.
         client: u64,
+        /// The position of a write among those of its connection, from format level 6 on.
+        order: Option<WriteOrder>,
         /// An encoded [`crate::client::Request`].
         request: Bytes,
     },
@@ -35,6 +40,8 @@ pub enum PeerMessage {
         ticket: u64,
         /// The kind of response.
         outcome: ForwardOutcome,
+        /// The state that a read has seen, from format level 6 on.
+        seen: Option<LogMoment>,
         /// An encoded [`crate::client::ResponseFrame`].
         response: Bytes,
     },
@@ -183,7 +190,7 @@ impl PeerMessage {
         match self {
             PeerMessage::Raft(envelope) => envelope.message.bytes() + 64,
             PeerMessage::Forward { request: body, .. } | PeerMessage::ForwardReply { response: body, .. } => {
-                body.len() + 16
+                body.len() + 48
             }
             PeerMessage::ReadLocally { .. } => 32,
             PeerMessage::StateHashes(marks) => marks.len() * 40 + 8,
@@ -210,10 +217,16 @@ impl PeerMessage {
                 PeerMessage::Raft(Envelope { from, to, term: Term(term), message: message.into_message()? })
             }
             Frame::Forward { ticket, owner, client, request } => {
-                PeerMessage::Forward { ticket, owner, client, request: keep(request.0) }
+                PeerMessage::Forward { ticket, owner, client, order: None, request: keep(request.0) }
+            }
+            Frame::ForwardInOrder { ticket, owner, client, order, request } => {
+                PeerMessage::Forward { ticket, owner, client, order: Some(order), request: keep(request.0) }
             }
             Frame::ForwardReply { ticket, outcome, response } => {
-                PeerMessage::ForwardReply { ticket, outcome, response: keep(response.0) }
+                PeerMessage::ForwardReply { ticket, outcome, seen: None, response: keep(response.0) }
+            }
+            Frame::ReadReply { ticket, outcome, seen, response } => {
+                PeerMessage::ForwardReply { ticket, outcome, seen: Some(seen), response: keep(response.0) }
             }
             Frame::StateHashes(marks) => PeerMessage::StateHashes(marks),
             Frame::DiskSpace(space) => PeerMessage::DiskSpace(space),
@@ -268,6 +281,21 @@ enum Frame<'a> {
         client: u64,
     },
     Ports(FurtherPorts),
+    ForwardInOrder {
+        ticket: u64,
+        owner: Owner,
+        client: u64,
+        order: WriteOrder,
+        #[serde(borrow)]
+        request: Blob<'a>,
+    },
+    ReadReply {
+        ticket: u64,
+        outcome: ForwardOutcome,
+        seen: LogMoment,
+        #[serde(borrow)]
+        response: Blob<'a>,
+    },
 }
 
 impl<'a> From<&'a PeerMessage> for Frame<'a> {
@@ -276,11 +304,19 @@ impl<'a> From<&'a PeerMessage> for Frame<'a> {
             PeerMessage::Raft(envelope) => {
                 Frame::Raft { term: envelope.term.0, message: WireMessage::from(&envelope.message) }
             }
-            PeerMessage::Forward { ticket, owner, client, request } => {
-                Frame::Forward { ticket: *ticket, owner: owner.clone(), client: *client, request: Blob(request) }
+            PeerMessage::Forward { ticket, owner, client, order, request } => {
+                let (ticket, owner, client, request) = (*ticket, owner.clone(), *client, Blob(request));
+                match *order {
+                    None => Frame::Forward { ticket, owner, client, request },
+                    Some(order) => Frame::ForwardInOrder { ticket, owner, client, order, request },
+                }
             }
-            PeerMessage::ForwardReply { ticket, outcome, response } => {
-                Frame::ForwardReply { ticket: *ticket, outcome: *outcome, response: Blob(response) }
+            PeerMessage::ForwardReply { ticket, outcome, seen, response } => {
+                let (ticket, outcome, response) = (*ticket, *outcome, Blob(response));
+                match *seen {
+                    None => Frame::ForwardReply { ticket, outcome, response },
+                    Some(seen) => Frame::ReadReply { ticket, outcome, seen, response },
+                }
             }
             PeerMessage::StateHashes(marks) => Frame::StateHashes(marks.clone()),
             PeerMessage::DiskSpace(space) => Frame::DiskSpace(*space),

@@ -342,7 +342,8 @@ fn tolerates_data_loss(mutation: Option<Mutation>) -> bool {
             | Mutation::IdsRenewed
             | Mutation::LeftWaitersTake
             | Mutation::WaitersPoll
-            | Mutation::LossesAllowed,
+            | Mutation::LossesAllowed
+            | Mutation::OrderIgnored,
         )
         | None => false,
     }

@@ -35,11 +35,13 @@ pub enum Mutation {
     WaitersPoll,
     /// The operator gives up all records that a conversion would lose.
     LossesAllowed,
+    /// The cluster stays at a format level whose entries do not say in which order they must run.
+    OrderIgnored,
 }
 
 impl Mutation {
     /// All mutations.
-    pub const ALL: [Mutation; 15] = [
+    pub const ALL: [Mutation; 16] = [
         Mutation::SyncsDropped,
         Mutation::AckBeforeSync,
         Mutation::DiskGoesBack,
@@ -55,6 +57,7 @@ impl Mutation {
         Mutation::LeftWaitersTake,
         Mutation::WaitersPoll,
         Mutation::LossesAllowed,
+        Mutation::OrderIgnored,
     ];
 
     /// Returns the name on the command line.
@@ -75,6 +78,7 @@ impl Mutation {
             Mutation::LeftWaitersTake => "left-waiters-take",
             Mutation::WaitersPoll => "waiters-poll",
             Mutation::LossesAllowed => "losses-allowed",
+            Mutation::OrderIgnored => "order-ignored",
         }
     }
 }

@@ -4,6 +4,7 @@
 
 use crate::mutation::Mutation;
 use crate::random::Random;
+use outboard_wire::pipeline::PIPELINE_LEVEL;
 use std::collections::BTreeSet;
 
 /// One second, in microseconds of simulated time.
@@ -293,7 +294,7 @@ impl Plan {
 
     /// Returns the highest format level that the nodes support.
     pub fn format_level(&self) -> u8 {
-        outboard_wire::FORMAT_LEVEL
+        if self.mutation == Some(Mutation::OrderIgnored) { PIPELINE_LEVEL - 1 } else { outboard_wire::FORMAT_LEVEL }
     }
 
     /// Returns the maximum number of nodes over the whole run.

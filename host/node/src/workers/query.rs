@@ -37,9 +37,11 @@ use outboard_state::state_machine::Published;
 use outboard_store::PREFETCHED_KEYS_MAX;
 use outboard_wire::client::Response;
 use outboard_wire::context::{self};
+use outboard_wire::engine_change::LogMoment;
 use outboard_wire::limits::reads::FORWARDED_REPLY_BYTES_MAX;
 use outboard_wire::metrics::ReadDurations;
-use reader::{Reader, time_ms};
+use outboard_wire::wakeups;
+use reader::{Reader, seen, time_ms};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -72,7 +74,7 @@ pub(crate) struct QueryWorker {
     recently_long: RecentlyLong,
     running: RunningReads,
     /// Replies that are sent together, so that a pipeline gets them in one packet.
-    replies: Vec<(ReplyHandle, Response)>,
+    replies: Vec<(ReplyHandle, Response, Option<LogMoment>)>,
     /// The durations of the reads with those replies.
     durations: ReadDurations,
 }
@@ -143,7 +145,7 @@ impl QueryWorker {
             let received_us = query.received_us;
             let is_measured = query.reply.is_for_client();
             let is_answered = self.answer(&published, query, started_us).inspect_err(|_| {
-                self.replies.extend(queries.by_ref().map(|query| (query.reply, unreadable())));
+                self.replies.extend(queries.by_ref().map(|query| (query.reply, unreadable(), None)));
                 self.send_replies();
             })?;
             let ended_us = mono_us();
@@ -166,7 +168,8 @@ impl QueryWorker {
     fn send_replies(&mut self) {
         self.reader.publish_stats();
         self.sender.metrics.add_reads(&std::mem::take(&mut self.durations));
-        self.sender.send_all(self.replies.drain(..));
+        let replies = self.replies.drain(..);
+        wakeups::after(|| replies.for_each(|(to, response, seen)| self.sender.send_read(to, response, seen)));
     }
 
     /// Runs a short read. Returns false if it has not run, or is passed on as a long one.
@@ -190,7 +193,7 @@ impl QueryWorker {
         let outcome = match outcome {
             Ok(outcome) => outcome,
             Err(halt) => {
-                self.replies.push((query.reply, unreadable()));
+                self.replies.push((query.reply, unreadable(), None));
                 return Err(halt);
             }
         };
@@ -206,7 +209,10 @@ impl QueryWorker {
                 self.pass_to_long_reads(published, query);
                 return Ok(false);
             }
-            Some(response) => self.replies.push((query.reply, response)),
+            Some(response) => {
+                let seen = seen(published, &query);
+                self.replies.push((query.reply, response, seen));
+            }
         }
         Ok(true)
     }

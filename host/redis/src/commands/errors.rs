@@ -44,7 +44,7 @@ pub(crate) fn retryable_error(kind: &ReplyKind, completion: &Completion, listene
             return None;
         }
     };
-    let Completion::Answer(response) = completion else { return None };
+    let (Completion::Answer(response) | Completion::Read(response, _)) = completion else { return None };
     (response.is_safe_to_retry() || reads && matches!(response, Response::Unknown(_)))
         .then(|| read_failure(response, listener))
 }
@@ -69,6 +69,10 @@ pub(super) fn failure(response: &Response, listener: &ListenerState) -> String {
         Response::Unknown(text) => {
             format!("UNKNOWN the write may have been applied; read the key before you retry: {text}")
         }
+        Response::ReplyEvicted => failure(&Response::Unknown("the cluster no longer has the reply".into()), listener),
+        Response::SessionExpired => {
+            failure(&Response::Unknown("the session of this node has expired".into()), listener)
+        }
         Response::Reply(_)
         | Response::Status(_)
         | Response::NodeStatus(_)
@@ -85,8 +89,6 @@ pub(super) fn failure(response: &Response, listener: &ListenerState) -> String {
         | Response::WatchFailed
         | Response::Watching { .. }
         | Response::SessionOpened { .. }
-        | Response::SessionExpired
-        | Response::ReplyEvicted
         | Response::Members(_)
         | Response::Enrolled(_)
         | Response::EnrolRefused(_)

@@ -33,7 +33,7 @@ pub(crate) enum ReplyKind {
     /// The reply to a command that writes.
     Write,
     /// The reply to a command that reads, which is repeated with this context word if there was no
-    /// memory for its reply.
+    /// memory for its reply, or if it has overtaken an earlier one.
     Read(Option<Bytes>, Consistency),
     /// The reply to PUBLISH, which has this many receivers on this node.
     Publish(usize),

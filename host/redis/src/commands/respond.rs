@@ -114,7 +114,11 @@ fn write_blocking(call: &mut Call<'_>, writes: bool, completion: Completion) {
         Completion::Answer(response) if writes => write_failure(call, &response),
         Completion::Answer(response) => write_read_failure(call, &response),
         Completion::Abandoned => {}
-        Completion::NoMemory(_) | Completion::Login(_) | Completion::Text(_) | Completion::KeyCounts(_) => {
+        Completion::Read(..)
+        | Completion::NoMemory(_)
+        | Completion::Login(_)
+        | Completion::Text(_)
+        | Completion::KeyCounts(_) => {
             unreachable!("a blocking command never gets {completion:?}")
         }
     }

@@ -14,6 +14,7 @@ use crate::access::logins::LoginOutcome;
 use crate::memory::MemoryQuota;
 use bytes::Bytes;
 use outboard_wire::client::Response;
+use outboard_wire::engine_change::LogMoment;
 use outboard_wire::limits::redis::SMALL_BYTES;
 use outboard_wire::wakeups;
 use std::cell::RefCell;
@@ -36,6 +37,9 @@ pub(crate) struct Ticket {
 pub(crate) enum Completion {
     /// The response of the node.
     Answer(Response),
+    /// The response to a read that can be repeated, and the state that it has seen. In its slot it
+    /// becomes an `Answer`.
+    Read(Response, LogMoment),
     /// The reply to a read was dropped for lack of memory. It had this many bytes.
     NoMemory(usize),
     /// The result of a login.
@@ -68,7 +72,7 @@ impl Completion {
     /// Returns the size of the response, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         match self {
-            Completion::Answer(response) => response_bytes(response),
+            Completion::Answer(response) | Completion::Read(response, _) => response_bytes(response),
             Completion::Text(text) => text.len(),
             Completion::NoMemory(_) | Completion::Login(_) | Completion::KeyCounts(_) | Completion::Abandoned => 0,
         }
@@ -121,12 +125,19 @@ impl Inbox {
 
     /// Like [`Self::answer`], for a response that cannot be computed again.
     pub(crate) fn answer_once(self: &Arc<Self>, ticket: Ticket, response: Response) {
-        self.answer(ticket, response, false, 0);
+        self.answer(ticket, response, None, false, 0);
     }
 
     /// Adds a response as far as there is memory for it. `is_read` tells whether the request can be
     /// repeated, and `reserved` how many bytes of the budget it already has.
-    pub(crate) fn answer(self: &Arc<Self>, ticket: Ticket, response: Response, is_read: bool, reserved: usize) {
+    pub(crate) fn answer(
+        self: &Arc<Self>,
+        ticket: Ticket,
+        response: Response,
+        seen: Option<LogMoment>,
+        is_read: bool,
+        reserved: usize,
+    ) {
         let quota = &self.quota;
         let bytes = response_bytes(&response);
         let is_covered = bytes <= reserved.max(SMALL_BYTES);
@@ -139,7 +150,10 @@ impl Inbox {
             (0, quota.claim(0, bytes).or_else(|| if is_read { None } else { quota.claim_beyond(bytes) }))
         };
         let completion = if is_covered || claim.is_some() {
-            Completion::Answer(response)
+            match seen {
+                Some(seen) if is_read => Completion::Read(response, seen),
+                Some(_) | None => Completion::Answer(response),
+            }
         } else if is_read {
             Completion::NoMemory(bytes)
         } else {

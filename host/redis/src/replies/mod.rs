@@ -11,7 +11,7 @@
 //! | `admission` | connection | decides whether a command may start beside those in progress |
 //! | `route` | connection | the address that travels with a request |
 //! | `inbox` | thread | takes responses from any thread, and wakes its own thread once |
-//! | `order` | connection | keeps a response until all earlier ones have arrived |
+//! | `order` | connection | keeps a response until all earlier ones have arrived; repeats reads that are out of order |
 //! | [`Output`] | connection | keeps encoded replies until the socket accepts them |
 //!
 //! [`Replies`] holds the parts of one connection.
@@ -79,6 +79,7 @@ impl<E> Replies<E> {
         if let Some(freed) = self.order.on_completion(sequence, completion) {
             self.admission.finish(freed.concurrency, freed.argument_bytes, now);
         }
+        self.order.check_reads(|argument_bytes| self.admission.start(Concurrency::Read, argument_bytes, now));
     }
 
     /// Returns whether what is appended now goes straight to the output. Messages do not wait for a
@@ -110,6 +111,7 @@ impl<E> Replies<E> {
     pub(crate) fn is_full(&self, memory: &MemoryQuota) -> bool {
         self.admission.is_full(self.unread_bytes() + self.order.reserved_bytes(), memory.modest_share())
             || !memory.allows(self.own_bytes(), 0)
+            || self.order.is_reordering()
     }
 
     /// Returns whether the connection may hold the reply to a read, which has this many bytes. The

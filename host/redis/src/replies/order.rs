@@ -1,8 +1,12 @@
 //! The order of a connection's replies. Each request in progress has a slot, in which its response
 //! waits until all earlier ones have arrived.
+//!
+//! Reads run side by side, so one that is long or retried can see a newer state than those behind
+//! it. Their replies are then dropped, and they are repeated.
 
 use super::admission::Concurrency;
 use super::inbox::Completion;
+use outboard_wire::engine_change::LogMoment;
 use std::collections::VecDeque;
 
 /// A request in progress.
@@ -12,6 +16,8 @@ struct Slot<E> {
     concurrency: Concurrency,
     argument_bytes: usize,
     state: State,
+    /// The state that a read has seen.
+    seen: Option<LogMoment>,
     /// Replies of later commands that did not need a response from the node.
     after: Vec<u8>,
 }
@@ -22,9 +28,8 @@ enum State {
     InFlight {
         reserved: usize,
     },
-    /// There was no memory for the reply, which had this many bytes. The request has to be
-    /// repeated.
-    NoMemory(usize),
+    /// The reply, which had this many bytes, was dropped: there was no memory, or it was too old.
+    ToRepeat(usize),
     Answered(Completion),
 }
 
@@ -39,7 +44,13 @@ pub(crate) struct ReplyOrder<E> {
     /// Memory reserved for replies that have not arrived, in bytes.
     reserved_bytes: usize,
     /// Number of requests that have to be repeated.
-    without_memory: usize,
+    to_repeat: usize,
+    /// All requests below this sequence number have their final response.
+    checked: u64,
+    /// The state that the last read among them has seen, while further requests are in progress.
+    seen: Option<LogMoment>,
+    /// The last read that was found too old, while requests are in progress.
+    too_old: Option<u64>,
 }
 
 /// The resources that a response releases.
@@ -60,7 +71,16 @@ pub(crate) struct RetryRead<'a, E> {
 
 impl<E> ReplyOrder<E> {
     pub(crate) fn new() -> ReplyOrder<E> {
-        ReplyOrder { first: 0, slots: VecDeque::new(), kept_bytes: 0, reserved_bytes: 0, without_memory: 0 }
+        ReplyOrder {
+            first: 0,
+            slots: VecDeque::new(),
+            kept_bytes: 0,
+            reserved_bytes: 0,
+            to_repeat: 0,
+            checked: 0,
+            seen: None,
+            too_old: None,
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -85,7 +105,7 @@ impl<E> ReplyOrder<E> {
     /// Adds a request and returns its sequence number.
     pub(crate) fn push(&mut self, expect: E, concurrency: Concurrency, argument_bytes: usize) -> u64 {
         let state = State::InFlight { reserved: 0 };
-        self.slots.push_back(Slot { expect, concurrency, argument_bytes, state, after: Vec::new() });
+        self.slots.push_back(Slot { expect, concurrency, argument_bytes, state, seen: None, after: Vec::new() });
         self.first + self.slots.len() as u64 - 1
     }
 
@@ -105,13 +125,56 @@ impl<E> ReplyOrder<E> {
         let State::InFlight { reserved } = slot.state else { panic!("a request gets only one response") };
         self.reserved_bytes -= reserved;
         if let Completion::NoMemory(bytes) = completion {
-            self.without_memory += 1;
-            slot.state = State::NoMemory(bytes);
+            self.to_repeat += 1;
+            slot.state = State::ToRepeat(bytes);
             return None;
         }
         self.kept_bytes += completion.bytes();
-        slot.state = State::Answered(completion);
+        (slot.state, slot.seen) = if let Completion::Read(response, seen) = completion {
+            (State::Answered(Completion::Answer(response)), Some(seen))
+        } else {
+            (State::Answered(completion), None)
+        };
         Some(Freed { concurrency: slot.concurrency, argument_bytes: slot.argument_bytes })
+    }
+
+    /// Drops the replies of reads that have seen an older state than an earlier read, and passes the
+    /// size of their arguments to `restart`. Call it after every response.
+    pub(crate) fn check_reads(&mut self, restart: impl FnMut(usize)) {
+        self.checked = self.checked.max(self.first);
+        while let Some(slot) = self.slots.get(position(self.first, self.checked)) {
+            let State::Answered(_) = slot.state else { return };
+            // A second attempt began after all earlier reads had ended, so it is in order even if
+            // the time was stepped back.
+            if is_older(slot.seen, self.seen) && self.too_old.replace(self.checked) != Some(self.checked) {
+                return self.drop_replies(restart);
+            }
+            self.seen = slot.seen.or(self.seen);
+            self.checked += 1;
+        }
+        (self.seen, self.too_old) = (None, None);
+    }
+
+    /// Drops the first unchecked reply, and those that have followed it in order. A read behind them
+    /// would overtake again, so its turn comes later.
+    fn drop_replies(&mut self, mut restart: impl FnMut(usize)) {
+        let mut before = None;
+        for slot in self.slots.range_mut(position(self.first, self.checked)..) {
+            let State::Answered(completion) = &slot.state else { return };
+            if slot.seen.is_none() || is_older(slot.seen, before) {
+                return;
+            }
+            before = slot.seen;
+            self.kept_bytes -= completion.bytes();
+            self.to_repeat += 1;
+            slot.state = State::ToRepeat(completion.bytes());
+            restart(slot.argument_bytes);
+        }
+    }
+
+    /// Returns whether reads are repeated for their order. A new one would be too old as well.
+    pub(crate) fn is_reordering(&self) -> bool {
+        self.too_old.is_some()
     }
 
     /// Returns how to handle the response to this request.
@@ -148,12 +211,12 @@ impl<E> ReplyOrder<E> {
 
     /// Returns the first request that has to be repeated.
     pub(crate) fn next_retry(&self) -> Option<RetryRead<'_, E>> {
-        if self.without_memory == 0 {
+        if self.to_repeat == 0 {
             return None;
         }
         let mut numbered = (self.first..).zip(&self.slots);
         numbered.find_map(|(sequence, slot)| match slot.state {
-            State::NoMemory(reply_bytes) => Some(RetryRead { sequence, expect: &slot.expect, reply_bytes }),
+            State::ToRepeat(reply_bytes) => Some(RetryRead { sequence, expect: &slot.expect, reply_bytes }),
             State::InFlight { .. } | State::Answered(_) => None,
         })
     }
@@ -161,9 +224,9 @@ impl<E> ReplyOrder<E> {
     /// Records that the request was repeated, with memory reserved for its reply.
     pub(crate) fn on_retried(&mut self, sequence: u64) {
         let slot = self.slots.get_mut(position(self.first, sequence)).expect("the request is in progress");
-        if let State::NoMemory(reserved) = slot.state {
+        if let State::ToRepeat(reserved) = slot.state {
             slot.state = State::InFlight { reserved };
-            self.without_memory -= 1;
+            self.to_repeat -= 1;
             self.reserved_bytes += reserved;
         }
     }
@@ -180,6 +243,11 @@ impl<E> ReplyOrder<E> {
         self.kept_bytes -= completion.bytes() + slot.after.len();
         Some((slot.expect, completion, slot.after))
     }
+}
+
+/// Returns whether both states are known, and the first lacks entries or expiries of the second.
+fn is_older(one: Option<LogMoment>, other: Option<LogMoment>) -> bool {
+    one.zip(other).is_some_and(|(one, other)| one.index < other.index || one.time_ms < other.time_ms)
 }
 
 fn position(first: u64, sequence: u64) -> usize {
@@ -251,7 +319,42 @@ mod tests {
         assert_eq!((told(&mut requests).as_str(), requests.reserved_bytes()), ("2=b 3=c ", 0));
     }
 
+    /// Runs reads while the state keeps changing. `choose` returns the position of the next one
+    /// among those in progress. Returns what the client sees, and the number of attempts.
+    fn run_reads(count: u64, mut choose: impl FnMut(&[u64]) -> usize) -> (Vec<u64>, u64) {
+        let mut requests = ReplyOrder::new();
+        let mut running: Vec<u64> = (0..count).map(|_| requests.push(0, Concurrency::Read, 1)).collect();
+        let (mut all, mut index) = (String::new(), 0);
+        while !running.is_empty() {
+            index += 1;
+            let read = Completion::Read(Response::Reply(format!("{index}").into()), LogMoment { index, time_ms: 0 });
+            requests.on_completion(running.remove(choose(&running)), read);
+            requests.check_reads(drop);
+            while let Some(RetryRead { sequence, .. }) = requests.next_retry() {
+                requests.on_retried(sequence);
+                running.push(sequence);
+            }
+            all += &told(&mut requests);
+        }
+        assert!(requests.is_empty() && !requests.is_reordering() && requests.kept_bytes() == 0);
+        (all.split_whitespace().map(|reply| reply[2..].parse().expect("an index")).collect(), index)
+    }
+
+    #[test]
+    fn reads_in_order_run_once_and_those_among_long_ones_at_most_twice() {
+        assert_eq!(run_reads(100, |_| 0).1, 100);
+        let (seen, attempts) = run_reads(100, |running| running.iter().position(|it| it % 3 != 0).unwrap_or(0));
+        assert!(seen.is_sorted() && attempts <= 200, "{attempts} attempts have seen {seen:?}");
+    }
+
     proptest! {
+        #[test]
+        fn no_read_sees_an_older_state_than_one_before_it(choices in prop::collection::vec(0..20usize, 1..50)) {
+            let mut choices = choices.into_iter().cycle();
+            let (seen, _) = run_reads(20, |running| choices.next().unwrap_or(0) % running.len());
+            prop_assert!(seen.len() == 20 && seen.is_sorted(), "{seen:?}");
+        }
+
         #[test]
         fn replies_are_written_in_the_order_of_their_commands(
             order in Just(Vec::from_iter(0..40u8)).prop_shuffle(),

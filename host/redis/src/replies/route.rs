@@ -2,6 +2,7 @@
 
 use super::inbox::{Inbox, Ticket};
 use outboard_wire::client::Response;
+use outboard_wire::engine_change::LogMoment;
 use outboard_wire::gateway::{ReplySink, ReplyTo};
 use std::sync::Arc;
 
@@ -40,8 +41,8 @@ impl ReplyRoute {
 }
 
 impl ReplySink for ReplyRoute {
-    fn take(&self, tag: u64, response: Response) {
-        self.queue.answer(self.ticket(tag / 2), response, tag % 2 == 1, 0);
+    fn take(&self, tag: u64, response: Response, seen: Option<LogMoment>) {
+        self.queue.answer(self.ticket(tag / 2), response, seen, tag % 2 == 1, 0);
     }
 }
 
@@ -52,7 +53,7 @@ struct Reserved {
 }
 
 impl ReplySink for Reserved {
-    fn take(&self, sequence: u64, response: Response) {
-        self.route.queue.answer(self.route.ticket(sequence), response, true, self.bytes);
+    fn take(&self, sequence: u64, response: Response, seen: Option<LogMoment>) {
+        self.route.queue.answer(self.route.ticket(sequence), response, seen, true, self.bytes);
     }
 }

@@ -172,11 +172,8 @@ impl Task {
                 Some(Response::SessionExpired) => {
                     id.take().into_iter().for_each(HeldId::expire);
                     if may_have_written {
-                        return Outcome::Failed(Response::Unknown("the session of this node has expired".into()));
+                        return Outcome::Failed(Response::SessionExpired);
                     }
-                }
-                Some(Response::ReplyEvicted) => {
-                    return Outcome::Failed(Response::Unknown("the cluster no longer has the reply".into()));
                 }
                 Some(response) => return Outcome::Failed(response),
             }

@@ -16,7 +16,7 @@ use super::writes::FORWARDER_PATIENCE_US;
 use crate::action::Action;
 use crate::node_session::{OPEN_TIMEOUT_MS, OpenResult};
 use crate::pending::{ForwardedRequest, PendingRequest, RequestContext, outcome_unknown};
-use crate::reply::{Answer, Replies, ReplyHandle};
+use crate::reply::{Answer, ForwardedAnswer, Replies, ReplyHandle};
 use crate::rules;
 use crate::rules::RetryPolicy;
 use bytes::Bytes;
@@ -76,7 +76,7 @@ impl Core {
             let encoded: Bytes = request.encode().into();
             let peers: Vec<NodeId> = self.connected_peers.iter().copied().collect();
             for peer in peers {
-                self.send_forward(peer, owner.clone(), 0, encoded.clone(), out);
+                self.send_forward(peer, owner.clone(), &ReplyHandle::Discard, encoded.clone(), out);
             }
         }
     }
@@ -98,8 +98,7 @@ impl Core {
         let left_ms = context.deadline_us.saturating_sub(self.now.mono_us) / 1_000;
         let timeout_ms = u32::try_from(left_ms).unwrap_or(REQUEST_TIMEOUT_MS_MAX);
         let encoded = context.encoded.take().unwrap_or_else(|| Request { timeout_ms, body }.encode().into());
-        let client = context.reply.client().number();
-        let ticket = self.send_forward(to, context.owner.clone(), client, encoded.clone(), out);
+        let ticket = self.send_forward(to, context.owner.clone(), &context.reply, encoded.clone(), out);
         let forwarded = if is_wait { &mut self.pending.forwarded_waits } else { &mut self.pending.forwarded };
         forwarded.insert(ticket, ForwardedRequest { to, retry, encoded, context });
     }
@@ -135,9 +134,17 @@ impl Core {
     }
 
     /// Sends a request to another node and returns its ticket, by which the answer is recognized.
-    fn send_forward(&mut self, to: NodeId, owner: Owner, client: u64, request: Bytes, out: &mut Vec<Action>) -> u64 {
+    fn send_forward(
+        &mut self,
+        to: NodeId,
+        owner: Owner,
+        reply: &ReplyHandle,
+        request: Bytes,
+        out: &mut Vec<Action>,
+    ) -> u64 {
         let ticket = self.pending.new_ticket();
-        let message = PeerMessage::Forward { ticket, owner, client, request };
+        let (client, order) = (reply.client().number(), self.order_of(reply));
+        let message = PeerMessage::Forward { ticket, owner, client, order, request };
         out.push(Action::SendPeer { to, message });
         ticket
     }
@@ -152,16 +159,14 @@ impl Core {
         out: &mut Vec<Action>,
     ) -> bool {
         let ReplyHandle::Gateway(reply) = &mut context.reply else { return true };
-        match self.retry_policy(body) {
-            RetryPolicy::IfNotDone if !context.maybe_applied && body.can_have_id() => {}
-            // An earlier write of the client may be waiting.
-            RetryPolicy::Deduplicated => return !self.node_session.is_awaited(self.now),
-            RetryPolicy::IfNotDone | RetryPolicy::Never | RetryPolicy::Idempotent => return true,
+        if self.retry_policy(body) != RetryPolicy::IfNotDone || context.maybe_applied || !body.can_have_id() {
+            return true;
         }
         if self.node_session.wants_to_open(self.now) {
             let body = RequestBody::Update(UpdateRequest::SessionOpen);
             let request = Request { timeout_ms: OPEN_TIMEOUT_MS, body };
-            let ticket = self.send_forward(leader, self.as_owner(), 0, request.encode().into(), out);
+            let ticket =
+                self.send_forward(leader, self.as_owner(), &ReplyHandle::Discard, request.encode().into(), out);
             self.node_session.on_opening(leader, ticket, self.now);
         }
         if let Some((id, guard)) = self.node_session.next_request_id(self.now) {
@@ -178,33 +183,32 @@ impl Core {
         &mut self,
         from: NodeId,
         ticket: u64,
-        outcome: ForwardOutcome,
-        answer: Bytes,
+        answer: ForwardedAnswer,
         out: &mut Vec<Action>,
     ) {
-        if self.on_status_reply(from, ticket, &answer) {
+        if self.on_status_reply(from, ticket, &answer.encoded) {
             return;
         }
         if self.node_session.is_opening(ticket) {
-            let opened = match ResponseFrame::decode(&answer) {
+            let opened = match ResponseFrame::decode(&answer.encoded) {
                 Ok(ResponseFrame { response: Response::SessionOpened { session }, .. }) => OpenResult::Yes(session),
                 Ok(_) | Err(_) => OpenResult::No,
             };
             return self.node_session.on_opened(opened, self.now);
         }
         if let Some(wait) = self.pending.forwarded_waits.remove(&ticket) {
-            return match outcome {
+            return match answer.outcome {
                 ForwardOutcome::NotDone | ForwardOutcome::Unknown => self.retry_later(wait),
                 ForwardOutcome::Decided | ForwardOutcome::Overloaded | ForwardOutcome::SessionGone => {
-                    self.replies.push_answer(wait.context.reply, Answer::Forwarded(answer, outcome))
+                    self.replies.push_answer(wait.context.reply, Answer::Forwarded(answer))
                 }
             };
         }
         // If the request is unknown, its deadline has passed and it was already answered.
         let Some(mut forwarded) = self.pending.forwarded.remove(&ticket) else { return };
-        match outcome {
+        match answer.outcome {
             ForwardOutcome::Decided
-                if forwarded.context.awaited.is_some() && ResponseFrame::is_reply_evicted(&answer) =>
+                if forwarded.context.awaited.is_some() && ResponseFrame::is_reply_evicted(&answer.encoded) =>
             {
                 if forwarded.context.outcome().is_some() {
                     return forwarded.context.answer(Response::ReplyEvicted, &mut self.replies);
@@ -227,7 +231,7 @@ impl Core {
             | ForwardOutcome::Unknown => {
                 let waited_us = self.now.mono_us.saturating_sub(forwarded.context.received_us);
                 self.measurements.metrics.forwards.observe_us(waited_us);
-                self.replies.push_answer(forwarded.context.reply, Answer::Forwarded(answer, outcome));
+                self.replies.push_answer(forwarded.context.reply, Answer::Forwarded(answer));
             }
         }
     }
@@ -243,7 +247,7 @@ impl Core {
 
     /// The session of a forwarded request has expired, so this attempt changed nothing. An earlier
     /// attempt may have.
-    fn on_session_expired(&mut self, forwarded: ForwardedRequest, answer: Bytes, out: &mut Vec<Action>) {
+    fn on_session_expired(&mut self, forwarded: ForwardedRequest, answer: ForwardedAnswer, out: &mut Vec<Action>) {
         let Some(PendingRequest { mut body, mut context }) = into_pending(forwarded, &mut self.replies) else { return };
         if let Some(id) = body.id() {
             self.node_session.on_expired(id.session);
@@ -256,7 +260,7 @@ impl Core {
             (context.encoded, context.awaited) = (None, None);
             self.route(PendingRequest { body, context }, out);
         } else {
-            self.replies.push_answer(context.reply, Answer::Forwarded(answer, ForwardOutcome::SessionGone));
+            self.replies.push_answer(context.reply, Answer::Forwarded(answer));
         }
     }
 
@@ -287,6 +291,7 @@ impl Core {
 
     /// Routes the request again at the next tick or leader change.
     pub(super) fn postpone(&mut self, request: PendingRequest) {
+        self.pending.pipelines.interrupt(&request.context.reply);
         self.pending.postponed.push(request);
     }
 

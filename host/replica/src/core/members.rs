@@ -103,7 +103,7 @@ impl Core {
         match proposed {
             Ok(position) => {
                 tracing::info!(change = self.describe_change(change), %position, "proposed a membership change");
-                self.pending.proposals.push(position, context.into_proposer(false), &mut self.replies);
+                self.pending.proposals.push(position, [].into(), context.into_proposer(false), &mut self.replies);
             }
             Err(error) => self.on_change_refused(error, change, request, context),
         }

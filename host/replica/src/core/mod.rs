@@ -8,9 +8,10 @@
 //! A request passes through these functions:
 //!
 //! - `on_request` rejects it if too many requests are pending, and sets its deadline.
-//! - `route` looks at its class. Requests that any node can answer are processed here. All others
-//!   are processed here if this node leads, and otherwise forwarded to the leader or parked until
-//!   there is one.
+//! - `route_in_order` numbers the writes of a connection, and holds them behind a retried one.
+//! - `route_now` looks at its class. Requests that any node can answer are processed here. All
+//!   others are processed here if this node leads, and otherwise forwarded to the leader or parked
+//!   until there is one.
 //! - `process_command` proposes a log entry for a write. For a read, it confirms the leadership of
 //!   this node with a quorum.
 //! - `on_ready` takes what Raft has decided. Committed entries go to the apply worker with their
@@ -20,6 +21,7 @@
 //! | file | content |
 //! | --- | --- |
 //! | `requests` | routing: process here, forward to the leader, or park until there is one |
+//! | `pipelines` | keeps the order of the requests of a listener's connection |
 //! | `commands` | engine commands: checks them, starts reads |
 //! | `writes` | queues writes, takes deferred ones back, grants long ones the whole fuel |
 //! | `callers` | names the caller of a command, and decides whether its entry needs it |
@@ -69,6 +71,7 @@ mod listeners;
 mod log_retention;
 mod measurements;
 mod members;
+mod pipelines;
 mod positions;
 mod report;
 mod requests;
@@ -88,7 +91,8 @@ use crate::jobs::{AppendJob, ApplyJob, RunningReads};
 use crate::lifecycle::{Lifecycle, RemainingWork};
 use crate::node_session::NodeSession;
 use crate::pending::PendingRequests;
-use crate::reply::{OwnRequest, PeerReply, Replies, ReplyHandle};
+use crate::pending::pipelines::Pipelines;
+use crate::reply::{ForwardedAnswer, OwnRequest, PeerReply, Replies, ReplyHandle};
 use crate::settings::{CoreSettings, STATE_HASH_TICKS};
 use callers::NextEngines;
 use content_check::ContentCheck;
@@ -227,6 +231,8 @@ impl Core {
                 report_queries: Vec::new(),
             },
         };
+        // An older copy of a data directory repeats its epochs, but not at the same time.
+        core.pending.pipelines = Pipelines::new([id.0, epoch, now.wall_ms]);
         core.update_own_address();
         core.pending.waiters.forget_wakes(applied.position.index.0, now.mono_us, &mut core.replies);
         core
@@ -332,9 +338,11 @@ impl Core {
         self.propose_first_engine();
         self.continue_engine_change(out);
         self.check_subscribers_as_new_leader();
+        self.on_leader_change(out);
         self.retry_parked(out);
         self.release_writes(out);
         self.release_waiters(out);
+        self.resume_pipelines(out);
         self.resume_housekeeping();
         loop {
             // The end of earlier reads, in the last turn, can be what others wait for.
@@ -375,6 +383,9 @@ impl Core {
                 replies.extend(reply.map(|reply| (entry.index, reply)));
             }
             out.push(Action::Tables(ApplyJob::Entries { entries: ready.apply, replies }));
+            for (payload, proposer) in self.pending.proposals.take_overwritten() {
+                self.send_again(payload, proposer, "a new leader overwrote the entry before it committed");
+            }
         }
         out.extend(ready.reads.into_iter().map(|request| Action::Log(AppendJob::Read(request))));
         for barrier in ready.barriers {
@@ -444,13 +455,13 @@ impl Core {
         match message {
             PeerMessage::Raft(_) if self.may_be_too_small_to_join(from) => {}
             PeerMessage::Raft(envelope) => self.on_envelope(envelope, out),
-            PeerMessage::Forward { ticket, owner, client, request } => {
+            PeerMessage::Forward { ticket, owner, client, order, request } => {
                 let own_address = self.own_address.clone();
-                let reply = ReplyHandle::Peer(PeerReply { to: from, client, ticket, own_address });
+                let reply = ReplyHandle::Peer(PeerReply { to: from, client, ticket, order, own_address });
                 self.on_forwarded(request, owner, reply, out);
             }
-            PeerMessage::ForwardReply { ticket, outcome, response } => {
-                self.on_forward_reply(from, ticket, outcome, response, out);
+            PeerMessage::ForwardReply { ticket, outcome, seen, response } => {
+                self.on_forward_reply(from, ticket, ForwardedAnswer { encoded: response, outcome, seen }, out);
             }
             PeerMessage::DiskSpace(space) => self.disks.on_peer(from, space, self.now.mono_us),
             PeerMessage::ReadLocally { ticket, index, time_ms } => self.on_read_locally(ticket, index, time_ms, out),
@@ -724,7 +735,8 @@ impl Core {
             is_transferring: self.is_leader() && self.raft.is_transferring(),
             election: (self.raft.leader().is_none() && !self.connected_peers.is_empty()).then(|| self.raft.term()),
             has_proposals: !self.pending.proposals.are_answered(self.raft.applied()),
-            has_forwarded: !self.pending.forwarded.is_empty(),
+            has_forwarded: !self.pending.forwarded.is_empty()
+                || self.pending.pipelines.len() > 0 && self.reaches_leader(),
         };
         let Some(ending) = self.lifecycle.poll(self.now, work) else { return };
         self.pending.end(

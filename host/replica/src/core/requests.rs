@@ -4,7 +4,7 @@
 //! (`forwarding.rs`), or park them while there is none. A follower can run a linearizable read
 //! itself: it only needs the read index from the leader.
 //!
-//! `route` looks at the class of a request once and calls the function that processes it.
+//! `route_now` looks at the class of a request once and calls the function that processes it.
 
 use super::Core;
 use super::state_check::ISOLATED;
@@ -51,11 +51,19 @@ impl Core {
         // Earlier requests of the same client may be waiting for the leader that is known now.
         self.on_leader_change(out);
         self.retry_parked(out);
-        self.route(PendingRequest { body, context }, out);
+        self.route_in_order(PendingRequest { body, context }, out);
+    }
+
+    /// Routes a request again. A write of a listener first waits for the others of its connection.
+    pub(super) fn route(&mut self, request: PendingRequest, out: &mut Vec<Action>) {
+        match request.context.reply.pipelined() {
+            Some(_) => self.pending.pipelines.hold(request),
+            None => self.route_now(request, out),
+        }
     }
 
     /// Processes a request on this node, forwards it to the leader, or parks it until there is one.
-    pub(super) fn route(&mut self, request: PendingRequest, out: &mut Vec<Action>) {
+    pub(super) fn route_now(&mut self, request: PendingRequest, out: &mut Vec<Action>) {
         let PendingRequest { body, context } = request;
         if context.outcome().is_some() {
             return context.answer(Response::ReplyEvicted, &mut self.replies);
@@ -68,6 +76,10 @@ impl Core {
             // Waiting clients must not take the places of other requests.
             (body @ RequestBody::Wait(_), Leader::Unavailable) => self.postpone(PendingRequest { body, context }),
             (body, Leader::Unavailable) => self.queue_until_leader(PendingRequest { body, context }),
+            // Only the node that holds the client knows in which order its commands have to go.
+            (body, Leader::Peer(_)) if body.can_have_id() && matches!(context.reply, ReplyHandle::Peer(_)) => {
+                context.end("the leader has changed", &mut self.replies);
+            }
             (body, Leader::Peer(leader)) => self.forward(leader, body, context, out),
             (RequestBody::Command(command), Leader::Here) => self.process_in_turn(command, context),
             (RequestBody::Transaction(transaction), Leader::Here) => self.process_transaction(transaction, context),
@@ -98,6 +110,7 @@ impl Core {
         if self.pending.awaiting_leader.len() >= PARKED_REQUESTS_MAX {
             return request.context.end_overloaded(&mut self.replies);
         }
+        self.pending.pipelines.interrupt(&request.context.reply);
         self.pending.awaiting_leader.push_back(request);
     }
 

@@ -133,6 +133,7 @@ impl Core {
                     ticket,
                     owner: self.as_owner(),
                     client: 0,
+                    order: None,
                     request: request.clone().into(),
                 },
             });

@@ -114,13 +114,16 @@ impl Core {
             // As during a transfer, the request waits until a leader can process it.
             return Err((RaftError::Transferring, context));
         }
-        let stamped = TimestampedCommand { command, time_ms: self.log_time_ms(), behind_ms: self.clock.behind_ms() };
+        let order = self.order_of(&context.reply);
+        let stamped =
+            TimestampedCommand { command, time_ms: self.log_time_ms(), behind_ms: self.clock.behind_ms(), order };
         // A new cluster begins at the highest level that its members are known to support. At
         // least, it gets the level that its first engine needs.
         let is_first = matches!(stamped.command, Command::InitEngine(_));
         let common = if is_first { self.first_format_level() } else { 0 };
-        let level = self.control.format_level.max(stamped.command.format_level()).max(common);
-        let position = match self.raft.propose(stamped.to_payload(level)) {
+        let level = self.control.format_level.max(stamped.format_level()).max(common);
+        let payload = stamped.to_payload(level);
+        let position = match self.raft.propose(payload.clone()) {
             Ok(position) => position,
             Err(error) => return Err((error, context)),
         };
@@ -138,7 +141,7 @@ impl Core {
             self.engines.on_proposed(position, readiness);
         }
         self.measurements.on_proposed(position, context.received_us, &context.reply, self.now);
-        self.pending.proposals.push(position, context.into_proposer(has_id), &mut self.replies);
+        self.pending.proposals.push(position, payload, context.into_proposer(has_id), &mut self.replies);
         Ok(position)
     }
 

@@ -13,17 +13,20 @@ use super::callers::name_client;
 use crate::action::Action;
 use crate::event::ApplyReport;
 use crate::pending::long_writes::{Step, Surroundings};
-use crate::pending::write::{Write, WriteCommands};
+use crate::pending::write::{Length, Write, WriteCommands};
 use crate::pending::{PendingRequest, RequestContext};
+use crate::proposer::Proposer;
 use crate::reply::{ClientId, ReplyHandle};
 use outboard_raft::{Entry, Index, Payload, Position, Term};
 use outboard_state::admission::admit_all;
 use outboard_state::dry_run::Verdict;
+use outboard_state::state_machine::{Cause, Deferred};
 use outboard_wire::client::Response;
 use outboard_wire::command::{Command, Exceeded, TimestampedCommand};
 use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::peer::PeerMessage;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// How long a long write, and those of its client behind it, may still wait at the leader when it
 /// is last found worth waiting for, in microseconds.
@@ -31,6 +34,8 @@ const LEADER_PATIENCE_US: u64 = 3_000_000;
 /// How long a node waits after the leader has said that it still works, in microseconds. The leader
 /// says so every second, so its own patience ends first.
 pub(super) const FORWARDER_PATIENCE_US: u64 = 5_000_000;
+
+const OUT_OF_TURN: &str = "an earlier command of this connection was not executed";
 
 /// What this node knows about grants and deferrals in its log.
 pub(super) struct Gate {
@@ -119,6 +124,9 @@ impl Core {
 
     /// Proposes a write unless it may be long.
     fn dispatch(&mut self, write: Write) {
+        if self.pending.pipelines.is_held_up(&write.context.reply) {
+            return self.pending.pipelines.hold(write.into_request());
+        }
         let (last, now_us) = (self.raft.last().index, self.now.mono_us);
         let (client, bytes_before) = (write.context.reply.client(), self.pending.long_writes.bytes());
         match self.pending.long_writes.examine(write, &self.command_costs, last, now_us) {
@@ -229,18 +237,42 @@ impl Core {
         for refused in report.refused.drain(..) {
             self.measurements.metrics.count_refusal(refused.limit, refused.command);
         }
-        for (deferred, proposer) in report.deferred.drain(..) {
+        for (Deferred { index, payload, cause }, proposer) in report.deferred.drain(..) {
             let is_own_term =
-                self.is_leader() && self.raft.term_at(Index(deferred.index)).is_none_or(|it| it == self.raft.term());
-            let write = Write::of_deferred(deferred, proposer, self.as_owner(), &self.command_costs);
-            if self.housekeeping.is_too_long(&write) {
-                self.replies.push(write.context.reply, Response::Failed("the step has exceeded a limit".to_owned()));
-            } else if is_own_term {
-                self.pending.deferred.push(write);
-            } else {
-                // Later writes of its client may have gone to the new leader.
-                write.context.end("the leader has changed", &mut self.replies);
+                self.is_leader() && self.raft.term_at(Index(index)).is_none_or(|it| it == self.raft.term());
+            match cause {
+                // Its client has got `Unknown`, and may have sent later commands.
+                _ if matches!(proposer.reply, ReplyHandle::Discard) => {}
+                Cause::OutOfTurn => self.send_again(payload, proposer, OUT_OF_TURN),
+                _ if !is_own_term => self.send_again(payload, proposer, "the leader has changed"),
+                Cause::Long => self.take_back(payload, proposer, Length::Long),
+                Cause::BehindLong => self.take_back(payload, proposer, Length::Unknown),
             }
+        }
+    }
+
+    /// Keeps the write of a deferred entry until this leader can propose it again.
+    fn take_back(&mut self, payload: Arc<[u8]>, proposer: Proposer, length: Length) {
+        let (commands, owner) = WriteCommands::of_entry(payload, self.as_owner());
+        let context = RequestContext::of_proposer(owner, proposer);
+        // The entry of a refusal does not contain its write.
+        let Some(commands) = commands else { return context.end(OUT_OF_TURN, &mut self.replies) };
+        let write = Write { length, ..Write::new(commands, context, &self.command_costs) };
+        if self.housekeeping.is_too_long(&write) {
+            self.replies.push(write.context.reply, Response::Failed("the step has exceeded a limit".to_owned()));
+        } else {
+            self.pending.deferred.push(write);
+        }
+    }
+
+    /// An entry had no effect. Retries it if it is a write of this node's listeners. All other
+    /// senders are told why, and retry it themselves.
+    pub(super) fn send_again(&mut self, payload: Arc<[u8]>, proposer: Proposer, why: &str) {
+        let (commands, owner) = WriteCommands::of_entry(payload, self.as_owner());
+        let context = RequestContext::of_proposer(owner, proposer);
+        match commands.filter(|_| context.reply.pipelined().is_some()) {
+            Some(commands) => self.pending.pipelines.hold(PendingRequest { body: commands.into(), context }),
+            None => context.end(why, &mut self.replies),
         }
     }
 
@@ -252,7 +284,11 @@ impl Core {
             // That entry, or one behind it, may be an earlier attempt at these requests.
             self.pending.extend(now_us + LEADER_PATIENCE_US, |it| it.maybe_applied && it.awaited.is_some());
         }
-        for client in self.pending.long_writes.extend(now_us + LEADER_PATIENCE_US) {
+        let clients = self.pending.long_writes.extend(now_us + LEADER_PATIENCE_US);
+        if !clients.is_empty() {
+            self.pending.extend(now_us + LEADER_PATIENCE_US, |it| clients.contains(&it.reply.client()));
+        }
+        for client in clients {
             self.pending.writes.extend(client, now_us + LEADER_PATIENCE_US);
             if let (ClientId::Remote(to, client), true) = (client, tells_peers) {
                 out.push(Action::SendPeer { to, message: PeerMessage::StillWorking { client } });

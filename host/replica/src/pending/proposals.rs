@@ -5,6 +5,7 @@ use crate::reply::{Replies, ReplyHandle};
 use outboard_raft::{Index, Position};
 use outboard_wire::client::Response;
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 /// Proposals that this node has appended to the log, by ascending position.
 #[derive(Default)]
@@ -12,16 +13,20 @@ pub(crate) struct Proposals {
     waiting: VecDeque<Proposal>,
     /// The last committed entry whose reply is sent when it is applied.
     committed: Index,
+    /// The proposals that can no longer be committed, with the content of their entries.
+    overwritten: Vec<(Arc<[u8]>, Proposer)>,
 }
 
 struct Proposal {
     position: Position,
+    /// Empty for a change of the members.
+    payload: Arc<[u8]>,
     proposer: Proposer,
 }
 
 impl Proposals {
     /// Stores the reply of a proposal until its entry is committed.
-    pub(crate) fn push(&mut self, position: Position, proposer: Proposer, replies: &mut Replies) {
+    pub(crate) fn push(&mut self, position: Position, payload: Arc<[u8]>, proposer: Proposer, replies: &mut Replies) {
         if matches!(proposer.reply, ReplyHandle::Discard) {
             return;
         }
@@ -32,29 +37,33 @@ impl Proposals {
             replies
                 .push(last.proposer.reply, Response::Unknown("leadership changed before the entry committed".into()));
         }
-        self.waiting.push_back(Proposal { position, proposer });
+        self.waiting.push_back(Proposal { position, payload, proposer });
     }
 
     /// Removes and returns the reply that waits for this committed entry.
     ///
-    /// A proposal that waits for another entry at the same index has failed. Proposals at lower
-    /// indexes were covered by a snapshot, which does not show whether they were committed.
+    /// A proposal of another entry at the same index is overwritten, and so is one of an earlier
+    /// term behind it. Proposals at lower indexes were covered by a snapshot, which does not show
+    /// whether they were committed.
     pub(crate) fn take_reply(&mut self, position: Position, replies: &mut Replies) -> Option<Proposer> {
-        while let Some(front) = self.waiting.pop_front_if(|front| front.position.index <= position.index) {
+        let is_decided = |it: &mut Proposal| it.position.index <= position.index || it.position.term < position.term;
+        while let Some(front) = self.waiting.pop_front_if(is_decided) {
             if front.position == position {
                 self.committed = position.index;
                 return Some(front.proposer);
+            } else if front.position.index >= position.index {
+                self.overwritten.push((front.payload, front.proposer));
+            } else {
+                let why = "a snapshot replaced the log before the outcome was known";
+                replies.push(front.proposer.reply, Response::Unknown(why.into()));
             }
-            replies.push(
-                front.proposer.reply,
-                if front.position.index == position.index {
-                    Response::NotDone("a new leader overwrote the entry before it committed".into())
-                } else {
-                    Response::Unknown("a snapshot replaced the log before the outcome was known".into())
-                },
-            );
         }
         None
+    }
+
+    /// Removes and returns the proposals that [`Proposals::take_reply`] has found overwritten.
+    pub(crate) fn take_overwritten(&mut self) -> Vec<(Arc<[u8]>, Proposer)> {
+        std::mem::take(&mut self.overwritten)
     }
 
     pub(crate) fn len(&self) -> usize {

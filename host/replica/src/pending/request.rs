@@ -42,7 +42,7 @@ impl RequestContext {
         Proposer { reply, has_id, received_us, deadline_us, maybe_applied, awaited }
     }
 
-    /// The context of a request whose entry was deferred.
+    /// The context of a request whose entry had no effect.
     pub(crate) fn of_proposer(owner: Owner, proposer: Proposer) -> RequestContext {
         let Proposer { reply, received_us, deadline_us, maybe_applied, awaited, .. } = proposer;
         RequestContext { encoded: None, owner, reply, received_us, deadline_us, maybe_applied, awaited }

@@ -28,7 +28,7 @@ fn forward(all: &mut PendingRequests, ticket: u64, to: u64, retry: RetryPolicy, 
 fn proposed(positions: &[(u64, u64)], replies: &mut Replies) -> Proposals {
     let mut proposals = Proposals::default();
     for (ticket, (index, term)) in (1..).zip(positions) {
-        proposals.push(Position::new(*index, *term), context(ticket, NEVER).into_proposer(false), replies);
+        proposals.push(Position::new(*index, *term), [].into(), context(ticket, NEVER).into_proposer(false), replies);
     }
     proposals
 }
@@ -51,12 +51,13 @@ fn answers(replies: &mut Replies) -> String {
 #[test]
 fn a_reply_is_claimed_by_its_own_entry_only() {
     let replies = &mut Replies::default();
-    let mut proposals = proposed(&[(5, 1), (6, 1)], replies);
+    let mut proposals = proposed(&[(5, 1), (6, 1), (7, 1)], replies);
     assert_eq!(claimed(&mut proposals, (4, 1), replies), None);
     assert_eq!(claimed(&mut proposals, (5, 1), replies), Some(1));
     // The next leader's entry is committed at index 6.
     assert_eq!(claimed(&mut proposals, (6, 2), replies), None);
-    assert_eq!(answers(replies), "2 not done", "it can no longer commit");
+    let overwritten = proposals.take_overwritten().into_iter().map(|(_, proposer)| proposer.reply.ticket());
+    assert_eq!(Vec::from_iter(overwritten), [2, 3], "they can no longer commit");
     assert!(!proposals.are_answered(Index(4)), "the reply to entry 5 is sent when it is applied");
     assert!(proposals.are_answered(Index(5)));
 }
@@ -88,7 +89,7 @@ fn tickets_are_not_reused_after_a_restart() {
 fn d6_after_a_timeout_the_outcome_is_unknown_only_if_the_request_may_have_been_applied() {
     let replies = &mut Replies::default();
     let mut all = PendingRequests::default();
-    all.proposals.push(Position::new(1, 1), context(1, 10).into_proposer(false), replies);
+    all.proposals.push(Position::new(1, 1), [].into(), context(1, 10).into_proposer(false), replies);
     let id = all.reads.next_id();
     all.reads.wait(id, vec![query(2, 10)]);
     forward(&mut all, 3, 2, RetryPolicy::Deduplicated, 10);

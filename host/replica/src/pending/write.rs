@@ -1,10 +1,8 @@
 //! A write at the leader, before it becomes an entry of the log.
 
 use super::request::{PendingRequest, RequestContext};
-use crate::proposer::Proposer;
 use bytes::Bytes;
 use outboard_state::command_costs::{CommandCosts, CostKey};
-use outboard_state::state_machine::Deferred;
 use outboard_wire::Blob;
 use outboard_wire::client::{
     CommandRequest, Consistency, Owner, RequestBody, RequestId, TransactionRequest, argument_bytes,
@@ -12,6 +10,7 @@ use outboard_wire::client::{
 use outboard_wire::command::{Command, TimestampedCommand};
 use outboard_wire::context::without_caller;
 use outboard_wire::limits::ENTRY_FUEL_MAX;
+use std::sync::Arc;
 
 /// A write of the engine's data, with its estimated cost.
 pub(crate) struct Write {
@@ -37,26 +36,6 @@ impl Write {
         Write { estimate: commands.estimate(costs), commands, context, length: Length::Unknown }
     }
 
-    /// Takes a write back from its deferred entry. A command without an id belongs to `own`.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "only writes are deferred")]
-    pub(crate) fn of_deferred(deferred: Deferred, proposer: Proposer, own: Owner, costs: &CommandCosts) -> Write {
-        let payload = Bytes::from_owner(deferred.payload);
-        let words = |blobs: &[Blob<'_>]| blobs.iter().map(|blob| payload.slice_ref(blob.0)).collect();
-        let one =
-            |arguments, id| WriteCommands::One(CommandRequest { arguments, consistency: Consistency::default(), id });
-        let (commands, owner) = match TimestampedCommand::decode(&payload).expect("it was decoded before").command {
-            Command::Engine(arguments) => (one(words(&arguments), None), own),
-            Command::SessionCommand { id, owner, arguments } => (one(words(&arguments), Some(id)), owner),
-            Command::Transaction { commands, watcher, id, owner } => {
-                let commands = commands.iter().map(|command| words(command)).collect();
-                (WriteCommands::Transaction(TransactionRequest { commands, watcher, id }), owner)
-            }
-            _ => unreachable!("only writes are deferred"),
-        };
-        let length = if deferred.is_long { Length::Long } else { Length::Unknown };
-        Write { length, ..Write::new(commands, RequestContext::of_proposer(owner, proposer), costs) }
-    }
-
     pub(crate) fn into_request(self) -> PendingRequest {
         PendingRequest { body: self.commands.into(), context: self.context }
     }
@@ -74,6 +53,24 @@ pub(crate) enum WriteCommands {
 }
 
 impl WriteCommands {
+    /// Takes a write back from its entry, with its owner. A command without an id belongs to `own`.
+    pub(crate) fn of_entry(payload: Arc<[u8]>, own: Owner) -> (Option<WriteCommands>, Owner) {
+        let payload = Bytes::from_owner(payload);
+        let words = |blobs: &[Blob<'_>]| blobs.iter().map(|blob| payload.slice_ref(blob.0)).collect();
+        let one = |arguments, id| {
+            Some(WriteCommands::One(CommandRequest { arguments, consistency: Consistency::default(), id }))
+        };
+        match TimestampedCommand::decode(&payload).map(|stamped| stamped.command) {
+            Ok(Command::Engine(arguments)) => (one(words(&arguments), None), own),
+            Ok(Command::SessionCommand { id, owner, arguments }) => (one(words(&arguments), Some(id)), owner),
+            Ok(Command::Transaction { commands, watcher, id, owner }) => {
+                let commands = commands.iter().map(|command| words(command)).collect();
+                (Some(WriteCommands::Transaction(TransactionRequest { commands, watcher, id })), owner)
+            }
+            Ok(_) | Err(_) => (None, own),
+        }
+    }
+
     /// Estimates the fuel, if this node has applied each of the commands before.
     pub(crate) fn estimate(&self, costs: &CommandCosts) -> Option<u64> {
         match self {

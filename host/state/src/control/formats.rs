@@ -6,6 +6,7 @@ use super::access::Client;
 use super::applied_state::{ActiveEngineV1, Stored};
 use super::directory::DirectoryEntry;
 use super::leases::Lease;
+use super::pipelines::Page;
 use super::sessions::{KeptReply, Session};
 use super::watchers::Watcher;
 use super::{ActiveEngine, Allowance, FullDisks, decode_fields, encode_version, known_version};
@@ -73,6 +74,7 @@ fn the_records_of_the_control_state_are_stored_as_fixed_bytes() {
     let engine_v1 = engine().to_v1().expect("the first version can hold it");
     let head = head(&full_disks, ActiveEngineV1 { engine: engine_v1.clone(), since: 5, schema: 1 });
     check("head", &head);
+    check("pipelines", &Page { used: 300, last: vec![7, 0, 300] });
     check("engine", &engine_v1);
     let readiness = |refusal| EngineReadiness { node: 2, digest: Digest([7; 32]), environment: 1, refusal };
     check("vote-ready", &readiness(None));

@@ -20,6 +20,7 @@
 //! | 8 | `checks` | `ConversionChecks` of the latest conversion |
 //! | 8 | `tables` | `ChangeTables` of the latest conversion |
 //! | 9 | node, channel or pattern | its subscribers on that node ([`SubscriberList`]) |
+//! | 10 | page (8 bytes, big-endian) | last use, and the last write of 64 [`Pipelines`] |
 //! | 103, 104 | number (8 bytes, big-endian) | session or watcher of format level 0 ([`level_zero`]) |
 //!
 //! Every value begins with a byte for the version of the record, except `next`, `generation` and
@@ -29,10 +30,11 @@
 //! If table 5 is empty, the cluster has never changed its members, and the directory consists of
 //! the founding nodes.
 //!
-//! Head, sessions and watchers are written once per batch. Batches differ between nodes, so these
-//! writes are not part of the hash chain. Neither is table 8, which has texts of errors; the writes
-//! to the other tables are. [`Control`] is published to the core whenever it changes. [`Sessions`]
-//! and [`Watchers`] change with nearly every entry and are used by the state machine only.
+//! Head, sessions, watchers and pipelines are written once per batch. Batches differ between nodes,
+//! so these writes are not part of the hash chain. Neither is table 8, which has texts of errors;
+//! the writes to the other tables are. [`Control`] is published to the core whenever it changes.
+//! [`Sessions`], [`Watchers`] and [`Pipelines`] change with nearly every entry and are used by the
+//! state machine only.
 //!
 //! This module does no I/O and reads no clocks. `state_machine/tests` has more tests.
 
@@ -49,6 +51,7 @@ mod full_disks;
 mod leases;
 pub mod level_zero;
 pub(crate) mod origin;
+mod pipelines;
 mod sessions;
 mod state_hashes;
 mod upgrade;
@@ -61,6 +64,7 @@ pub(crate) use chain::Chain;
 pub use directory::{Directory, DirectoryEntry, InitialMembers, Member, is_name};
 pub use engine_changes::EngineChanges;
 pub use full_disks::FullDisks;
+pub(crate) use pipelines::Pipelines;
 pub(crate) use sessions::{Lookup, Sessions};
 pub use state_hashes::{Comparison, Difference, StateHashes};
 pub use upgrade::{DISK_IS_FULL, UpgradeStep};

@@ -33,6 +33,8 @@ pub(super) mod outcome {
     pub(crate) const DEFERRED: u8 = 8;
     /// The write was behind a deferred one, and had no effect.
     pub(crate) const SKIPPED: u8 = 9;
+    /// It was not the turn of the write in its pipeline, and it had no effect.
+    pub(crate) const OUT_OF_TURN: u8 = 10;
 }
 
 /// A batch ends after this much fuel, so that the replies to its first entries are not delayed

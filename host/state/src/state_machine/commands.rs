@@ -1,13 +1,11 @@
-//! Engine commands: single ones, those that a session deduplicates, and transactions.
+//! Engine commands: single ones, and transactions.
 //!
-//! Invariants: after an entry, the batch's transaction contains the writes of all its commands if
-//! all succeeded, and none otherwise. If the session already knows a request, neither the engine
-//! nor the tables are used.
+//! Invariant: after an entry, the batch's transaction contains the writes of all its commands if
+//! all succeeded, and none otherwise.
 
 use super::StateMachine;
 use super::batch::{Batch, outcome};
 use super::deferral::SKIPPED;
-use crate::control::Lookup;
 use crate::halt::Halt;
 use crate::reuse::emptied;
 use bytes::Bytes;
@@ -17,7 +15,7 @@ use outboard_store::PREFETCHED_KEYS_MAX;
 use outboard_wire::Blob;
 use outboard_wire::changes::{Change, Effect};
 use outboard_wire::client::{Response, in_transaction};
-use outboard_wire::command::{CONTEXT_LEVEL, Owner, RequestId, SENDER_LEVEL, TimestampedCommand};
+use outboard_wire::command::{CONTEXT_LEVEL, Owner, SENDER_LEVEL, TimestampedCommand};
 use outboard_wire::context::{Context, PATTERNS_UNCHECKED, RULES_UNCHECKED, has_context, sender, words};
 use outboard_wire::entry_limits::Limit;
 use outboard_wire::limits::{LONG_TRANSACTION_COMMANDS_MAX, TRANSACTION_COMMANDS_MAX};
@@ -85,33 +83,6 @@ impl StateMachine {
             arguments.next().map(|argument| argument.0)
         });
         applier.prefetch(&**batch.txn.base(), first_arguments);
-    }
-
-    /// Executes a request if its session does not know it yet, and stores the outcome in the
-    /// session.
-    pub(super) fn once(
-        &mut self,
-        id: RequestId,
-        owner: &Owner,
-        batch: &mut Batch,
-        run: impl FnOnce(&mut StateMachine, &mut Batch) -> Result<Decided, Halt>,
-    ) -> Result<Decided, Halt> {
-        let (kind, response) = match self.sessions.on_request(id, owner, self.applied_state.time_ms) {
-            // These say nothing about earlier attempts.
-            Lookup::Answered(response @ (Response::SessionExpired | Response::Invalid(_))) => {
-                return Ok((outcome::ANSWERED, response));
-            }
-            Lookup::Answered(response) => (outcome::ANSWERED, response),
-            Lookup::First => match run(self, batch)? {
-                deferred @ (outcome::DEFERRED | outcome::SKIPPED, _) => return Ok(deferred),
-                (kind, response) => {
-                    self.sessions.store_reply(id, owner, self.applied_state.time_ms, &response);
-                    (kind, response)
-                }
-            },
-        };
-        batch.awaited.extend(self.awaited.find(id, owner).map(|awaited| (awaited, response.clone())));
-        Ok((kind, response))
     }
 
     /// Executes all commands with the same timestamp, or none.

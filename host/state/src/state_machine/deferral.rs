@@ -12,15 +12,26 @@ use outboard_wire::command::Exceeded;
 use outboard_wire::entry_limits::Limit;
 use std::sync::Arc;
 
-/// A write that had no effect, and that the leader has to propose again.
+/// A write that had no effect, and that has to be proposed again.
 pub struct Deferred {
     /// Index of its entry.
     pub index: u64,
     /// The content of its entry.
     pub payload: Arc<[u8]>,
-    /// Whether it needs a grant: it has exceeded a limit, or had a grant and was behind one that
-    /// has. If the second were forgotten, two long writes would defer each other for ever.
-    pub is_long: bool,
+    /// Why it had no effect.
+    pub cause: Cause,
+}
+
+/// Why a write was deferred.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub enum Cause {
+    /// It needs a grant: it has exceeded a limit, or had a grant and was behind one that has. If
+    /// the second were forgotten, two long writes would defer each other for ever.
+    Long,
+    /// It was behind a long one.
+    BehindLong,
+    /// It was not its turn. Only the node that holds its connection can send it again.
+    OutOfTurn,
 }
 
 /// A write that has failed at a limit.
@@ -47,6 +58,17 @@ impl StateMachine {
         self.control.allowance = self.applied_state.allowance.clone();
         batch.control_changed = true;
         Ok((outcome::CONTROL, Response::Done))
+    }
+
+    /// Why the current entry, which has this outcome, is deferred, if it is.
+    pub(super) fn cause_of_deferral(&self, outcome: u8) -> Option<Cause> {
+        let has_grant = self.applied_state.position.index.0 == self.applied_state.allowance.granted;
+        match outcome {
+            outcome::SKIPPED if !has_grant => Some(Cause::BehindLong),
+            outcome::SKIPPED | outcome::DEFERRED => Some(Cause::Long),
+            outcome::OUT_OF_TURN => Some(Cause::OutOfTurn),
+            _ => None,
+        }
     }
 
     /// Whether this failure defers the current entry.

@@ -10,6 +10,7 @@ use outboard_wire::command::{
 use outboard_wire::context::Context;
 use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, TableName};
 use outboard_wire::entry_limits::{EntryLimits, Limit, LimitChange};
+use outboard_wire::pipeline::WriteOrder;
 use outboard_wire::subscribers::{ListUpdate, Subject};
 use outboard_wire::{Blob, FORMAT_LEVEL};
 
@@ -17,8 +18,12 @@ use outboard_wire::{Blob, FORMAT_LEVEL};
 const FORMATS: &str = include_str!("formats.txt");
 
 fn check(name: &str, command: Command<'_>) {
-    let stamped = TimestampedCommand { command, time_ms: 1_700_000_000_000, behind_ms: 300 };
-    let payload = stamped.to_payload(stamped.command.format_level());
+    check_with_order(name, command, None);
+}
+
+fn check_with_order(name: &str, command: Command<'_>, order: Option<WriteOrder>) {
+    let stamped = TimestampedCommand { command, time_ms: 1_700_000_000_000, behind_ms: 300, order };
+    let payload = stamped.to_payload(stamped.format_level());
     let written: String = payload.iter().map(|byte| format!("{byte:02x}")).collect();
     let stored = FORMATS.lines().filter_map(|line| line.split_once(' ')).find(|(known, _)| *known == name);
     let Some((_, stored)) = stored else { panic!("formats.txt lacks the line\n{name} {written}") };
@@ -79,6 +84,8 @@ fn entries_are_stored_as_fixed_bytes() {
     let context = Context { database: 9, is_resp2: true, may_wait: true, ..Context::default() };
     let pop = context.attach(vec!["BLPOP".into(), "jobs".into(), "0".into()]);
     check("engine-context", Command::Engine(pop.iter().map(|word| Blob(word)).collect()));
+    let order = WriteOrder { pipeline: 1 << 40, number: 300, distance: 1 };
+    check_with_order("engine-in-order", Command::Engine(blobs(&["INCR", "k"])), Some(order));
     check("unwatch", Command::Unwatch { watcher: 5, owner: node() });
     check("session-open", Command::SessionOpen { owner: ana() });
     check("session-close", Command::SessionClose { session: 7, owner: ana() });
@@ -117,7 +124,8 @@ fn entries_are_stored_as_fixed_bytes() {
 
 #[test]
 fn the_format_level_that_an_entry_needs_is_known_without_reading_the_rest() {
-    let payload = |level, command| TimestampedCommand { command, time_ms: 1, behind_ms: 0 }.to_payload(level);
+    let payload =
+        |level, command| TimestampedCommand { command, time_ms: 1, behind_ms: 0, order: None }.to_payload(level);
     let set = || Command::Engine(vec![Blob(b"SET"), Blob(b"k"), Blob(b"v")]);
     assert_eq!(TimestampedCommand::level_of(&payload(FORMAT_LEVEL, set())), FORMAT_LEVEL);
     assert_eq!(TimestampedCommand::level_of(&payload(9, set())), 9);

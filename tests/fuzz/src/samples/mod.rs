@@ -23,8 +23,10 @@ use outboard_wire::command::{
 };
 use outboard_wire::context::Context;
 use outboard_wire::conversion_check::{Loss, LossKind, Losses, TableName};
+use outboard_wire::engine_change::LogMoment;
 use outboard_wire::listeners::{Advertised, Announcement, Endpoint, Port};
 use outboard_wire::peer::{ClockReading, ForwardOutcome, PeerMessage, Program, StateReport};
+use outboard_wire::pipeline::WriteOrder;
 use outboard_wire::status::{DiskSpace, StateHash};
 use outboard_wire::waiting::{Blocked, Queues, Waiter};
 use outboard_wire::{Blob, FORMAT_LEVEL};
@@ -34,6 +36,7 @@ use std::sync::Arc;
 pub type Sample = (&'static str, Vec<u8>);
 
 const ID: RequestId = RequestId { session: 7, sequence: 9, acked_below: 8 };
+const ORDER: WriteOrder = WriteOrder { pipeline: 1 << 40, number: 9, distance: 1 };
 
 fn ana() -> Owner {
     Owner::Client("ana".into())
@@ -86,7 +89,8 @@ fn peer() -> Vec<Sample> {
     let append = Message::Append { prev: Position::new(7, 299), entries, commit: Index(8) };
     let outcome = ForwardOutcome::Decided;
     let response = Bytes::from_static(b"answer");
-    let reply = PeerMessage::ForwardReply { ticket: 3, outcome, response };
+    let reply =
+        PeerMessage::ForwardReply { ticket: 3, outcome, seen: Some(LogMoment { index: 7, time_ms: 9 }), response };
     let state_hash = |index| StateHash { index, hash: [index as u8; 32] };
     let state_report = StateReport { chain: vec![state_hash(2)], content: vec![state_hash(1)], copied_from: Some(3) };
     vec![
@@ -101,8 +105,14 @@ fn peer() -> Vec<Sample> {
         ),
         (
             "forward",
-            PeerMessage::Forward { ticket: 3, owner: ana(), client: 4, request: Bytes::from_static(b"request") }
-                .encode(),
+            PeerMessage::Forward {
+                ticket: 3,
+                owner: ana(),
+                client: 4,
+                order: Some(ORDER),
+                request: Bytes::from_static(b"request"),
+            }
+            .encode(),
         ),
         ("forward-reply", reply.encode()),
         ("program", PeerMessage::Program(Program { version: "0.1.0".into(), format_level: 1 }).encode()),
@@ -196,7 +206,9 @@ fn entry() -> Vec<Sample> {
     };
     let readiness = |refusal| EngineReadiness { node: 2, digest: Digest([7; 32]), environment: 1, refusal };
     let stamped = |command| {
-        TimestampedCommand { command, time_ms: 1_700_000_000_000, behind_ms: 0 }.to_payload(FORMAT_LEVEL).to_vec()
+        TimestampedCommand { command, time_ms: 1_700_000_000_000, behind_ms: 0, order: Some(ORDER) }
+            .to_payload(FORMAT_LEVEL)
+            .to_vec()
     };
     let blobs = |words: &[&'static str]| words.iter().map(|word| Blob(word.as_bytes())).collect::<Vec<_>>();
     let enrolment = Enrolment { token: 7, key: [1; 32], name: "oslo".into(), address: "10.0.0.4:4410".into() };

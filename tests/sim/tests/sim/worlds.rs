@@ -7,7 +7,7 @@
 use outboard_sim::campaign::{Campaign, Outcome};
 use outboard_sim::engines::Engines;
 use outboard_sim::mutation::Mutation;
-use outboard_sim::plan::{Fault, Plan};
+use outboard_sim::plan::{Fault, Plan, Rate};
 use outboard_sim::{shrink, simulation};
 use outboard_test_support::by_tier;
 use std::collections::BTreeSet;
@@ -42,6 +42,7 @@ fn a_fixed_set_of_seeds_violates_no_invariant() {
         "too few membership changes: {figures}"
     );
     assert!(figures.taken > 500 && figures.turns > 200 && figures.left > 50, "too few waiting clients: {figures}");
+    assert!(figures.pipelined > 3_000 && figures.pipelined_errors > 300, "too few pipelined commands: {figures}");
     assert!(figures.losses_prevented > 2, "too few faulty conversions: {figures}");
     assert!(figures.of(Fault::Wipe) > 5, "too few lost disks: {figures}");
     assert!(figures.set_aside > 5 && figures.restored > 2, "too few repaired tables: {figures}");
@@ -50,6 +51,32 @@ fn a_fixed_set_of_seeds_violates_no_invariant() {
 #[test]
 fn further_seeds_violate_no_invariant() {
     (140..by_tier(145, 640)).for_each(assert_holds);
+}
+
+/// A schedule with many pipelines, and only these faults.
+fn with_pipelines(seed: u64, faults: &[Fault]) -> Plan {
+    let rate = |fault| if fault == Fault::Trap { Rate::PerMillion(50_000) } else { Rate::EveryUs(700_000) };
+    let rates = faults.iter().map(|fault| (*fault, rate(*fault))).collect();
+    Plan { nodes: 3, clients: 0, queues: false, pipelines: 4, faults_us: 5_000_000, rates, ..Plan::of(seed) }
+}
+
+#[test]
+fn pipelines_keep_their_order_while_the_leader_keeps_changing() {
+    let faults = [Fault::Transfer, Fault::Stop, Fault::Kill, Fault::Pause, Fault::Partition, Fault::LinkFlap];
+    let plan = |seed| with_pipelines(seed, &[faults[seed as usize % faults.len()], Fault::Trap]);
+    let Outcome { failures, figures, .. } = campaign(0..by_tier(3, 60), 1, plan);
+    assert!(failures.is_empty(), "{failures:#?}");
+    assert!(figures.pipelined > 50 * figures.schedules && figures.terms > figures.schedules, "{figures}");
+}
+
+/// As during a rolling upgrade.
+#[test]
+fn retries_alone_keep_the_order_across_planned_changes_of_the_leader() {
+    let planned = [Fault::Transfer, Fault::Stop];
+    let plan = |seed| Plan { mutation: Some(Mutation::OrderIgnored), ..with_pipelines(seed, &planned) };
+    let Outcome { failures, figures, .. } = campaign(0..by_tier(2, 30), 1, plan);
+    assert!(failures.is_empty(), "{failures:#?}");
+    assert!(figures.pipelined > 50 * figures.schedules && figures.terms > figures.schedules, "{figures}");
 }
 
 /// Among all faults, a rollback succeeds too rarely for a fixed set of seeds to have one.
@@ -251,6 +278,7 @@ fn the_checks_find_every_mutation() {
             Mutation::TableWritesLost => &["hash chains", "linearizability", "tables"],
             Mutation::WakesDropped => &["wake-ups"],
             Mutation::ElementsOvertake | Mutation::IdsRenewed | Mutation::LeftWaitersTake => &["queues"],
+            Mutation::OrderIgnored => &["order"],
             Mutation::WaitersPoll => &["waiting"],
             Mutation::LossesAllowed => &["linearizability", "queues", "stale reads", "expiry"],
         };

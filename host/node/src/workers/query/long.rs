@@ -5,7 +5,7 @@
 //! nothing else on the node needs. A read is cancelled when its client has disconnected, or when a
 //! deadline has passed that the client has chosen.
 
-use super::{Reader, too_late};
+use super::{Reader, seen, too_late};
 use crate::clock::Clock;
 use crate::published::PublishedState;
 use crate::reply_sender::{ReplySender, watch_client};
@@ -241,9 +241,10 @@ impl LongWorker {
         }
         // A second run on the new engine would delay the reply.
         published.candidate = None;
+        let seen = seen(&published, &query);
         if let Some(response) = self.reader.read_watched(&published, &query)? {
             self.reader.publish_stats();
-            self.reads.sender.send(query.reply, response);
+            self.reads.sender.send_read(query.reply, response, seen);
             self.reads.sender.metrics.observe_read(received_us, started_us, stopwatch());
             return Ok(());
         }
@@ -253,9 +254,8 @@ impl LongWorker {
         })?;
         self.reader.publish_stats();
         // Without a response, it was not a limit that has ended the read.
-        self.reads
-            .sender
-            .send(query.reply, response.unwrap_or_else(|| Response::Failed(Failure::TimedOut.to_string())));
+        let response = response.unwrap_or_else(|| Response::Failed(Failure::TimedOut.to_string()));
+        self.reads.sender.send_read(query.reply, response, seen);
         self.reads.sender.metrics.observe_read(received_us, started_us, stopwatch());
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Divides short reads among their threads.
 //!
 //! Invariant: all reads of one client go to the same thread. Each thread moves only to newer states
-//! of the tables, so a later read of a pipeline never sees an older state than an earlier one.
+//! of the tables, so the short reads of a pipeline run in order, and need not be repeated.
 
 use outboard_raft::SplitMix64;
 use outboard_replica::jobs::Query;
@@ -63,7 +63,13 @@ mod tests {
         let query = |client: u64, round| {
             let own_address = Arc::new(NodeAddress { node: 1, address: String::new() });
             // The numbers of real clients are addresses in memory.
-            let reply = ReplyHandle::Peer(PeerReply { to: NodeId(2), client: client * 64, ticket: 0, own_address });
+            let reply = ReplyHandle::Peer(PeerReply {
+                to: NodeId(2),
+                client: client * 64,
+                ticket: 0,
+                order: None,
+                own_address,
+            });
             Query { arguments: Vec::new(), time_ms: None, reply, received_us: round, deadline_us: 0 }
         };
         for rounds in [0..2, 2..3] {

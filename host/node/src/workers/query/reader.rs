@@ -4,6 +4,7 @@ use crate::reply_sender::ReplySender;
 use outboard_raft::SplitMix64;
 use outboard_replica::event::Event;
 use outboard_replica::jobs::Query;
+use outboard_replica::reply::ReplyHandle;
 use outboard_sandbox::{Component, Failure, Moment, NodeFault, Outcome, Querier, Sandbox};
 use outboard_state::Halt;
 use outboard_state::command_costs::title;
@@ -13,9 +14,11 @@ use outboard_state::trial::{Comparison, FreshRuns};
 use outboard_store::PREFETCHED_KEYS_MAX;
 use outboard_wire::client::Response;
 use outboard_wire::context::{self, words};
+use outboard_wire::engine_change::LogMoment;
 use outboard_wire::entry_limits::Limit;
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
+use outboard_wire::pipeline::PIPELINE_LEVEL;
 use std::sync::Arc;
 
 /// A read on a new engine gets this fraction of a query's time limit, half a second, before it is
@@ -246,6 +249,12 @@ fn response_to(outcome: Outcome, published: &Published) -> Response {
 /// The timestamp that a read gets, in milliseconds since 1970.
 pub(super) fn time_ms(published: &Published, query: &Query) -> u64 {
     query.time_ms.unwrap_or(0).max(published.state.time_ms)
+}
+
+/// The state that a read sees, unless its receiver may not understand that.
+pub(super) fn seen(published: &Published, query: &Query) -> Option<LogMoment> {
+    let is_understood = published.state.format_level >= PIPELINE_LEVEL || !matches!(query.reply, ReplyHandle::Peer(_));
+    is_understood.then(|| LogMoment { index: published.state.position.index.0, time_ms: time_ms(published, query) })
 }
 
 /// Whether the other engine of a change can run a read.

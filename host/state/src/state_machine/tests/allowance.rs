@@ -5,9 +5,9 @@ use outboard_wire::command::Exceeded;
 use outboard_wire::entry_limits::{EntryLimits, Limit, LimitChange};
 
 /// Needs more than an eighth of the fuel of [`machine`], and less than all.
-const LONG: [&str; 3] = ["WRITEMANY", "2000", "10"];
+pub(super) const LONG: [&str; 3] = ["WRITEMANY", "2000", "10"];
 
-fn machine() -> TestMachine {
+pub(super) fn machine() -> TestMachine {
     let mut machine = TestMachine::with_engine(outboard_test_engines::CHAOS);
     let limits = EntryLimits::default().with(Limit::Fuel, 100_000_000);
     assert_eq!(machine.apply(Command::Limits(LimitChange::Fit(limits))), Response::Done);
@@ -15,7 +15,7 @@ fn machine() -> TestMachine {
 }
 
 fn are_long(machine: &mut TestMachine) -> Vec<bool> {
-    machine.drain().deferred.iter().map(|deferred| deferred.is_long).collect()
+    machine.drain().deferred.iter().map(|deferred| deferred.cause == Cause::Long).collect()
 }
 
 #[test]
