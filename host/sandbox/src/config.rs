@@ -6,12 +6,12 @@ use wasmtime::{Config, Engine, OptLevel, WasmFeatures};
 
 use crate::limits::{GUEST_STACK_BYTES, Limits};
 
-/// Increase this with every change that can affect the outcome of a command: a version of wasmtime
-/// with other fuel costs, a setting below that a guest can observe, the fuel prices of host calls,
-/// the stack size, the limits for the writes and replies of an entry, or the rules for replies.
+/// Stands for everything that can affect the outcome of a command: a setting below that a guest can
+/// observe, the fuel prices of host calls, the stack size, the limits for the writes and replies of
+/// an entry, and the rules for replies. Existing logs need all of that as it is (`metering.rs`), so
+/// a change applies only to the entries of a new format level.
 const ENVIRONMENT_REVISION: u32 = 5;
-/// Major version of wasmtime. Even a patch release may change fuel costs:
-/// `tests/sandbox/determinism.rs` pins them.
+/// The major version of wasmtime whose fuel costs apply, also if a later one runs.
 const WASMTIME_LINE: u32 = 48;
 /// Release 654df0a hashed the name of its architecture. All architectures use this one, so that its
 /// nodes on x86 have the same environment as newer nodes.
@@ -53,7 +53,7 @@ pub(crate) fn engine() -> wasmtime::Result<Engine> {
     Engine::new(&config()?)
 }
 
-fn config() -> wasmtime::Result<Config> {
+pub(crate) fn config() -> wasmtime::Result<Config> {
     let mut config = Config::new();
 
     // Fuel limits the cost of commands, because it is the same on every node. `watch.rs` also uses it

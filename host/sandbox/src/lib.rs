@@ -17,6 +17,7 @@
 //! | `compile` `container` `cache` | runs the compiler within the free memory, saves compiled components |
 //! | `installed` | finds the compiled engines of a package |
 //! | `config` `limits` | settings and limits |
+//! | `metering` | checks that this build counts the same fuel as all others |
 //! | `watch` | ends reads and dry runs that take too long |
 //! | `contract` `index` `host` `instance` `spares` | the guest interface, and instances |
 //! | `large_reads` | lets one read at a time use much memory |
@@ -54,6 +55,7 @@ mod large_reads;
 mod level_zero;
 mod limits;
 mod manifest;
+mod metering;
 mod outcome;
 mod prefetch;
 mod querier;

@@ -9,14 +9,18 @@ use crate::host::Host;
 use crate::large_reads::{LargeReads, LargeTurn};
 use crate::limits::{Limits, VALUE_BYTES_MAX};
 use crate::spares::Spares;
-use crate::{config, contract};
+use crate::{config, contract, metering};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use wasmtime::Engine;
 use wasmtime::component::Linker;
+
+/// All sandboxes of a process count fuel alike, so the first one checks that for all.
+static IS_METERING_CHECKED: AtomicBool = AtomicBool::new(false);
 
 /// Compiles and admits components. A node has one; clones share it.
 #[derive(Clone)]
@@ -44,6 +48,13 @@ pub enum SandboxError {
     /// The compiler or the machine does not support the configuration.
     #[error("WebAssembly can't run on this machine: {0}")]
     Unsupported(String),
+    /// This build counts other fuel for these kinds of work than the releases do.
+    #[error(
+        "this build of outboard counts other fuel than the releases do (for {}), so it could get other results from the \
+         same log; install a released package, or build it from unchanged sources with `cargo build --locked`",
+        .0.join(", ")
+    )]
+    OtherFuel(Vec<&'static str>),
     /// The system can't start a thread.
     #[error("a thread of the sandbox could not be started: {0}")]
     Thread(#[from] std::io::Error),
@@ -57,6 +68,13 @@ impl Sandbox {
         assert!(limits.reply_bytes_max >= VALUE_BYTES_MAX, "an engine can return every value that it can store");
         let unsupported = |error: wasmtime::Error| SandboxError::Unsupported(format!("{error:#}"));
         let engine = config::engine().map_err(unsupported)?;
+        if !IS_METERING_CHECKED.load(Ordering::Relaxed) {
+            let differences = metering::differences(&engine).map_err(unsupported)?;
+            if !differences.is_empty() {
+                return Err(SandboxError::OtherFuel(differences));
+            }
+            IS_METERING_CHECKED.store(true, Ordering::Relaxed);
+        }
         let linker = contract::linker(&engine).map_err(unsupported)?;
         let cache = cache.map(|folder| Cache::new(folder, &engine));
         let spares = Arc::new(Spares::default());
