@@ -7,6 +7,7 @@
 //! `SPEED_PROGRAM` names another program to measure.
 
 mod additive;
+mod baseline;
 mod collections;
 mod conversions;
 mod expiry;
