@@ -1,6 +1,6 @@
 //! Users learn that the program has a newer engine or base, and that an upgrade leads back.
 
-use crate::releases::built_kv_basic;
+use crate::releases::{built_kv_basic, built_redis};
 use crate::{OUTBOARD, samples, title};
 use outboard_tests::Cluster;
 use serde_json::{Value, json};
@@ -32,11 +32,21 @@ fn an_embedded_engine_of_a_release_causes_a_warning_and_then_a_notice() {
 
     let update = notice(&cluster, &["kv-basic 0.1.0", "outboard engine upgrade kv-basic"]);
     assert_eq!(update["available"], json!(outboard_embedded::version("kv-basic")));
+    assert_eq!(update["corrects"], json!([]));
     let command = update["command"].as_str().expect("a command").split(' ').skip(1);
     let upgraded = cluster.run(command.chain(["--trial", "0s"])).ok();
     assert!(upgraded.text().starts_with(&format!("kv-basic 0.1.0 -> {}", title("kv-basic"))), "{upgraded}");
     assert!(!upgraded.stderr.contains("older than"), "{upgraded}");
     assert_eq!(notice(&cluster, &[]), Value::Null);
+}
+
+#[test]
+fn the_notice_for_the_released_redis_says_that_the_update_corrects_wrong_results() {
+    let cluster = Cluster::create(OUTBOARD, 1);
+    let old = cluster.engine_file("old", &built_redis("7c94ccb"));
+    let cluster = cluster.with_engine(&old).started();
+    let update = notice(&cluster, &["redis 0.2.0", "corrects wrong results of Lua", "outboard engine upgrade redis"]);
+    assert_eq!(update["corrects"], json!(["wrong results of Lua scripts and functions"]));
 }
 
 #[test]

@@ -53,6 +53,9 @@
 //! therefore always says whether the command was applied, was not applied, or may have been
 //! applied.
 //!
+//! Calls that are in progress at the same time can take effect in any order, and a write that has
+//! ended with [`ClientError::Unknown`] can still take effect after later calls.
+//!
 //! This crate never prints, never logs keys or values, and never holds a lock across an `await`.
 //!
 //! Tests: unit tests are in the files whose logic needs no I/O (`retry_decision.rs`, `route.rs`,

@@ -83,6 +83,41 @@ fn the_commands_of_a_pipeline_stay_in_order_behind_a_long_one() {
     cluster.settled();
 }
 
+/// A long read runs on another thread or node, and so later than the short one behind it.
+#[test]
+fn the_reads_of_a_pipeline_stay_in_order_behind_a_long_one() {
+    let cluster = engine::cluster(3);
+    let leader = cluster.leader();
+    let read = |rounds| command(["EVAL_RO", "for _ = 1, ARGV[1] do end return redis.call('strlen', 'k')", "0", rounds]);
+    let pipeline = [read("100000"), command(["STRLEN", "k"]), read("0")].concat().repeat(20);
+    for node in [leader, follower_of(leader)] {
+        let (mut reader, mut writer) = (cluster.redis_client(node), cluster.redis_client(leader));
+        let lengths = std::thread::scope(|scope| {
+            let reading = scope.spawn(|| {
+                let mut lengths = Vec::new();
+                while lengths.windows(2).filter(|pair| pair[0] != pair[1]).count() < 20 {
+                    reader.send(&pipeline).expect("the node is running");
+                    for reply in (0..60).map(|_| reader.reply().expect("the node replies")) {
+                        if let Reply::Integer(length) = reply {
+                            lengths.push(length);
+                        } else {
+                            assert!(is_not_executed(&reply), "{reply:?}");
+                        }
+                    }
+                }
+                lengths
+            });
+            while !reading.is_finished() {
+                run(&mut writer, "APPEND k x");
+                // Long reads have a low priority.
+                std::thread::sleep(Duration::from_millis(2));
+            }
+            reading.join().expect("no read fails")
+        });
+        assert!(lengths.is_sorted(), "n{node}: {lengths:?}");
+    }
+}
+
 /// Lets `count` clients repeat the scripts that `script` returns, while `others` runs.
 fn with_endless_scripts(
     cluster: &Cluster,

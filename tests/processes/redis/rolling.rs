@@ -15,6 +15,8 @@ use std::thread::JoinHandle;
 /// Number of pops that must be acknowledged after each step.
 const POPS_PER_STEP: usize = 300;
 const LARGE_BYTES: usize = 16 << 20;
+/// Returns 1, but 0 with the compiler of `redis` before 0.3.0.
+const MISTRANSLATED: &str = "local function f(a) a = nil return a and 0 or 1 end return f(1)";
 
 /// What the clients share.
 #[derive(Default)]
@@ -101,6 +103,7 @@ fn a_queue_loses_nothing_in_an_upgrade_and_then_takes_elements_of_16_mib_manuall
     };
 
     serve_for_a_while();
+    let Reply::Bulk(sha) = cluster.redis_client(1).call(["SCRIPT", "LOAD", MISTRANSLATED]) else { panic!("no SHA") };
     // The manual upgrades the leader last.
     let (mut nodes, leader) = (cluster.all(), cluster.leader());
     nodes.sort_by_key(|n| *n == leader);
@@ -114,6 +117,10 @@ fn a_queue_loses_nothing_in_an_upgrade_and_then_takes_elements_of_16_mib_manuall
     wait_for("the new format level", || (level() == Some(outboard_wire::FORMAT_LEVEL.into())).then_some(()));
     run(&["engine", "upgrade", "redis", "--timeout", "110s"]).ok();
     serve_for_a_while();
+    assert_eq!(cluster.redis_client(2).call([&b"EVALSHA"[..], &sha, b"0"]), Reply::Integer(1));
+    run(&["engine", "rollback"]).ok();
+    serve_for_a_while();
+    run(&["engine", "upgrade", "redis", "--timeout", "110s"]).ok();
 
     let large: Vec<u8> = (0..LARGE_BYTES).map(|index| (index % 251) as u8).collect();
     assert_eq!(cluster.redis_client(1).call([&b"LPUSH"[..], b"large", &large]), Reply::Integer(1));

@@ -9,6 +9,15 @@ use outboard_wire::engine_version::is_older;
 use outboard_wire::status::ClusterStatus;
 use serde_json::{Value, json};
 
+/// The versions of embedded engines that correct wrong results, each with what was wrong.
+const CORRECTIONS: [(&str, &str, &str); 1] = [("redis", "0.3.0", "wrong results of Lua scripts and functions")];
+
+/// The wrong results that an engine has in the version `older`, but not in `newer`.
+fn corrections(name: &str, older: &str, newer: &str) -> Vec<&'static str> {
+    let is_between = |version| is_older(older, version) && !is_older(newer, version);
+    CORRECTIONS.iter().filter(|(engine, version, _)| *engine == name && is_between(version)).map(|it| it.2).collect()
+}
+
 /// A newer version of an embedded engine that the cluster runs, by itself or as a base.
 pub(crate) struct Update<'a> {
     engine: &'a EngineRecord,
@@ -46,7 +55,9 @@ impl<'a> Update<'a> {
             false => (format!("the cluster runs {name} {running}"), ""),
         };
         let when = if self.has_older_nodes { "when all nodes have this program, " } else { "" };
-        format!("update  {found}, and this program has {available}; {when}run{place}: {}", self.command())
+        let corrected = corrections(name, running, available).join(", and ");
+        let why = if corrected.is_empty() { corrected } else { format!(", which corrects {corrected}") };
+        format!("update  {found}, and this program has {available}{why}; {when}run{place}: {}", self.command())
     }
 
     pub(crate) fn document(&self) -> Value {
@@ -55,6 +66,7 @@ impl<'a> Update<'a> {
             "running": self.running,
             "available": self.available,
             "is_base": self.is_of_base(),
+            "corrects": corrections(self.name, self.running, self.available),
             "command": self.command(),
         })
     }
@@ -85,4 +97,16 @@ pub(super) fn compare(old: &EngineRecord, new: &EngineRecord) -> Vec<String> {
     }
     warnings.iter().for_each(|warning| hint::say(&format!("WARNING: {warning}")));
     warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_update_names_only_the_corrections_that_it_adds() {
+        let count = |(name, older, newer)| corrections(name, older, newer).len();
+        let updates = [("redis", "0.1.0", "0.4.0"), ("redis", "0.3.0", "0.4.0"), ("kv", "0.2.0", "0.3.0")];
+        assert_eq!(updates.map(count), [1, 0, 0]);
+    }
 }
