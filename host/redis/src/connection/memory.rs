@@ -130,12 +130,13 @@ impl MemoryUse {
             if !replies.has_room_for(sequence, reply_bytes) {
                 return;
             }
-            let Some(_claim) = listener.reply_memory().claim_free(reply_bytes) else {
+            let claim = listener.reply_memory().claim_free(reply_bytes);
+            if claim.is_none() && reply_bytes > SMALL_BYTES {
                 if let Some(task) = task {
                     listener.shared.replies_waiting.wait(&mut self.waits_to_retry, Need::Large, task);
                 }
                 return;
-            };
+            }
             let body = expect.repeated_read();
             requests.push(replies.repeat(sequence, body, reply_bytes, listener.options.timeout_ms));
         }

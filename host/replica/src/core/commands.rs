@@ -57,6 +57,9 @@ impl Core {
         if let Some(limit) = refusal.oversize.and_then(Oversize::limit) {
             self.measurements.metrics.count_refusal(limit, command());
         }
+        if context.maybe_applied {
+            return context.end("the leader was lost, and the command no longer fits the limits", &mut self.replies);
+        }
         self.replies.push(context.reply, refusal.response);
     }
 

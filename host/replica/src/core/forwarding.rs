@@ -41,6 +41,10 @@ fn is_own_address(body: &RequestBody, owner: &Owner) -> bool {
     matches!(owner, Owner::Node(sender) if sender == node)
 }
 
+fn is_rejection(answer: &ForwardedAnswer) -> bool {
+    ResponseFrame::decode_shared(&answer.encoded).is_ok_and(|frame| matches!(frame.response, Response::Rejected(_)))
+}
+
 impl Core {
     /// Accepts a request that another node has forwarded to this node as the last known leader.
     pub(super) fn on_forwarded(&mut self, encoded: Bytes, owner: Owner, reply: ReplyHandle, out: &mut Vec<Action>) {
@@ -216,6 +220,15 @@ impl Core {
                 // The request is committed, so this node is about to apply it.
                 forwarded.context.maybe_applied = true;
                 forwarded.context.extend(self.now.mono_us + OWN_REPLY_PATIENCE_US);
+                self.pending.forwarded.insert(ticket, forwarded);
+            }
+            // Only the log tells whether an earlier attempt has passed limits that refuse this one.
+            ForwardOutcome::Decided
+                if forwarded.context.maybe_applied && forwarded.context.awaited.is_some() && is_rejection(&answer) =>
+            {
+                if forwarded.context.outcome().is_some() {
+                    return forwarded.context.answer(Response::ReplyEvicted, &mut self.replies);
+                }
                 self.pending.forwarded.insert(ticket, forwarded);
             }
             ForwardOutcome::NotDone if forwarded.retry != RetryPolicy::Never => self.retry_later(forwarded),

@@ -648,6 +648,7 @@ impl Core {
         }
         self.measure_leader_change(leader);
         self.leader_before = now;
+        self.pending.pipelines.interrupt_all();
         if leader.is_some() {
             self.reroute(out);
             self.resume_postponed(out);

@@ -46,7 +46,8 @@ impl Core {
     /// Routes the held requests of the connections that have no write under way any more.
     pub(super) fn resume_pipelines(&mut self, out: &mut Vec<Action>) {
         if self.reaches_leader() {
-            for request in self.pending.pipelines.resume(&mut self.replies) {
+            for request in self.pending.pipelines.resume(self.control.format_level >= PIPELINE_LEVEL, &mut self.replies)
+            {
                 self.route_in_order(request, out);
             }
         }

@@ -94,6 +94,13 @@ impl Pipelines {
         }
     }
 
+    /// The leader has changed, so every write that is under way may come back.
+    pub(crate) fn interrupt_all(&mut self) {
+        for (connection, _) in self.lent.iter().filter(|(_, pipeline)| pipeline.progress.unanswered() > 0) {
+            self.interrupted.entry(*connection).or_default().first = Some(0);
+        }
+    }
+
     /// Holds a request of a connection until none of its writes is under way.
     pub(crate) fn hold(&mut self, request: PendingRequest) {
         self.interrupt(&request.context.reply);
@@ -107,8 +114,8 @@ impl Pipelines {
     }
 
     /// Ends the interruptions of the pipelines that have no write under way. Returns their requests,
-    /// each connection's in order.
-    pub(crate) fn resume(&mut self, replies: &mut Replies) -> Vec<PendingRequest> {
+    /// each connection's in order. `is_enforced` says whether the state machine checks that.
+    pub(crate) fn resume(&mut self, is_enforced: bool, replies: &mut Replies) -> Vec<PendingRequest> {
         let is_settled = |id: &usize, it: &mut Interruption| self.lent[id].progress.unanswered() == it.writes.len();
         let mut requests = Vec::new();
         for (_, Interruption { writes, others, .. }) in self.interrupted.extract_if(.., is_settled) {
@@ -119,8 +126,7 @@ impl Pipelines {
                 else {
                     unreachable!("a held write has its number")
                 };
-                // This happens only below format level 6.
-                if write.is_overtaken() && !request.context.maybe_applied {
+                if !is_enforced && write.is_overtaken() {
                     request.context.end("the leader has changed", replies);
                     continue;
                 }

@@ -35,10 +35,19 @@ fn held_writes_leave_in_order_once_none_is_under_way_and_hold_up_no_other_connec
     let other = write(all, &Arc::new(()));
     assert_eq!([&first, &third, &other].map(|it| all.is_held_up(&it.context.reply)), [false, true, false]);
     answer(first, SUCCESS);
-    assert!(all.resume(replies).is_empty());
+    assert!(all.resume(false, replies).is_empty());
     answer(third, Response::Overloaded);
-    assert_eq!(Vec::from_iter(all.resume(replies).iter().map(order)), [(0, 2, 0), (0, 4, 2)]);
+    assert_eq!(Vec::from_iter(all.resume(false, replies).iter().map(order)), [(0, 2, 0), (0, 4, 2)]);
     assert!(all.len() == 0 && replies.is_empty());
+}
+
+#[test]
+fn a_new_leader_gets_no_write_while_an_earlier_one_may_come_back_from_the_old_leader() {
+    let (all, client) = (&mut Pipelines::default(), Arc::new(()));
+    let _undecided = write(all, &client);
+    all.interrupt_all();
+    let [next, other] = [client, Arc::new(())].map(|client| write(all, &client));
+    assert_eq!([next, other].map(|it| all.is_held_up(&it.context.reply)), [true, false]);
 }
 
 #[test]
@@ -47,7 +56,7 @@ fn a_write_that_a_later_one_has_overtaken_is_refused() {
     let [first, second] = [(); 2].map(|()| write(all, &client));
     all.hold(first);
     answer(second, SUCCESS);
-    assert!(all.resume(replies).is_empty() && !replies.is_empty());
+    assert!(all.resume(false, replies).is_empty() && !replies.is_empty());
 }
 
 #[test]
