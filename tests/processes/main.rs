@@ -25,6 +25,7 @@ mod engines;
 mod extensions;
 mod fixtures;
 mod foreign_text;
+mod guarantees;
 mod import;
 mod membership;
 mod mistakes;

@@ -1,8 +1,12 @@
 //! Redis clients use any node.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Redis, Reply, wait_for};
+use outboard_tests::{Cluster, Redis, Reply, command, wait_for};
 use std::collections::BTreeSet;
+use std::io::Write;
+use std::sync::mpsc::sync_channel;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 #[test]
 fn every_node_accepts_every_command() {
@@ -62,4 +66,36 @@ fn waiters_lose_and_repeat_no_job_when_the_leader_is_killed() {
     assert!(!producer.call(["LPUSH", "jobs", "end", "end", "end", "end"]).is_error());
     let done: Vec<Vec<u8>> = workers.into_iter().flat_map(|worker| worker.join().expect("it has jobs")).collect();
     assert_eq!((done.len(), done.iter().collect::<BTreeSet<_>>().len()), (JOBS, JOBS));
+}
+
+#[test]
+fn pipelines_keep_their_order_while_leadership_is_transferred() {
+    let cluster = Cluster::start_with_redis(OUTBOARD, 3);
+    let running = Arc::new(());
+    let start = |number: usize| {
+        let (redis, running) = (cluster.redis_client(1 + number % 3), Arc::downgrade(&running));
+        std::thread::spawn(move || pipeline_increments(redis, &format!("counter{number}"), running))
+    };
+    let clients: Vec<_> = (0..6).map(start).collect();
+    (0..9).for_each(|transfer| cluster.make_leader(1 + transfer % 3));
+    drop(running);
+    for client in clients {
+        let counts = client.join().expect("the client gets its replies");
+        assert!(!counts.is_empty(), "no increment has succeeded");
+        assert_eq!(counts.array_windows().find(|[first, second]| first >= second), None, "an increment is overtaken");
+    }
+}
+
+/// Sends bursts of INCR without waiting for replies, until `running` is dropped. Returns the results.
+fn pipeline_increments(mut redis: Redis, key: &str, running: Weak<()>) -> Vec<i64> {
+    const BURST: usize = 4;
+    let mut socket = redis.socket().try_clone().expect("the socket can be shared");
+    let (burst, (sender, sent)) = (command(["INCR", key]).repeat(BURST), sync_channel(50));
+    std::thread::spawn(move || {
+        while running.strong_count() > 0 && sender.send(()).is_ok() && socket.write_all(&burst).is_ok() {
+            std::thread::sleep(Duration::from_millis(2));
+        }
+    });
+    let replies = sent.iter().flat_map(|()| 0..BURST).map(|_| redis.reply().expect("the node replies"));
+    replies.filter_map(|reply| if let Reply::Integer(count) = reply { Some(count) } else { None }).collect()
 }

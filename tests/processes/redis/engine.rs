@@ -14,7 +14,7 @@ pub(super) fn run(client: &mut Redis, line: &str) -> Reply {
 }
 
 /// The fields of a section of INFO.
-pub(super) fn fields(client: &mut Redis, section: &str) -> BTreeMap<String, String> {
+pub(crate) fn fields(client: &mut Redis, section: &str) -> BTreeMap<String, String> {
     let Reply::Bulk(text) = client.call(["INFO", section]) else { panic!("INFO returns a text") };
     let text = String::from_utf8(text).expect("a text");
     text.lines().filter_map(|line| line.split_once(':')).map(|(name, value)| (name.into(), value.into())).collect()

@@ -1,0 +1,98 @@
+//! Checks the guarantees of `host/docs/guarantees.md` on generated histories. Redis clients use all
+//! nodes of a real cluster, while a seed selects their commands and the order of the faults.
+//!
+//! - `schedule.rs` runs workloads under the faults of `faults.rs`. `run.rs` has what they share.
+//! - `client.rs` records what becomes of each command, and `ledger.rs` compares that with a list.
+//! - Each of [`WORKLOADS`] is a file with clients, a checker, and wrong histories that it rejects.
+//! - `import.rs` runs `outboard import` while the leader changes.
+//!
+//! A round has each fault of its test once. The seed does not determine the timing, so a failure may
+//! need several rounds to occur again:
+//!
+//! ```text
+//! GUARANTEES_SEED=7 GUARANTEES_ROUNDS=10 GUARANTEES_WORKLOADS=order,watch \
+//!   cargo test --test processes -- --nocapture guarantees_hold_when_nodes_crash
+//! ```
+
+mod caches;
+mod client;
+mod expiry;
+mod faults;
+mod import;
+mod ledger;
+mod messages;
+mod order;
+mod queues;
+mod registers;
+mod run;
+mod schedule;
+mod transactions;
+mod watch;
+
+use faults::Fault;
+use run::Workload;
+
+const WORKLOADS: [Workload; 8] = [
+    order::WORKLOAD,
+    registers::WORKLOAD,
+    transactions::WORKLOAD,
+    watch::WORKLOAD,
+    expiry::WORKLOAD,
+    queues::WORKLOAD,
+    messages::WORKLOAD,
+    caches::WORKLOAD,
+];
+
+#[test]
+fn guarantees_hold_during_planned_changes() {
+    let faults = [
+        Fault::Transfer,
+        Fault::TerminateLeader,
+        Fault::TerminateFollower,
+        Fault::DemoteLeader,
+        Fault::RemoveLeader,
+        Fault::UpgradeAndRollback,
+        Fault::LowerLimit,
+        Fault::LongScripts,
+    ];
+    schedule::check(&WORKLOADS, &faults, 1, 2);
+}
+
+#[test]
+fn guarantees_hold_when_nodes_crash() {
+    schedule::check(&WORKLOADS, &[Fault::KillLeader, Fault::KillFollower, Fault::KillAll], 1, 3);
+}
+
+#[test]
+fn guarantees_hold_during_pauses_and_partitions() {
+    let faults = [
+        Fault::FreezeLeader,
+        Fault::FreezeFollower,
+        Fault::FreezeLeaderBeyondTimeout,
+        Fault::FreezeFollowersBeyondTimeout,
+        Fault::IsolateLeader,
+        Fault::IsolateFollower,
+        Fault::LoseRepliesBeyondTimeout,
+        Fault::BadNetwork,
+    ];
+    schedule::check(&WORKLOADS, &faults, 1, 1);
+}
+
+#[test]
+#[ignore = "changes the leader 600 times"]
+fn order_holds_in_200_transfers_stops_and_kills_manually() {
+    schedule::check(&[order::WORKLOAD], &[Fault::Transfer, Fault::TerminateLeader, Fault::KillLeader], 10, 20);
+}
+
+#[test]
+#[ignore = "changes the leader 400 times"]
+fn order_holds_in_200_pauses_and_partitions_manually() {
+    schedule::check(&[order::WORKLOAD], &[Fault::FreezeLeader, Fault::IsolateLeader], 10, 20);
+}
+
+/// A new node applies the whole log, so each cluster has only a few rounds.
+#[test]
+#[ignore = "changes the leader 200 times"]
+fn order_holds_in_200_removals_manually() {
+    schedule::check(&[order::WORKLOAD], &[Fault::RemoveLeader], 40, 5);
+}
