@@ -150,6 +150,8 @@ pub struct NodeSummary {
     pub uptime_ms: u64,
     /// The log's time, by which keys expire, in microseconds since 1970.
     pub time_us: u64,
+    /// Whether the node has yet to learn the log's time. Until then, `time_us` is its wall clock.
+    pub awaits_time: bool,
     /// The active engine. `None` before the first leader has proposed one, and while this node does
     /// not have its component.
     pub engine: Option<EngineRecord>,

@@ -13,6 +13,9 @@ pub(super) const WORKLOAD: Workload =
     Workload { name: "messages", run, progress: "received", required: &["published", "expired", "-EXECABORT"] };
 
 const EVENTS: &str = "__keyspace@0__:news:";
+/// A node that lags may deliver messages from about a second before a subscription. This is far
+/// more, because delayed packets make its estimate of their age too low.
+const AGE_MAX: Duration = Duration::from_secs(15);
 
 /// One connection of a subscriber.
 struct Subscription {
@@ -113,7 +116,9 @@ fn check(writes: &BTreeMap<String, Call>, subscriptions: &[Subscription]) -> Vio
             match write.outcome {
                 Outcome::Refused(_) => report("a refused message arrives", id),
                 // A subscriber that has come from another node may have it already.
-                Outcome::Done(_) if write.ended < call.sent => report("a message is older than its subscription", id),
+                Outcome::Done(_) if write.ended + AGE_MAX < call.sent => {
+                    report("a message is older than its subscription", id)
+                }
                 Outcome::Done(_) if write.ended < latest => report("a message is overtaken", id),
                 Outcome::Done(_) | Outcome::Unknown => {}
             }
@@ -138,11 +143,11 @@ fn check(writes: &BTreeMap<String, Call>, subscriptions: &[Subscription]) -> Vio
 #[test]
 fn the_checker_rejects_wrong_histories() {
     let done = |second| Call::at(second, Outcome::done(0));
-    let refused = Call::at(2, Outcome::Refused("ERR".into()));
-    let writes = [("o", done(0)), ("a", done(2)), ("b", done(2)), ("c", done(3)), ("r", refused)];
+    let refused = Call::at(22, Outcome::Refused("ERR".into()));
+    let writes = [("o", done(0)), ("a", done(22)), ("b", done(22)), ("c", done(23)), ("r", refused)];
     let writes = writes.map(|(id, call)| (id.to_owned(), call)).into();
     let subscription = |ids: &str| Subscription {
-        call: done(1),
+        call: done(21),
         early: Vec::new(),
         received: ids.chars().map(String::from).collect(),
     };

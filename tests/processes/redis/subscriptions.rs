@@ -57,6 +57,22 @@ fn a_message_reaches_the_subscribers_of_every_node_in_one_order() {
     assert_eq!(subscribers[others[1] - 1].reply().expect("a message"), texts(&["message", "news", "after"]));
 }
 
+/// A node that was killed applies the end of its log again.
+#[test]
+fn a_subscriber_of_a_restarted_node_gets_no_message_from_before_the_restart() {
+    let mut cluster = on_threads(2);
+    assert_eq!(cluster.redis_client(1).call(["PUBLISH", "news", "old"]), Reply::Integer(0));
+    cluster.kill_all();
+    // A follower's time can be behind by as much as a busy machine delays a packet.
+    std::thread::sleep(std::time::Duration::from_secs(3));
+    cluster.start_node(1);
+    let mut client = wait_for("the listener", || Redis::connect(cluster.redis(1)).ok());
+    assert!(!client.call(["SUBSCRIBE", "news"]).is_error());
+    cluster.start_node(2);
+    assert_eq!(cluster.redis_client(1).call(["PUBLISH", "news", "new"]), Reply::Integer(1));
+    assert_eq!(client.reply().expect("a message"), texts(&["message", "news", "new"]));
+}
+
 #[test]
 fn subscribers_learn_which_keys_change_and_expire() {
     let cluster = on_threads(1);

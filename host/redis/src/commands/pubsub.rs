@@ -64,6 +64,7 @@ fn add(call: &mut Call<'_>, topic: Topic, word: &str, names: &[Bytes]) {
     let hold = hold_confirmations(call, |subscribed| names.iter().any(|name| !subscribed.has(topic, name)));
     for name in names {
         let mut terms = Terms::after(applied);
+        terms.beginning = Some(subscriptions.arrival.subscribe(call.now));
         terms.is_counted = topic != Topic::Pattern || call.session.patterns.as_ref().is_none_or(|own| own.cover(name));
         claim.release(subscriptions.add(&mut call.session.subscribed, call.info.id, topic, name, terms));
         confirm(call, topic, word, Some(name));

@@ -11,7 +11,7 @@ use outboard_wire::client::{LocalRequest, RequestBody, Response};
 use outboard_wire::limits::CHANGES_WAIT_MAX;
 use std::convert::Infallible;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Pause after the node could not tell the changes.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -25,6 +25,7 @@ pub(crate) async fn follow(worker: Rc<Worker>) -> Infallible {
         while !subscriptions.is_empty() {
             let filter = ChangeFilter { keys: KeyFilter::Prefix(Bytes::new()), messages: true };
             let body = RequestBody::Local(LocalRequest::Events { from: Some(next), filter });
+            let asked = Instant::now();
             let response = worker.listener.ask(body, CHANGES_WAIT_MAX.as_millis() as u32).await;
             let mut sender = Sender::new(&worker);
             let is_answered = matches!(response, Response::Changes(_));
@@ -34,7 +35,11 @@ pub(crate) async fn follow(worker: Rc<Worker>) -> Infallible {
             }
             if let Response::Changes(changes) = response {
                 next = changes.next;
+                if changes.changes.is_empty() {
+                    note_silence(&worker, asked);
+                }
                 for change in &changes.changes {
+                    note_age(&worker, change).await;
                     send_messages(&worker, &mut sender, change).await;
                     send_invalidations(&worker, &mut sender, change).await;
                 }
@@ -46,6 +51,29 @@ pub(crate) async fn follow(worker: Rc<Worker>) -> Infallible {
                 tokio::time::sleep(PAUSE).await;
             }
         }
+    }
+}
+
+/// Lets the subscriptions begin that are older than this change. A node that has just started first
+/// has to learn the log's time.
+async fn note_age(worker: &Worker, change: &Change) {
+    let arrival = &worker.listener.subscriptions.arrival;
+    while arrival.is_awaited() {
+        let summary = worker.listener.backend.summary();
+        if !summary.awaits_time {
+            let age_ms = (summary.time_us / 1_000).saturating_sub(change.time_ms);
+            return arrival.advance(Instant::now(), Duration::from_millis(age_ms));
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// Lets subscriptions begin on a node that has long had nothing to apply, so that their first
+/// message does not depend on clocks.
+fn note_silence(worker: &Worker, since: Instant) {
+    let summary = worker.listener.backend.summary();
+    if since.elapsed() >= CHANGES_WAIT_MAX / 2 && summary.leader.is_some() && summary.applied >= summary.commit {
+        worker.listener.subscriptions.arrival.advance(since, Duration::ZERO);
     }
 }
 

@@ -294,7 +294,7 @@ fn a_waiting_subscriber_gets_its_messages() {
     assert_eq!(shown(&first.arguments).0, Context { is_resp2: false, ..FIRST });
     let _asked = turn(&server, 10);
     let effect = Effect::Message { channel: "news".into(), text: "hi".into() };
-    let changes = vec![Change { index: 11, time_ms: 0, command: "PUBLISH".into(), effect }];
+    let changes = vec![Change { index: 11, time_ms: crate::fake::NOW_MS, command: "PUBLISH".into(), effect }];
     (following.reply)(Response::Changes(Box::new(Changes { next: 12, changes })));
     assert_eq!(client.text(), ">3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$2\r\nhi\r\n");
     assert_eq!(server.client().ask("CLIENT UNBLOCK 1"), ":1\r\n");

@@ -166,7 +166,9 @@ fn events_come_from_the_engine_or_else_from_the_name_of_the_command() {
         Effect::Database(9),
         Effect::Keys(vec!["n".into()]),
     ];
-    let changes = effects.map(|effect| Change { index: 1, time_ms: 0, command: "INCR".into(), effect }).to_vec();
+    let changes = effects
+        .map(|effect| Change { index: 1, time_ms: crate::fake::NOW_MS, command: "INCR".into(), effect })
+        .to_vec();
     let body = server.answer(Response::Changes(Box::new(Changes { next: 2, changes })));
     assert!(matches!(body, RequestBody::Local(LocalRequest::Events { from: Some(1), .. })), "{body:?}");
     for expected in [
@@ -210,7 +212,9 @@ fn a_mask_adds_events_to_other_patterns_and_removes_events_only_with_the_engine_
         let events = ["set", "expired"].map(|event| KeyEvent { event: event.into(), key: "k".into() }).to_vec();
         let effects =
             [Effect::Events { database: 0, events }, Effect::Message { channel: "end".into(), text: "".into() }];
-        let changes = effects.map(|effect| Change { index: 1, time_ms: 0, command: "X".into(), effect }).to_vec();
+        let changes = effects
+            .map(|effect| Change { index: 1, time_ms: crate::fake::NOW_MS, command: "X".into(), effect })
+            .to_vec();
         server.answer(Response::Changes(Box::new(Changes { next: 2, changes })));
         let messages = std::iter::repeat_with(|| client.text()).take_while(|text| text.contains("pmessage"));
         let channels: Vec<String> = messages.filter_map(|text| text.lines().nth(6).map(str::to_owned)).collect();

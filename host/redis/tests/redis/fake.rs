@@ -178,7 +178,7 @@ impl Backend for Fake {
             role: "leader".into(),
             voters: 3,
             live_voters: 2,
-            time_us: 1_234_567_890_000_012,
+            time_us: NOW_MS * 1_000 + 12,
             listeners: self.state.listeners.lock().expect("no panics").clone(),
             ports: self.state.ports.lock().expect("no panics").clone(),
             subscribers: *self.state.subscribers.lock().expect("no panics"),
@@ -187,6 +187,9 @@ impl Backend for Fake {
         }
     }
 }
+
+/// The log's time, which stands still.
+pub(crate) const NOW_MS: u64 = 1_234_567_890_000;
 
 #[derive(Default)]
 struct Worker {

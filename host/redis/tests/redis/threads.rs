@@ -55,7 +55,12 @@ fn followers(server: &Server, count: usize) -> Vec<GatewayRequest> {
 }
 
 fn apply(followers: Vec<GatewayRequest>, effects: &[Effect]) {
-    let change = |effect: &Effect| Change { index: 5, time_ms: 0, command: "SET".into(), effect: effect.clone() };
+    let change = |effect: &Effect| Change {
+        index: 5,
+        time_ms: crate::fake::NOW_MS,
+        command: "SET".into(),
+        effect: effect.clone(),
+    };
     let changes = Changes { next: 6, changes: effects.iter().map(change).collect() };
     followers.into_iter().for_each(|request| (request.reply)(Response::Changes(Box::new(changes.clone()))));
 }

@@ -310,6 +310,7 @@ impl Core {
             durability: self.status.durability.name().to_owned(),
             uptime_ms: (self.now.mono_us - self.status.started.mono_us) / 1_000,
             time_us: self.clock.shown_us(self.now),
+            awaits_time: !self.clock.is_synchronized(),
             engine: self.control.active.as_ref().filter(|_| self.component.is_some()).map(|a| a.engine.clone()),
             listeners: Arc::new(self.listeners()),
             ports: Arc::new(self.further_ports()),

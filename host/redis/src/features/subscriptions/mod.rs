@@ -11,6 +11,7 @@
 //! Subscriptions last for any time, so they have a memory budget of their own. Every search
 //! continues from a name or an ID, so that it can pause while the tables change.
 
+pub(crate) mod arrival;
 pub(crate) mod event_mask;
 pub(crate) mod events;
 pub(crate) mod list;
@@ -21,6 +22,7 @@ pub(crate) mod unreported;
 use crate::lock::Lock;
 use crate::memory::{Claim, MemoryQuota};
 use crate::protocol::glob::{fits_exactly, literal_prefix, match_cost};
+use arrival::Arrival;
 use bytes::Bytes;
 use event_mask::EventMask;
 use outboard_wire::limits::redis::SUBSCRIPTION_BYTES_MAX;
@@ -30,6 +32,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::time::Instant;
 use tokio::sync::Notify;
 use unreported::Unreported;
 
@@ -152,6 +155,8 @@ impl Subscribed {
 pub(crate) struct Terms {
     /// The index of the first log entry that concerns it.
     from: u64,
+    /// Entries that were written before this do not concern it either.
+    pub(crate) beginning: Option<Instant>,
     /// False if the key patterns of its user may bar a message. A publisher may wait for an answer
     /// from each receiver, so too low a count is the lesser harm.
     pub(crate) is_counted: bool,
@@ -160,7 +165,7 @@ pub(crate) struct Terms {
 impl Terms {
     /// `applied` is the last entry that the node has applied.
     pub(crate) fn after(applied: u64) -> Terms {
-        Terms { from: applied + 1, is_counted: true }
+        Terms { from: applied + 1, beginning: None, is_counted: true }
     }
 }
 
@@ -211,6 +216,7 @@ pub(crate) struct Subscriptions {
     /// Index of the first log entry that concerns them.
     from: Cell<u64>,
     has_begun: Notify,
+    pub(crate) arrival: Arrival,
 }
 
 /// Where a search for the patterns or prefixes that fit a name continues.
@@ -245,8 +251,8 @@ impl ReceiverCount {
 
 impl Subscriptions {
     pub(crate) fn new(tables: Arc<SubscriptionTables>, thread: usize) -> Subscriptions {
-        let (about_keys, from) = (Cell::new(0), Cell::new(0));
-        Subscriptions { tables, thread, own: Default::default(), about_keys, from, has_begun: Notify::new() }
+        let (about_keys, from, arrival) = (Cell::new(0), Cell::new(0), Arrival::new(Instant::now()));
+        Subscriptions { tables, thread, own: Default::default(), about_keys, from, has_begun: Notify::new(), arrival }
     }
 
     pub(crate) fn memory(&self) -> &MemoryQuota {
@@ -462,11 +468,12 @@ impl Subscriptions {
     }
 
     /// Returns the first ID from `start` on of a connection of this thread whose subscription is
-    /// older than the log entry.
+    /// older than the log entry. The listener's own messages have the index `u64::MAX`.
     pub(crate) fn next_subscriber(&self, topic: Topic, key: &[u8], start: u64, index: u64) -> Option<u64> {
         let table = self.has(topic).then(|| self.tables.read(topic))?;
         let mut own = table.get(key)?.all.range((self.thread, start)..=(self.thread, u64::MAX));
-        own.find(|(_, terms)| terms.from <= index).map(|((_, id), _)| *id)
+        let is_reached = |beginning| index == u64::MAX || self.arrival.has_reached(beginning);
+        own.find(|(_, terms)| terms.from <= index && terms.beginning.is_none_or(is_reached)).map(|((_, id), _)| *id)
     }
 }
 
