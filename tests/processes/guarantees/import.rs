@@ -10,7 +10,8 @@ use std::time::Duration;
 
 /// Number of lines of a list, and of elements in each line.
 const PARTS: usize = 50;
-const STRINGS_PER_ROUND: usize = 1_000;
+const KEYS_PER_LEADER: i64 = 300;
+const STRINGS_PER_ROUND: usize = 100;
 /// Each key is written again after this many new keys, while its earlier writes may be in progress.
 const DISTANCES: [usize; 4] = [0, 100, 300, 700];
 
@@ -26,9 +27,9 @@ fn an_import_keeps_the_order_of_its_lines_while_the_leader_changes() {
         for change in 0..9 {
             let (leader, _) = injector.leader();
             let mut client = injector.cluster.redis_client(leader);
-            let mut size = || Some(client.call(["DBSIZE"])).filter(|reply| !reply.is_error());
+            let mut size = || if let Reply::Integer(keys) = client.call(["DBSIZE"]) { Some(keys) } else { None };
             let before = wait_for("the number of keys", &mut size);
-            wait_for("more keys", || size().filter(|now| *now != before));
+            wait_for("more keys", || size().filter(|now| *now >= before + KEYS_PER_LEADER));
             match change % 3 {
                 0 => injector.transfer(1 + leader % NODES),
                 1 => assert_eq!(injector.cluster.terminate(leader), Some(0)),
