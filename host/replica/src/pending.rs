@@ -6,6 +6,7 @@
 //! - A parked request waits for a leader, or for the component of the engine.
 //! - A held request waits for earlier writes of its connection.
 
+pub(crate) mod entry_times;
 pub(crate) mod long_writes;
 pub(crate) mod pipelines;
 mod positions;

@@ -259,6 +259,10 @@ pub const JOIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Beyond it, `status` and the node's log show a warning. Nothing else happens, because expiry does
 /// not depend on the wall clock of one node.
 pub const CLOCK_SKEW_MS_MAX: u64 = 1_000;
+
+/// Maximum time by which a linearizable read is dated back, so that it precedes the writes in
+/// progress, in milliseconds. It waits for writes that are older.
+pub const READ_TIME_LAG_MS_MAX: u64 = 50;
 /// Maximum lead of log time over the clocks of a majority of the voters, in milliseconds. Beyond
 /// it, `status` exits with 10 and names the command that steps the time back.
 pub const LOG_TIME_AHEAD_MS_MAX: u64 = 5_000;

@@ -26,6 +26,8 @@ struct Lease {
     renewal: Call,
     /// Each read begins after the one before it has ended.
     reads: Vec<Read>,
+    /// If not, a new leader's time may have begun a moment before the time of an earlier read.
+    has_one_leader: bool,
 }
 
 #[derive(Debug)]
@@ -50,6 +52,7 @@ fn lease(client: &mut Client<'_>, owner: &mut Connection<'_>) -> Option<Lease> {
     let (run, key, mut reader) = (client.run, format!("lease:{}", client.next_id()), client.connect_anywhere());
     let (prefix, field) = *client.random.pick(&[("", ""), ("H", " FIELDS 1 owner")]);
     let ttl_ms = client.random.scale(50, 1_000);
+    let first_term = term(owner)?;
     let taken = owner.call(&Request::transaction(&[
         &format!("HSET {key} owner 1"),
         &format!("{prefix}PEXPIRE {key} {ttl_ms}{field}"),
@@ -75,7 +78,12 @@ fn lease(client: &mut Client<'_>, owner: &mut Connection<'_>) -> Option<Lease> {
         sleep(Duration::from_millis(RENEWAL_MS / 2));
     }
     run.count("expired");
-    Some(Lease { end_ms, renewal, reads })
+    let has_one_leader = [term(owner), term(&mut reader)] == [Some(first_term); 2];
+    Some(Lease { end_ms, renewal, reads, has_one_leader })
+}
+
+fn term(connection: &mut Connection<'_>) -> Option<u64> {
+    connection.ask("INFO outboard").last()?.lines().find_map(|line| line.strip_prefix("term:")?.parse().ok())
 }
 
 fn read(connection: &mut Connection<'_>, key: &str) -> Option<Read> {
@@ -85,14 +93,15 @@ fn read(connection: &mut Connection<'_>, key: &str) -> Option<Read> {
 }
 
 fn check(lease: &Lease) -> Violations {
-    let Lease { end_ms, renewal, reads } = lease;
+    let Lease { end_ms, renewal, reads, has_one_leader } = lease;
     let is_renewed = renewal.outcome.last() == Some("1");
-    let earliest_ms = end_ms + if is_renewed { RENEWAL_MS } else { 0 };
-    let latest_ms = if renewal.outcome == Outcome::Unknown { end_ms + RENEWAL_MS } else { earliest_ms };
+    let earliest_ms = end_ms + if is_renewed && *has_one_leader { RENEWAL_MS } else { 0 };
+    let latest_ms = end_ms + if is_renewed || renewal.outcome == Outcome::Unknown { RENEWAL_MS } else { 0 };
+    let comes_back = reads.array_windows().any(|[first, second]| !first.exists && second.exists);
     let rules = [
         ("a lease is missing before its expiry", reads.iter().any(|it| !it.exists && it.time_ms < earliest_ms)),
         ("a lease exists after its expiry", reads.iter().any(|it| it.exists && it.time_ms > latest_ms)),
-        ("an expired lease comes back", reads.array_windows().any(|[first, second]| !first.exists && second.exists)),
+        ("an expired lease comes back", comes_back && *has_one_leader),
     ];
     rules.iter().filter(|(_, is_broken)| *is_broken).map(|(what, _)| format!("{what}: {lease:?}")).collect()
 }
@@ -101,7 +110,7 @@ fn check(lease: &Lease) -> Violations {
 fn the_checker_rejects_wrong_histories() {
     let check = |renewal, reads: &[(bool, u64)]| {
         let reads = reads.iter().map(|&(exists, time_ms)| Read { exists, time_ms }).collect();
-        check(&Lease { end_ms: 1_000, renewal: Call::at(0, renewal), reads })
+        check(&Lease { end_ms: 1_000, renewal: Call::at(0, renewal), reads, has_one_leader: true })
     };
     assert!(check(Outcome::done(1), &[(true, 1_001), (false, 2_000)]).is_empty());
     assert_found(&check(Outcome::done(1), &[(false, 1_001)]), "before its expiry");

@@ -8,6 +8,7 @@ use super::Core;
 use super::callers::name_client;
 use crate::action::Action;
 use crate::jobs::Query;
+use crate::pending::entry_times::ReadPoint;
 use crate::pending::write::WriteCommands;
 use crate::pending::{PendingRequest, RequestContext};
 use crate::reply::ReplyHandle;
@@ -162,8 +163,13 @@ impl Core {
         let mut queries: Vec<Query> = barrier.ids.into_iter().flat_map(|id| self.pending.reads.take(id)).collect();
         if !queries.is_empty() {
             let now_ms = self.log_time_ms();
-            queries.iter_mut().for_each(|query| _ = query.time_ms.get_or_insert(now_ms));
-            self.read_at(barrier.index, queries, out);
+            let time_ms = queries.iter().filter_map(|query| query.time_ms).max().unwrap_or(now_ms);
+            let confirmed = ReadPoint { index: barrier.index.max(self.raft.applied()), time_ms };
+            let point = self.pending.reads.entry_times.place(self.raft.term(), confirmed);
+            queries
+                .iter_mut()
+                .for_each(|query| query.time_ms = Some(query.time_ms.unwrap_or(now_ms).min(point.time_ms)));
+            self.read_at(point.index, queries, out);
         }
     }
 

@@ -131,6 +131,7 @@ impl Core {
         if let Command::Access(_) = stamped.command {
             self.access_proposed = position;
         }
+        self.pending.reads.entry_times.on_proposed(position, stamped.time_ms, self.raft.applied());
         if let Command::StepTimeBack { .. } = stamped.command {
             self.step_proposed = position;
         }

@@ -1,5 +1,6 @@
 //! Reads, from their arrival until they may run.
 
+use super::entry_times::EntryTimes;
 use super::read_rounds::ReadRounds;
 use super::request::is_due;
 use crate::event::Now;
@@ -24,6 +25,7 @@ pub(crate) struct Reads {
     /// The reads that the query worker is running.
     pub(crate) running: RunningReads,
     pub(crate) rounds: ReadRounds,
+    pub(crate) entry_times: EntryTimes,
 }
 
 impl Reads {

@@ -1,4 +1,4 @@
-//! Linearizable reads do not depend on clocks.
+//! Linearizable reads do not depend on clocks, and agree with writes on when a key expires.
 
 use crate::stepped::harness::{SteppedCluster, ok};
 use outboard_raft::{Envelope, Message, NodeId};
@@ -34,4 +34,30 @@ fn a_leader_whose_machine_was_paused_serves_no_read_although_a_lease_would_still
     assert!(paused.on_frame(from, &assumed.encode(), paused_at));
     paused.flush(paused_at).and_then(|_| paused.queries_step(paused_at)).expect("nothing fails");
     assert_eq!(read.poll(), Ok(Some(Response::Reply("$3\r\nold\r\n".into()))));
+}
+
+#[test]
+fn a_read_does_not_find_a_key_expired_that_an_entry_in_progress_renews() {
+    // After one tick the read is dated back, and after three it waits.
+    for (ticks, waits) in [(1, false), (3, true)] {
+        let mut cluster = SteppedCluster::with_engine(1);
+        let written = cluster.ask(0, &["SET", "k", "v"]);
+        assert_eq!(cluster.answer(written), ok());
+        let leader = cluster.leader().expect("a leader has answered");
+        let _taken = cluster.ask(leader, &["SET", "lock", "mine", "PX", "20"]);
+        while cluster.step() {}
+
+        // A quorum still confirms the leader, but commits nothing.
+        (cluster.stalled, cluster.disconnected) = (Some(leader), Some((leader + 1) % 3));
+        let renewed = cluster.ask(leader, &["PEXPIRE", "lock", "60000"]);
+        (0..ticks).for_each(|_| cluster.tick());
+        let mut read = cluster.ask(leader, &["GET", "lock"]);
+        (0..2).for_each(|_| cluster.tick());
+        let early = read.poll().expect("the node runs");
+        assert_eq!(early.is_none(), waits, "{early:?}");
+
+        (cluster.stalled, cluster.disconnected) = (None, None);
+        assert_eq!(cluster.answer(renewed), Response::Reply(":1\r\n".into()));
+        assert_eq!(early.unwrap_or_else(|| cluster.answer(read)), Response::Reply("$4\r\nmine\r\n".into()));
+    }
 }
