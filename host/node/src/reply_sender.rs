@@ -13,6 +13,7 @@ use outboard_wire::client::{NodeAddress, Response, ResponseFrame};
 use outboard_wire::engine_change::LogMoment;
 use outboard_wire::metrics::{Metrics, ResponseKind};
 use outboard_wire::peer::{ForwardOutcome, PeerMessage};
+use outboard_wire::pipeline::PIPELINE_LEVEL;
 use outboard_wire::wakeups;
 use std::any::Any;
 use std::sync::Arc;
@@ -50,10 +51,10 @@ impl ReplySender {
         self.deliver(to, response, None, None);
     }
 
-    /// Sends the response to a read. With the state that it has seen, a listener can tell whether
-    /// it has overtaken an earlier read of its connection.
-    pub(crate) fn send_read(&self, to: ReplyHandle, response: Response, seen: Option<LogMoment>) {
-        self.deliver(to, response, None, seen);
+    /// Like [`Self::send_all`], with the state that each read has seen or each write has left. A
+    /// listener orders the reads and the subscriptions of a connection by it.
+    pub(crate) fn send_seen(&self, replies: impl IntoIterator<Item = (ReplyHandle, Response, Option<LogMoment>)>) {
+        wakeups::after(|| replies.into_iter().for_each(|(to, response, seen)| self.deliver(to, response, None, seen)));
     }
 
     /// Tells the node that has forwarded a read to run it itself, once it has applied `index`.
@@ -121,6 +122,11 @@ impl ReplySender {
             ReplyHandle::Discard => {}
         }
     }
+}
+
+/// Whether the receiver of a response can be told its state, in a cluster with this format level.
+pub(crate) fn accepts_seen(to: &ReplyHandle, format_level: u8) -> bool {
+    format_level >= PIPELINE_LEVEL || !matches!(to, ReplyHandle::Peer(_))
 }
 
 /// The connection of a QUIC client.

@@ -83,7 +83,7 @@ impl GatewayReply {
         GatewayReply { id, client, answer, id_guard: None, pipelined: None }
     }
 
-    /// Passes the response to the listener. `seen` is the state on which a read has run.
+    /// Passes the response to the listener. `seen` is the point of the log at which it was made.
     pub fn send(self, response: Response, seen: Option<LogMoment>) {
         if let Some(write) = self.pipelined {
             write.end(&response);
@@ -214,7 +214,7 @@ pub struct ForwardedAnswer {
     pub encoded: Bytes,
     /// Its kind.
     pub outcome: ForwardOutcome,
-    /// The state on which a read has run.
+    /// The state that a read has seen or a write has left.
     pub seen: Option<LogMoment>,
 }
 

@@ -65,7 +65,7 @@ impl From<Submission> for GatewayRequest {
 /// Takes the responses to many requests, such as all those of one connection.
 pub trait ReplySink: Send + Sync {
     /// Takes the response to the request with this tag, on one of the node's threads. It must not
-    /// block. `seen` is the state on which a read has run, if that is known.
+    /// block. `seen` is the state that a read has seen or a write has left, if that is known.
     fn take(&self, tag: u64, response: Response, seen: Option<LogMoment>);
 }
 
@@ -100,7 +100,7 @@ impl ReplyTo {
         self.send_seen(response, None);
     }
 
-    /// Sends the response, with the state that a read has seen.
+    /// Sends the response, with the state that a read has seen or a write has left.
     pub fn send_seen(self, response: Response, seen: Option<LogMoment>) {
         match self.0 {
             Target::Callback(callback) => callback(response),

@@ -40,7 +40,7 @@ pub enum PeerMessage {
         ticket: u64,
         /// The kind of response.
         outcome: ForwardOutcome,
-        /// The state that a read has seen, from format level 6 on.
+        /// The state that a read has seen or a write has left, from format level 6 on.
         seen: Option<LogMoment>,
         /// An encoded [`crate::client::ResponseFrame`].
         response: Bytes,
@@ -225,7 +225,7 @@ impl PeerMessage {
             Frame::ForwardReply { ticket, outcome, response } => {
                 PeerMessage::ForwardReply { ticket, outcome, seen: None, response: keep(response.0) }
             }
-            Frame::ReadReply { ticket, outcome, seen, response } => {
+            Frame::ForwardReplyAt { ticket, outcome, seen, response } => {
                 PeerMessage::ForwardReply { ticket, outcome, seen: Some(seen), response: keep(response.0) }
             }
             Frame::StateHashes(marks) => PeerMessage::StateHashes(marks),
@@ -289,7 +289,7 @@ enum Frame<'a> {
         #[serde(borrow)]
         request: Blob<'a>,
     },
-    ReadReply {
+    ForwardReplyAt {
         ticket: u64,
         outcome: ForwardOutcome,
         seen: LogMoment,
@@ -315,7 +315,7 @@ impl<'a> From<&'a PeerMessage> for Frame<'a> {
                 let (ticket, outcome, response) = (*ticket, *outcome, Blob(response));
                 match *seen {
                     None => Frame::ForwardReply { ticket, outcome, response },
-                    Some(seen) => Frame::ReadReply { ticket, outcome, seen, response },
+                    Some(seen) => Frame::ForwardReplyAt { ticket, outcome, seen, response },
                 }
             }
             PeerMessage::StateHashes(marks) => Frame::StateHashes(marks.clone()),

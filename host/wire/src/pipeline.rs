@@ -6,8 +6,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The format level from which a write can have a [`WriteOrder`], and the reply to a forwarded read
-/// says which state it has seen.
+/// The format level from which a write can have a [`WriteOrder`], and the reply to a forwarded
+/// command says at which point of the log it has run.
 pub const PIPELINE_LEVEL: u8 = 6;
 
 /// The position of a write among those of its connection.

@@ -3,6 +3,7 @@
 use super::engine::fields;
 use super::{THREADS, on_threads};
 use crate::OUTBOARD;
+use outboard_sim::random::Random;
 use outboard_tests::{Cluster, Redis, Reply, command as encode, wait_for};
 
 fn texts(parts: &[&str]) -> Reply {
@@ -172,4 +173,35 @@ fn other_clients_are_served_while_many_patterns_are_matched() {
     assert!(!fields(&mut other, "commandstats").contains_key("cmdstat_publish"));
     assert_eq!(publisher.reply().expect("a reply"), Reply::Integer(1));
     assert!(client.reply().expect("a message") == texts(&["pmessage", &patterns[7], &channel, "x"]));
+}
+
+#[test]
+fn a_pipeline_gets_exactly_the_messages_that_it_publishes_while_it_is_subscribed() {
+    let cluster = on_threads(3);
+    for node in cluster.all() {
+        let mut client = cluster.redis_client(node);
+        client.call(["HELLO", "3"]);
+        let mut random = Random::of(node as u64, "subscriptions");
+        let (mut pipeline, mut expected, mut is_subscribed) = (Vec::new(), Vec::new(), false);
+        for number in (0..150).map(|number: u32| number.to_string()) {
+            let line = *random.pick(&["SUBSCRIBE own", "UNSUBSCRIBE", "DEL none", "PUBLISH own $", "PUBLISH own $"]);
+            pipeline.extend(encode(line.replace('$', &number).split(' ')));
+            is_subscribed = line == "SUBSCRIBE own" || is_subscribed && line != "UNSUBSCRIBE";
+            expected.extend((is_subscribed && line.starts_with("PUBLISH")).then(|| Reply::bulk(number)));
+        }
+        // The messages of the client before this one have passed this node.
+        cluster.settled();
+        client.send(&[pipeline, encode(["UNSUBSCRIBE"]), encode(["ECHO", "end"])].concat()).expect("it is running");
+        let mut received = Vec::new();
+        while let reply = client.reply().expect("a reply")
+            && reply != Reply::bulk("end")
+        {
+            if let Reply::Push(mut parts) = reply
+                && parts[0] == Reply::bulk("message")
+            {
+                received.extend(parts.pop());
+            }
+        }
+        assert_eq!(received, expected, "n{node}");
+    }
 }

@@ -10,7 +10,7 @@ use super::content::SliceSender;
 use super::persist::{PersistJob, ReplayTime};
 use crate::data_dir::incoming::Staged;
 use crate::published::PublishedState;
-use crate::reply_sender::ReplySender;
+use crate::reply_sender::{ReplySender, accepts_seen};
 use crate::settings::APPLY_BATCH_BYTES;
 use outboard_raft::{Entry, Index, SnapshotMeta};
 use outboard_replica::event::{ApplyReport, Event};
@@ -19,6 +19,7 @@ use outboard_replica::proposer::Proposer;
 use outboard_sandbox::processor_time;
 use outboard_state::Halt;
 use outboard_state::state_machine::{Applied, StateMachine};
+use outboard_wire::engine_change::LogMoment;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError};
@@ -157,6 +158,7 @@ impl ApplyWorker {
         let mut reply_bytes = applied.awaited_bytes.unwrap_or(0);
         let mut note = self.report(applied);
         let peers_keep_replies = self.machine.applied_state().allowance.setting.is_some();
+        let level = self.machine.applied_state().format_level;
         let mut replies = Vec::with_capacity(responses.len().min(self.waiting.len()));
         for (index, response) in (note.index.0 + 1 - responses.len() as u64..).zip(responses) {
             let proposer = self.waiting.pop_front_if(|(waited, _)| waited.0 == index).map(|(_, proposer)| proposer);
@@ -164,7 +166,9 @@ impl ApplyWorker {
                 (Some(deferred), Some(proposer)) => note.deferred.push((deferred, proposer)),
                 (None, Some(proposer)) => {
                     reply_bytes += response.reply_bytes();
-                    replies.push(proposer.answer(response, peers_keep_replies));
+                    let (to, response) = proposer.answer(response, peers_keep_replies);
+                    let seen = accepts_seen(&to, level).then_some(LogMoment { index, time_ms: note.time_ms });
+                    replies.push((to, response, seen));
                 }
                 (_, None) => {}
             }
@@ -173,9 +177,9 @@ impl ApplyWorker {
         // applies to the client's next request. The same holds for wakes, when it passes its turn on.
         if note.control.is_some() || !note.wakes.is_empty() {
             self.sender.loop_sender.event(Event::Applied(note));
-            self.sender.send_all(replies);
+            self.sender.send_seen(replies);
         } else {
-            self.sender.send_all(replies);
+            self.sender.send_seen(replies);
             self.sender.loop_sender.event(Event::Applied(note));
         }
         if reply_bytes >= LONG_REPLIES_BYTES {

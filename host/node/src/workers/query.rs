@@ -40,7 +40,6 @@ use outboard_wire::context::{self};
 use outboard_wire::engine_change::LogMoment;
 use outboard_wire::limits::reads::FORWARDED_REPLY_BYTES_MAX;
 use outboard_wire::metrics::ReadDurations;
-use outboard_wire::wakeups;
 use reader::{Reader, seen, time_ms};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -168,8 +167,7 @@ impl QueryWorker {
     fn send_replies(&mut self) {
         self.reader.publish_stats();
         self.sender.metrics.add_reads(&std::mem::take(&mut self.durations));
-        let replies = self.replies.drain(..);
-        wakeups::after(|| replies.for_each(|(to, response, seen)| self.sender.send_read(to, response, seen)));
+        self.sender.send_seen(self.replies.drain(..));
     }
 
     /// Runs a short read. Returns false if it has not run, or is passed on as a long one.

@@ -165,7 +165,7 @@ pub(super) static BUILTINS: &[Spec] = &[
         .doc("", "Starts a transaction."),
     command("ping", -1, CONNECTION, READER | SHORT | SUBSCRIBER | GREETS, Either(pubsub::ping, server::ping))
         .doc("[message]", "Returns PONG, or the message."),
-    command("psubscribe", -2, PUBSUB, READER | SUBSCRIBER | NO_MULTI, Start(pubsub::psubscribe))
+    command("psubscribe", -2, PUBSUB, READER | SUBSCRIBER | SUBSCRIBES | NO_MULTI, Start(pubsub::psubscribe))
         .doc("pattern [pattern ...]", "Receives the messages of all channels that match a pattern."),
     command("publish", 3, PUBSUB, WRITE | RECEIVERS | PUBLISHES, Start(pubsub::publish))
         .doc("channel message",
@@ -185,7 +185,7 @@ pub(super) static BUILTINS: &[Spec] = &[
         command("pubsub|shardnumsub", -2, PUBSUB, READER | CHANNELS, Answer(pubsub::count_shard_subscribers))
             .doc("[shardchannel ...]", "Returns the number of subscribers of shard channels."),
     ]),
-    command("punsubscribe", -1, PUBSUB, READER | SUBSCRIBER | NO_MULTI, Start(pubsub::punsubscribe))
+    command("punsubscribe", -1, PUBSUB, READER | SUBSCRIBER | UNSUBSCRIBES | NO_MULTI, Start(pubsub::punsubscribe))
         .doc("[pattern ...]", "Ends subscriptions to patterns, or all of them."),
     command("quit", -1, CONNECTION, READER | NO_AUTH | SUBSCRIBER | CLOSES, Start(client::quit)).refused(EndsConnection)
         .doc("", "Closes the connection."),
@@ -238,18 +238,19 @@ pub(super) static BUILTINS: &[Spec] = &[
     ]),
     command("spublish", 3, PUBSUB, WRITE | PUBLISHES | REPLACEABLE, Start(pubsub::spublish))
         .doc("shardchannel message", "Like PUBLISH, for the subscribers of a shard channel."),
-    command("ssubscribe", -2, PUBSUB, READER | SUBSCRIBER | NO_MULTI | CHANNELS | REPLACEABLE,
+    command("ssubscribe", -2, PUBSUB, READER | SUBSCRIBER | SUBSCRIBES | NO_MULTI | CHANNELS | REPLACEABLE,
             Start(pubsub::ssubscribe))
         .doc("shardchannel [shardchannel ...]", "Receives the messages of shard channels."),
-    command("subscribe", -2, PUBSUB, READER | SUBSCRIBER | NO_MULTI | CHANNELS, Start(pubsub::subscribe))
+    command("subscribe", -2, PUBSUB, READER | SUBSCRIBER | SUBSCRIBES | NO_MULTI | CHANNELS, Start(pubsub::subscribe))
         .doc("channel [channel ...]", "Receives the messages of channels."),
-    command("sunsubscribe", -1, PUBSUB, READER | SUBSCRIBER | NO_MULTI | REPLACEABLE, Start(pubsub::sunsubscribe))
+    command("sunsubscribe", -1, PUBSUB, READER | SUBSCRIBER | UNSUBSCRIBES | NO_MULTI | REPLACEABLE,
+            Start(pubsub::sunsubscribe))
         .doc("[shardchannel ...]", "Ends subscriptions to shard channels, or all of them."),
     command("sync", 1, SERVER, READER | ADMIN | NO_MULTI | ALONE | REPLACEABLE, Start(rdb::sync))
         .doc("", "Sends all keys as an RDB file, for redis-cli --rdb. No changes follow."),
     command("time", 1, SERVER, READER | SHORT, Answer(server::time))
         .doc("", "Returns the time that decides which keys have expired."),
-    command("unsubscribe", -1, PUBSUB, READER | SUBSCRIBER | NO_MULTI, Start(pubsub::unsubscribe))
+    command("unsubscribe", -1, PUBSUB, READER | SUBSCRIBER | UNSUBSCRIBES | NO_MULTI, Start(pubsub::unsubscribe))
         .doc("[channel ...]", "Ends subscriptions to channels, or all of them."),
     command("unwatch", 1, TRANSACTIONS, READER | SHORT, Either(transaction::unwatch, server::ok))
         .doc("", "Ends the watch on all keys."),

@@ -60,6 +60,12 @@ pub(crate) fn prepare(call: &mut Call<'_>, command: &ParsedCommand) -> Result<Co
     {
         return Err(Delay::NextTurn);
     }
+    if let ParsedCommand::Builtin { spec, .. } = command
+        && (spec.has(flag::SUBSCRIBES) || spec.has(flag::UNSUBSCRIBES))
+        && !pubsub::catch_up(call, spec.has(flag::UNSUBSCRIBES))
+    {
+        return Err(Delay::EarlierCommands);
+    }
     if let ParsedCommand::Engine { writes: false, arguments, .. } = command
         && tracking::has_to_catch_up(call)
     {

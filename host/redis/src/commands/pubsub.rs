@@ -47,6 +47,26 @@ pub(super) fn sunsubscribe(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     remove(call, Topic::Shard, "sunsubscribe", &arguments[1..]);
 }
 
+/// Returns whether the subscriptions of a connection may change now. Its earlier writes must be
+/// answered and, if subscriptions are to end, the messages of these writes must have been sent.
+pub(super) fn catch_up(call: &mut Call<'_>, unsubscribes: bool) -> bool {
+    if !call.replies.admission.admits(Concurrency::Read) {
+        return false;
+    }
+    let last = call.replies.route.last_entry();
+    if call.session.subscribed.count() == 0 {
+        call.session.subscribed.sent_upto = last;
+    }
+    if !unsubscribes || call.session.subscribed.sent_upto >= last {
+        return true;
+    }
+    if call.replies.admission.is_idle() {
+        call.session.subscribed.sent_upto = last;
+        call.listener.awaited_messages.push((call.expect(ReplyKind::Ignored, Concurrency::Alone, 0), last));
+    }
+    false
+}
+
 /// Subscribes to all of these names, or to none. The command's name begins each confirmation.
 fn add(call: &mut Call<'_>, topic: Topic, word: &str, names: &[Bytes]) {
     let check = |name: &Bytes| match topic {
@@ -63,12 +83,13 @@ fn add(call: &mut Call<'_>, topic: Topic, word: &str, names: &[Bytes]) {
     let applied = call.listener.backend.summary().applied;
     let hold = hold_confirmations(call, |subscribed| names.iter().any(|name| !subscribed.has(topic, name)));
     for name in names {
-        let mut terms = Terms::after(applied);
+        let mut terms = Terms::after(applied.max(call.replies.route.last_entry()));
         terms.beginning = Some(subscriptions.arrival.subscribe(call.now));
         terms.is_counted = topic != Topic::Pattern || call.session.patterns.as_ref().is_none_or(|own| own.cover(name));
         claim.release(subscriptions.add(&mut call.session.subscribed, call.info.id, topic, name, terms));
         confirm(call, topic, word, Some(name));
     }
+    subscriptions.follow_after(applied);
     release_when_reported(call, hold);
 }
 
@@ -97,11 +118,8 @@ fn hold_confirmations(call: &mut Call<'_>, changes: impl FnOnce(&Subscribed) -> 
         call.listener.subscriptions.unreported().add_turns(1);
         return None;
     }
-    // The command has started, so it joins the kind that is in progress. As a read, it also holds
-    // back the scripts that follow it.
-    let concurrency =
-        if call.replies.admission.admits(Concurrency::Read) { Concurrency::Read } else { Concurrency::Write };
-    Some(call.expect(ReplyKind::Ignored, concurrency, 0))
+    // As a read, it also holds back the scripts that follow it.
+    Some(call.expect(ReplyKind::Ignored, Concurrency::Read, 0))
 }
 
 fn release_when_reported(call: &Call<'_>, hold: Option<Ticket>) {

@@ -108,6 +108,10 @@ pub(super) mod flag {
     pub(crate) const REPLACEABLE: Flags = 1 << 17;
     /// Libraries send it when they connect, which tells how they treat a Sentinel without a master.
     pub(crate) const GREETS: Flags = 1 << 18;
+    /// It begins subscriptions, which get no message of an earlier write.
+    pub(crate) const SUBSCRIBES: Flags = 1 << 19;
+    /// It ends subscriptions, which first get the messages of earlier writes.
+    pub(crate) const UNSUBSCRIBES: Flags = 1 << 20;
     /// It is also a subcommand of an engine's container that has replaced its own.
     pub(crate) const BESIDE_ENGINE: Flags = 1 << 24;
     /// It concerns all users, so a user with key patterns may not run it.

@@ -35,7 +35,7 @@ use std::time::Instant;
 
 /// The replies that one connection owes its client. `E` describes how to handle a response.
 pub(crate) struct Replies<E> {
-    route: Arc<ReplyRoute>,
+    pub(crate) route: Arc<ReplyRoute>,
     /// Lets the node detect that the connection has ended.
     alive: Arc<()>,
     pub(crate) admission: Admission,

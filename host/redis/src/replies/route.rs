@@ -5,21 +5,29 @@ use outboard_wire::client::Response;
 use outboard_wire::engine_change::LogMoment;
 use outboard_wire::gateway::{ReplySink, ReplyTo};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The way back to one connection, which all its requests share. The tag of a request is twice its
 /// sequence number, plus one if it is a read.
 pub(crate) struct ReplyRoute {
     queue: Arc<Inbox>,
     connection: u64,
+    /// See [`ReplyRoute::last_entry`]. The inbox orders the accesses.
+    last_entry: AtomicU64,
 }
 
 impl ReplyRoute {
     pub(crate) fn new(queue: &Arc<Inbox>, connection: u64) -> Arc<ReplyRoute> {
-        Arc::new(ReplyRoute { queue: queue.clone(), connection })
+        Arc::new(ReplyRoute { queue: queue.clone(), connection, last_entry: AtomicU64::new(0) })
     }
 
     pub(crate) fn connection(&self) -> u64 {
         self.connection
+    }
+
+    /// Returns the index of the last answered write, which this node may not have applied yet.
+    pub(crate) fn last_entry(&self) -> u64 {
+        self.last_entry.load(Ordering::Relaxed)
     }
 
     pub(crate) fn ticket(&self, sequence: u64) -> Ticket {
@@ -42,7 +50,11 @@ impl ReplyRoute {
 
 impl ReplySink for ReplyRoute {
     fn take(&self, tag: u64, response: Response, seen: Option<LogMoment>) {
-        self.queue.answer(self.ticket(tag / 2), response, seen, tag % 2 == 1, 0);
+        let is_read = tag % 2 == 1;
+        if let Some(seen) = seen.filter(|_| !is_read) {
+            self.last_entry.fetch_max(seen.index, Ordering::Relaxed);
+        }
+        self.queue.answer(self.ticket(tag / 2), response, seen, is_read, 0);
     }
 }
 

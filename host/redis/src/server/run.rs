@@ -7,7 +7,7 @@ use crate::tasks::blocking::run_blocking;
 use crate::tasks::caches::keep_caches_right;
 use crate::tasks::control::{end_pauses, kill_clients};
 use crate::tasks::discovery::follow_master;
-use crate::tasks::follow::follow;
+use crate::tasks::follow::{await_messages, follow};
 use crate::tasks::key_counts::{count_all_pages, count_keys};
 use crate::tasks::lists::{list_channels, list_clients};
 use crate::tasks::monitor::{show_changes, show_commands};
@@ -45,6 +45,7 @@ pub(crate) async fn run(worker: Worker, arrivals: Arrivals, sockets: Option<(Soc
     running.spawn_local_on(deliver(worker.clone()), &tasks);
     running.spawn_local_on(submit(worker.clone()), &tasks);
     running.spawn_local_on(follow(worker.clone()), &tasks);
+    running.spawn_local_on(await_messages(worker.clone()), &tasks);
     running.spawn_local_on(keep_caches_right(worker.clone()), &tasks);
     running.spawn_local_on(list_clients(worker.clone()), &tasks);
     running.spawn_local_on(list_channels(worker.clone()), &tasks);

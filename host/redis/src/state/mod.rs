@@ -62,6 +62,8 @@ pub(crate) struct ListenerState {
     pub(crate) rdb_files: Jobs<Ticket>,
     /// The INFO commands that wait for the numbers of keys.
     pub(crate) key_counts: Jobs<Ticket>,
+    /// The connections that wait for the messages up to an index, before they unsubscribe.
+    pub(crate) awaited_messages: Jobs<(Ticket, u64)>,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) tracking: Tracking,
     /// Which master the connections were told lately.
@@ -94,6 +96,7 @@ impl ListenerState {
             channel_lists: Jobs::new(),
             rdb_files: Jobs::new(),
             key_counts: Jobs::new(),
+            awaited_messages: Jobs::new(),
             subscriptions: Subscriptions::new(shared.subscriptions.clone(), thread),
             tracking: Tracking::new(shared.tracking.clone(), thread),
             answers: Answers::default(),

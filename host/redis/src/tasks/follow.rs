@@ -3,6 +3,7 @@
 use super::sender::Sender;
 use crate::features::subscriptions::events::event;
 use crate::features::subscriptions::{Audience, Topic};
+use crate::replies::inbox::Completion;
 use crate::state::log_throttle::LogTopic;
 use crate::worker::Worker;
 use bytes::Bytes;
@@ -15,6 +16,13 @@ use std::time::{Duration, Instant};
 
 /// Pause after the node could not tell the changes.
 const PAUSE: Duration = Duration::from_millis(50);
+/// Time between two checks whether the messages of a write have been sent.
+const POLL_EVERY: Duration = Duration::from_millis(1);
+
+fn changes_from(index: u64) -> RequestBody {
+    let filter = ChangeFilter { keys: KeyFilter::Prefix(Bytes::new()), messages: true };
+    RequestBody::Local(LocalRequest::Events { from: Some(index), filter })
+}
 
 /// Follows the changes of the cluster while this thread has subscribers.
 pub(crate) async fn follow(worker: Rc<Worker>) -> Infallible {
@@ -23,10 +31,9 @@ pub(crate) async fn follow(worker: Rc<Worker>) -> Infallible {
         let mut next = subscriptions.until_first().await;
         let mut was_answered = true;
         while !subscriptions.is_empty() {
-            let filter = ChangeFilter { keys: KeyFilter::Prefix(Bytes::new()), messages: true };
-            let body = RequestBody::Local(LocalRequest::Events { from: Some(next), filter });
+            subscriptions.unsent.set(next);
             let asked = Instant::now();
-            let response = worker.listener.ask(body, CHANGES_WAIT_MAX.as_millis() as u32).await;
+            let response = worker.listener.ask(changes_from(next), CHANGES_WAIT_MAX.as_millis() as u32).await;
             let mut sender = Sender::new(&worker);
             let is_answered = matches!(response, Response::Changes(_));
             // Clients must not rely on their caches while they learn of no writes.
@@ -52,6 +59,34 @@ pub(crate) async fn follow(worker: Rc<Worker>) -> Infallible {
             }
         }
     }
+}
+
+/// Lets connections go on when the messages up to their indexes are sent, or after the timeout of a
+/// request.
+pub(crate) async fn await_messages(worker: Rc<Worker>) -> Infallible {
+    let listener = &worker.listener;
+    loop {
+        let waiting = listener.awaited_messages.take().await;
+        let deadline = Instant::now() + Duration::from_millis(listener.options.timeout_ms.into());
+        let Some(last) = waiting.iter().map(|(_, index)| *index).max() else { continue };
+        while has_unsent(&worker, last).await && Instant::now() < deadline {
+            tokio::time::sleep(POLL_EVERY).await;
+        }
+        waiting.into_iter().for_each(|(ticket, _)| listener.inbox.push(ticket, Completion::Answer(Response::Done)));
+    }
+}
+
+/// Returns whether messages of entries up to `last` can still be expected.
+async fn has_unsent(worker: &Worker, last: u64) -> bool {
+    let subscriptions = &worker.listener.subscriptions;
+    if subscriptions.is_empty() || subscriptions.unsent.get() > last {
+        return false;
+    }
+    // `follow` does not learn of entries that have changed nothing.
+    let Response::Changes(unsent) = worker.listener.ask(changes_from(subscriptions.unsent.get()), 0).await else {
+        return false;
+    };
+    unsent.changes.first().map_or(unsent.next, |change| change.index) <= last
 }
 
 /// Lets the subscriptions begin that are older than this change. A node that has just started first

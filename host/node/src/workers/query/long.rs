@@ -244,7 +244,7 @@ impl LongWorker {
         let seen = seen(&published, &query);
         if let Some(response) = self.reader.read_watched(&published, &query)? {
             self.reader.publish_stats();
-            self.reads.sender.send_read(query.reply, response, seen);
+            self.reads.sender.send_seen([(query.reply, response, seen)]);
             self.reads.sender.metrics.observe_read(received_us, started_us, stopwatch());
             return Ok(());
         }
@@ -255,7 +255,7 @@ impl LongWorker {
         self.reader.publish_stats();
         // Without a response, it was not a limit that has ended the read.
         let response = response.unwrap_or_else(|| Response::Failed(Failure::TimedOut.to_string()));
-        self.reads.sender.send_read(query.reply, response, seen);
+        self.reads.sender.send_seen([(query.reply, response, seen)]);
         self.reads.sender.metrics.observe_read(received_us, started_us, stopwatch());
         Ok(())
     }

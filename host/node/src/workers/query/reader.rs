@@ -1,10 +1,9 @@
 //! Runs one read on an instance of the published engine, and during a change also on the other one.
 
-use crate::reply_sender::ReplySender;
+use crate::reply_sender::{ReplySender, accepts_seen};
 use outboard_raft::SplitMix64;
 use outboard_replica::event::Event;
 use outboard_replica::jobs::Query;
-use outboard_replica::reply::ReplyHandle;
 use outboard_sandbox::{Component, Failure, Moment, NodeFault, Outcome, Querier, Sandbox};
 use outboard_state::Halt;
 use outboard_state::command_costs::title;
@@ -18,7 +17,6 @@ use outboard_wire::engine_change::LogMoment;
 use outboard_wire::entry_limits::Limit;
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
-use outboard_wire::pipeline::PIPELINE_LEVEL;
 use std::sync::Arc;
 
 /// A read on a new engine gets this fraction of a query's time limit, half a second, before it is
@@ -253,7 +251,7 @@ pub(super) fn time_ms(published: &Published, query: &Query) -> u64 {
 
 /// The state that a read sees, unless its receiver may not understand that.
 pub(super) fn seen(published: &Published, query: &Query) -> Option<LogMoment> {
-    let is_understood = published.state.format_level >= PIPELINE_LEVEL || !matches!(query.reply, ReplyHandle::Peer(_));
+    let is_understood = accepts_seen(&query.reply, published.state.format_level);
     is_understood.then(|| LogMoment { index: published.state.position.index.0, time_ms: time_ms(published, query) })
 }
 

@@ -112,6 +112,8 @@ impl Audience {
 /// The subscriptions of one connection.
 #[derive(Debug, Default)]
 pub(crate) struct Subscribed {
+    /// No message of the connection's own writes up to this index is still to come.
+    pub(crate) sent_upto: u64,
     /// The keys, by topic. Most connections have none.
     keys: Option<Box<[BTreeSet<Bytes>; Topic::ALL.len()]>>,
     /// The memory that they use, in bytes.
@@ -216,6 +218,8 @@ pub(crate) struct Subscriptions {
     /// Index of the first log entry that concerns them.
     from: Cell<u64>,
     has_begun: Notify,
+    /// Index of the first log entry whose messages this thread may not have sent.
+    pub(crate) unsent: Cell<u64>,
     pub(crate) arrival: Arrival,
 }
 
@@ -252,7 +256,16 @@ impl ReceiverCount {
 impl Subscriptions {
     pub(crate) fn new(tables: Arc<SubscriptionTables>, thread: usize) -> Subscriptions {
         let (about_keys, from, arrival) = (Cell::new(0), Cell::new(0), Arrival::new(Instant::now()));
-        Subscriptions { tables, thread, own: Default::default(), about_keys, from, has_begun: Notify::new(), arrival }
+        Subscriptions {
+            tables,
+            thread,
+            own: Default::default(),
+            about_keys,
+            from,
+            has_begun: Notify::new(),
+            unsent: Cell::new(0),
+            arrival,
+        }
     }
 
     pub(crate) fn memory(&self) -> &MemoryQuota {
@@ -342,6 +355,12 @@ impl Subscriptions {
         for topic in Topic::ALL.into_iter().filter(|topic| only.is_none_or(|only| only == *topic)) {
             subscribed.names(topic).iter().for_each(|name| self.remove(subscribed, id, topic, name));
         }
+    }
+
+    /// Lets this thread begin with the next entry that the node applies, even if its first
+    /// subscription begins later.
+    pub(crate) fn follow_after(&self, applied: u64) {
+        self.from.update(|from| from.min(applied + 1));
     }
 
     /// Waits for the first subscription of this thread, and returns the index of the first log

@@ -6,6 +6,7 @@ mod election_timeout;
 mod engine_changes;
 mod harness;
 mod housekeeping;
+mod pipelines;
 mod positions;
 mod readiness;
 mod reads;

@@ -1,0 +1,97 @@
+//! The commands of a listener's connection, in situations that random schedules rarely reach.
+
+use crate::stepped::harness::{SteppedCluster, ok};
+use bytes::Bytes;
+use outboard_node::stepped::{ListenerClient, Waiting};
+use outboard_raft::NodeId;
+use outboard_wire::client::{AdminRequest, CommandRequest, Consistency, Request, RequestBody, Response};
+use outboard_wire::entry_limits::Limit;
+
+struct Connection {
+    node: usize,
+    client: ListenerClient,
+}
+
+impl Connection {
+    /// Returns a cluster, its leader, and a connection to the node this far behind the leader.
+    fn open(offset: usize) -> (SteppedCluster, usize, Connection) {
+        let mut cluster = SteppedCluster::new();
+        let leader = cluster.until("a leader", |cluster| cluster.leader());
+        let connection = Connection { node: (leader + offset) % 3, client: ListenerClient::new(1) };
+        let written = connection.send(&mut cluster, "SET k first", 60_000);
+        assert_eq!(cluster.answer(written), ok());
+        cluster.tick();
+        (cluster, leader, connection)
+    }
+
+    fn send(&self, cluster: &mut SteppedCluster, line: &str, timeout_ms: u32) -> Waiting {
+        let arguments = line.split(' ').map(|word| Bytes::from(word.to_owned())).collect();
+        let body = RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
+        let now = cluster.now();
+        cluster.nodes[self.node].on_listener_request(&self.client, Request { timeout_ms, body }, now)
+    }
+
+    #[track_caller]
+    fn assert_reads(&self, cluster: &mut SteppedCluster, value: &str) {
+        let read = self.send(cluster, "GET k", 60_000);
+        assert_eq!(cluster.answer(read), Response::Reply(format!("${}\r\n{value}\r\n", value.len()).into()));
+    }
+
+    /// Takes what the node sends now, and returns a function that delivers it.
+    fn delay(&self, cluster: &mut SteppedCluster) -> impl FnOnce(&mut SteppedCluster) + use<> {
+        let (now, from) = (cluster.now(), NodeId(self.node as u64 + 1));
+        cluster.nodes[self.node].flush(now).expect("nothing fails");
+        let frames = cluster.nodes[self.node].take_frames();
+        assert!(!frames.is_empty());
+        move |cluster| {
+            let now = cluster.now();
+            frames.iter().for_each(|it| assert!(cluster.nodes[it.to.0 as usize - 1].on_frame(from, &it.bytes, now)));
+            cluster.tick();
+        }
+    }
+}
+
+#[test]
+fn a_write_with_an_unknown_outcome_does_not_take_effect_after_the_next_read() {
+    let (mut cluster, _, connection) = Connection::open(1);
+    // While this write is missing, their common session still accepts the late one.
+    let other = Connection { client: ListenerClient::new(2), ..connection };
+    let _missing = (other.send(&mut cluster, "SET other 1", 60_000), other.delay(&mut cluster));
+    let late = connection.send(&mut cluster, "SET k late", 100);
+    let deliver = connection.delay(&mut cluster);
+    assert!(matches!(cluster.answer(late), Response::Unknown(_)));
+    connection.assert_reads(&mut cluster, "first");
+    deliver(&mut cluster);
+    connection.assert_reads(&mut cluster, "first");
+}
+
+#[test]
+fn a_leader_that_was_cut_off_sends_its_overwritten_writes_to_its_successor() {
+    let (mut cluster, leader, connection) = Connection::open(0);
+    cluster.disconnected = Some(leader);
+    let mut writes = Vec::from_iter((0..20).map(|n| connection.send(&mut cluster, &format!("SET k {n}"), 60_000)));
+    cluster.until("a new leader", |cluster| cluster.leader().filter(|new| *new != leader));
+    writes.push(connection.send(&mut cluster, "SET k last", 60_000));
+    cluster.disconnected = None;
+    writes.into_iter().for_each(|write| assert_eq!(cluster.answer(write), ok()));
+    connection.assert_reads(&mut cluster, "last");
+}
+
+#[test]
+fn an_applied_write_gets_its_reply_even_if_its_retry_exceeds_a_lowered_limit() {
+    let (mut cluster, leader, connection) = Connection::open(1);
+    let mut write = connection.send(&mut cluster, &format!("DEL{}", " k".repeat(70_000)), 60_000);
+    (cluster.disconnected, cluster.behind) = (Some(connection.node), Some(connection.node));
+    connection.delay(&mut cluster)(&mut cluster);
+    let lower = AdminRequest::SetLimit { limit: Limit::Arguments, value: Some(65_536), dry_run: false };
+    let lowered = cluster.request(leader, RequestBody::Admin(lower));
+    assert_eq!(cluster.answer(lowered), Response::Done);
+    let (now, peer) = (cluster.now(), NodeId(leader as u64 + 1));
+    cluster.nodes[connection.node].on_peer_down(peer, now);
+    cluster.nodes[connection.node].on_peer_up(peer, now);
+    cluster.disconnected = None;
+    (0..5).for_each(|_| cluster.tick());
+    assert_eq!(write.poll(), Ok(None));
+    cluster.behind = None;
+    assert_eq!(cluster.answer(write), Response::Reply(":1\r\n".into()));
+}
