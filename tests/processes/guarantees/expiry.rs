@@ -62,7 +62,7 @@ fn lease(client: &mut Client<'_>, owner: &mut Connection<'_>) -> Option<Lease> {
     let sleep_until = |ms| sleep((taken.sent + Duration::from_millis(ms)).saturating_sub(run.now()));
     let mut reads = Vec::from_iter(read(&mut reader, &key));
     let renew = Request::line(&format!("{prefix}PEXPIREAT {key} {}{field}", end_ms + RENEWAL_MS));
-    sleep_until(ttl_ms + 5 - client.random.scale(1, 40));
+    sleep_until(ttl_ms + 5 - client.random.scale(1, ttl_ms));
     let (renewal, ()) = both(
         || owner.call(&renew),
         || {

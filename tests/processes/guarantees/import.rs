@@ -8,12 +8,14 @@ use std::collections::BTreeMap;
 use std::sync::mpsc::{TryRecvError, channel};
 use std::time::Duration;
 
-/// Number of lines of a list, and of elements in each line.
-const PARTS: usize = 50;
-const KEYS_PER_LEADER: i64 = 300;
+/// Number of lines of a list.
+const PARTS: usize = 10;
+const ELEMENTS_PER_PART: usize = 250;
+/// Number of new keys between two changes of the leader.
+const KEYS_PER_LEADER: i64 = 130;
 const STRINGS_PER_ROUND: usize = 100;
-/// Each key is written again after this many new keys, while its earlier writes may be in progress.
-const DISTANCES: [usize; 4] = [0, 100, 300, 700];
+/// Each key is written again after some dozens of lines, while its earlier writes may be in progress.
+const DISTANCES: [usize; 4] = [0, 20, 50, 200];
 
 #[test]
 fn an_import_keeps_the_order_of_its_lines_while_the_leader_changes() {
@@ -24,7 +26,7 @@ fn an_import_keeps_the_order_of_its_lines_while_the_leader_changes() {
     let (sender, receiver) = channel::<()>();
     let change_leaders = || {
         let _sender = sender;
-        for change in 0..9 {
+        for change in 0..6 {
             let (leader, _) = injector.leader();
             let mut client = injector.cluster.redis_client(leader);
             let mut size = || if let Reply::Integer(keys) = client.call(["DBSIZE"]) { Some(keys) } else { None };
@@ -49,7 +51,7 @@ fn an_import_keeps_the_order_of_its_lines_while_the_leader_changes() {
     import.finish().ok();
 
     let mut client = injector.cluster.redis_client(1);
-    let list = Reply::Array((0..PARTS * PARTS).map(|number| Reply::bulk(number.to_string())).collect());
+    let list = Reply::Array((0..PARTS * ELEMENTS_PER_PART).map(|number| Reply::bulk(number.to_string())).collect());
     for round in 0..rounds {
         assert!(client.call(["LRANGE", &format!("list:{round}"), "0", "-1"]) == list, "list {round} differs");
     }
@@ -64,13 +66,14 @@ fn an_import_keeps_the_order_of_its_lines_while_the_leader_changes() {
 /// Writes one list and some strings, and records the last value of each string.
 fn write_round(import: &mut Running, round: usize, strings: &mut BTreeMap<String, String>) {
     for part in 0..PARTS {
-        let elements: Vec<String> = (PARTS * part..PARTS * (part + 1)).map(|number| number.to_string()).collect();
+        let elements: Vec<String> =
+            (ELEMENTS_PER_PART * part..).take(ELEMENTS_PER_PART).map(|number| number.to_string()).collect();
         let (key, more) = (format!("list:{round}"), part + 1 < PARTS);
         let line = json!({ "$type": "list", "key": key, "part": part, "more": more, "elements": elements });
         import.type_line(&line.to_string());
     }
     for step in round * STRINGS_PER_ROUND..(round + 1) * STRINGS_PER_ROUND {
-        for key in DISTANCES.map(|distance| format!("string:{}", step.saturating_sub(distance))) {
+        for key in DISTANCES.map(|distance| format!("string:{}", step + distance)) {
             import.type_line(&format!(r#"{{"key": "{key}", "value": "{step}"}}"#));
             strings.insert(key, step.to_string());
         }

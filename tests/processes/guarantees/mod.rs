@@ -55,7 +55,7 @@ fn guarantees_hold_during_planned_changes() {
         Fault::LowerLimit,
         Fault::LongScripts,
     ];
-    schedule::check(&WORKLOADS, &faults, 1, 2);
+    schedule::check(&WORKLOADS, &faults, 2, 1);
 }
 
 #[test]
