@@ -52,6 +52,28 @@ fn the_name_of_a_test_agrees_with_the_reason_why_it_is_ignored() {
     }
 }
 
+/// The page of guarantees names a workload in each section, and tests by their names.
+#[test]
+fn every_guarantee_names_a_test_that_exists() {
+    let read = |path: PathBuf| std::fs::read_to_string(path).expect("the file is text");
+    let page = read(root().join("host/docs/guarantees.md"));
+    let workloads = read(root().join("tests/processes/guarantees/mod.rs"));
+    let code: String = rust_files(&root().join("tests")).into_iter().map(read).collect();
+    for section in page.split("\n## ").skip(1) {
+        let mut names = 0;
+        for word in section.split('`').skip(1).step_by(2) {
+            if let Some(workload) = word.strip_prefix("guarantees::") {
+                assert!(workloads.contains(&format!(" {workload}::WORKLOAD,")), "no test runs {word}");
+                names += 1;
+            } else if word.contains('_') && word.chars().all(|c| c == '_' || c.is_ascii_lowercase()) {
+                assert!(code.contains(&format!("]\nfn {word}()")), "there is no test {word}");
+                names += 1;
+            }
+        }
+        assert!(names > 0, "this section names no test: {section}");
+    }
+}
+
 fn items(array: &Value) -> impl Iterator<Item = &Value> {
     array.as_array().expect("cargo writes a list").iter()
 }
