@@ -86,7 +86,8 @@ fn pipelines_keep_their_order_while_leadership_is_transferred() {
     }
 }
 
-/// Sends bursts of INCR without waiting for replies, until `running` is dropped. Returns the results.
+/// Sends bursts of INCR without waiting for replies, until `running` is dropped. Returns the
+/// results.
 fn pipeline_increments(mut redis: Redis, key: &str, running: Weak<()>) -> Vec<i64> {
     const BURST: usize = 4;
     let mut socket = redis.socket().try_clone().expect("the socket can be shared");

@@ -1,8 +1,8 @@
 //! A client with CLIENT TRACKING is told of every change of a key that it has read.
 //!
-//! A client fills its cache while another connection changes one key. That connection then reads all
-//! keys and publishes a marker, in one transaction. Invalidations and messages arrive in the order
-//! of the log, so whatever is still cached when the marker arrives has to equal those values.
+//! A client fills its cache while another connection changes one key. That connection then reads
+//! all keys and publishes a marker, in one transaction. Invalidations and messages arrive in the
+//! order of the log, so whatever is still cached when the marker arrives has to equal those values.
 
 use super::client::{Client, Connection, Request, Value};
 use super::run::{NODES, Run, Violations, Workload, assert_found, both, on_threads};

@@ -41,7 +41,8 @@ impl Request {
                 if line == 2 then for step = 1, tonumber(ARGV[1]) do end end
             end
             return reply";
-        // The leader screens a script that was long before. Different sources keep deferrals frequent.
+        // The leader screens a script that was long before. Different sources keep deferrals
+        // frequent.
         let source = format!("{SOURCE} -- {}", steps % 16);
         Request { bytes: command([&["EVAL", &source, "0", &steps.to_string()], lines].concat()), replies: 1 }
     }
@@ -253,7 +254,8 @@ impl<'a> Client<'a> {
         std::thread::sleep(Duration::from_millis(self.random.scale(1, ms_max)));
     }
 
-    /// Returns a script with these commands. It is sometimes long, if the schedule has asked for that.
+    /// Returns a script with these commands. It is sometimes long, if the schedule has asked for
+    /// that.
     pub(super) fn script(&mut self, lines: &[&str]) -> Request {
         let turn = self.run.shared.long_script_turn.load(Ordering::Relaxed);
         if std::mem::replace(&mut self.long_script_turn, turn) == turn || !self.random.percent(15) {

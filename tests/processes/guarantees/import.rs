@@ -14,7 +14,8 @@ const ELEMENTS_PER_PART: usize = 250;
 /// Number of new keys between two changes of the leader.
 const KEYS_PER_LEADER: i64 = 130;
 const STRINGS_PER_ROUND: usize = 100;
-/// Each key is written again after some dozens of lines, while its earlier writes may be in progress.
+/// Each key is written again after some dozens of lines, while its earlier writes may be in
+/// progress.
 const DISTANCES: [usize; 4] = [0, 20, 50, 200];
 
 #[test]

@@ -1,4 +1,5 @@
-//! The check of exactly-once: each write adds its ID to a list, which is compared with the outcomes.
+//! The check of exactly-once: each write adds its ID to a list, which is compared with the
+//! outcomes.
 
 use super::client::{Call, Outcome};
 use super::run::{Violations, assert_found};

@@ -6,8 +6,8 @@
 //! - Each of [`WORKLOADS`] is a file with clients, a checker, and wrong histories that it rejects.
 //! - `import.rs` runs `outboard import` while the leader changes.
 //!
-//! A round has each fault of its test once. The seed does not determine the timing, so a failure may
-//! need several rounds to occur again:
+//! A round has each fault of its test once. The seed does not determine the timing, so a failure
+//! may need several rounds to occur again:
 //!
 //! ```text
 //! GUARANTEES_SEED=7 GUARANTEES_ROUNDS=10 GUARANTEES_WORKLOADS=order,watch \

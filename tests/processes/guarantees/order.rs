@@ -217,7 +217,8 @@ fn check(steps: &[Step], list: &[usize]) -> Violations {
     violations
 }
 
-/// Checks that a subscriber has received between two messages what the connection sent between them.
+/// Checks that a subscriber has received between two messages what the connection sent between
+/// them.
 fn check_messages(steps: &[Step], list: &[usize], heard: &[Heard]) -> Violations {
     let message = |(at, it): (usize, &Heard)| if let Heard::Message(number) = it { Some((at, *number)) } else { None };
     let messages: Vec<(usize, usize)> = heard.iter().enumerate().filter_map(message).collect();

@@ -1,8 +1,8 @@
 //! Blocking commands hand out each element once, oldest first, and no waiting client is forgotten.
 //!
 //! The consumers of one queue use BLPOP with short timeouts. Those of the other queue use BLMOVE
-//! without a timeout, so that a lost wake-up stops the workload: a producer adds elements only to an
-//! empty queue. The producer records each element in a ledger, in the same script.
+//! without a timeout, so that a lost wake-up stops the workload: a producer adds elements only to
+//! an empty queue. The producer records each element in a ledger, in the same script.
 
 use super::client::{Call, Client, Connection, Outcome, Request};
 use super::ledger;

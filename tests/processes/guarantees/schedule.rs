@@ -17,8 +17,8 @@ const PROGRESS_MIN: u64 = 3;
 /// The running workloads. Dropping them ends their clients and prints their counters.
 struct Runs(Vec<Arc<Run>>);
 
-/// Injects each fault `rounds` times into each of `clusters`, which have consecutive seeds. Panics if
-/// a checker finds a violation.
+/// Injects each fault `rounds` times into each of `clusters`, which have consecutive seeds. Panics
+/// if a checker finds a violation.
 pub(super) fn check(workloads: &[Workload], faults: &[Fault], clusters: u64, rounds: u64) {
     let number = |name| setting(name).map(|text| text.parse().expect("the variable is a number"));
     let (seed, rounds) = (number("SEED").unwrap_or(1), number("ROUNDS").unwrap_or(rounds));

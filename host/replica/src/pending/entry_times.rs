@@ -2,9 +2,10 @@
 //! of its reads.
 //!
 //! An entry gets its time when it is proposed. A read that runs before the entry, but with a later
-//! time, could find a key expired that the entry then finds alive and renews. So a read either waits
-//! for an entry, or runs at a time that is not after that of the entry. It waits only for entries
-//! that are slow to commit: reads then rarely wait for a disk, and their time is only a little old.
+//! time, could find a key expired that the entry then finds alive and renews. So a read either
+//! waits for an entry, or runs at a time that is not after that of the entry. It waits only for
+//! entries that are slow to commit: reads then rarely wait for a disk, and their time is only a
+//! little old.
 
 use outboard_raft::{Index, Position, Term};
 use outboard_wire::limits::READ_TIME_LAG_MS_MAX;
