@@ -2,6 +2,7 @@
 
 mod allowed;
 mod functions;
+mod generated;
 mod libraries;
 mod loaded;
 mod machine;
