@@ -13,7 +13,7 @@ use std::process::Command;
 
 /// The guest side of the engine contract, from the lowest layer up. None of it depends on the host.
 const GUESTS: [&[&str]; 5] = [
-    &["sdk/macros", "sdk/tables", "engines/redis-rdb"],
+    &["sdk/macros", "sdk/tables", "engines/lua", "engines/redis-rdb"],
     &["sdk"],
     &[
         "engines/kv-commands",

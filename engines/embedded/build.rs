@@ -16,13 +16,20 @@ use outboard_component::Build;
 const ENGINES: [(&str, &str); 4] =
     [("redis-engine", "redis"), ("kv", "kv"), ("kv-basic", "kv-basic"), ("redb-engine", "redb")];
 /// What several engines use.
-const SHARED: [&str; 2] = ["kv-commands", "redis-commands"];
+const SHARED: [&str; 3] = ["kv-commands", "lua", "redis-commands"];
 /// The name of each engine, and the directory of the crate with its `engine!`.
 const DEFINITIONS: [(&str, &str); 4] =
     [("redis", "redis-commands"), ("kv", "kv-commands"), ("kv-basic", "kv-basic"), ("redb", "redb")];
 /// The crates that an author's engine can depend on.
-const CARRIED_CRATES: [&str; 6] =
-    ["sdk", "sdk/macros", "sdk/tables", "engines/kv-commands", "engines/redis-commands", "engines/redis-rdb"];
+const CARRIED_CRATES: [&str; 7] = [
+    "sdk",
+    "sdk/macros",
+    "sdk/tables",
+    "engines/kv-commands",
+    "engines/lua",
+    "engines/redis-commands",
+    "engines/redis-rdb",
+];
 /// The other files and directories that the program carries.
 const CARRIED: [&str; 20] = [
     "Cargo.toml",

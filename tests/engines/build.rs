@@ -20,7 +20,7 @@ const ENGINES: [&str; 11] = [
     "stock-kv",
 ];
 /// What they depend on, from the top of the workspace.
-const SHARED: [&str; 11] = [
+const SHARED: [&str; 12] = [
     "Cargo.toml",
     "Cargo.lock",
     "rust-toolchain.toml",
@@ -30,6 +30,7 @@ const SHARED: [&str; 11] = [
     "sdk/src",
     "sdk/tables",
     "engines/kv-commands",
+    "engines/lua",
     "engines/redis-commands",
     "engines/redis-rdb",
 ];

@@ -74,7 +74,7 @@ pub use keyspace::DATABASES;
 
 outboard_sdk::engine! {
     name: "redis",
-    version: "0.2.0",
+    version: "0.3.0",
     layout: "redis/1",
     reads: ["redis/2"],
     converts: [

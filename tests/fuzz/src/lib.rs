@@ -19,6 +19,7 @@
 //! | `structs` | `struct.unpack` in scripts, with any format | [`engine`] |
 //! | `pattern` | Lua's patterns and formats | [`engine`] |
 //! | `lua` | the source of scripts, which then run | [`engine`] |
+//! | `compiler` | the compiler of Lua alone | [`compiler`] |
 //! | `hyperloglog` | strings that are used as HyperLogLogs | [`engine`] |
 //! | `restore` | the payloads of RESTORE | [`rdb`] |
 //! | `rdb` | the RDB files that import reads | [`rdb`] |
@@ -38,6 +39,7 @@
 //! outboard-fuzz` generates the sample inputs there.
 
 pub mod archive;
+pub mod compiler;
 pub mod component;
 pub mod engine;
 pub mod log;
@@ -58,7 +60,7 @@ pub struct Target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 19] = [
+pub const TARGETS: [Target; 20] = [
     Target { name: "peer", read: messages::peer, tries: 20_000 },
     Target { name: "client", read: messages::client, tries: 20_000 },
     Target { name: "protocol_1", read: messages::protocol_1, tries: 20_000 },
@@ -75,6 +77,7 @@ pub const TARGETS: [Target; 19] = [
     Target { name: "structs", read: engine::structs, tries: 1_500 },
     Target { name: "pattern", read: engine::pattern, tries: 1_500 },
     Target { name: "lua", read: engine::lua, tries: 2_000 },
+    Target { name: "compiler", read: compiler::chunk, tries: 10_000 },
     Target { name: "hyperloglog", read: engine::hyperloglog, tries: 500 },
     Target { name: "restore", read: rdb::restore, tries: 6_000 },
     Target { name: "rdb", read: rdb::file, tries: 10_000 },

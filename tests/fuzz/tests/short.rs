@@ -96,6 +96,11 @@ fn sources_of_scripts() {
 }
 
 #[test]
+fn chunks_of_lua() {
+    check("compiler");
+}
+
+#[test]
 fn strings_as_hyperloglogs() {
     check("hyperloglog");
 }

@@ -38,6 +38,7 @@ mod blocking;
 mod bounds;
 mod callers;
 mod command_rules;
+mod compiled_scripts;
 pub(crate) mod engine;
 mod failover;
 mod field_expiry;

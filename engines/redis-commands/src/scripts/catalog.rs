@@ -2,23 +2,23 @@
 //!
 //! | table    | key                         | value                                          |
 //! |----------|-----------------------------|------------------------------------------------|
-//! | programs | SHA-1 in hexadecimal        | origin, access, version of bytecode, digest    |
+//! | programs | SHA-1 in hexadecimal        | origin, access, version of bytecode, stamp     |
 //! | programs | the same, and a zero byte   | the bytecode                                   |
 //! | sources  | SHA-1 in hexadecimal        | the source                                     |
 //! | ring     | position, 2 bytes           | the SHA-1 of a script that EVAL has stored     |
 //! | ring     | empty                       | the next position                              |
 //!
-//! These are the tables 64, 65 and 66. Origin, access and version have one byte each, and the
-//! digest is the SHA-256 of the bytecode.
+//! These are the tables 64, 65 and 66. Origin, access and version have one byte each. Positions are
+//! big-endian.
 //!
-//! A call reads the bytecode only if no script with its digest is loaded. Bytecode that is too
-//! large to stay loaded has an empty digest. The source is compiled again if the bytecode has
-//! another version. Version 0 means that it was too large for a record. Positions are big-endian.
+//! A call reads the bytecode only if no script with its [`Stamp`] is loaded. The source is compiled
+//! again if the bytecode has another version or comes from another compiler, and a write stores the
+//! result. Version 0 means that the bytecode was too large for a record.
 
 use outboard_sdk::{ReadAccess, Result, Store, View};
 
 use super::caller::Caller;
-use super::lua::{self, Bytecode, Digest, Ending};
+use super::lua::{self, Bytecode, Ending, Stamp};
 use super::shebang::{self, Access, Flags};
 use super::{Inputs, Sha};
 use crate::codec::Reader;
@@ -37,6 +37,9 @@ const COUNTED_AT_ONCE: u64 = 500;
 
 /// The longest value of a record, and so the longest source and stored bytecode.
 const RECORD_BYTES_MAX: usize = 1 << 20;
+
+/// The version of a script whose bytecode is not stored.
+const TOO_LARGE: u8 = 0;
 
 /// The command that has stored a script. The numbers are stored.
 #[derive(Copy, Clone, Eq, PartialEq)]
@@ -61,7 +64,7 @@ pub(super) struct Script {
 
 enum Code {
     Compiled(Vec<u8>),
-    Stored(Option<Digest>),
+    Stored(Stamp),
 }
 
 impl Script {
@@ -85,17 +88,17 @@ impl Script {
         let read = || store.get(PROGRAMS, &bytecode_key(self.sha)).expect("a program of this version has bytecode");
         let bytecode = match &self.code {
             Code::Compiled(bytecode) => Bytecode::Given(bytecode),
-            Code::Stored(digest) => Bytecode::Stored(*digest, &read),
+            Code::Stored(stamp) => Bytecode::Stored(*stamp, &read),
         };
         lua::run(self.sha, bytecode, inputs, caller)
     }
 
     fn put(&self, store: &mut Store, origin: Origin) {
         let Code::Compiled(bytecode) = &self.code else { return };
-        let mut program = vec![origin as u8, self.access as u8, 0];
+        let mut program = vec![origin as u8, self.access as u8, TOO_LARGE];
         if bytecode.len() <= RECORD_BYTES_MAX {
             program[2] = lua::BYTECODE_VERSION;
-            program.extend(lua::digest(bytecode).into_iter().flatten());
+            program.extend(Stamp::of(bytecode).encode());
             store.put(PROGRAMS, &bytecode_key(self.sha), bytecode);
         }
         store.put(PROGRAMS, &self.sha.0, &program);
@@ -115,22 +118,23 @@ pub(super) fn find(store: &View, sha: Sha) -> Result<Option<Script>> {
     store.get(PROGRAMS, &sha.0).map(|program| script(store, sha, &program)).transpose()
 }
 
-/// Finds a script, and replaces bytecode of another version.
+/// Finds a script, and replaces bytecode of another version or compiler.
 pub(super) fn find_and_update(store: &mut Store, sha: Sha) -> Result<Option<Script>> {
     let Some(program) = store.get(PROGRAMS, &sha.0) else { return Ok(None) };
     let script = script(&store.view(), sha, &program)?;
-    if !matches!(program[..], [_, _, 0 | lua::BYTECODE_VERSION, ..]) {
+    if matches!(script.code, Code::Compiled(_)) && program[2] != TOO_LARGE {
         script.put(store, Origin::of(&program));
     }
     Ok(Some(script))
 }
 
 fn script(store: &View, sha: Sha, program: &[u8]) -> Result<Script> {
-    let [_, access, lua::BYTECODE_VERSION, digest @ ..] = program else {
+    let [_, access, version, stamp @ ..] = program else { unreachable!("a program begins with three bytes") };
+    let Some(stamp) = Stamp::decode(*version, stamp) else {
         return Script::compile(sha, &store.get(SOURCES, &sha.0).expect("every program has a source"));
     };
     let access = [Access::Undeclared, Access::Writes, Access::NoWrites][usize::from(*access)];
-    Ok(Script { sha, access, code: Code::Stored(digest.try_into().ok()) })
+    Ok(Script { sha, access, code: Code::Stored(stamp) })
 }
 
 /// Compiles and stores a script. One from EVAL must be new.

@@ -7,7 +7,7 @@
 //! - `libraries` has the commands of functions, and stores them.
 //! - `caller` runs the commands that a script calls.
 //! - `rules` keeps the script of a limited user to the commands that it may run.
-//! - `lua` is the interpreter with its libraries. No other module knows which interpreter it is.
+//! - `lua` connects the interpreter to all this. No other module knows which interpreter it is.
 
 mod caller;
 mod catalog;
@@ -164,7 +164,9 @@ fn reply_of_read(ending: Ending) -> Result<Encoded> {
 #[command(write, name = "SCRIPT|LOAD")]
 fn script_load(store: &mut Store, source: Value) -> Result<Vec<u8>> {
     let sha = Sha::of(&source);
-    if catalog::origin(&store.view(), sha) != Some(Origin::Load) {
+    if catalog::origin(&store.view(), sha) == Some(Origin::Load) {
+        catalog::find_and_update(store, sha)?;
+    } else {
         catalog::add(store, sha, &source, Origin::Load)?;
     }
     Ok(sha.0.to_vec())

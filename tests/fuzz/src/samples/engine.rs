@@ -57,6 +57,17 @@ pub(super) fn lua() -> Vec<Sample> {
     ])
 }
 
+pub(super) fn compiler() -> Vec<Sample> {
+    of(&[
+        ("assignments", b"local a, i = ... a[i], a.b, i, a, g = 1, nil, a:m 'x' {} local b, c"),
+        ("conditions", b"local a if a and not b or a < 1 == c then a = a or b ~= 2 elseif nil then else end"),
+        ("loops", b"for i = 1, 2 do for k, v in f do repeat local a until function() return a, k end break end end"),
+        ("functions", b"local function f(a, ...) function a.b:c() while a do return f(arg) end end end"),
+        ("tables", b"return {1, a = -2 ^ 3, [#b] = {}; c .. 1 / 0 .. d, (f()), ...}"),
+        ("tokens", b"--[=[\r\n]=] return 0x1F, .5e-3, '\\65\\\n\\t', [==[\n]]]==] -- end"),
+    ])
+}
+
 pub(super) fn hyperloglog() -> Vec<Sample> {
     of(&[
         ("empty", b"HYLL\x01\0\0\0\0\0\0\0\0\0\0\0\x7f\xff"),

@@ -58,6 +58,7 @@ pub fn samples(target: &str) -> Vec<Sample> {
         "structs" => engine::structs(),
         "pattern" => engine::pattern(),
         "lua" => engine::lua(),
+        "compiler" => engine::compiler(),
         "hyperloglog" => engine::hyperloglog(),
         "restore" => rdb::payloads(),
         "rdb" => rdb::files(),

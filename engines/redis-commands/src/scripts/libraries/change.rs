@@ -23,11 +23,13 @@ pub(super) enum Policy {
 pub(super) struct Change {
     policy: Policy,
     libraries: Map<Vec<u8>, Library>,
+    /// The names of those that are stored with the same source, and stay.
+    unchanged: Vec<Vec<u8>>,
 }
 
 impl Change {
     pub(super) fn new(policy: Policy) -> Change {
-        Change { policy, libraries: Map::new() }
+        Change { policy, libraries: Map::new(), unchanged: Vec::new() }
     }
 
     /// Runs the code of a library, and returns its name.
@@ -39,6 +41,7 @@ impl Change {
         }
         // Programs load their libraries whenever they start, also those that an admin has loaded.
         if self.policy == Policy::Replace && patterns::are_set() && exists && stored::source(store, &name) == source {
+            self.unchanged.push(name.clone());
             return Ok(name);
         }
         patterns::check_name(&name)?;
@@ -50,6 +53,7 @@ impl Change {
 
     pub(super) fn apply(self, store: &mut Store) -> Result<()> {
         self.check(&store.view())?;
+        self.unchanged.iter().try_for_each(|name| stored::update(store, name))?;
         if self.policy == Policy::Flush {
             stored::remove_visible(store);
         }

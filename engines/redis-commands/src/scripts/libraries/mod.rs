@@ -26,7 +26,7 @@ use crate::patterns;
 use crate::rest::Rest;
 use change::{Change, Policy};
 use payload::{function_dump, function_restore};
-use stored::Function;
+use stored::{Callable, Function};
 pub(crate) use stored::{LIBRARIES, names, source};
 
 pub(crate) const COMMANDS: &[Command] = commands![
@@ -49,9 +49,10 @@ const LUA: &str = "LUA";
 /// FCALL function numkeys [key ...] [arg ...] -- runs a function of a library as one transaction.
 #[command(write)]
 fn fcall(store: &mut Store, name: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
+    let (function, inputs) = prepare(&store.view(), &name, &key_count, words)?;
+    function.update(store);
     let view = store.view();
-    let (function, inputs) = prepare(&view, &name, &key_count, words)?;
-    let caller = Caller::writing(&view, function.flags.access(), &|| function.flags.allow_oom())?;
+    let caller = Caller::writing(&view, function.flags().access(), &|| function.flags().allow_oom())?;
     reply(store, function.call(&view, inputs, caller)?)
 }
 
@@ -59,16 +60,17 @@ fn fcall(store: &mut Store, name: Value, key_count: Value, words: Vec<Value>) ->
 #[command(read)]
 fn fcall_ro(store: &View, name: Value, key_count: Value, words: Vec<Value>) -> Result<Encoded> {
     let (function, inputs) = prepare(store, &name, &key_count, words)?;
-    if function.flags.access() != Access::NoWrites {
+    if function.flags().access() != Access::NoWrites {
         return Err(WRITES_IN_READ);
     }
     reply_of_read(function.call(store, inputs, Caller::reading(store)?)?)
 }
 
-fn prepare(store: &View, name: &[u8], key_count: &[u8], words: Vec<Value>) -> Result<(Function, Inputs)> {
+fn prepare(store: &View, name: &[u8], key_count: &[u8], words: Vec<Value>) -> Result<(Callable, Inputs)> {
     let function = Function::find(store, name).ok_or(Error::constant("ERR Function not found"))?;
     let key_count = parse_i64(key_count).ok_or(Error::constant("ERR Bad number of keys provided"))?;
-    Ok((function, Inputs::counted(key_count, words)?))
+    let inputs = Inputs::counted(key_count, words)?;
+    Ok((function.prepare(store)?, inputs))
 }
 
 /// FUNCTION LOAD [REPLACE] code -- stores a library of functions, and returns its name.

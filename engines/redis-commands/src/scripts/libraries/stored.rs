@@ -10,9 +10,10 @@
 //! listing, and from 2 on the programs (`lua/library.rs`). A position has one byte. The listing has
 //! the name, the flags, and 0 or 1 and the description of each function.
 //!
-//! A function has the version of its bytecode, its flags, its [`Entry`], the digest of its program,
-//! its name, and that of its library. So a call reads one record if the program is still loaded. If
-//! the bytecode has another version, each call runs the source again.
+//! A function has the version of its bytecode, its flags, its [`Entry`], the [`Stamp`] of its
+//! program, its name, and that of its library. So a call reads one record if the program is still
+//! loaded. If the bytecode has another version or comes from another compiler, a call builds the
+//! library again, and a write stores the result.
 
 use outboard_sdk::{ReadAccess, Result, Store, View};
 
@@ -21,7 +22,7 @@ use crate::keyspace::{self, FIRST_SHARED_TABLE};
 use crate::patterns;
 use crate::scripts::Inputs;
 use crate::scripts::caller::Caller;
-use crate::scripts::lua::{self, Built, Bytecode, Digest, Ending, Entry, Registered};
+use crate::scripts::lua::{self, Built, Bytecode, Ending, Entry, Registered, Stamp};
 use crate::scripts::shebang::{self, Flags, NAME_BYTES_MAX};
 
 pub(crate) const LIBRARIES: u32 = FIRST_SHARED_TABLE + 3;
@@ -76,12 +77,12 @@ impl Library {
                 store.put(CONTENTS, &content_key(name, item, position), chunk);
             }
         }
-        let digests: Vec<Option<Digest>> = programs.iter().map(|program| lua::digest(program)).collect();
+        let stamps: Vec<Vec<u8>> = programs.iter().map(|program| Stamp::of(program).encode()).collect();
         for (function, entry) in functions {
             let mut record = vec![lua::BYTECODE_VERSION, function.flags.0];
             put_number(&mut record, entry.program.into());
             put_number(&mut record, entry.object.into());
-            put_bytes(&mut record, digests[entry.program as usize].as_ref().map_or(&[], |digest| digest));
+            put_bytes(&mut record, &stamps[entry.program as usize]);
             put_bytes(&mut record, &function.name);
             put_bytes(&mut record, name);
             store.put(FUNCTIONS, &function.name.to_ascii_lowercase(), &record);
@@ -98,10 +99,10 @@ fn check_length(subject: &str, item: &[u8]) -> Result<()> {
 
 /// A stored function.
 pub(super) struct Function {
-    version: u8,
-    pub(super) flags: Flags,
+    flags: Flags,
     entry: Entry,
-    digest: Option<Digest>,
+    /// `None` if the stored program must not run.
+    stamp: Option<Stamp>,
     name: Vec<u8>,
     pub(super) library: Vec<u8>,
 }
@@ -116,25 +117,69 @@ impl Function {
         let reader = &mut Reader(&record);
         let [version, flags] = reader.array();
         Some(Function {
-            version,
             flags: Flags(flags),
             entry: Entry { program: reader.number() as u32, object: reader.number() as u32 },
-            digest: reader.bytes().try_into().ok(),
+            stamp: Stamp::decode(version, reader.bytes()),
             name: reader.bytes().to_vec(),
             library: reader.bytes().to_vec(),
         })
     }
 
-    pub(super) fn call(&self, store: &View, inputs: Inputs, caller: Caller) -> Result<Ending> {
-        if self.version == lua::BYTECODE_VERSION {
-            let read = || read_item(store, &self.library, FIRST_PROGRAM + self.entry.program);
-            return lua::call(&self.name, Bytecode::Stored(self.digest, &read), self.entry.object, inputs, caller);
+    /// Builds the library again if that is necessary. Its code may then register other flags.
+    pub(super) fn prepare(mut self, store: &View) -> Result<Callable> {
+        if let Some(stamp) = self.stamp {
+            return Ok(Callable { function: self, code: Code::Stored(stamp) });
         }
-        let Built { functions, programs } = Library::build(source(store, &self.library))?.built;
-        let found = functions.iter().find(|(function, _)| function.name == self.name);
-        let (_, entry) = found.ok_or("ERR the library no longer registers this function; load it again")?;
-        lua::call(&self.name, Bytecode::Given(&programs[entry.program as usize]), entry.object, inputs, caller)
+        let library = Library::build(source(store, &self.library))?;
+        let found = library.built.functions.iter().find(|(function, _)| function.name == self.name);
+        let (registered, entry) = found.ok_or("ERR the library no longer registers this function; load it again")?;
+        (self.flags, self.entry) = (registered.flags, *entry);
+        Ok(Callable { function: self, code: Code::Rebuilt(library) })
     }
+}
+
+/// A function that is ready to run.
+pub(super) struct Callable {
+    function: Function,
+    code: Code,
+}
+
+enum Code {
+    Stored(Stamp),
+    Rebuilt(Library),
+}
+
+impl Callable {
+    pub(super) fn flags(&self) -> Flags {
+        self.function.flags
+    }
+
+    /// Stores a library that was built again, unless it now registers other names than before. Only
+    /// FUNCTION LOAD can check that those are free, and permitted to the author.
+    pub(super) fn update(&self, store: &mut Store) {
+        let (Code::Rebuilt(library), name) = (&self.code, &self.function.library) else { return };
+        if library.function_names().eq(listing(&store.view(), name).iter().map(|function| &function.name[..])) {
+            remove(store, name);
+            library.put(store, name);
+        }
+    }
+
+    pub(super) fn call(&self, store: &View, inputs: Inputs, caller: Caller) -> Result<Ending> {
+        let Function { name, library, entry, .. } = &self.function;
+        let read = || read_item(store, library, FIRST_PROGRAM + entry.program);
+        let program = match &self.code {
+            Code::Stored(stamp) => Bytecode::Stored(*stamp, &read),
+            Code::Rebuilt(library) => Bytecode::Given(&library.built.programs[entry.program as usize]),
+        };
+        lua::call(name, program, entry.object, inputs, caller)
+    }
+}
+
+/// Builds and stores a library that exists again, if its programs must not run.
+pub(super) fn update(store: &mut Store, name: &[u8]) -> Result<()> {
+    let view = store.view();
+    let function = Function::find(&view, &listing(&view, name)[0].name).expect("a listed function is stored");
+    function.prepare(&view).map(|function| function.update(store))
 }
 
 fn content_key(library: &[u8], item: u32, position: usize) -> Vec<u8> {

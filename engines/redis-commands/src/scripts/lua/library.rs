@@ -6,14 +6,14 @@
 
 use std::rc::Rc;
 
-use outboard_sdk::{Error, Map, Result};
-use rilua::vm::proto::Proto;
+use outboard_lua::bytecode::{self, Constants};
+use outboard_lua::libraries::string;
+use outboard_lua::{Captured, Lua, LuaError, Prototype, Slot, Strings, Val};
+use outboard_sdk::{Error, Result};
 
-use super::api::{Lua, LuaError, Slot, Val};
-use super::bytecode::{self, Constants};
-use super::machine::{Captured, Closure, Prototype, Strings};
 use super::registration::{self, Registered, Registry};
-use super::{LIBRARY_CHUNK_NAME, loaded, replies, source, string};
+use super::stamp::CACHED_BYTES_MAX;
+use super::{LIBRARY_CHUNK_NAME, compile_chunk, replies};
 use crate::codec::put_bytes;
 
 /// Maximum size of all programs of a library, in bytes.
@@ -37,24 +37,21 @@ pub(in crate::scripts) struct Entry {
 
 /// Compiles and runs the code of a library.
 pub(in crate::scripts) fn build(code: &[u8]) -> Result<Built> {
-    let compiled = source::parse(code, LIBRARY_CHUNK_NAME)
-        .map_err(|error| replies::error(format!("ERR Error compiling function: {error}").as_bytes(), ""))?;
+    let compiled = compile_chunk(code, LIBRARY_CHUNK_NAME, "ERR Error compiling function: ")?;
     let mut strings = Strings::new();
-    let main = bytecode::decode(&mut strings, &bytecode::encode(&[&compiled]), LIBRARY_CHUNK_NAME, Constants::Fixed);
+    let main = bytecode::decode(&mut strings, &compiled, LIBRARY_CHUNK_NAME, Constants::Fixed);
     strings.fix();
     let mut lua = Lua::new(strings, registration::GLOBALS, string::LIBRARY);
     let registry = Registry::new(&mut lua);
-    lua.keep(Slot::Registry, registry);
-    let function = lua.heap.add_closure(Closure::Script(Rc::clone(&main), Box::default()));
+    lua.keep(Slot::Host, registry);
+    let function = lua.main_function(main);
     lua.call(function, &[]).map_err(|error| describe(&mut lua, error))?;
     let (functions, callbacks) = Registry::take(&mut lua);
     if functions.is_empty() {
         return Err("ERR No functions registered".into());
     }
     let builtins = registration::builtins(&mut lua);
-    let mut linker = Linker { lua: &lua, builtins: &builtins, compiled: Map::new() };
-    linker.pair(&main, &compiled);
-    let (programs, entries) = linker.programs(&callbacks)?;
+    let (programs, entries) = Linker { lua: &lua, builtins: &builtins }.programs(&callbacks)?;
     Ok(Built { functions: functions.into_iter().zip(entries).collect(), programs })
 }
 
@@ -68,16 +65,9 @@ fn describe(lua: &mut Lua, error: LuaError) -> Error {
 struct Linker<'a> {
     lua: &'a Lua,
     builtins: &'a [(Val, &'static str)],
-    /// What the compiler has made for each prototype. The order of the addresses is never used.
-    compiled: Map<*const Prototype, &'a Proto>,
 }
 
-impl<'a> Linker<'a> {
-    fn pair(&mut self, prototype: &Rc<Prototype>, compiled: &'a Proto) {
-        self.compiled.insert(Rc::as_ptr(prototype), compiled);
-        prototype.inner.iter().zip(&compiled.protos).for_each(|(inner, compiled)| self.pair(inner, compiled));
-    }
-
+impl Linker<'_> {
     /// All functions share one program. If that is too large to stay loaded, each gets its own,
     /// unless they share so much that this would not even halve what a call has to decode.
     fn programs(&self, callbacks: &[Val]) -> Result<(Vec<Vec<u8>>, Vec<Entry>)> {
@@ -86,7 +76,7 @@ impl<'a> Linker<'a> {
             let problem = format!("the functions and their variables have more than {PROGRAMS_BYTES_MAX} bytes");
             return Err(format!("ERR {problem}; keep the data in keys").into());
         }
-        if !loaded::can_stay(&whole) {
+        if whole.len() > CACHED_BYTES_MAX {
             let mut room = PROGRAMS_BYTES_MAX.min(callbacks.len().saturating_mul(whole.len() / 2));
             let own = callbacks.iter().zip(0..).map(|(callback, program)| {
                 let (bytes, objects) = self.program(&[*callback]);
@@ -103,9 +93,9 @@ impl<'a> Linker<'a> {
     /// Returns the program of some functions, and their numbers in its image.
     fn program(&self, callbacks: &[Val]) -> (Vec<u8>, Vec<u32>) {
         let Captured { bytes, roots, prototypes } = self.lua.capture_image(callbacks, self.builtins);
-        let compiled: Vec<&Proto> = prototypes.iter().map(|prototype| self.compiled[prototype]).collect();
+        let compiled: Vec<&Prototype> = prototypes.iter().map(Rc::as_ref).collect();
         let mut program = Vec::new();
-        put_bytes(&mut program, &bytecode::encode(&compiled));
+        put_bytes(&mut program, &bytecode::encode(&compiled, self.lua.strings()));
         program.extend_from_slice(&bytes);
         (program, roots)
     }

@@ -5,7 +5,7 @@
 //! them, so a script sees nothing of earlier calls, not even in the addresses of its values or in
 //! the collector's counts.
 //!
-//! The cache finds a script by the SHA-256 of its bytecode, so it is never outdated. It changes
+//! The cache finds a script by the digest of its bytecode, so it is never outdated. It changes
 //! only the fuel of an entry: a fresh instance pays once more for decoding each cached script, and
 //! for hashing its constants. [`BYTECODE_BYTES_MAX`] keeps that far below the fuel that the host
 //! withholds from a used one.
@@ -13,29 +13,16 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use sha2::{Digest as _, Sha256};
+use outboard_lua::bytecode::{self, Constants};
+use outboard_lua::{Image, Prototype, Strings};
 
-use super::bytecode::{self, Constants};
-use super::machine::{Image, Prototype, Strings};
+use super::stamp::{CACHED_BYTES_MAX, Digest, Stamp};
 use super::{Bytecode, CHUNK_NAME, LIBRARY_CHUNK_NAME};
 use crate::codec::Reader;
 
 /// The cache holds at most this many scripts, with this many bytes of bytecode in all.
 const SCRIPTS_MAX: usize = 64;
-const BYTECODE_BYTES_MAX: usize = 256 << 10;
-
-/// The SHA-256 of bytecode.
-pub(in crate::scripts) type Digest = [u8; 32];
-
-/// Returns the digest of bytecode, unless it is too large for the cache.
-pub(in crate::scripts) fn digest(bytecode: &[u8]) -> Option<Digest> {
-    can_stay(bytecode).then(|| Sha256::digest(bytecode).into())
-}
-
-/// Whether bytecode is small enough for the cache.
-pub(super) fn can_stay(bytecode: &[u8]) -> bool {
-    bytecode.len() <= BYTECODE_BYTES_MAX / 2
-}
+const BYTECODE_BYTES_MAX: usize = 2 * CACHED_BYTES_MAX;
 
 /// What stored bytes are. The same bytes could be valid as both.
 #[derive(Copy, Clone, Eq, PartialEq)]
@@ -72,7 +59,7 @@ impl Loaded {
     pub(super) fn get(code: Bytecode, form: Form) -> Loaded {
         match code {
             Bytecode::Given(bytecode) => Loaded::decode(bytecode, form, None),
-            Bytecode::Stored(digest, read) => {
+            Bytecode::Stored(Stamp(digest), read) => {
                 let cached = digest.and_then(|digest| Loaded::take(digest, form));
                 cached.unwrap_or_else(|| Loaded::decode(&read(), form, digest))
             }

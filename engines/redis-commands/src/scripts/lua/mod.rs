@@ -1,49 +1,28 @@
-//! Lua 5.1 as Redis offers it.
+//! Lua as Redis offers it. The language itself is the crate `outboard-lua`.
 //!
-//! The compiler is that of the crate `rilua`. Its virtual machine is not used, because its strings
-//! have a hash that skips bytes, and that nothing outside of the crate can replace.
-//!
-//! - `source` and `bytecode` turn a script into a function, and `loaded` keeps that.
-//! - `library` does that for the functions of a library, which `registration` collects.
-//! - `machine` runs a function, and `api` is the access to its arguments and values.
-//! - `base` lists the globals. Each library has a module with its name.
+//! - `loaded` keeps decoded scripts, and `stamp` identifies their bytecode and its compiler.
+//! - `library` builds the functions of a library, which `registration` collects.
+//! - `globals` lists what a script can use, among it the library `redis`.
 //! - `replies` converts between replies and values.
 
-mod api;
-mod base;
-mod bit;
-mod bytecode;
-mod chunks;
-mod cjson;
-mod cmsgpack;
-mod coroutine;
-mod format;
+mod globals;
 mod library;
 mod loaded;
-mod machine;
-mod math;
-mod numbers;
-mod patterns;
 mod redis;
 mod registration;
 mod replies;
-mod sort;
-mod source;
-mod string;
-mod structs;
-mod table;
+mod stamp;
 
+use outboard_lua::libraries::{base, math, string};
+use outboard_lua::{Lua, LuaError, Member, Slot, Val};
 use outboard_sdk::{Error, Result, Value};
 
 use super::caller::Caller;
 use super::{Inputs, Sha};
-use api::{Lua, LuaError, Slot, Val};
-pub(super) use bytecode::BYTECODE_VERSION;
 pub(super) use library::{Built, Entry, build};
-pub(super) use loaded::{Digest, digest};
 use loaded::{Form, Loaded, Start};
-use machine::{Closure, Member};
 pub(super) use registration::Registered;
+pub(super) use stamp::{BYTECODE_VERSION, Stamp};
 
 /// The name of a script in error messages.
 const CHUNK_NAME: &str = "@user_script";
@@ -60,22 +39,26 @@ pub(super) enum Ending {
 
 /// Compiles a script to bytecode.
 pub(super) fn compile(code: &[u8]) -> Result<Vec<u8>> {
-    source::compile(code, CHUNK_NAME)
-        .map_err(|error| replies::error(format!("ERR Error compiling script (new function): {error}").as_bytes(), ""))
+    compile_chunk(code, CHUNK_NAME, "ERR Error compiling script (new function): ")
+}
+
+fn compile_chunk(code: &[u8], name: &str, error_prefix: &str) -> Result<Vec<u8>> {
+    outboard_lua::compile(code)
+        .map_err(|error| replies::error(&[error_prefix.as_bytes(), &error.message(name.as_bytes())].concat(), ""))
 }
 
 /// The bytecode of a script, or a program of a library.
 pub(super) enum Bytecode<'a> {
     Given(&'a [u8]),
-    /// The function reads it, unless a script with this digest is still loaded.
-    Stored(Option<Digest>, &'a dyn Fn() -> Vec<u8>),
+    /// The function reads it, unless a script with this stamp is still loaded.
+    Stored(Stamp, &'a dyn Fn() -> Vec<u8>),
 }
 
 /// Runs bytecode in a new interpreter. After an `Err`, none of its writes may be kept.
 pub(super) fn run(sha: Sha, code: Bytecode, inputs: Inputs, caller: Caller) -> Result<Ending> {
     interpret(Loaded::get(code, Form::Script), caller, |lua, start| {
         let Start::Main(main) = start else { unreachable!("a script has a main function") };
-        let main = lua.heap.add_closure(Closure::Script(main.clone(), Box::default()));
+        let main = lua.main_function(main.clone());
         let mut words = inputs.words.into_iter();
         for (name, count) in [("KEYS", inputs.key_count), ("ARGV", words.len() - inputs.key_count)] {
             let array = array_of(lua, words.by_ref().take(count));
@@ -105,11 +88,11 @@ fn interpret(
     mut caller: Caller,
     run: impl FnOnce(&mut Lua, &Start) -> Result<Ending>,
 ) -> Result<Ending> {
-    let mut lua = Lua::new(loaded.lend_strings(), base::GLOBALS, string::LIBRARY);
+    let mut lua = Lua::new(loaded.lend_strings(), globals::GLOBALS, string::LIBRARY);
     math::seed(&mut lua, caller.next_seed());
-    lua.keep(Slot::Caller, caller);
+    lua.keep(Slot::Host, caller);
     let ending = run(&mut lua, &loaded.start);
-    loaded.keep(lua.heap.strings);
+    loaded.keep(lua.into_strings());
     ending
 }
 

@@ -1,12 +1,11 @@
 //! The library `redis`.
 
+use outboard_lua::Member::{Function, Number, Text};
+use outboard_lua::{Lua, LuaError, Member, Members, Outcome, Slot, Val, numbers, until_zero};
 use outboard_sdk::Protocol;
 use outboard_sdk::log::{self, Level};
 
-use super::api::{Lua, LuaError, Outcome, Slot, Val, until_zero};
-use super::machine::Member::{Function, Number, Text};
-use super::machine::{Member, Members};
-use super::{numbers, replies};
+use super::replies;
 use crate::numbers::format_double;
 use crate::scripts::Sha;
 use crate::scripts::caller::{self, Caller, Failure};
@@ -54,7 +53,7 @@ pub(super) const VERSION: Members = &[
 ];
 
 pub(super) fn caller(lua: &mut Lua) -> &mut Caller {
-    lua.kept(Slot::Caller).expect("a script has a caller")
+    lua.kept(Slot::Host).expect("a script has a caller")
 }
 
 fn call(lua: &mut Lua) -> Outcome {

@@ -1,12 +1,12 @@
 //! What the code of a library can use while it is loaded: `redis.register_function`, `redis.log`,
 //! the version of Redis, and the methods of strings.
 
+use outboard_lua::Member::{Computed, Function, Library};
+use outboard_lua::libraries::string;
+use outboard_lua::{Builtins, Lua, Members, Outcome, Slot, TableRef, Val, failure, until_zero};
 use outboard_sdk::Set;
 
-use super::api::{Lua, Outcome, Slot, TableRef, Val, failure, until_zero};
-use super::machine::Member::{Computed, Function, Library};
-use super::machine::{Builtins, Members};
-use super::{redis, string};
+use super::redis;
 use crate::scripts::shebang::{self, Flags};
 
 pub(super) const GLOBALS: Members = &[("redis", Computed(api))];
@@ -50,7 +50,7 @@ impl Registry {
 
     /// Returns the functions, and the callback of each.
     pub(super) fn take(lua: &mut Lua) -> (Vec<Registered>, Vec<Val>) {
-        let registry: &mut Registry = lua.kept(Slot::Registry).expect("a library is being loaded");
+        let registry: &mut Registry = lua.kept(Slot::Host).expect("a library is being loaded");
         let (functions, callbacks) = (std::mem::take(&mut registry.functions), registry.callbacks);
         let callbacks = (1..=functions.len() as i64).map(|index| lua.table(callbacks).element(index).val()).collect();
         (functions, callbacks)
@@ -74,7 +74,7 @@ fn api(lua: &mut Lua) -> Val {
     lua.set_field(metatable, "__metatable", Val::Bool(false));
     let api = Library(API).create(lua);
     let Val::Table(table) = api else { unreachable!("a library is a table") };
-    lua.heap.tables[table].metatable = Some(metatable);
+    lua.set_metatable(table, metatable);
     api
 }
 
@@ -112,14 +112,14 @@ fn register_function(lua: &mut Lua) -> Outcome {
 
 fn register(lua: &mut Lua) -> Result<(), &'static str> {
     const NOT_LOADING: &str = "redis.register_function can only be called on FUNCTION LOAD command";
-    lua.kept::<Registry>(Slot::Registry).ok_or(NOT_LOADING)?;
+    lua.kept::<Registry>(Slot::Host).ok_or(NOT_LOADING)?;
     let (function, callback) = match lua.argument_count() {
         1 => named_arguments(lua)?,
         2 => positional_arguments(lua)?,
         _ => return Err("wrong number of arguments to redis.register_function"),
     };
     shebang::check_name(&function.name)?;
-    let registry: &mut Registry = lua.kept(Slot::Registry).ok_or(NOT_LOADING)?;
+    let registry: &mut Registry = lua.kept(Slot::Host).ok_or(NOT_LOADING)?;
     if !registry.names.insert(function.name.to_ascii_lowercase()) {
         return Err("Function already exists in the library");
     }

@@ -1,11 +1,11 @@
 //! Converts replies of commands to Lua values, and the result of a script to a reply.
 
+use outboard_lua::{Lua, TableRef, Val, Word, numbers, until_zero};
 use outboard_sdk::args::parse_i64;
 use outboard_sdk::reply::{self, KeptError};
 use outboard_sdk::{Error, Protocol, Reply};
 
-use super::api::{Lua, TableRef, Val, Word, until_zero};
-use super::{numbers, redis};
+use super::redis;
 use crate::numbers::format_double;
 
 /// The node accepts no longer error.

@@ -56,57 +56,6 @@ fn outside_equal_elements_are_sorted_into_the_order_that_they_have_in_redis() {
     harness::compare(2, |dice| flushed((0..50).map(|_| sort(dice))));
 }
 
-/// An expression whose variables `a`, `b` and `c` may have any type.
-fn expression(dice: &mut Dice, depth: u32) -> String {
-    let form = match depth {
-        3 => dice.pick(&["a", "b", "c", "a", "b", "c", "2", "'3'", "t.x", "t[1]", "(...)"]),
-        _ => dice.pick(&[
-            "(@ + @)",
-            "(@ - @ * @)",
-            "(@ % 7)",
-            "(@ .. @)",
-            "(@ and @ or @)",
-            "(@ or @)",
-            "(@ == @ and 1 or @)",
-            "(not (@ < @) and @ or 4)",
-            "#{@, @}",
-            "pass(@, @)",
-            "(function(...) a = @ return @ end)(@)",
-            "select(2, pcall(function(...) return @ end, 6))",
-            "coroutine.wrap(function(...) coroutine.yield(@) end)(@)",
-        ]),
-    };
-    let mut parts = form.split('@');
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |text, part| {
-        let depth = depth + 1 + dice.below(u64::from(3 - depth)) as u32;
-        text + &expression(dice, depth) + part
-    })
-}
-
-#[test]
-#[ignore = "needs outside programs"]
-fn outside_random_programs_have_the_results_that_they_have_in_redis() {
-    const STATEMENTS: &[&str] = &[
-        "a, b = @, @",
-        "local c = @",
-        "t.x, t[1] = @, @",
-        "if @ == @ then b = @ else c = @ end",
-        "for i = 1, 2 do local b = @ c = pass(i, b) end",
-        "for _, a in ipairs({@, @}) do t.x = @ end",
-        "collectgarbage()",
-    ];
-    let program = |dice: &mut Dice| {
-        let mut body: String = (0..4).map(|_| format!("{};\n", dice.pick(STATEMENTS))).collect();
-        while body.contains('@') {
-            body = body.replacen('@', &expression(dice, 0), 1);
-        }
-        let start = "local a, b, c, t = 1, 2.5, '7', {3, x = 4} local function pass(x, ...) return ..., x end";
-        run(&format!("{start} return (function(...) {body} return a, b, c, t end)(5)"))
-    };
-    harness::compare(4, |dice| flushed((0..100).map(|_| program(dice))));
-}
-
 #[test]
 fn similar_strings_are_equal_only_if_all_their_bytes_are() {
     let source = "local t, count = {}, 0

@@ -3,6 +3,7 @@
 mod allowed;
 mod functions;
 mod generated;
+mod language;
 mod libraries;
 mod loaded;
 mod machine;
@@ -187,13 +188,9 @@ fn each_command_of_a_script_has_its_own_random_numbers() {
 
 #[test]
 fn nesting_and_sizes_beyond_the_limits_are_errors() {
-    let sum = format!("local a = 1 return a{}", " + a".repeat(100_000));
-    let closures = format!("return a{}", " + (function() local b = 1 end)".repeat(5_000));
     let parentheses = format!("return {}1{}", "(".repeat(10_000), ")".repeat(10_000));
     let cases = [
-        (sum.as_str(), "too many syntax levels"),
-        (&closures, "too many syntax levels"),
-        (&parentheses, "too many syntax levels"),
+        (parentheses.as_str(), "too many syntax levels"),
         ("local function f() return 1 + f() end f()", "stack overflow"),
         ("local function f() coroutine.wrap(f)() end f()", "stack overflow"),
         ("local function f() string.gsub('a', 'a', f) end f()", "stack overflow"),

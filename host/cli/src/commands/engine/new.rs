@@ -17,10 +17,11 @@ const PLACEHOLDER: &str = "my-engine";
 /// Maximum length of an engine's name, as in `wit/engine.wit`.
 const NAME_BYTES_MAX: usize = 64;
 /// Crates of the SDK and of Rust, whose names a project cannot have.
-const CRATES: [&str; 9] = [
+const CRATES: [&str; 10] = [
     "outboard-sdk",
     "outboard-sdk-macros",
     "outboard-tables",
+    "outboard-lua",
     "redis-commands",
     "redis-rdb",
     "kv-commands",

@@ -18,6 +18,7 @@ end
 local function spent() budget = budget - 1 return budget < 0 end
 local function many(count) return unpack({7, false, 'm'}, 1, count) end
 local function real(n) return n ~= n and 1 or n end
+local function collect() collectgarbage() return collectgarbage('stop') end
 local function object(id) return setmetatable({id = id}, meta) end
 for name in ('add sub mul div mod pow unm concat index newindex call eq lt le'):gmatch('%a+') do
   -- The position shows the line of the instruction that has called the metamethod.

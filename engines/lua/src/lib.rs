@@ -1,0 +1,23 @@
+//! Lua 5.1 for a sandbox: a compiler, a virtual machine and libraries. No result depends on an
+//! address, a clock or the processor, so all nodes compute the same.
+//!
+//! - [`compile`] turns source code into [`bytecode`], which can be stored.
+//! - [`Lua`] runs it. The embedding program chooses the globals from the [`libraries`], and adds
+//!   its own. Globals and libraries are read-only, and reading a missing global is an error.
+//! - An [`Image`] carries functions with their variables from one interpreter to others.
+//!
+//! Nothing here limits the time or the memory of a script; the sandbox does that. The tests are in
+//! `engines/redis/tests/redis/scripts`, where they have a reference implementation to compare with.
+
+mod api;
+pub mod bytecode;
+mod codec;
+mod compiler;
+pub mod libraries;
+mod machine;
+pub mod numbers;
+
+pub use api::{Slot, until_zero};
+pub use compiler::{SyntaxError, compile};
+pub use machine::{Builtins, Captured, Image, Lua, LuaError, Member, Members, Outcome, Prototype, failure};
+pub use machine::{Function, Strings, Table, TableRef, Val, Word};
