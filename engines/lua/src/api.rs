@@ -133,6 +133,7 @@ impl Lua {
     }
 
     /// Creates a table of elements that are not nil, with the size that it would have grown to.
+    #[inline]
     pub fn array(&mut self, mut elements: Vec<Word>) -> Val {
         if !elements.is_empty() {
             elements.reserve_exact(elements.len().next_power_of_two() - elements.len());
@@ -142,6 +143,7 @@ impl Lua {
     }
 
     /// Creates a table with one field.
+    #[inline]
     pub fn record(&mut self, name: &str, value: Val) -> TableRef {
         let table = self.heap.add_table(Table::with_sizes(0, 1));
         self.set_field(table, name, value);
@@ -176,12 +178,14 @@ impl Lua {
     }
 
     /// Reads a field without regard to the metatable.
+    #[inline]
     pub fn field(&mut self, table: TableRef, name: &str) -> Val {
         let name = self.heap.strings.intern(name.as_bytes());
         self.table(table).field(name, &self.heap.strings)
     }
 
     /// Sets a field without regard to the metatable.
+    #[inline]
     pub fn set_field(&mut self, table: TableRef, name: &str, value: Val) {
         let name = self.string(name.as_bytes());
         self.heap.set(table, name.into(), value.into());

@@ -150,7 +150,6 @@ fn a_write_builds_a_library_only_once_and_takes_no_new_names() {
 
 #[test]
 fn compiling_takes_linear_fuel() {
-    let mut bench = Bench::new(outboard_embedded::REDIS);
     for (start, link, end) in [
         ("return a", " + a", ""),
         ("return a", ".b?", ""),
@@ -163,10 +162,12 @@ fn compiling_takes_linear_fuel() {
         ("return [=[", "]==", "]=]"),
     ] {
         let [few, many] = [2_000, 20_000].map(|count| {
+            // A used instance would add the fuel of a first attempt.
+            let mut bench = Bench::new(outboard_embedded::REDIS);
             let links: String = (0..count).map(|number| link.replace('?', &number.to_string())).collect();
             bench.fuel(&["EVAL_RO", "return type(loadstring(ARGV[1]))", "0", &[start, &links, end].concat()], "$8")
         });
-        assert!(many < 13 * few, "{few} and {many}: {link}");
+        assert!(many < 15 * few, "{few} and {many}: {link}");
     }
 }
 

@@ -78,6 +78,7 @@ fn scale(lua: &mut Lua) -> Outcome {
 }
 
 /// Sets the state of the generator, which is `lrand48` of POSIX.
+#[inline]
 pub fn seed(lua: &mut Lua, state: u64) {
     lua.random = state & ((1 << 48) - 1);
 }

@@ -22,6 +22,9 @@ const FRAMES_MAX: usize = 20_000;
 /// The most calls that can be nested on the stack of Rust. They fit the stack of the sandbox.
 pub(super) const DEPTH_MAX: u32 = 200;
 
+/// The first upvalue makes room for this many, because growing a list costs much fuel.
+const FIRST_UPVALUES: usize = 32;
+
 /// An active call.
 #[derive(Copy, Clone)]
 pub(super) struct Frame {
@@ -233,19 +236,25 @@ impl Lua {
     }
 
     /// The upvalue for a slot, which all closures share.
+    #[inline(always)]
     pub(super) fn capture(&mut self, slot: usize) -> Id<Upvalue> {
-        let position = match self.open_upvalues.last() {
-            Some((last, _)) if *last >= slot => self.open_upvalues.binary_search_by_key(&slot, |(slot, _)| *slot),
-            _ => Err(self.open_upvalues.len()),
-        };
-        match position {
-            Ok(found) => self.open_upvalues[found].1,
-            Err(position) => {
-                let upvalue = self.heap.add_upvalue(Upvalue::Open(slot));
-                self.open_upvalues.insert(position, (slot, upvalue));
-                upvalue
+        let position = match self.open_upvalues[..] {
+            [] => {
+                self.open_upvalues.reserve(FIRST_UPVALUES);
+                self.heap.upvalues.reserve(FIRST_UPVALUES);
+                0
             }
-        }
+            // Most functions of a script use its first variable, such as a name for a library.
+            [(first, upvalue), ..] if first == slot => return upvalue,
+            [.., (last, _)] if last < slot => self.open_upvalues.len(),
+            _ => match self.open_upvalues.binary_search_by_key(&slot, |(slot, _)| *slot) {
+                Ok(found) => return self.open_upvalues[found].1,
+                Err(position) => position,
+            },
+        };
+        let upvalue = self.heap.add_upvalue(Upvalue::Open(slot));
+        self.open_upvalues.insert(position, (slot, upvalue));
+        upvalue
     }
 
     /// Moves the variables from a slot on into their upvalues.

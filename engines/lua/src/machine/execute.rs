@@ -60,6 +60,13 @@ impl Lua {
                     self.collect_if_due();
                     self.stack[a] = self.concatenate(base.wrapping_add(b), base.wrapping_add(instruction.c()))?;
                 }
+                op::CLOSURE => {
+                    let inner = &prototype.inner[instruction.bx()];
+                    let captures = &prototype.code[pc..][..inner.upvalue_count.into()];
+                    self.top = base.wrapping_add(prototype.register_count.into());
+                    self.stack[a] = self.close_over(inner, captures, base);
+                    pc = pc.wrapping_add(captures.len());
+                }
                 _ => pc = self.run_other(prototype, instruction, base, pc)?,
             }
         }
@@ -294,12 +301,6 @@ impl Lua {
                 self.close_upvalues(a);
                 return Ok(pc);
             }
-            op::CLOSURE => {
-                let inner = &prototype.inner[instruction.bx()];
-                let captures = &prototype.code[pc..][..inner.upvalue_count.into()];
-                self.stack[a] = self.close_over(inner, captures, base).into();
-                return Ok(pc + captures.len());
-            }
             op::VARARG => {
                 let first = self.frame().at + 1 + usize::from(prototype.parameter_count);
                 self.reserve(a + (base - first));
@@ -335,15 +336,20 @@ impl Lua {
     }
 
     /// Creates a closure. Each capture is an instruction that names a register or an upvalue.
-    fn close_over(&mut self, prototype: &Rc<Prototype>, captures: &[u32], base: usize) -> Val {
+    #[inline(never)]
+    fn close_over(&mut self, prototype: &Rc<Prototype>, captures: &[u32], base: usize) -> Word {
         self.collect_if_due();
         let outer = self.frame().closure;
-        let capture = |capture: &u32| match (Instruction(*capture), &self.heap.closures[outer]) {
-            (capture, Closure::Script(_, upvalues)) if capture.operation() == op::GET_UPVALUE => upvalues[capture.b()],
-            (capture, _) => self.capture(base + capture.b()),
+        let capture = |capture: &u32| {
+            let capture = Instruction(*capture);
+            if capture.operation() == op::MOVE {
+                return self.capture(base.wrapping_add(capture.b()));
+            }
+            let Closure::Script(_, upvalues) = &self.heap.closures[outer] else { unreachable!("it has code") };
+            upvalues[capture.b()]
         };
         let upvalues = captures.iter().map(capture).collect();
-        self.heap.add_closure(Closure::Script(Rc::clone(prototype), upvalues))
+        self.heap.add_closure(Closure::Script(Rc::clone(prototype), upvalues)).into()
     }
 }
 

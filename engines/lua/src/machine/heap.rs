@@ -72,6 +72,10 @@ impl<T: Default> Arena<T> {
         Id::new(self.objects.len() as u32 - 1)
     }
 
+    pub(super) fn reserve(&mut self, count: usize) {
+        self.objects.reserve(count);
+    }
+
     /// The marks with which a collection begins: one for each place.
     pub(super) fn first_marks(&self) -> Vec<bool> {
         vec![false; self.objects.len()]
@@ -126,7 +130,7 @@ impl Heap {
         Heap {
             strings,
             tables: Arena::with_capacity(16),
-            closures: Arena::with_capacity(32),
+            closures: Arena::with_capacity(64),
             upvalues: Arena::default(),
             coroutines: Arena::default(),
             object_bytes: 0,
@@ -152,11 +156,13 @@ impl Heap {
         self.tables.add(table)
     }
 
+    #[inline(always)]
     pub(crate) fn add_closure(&mut self, closure: Closure) -> Val {
         self.charge(closure.bytes());
         Val::Function(self.closures.add(closure))
     }
 
+    #[inline(always)]
     pub(super) fn add_upvalue(&mut self, upvalue: Upvalue) -> Id<Upvalue> {
         self.charge(UPVALUE_BYTES);
         self.upvalues.add(upvalue)

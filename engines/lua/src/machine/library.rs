@@ -48,6 +48,12 @@ impl Member {
     }
 }
 
+/// Compares the first letters before it pays for a call that compares all.
+#[inline(always)]
+fn is_same(known: &str, name: &[u8]) -> bool {
+    known.len() == name.len() && known.as_bytes().first() == name.first() && known.as_bytes() == name
+}
+
 impl Lua {
     /// Reads a table or a library without regard to its metatable.
     pub fn raw_get(&mut self, table: TableRef, key: Val) -> Val {
@@ -55,7 +61,7 @@ impl Lua {
         if value.is_nil()
             && let (Some(library), Val::Str(name)) = (self.heap.tables[table].library, key)
             && let name = self.heap.strings.get(name)
-            && let Some((_, member)) = self.libraries[usize::from(library)].iter().find(|it| it.0.as_bytes() == name)
+            && let Some((_, member)) = self.libraries[usize::from(library)].iter().find(|it| is_same(it.0, name))
         {
             let value = member.create(self);
             self.heap.set(table, key.into(), value.into());

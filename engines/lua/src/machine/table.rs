@@ -45,6 +45,7 @@ impl Table {
         table
     }
 
+    #[inline]
     pub(crate) fn of_elements(elements: Vec<Word>) -> Table {
         Table { array: elements.into(), ..Table::default() }
     }

@@ -122,7 +122,9 @@ pub(super) fn find(store: &View, sha: Sha) -> Result<Option<Script>> {
 pub(super) fn find_and_update(store: &mut Store, sha: Sha) -> Result<Option<Script>> {
     let Some(program) = store.get(PROGRAMS, &sha.0) else { return Ok(None) };
     let script = script(&store.view(), sha, &program)?;
-    if matches!(script.code, Code::Compiled(_)) && program[2] != TOO_LARGE {
+    if let Code::Compiled(bytecode) = &script.code
+        && (program[2] != TOO_LARGE || bytecode.len() <= RECORD_BYTES_MAX)
+    {
         script.put(store, Origin::of(&program));
     }
     Ok(Some(script))

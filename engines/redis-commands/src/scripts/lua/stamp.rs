@@ -7,7 +7,7 @@
 
 use sha2::{Digest as _, Sha256};
 
-/// Changes with the format of bytecode, of images, and of the records that hold them. It is never 0.
+/// Changes with the format of bytecode, of images, and of their records. It is never 0.
 pub(in crate::scripts) const BYTECODE_VERSION: u8 = 3;
 
 /// Begins every stamp. Change it to have all stored scripts and libraries compiled again.

@@ -55,17 +55,23 @@ fn more_and_larger_scripts_than_stay_loaded_keep_their_results() {
     assert!(engine.run(&format!("EVALSHA {} 0", scripts[0].1)).contains("NOSCRIPT"));
 }
 
-/// All engines with this version of the bytecode run each other's stored scripts.
+/// All engines with this version of the bytecode can run these records, whose digests cover the
+/// bytecode and the image. If the compiler corrects a fault, its mark must change too.
 #[test]
-fn the_bytecode_of_version_3_never_changes() {
-    const PROGRAM: &[u8] = b"\x01\x00\x03\x52\xf9\x86\x35\xf3\x5e\x6a\xd4\x21\x0c\x62\xaf\x18\x9a\xca\x1a\
-        \x35\x53\x83\x21\xe8\x16\x51\x4a\x53\xa4\x84\x1b\x2e\xb4\xe1\x57";
+fn the_records_of_version_3_never_change() {
+    const PROGRAM: &[u8] = b"\x01\x00\x03oblua\x00\x00\x01\x52\xf9\x86\x35\xf3\x5e\x6a\xd4\
+        \x21\x0c\x62\xaf\x18\x9a\xca\x1a\x35\x53\x83\x21\xe8\x16\x51\x4a";
+    const FUNCTION: &[u8] = b"\x03\x00\x00\x00\x20oblua\x00\x00\x01\x18\x59\x5d\xa9\x86\x90\x3e\xf9\
+        \x3a\x38\x10\xa4\x10\x55\x59\x57\x50\xd7\x09\x48\xed\xa7\x0c\xc9\x01\x66\x01\x6c";
     let source =
         "local a = {1.5, true, nil} local function f(...) return a, 'x' .. 0x10, ... end return select(2, f())";
     let mut engine = harness::engine();
     let sha = load(&mut engine, source);
     assert!(engine.tables().records().any(|(_, key, value)| key == sha.as_bytes() && value == PROGRAM));
     assert_eq!(engine.run(&format!("EVALSHA {sha} 0")), r#""x16""#);
+    let library = "#!lua name=l\nlocal t = {1, a = 'b'} redis.register_function('f', function() return t end)";
+    engine.call(&["FUNCTION", "LOAD", library]).unwrap();
+    assert!(engine.tables().records().any(|(_, key, value)| key == b"f" && value == FUNCTION));
 }
 
 outboard_sdk::engine! { name: "older", version: "0.1.0", layout: "redis/1", commands: [plant], library: true }

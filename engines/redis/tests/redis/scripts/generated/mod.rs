@@ -18,7 +18,7 @@ fn program(grammar: &Grammar, dice: &mut Dice) -> String {
         "for i = 1, #seen do seen[i] = seen[i]:gsub(\"d '[%w?]*'\", 'd'):gsub(\"to '[%w?]*'\", 'to') end";
     let (rule, ending) = if dice.one_in(8) { ("crowded", HIDE_FIELDS) } else { ("program", "") };
     let body = lay_out(&grammar.generate(rule, dice), dice);
-    // In Redis, a removed key that returns gets another position if the collector has run since.
+    // The prelude has to know when the collector of Redis runs.
     format!("{PRELUDE}collectgarbage('stop') {body}\ncollectgarbage('restart') {ending} return seen")
 }
 
