@@ -49,8 +49,9 @@ fn pcall(lua: &mut Lua) -> Outcome {
     let [status, error] = lua.arguments()[lua.argument_count() - count as usize..] else { return Ok(count) };
     let (Val::Bool(false), table @ Val::Table(_)) = (status.val(), error.val()) else { return Ok(count) };
     let name = lua.string(b"err");
-    match lua.index(table, name, None)? {
-        text @ (Val::Str(_) | Val::Num(_)) => lua.give_all(&[status, text.into()]),
-        other => lua.give_all(&[status, error, other.into()]),
+    let field = lua.index(table, name, None)?;
+    if let Val::Str(_) | Val::Num(_) = field {
+        return lua.give_all(&[status, field.into()]);
     }
+    lua.give_all(&[status, error, field.into()])
 }
