@@ -354,6 +354,7 @@ mod tests {
                 ticket: 0,
                 owner: outboard_wire::command::Owner::Node(1),
                 client: 0,
+                order: None,
                 request: Bytes::new()
             }
             .encode()
