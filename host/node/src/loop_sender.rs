@@ -7,6 +7,7 @@ use outboard_store::{RecordIter, StoreError};
 use tokio::sync::mpsc::UnboundedSender;
 
 /// A message from a worker or a transfer to the event loop.
+#[allow(clippy::large_enum_variant, reason = "nearly all messages are events")]
 pub(crate) enum LoopMessage {
     Event(Event),
     /// All batches from before this snapshot are durable, so the tables can install it.

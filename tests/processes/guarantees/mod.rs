@@ -14,6 +14,8 @@
 //!   cargo test --test processes -- --nocapture guarantees_hold_when_nodes_crash
 //! ```
 
+#![allow(clippy::print_stdout, reason = "a failed test shows its seed and its faults")]
+
 mod caches;
 mod client;
 mod expiry;

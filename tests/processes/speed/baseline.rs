@@ -1,10 +1,12 @@
-//! Compares the CPU time of pipelined commands with that of the program `BASELINE_PROGRAM`.
+//! Compares the CPU time of pipelined commands with that of the program `BASELINE_PROGRAM`. Build
+//! both without `CARGO_INCREMENTAL`, which prevents inlining between crates.
 
 use super::{Load, SETS, program};
 use outboard_tests::{Cluster, ThreadTimes};
 
-const ROUNDS: usize = 9;
-const OPERATIONS: u64 = 300_000;
+/// The speed of a shared machine changes within seconds, so the rounds are many and short.
+const ROUNDS: usize = 75;
+const OPERATIONS: u64 = 24_000;
 
 /// Returns the CPU time of all nodes for one operation, in microseconds.
 fn cost(cluster: &Cluster, load: Load, is_forwarded: bool) -> f64 {
@@ -30,7 +32,7 @@ fn pipelines_against_another_program_manually() {
         let mut sides = [&baseline, &program()].map(|program| {
             let cluster = Cluster::create(program, nodes).with_redis().with_engine("redis");
             let cluster = cluster.with_arguments(["--memory", "1GiB"]).started();
-            cost(&cluster, sets, false);
+            sets.run(&cluster, cluster.leader(), 10 * OPERATIONS);
             (cluster, Vec::new())
         });
         for _ in 0..ROUNDS {

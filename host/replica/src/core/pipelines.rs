@@ -21,26 +21,33 @@ const FENCE: RequestBody =
 
 impl Core {
     /// Routes a new or resumed request, unless it has to wait for earlier writes of its connection.
+    #[inline(always)] // A call would copy the request, which is large.
     pub(super) fn route_in_order(&mut self, mut request: PendingRequest, out: &mut Vec<Action>) {
-        let PendingRequest { body, context } = &mut request;
-        let ReplyHandle::Gateway(reply) = &mut context.reply else { return self.route_now(request, out) };
+        if self.take_turn(&mut request, out) {
+            self.route_now(request, out);
+        } else {
+            self.pending.pipelines.hold(request);
+        }
+    }
+
+    /// Gives a request its place among those of its connection. Returns whether it may leave now.
+    fn take_turn(&mut self, PendingRequest { body, context }: &mut PendingRequest, out: &mut Vec<Action>) -> bool {
+        let ReplyHandle::Gateway(reply) = &mut context.reply else { return true };
         if reply.pipelined.is_none() && !reply.client.ptr_eq(&Weak::new()) && self.may_write(body) {
             self.pending.pipelines.number(reply);
         }
-        if reply.pipelined.is_none()
-            && let Some(progress) = self.pending.pipelines.progress(reply.id).filter(|it| it.is_in_doubt())
-            && !may_be_stale(body)
-        {
-            if progress.unanswered() == 0 {
-                let nobody = GatewayReply::with_id(reply.id, reply.client.clone(), ReplyTo::callback(Box::new(drop)));
-                let reply = ReplyHandle::Gateway(nobody);
-                let context = RequestContext::new(self.as_owner(), reply, self.now.mono_us, context.deadline_us);
-                self.route_in_order(PendingRequest { body: FENCE, context }, out);
-            }
-        } else if !self.pending.pipelines.is_held_up(&context.reply) {
-            return self.route_now(request, out);
+        if reply.pipelined.is_some() {
+            return !self.pending.pipelines.is_held_up(&context.reply);
         }
-        self.pending.pipelines.hold(request);
+        let in_doubt = self.pending.pipelines.progress(reply.id).filter(|it| it.is_in_doubt() && !may_be_stale(body));
+        let Some(progress) = in_doubt else { return true };
+        if progress.unanswered() == 0 {
+            let nobody = GatewayReply::with_id(reply.id, reply.client.clone(), ReplyTo::callback(Box::new(drop)));
+            let reply = ReplyHandle::Gateway(nobody);
+            let context = RequestContext::new(self.as_owner(), reply, self.now.mono_us, context.deadline_us);
+            self.route_in_order(PendingRequest { body: FENCE, context }, out);
+        }
+        false
     }
 
     /// Routes the held requests of the connections that have no write under way any more.
