@@ -100,7 +100,8 @@ impl DatabaseBuilder {
         applied: u64,
         records: &mut dyn Iterator<Item = Result<(Bytes, Bytes), StoreError>>,
     ) -> Result<(), StoreError> {
-        self.tables.tree().fill(applied, self.file_bytes, records)
+        let (first, last) = (tables::first_record(applied), tables::last_record());
+        self.tables.tree().append(self.file_bytes, &mut [Ok(first)].into_iter().chain(records).chain([Ok(last)]))
     }
 
     /// Closes the complete database.

@@ -642,18 +642,15 @@ impl Tree {
         self.replaced.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Fills an empty database with records that are sorted by their encoded keys, bypassing the
-    /// write buffer. Durable on return.
-    pub(crate) fn fill(
+    /// Adds records to a database that is being built, bypassing the write buffer. They are sorted
+    /// by their encoded keys, and follow all records that the database has. Durable on return.
+    pub(crate) fn append(
         &self,
-        applied: u64,
         file_bytes: u64,
         records: &mut dyn Iterator<Item = Result<(Bytes, Bytes), StoreError>>,
     ) -> Result<(), StoreError> {
         let failed = |error| error::classify(&self.folder, "writing the tables", error);
-        let first = (Bytes::copy_from_slice(&META_KEY), Bytes::copy_from_slice(&meta(applied)));
-        let last = (Bytes::copy_from_slice(&LAST_KEY), Bytes::new());
-        let mut records = std::iter::once(Ok(first)).chain(records).chain(std::iter::once(Ok(last))).peekable();
+        let mut records = records.peekable();
         while records.peek().is_some() {
             let mut ingestion = self.inner.ingestion().map_err(failed)?;
             let mut bytes = 0;
@@ -704,6 +701,16 @@ impl Drop for Files {
             let _: io::Result<()> = fs::remove_dir_all(&self.folder);
         }
     }
+}
+
+/// Returns the first record of a database, with its encoded key.
+pub(crate) fn first_record(applied: u64) -> (Bytes, Bytes) {
+    (Bytes::copy_from_slice(&META_KEY), Bytes::copy_from_slice(&meta(applied)))
+}
+
+/// Returns the last record of a database, with its encoded key.
+pub(crate) fn last_record() -> (Bytes, Bytes) {
+    (Bytes::copy_from_slice(&LAST_KEY), Bytes::new())
 }
 
 fn meta(applied: u64) -> [u8; 9] {
