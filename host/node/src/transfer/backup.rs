@@ -7,7 +7,7 @@
 
 use super::answer;
 use super::export::Pages;
-use super::snapshot::Frames;
+use super::frames::Frames;
 use crate::backup::{describe, listed_clients};
 use crate::data_dir::last_backup;
 use crate::task_context::TaskContext;

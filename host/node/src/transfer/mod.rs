@@ -6,6 +6,7 @@ mod archive;
 mod backup;
 pub(crate) mod component;
 mod export;
+mod frames;
 pub(crate) mod rdb;
 pub(crate) mod snapshot;
 mod table_plan;

@@ -5,7 +5,7 @@
 
 use super::backup::{Pace, at_low_priority, latest};
 use super::export::Pages;
-use super::snapshot::Frames;
+use super::frames::Frames;
 use crate::task_context::TaskContext;
 use bytes::Bytes;
 use outboard_resp::Reply;

@@ -20,8 +20,8 @@
 //! transfer has ended. `tests/nodes` has more tests.
 
 use super::answer;
+use super::frames::Frames;
 use crate::data_dir::incoming::{self, CHUNKS_MAX, HASHES_MAX, IncomingSnapshot, LIST, Manifest, staged_path};
-use crate::settings::SNAPSHOT_BYTES_PER_SECOND;
 use crate::task_context::TaskContext;
 use crate::threads::blocking;
 use bytes::Bytes;
@@ -33,9 +33,7 @@ use outboard_state::state_machine::Published;
 use outboard_store::RecordIter;
 use outboard_wire::bulk::{BulkHeader, BulkReply};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::Instant;
 
 /// Maximum number of frames that are buffered between disk and network.
 const FRAMES_WAITING: usize = 8;
@@ -93,7 +91,7 @@ fn text(error: NetError) -> String {
 
 /// Sends the manifest: the hashes of all chunks, and the last frame. Returns the number of chunks.
 async fn send_list(stream: &mut BulkStream, records: RecordIter) -> Result<usize, String> {
-    let mut frames = Frames::of(records);
+    let mut frames = frames_of(records);
     let mut list = vec![LIST];
     let mut count = 0;
     while let Some(frame) = frames.next().await {
@@ -116,7 +114,7 @@ async fn send_wanted(stream: &mut BulkStream, records: RecordIter, wanted: &[u8]
     if wanted.iter().all(|bits| *bits == 0) {
         return Ok(0);
     }
-    let mut frames = Frames::of(records);
+    let mut frames = frames_of(records);
     let mut number = 0;
     let mut sent = 0;
     while let Some(frame) = frames.next().await {
@@ -129,42 +127,8 @@ async fn send_wanted(stream: &mut BulkStream, records: RecordIter, wanted: &[u8]
     frames.end().await.map(|()| sent)
 }
 
-/// The frames of a view. A separate thread reads them, and their rate is limited.
-pub(super) struct Frames {
-    waiting: mpsc::Receiver<Bytes>,
-    reading: tokio::task::JoinHandle<Result<(), String>>,
-    started: Instant,
-    bytes: u64,
-}
-
-impl Frames {
-    fn of(records: RecordIter) -> Frames {
-        Frames::from_reader(move |take| read_out(records, take).map_err(|error| error.to_string()))
-    }
-
-    /// Runs `read` on a separate thread. It passes the frames to its argument, which returns false
-    /// if no more are needed.
-    pub(super) fn from_reader(
-        read: impl FnOnce(&mut (dyn FnMut(Bytes) -> bool + Send)) -> Result<(), String> + Send + 'static,
-    ) -> Frames {
-        let (frames, waiting) = mpsc::channel(FRAMES_WAITING);
-        let reading = tokio::task::spawn_blocking(move || read(&mut |frame| frames.blocking_send(frame).is_ok()));
-        Frames { waiting, reading, started: Instant::now(), bytes: 0 }
-    }
-
-    pub(super) async fn next(&mut self) -> Option<Bytes> {
-        let frame = self.waiting.recv().await?;
-        self.bytes += frame.len() as u64;
-        let due = Duration::from_micros(self.bytes.saturating_mul(1_000_000) / SNAPSHOT_BYTES_PER_SECOND);
-        tokio::time::sleep_until(self.started + due).await;
-        Some(frame)
-    }
-
-    /// Waits for the end of the thread, and returns its error.
-    pub(super) async fn end(self) -> Result<(), String> {
-        drop(self.waiting);
-        self.reading.await.map_err(|error| error.to_string())?
-    }
+fn frames_of(records: RecordIter) -> Frames {
+    Frames::from_reader(move |take| read_out(records, take).map_err(|error| error.to_string()))
 }
 
 /// Receives a snapshot from a leader: stores the missing chunks, and asks the core whether to

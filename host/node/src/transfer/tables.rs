@@ -6,7 +6,7 @@
 
 use super::answer;
 use super::backup::{self, Pace, READ_INDEX_TIMEOUT, Wanted, accepted, at_low_priority};
-use super::snapshot::Frames;
+use super::frames::Frames;
 use crate::task_context::TaskContext;
 use bytes::Bytes;
 use outboard_net::{BulkStream, NetError};
