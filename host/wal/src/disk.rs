@@ -33,6 +33,12 @@ pub trait Disk: Send {
     /// Removes a file.
     fn remove(&self, name: &str) -> io::Result<()>;
 
+    /// Closes files, now or soon. A file system frees the blocks of a removed file only when the
+    /// file is closed, and takes long for that.
+    fn close(&self, files: Vec<Box<dyn DiskFile>>) {
+        drop(files);
+    }
+
     /// Makes all created, renamed and removed names durable.
     fn sync_folder(&self) -> io::Result<()>;
 

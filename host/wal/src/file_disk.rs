@@ -17,6 +17,9 @@ use crate::disk::{Disk, DiskFile};
 /// files.
 const LOCK_FILE: &str = "lock";
 
+/// More files than this are closed on another thread, so that appends do not wait for them.
+const CLOSED_AT_ONCE_MAX: usize = 4;
+
 /// A directory on a file system.
 #[derive(Debug)]
 pub struct FileDisk {
@@ -91,6 +94,13 @@ impl Disk for FileDisk {
 
     fn remove(&self, name: &str) -> io::Result<()> {
         fs::remove_file(self.folder.join(name))
+    }
+
+    fn close(&self, files: Vec<Box<dyn DiskFile>>) {
+        if files.len() > CLOSED_AT_ONCE_MAX {
+            // If no thread can be started, the files are dropped here.
+            drop(std::thread::Builder::new().name("free-log".to_owned()).spawn(move || drop(files)));
+        }
     }
 
     fn sync_folder(&self) -> io::Result<()> {

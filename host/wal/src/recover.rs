@@ -3,7 +3,7 @@
 //!
 //! Nothing is modified before the whole log has been checked. A damaged log is not modified until
 //! the caller has decided what happens to it (see `repair`). Payloads are verified but not kept, so
-//! recovery needs memory for one batch and eight bytes per entry. `FORMAT.md` specifies the rules
+//! recovery needs memory for one batch and the small catalog. `FORMAT.md` specifies the rules
 //! under "Recovery". Tests: `tests/wal/crash.rs`, `tests/wal/damage.rs`, `tests/wal/history.rs`.
 
 use std::collections::{BTreeSet, VecDeque};
@@ -24,8 +24,6 @@ use crate::segment::{
 };
 use crate::wal::{Wal, next_loss_id};
 
-/// Number of bytes to read ahead of an entry.
-const READ_BYTES: usize = 256 << 10;
 /// Number of bytes to rewrite at a time.
 const REWRITE_BYTES: u32 = 1 << 20;
 
@@ -180,27 +178,19 @@ impl IntactLog {
         self.replayed.catalog.position(index)
     }
 
-    /// Returns the entry at this index, if it is in the log.
-    pub fn entry(&self, index: Index) -> Result<Option<Entry>, WalError> {
+    /// Reads the entries after an index. There are none if the first is not in the log.
+    pub fn entries_after(&self, after: Index) -> impl Iterator<Item = Result<Entry, WalError>> {
         let catalog = &self.replayed.catalog;
-        let found = catalog.position(index).zip(catalog.location(index));
-        let Some((position, location)) = found.filter(|_| index > self.base().index) else { return Ok(None) };
-        let mut reader = Reader::new(&self.replayed.segments, self.segments.disk.as_ref());
-        reader.entry(location, position, record::ENTRY_HEADER_BYTES).map(|(entry, _)| Some(entry))
+        let mut reader = Reader::new(&self.replayed.segments, catalog, self.segments.disk.as_ref());
+        let indexes = (after.next().0..).map(Index).take_while(|index| catalog.mark(*index).is_some());
+        indexes.map(move |index| reader.entry(index).map(|(entry, _)| entry))
     }
 
     /// Returns the last membership in the entries after index `after`.
     pub fn newest_membership(&self, after: Index) -> Result<Option<Membership>, WalError> {
-        let catalog = &self.replayed.catalog;
-        let mut reader = Reader::new(&self.replayed.segments, self.segments.disk.as_ref());
         let mut newest = None;
-        for index in after.max(catalog.floor().index).next().0..=catalog.last().index.0 {
-            let position = catalog.position(Index(index));
-            let location = catalog.location(Index(index));
-            let (position, location) = position.zip(location).expect("the catalog knows every entry in the log");
-            if let (Payload::Membership(membership), _) =
-                reader.entry(location, position, READ_BYTES).map(|(entry, bytes)| (entry.payload, bytes))?
-            {
+        for entry in self.entries_after(after.max(self.base().index)) {
+            if let Payload::Membership(membership) = entry?.payload {
                 newest = Some(*membership);
             }
         }

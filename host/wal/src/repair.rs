@@ -17,7 +17,7 @@ use crate::catalog::Catalog;
 use crate::data_loss::{DataLoss, LossRecord};
 use crate::error::WalError;
 use crate::reader::Reader;
-use crate::record::{self, BatchHeader, BatchKind, ENTRY_HEADER_BYTES, SEGMENT_HEADER_BYTES};
+use crate::record::{self, BatchHeader, BatchKind, SEGMENT_HEADER_BYTES};
 use crate::recover::{Recovered, remove};
 use crate::salvage::{BatchRun, Salvage};
 use crate::segment::Segments;
@@ -28,8 +28,6 @@ use crate::wal::{Wal, next_loss_id};
 const EPOCHS_SKIPPED: u64 = 256;
 /// Number of bytes of entries to copy at a time.
 const COPY_BYTES: usize = 4 << 20;
-/// Number of bytes to read ahead of an entry that is copied.
-const READ_BYTES: usize = 256 << 10;
 
 /// The intact end of a damaged log.
 #[derive(Copy, Clone, Debug, Eq, PartialEq)]
@@ -178,12 +176,10 @@ fn copy_entries(wal: &mut Wal, tail: &BatchRun, after: Index) -> Result<(), WalE
     let last = tail.catalog.last().index;
     while next <= last {
         let mut entries = Vec::new();
-        let mut reader = Reader::new(&tail.segments, wal.disk());
+        let mut reader = Reader::new(&tail.segments, &tail.catalog, wal.disk());
         let mut bytes = 0;
         while next <= last && bytes < COPY_BYTES {
-            let position = tail.catalog.position(next).expect("the tail has no gap");
-            let location = tail.catalog.location(next).expect("the tail has no gap");
-            let (entry, length) = reader.entry(location, position, READ_BYTES.max(ENTRY_HEADER_BYTES))?;
+            let (entry, length) = reader.entry(next)?;
             entries.push(entry);
             bytes += length;
             next = next.next();

@@ -200,7 +200,7 @@ pub(crate) fn replay(
         }
         // Segments are smaller than 4 GiB, so the offset fits into 32 bits.
         let offset = header.offset + BATCH_HEADER_BYTES + at as u32;
-        catalog.append(entry.position, Location { segment, offset });
+        catalog.append(entry.position, Location { segment, offset }, entry.entry_bytes());
         at += entry.entry_bytes();
     }
     let whole = record::padded(at) == payload.len();

@@ -152,13 +152,17 @@ impl Segments {
     /// them obsolete.
     pub(crate) fn free_before(&mut self, id: u32) -> Result<(), WalError> {
         assert!(self.list.back().is_some_and(|active| id <= active.id), "the active segment is never freed");
+        let mut freed = Vec::new();
         while self.list.front().is_some_and(|segment| segment.id < id) {
             let segment = self.list.pop_front().expect("the list has a front segment");
             self.free_file(segment.id, u64::from(segment.capacity))?;
+            freed.push(segment.file);
         }
         // Sync before any spare is reused. Otherwise a crash could restore the old name of a file
         // that has new content.
-        self.sync_folder()
+        self.sync_folder()?;
+        self.disk.close(freed);
+        Ok(())
     }
 
     /// Turns a segment file into a spare, or removes it. The caller must call

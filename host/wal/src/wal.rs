@@ -15,7 +15,7 @@ use crate::data_loss::{DataLoss, LossRecord};
 use crate::disk::Disk;
 use crate::error::{IoContext, WalError};
 use crate::reader::Reader;
-use crate::record::{self, BATCH_HEADER_BYTES, BatchHeader, BatchKind, ENTRY_HEADER_BYTES};
+use crate::record::{self, BATCH_HEADER_BYTES, BatchHeader, BatchKind};
 use crate::segment::Segments;
 
 /// Size at which a batch is closed, in bytes. Recovery holds one batch in memory at a time.
@@ -32,8 +32,6 @@ const BUFFER_BYTES_KEPT: usize = 16 << 20;
 /// zeros, it is one in several hundred (see `examples/sync_cost.rs`). Reused segments do not need
 /// them.
 const ZEROS_AHEAD_BYTES: u32 = 256 << 10;
-/// Number of bytes to read ahead when consecutive entries are requested.
-const READ_BYTES: usize = 256 << 10;
 
 /// The log of one node, open for writing. Created by [`crate::LockedLog::recover`].
 pub struct Wal {
@@ -123,9 +121,11 @@ impl Wal {
         for segment in &self.segments.list {
             let last = self.catalog.last_up_to(segment.id).min(upto);
             if last > before {
-                let next = self.catalog.location(last.next()).filter(|next| next.segment == segment.id);
+                let is_divided = self.segment_of(last.next()) == Some(segment.id);
+                // If the entry cannot be read, the size of the whole segment is near enough.
+                let next = is_divided.then(|| self.reader().find(last.next())).and_then(Result::ok);
                 let end = if Some(segment.id) == active { segment.end } else { segment.capacity };
-                sizes.push((last, u64::from(next.map_or(end, |next| next.offset))));
+                sizes.push((last, u64::from(next.map_or(end, |(next, _)| next.offset))));
                 before = last;
             }
         }
@@ -210,7 +210,7 @@ impl Wal {
 
     /// Returns the number of the segment that holds an entry.
     pub fn segment_of(&self, index: Index) -> Option<u32> {
-        self.catalog.location(index).map(|location| location.segment)
+        self.catalog.segment_of(index)
     }
 
     /// Reads a closed segment again and verifies every batch. If it is damaged, returns the error
@@ -333,7 +333,7 @@ impl Wal {
                 "an entry's term must not be higher than the term of the hard state"
             );
             let at = u32::try_from(self.buffer.len() - start).expect("a batch fits its segment");
-            self.catalog.append(position, Location { segment, offset: offset + at });
+            self.catalog.append(position, Location { segment, offset: offset + at }, record::entry_bytes(entry));
             record::encode_entry(&mut self.buffer, entry);
         }
         self.buffer.resize(start + record::padded(self.buffer.len() - start), 0);
@@ -405,7 +405,7 @@ impl Wal {
     fn try_compact(&mut self, upto: Index) -> Result<(), WalError> {
         assert!(upto.0 <= self.last().index.0, "only entries in the log can be compacted");
         let active = self.segments.active().id;
-        let needed = self.catalog.location(Index(upto.0 + 1)).map_or(active, |location| location.segment);
+        let needed = self.segment_of(upto.next()).unwrap_or(active);
         if upto.0 < self.base().index.0 || needed == self.segments.front() {
             return Ok(());
         }
@@ -430,19 +430,21 @@ impl Wal {
         self.segments.free_before(active)
     }
 
+    fn reader(&self) -> Reader<'_> {
+        Reader::new(&self.segments.list, &self.catalog, self.disk())
+    }
+
     fn try_read(&mut self, from: Index, to: Index, bytes_max: usize) -> Result<Vec<Entry>, WalError> {
         let base = self.base();
         let last = self.last();
         if from.0 <= base.index.0 || from.0 > last.index.0 || to.0 < from.0 {
             return Err(WalError::NotInLog { index: from, base, last });
         }
-        let mut reader = Reader::new(&self.segments.list, self.segments.disk.as_ref());
+        let mut reader = self.reader();
         let mut entries = Vec::new();
         let mut left = bytes_max;
         for index in from.0..=to.0.min(last.index.0) {
-            let position = self.catalog.position(Index(index)).expect("the catalog knows every entry in the log");
-            let location = self.catalog.location(Index(index)).expect("the catalog knows every entry in the log");
-            let (entry, bytes) = reader.entry(location, position, left.clamp(ENTRY_HEADER_BYTES, READ_BYTES))?;
+            let (entry, bytes) = reader.entry(Index(index))?;
             if bytes > left && !entries.is_empty() {
                 break;
             }

@@ -361,12 +361,13 @@ async fn start_node(settings: NodeSettings, timeout: Duration) -> Result<Node, C
     }
 }
 
-/// Raises a low limit on open files. That of macOS, 256, is too low for large tables.
+/// Raises the limit on open files as far as possible. A long log has thousands, all of them open.
 fn allow_files() {
     /// The highest limit that every version of macOS accepts.
     const FILES: u64 = 10_240;
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    if current.is_some_and(|files| files < FILES) {
+    let is_raised = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).is_ok();
+    if !is_raised && current.is_some_and(|files| files < FILES) {
         let current = Some(maximum.map_or(FILES, |maximum| maximum.min(FILES)));
         setrlimit(Resource::Nofile, Rlimit { current, maximum }).unwrap_or_default();
     }

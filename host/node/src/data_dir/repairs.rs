@@ -72,8 +72,9 @@ fn commands(log: &IntactLog, found: &Divergence, engine: &Component) -> Option<V
         return None;
     }
     let mut names = Vec::new();
-    for index in found.equal_at + 1..=found.differs_at {
-        for name in names_in(&log.entry(Index(index)).ok()??, engine) {
+    let mut entries = log.entries_after(Index(found.equal_at));
+    for _ in found.equal_at..found.differs_at {
+        for name in names_in(&entries.next()?.ok()?, engine) {
             if names.len() < COMMANDS_MAX && !names.iter().any(|known| known == name) {
                 names.push(name.to_owned());
             }

@@ -55,7 +55,7 @@ impl AppendWorker {
     /// Runs until the queue is closed. An error of the log halts the node.
     pub(crate) fn run(mut self, jobs: &Receiver<AppendJob>) {
         while let Ok(first) = jobs.recv() {
-            let done = std::iter::once(first).chain(jobs.try_iter()).try_for_each(|job| self.on_job(job));
+            let done = round(first, jobs).try_for_each(|job| self.on_job(job));
             if let Err(error) = done.and_then(|()| self.flush()) {
                 return self.loop_sender.send(LoopMessage::Halt(log_halt(error)));
             }
@@ -198,6 +198,23 @@ impl AppendWorker {
     }
 }
 
+/// The jobs that share one sync. After a read, only the jobs that wait already belong to them:
+/// nodes that catch up ask for one read after the other, and would put the sync off for ever.
+fn round(first: AppendJob, jobs: &Receiver<AppendJob>) -> impl Iterator<Item = AppendJob> {
+    let mut queued = std::iter::once(first).chain(jobs.try_iter());
+    let mut last_jobs: Option<std::vec::IntoIter<AppendJob>> = None;
+    std::iter::from_fn(move || {
+        if let Some(last_jobs) = &mut last_jobs {
+            return last_jobs.next();
+        }
+        let job = queued.next()?;
+        if matches!(job, AppendJob::Read(_) | AppendJob::ReadCommitted(_)) {
+            last_jobs = Some(Vec::from_iter(&mut queued).into_iter());
+        }
+        Some(job)
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -272,6 +289,16 @@ mod tests {
             matches!(loop_sender.as_slice(), [LoopMessage::Halt(_)]),
             "the node halts and does not install the snapshot"
         );
+    }
+
+    #[test]
+    fn endless_reads_do_not_put_off_a_sync() {
+        let purpose = LogPurpose::Peer(NodeId(2));
+        let read = || AppendJob::Read(LogRequest { purpose, from: Index(1), to: Index(1), bytes_max: 1 });
+        let (queue, jobs) = channel();
+        [read(), batch(2)].into_iter().for_each(|job| queue.send(job).expect("open"));
+        let done = round(batch(1), &jobs).inspect(|_| queue.send(read()).expect("open"));
+        assert_eq!(done.take(100).count(), 4);
     }
 
     struct Nowhere;

@@ -4,6 +4,7 @@ mod crash;
 mod damage;
 mod files;
 mod history;
+mod long;
 mod mending;
 mod scrubbing;
 mod support;
