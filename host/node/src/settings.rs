@@ -51,7 +51,8 @@ pub struct NodeSettings {
 pub struct LogOptions {
     /// Size of a log segment, in bytes.
     pub segment_bytes: u64,
-    /// Maximum rate at which closed segments are checked, and also the tables, in bytes per second.
+    /// Rate at which closed segments and the tables are checked, in bytes per second. Large tables
+    /// are checked faster.
     pub scrub_bytes_per_second: u64,
     /// Pause between two checks of all segments, and the longest one for the tables.
     pub scrub_pause: Duration,
@@ -84,9 +85,6 @@ pub(crate) const PERSIST_ENTRIES_MIN: u64 = 1_000;
 /// How often the tables are made durable if anything was applied, so that the log is not the only
 /// copy for long.
 pub(crate) const PERSIST_FEW_EVERY: Duration = Duration::from_secs(600);
-/// Maximum rate at which the tables are read for a snapshot, in bytes per second. Snapshots share
-/// the disk and the network with all other work.
-pub(crate) const SNAPSHOT_BYTES_PER_SECOND: u64 = 128 << 20;
 /// Size of the batches in which entries are written to the store, in bytes of commands.
 pub(crate) const APPLY_BATCH_BYTES: usize = 4 << 20;
 /// Size of the log entries that are loaded into memory at startup, in bytes. The core reads older

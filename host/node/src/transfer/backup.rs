@@ -3,11 +3,12 @@
 //! A backup is read from a view, so writes continue, and its index is that of the view. The node
 //! reads ahead by a few pieces only: if the client is slow, reading waits. A client that accepts
 //! nothing for [`UNREAD_BACKUP_TIMEOUT`] is given up, because the view prevents the tables from
-//! freeing disk space. The rate is limited like that of snapshots, and further while clients write.
+//! freeing disk space. `pace` limits the rate.
 
 use super::answer;
 use super::export::Pages;
 use super::frames::Frames;
+use super::pace::{Pace, SLICE_BYTES};
 use crate::backup::{describe, listed_clients};
 use crate::data_dir::last_backup;
 use crate::task_context::TaskContext;
@@ -25,18 +26,14 @@ use outboard_wire::limits::{BACKUPS_MAX, CONVERT_RECORDS_MAX, UNREAD_BACKUP_TIME
 use outboard_wire::metrics::Moment;
 use std::io::{self, Read};
 use std::time::{Duration, SystemTime};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// Maximum time to wait until this node has every acknowledged write.
 pub(super) const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Size of the slices in which a backup is sent, in bytes. The thread that sends them also
-/// replicates the log, and does nothing else meanwhile.
-const SLICE_BYTES: usize = 64 << 10;
-/// Pause after a slice while clients write. It limits a backup to about 15 MB/s.
-const SLICE_PAUSE: Duration = Duration::from_millis(3);
-/// Number of slices after a write that are followed by a pause.
-const PAUSES_AFTER_WRITE: u32 = 8;
+/// A client syncs a backup, and may read it again, before it confirms it. For that it gets this
+/// multiple of the time that the transfer took.
+const CONFIRM_TIME_FACTOR: u32 = 4;
 
 /// What a client has asked for.
 pub(super) enum Wanted {
@@ -94,6 +91,7 @@ pub(super) async fn send_view(
     };
     let from = stream.from().clone();
     tracing::info!(%from, "sending a backup");
+    let began = Instant::now();
     if let Err(reason) = send(context, stream, frames).await {
         // The stream is reset, so the client notices that the backup is incomplete.
         tracing::warn!(%from, reason, "the backup was not sent completely");
@@ -104,8 +102,9 @@ pub(super) async fn send_view(
     if let Err(reason) = accepted(stream.finish()).await {
         tracing::debug!(%from, reason, "the client has not confirmed the end of the backup");
     }
+    let patience = UNREAD_BACKUP_TIMEOUT + began.elapsed() * CONFIRM_TIME_FACTOR;
     // A client that could not save the backup resets its direction of the stream.
-    if is_whole && matches!(timeout(UNREAD_BACKUP_TIMEOUT, stream.read_frame()).await, Ok(Ok(None))) {
+    if is_whole && matches!(timeout(patience, stream.read_frame()).await, Ok(Ok(None))) {
         let dir = context.dir.clone();
         tokio::task::spawn_blocking(move || last_backup::save(&dir, taken)).await.unwrap_or_default();
         context.metrics.set_time(Moment::Backup, Some(taken));
@@ -243,36 +242,10 @@ async fn send(context: &TaskContext, stream: &mut BulkStream, mut frames: Frames
             // A short remainder is not worth a pause of its own.
             let length = frame.len() / (frame.len() / SLICE_BYTES).max(1);
             accepted(stream.write_all(frame.split_to(length))).await?;
-            pace.pause().await;
+            pace.pause(length).await;
         }
     }
     frames.end().await
-}
-
-/// Slows a transfer down while clients write.
-pub(super) struct Pace<'a> {
-    context: &'a TaskContext,
-    /// The applied index after the last slice.
-    seen: u64,
-    pauses: u32,
-}
-
-impl Pace<'_> {
-    pub(super) fn new(context: &TaskContext) -> Pace<'_> {
-        Pace { context, seen: context.published.get().state.position.index.0, pauses: 0 }
-    }
-
-    /// Follows each slice.
-    pub(super) async fn pause(&mut self) {
-        let applied = self.context.published.get().state.position.index.0;
-        if std::mem::replace(&mut self.seen, applied) != applied {
-            self.pauses = PAUSES_AFTER_WRITE;
-        }
-        if self.pauses > 0 {
-            self.pauses -= 1;
-            tokio::time::sleep(SLICE_PAUSE).await;
-        }
-    }
 }
 
 /// Waits until the client has accepted more data.

@@ -7,6 +7,7 @@ mod backup;
 pub(crate) mod component;
 mod export;
 mod frames;
+mod pace;
 pub(crate) mod rdb;
 pub(crate) mod snapshot;
 mod table_plan;

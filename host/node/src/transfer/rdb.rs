@@ -3,9 +3,10 @@
 //! The file is made twice and stored nowhere. The first pass finds its length and its version, and
 //! every reason why it cannot be made, before the client gets a byte.
 
-use super::backup::{Pace, at_low_priority, latest};
+use super::backup::{at_low_priority, latest};
 use super::export::Pages;
 use super::frames::Frames;
+use super::pace::Pace;
 use crate::task_context::TaskContext;
 use bytes::Bytes;
 use outboard_resp::Reply;
@@ -63,8 +64,9 @@ async fn send(context: &TaskContext, parts: &Sender<RdbPart>) -> Result<(), Stri
     });
     let mut pace = Pace::new(context);
     while let Some(part) = frames.next().await {
+        let bytes = part.len();
         parts.send(RdbPart::Bytes(part)).await.unwrap_or_default();
-        pace.pause().await;
+        pace.pause(bytes).await;
     }
     frames.end().await
 }

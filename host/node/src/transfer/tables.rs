@@ -5,8 +5,9 @@
 //! client that is silent for [`UNREAD_BACKUP_TIMEOUT`].
 
 use super::answer;
-use super::backup::{self, Pace, READ_INDEX_TIMEOUT, Wanted, accepted, at_low_priority};
+use super::backup::{self, READ_INDEX_TIMEOUT, Wanted, accepted, at_low_priority};
 use super::frames::Frames;
+use super::pace::Pace;
 use crate::task_context::TaskContext;
 use bytes::Bytes;
 use outboard_net::{BulkStream, NetError};
@@ -132,8 +133,9 @@ async fn send(
     });
     let mut pace = Pace::new(context);
     while let Some(frame) = frames.next().await {
+        let bytes = frame.len();
         accepted(stream.write_frame(frame)).await?;
-        pace.pause().await;
+        pace.pause(bytes).await;
     }
     frames.end().await
 }

@@ -22,6 +22,9 @@ const TABLES_PAUSE_MIN: Duration = Duration::from_secs(10);
 /// tables are checked often.
 const TABLES_PAUSE_FACTOR: u32 = 10;
 
+/// Tables that would take longer at the rate of the options are checked faster.
+const TABLES_TIME_MAX: Duration = Duration::from_secs(12 * 3_600);
+
 /// Checks the log until the sender of `end` is dropped.
 pub(crate) fn check_log(mut scrubber: Scrubber, options: &LogOptions, log: &Sender<AppendJob>, end: &Receiver<()>) {
     loop {
@@ -46,8 +49,9 @@ pub(crate) fn check_log(mut scrubber: Scrubber, options: &LogOptions, log: &Send
 pub(crate) fn check_tables(store: &dyn Store, options: &LogOptions, loop_sender: &LoopSender, end: &Receiver<()>) {
     loop {
         let mut took = Duration::ZERO;
+        let rate = tables_rate(store.bytes_on_disk(), options);
         let checked = store.check_files(&mut |bytes| {
-            let pause = pace(bytes, options.scrub_bytes_per_second);
+            let pause = pace(bytes, rate);
             took += pause;
             wait(end, pause)
         });
@@ -61,6 +65,11 @@ pub(crate) fn check_tables(store: &dyn Store, options: &LogOptions, loop_sender:
             return;
         }
     }
+}
+
+/// The rate at which tables of this size are checked, in bytes per second.
+fn tables_rate(bytes: u64, options: &LogOptions) -> u64 {
+    options.scrub_bytes_per_second.max(bytes / TABLES_TIME_MAX.as_secs())
 }
 
 /// Waits for this long. Returns false at once if the sender of `end` is dropped.
@@ -77,6 +86,12 @@ fn pace(bytes: u64, bytes_per_second: u64) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn tables_of_any_size_are_checked_within_twelve_hours() {
+        let hours = |gib: u64| (gib << 30) / tables_rate(gib << 30, &LogOptions::default()) / 3_600;
+        assert_eq!([30, 300, 1_000, 4_000].map(hours), [1, 10, 12, 12]);
+    }
 
     #[test]
     fn the_pause_after_a_step_depends_on_its_bytes_and_the_rate_limit() {

@@ -7,7 +7,7 @@
 //!
 //! The same hashes confirm a state that came from a snapshot (`state/src/control/origin.rs`): all
 //! members must have the same hash for each slice, from the first to the last. While a copy waits
-//! for that, the leader makes shorter pauses.
+//! for that, the leader makes shorter pauses. They also shrink as the tables grow.
 
 use super::Core;
 use crate::action::Action;
@@ -30,6 +30,10 @@ const SLICE_PAUSE_PART: u64 = 6;
 const CONFIRM_PAUSE_US: u64 = 1_000_000;
 /// The same pause if a member has not reported the last hash, in microseconds.
 const CONFIRM_LATE_US: u64 = 5_000_000;
+/// Beyond this size of the tables, in bytes, the pauses shrink so that their sum stays the same.
+const LARGE_TABLES_BYTES: u64 = 128 << 30;
+/// They shrink only to this multiple of the time that a slice takes.
+const PAUSE_FACTOR_MIN: u64 = 4;
 
 /// This node's part in the comparison.
 pub(super) struct ContentCheck {
@@ -48,6 +52,8 @@ pub(super) struct ContentCheck {
     last_us: u64,
     /// Whether this node has proposed a check since it last finished one.
     is_proposed: bool,
+    /// The time from this node's last proposal to its hash, in microseconds.
+    took_us: u64,
     /// Pause after the last slice.
     pause: Duration,
 }
@@ -63,6 +69,7 @@ impl ContentCheck {
             replaced_at: 0,
             last_us: now_us,
             is_proposed: false,
+            took_us: 0,
             pause,
         }
     }
@@ -84,6 +91,9 @@ impl ContentCheck {
     fn on_hashed(&mut self, slice: HashedSlice, now_us: u64) {
         if slice.hash.index <= self.replaced_at {
             return;
+        }
+        if self.is_proposed {
+            self.took_us = now_us - self.last_us;
         }
         (self.last_us, self.is_proposed) = (now_us, false);
         self.hashes.on_applied(&[slice.hash]);
@@ -118,9 +128,22 @@ impl ContentCheck {
         let round_us = u64::try_from(self.pause.as_micros()).unwrap_or(u64::MAX);
         let usual_us = if is_in_round { round_us / SLICE_PAUSE_PART } else { round_us };
         let Some(peers) = awaited else { return usual_us };
-        let has_reported = |peer: &NodeId| last.is_none_or(|last| self.hashes.has_reported(*peer, last.hash));
-        let is_finished = !self.is_proposed && peers.iter().all(has_reported);
-        usual_us.min(if is_finished { CONFIRM_PAUSE_US } else { CONFIRM_LATE_US })
+        usual_us.min(if self.is_finished(peers) { CONFIRM_PAUSE_US } else { CONFIRM_LATE_US })
+    }
+
+    /// Shortens a pause for large tables, unless one of these peers would then skip a slice.
+    fn shortened_us(&self, pause_us: u64, tables_bytes: u64, peers: &[NodeId]) -> u64 {
+        if tables_bytes <= LARGE_TABLES_BYTES || !self.is_finished(peers) {
+            return pause_us;
+        }
+        let scaled_us = (pause_us as f64 * LARGE_TABLES_BYTES as f64 / tables_bytes as f64) as u64;
+        scaled_us.max(self.took_us * PAUSE_FACTOR_MIN).min(pause_us)
+    }
+
+    /// Whether this node and these peers have hashed the last slice.
+    fn is_finished(&self, peers: &[NodeId]) -> bool {
+        let last = self.slices.back();
+        !self.is_proposed && peers.iter().all(|peer| last.is_none_or(|last| self.hashes.has_reported(*peer, last.hash)))
     }
 }
 
@@ -135,7 +158,8 @@ impl Core {
         let has_copy = check.copied_from.is_some() || peers.iter().any(|peer| check.hashes.is_copy(*peer));
         let can_confirm = |peer| self.connected_peers.contains(peer) && check.hashes.difference(*peer).is_none();
         let awaited = (has_copy && peers.iter().all(can_confirm)).then_some(&peers[..]);
-        if peers.is_empty() && !has_copy || self.now.mono_us - check.last_us < check.pause_us(awaited) {
+        let pause_us = check.shortened_us(check.pause_us(awaited), self.disks.tables_bytes, &peers);
+        if peers.is_empty() && !has_copy || self.now.mono_us - check.last_us < pause_us {
             return;
         }
         // Another slice would be equal, and the difference would be forgotten.
@@ -194,6 +218,19 @@ mod tests {
         assert_eq!((hash(&mut check, 16, 0, &PEERS), hash(&mut check, 17, 1, &PEERS)), (None, None));
         assert_eq!(check.copied_from(), Some(NodeId(1)));
         assert_eq!((hash(&mut check, 18, 2, &PEERS), check.copied_from()), (Some(Index(18)), None));
+    }
+
+    #[test]
+    fn large_tables_have_shorter_pauses_as_far_as_all_nodes_keep_up() {
+        let pauses_ms =
+            |check: &ContentCheck| [1, 256, 1_024].map(|gib| check.shortened_us(10_000_000, gib << 30, &PEERS) / 1_000);
+        let mut check = ContentCheck::new(None, PAUSE, 0);
+        hash(&mut check, 1, 0, &PEERS[..1]);
+        assert_eq!(pauses_ms(&check), [10_000; 3]);
+        hash(&mut check, 2, 1, &PEERS);
+        assert_eq!(pauses_ms(&check), [10_000, 5_000, 1_250]);
+        check.took_us = 500_000;
+        assert_eq!(pauses_ms(&check), [10_000, 5_000, 2_000]);
     }
 
     #[test]
