@@ -25,7 +25,9 @@ FROM debian:bookworm-slim
 RUN install -d -o 10001 -g 10001 -m 0700 /data /member
 COPY --from=build /image /usr
 USER 10001:10001
-ENV OUTBOARD_DATA_DIR=/data \
+# Temporary files can be as large as the data, and the root may be read-only.
+ENV TMPDIR=/data \
+    OUTBOARD_DATA_DIR=/data \
     OUTBOARD_LOG_FORMAT=json
 VOLUME /data
 # Nodes and clients use UDP. The other ports are for Redis clients (--redis, --redis-sentinel), and for metrics and probes (--http).

@@ -126,11 +126,11 @@ spec:
             - { name: redis, containerPort: 6379, protocol: TCP }
             - { name: sentinel, containerPort: 26379, protocol: TCP }
             - { name: http, containerPort: 9410, protocol: TCP }
-          # After a crash, the node reads its log before it serves, which can take long.
+          # The node reads its whole log before it serves, and a restart would begin anew. Six hours suffice for 1 TB at 50 MB/s.
           startupProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 5
-            failureThreshold: 360
+            failureThreshold: 4320
           livenessProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 10

@@ -3,7 +3,7 @@
 pub use crate::data_dir::addresses::{known_addresses, new_address, resolve};
 pub use crate::data_dir::create::{
     FirstNodeSetup, NODES_MAX, NewCluster, NodeSpec, Signing, create_cluster, form_with, has_begun_join, is_empty,
-    is_vacant,
+    is_vacant, temporary_dir,
 };
 pub use crate::data_dir::fence::is_new_founder;
 pub use crate::data_dir::folder::{FormError, Resident, has_tables, holds_node, resident};

@@ -35,7 +35,7 @@ fn outside_the_readme_leads_from_the_package_to_three_nodes_with_the_data_of_a_r
         machine.sh(&format!(
             "cd {prefix}; bin/outboard --version; zgrep -q data..dir share/man/man1/outboard-start.1.gz
             grep -q import share/bash-completion/completions/outboard
-            ls share/zsh/*/_outboard share/fish/*/outboard.fish"
+            ls lib/systemd/system/outboard-user@.service share/zsh/*/_outboard share/fish/*/outboard.fish"
         ));
     }
     // Neither program compiles its engine, unless others could have changed the package's files.

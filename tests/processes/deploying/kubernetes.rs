@@ -224,3 +224,24 @@ fn outside_a_cluster_in_kubernetes_serves_redis_and_survives_new_pods_and_lost_v
     cluster.up().assert_exit(1).assert_stderr(["all volumes are empty", "delete configmap outboard-cluster"]);
     assert!(!cluster.network.path("data-outboard-0/node").exists());
 }
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_kubernetes_up_waits_beyond_its_timeout_only_while_a_node_catches_up() {
+    let network = Network::create(&[]);
+    // Three nodes exist, and the first wait for the pods times out.
+    let kubectl = r#"#!/bin/sh
+        case "$*" in
+        *"get statefulset"*) echo 3 ;;
+        *"rollout status"*) ! mkdir waited ;;
+        *"member list"*) printf 'NODE ROLE ADDRESS REACHABLE LAG\noutboard-1 %s\n' "$MEMBER" ;;
+        *) echo node ;;
+        esac"#;
+    write(network.hub.home().join("kubectl"), kubectl);
+    let members =
+        [("joining a:1 yes 9", 0), ("voter a:1 yes 900000", 0), ("joining a:1 no 9", 1), ("voter a:1 yes 0", 1)];
+    for (member, code) in members {
+        let script = "rm -rf waited; chmod +x kubectl; PATH=\"$PWD:$PATH\" MEMBER=$0 exec \"$1\" image";
+        network.hub.spawn(["sh", "-ec", script, member, utf8(&packaging("kubernetes-up"))]).finish().assert_exit(code);
+    }
+}

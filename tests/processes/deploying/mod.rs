@@ -1,6 +1,6 @@
 //! Nodes on machines of their own: names, a real network, volumes, and the files in
 //! `host/cli/packaging`. `network.rs` and `container.rs` build these from namespaces, which needs
-//! root. No container engine and no systemd take part.
+//! root. No container engine takes part.
 
 mod compose;
 mod container;
@@ -10,6 +10,8 @@ mod kubernetes;
 mod limits;
 mod names;
 mod network;
+mod systemd;
+mod temporary;
 
 use std::path::{Path, PathBuf};
 

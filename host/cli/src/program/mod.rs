@@ -4,6 +4,7 @@
 mod allocator;
 pub(crate) mod args;
 mod environment;
+mod temporary;
 
 use std::process::ExitCode;
 
@@ -28,6 +29,9 @@ pub fn main() -> ExitCode {
     };
     if matches!(cli.command, Command::Import(_)) {
         allocator::release_freed_memory_at_once();
+    }
+    if matches!(cli.command, Command::Import(_) | Command::Export(_) | Command::Backup(_)) {
+        temporary::prefer_disk();
     }
     let format = cli.global.output;
     let quiet = cli.global.quiet;

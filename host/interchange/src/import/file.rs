@@ -155,7 +155,7 @@ fn copy_to_temporary(head: &[u8], rest: &mut impl Read) -> Result<File, ImportEr
         file.write_all(head)?;
         io::copy(rest, &mut file).map(|_| file)
     });
-    copied.map_err(|error| ImportError::Copy(std::env::temp_dir(), error))
+    copied.map_err(|error| ImportError::Copy(tempfile::env::temp_dir(), error))
 }
 
 /// Reads until there is enough. A pipe may deliver nothing more for a long time.

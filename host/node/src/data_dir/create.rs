@@ -17,6 +17,8 @@ const BEGINNINGS: [&str; 7] =
     [IDENTITY, AUTHORITY, FOUNDED, "admin.toml", "admin.toml.new", "node.toml.new", LOST_AND_FOUND];
 /// The parts that may be links or mount points, and then exist before the node.
 pub(crate) const DISKS: [&str; 2] = ["log", "tables"];
+/// How the name of a temporary directory begins.
+const TEMPORARY: &str = "outboard-tmp-";
 
 /// Maximum number of nodes in a cluster. More nodes would make it slower, but not safer.
 pub const NODES_MAX: usize = MEMBERS_MAX;
@@ -97,6 +99,12 @@ pub fn has_begun_join(dir: &Path) -> bool {
     !holds_node(dir) && dir.join(IDENTITY).exists() && !dir.join(AUTHORITY).exists()
 }
 
+/// Creates a directory in `TMPDIR`, which is deleted when it is dropped. In a container, `TMPDIR` is
+/// also the data directory, which stays vacant if a killed process leaves such a directory behind.
+pub fn temporary_dir() -> io::Result<tempfile::TempDir> {
+    tempfile::Builder::new().prefix(TEMPORARY).tempdir()
+}
+
 /// Whether a node can be created in this directory: it does not exist, is empty, or contains only
 /// the files of an interrupted creation and empty disks.
 pub fn is_vacant(dir: &Path) -> Result<bool, FormError> {
@@ -108,7 +116,8 @@ pub fn is_vacant(dir: &Path) -> Result<bool, FormError> {
     for entry in entries {
         let name = entry.map_err(wrote(dir))?.file_name();
         let is_empty_disk = || DISKS.iter().any(|disk| name == *disk) && is_empty(&dir.join(&name)).unwrap_or(false);
-        if !BEGINNINGS.iter().any(|known| name == *known) && !is_empty_disk() {
+        let is_temporary = name.to_string_lossy().starts_with(TEMPORARY);
+        if !BEGINNINGS.iter().any(|known| name == *known) && !is_temporary && !is_empty_disk() {
             return Ok(false);
         }
     }

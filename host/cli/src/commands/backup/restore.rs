@@ -15,7 +15,8 @@ use crate::output::Output;
 use crate::units;
 use clap::Args;
 use indicatif::ProgressBar;
-use outboard_node::backup::archive::Archive;
+use outboard_node::StartError;
+use outboard_node::backup::archive::{Archive, ArchiveError};
 use outboard_node::backup::{BackupReader, BackupSummary, Restore, RestoreError};
 use outboard_node::formation::NodeSpec;
 use serde_json::json;
@@ -130,8 +131,9 @@ pub(super) async fn run(global: &Global, args: RestoreArgs, out: &mut Output) ->
         }
     };
     bar.finish_and_clear();
+    let explain = if dry_run { not_rehearsed } else { not_restored };
     let (restore, summary) =
-        restored.expect("restoring a backup doesn't panic").map_err(|error| not_restored(&file, error))?;
+        restored.expect("restoring a backup doesn't panic").map_err(|error| explain(&file, error))?;
     if file.is_dir() {
         hint!("the last entry is {} of {}", summary.info.index, moment::show(summary.info.time_ms));
     }
@@ -187,6 +189,18 @@ fn name_clients(summary: &BackupSummary) {
     if clients.len() > CLIENTS_SHOWN_MAX {
         hint!("  and {} more; outboard backup verify -o json lists all", clients.len() - CLIENTS_SHOWN_MAX);
     }
+}
+
+/// The error of a dry run, which writes only to the temporary directory.
+fn not_rehearsed(file: &Path, error: RestoreError) -> CliError {
+    let is_unwritten = matches!(
+        error,
+        RestoreError::Archive(ArchiveError::Io { .. })
+            | RestoreError::Node(StartError::Full(_) | StartError::Storage(_) | StartError::Folder { .. })
+    );
+    let (error, dir) = (not_restored(file, error), tempfile::env::temp_dir());
+    let help = format!("a dry run needs room for the data in {}; set TMPDIR to use another directory", dir.display());
+    if is_unwritten { error.help(help) } else { error }
 }
 
 fn not_restored(file: &Path, error: RestoreError) -> CliError {

@@ -53,12 +53,11 @@ impl DemoWorkspace {
         let folder = match keep {
             Some(path) if holds_demo(path) => return DemoWorkspace::reopen(path),
             Some(path) => Folder::Kept(path.to_owned()),
-            None => Folder::Temporary(
-                tempfile::Builder::new()
-                    .prefix("outboard-demo-")
-                    .tempdir()
-                    .map_err(|error| unwritable(&std::env::temp_dir(), &error))?,
-            ),
+            None => {
+                Folder::Temporary(tempfile::Builder::new().prefix("outboard-demo-").tempdir().map_err(|error| {
+                    unwritable(&std::env::temp_dir(), &error).help("set TMPDIR to a writable directory")
+                })?)
+            }
         };
         let addresses = free_addresses(nodes, first_port.unwrap_or_else(|| SPARE_PORTS.start + spare_offset()))?;
         let plan: Vec<NodeSpec> = (1..)

@@ -55,7 +55,7 @@ pub(crate) fn check_first_engine(engine: &Component) -> Result<(), CliError> {
         return Ok(());
     }
     // This process becomes a node, so it should not hold the memory of a compiler.
-    let admitted = match tempfile::tempdir() {
+    let admitted = match outboard_node::formation::temporary_dir() {
         Ok(scratch) => AdmittedEngine::admit_apart(bytes, scratch.path()),
         Err(_) => AdmittedEngine::admit(bytes),
     };

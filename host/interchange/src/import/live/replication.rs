@@ -37,7 +37,7 @@ pub(super) enum Answer {
 
 /// The temporary file for a server's data cannot be written.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot write to {}: {}", std::env::temp_dir().display(), .0)]
+#[error("cannot write to {}: {}", tempfile::env::temp_dir().display(), .0)]
 pub(super) struct NoSpace(pub(super) io::Error);
 
 pub(super) fn no_space(error: io::Error) -> io::Error {

@@ -4,6 +4,7 @@
 use super::reader::{Archive, damaged};
 use super::{ArchiveError, Flaw, at};
 use crate::backup::{BackupReader, BackupSummary, RestoreError, describe, listed_clients};
+use crate::data_dir::create::temporary_dir;
 use crate::error::StartError;
 use crate::recovery::{not_applied, salt};
 use outboard_identity::ClusterId;
@@ -27,7 +28,7 @@ const ENGINES: &str = "engines";
 impl Archive {
     /// Replays the log up to an index, or to its end, in a temporary directory, and keeps nothing.
     pub fn rehearse(&self, until: Option<u64>, is_stopped: &AtomicBool) -> Result<BackupSummary, RestoreError> {
-        let scratch = tempfile::tempdir().map_err(at(&std::env::temp_dir()))?;
+        let scratch = temporary_dir().map_err(at(&tempfile::env::temp_dir()))?;
         self.replay(until, scratch.path(), is_stopped, |backup| Ok(backup.verify()?))
     }
 

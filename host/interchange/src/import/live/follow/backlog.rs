@@ -14,8 +14,10 @@ use std::time::{Duration, Instant};
 use crate::import::live::replication::{Position, no_space};
 use crate::import::sink::lock;
 
-/// A file takes no more bytes beyond this size. It is deleted when it was read.
+/// The size of a file while few are open, in bytes. A file is deleted when it was read.
 const SEGMENT_BYTES: u64 = 32 << 20;
+/// The size of new files doubles with this many open ones, because a process may open only few.
+const SEGMENTS_PER_SIZE: usize = 8;
 /// Bytes that arrive within this time count as one arrival.
 const ARRIVAL_GAP: Duration = Duration::from_millis(20);
 
@@ -38,8 +40,15 @@ struct Queue {
 
 struct Segment {
     file: File,
+    /// It takes no more bytes beyond this size.
+    full_bytes: u64,
     written_bytes: u64,
     read_bytes: u64,
+}
+
+/// The size of a new file beside this many others, in bytes.
+fn segment_bytes(open: usize) -> u64 {
+    SEGMENT_BYTES << (open / SEGMENTS_PER_SIZE)
 }
 
 impl Backlog {
@@ -50,9 +59,10 @@ impl Backlog {
 
     pub(super) fn append(&self, bytes: &[u8]) -> io::Result<()> {
         let mut queue = lock(&self.queue);
-        if queue.segments.back().is_none_or(|last| last.written_bytes >= SEGMENT_BYTES) {
+        if queue.segments.back().is_none_or(|last| last.written_bytes >= last.full_bytes) {
             let file = tempfile::tempfile().map_err(no_space)?;
-            queue.segments.push_back(Segment { file, written_bytes: 0, read_bytes: 0 });
+            let full_bytes = segment_bytes(queue.segments.len());
+            queue.segments.push_back(Segment { file, full_bytes, written_bytes: 0, read_bytes: 0 });
         }
         let last = queue.segments.back_mut().expect("there is a segment with room");
         last.file.write_all(bytes).map_err(no_space)?;
@@ -115,7 +125,7 @@ impl Read for Reader {
         let count = target.len().min((first.written_bytes - first.read_bytes) as usize);
         first.file.read_exact_at(&mut target[..count], first.read_bytes)?;
         first.read_bytes += count as u64;
-        if first.read_bytes == first.written_bytes && first.written_bytes >= SEGMENT_BYTES {
+        if first.read_bytes == first.written_bytes && first.written_bytes >= first.full_bytes {
             queue.segments.pop_front();
         }
         self.offset += count as u64;
@@ -126,6 +136,11 @@ impl Read for Reader {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_hundred_files_hold_a_terabyte() {
+        assert!((0..100).map(segment_bytes).sum::<u64>() > 1 << 40);
+    }
 
     #[test]
     fn bytes_keep_their_order_across_files_and_files_that_were_read_are_deleted() {

@@ -99,7 +99,7 @@ impl Replica {
                 Err(error) => error,
             };
             if let Some(NoSpace(error)) = error.get_ref().and_then(|inner| inner.downcast_ref()) {
-                return Err(ImportError::Spool(std::env::temp_dir(), error.to_string()));
+                return Err(ImportError::Spool(tempfile::env::temp_dir(), error.to_string()));
             }
             if self.backlog.is_none() || self.broken.is_some_and(|since| since.elapsed() > patience) {
                 return Err(self.access.failure(&error));
