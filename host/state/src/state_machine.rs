@@ -65,7 +65,6 @@ use crate::usage::Usage;
 use batch::{Batch, chained, outcome};
 use bytes::Bytes;
 use engine_change::Standby;
-use garbage::FIRST_GARBAGE;
 use outboard_raft::{Entry, Index, Membership, Payload, Position, SnapshotMeta, SplitMix64};
 use outboard_sandbox::{Applier, Component, Moment};
 use outboard_store::{PREFETCHED_KEYS_MAX, RecordIter, Store, StoreError, Table, View};
@@ -186,8 +185,8 @@ pub struct StateMachine {
     trial: Arc<Trial>,
     trial_instance: Option<TrialInstance>,
     trial_time: TrialTime,
-    /// Where the search for tables that are no longer used continues, if there may be any.
-    garbage: Option<(Table, Bytes)>,
+    /// Whether there may be tables that are no longer used and were not discarded yet.
+    may_have_garbage: bool,
     /// Index of the last snapshot that was installed since the node started.
     installed_at: Index,
 }
@@ -233,7 +232,7 @@ impl StateMachine {
             trial: Arc::default(),
             trial_instance: None,
             trial_time: TrialTime::default(),
-            garbage: FIRST_GARBAGE,
+            may_have_garbage: true,
             installed_at: Index(0),
         };
         machine.try_load();
@@ -582,7 +581,7 @@ impl StateMachine {
         self.applied_state = state;
         self.applier = None;
         self.standby = None;
-        self.garbage = FIRST_GARBAGE;
+        self.may_have_garbage = true;
         self.installed_at = meta.position.index;
         self.try_load();
         Ok(Applied {

@@ -1,4 +1,4 @@
-//! The store on disk. One `lsm-tree` tree contains the records of all tables and a record with the
+//! The store on disk. One tree (`tree.rs`) contains the records of all tables and a record with the
 //! applied index.
 //!
 //! A commit changes only memory. It reaches the disk as a whole, and after all earlier commits,
@@ -17,27 +17,35 @@
 
 mod arena;
 mod buffer;
+mod compaction;
+mod cursor;
 mod directory;
 mod error;
+mod file_list;
 mod fjall;
 mod gaps;
-mod garbage;
+mod horizon;
 mod hot_records;
-mod pass;
-mod reclaim;
+mod meta;
+mod options;
 mod runs;
 mod slots;
+mod sorted_file;
 mod tables;
 #[cfg(test)]
 mod tests;
+mod throttle;
+mod tree;
 mod verify;
+mod versions;
 mod view;
 mod worker;
 
 pub use fjall::{FjallTables, Replacement};
-pub use tables::Options;
+pub use options::Options;
 
 use std::{
+    ops::Range,
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex, OnceLock, RwLock,
@@ -49,8 +57,9 @@ use bytes::Bytes;
 
 use crate::{
     Batch, Store, StoreError, Table, View,
+    disk::compaction::Discarded,
     disk::directory::DatabaseBuilder,
-    disk::pass::MERGED_FILES_MAX,
+    disk::options::{FileLayout, MERGED_FILES_MAX},
     disk::tables::{Opened, Tables},
     disk::view::DiskView,
     store::InstallCheck,
@@ -59,6 +68,8 @@ use crate::{
 /// A write buffer is closed when the commits since the last time are this many times as large as a
 /// full buffer, even if they overwrote each other. After a crash, the node has to apply them again.
 const REWRITTEN_MAX: u64 = 2;
+/// Number of files of the largest size that a step of a merge writes at most.
+const SWEPT_FILES_MAX: u64 = 6;
 
 /// A store that keeps its tables in a directory.
 pub struct DiskStore {
@@ -142,14 +153,15 @@ impl DiskStore {
     }
 
     /// Closes the write buffer if it is full, and waits while too many closed ones have to be
-    /// written to disk.
+    /// written to disk, or too many files have to be merged.
     fn bound_write_buffers(&self, tables: &Tables, bytes: u64) -> Result<(), StoreError> {
+        tables.worker().await_compaction(bytes)?;
         let buffered = self.buffered_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
         let bytes_max = self.options.write_buffer_bytes;
         let is_full =
             buffered >= REWRITTEN_MAX * bytes_max || buffered >= bytes_max && tables.tree().open_bytes() >= bytes_max;
         if !is_full {
-            return tables.worker().check();
+            return Ok(());
         }
         self.close_buffer(tables);
         tables.worker().await_buffer_space(self.options.write_buffer_bytes)
@@ -165,10 +177,15 @@ impl DiskStore {
     /// file, so an empty commit is enough.
     fn write_list_again(&self) {
         let _turn = self.write_lock.lock().unwrap_or_else(|turn| turn.into_inner());
+        self.close_buffer(&self.commit_nothing());
+    }
+
+    /// Makes an empty commit, and returns the tables. The caller holds the write lock.
+    fn commit_nothing(&self) -> Arc<Tables> {
         let latest = self.latest();
         latest.tables().write(Batch::new(latest.applied()));
         self.publish(latest.tables().clone(), latest.applied());
-        self.close_buffer(latest.tables());
+        latest.tables().clone()
     }
 
     /// Returns the size of the write buffers that are not on disk yet, in bytes.
@@ -282,15 +299,23 @@ impl Store for DiskStore {
         if !verify::has_intact_list(tables.tree()) {
             self.write_list_again();
         }
-        // Files that are written from now on are left to the next call, so that this one ends.
-        let end = verify::next_number(tables.tree());
         // Tables that an install has replaced must not stay on the disk for this check.
         let mut on_read = |bytes| on_read(bytes) && self.latest().tables().number() == tables.number();
-        let mut first = 0;
-        while let Some(number) = verify::next_file(tables.tree(), first..end, &mut on_read)? {
-            first = number + 1;
-        }
+        verify::open_files(tables.tree(), &mut on_read)
+    }
+
+    fn discard(&self, discarded: &[Range<Table>]) -> Result<(), StoreError> {
+        let _turn = self.write_lock.lock().unwrap_or_else(|turn| turn.into_inner());
+        self.check_halted()?;
+        // The newest view moves on to new files, so no earlier view may remain the newest.
+        let tables = self.commit_nothing();
+        let before = tables.tree().number();
+        tables.worker().discard(discarded.iter().map(|range| Discarded::new(range, before)));
         Ok(())
+    }
+
+    fn limit_held_bytes(&self, bytes: u64) {
+        self.latest().tables().worker().limit_held_bytes(bytes);
     }
 
     fn save_space(&self, saves_space: bool) {
@@ -298,7 +323,9 @@ impl Store for DiskStore {
     }
 
     fn merge_bytes(&self) -> u64 {
-        self.bytes_on_disk().min(MERGED_FILES_MAX * self.options.file_bytes)
+        let totals = self.latest().tables().tree().runs().totals;
+        let largest = FileLayout::of_run(self.options.file_bytes, totals.data_bytes).bytes;
+        totals.disk_bytes.min((MERGED_FILES_MAX * self.options.file_bytes).max(SWEPT_FILES_MAX * largest))
     }
 
     fn blocked_bytes(&self) -> u64 {

@@ -8,7 +8,7 @@
 //! collects the writes of one command, which are kept or discarded as a whole, on top of the batch
 //! so far, on top of a view.
 //!
-//! There are two implementations: [`DiskStore`], which uses the library `lsm-tree`, and
+//! There are two implementations: [`DiskStore`], with sorted files of `lsm-tree`, and
 //! [`MemoryStore`] for tests, the simulator and throw-away clusters. Only the module `disk`
 //! uses the library. `FORMAT.md` describes the files on disk.
 //!

@@ -6,6 +6,7 @@ use crate::key::{self, Hashed};
 use crate::writes::{Layer, Lent, Writes};
 use bytes::Bytes;
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Iterates over records of one table, in order.
@@ -119,6 +120,28 @@ pub trait Store: Send + Sync {
         Ok(())
     }
 
+    /// Removes the records that these tables have now. A store on disk drops whole files for
+    /// that. Earlier views and later writes are not affected.
+    ///
+    /// The tables must be garbage at the applied index, because the removal is neither immediate
+    /// nor atomic. Until it ends, later views can have any of the records that the tables ever had.
+    /// So can the store after a crash, and the caller then has to discard them again. If a crash
+    /// loses a commit from before this call, no record was removed.
+    fn discard(&self, tables: &[Range<Table>]) -> Result<(), StoreError> {
+        let mut batch = Batch::new(self.applied());
+        for range in tables {
+            for record in self.view().records_between((range.start, b""), range.end) {
+                let (table, key, _) = record?;
+                batch.delete(table, &key)?;
+            }
+        }
+        self.commit(batch)
+    }
+
+    /// Sets how much disk space the replaced files may take that old views still read, in bytes.
+    /// Beyond it, merges of large runs leave the files of those views alone. Commits continue.
+    fn limit_held_bytes(&self, _bytes: u64) {}
+
     /// Sets whether the disk is nearly full. The store then frees the space of deleted records
     /// sooner, at the cost of more I/O.
     fn save_space(&self, saves_space: bool);
@@ -137,7 +160,7 @@ pub trait Store: Send + Sync {
     /// that it has not removed yet.
     fn records_estimate(&self) -> u64;
 
-    /// Returns the disk space that the store uses, in bytes. 0 for a store in memory.
+    /// Returns the size of the compressed files, in bytes. 0 for a store in memory.
     fn bytes_on_disk(&self) -> u64;
 
     /// Returns the size of the writes that are not in files yet, in bytes.

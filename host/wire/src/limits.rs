@@ -296,9 +296,10 @@ impl MemoryBudget {
     }
 
     /// Size of one write buffer of the tables, in bytes. Up to five wait for the disk, and those
-    /// that were written last take up to one and a half times this size.
+    /// that were written last take up to one and a half times this size. A restart after a
+    /// crash fills them again from the log, so larger ones would make it slow.
     pub fn table_write_buffer(self) -> u64 {
-        (self.total / 64).min(16 * MIB)
+        (self.total / 64).min(64 * MIB)
     }
 
     /// Memory for log entries that are uncommitted, not yet applied, or recent, in bytes.

@@ -133,9 +133,9 @@ pub(crate) struct DiskLayout {
     pub(crate) log_unpersisted: u64,
     /// Size of the uncommitted commands that a leader accepts.
     pub(crate) uncommitted: u64,
-    /// Size of a write buffer of the tables.
+    /// Size of a write buffer of the tables, if the memory allows it.
     pub(crate) table_buffer: u64,
-    /// Size of a sorted file of the tables.
+    /// Size of a sorted file of the tables before compression, unless there is much data.
     pub(crate) table_file: u64,
 }
 
@@ -144,12 +144,14 @@ impl DiskLayout {
     pub(crate) fn of(total: u64) -> DiskLayout {
         const MIB: u64 = 1 << 20;
         let part = |of: u64, most: u64| (total / of).clamp(MIB, most);
+        // Large write buffers have to fit into the reserve, too.
+        let table_buffer = part(64, 16 * MIB).max(part(256, 64 * MIB));
         DiskLayout {
             log_segment: part(64, 64 * MIB),
             log_keep: part(16, 256 * MIB),
-            log_unpersisted: part(64, 32 * MIB),
+            log_unpersisted: part(64, 3 * table_buffer),
             uncommitted: part(32, 64 * MIB),
-            table_buffer: part(64, 16 * MIB),
+            table_buffer,
             table_file: part(64, 16 * MIB),
         }
     }

@@ -107,7 +107,7 @@ impl ApplyWorker {
         Ok(())
     }
 
-    /// Applies one batch of the waiting entries, or deletes a part of the tables that are no longer
+    /// Applies one batch of the waiting entries, or discards the tables that are no longer
     /// used if there are none. Returns false if there is nothing to do.
     pub(crate) fn step(&mut self) -> Result<bool, Halt> {
         if self.queue.is_empty() || self.stalled {

@@ -14,6 +14,9 @@ use std::time::{Duration, Instant};
 
 const MEASURE_EVERY: Duration = Duration::from_millis(100);
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// Replaced files that a snapshot or a backup still reads may take a quarter as much as is free
+/// above the reserve. The rest is for the log and the new data in the meantime.
+const SPARE_PER_HELD_BYTE: u64 = 4;
 
 /// Runs until the sender of `end` is dropped.
 pub(crate) fn run(disk: &NodeDisk, store: &Arc<dyn Store>, loop_sender: &LoopSender, end: &Receiver<()>) {
@@ -32,6 +35,7 @@ pub(crate) fn run(disk: &NodeDisk, store: &Arc<dyn Store>, loop_sender: &LoopSen
                     _ => {}
                 }
                 store.save_space(space.is_low());
+                store.limit_held_bytes(space.free.saturating_sub(space.reserve) / SPARE_PER_HELD_BYTE);
                 if reported.is_none_or(|(before, at)| at.elapsed() >= REPORT_INTERVAL || has_changed(before, space)) {
                     loop_sender.event(Event::DiskSpace(space));
                     reported = Some((space, Instant::now()));

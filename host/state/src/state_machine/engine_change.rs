@@ -17,7 +17,6 @@
 
 use super::StateMachine;
 use super::batch::Batch;
-use super::garbage::FIRST_GARBAGE;
 use crate::component_store::ComponentStore;
 use crate::control::{ActiveEngine, Chain, DISK_IS_FULL, UpgradeStep};
 use crate::conversion::Direction;
@@ -380,7 +379,7 @@ impl StateMachine {
         if !progresses {
             self.standby = None;
             self.trial_instance = None;
-            self.garbage = FIRST_GARBAGE;
+            self.may_have_garbage = true;
             assert!(self.load_standby(), "a change begins only when the components are available");
         }
         Ok(())

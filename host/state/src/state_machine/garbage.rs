@@ -3,16 +3,9 @@
 
 use super::StateMachine;
 use crate::halt::Halt;
-use bytes::Bytes;
 use outboard_sandbox::{TableMap, merged};
-use outboard_store::{Batch, StoreError, Table, View};
-use outboard_wire::limits::CONVERT_BYTES_MAX;
+use outboard_store::{StoreError, Table, View};
 use std::ops::Range;
-
-/// Number of records that one commit deletes from tables that are no longer used.
-const GARBAGE_RECORDS: usize = 512;
-/// Where the search for such tables begins.
-pub(super) const FIRST_GARBAGE: Option<(Table, Bytes)> = Some((Table::engine(1, 0), Bytes::new()));
 
 /// The tables of these generations that are not garbage, in ascending order.
 pub(super) fn used_tables(view: &dyn View, generations: &[u32]) -> Result<Vec<Range<Table>>, StoreError> {
@@ -40,33 +33,24 @@ impl StateMachine {
         generations
     }
 
-    /// Deletes some records of tables that are no longer used. Returns false if there are none.
+    /// Has the store remove the tables that are no longer used. Returns false if there are none.
     pub fn remove_garbage(&mut self) -> Result<bool, Halt> {
-        let Some((table, key)) = self.garbage.clone() else { return Ok(false) };
-        let mut lowest = Table::engine(1, 0);
-        let last = Table::engine(u32::MAX, 0);
-        for used in used_tables(&*self.store.view(), &self.generations())?.into_iter().chain([last..last]) {
-            let start = if table < lowest { (lowest, &b""[..]) } else { (table, &key[..]) };
-            let mut batch = Batch::new(self.store.applied());
-            let mut bytes = 0;
-            let mut last = None;
-            for record in self.store.view().records_between(start, used.start).take(GARBAGE_RECORDS) {
-                let (table, key, value) = record?;
-                batch.delete(table, &key)?;
-                bytes += value.len();
-                last = Some((table, Bytes::copy_from_slice(&key)));
-                if bytes >= CONVERT_BYTES_MAX {
-                    break;
-                }
-            }
-            if last.is_some() {
-                self.store.commit(batch)?;
-                self.garbage = last;
-                return Ok(true);
-            }
-            lowest = used.end;
+        if !std::mem::take(&mut self.may_have_garbage) {
+            return Ok(false);
         }
-        self.garbage = None;
-        Ok(false)
+        let view = self.store.view();
+        let mut unused = Vec::new();
+        let mut start = Table::engine(1, 0);
+        let last = Table::engine(u32::MAX, 0);
+        for used in used_tables(&*view, &self.generations())?.into_iter().chain([last..last]) {
+            if view.clone().records_between((start, b""), used.start).next().transpose()?.is_some() {
+                unused.push(start..used.start);
+            }
+            start = used.end;
+        }
+        if !unused.is_empty() {
+            self.store.discard(&unused)?;
+        }
+        Ok(!unused.is_empty())
     }
 }

@@ -3,7 +3,6 @@
 
 use super::StateMachine;
 use super::batch::Batch;
-use super::garbage::FIRST_GARBAGE;
 use crate::control::Chain;
 use crate::conversion::writes::{self, Mirrored};
 use crate::conversion::{
@@ -90,7 +89,7 @@ impl StateMachine {
     pub(super) fn mirror_entry(&mut self, at: LogMoment, chain: &mut Chain, batch: &mut Batch) -> Result<(), Halt> {
         let reported = self.applier.as_mut().map_or_else(|| Some(Vec::new()), Applier::take_reported);
         if TableMap::is_changed(&batch.txn, self.applied_state.generation) {
-            self.garbage = FIRST_GARBAGE;
+            self.may_have_garbage = true;
         }
         let changes = self.changes_to_mirror(&batch.txn, reported)?;
         chain.writes(&batch.txn);

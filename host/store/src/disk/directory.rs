@@ -17,7 +17,9 @@ use bytes::Bytes;
 use crate::{
     StoreError,
     disk::error::classify_io,
-    disk::tables::{self, Opened, Options, Tables},
+    disk::meta,
+    disk::options::Options,
+    disk::tables::{self, Opened, Tables},
     disk::verify,
 };
 
@@ -100,7 +102,7 @@ impl DatabaseBuilder {
         applied: u64,
         records: &mut dyn Iterator<Item = Result<(Bytes, Bytes), StoreError>>,
     ) -> Result<(), StoreError> {
-        let (first, last) = (tables::first_record(applied), tables::last_record());
+        let (first, last) = (meta::first_record(applied), meta::last_record());
         self.tables.tree().append(self.file_bytes, &mut [Ok(first)].into_iter().chain(records).chain([Ok(last)]))
     }
 

@@ -13,7 +13,7 @@ mod journal;
 
 use super::directory::{BuiltDatabase, DatabaseBuilder};
 use super::error::{self, OPENING, READING};
-use super::tables::Options;
+use super::options::Options;
 use crate::store::InstallCheck;
 use crate::{StoreError, Table, key};
 use bytes::Bytes;

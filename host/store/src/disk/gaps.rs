@@ -1,6 +1,6 @@
 //! Remembers key ranges without records, so that scans can skip the deletions in them.
 //!
-//! Deleted keys stay until the worker removes them (`reclaim.rs`), and every scan has to walk over
+//! Deleted keys stay until a merge removes them (`compaction.rs`), and every scan has to walk over
 //! them: 300,000 of them take 0.1 s each time. Therefore, when a scan skips many of them before the
 //! next record, it remembers the gap, and later scans jump over it.
 //!

@@ -1,32 +1,29 @@
 //! The sorted files of one version of the tree, and lookups and scans in them.
 //!
-//! A view reads its own list of files and does not use the snapshots of `lsm-tree`. Merges can
-//! therefore drop every deleted or overwritten record, however old the oldest view is, and that
-//! view keeps only its own files on disk. Scans also see the deletions, so they can count them.
+//! A view reads its own list of files. Merges can therefore drop every deleted or overwritten
+//! record, however old the oldest view is, and that view keeps only its own files on disk. Scans
+//! also see the deletions, so they can count them.
 //!
 //! Invariant: if a key is in several runs, the first of them has its newest record.
 
 use std::{
-    ops::{Bound, RangeBounds},
-    sync::Arc,
+    ops::Bound,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use bytes::Bytes;
 use lsm_tree::{
-    AbstractTree, AnyTree, BoxedIterator, InternalValue, SeqNo, Slice, merge::Merger, mvcc_stream::MvccStream,
-    table::filter::standard_bloom,
+    BoxedIterator, InternalValue, SeqNo, Slice, merge::Merger, mvcc_stream::MvccStream, table::filter::standard_bloom,
 };
 
 use crate::{
     disk::hot_records::HotRecords,
+    disk::sorted_file::SortedFile,
     key::{self, Hashed},
 };
-
-/// A sorted file. It stays on disk as long as a clone exists.
-pub(crate) type SortedFile = lsm_tree::Table;
-
-/// The lowest level of the tree. No older records are below it, so deletions can be removed there.
-pub(crate) const LOWEST_LEVEL: u8 = 6;
 
 /// All sorted files of a version.
 pub(crate) struct Runs {
@@ -34,43 +31,66 @@ pub(crate) struct Runs {
     pub(crate) version: u64,
     /// The runs, newest first.
     pub(crate) runs: Vec<Run>,
+    pub(crate) totals: Totals,
     hot: HotRecords,
 }
 
+/// Sums over all files of a version.
+#[derive(Copy, Clone, Default)]
+pub(crate) struct Totals {
+    /// Size of the files, in bytes.
+    pub(crate) disk_bytes: u64,
+    /// Size of the compressed records, without indexes and filters, in bytes.
+    pub(crate) block_bytes: u64,
+    /// Size of the records before compression, in bytes.
+    pub(crate) data_bytes: u64,
+    /// Number of records, including deletions.
+    pub(crate) records: u64,
+    pub(crate) deletions: u64,
+}
+
 /// Files that do not overlap, in the order of their keys.
+#[derive(Clone)]
 pub(crate) struct Run {
-    pub(crate) level: u8,
-    pub(crate) files: Vec<SortedFile>,
+    pub(crate) id: RunId,
+    /// A file stays on the disk as long as a version has it.
+    pub(crate) files: Vec<Arc<SortedFile>>,
+}
+
+/// Identifies a run in all versions, until the process ends.
+#[derive(Copy, Clone, Eq, PartialEq)]
+pub(crate) struct RunId(u64);
+
+impl Run {
+    pub(crate) fn new(files: Vec<Arc<SortedFile>>) -> Run {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        Run { id: RunId(NEXT.fetch_add(1, Ordering::Relaxed)), files }
+    }
+
+    /// Returns the size of its records before compression, in bytes.
+    pub(crate) fn data_bytes(&self) -> u64 {
+        self.files.iter().map(|file| file.data_bytes).sum()
+    }
 }
 
 impl Runs {
-    pub(crate) fn new(version: u64, runs: Vec<Run>) -> Runs {
-        Runs { version, runs, hot: HotRecords::default() }
-    }
-
-    /// Returns the files of the current version.
-    pub(crate) fn of(tree: &AnyTree) -> Runs {
-        let version = tree.current_version();
-        let mut runs = Vec::new();
-        for (level, of_level) in (0..).zip(version.iter_levels()) {
-            runs.extend(of_level.iter().map(|run| Run { level, files: run.to_vec() }));
+    /// Creates a version of the runs that have files.
+    pub(crate) fn new(version: u64, mut runs: Vec<Run>) -> Runs {
+        runs.retain(|run| !run.files.is_empty());
+        let mut totals = Totals::default();
+        for file in runs.iter().flat_map(|run| &run.files) {
+            totals.disk_bytes += file.disk_bytes();
+            totals.block_bytes += file.metadata.file_size;
+            totals.data_bytes += file.data_bytes;
+            totals.records += file.metadata.item_count;
+            totals.deletions += file.tombstone_count();
         }
-        Runs::new(version.id(), runs)
+        Runs { version, runs, totals, hot: HotRecords::default() }
     }
 
-    /// Iterates over the files of these levels.
-    pub(crate) fn files(&self, levels: impl RangeBounds<u8>) -> impl Iterator<Item = &SortedFile> {
-        self.runs.iter().filter(move |run| levels.contains(&run.level)).flat_map(|run| &run.files)
-    }
-
-    /// Returns the size of the records in these levels, in bytes.
-    pub(crate) fn bytes(&self, levels: impl RangeBounds<u8>) -> u64 {
-        self.files(levels).map(|file| file.metadata.file_size).sum()
-    }
-
-    /// Returns whether the level has a file.
-    pub(crate) fn has_level(&self, level: u8) -> bool {
-        self.runs.iter().any(|run| run.level == level)
+    /// Iterates over all files.
+    pub(crate) fn files(&self) -> impl Iterator<Item = &Arc<SortedFile>> {
+        self.runs.iter().flat_map(|run| &run.files)
     }
 
     /// Returns the value of a key.
@@ -90,8 +110,8 @@ impl Runs {
     pub(crate) fn get_above(&self, run: usize, encoded: &[u8]) -> lsm_tree::Result<Option<InternalValue>> {
         let hash = standard_bloom::Builder::get_hash(encoded);
         for Run { files, .. } in &self.runs[..run] {
-            let file = files.get(files.partition_point(|file| last_key(file) < encoded));
-            if let Some(file) = file.filter(|file| first_key(file) <= encoded)
+            let file = files.get(files.partition_point(|file| file.last_key() < encoded));
+            if let Some(file) = file.filter(|file| file.first_key() <= encoded)
                 && let Some(record) = file.get(encoded, SeqNo::MAX, hash)?
             {
                 return Ok(Some(record));
@@ -105,14 +125,14 @@ impl Runs {
         self: &Arc<Self>,
         (lower, upper): (Bound<Slice>, Bound<Slice>),
     ) -> impl DoubleEndedIterator<Item = lsm_tree::Result<InternalValue>> + Send + use<> {
-        let is_before = |file: &SortedFile| match &lower {
-            Bound::Included(first) => last_key(file) < &first[..],
-            Bound::Excluded(before) => last_key(file) <= &before[..],
+        let is_before = |file: &Arc<SortedFile>| match &lower {
+            Bound::Included(first) => file.last_key() < &first[..],
+            Bound::Excluded(before) => file.last_key() <= &before[..],
             Bound::Unbounded => false,
         };
-        let is_not_after = |file: &SortedFile| match &upper {
-            Bound::Included(last) => first_key(file) <= &last[..],
-            Bound::Excluded(after) => first_key(file) < &after[..],
+        let is_not_after = |file: &Arc<SortedFile>| match &upper {
+            Bound::Included(last) => file.first_key() <= &last[..],
+            Bound::Excluded(after) => file.first_key() < &after[..],
             Bound::Unbounded => true,
         };
         let mut scans: Vec<BoxedIterator<'static>> = Vec::with_capacity(self.runs.len());
@@ -126,13 +146,4 @@ impl Runs {
         }
         MvccStream::new(Merger::new(scans))
     }
-}
-
-/// Returns the first encoded key of a file.
-pub(crate) fn first_key(file: &SortedFile) -> &[u8] {
-    file.metadata.key_range.min()
-}
-
-fn last_key(file: &SortedFile) -> &[u8] {
-    file.metadata.key_range.max()
 }

@@ -1,27 +1,26 @@
 //! Compares the files of a database with their checksums: before it is opened, and again and again
 //! while it is in use.
 //!
-//! `lsm-tree` checks each block that it reads. It also stores a checksum of its list of files and
-//! one of each whole file, but never compares them. With a wrong list it returns overwritten
-//! values, and deletes the files that the list lacks. So the library only gets a database that has
-//! passed [`before_opening`].
+//! `lsm-tree` checks each block that it reads, but damage in a block that nobody reads would go
+//! unnoticed, and the library trusts the end of a file. So it only gets the files of a database
+//! that has passed [`before_opening`].
 //!
 //! Invariant: this module changes no file. Tests: `tests/store/damage.rs`.
 
 use std::{
-    fs::{self, File},
+    fs::File,
     io::{self, Read, Seek, SeekFrom},
-    ops::Range,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
-use lsm_tree::AbstractTree;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
 use crate::{
     StoreError,
     disk::error::{self, OPENING},
-    disk::tables::{TREE, Tree},
+    disk::file_list::{self, FileList, take},
+    disk::tree::Tree,
 };
 
 const CHECKING: &str = "checking the tables";
@@ -38,16 +37,15 @@ const DIRECT_ALIGN: usize = 4 << 10;
 const TRAILER_BYTES: u64 = 38;
 
 /// A sorted file, and the checksum that the list of files has for it.
-struct SortedFile {
+struct CheckedFile {
     path: PathBuf,
     checksum: u128,
 }
 
 /// Checks the database in `folder`, which the caller has locked.
 pub(crate) fn before_opening(folder: &Path) -> Result<(), StoreError> {
-    let list = current_list(&folder.join(TREE), OPENING)?;
     let mut budget = OPENING_BYTES_MAX;
-    for file in listed_files(&list)? {
+    for file in listed_files(folder)? {
         let failed = |error| error::classify_read(&file.path, OPENING, error);
         let mut open = File::open(&file.path).map_err(failed)?;
         let bytes = open.metadata().map_err(failed)?.len();
@@ -61,91 +59,35 @@ pub(crate) fn before_opening(folder: &Path) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Returns a number that is higher than those of all sorted files of an open tree.
-pub(crate) fn next_number(tree: &Tree) -> u64 {
-    tree.inner.next_table_id()
-}
-
-/// Checks the sorted file of an open tree with the lowest of these numbers. Returns its
-/// number, or `None` if there is no such file or `on_read` has returned false.
-pub(crate) fn next_file(
-    tree: &Tree,
-    numbers: Range<u64>,
-    on_read: &mut dyn FnMut(u64) -> bool,
-) -> Result<Option<u64>, StoreError> {
-    let version = tree.inner.current_version();
-    // This handle keeps a merge from deleting the file. The version would keep all of them.
-    let table =
-        version.iter_tables().filter(|table| numbers.contains(&table.id())).min_by_key(|table| table.id()).cloned();
-    drop(version);
-    let Some(table) = table else { return Ok(None) };
-    let file = SortedFile { path: table.path.to_path_buf(), checksum: table.checksum().into_u128() };
-    let open = open_uncached(&file.path).map_err(|error| error::classify_read(&file.path, CHECKING, error))?;
-    Ok(file.compare(open, CHECKING, on_read)?.then_some(table.id()))
+/// Checks the sorted files that an open tree has now, until `on_read` returns false.
+pub(crate) fn open_files(tree: &Tree, on_read: &mut dyn FnMut(u64) -> bool) -> Result<(), StoreError> {
+    // Only the file that is being read stays on the disk if a merge replaces it.
+    let mut files: Vec<_> = tree.runs().files().map(|file| (file.id(), Arc::downgrade(file))).collect();
+    files.sort_unstable_by_key(|(number, _)| *number);
+    for held in files.into_iter().filter_map(|(_, file)| file.upgrade()).filter(|file| file.is_listed()) {
+        let file = CheckedFile { path: held.path.to_path_buf(), checksum: held.listed().checksum };
+        let open = open_uncached(&file.path).map_err(|error| error::classify_read(&file.path, CHECKING, error))?;
+        if !file.compare(open, CHECKING, on_read)? {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Whether the list of files of an open tree is intact. A merge that replaces the list at the same
 /// moment can make it look damaged.
 pub(crate) fn has_intact_list(tree: &Tree) -> bool {
-    current_list(&tree.folder.join(TREE), CHECKING).is_ok()
+    FileList::read(&tree.folder, CHECKING).is_ok()
 }
 
-/// Returns the path of the valid list of files, after comparing it with the checksum in `current`.
-fn current_list(tree: &Path, operation: &'static str) -> Result<PathBuf, StoreError> {
-    let read = |path: &Path| fs::read(path).map_err(|error| error::classify_read(path, operation, error));
-    let current_path = tree.join("current");
-    let current = read(&current_path)?;
-    let mut rest = &current[..];
-    let (Some(number), Some(checksum), [0]) = (take(&mut rest), take(&mut rest), rest) else {
-        return Err(error::corrupt(&current_path, operation, "the file is truncated or invalid"));
-    };
-    let list = tree.join(format!("v{}", u64::from_le_bytes(number)));
-    if xxh3_128(&read(&list)?) != u128::from_le_bytes(checksum) {
-        return Err(error::corrupt(&list, operation, "the file does not match its checksum in `current`"));
-    }
-    Ok(list)
+/// Returns the sorted files of a database, beginning with the newest run.
+fn listed_files(database: &Path) -> Result<Vec<CheckedFile>, StoreError> {
+    let folder = file_list::sorted_files(database);
+    let files = FileList::read(database, OPENING)?.runs.into_iter().flatten();
+    Ok(files.map(|file| CheckedFile { path: folder.join(file.number.to_string()), checksum: file.checksum }).collect())
 }
 
-/// Returns the sorted files in an intact list, from the top level down.
-fn listed_files(list: &Path) -> Result<Vec<SortedFile>, StoreError> {
-    let section = || {
-        let mut bytes = Vec::new();
-        let reader = sfa::Reader::new(list).ok()?;
-        reader.toc().section(b"tables")?.buf_reader(list).ok()?.read_to_end(&mut bytes).ok()?;
-        Some(bytes)
-    };
-    let files = section().and_then(|bytes| parse_files(&bytes, &list.with_file_name("tables")));
-    // The list matches its checksum, so another version of the library has written it.
-    files.ok_or_else(|| StoreError::Format { found: "of a later lsm-tree".into(), known: "lsm-tree 3".into() })
-}
-
-/// Parses the levels of a list. Each has runs of files, and each file a number, the type and the
-/// value of its checksum, and a sequence number.
-fn parse_files(mut bytes: &[u8], folder: &Path) -> Option<Vec<SortedFile>> {
-    let bytes = &mut bytes;
-    let mut files = Vec::new();
-    for _level in 0..u8::from_le_bytes(take(bytes)?) {
-        for _run in 0..u8::from_le_bytes(take(bytes)?) {
-            for _file in 0..u32::from_le_bytes(take(bytes)?) {
-                let number = u64::from_le_bytes(take(bytes)?);
-                let [0] = take(bytes)? else { return None };
-                let checksum = u128::from_le_bytes(take(bytes)?);
-                take::<8>(bytes)?;
-                files.push(SortedFile { path: folder.join(number.to_string()), checksum });
-            }
-        }
-    }
-    Some(files)
-}
-
-/// Removes the first `N` bytes and returns them.
-fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
-    let (first, rest) = bytes.split_first_chunk()?;
-    *bytes = rest;
-    Some(*first)
-}
-
-impl SortedFile {
+impl CheckedFile {
     /// Reads the whole file and compares it with its checksum. Returns false if `on_read` does.
     fn compare(
         &self,
@@ -217,13 +159,13 @@ fn open_uncached(path: &Path) -> io::Result<File> {
 mod tests {
     use super::*;
     use crate::{DiskStore, Options};
+    use std::fs;
 
     #[test]
     fn damage_at_the_end_of_a_file_is_found_without_reading_all_of_it() {
         let folder = tempfile::tempdir().expect("a directory");
         drop(DiskStore::open(folder.path(), Options::default()).expect("new tables"));
-        let list = current_list(&folder.path().join("1").join(TREE), OPENING).expect("intact");
-        let path = listed_files(&list).expect("a known format").remove(0).path;
+        let path = listed_files(&folder.path().join("1")).expect("a known format").remove(0).path;
         let good = fs::read(&path).expect("a listed file");
         let is_intact = |bytes: &[u8]| {
             fs::write(&path, bytes).expect("writable");

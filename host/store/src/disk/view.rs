@@ -7,7 +7,9 @@ use bytes::Bytes;
 
 use crate::{
     RangeIter, RecordIter, StoreError, Table, View,
-    disk::tables::{Horizon, Pin, Steps, Tables},
+    disk::horizon::{Horizon, Pin},
+    disk::tables::Tables,
+    disk::tree::Steps,
     key::{self, Hashed, Span},
     merge::live,
     page,

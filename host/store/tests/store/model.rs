@@ -1,7 +1,10 @@
 //! Applies random histories to the store on disk, the store in memory and a model, and checks that
 //! they always agree.
 
-use std::sync::Arc;
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use bytes::Bytes;
 use outboard_store::{DiskStore, MemoryStore, Store, StoreError, Table, View};
@@ -39,6 +42,8 @@ enum Step {
     /// An install whose source returns these records and then an error.
     InstallBroken(Vec<(Table, Vec<u8>, Vec<u8>)>),
     HoldView,
+    /// Discards the tables from the first to the second, and then writes a key of the first.
+    Discard(Table, Table, Vec<u8>),
     Scan {
         table: Table,
         start: Vec<u8>,
@@ -59,6 +64,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => records().prop_map(Step::Install),
         1 => records().prop_map(Step::InstallBroken),
         2 => Just(Step::HoldView),
+        1 => (table(), table(), key()).prop_map(|(first, last, key)| Step::Discard(first, last, key)),
         6 => scan,
     ]
 }
@@ -121,6 +127,18 @@ impl World {
                     let broken = [Err(StoreError::Snapshot { what: "cut off".into() })];
                     let result = store.install(self.applied + 1, &mut incoming(&map).chain(broken));
                     assert!(matches!(result, Err(StoreError::Snapshot { .. })), "{result:?}");
+                }
+            }
+            Step::Discard(first, last, key) => {
+                let tables = [first..Table(last.0 + 1)];
+                self.step(Step::HoldView);
+                self.stores().into_iter().for_each(|store| store.discard(&tables).expect("discards"));
+                self.map.retain(|(table, _), _| !tables[0].contains(table));
+                self.step(Step::Commit(vec![(first, key, Some(b"later".to_vec()))]));
+                let deadline = Instant::now() + Duration::from_secs(60);
+                while self.stores().iter().any(|store| contents(store.view()) != self.map) {
+                    assert!(Instant::now() < deadline, "the discarded records are still there, or others are not");
+                    std::thread::sleep(Duration::from_millis(2));
                 }
             }
             Step::HoldView => {

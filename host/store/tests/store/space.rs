@@ -22,8 +22,17 @@ fn options() -> Options {
 
 /// Returns bytes that cannot be compressed.
 fn noise(seed: u64) -> Vec<u8> {
+    noise_of(seed, VALUE_BYTES)
+}
+
+fn noise_of(seed: u64, bytes: usize) -> Vec<u8> {
     let mut random = SplitMix64::new(seed);
-    std::iter::repeat_with(|| random.number() as u8).take(VALUE_BYTES).collect()
+    let mut noise = Vec::with_capacity(bytes + 8);
+    while noise.len() < bytes {
+        noise.extend_from_slice(&random.number().to_le_bytes());
+    }
+    noise.truncate(bytes);
+    noise
 }
 
 fn fill(store: &DiskStore, keys: std::ops::Range<u64>) {
@@ -97,7 +106,7 @@ fn a_few_deletions_all_over_the_tables_are_given_back_without_much_space() {
     fill(&store, 0..600);
     store.persist().expect("persists");
     store.save_space(true);
-    // After these deletions, all records are in the lowest level and no merge is running.
+    // After these deletions, all records are in one run and no merge is running.
     delete(&store, 500..600);
     until_below(folder.path(), 510 * VALUE_BYTES as u64);
     let full = bytes_in(folder.path());
@@ -107,10 +116,10 @@ fn a_few_deletions_all_over_the_tables_are_given_back_without_much_space() {
     assert_eq!(contents(store.view()).len(), 483);
 }
 
-/// With such small files, the records fill more than two levels.
+/// With such small files, the records fill more than two runs.
 #[test]
 #[ignore = "slow"]
-fn the_space_of_deleted_records_is_freed_in_all_levels() {
+fn the_space_of_deleted_records_is_freed_in_all_runs() {
     let folder = tempfile::tempdir().expect("a directory");
     let options = Options { write_buffer_bytes: 256 << 10, file_bytes: 128 << 10, ..options() };
     let store = DiskStore::open(folder.path(), options).expect("opens");
@@ -127,7 +136,7 @@ fn write(store: &impl Store, map: &mut Map, writes: impl Iterator<Item = (u64, O
         let mut batch = Batch::new(store.applied() + 1);
         for (key, bytes) in writes {
             let key = key.to_be_bytes();
-            match bytes.map(|bytes| vec![batch.applied as u8; bytes]) {
+            match bytes.map(|bytes| noise_of(batch.applied ^ u64::from_le_bytes(key), bytes)) {
                 Some(value) => {
                     batch.put(TABLE, &key, value.clone()).expect("a short key");
                     map.insert((TABLE, key.to_vec()), value);
@@ -155,7 +164,7 @@ fn gives_space_back(keys: u64, before: fn(u64) -> usize, change: fn(u64) -> Opti
         let folder = tempfile::tempdir().expect("a directory");
         let mut store = DiskStore::open(folder.path(), small_files()).expect("opens");
         let mut map = Map::new();
-        // In this order, every level has keys of the whole range.
+        // In this order, every run has keys of the whole range.
         let filling = || (0..keys).map(|key| key * 7_919 % keys).map(|key| (key, Some(before(key))));
         let changes = || (0..keys).filter_map(|key| Some((key, change(key)?)));
         write(&store, &mut map, filling());
@@ -211,7 +220,7 @@ fn all_records_give_their_space_back() {
     gives_space_back(30_000, |_| 50, |_| Some(None));
 }
 
-/// One block of deletions overlaps twice as many files as `lsm-tree` merges at once.
+/// One block of deletions overlaps a hundred files.
 #[test]
 fn sparse_deletions_in_many_files_are_given_back_a_few_files_at_a_time() {
     let folder = tempfile::tempdir().expect("a directory");

@@ -1,7 +1,7 @@
 //! Decides when to free the disk space of deleted and overwritten records.
 //!
-//! `lsm-tree` merges a level only when it is too large. A deletion or a short value would therefore
-//! stay above the record that it replaces until much more is written. The worker estimates the
+//! Ordinary merges wait for a newer run of a similar size. A deletion or a short value would
+//! therefore stay above the record that it replaces until much more is written. This estimates the
 //! garbage (`garbage.rs`), and runs a pass that removes it (`pass.rs`) when that is worth its cost.
 //!
 //! Tests: `tests/store/space.rs`.
@@ -10,11 +10,12 @@ use std::time::{Duration, Instant};
 
 use lsm_tree::SeqNo;
 
-use crate::disk::{
+use super::{
     garbage::Garbage,
-    pass::{Pass, Progress},
-    tables::Tree,
+    pass::Pass,
+    step::{Context, Progress},
 };
+use crate::disk::runs::Run;
 
 /// Minimum time between two estimates.
 const CHECK_PAUSE: Duration = Duration::from_secs(1);
@@ -22,9 +23,9 @@ const CHECK_PAUSE: Duration = Duration::from_secs(1);
 const CHECK_PAUSE_FACTOR: u32 = 100;
 /// Maximum of that pause.
 const CHECK_PAUSE_MAX: Duration = Duration::from_secs(15);
-/// Maximum duration of a pass. It causes much I/O, so if clients are writing, the pause after it is
-/// four times as long as the pass, or as long as the pass if the disk is nearly full.
-const PASS_TIME_MAX: Duration = Duration::from_secs(30);
+/// Maximum pause after a pass. A pass causes much I/O, so if clients are writing, the pause is four
+/// times as long as the pass, or as long as the pass if the disk is nearly full.
+const PASS_PAUSE_MAX: Duration = Duration::from_secs(120);
 /// Pause after a pass that has failed for lack of space.
 const BLOCKED_PAUSE: Duration = Duration::from_secs(3);
 
@@ -34,40 +35,25 @@ const GARBAGE_BYTES_MIN: u64 = 64 << 10;
 const DELETIONS_MIN: u64 = 1_000;
 /// A pass copies about this many bytes in the time in which a scan skips one deletion.
 const BYTES_PER_SKIP: u64 = 128;
-/// On a nearly full disk, a pass waits while views keep more than this many replaced files on it.
-/// It would only use more space.
-const HELD_FILES_MAX: u64 = 4;
 
 /// Starts passes and runs them.
 pub(super) struct Reclaimer {
-    file_bytes: u64,
     pass: Option<(Pass, Instant)>,
     check_after: Instant,
     /// The time of the last check, and the size of all commits until then, in bytes.
     checked: (Instant, u64),
-    /// The last estimate, and the sequence number of the tree that it applies to.
-    estimate: (Garbage, Option<SeqNo>),
+    /// The last estimate, and the sequence number and the version of the files that it applies to.
+    estimate: (Garbage, Option<(SeqNo, u64)>),
     /// Number of deletions that scans had skipped at the end of the last pass.
     skipped_before: u64,
     /// Whether the last pass has failed for lack of space.
     is_blocked: bool,
 }
 
-/// What a step has done.
-#[derive(Copy, Clone, Eq, PartialEq)]
-pub(super) enum Reclaimed {
-    Nothing,
-    /// A part of a pass.
-    Part,
-    /// The last part of a pass that has not failed.
-    Rest,
-}
-
 impl Reclaimer {
-    pub(super) fn new(file_bytes: u64) -> Reclaimer {
+    pub(super) fn new() -> Reclaimer {
         let now = Instant::now();
         Reclaimer {
-            file_bytes,
             pass: None,
             check_after: now + CHECK_PAUSE,
             checked: (now, 0),
@@ -87,78 +73,96 @@ impl Reclaimer {
         self.is_blocked
     }
 
-    /// Begins a pass if one is due, or runs its next step. `saves_space` says whether the disk is
-    /// nearly full.
-    pub(super) fn step(&mut self, tree: &Tree, saves_space: bool) -> lsm_tree::Result<Reclaimed> {
-        let Some((pass, began)) = &mut self.pass else { return self.check(tree, saves_space) };
-        let progress = if began.elapsed() >= PASS_TIME_MAX {
-            Progress::Done
-        } else if saves_space && tree.replaced_bytes() > HELD_FILES_MAX * self.file_bytes {
-            return Ok(Reclaimed::Nothing);
-        } else {
-            pass.step(tree)?
+    /// Returns the index of the newest run that belongs to a pass.
+    pub(super) fn first_run(&self, runs: &[Run]) -> Option<usize> {
+        self.pass.as_ref()?.0.first_run(runs)
+    }
+
+    /// Does the next step of the pass. Returns false if there is none, or if it has to wait.
+    pub(super) fn step(&mut self, context: &Context<'_>) -> lsm_tree::Result<bool> {
+        let Some((pass, began)) = &mut self.pass else { return Ok(false) };
+        let (tree, has_another_way) = (context.tree, pass.merges_all);
+        let progress = pass.step(context);
+        let pause = match progress {
+            Ok(Progress::Done) if tree.committed_bytes() - self.checked.1 < GARBAGE_BYTES_MIN => Duration::ZERO,
+            Ok(Progress::Done) => (began.elapsed() * if context.space.is_low { 1 } else { 4 }).min(PASS_PAUSE_MAX),
+            Err(_) if !has_another_way => BLOCKED_PAUSE,
+            Ok(_) | Err(_) => return Ok(progress? == Progress::Continues),
         };
-        let elapsed = began.elapsed();
-        let is_idle = tree.committed_bytes() - self.checked.1 < GARBAGE_BYTES_MIN;
-        let (pause, reclaimed) = match progress {
-            Progress::Continues => return Ok(Reclaimed::Part),
-            Progress::Done if is_idle => (Duration::ZERO, Reclaimed::Rest),
-            Progress::Done => (if saves_space { elapsed } else { 4 * elapsed }, Reclaimed::Rest),
-            Progress::Blocked => (BLOCKED_PAUSE, Reclaimed::Nothing),
-        };
-        self.is_blocked = progress == Progress::Blocked;
+        self.is_blocked = progress.is_err();
         if !self.is_blocked {
             self.skipped_before = tree.skipped();
             tree.gaps().clear();
         }
         self.pass = None;
         self.check_after = Instant::now() + CHECK_PAUSE + pause;
-        Ok(reclaimed)
+        progress.map(|_| true)
     }
 
-    fn check(&mut self, tree: &Tree, saves_space: bool) -> lsm_tree::Result<Reclaimed> {
-        let now = Instant::now();
-        if now < self.check_after {
-            return Ok(Reclaimed::Nothing);
+    /// Begins a pass if one is due, and returns whether it did.
+    pub(super) fn begin_pass_if_due(&mut self, context: &Context<'_>) -> lsm_tree::Result<bool> {
+        if self.pass.is_some() || Instant::now() < self.check_after {
+            return Ok(false);
         }
+        if !self.usage(context)?.is_pass_due(context.space.is_low) {
+            self.is_blocked = false;
+            return Ok(false);
+        }
+        self.begin_pass(context);
+        Ok(true)
+    }
+
+    pub(super) fn begin_pass(&mut self, context: &Context<'_>) {
+        // If the buffers cannot be written, the files may still have garbage of their own.
+        (context.flush)();
+        self.pass = Some((Pass::new(context, &self.estimate.0), Instant::now()));
+    }
+
+    /// Keeps the next step from beginning a pass.
+    #[cfg(test)]
+    pub(super) fn postpone_check(&mut self) {
+        self.check_after = Instant::now() + PASS_PAUSE_MAX;
+    }
+
+    fn usage(&mut self, context: &Context<'_>) -> lsm_tree::Result<Usage> {
+        let (tree, now) = (context.tree, Instant::now());
         self.check_after = now + CHECK_PAUSE;
         let number = tree.number();
         let buffers = tree.buffers();
-        let file_bytes = buffers.runs().bytes(..);
-        if self.estimate.1 != Some(number) {
+        let (totals, state) = (buffers.runs.totals, Some((number, buffers.runs.version)));
+        let file_bytes = totals.block_bytes;
+        if self.estimate.1 != state {
             let is_small = file_bytes < GARBAGE_BYTES_MIN;
             let is_buffered = |encoded: &[u8]| buffers.has_unwritten(encoded);
-            let garbage = if is_small { Garbage::default() } else { Garbage::estimate(buffers.runs(), is_buffered)? };
-            self.estimate = (garbage, Some(number));
+            let garbage = if is_small { Garbage::default() } else { Garbage::estimate(&buffers.runs, is_buffered)? };
+            self.estimate = (garbage, state);
             self.check_after = now + (CHECK_PAUSE_FACTOR * now.elapsed()).clamp(CHECK_PAUSE, CHECK_PAUSE_MAX);
         }
         let committed = tree.committed_bytes();
         let (then, committed_then) = std::mem::replace(&mut self.checked, (now, committed));
-        let usage = Usage {
+        let compressed = |bytes: u64| (bytes as f64 * file_bytes as f64 / totals.data_bytes.max(1) as f64) as u64;
+        Ok(Usage {
+            data_bytes: totals.data_bytes,
+            merged_bytes: compressed(context.merged_bytes_max()),
             file_bytes,
             garbage_bytes: self.garbage_bytes(),
             records: buffers.records(),
             deletions: buffers.deletions(),
             skipped: tree.skipped() - self.skipped_before,
-            written_per_second: (committed - committed_then) / (now - then).as_secs().max(1),
-        };
-        if !usage.is_pass_due(saves_space) {
-            self.is_blocked = false;
-            return Ok(Reclaimed::Nothing);
-        }
-        // The worker writes closed buffers before the next step. On a full disk, they accumulate.
-        if tree.closed_buffers().0 <= 1 {
-            tree.close_buffer();
-        }
-        self.pass = Some((Pass::new(buffers.runs(), self.estimate.0.clone(), self.file_bytes), now));
-        Ok(Reclaimed::Part)
+            written_per_second: compressed(committed - committed_then) / (now - then).as_secs().max(1),
+        })
     }
 }
 
 /// What decides whether a pass is due.
 #[derive(Copy, Clone)]
 struct Usage {
-    /// Size of all sorted files, in bytes.
+    /// Size of the records in all files before compression, in bytes. The other sizes are those
+    /// after compression.
+    data_bytes: u64,
+    /// Maximum size of the newest runs, which ordinary merges soon reach, in bytes.
+    merged_bytes: u64,
+    /// Size of the records in all files, in bytes.
     file_bytes: u64,
     garbage_bytes: u64,
     /// Number of records in the files and write buffers, including deletions and garbage.
@@ -172,10 +176,12 @@ struct Usage {
 
 impl Usage {
     fn is_pass_due(&self, saves_space: bool) -> bool {
-        // Under a steady load, ordinary merges remove the garbage at a lower cost.
+        // Under a steady load, ordinary merges remove the garbage at a lower cost, but they
+        // would let the files grow to several times the size of the data.
         let (share, seconds) = if saves_space { (0, 10) } else { (self.file_bytes / 10, 60) };
-        let wastes_space = self.garbage_bytes >= GARBAGE_BYTES_MIN.max(share).max(seconds * self.written_per_second);
-        let pass_in_skips = self.records.max(self.file_bytes / BYTES_PER_SKIP);
+        let tolerated = (seconds * self.written_per_second).min(self.merged_bytes + self.file_bytes / 5);
+        let wastes_space = self.garbage_bytes >= GARBAGE_BYTES_MIN.max(share).max(tolerated);
+        let pass_in_skips = self.records.max(self.data_bytes / BYTES_PER_SKIP);
         let slows_scans = self.deletions >= self.records / 10 || self.skipped >= pass_in_skips;
         wastes_space || self.deletions >= DELETIONS_MIN && slows_scans
     }
@@ -187,6 +193,8 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
     const CLEAN: Usage = Usage {
+        data_bytes: 100 * MIB,
+        merged_bytes: 30 * MIB,
         file_bytes: 100 * MIB,
         garbage_bytes: 0,
         records: 1_000_000,
@@ -201,6 +209,7 @@ mod tests {
         assert!(!CLEAN.is_pass_due(false) && !CLEAN.is_pass_due(true));
         assert!(with(10 * MIB, 0).is_pass_due(false) && with(10 * MIB, 10_000).is_pass_due(false));
         assert!(!with(40 * MIB, 10 * MIB).is_pass_due(false) && !with(40 * MIB, 10 * MIB).is_pass_due(true));
+        assert!(with(50 * MIB, 10 * MIB).is_pass_due(false), "no load excuses this much");
         assert!(!with(MIB, 0).is_pass_due(false) && with(MIB, 0).is_pass_due(true));
     }
 

@@ -3,7 +3,7 @@
 //!
 //! The estimate looks at bytes that are spread evenly over all files, and checks whether the record
 //! at each of them is still needed. It depends only on the files and the write buffers, so it is
-//! the same after a restart, and a large value counts for its size.
+//! the same after a restart, and a large value counts for its size on the disk.
 
 use std::{collections::BTreeSet, fs::File};
 
@@ -12,7 +12,7 @@ use lsm_tree::{
     table::{Block, BlockHandle, DataBlock, IndexBlock, KeyedBlockHandle, block::decoder::ParsedItem},
 };
 
-use crate::disk::runs::{LOWEST_LEVEL, Runs, SortedFile};
+use crate::disk::{runs::Runs, sorted_file::SortedFile};
 
 /// Number of bytes that are checked. The estimate is then within about 3 % of the size of the files.
 const SAMPLES: u64 = 256;
@@ -23,7 +23,7 @@ const LARGE_BLOCK_BYTES: u32 = 16 << 10;
 /// An estimate of the garbage in the sorted files.
 #[derive(Clone, Default)]
 pub(super) struct Garbage {
-    /// Its size, in bytes.
+    /// Its size after compression, in bytes.
     pub(super) bytes: u64,
     /// The files in which some was found.
     pub(super) files: BTreeSet<TableId>,
@@ -32,7 +32,7 @@ pub(super) struct Garbage {
 impl Garbage {
     /// `is_buffered` returns whether a write buffer has a newer write of an encoded key.
     pub(super) fn estimate(runs: &Runs, is_buffered: impl Fn(&[u8]) -> bool) -> lsm_tree::Result<Garbage> {
-        let step = runs.bytes(..).div_ceil(SAMPLES).max(1);
+        let step = runs.totals.block_bytes.div_ceil(SAMPLES).max(1);
         // Equal distances could always hit the same kind of record in a regular pattern.
         let mut positions = (0..SAMPLES).map(|sample| sample * step + scatter(sample, runs.version) % step).peekable();
         let mut garbage = Garbage::default();
@@ -44,8 +44,8 @@ impl Garbage {
                 if positions.peek().is_none_or(|position| *position >= end) {
                     continue;
                 }
-                // Older versions left deleted values next to their deletions in the lowest level.
-                let reader = Reader::open(file, run.level == LOWEST_LEVEL && file.tombstone_count() > 0)?;
+                // Older versions left deleted values next to their deletions in the oldest run.
+                let reader = Reader::open(file, number + 1 == runs.runs.len() && file.tombstone_count() > 0)?;
                 while let Some(position) = positions.next_if(|position| *position < end) {
                     let is_garbage = match reader.record_at(position - start)? {
                         Sample::Garbage => true,
@@ -112,7 +112,7 @@ impl Reader<'_> {
 
     /// Returns the block that contains this offset.
     fn block_at(&self, offset: u64) -> lsm_tree::Result<Option<KeyedBlockHandle>> {
-        if self.file.regions.index.is_none() {
+        if !self.file.has_parts() {
             return Ok(first_ending_after(&self.top_index, offset));
         }
         let parts: Vec<_> = self.top_index.iter().map(|part| BlockHandle::new(part.offset, part.size)).collect();

@@ -1,0 +1,457 @@
+//! The records of one database, as a log-structured merge tree: write buffers in memory above runs
+//! of sorted files.
+//!
+//! The tree has no journal of its own, because the node's log keeps every write until the tables
+//! hold it durably. A commit therefore changes only a write buffer (see `buffer.rs`). The worker
+//! (see `worker.rs`) later writes each buffer to disk as a new run.
+//!
+//! Invariants:
+//! - All writes of a commit are in the same write buffer, so a run ends with a complete commit.
+//! - A view sees a commit completely or not at all.
+//!
+//! Tests: `tests.rs`, `tests/store`.
+
+use std::{
+    cmp,
+    collections::VecDeque,
+    io,
+    path::{Path, PathBuf},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use bytes::Bytes;
+use lsm_tree::{InternalValue, SeqNo, SequenceNumberCounter, Slice, ValueType};
+
+use crate::{
+    Batch, StoreError,
+    disk::buffer::Buffer,
+    disk::error::{self, OPENING, READING},
+    disk::file_list::{self, RUNS_MAX},
+    disk::gaps::Gaps,
+    disk::horizon::{Buffers, Horizon, Pin, Snapshot},
+    disk::meta::{META_KEY, meta, parse_meta},
+    disk::options::{FileLayout, Options},
+    disk::runs::{Run, Runs},
+    disk::sorted_file::FileFolder,
+    disk::versions::Versions,
+    key::{Hashed, Span},
+    merge::{Merge, Step},
+    writes::Lent,
+};
+
+/// Maximum number of write buffers that stay in memory although they are on disk. A buffer that is
+/// closed early is small, so one alone would hold few of the recent keys.
+const WRITTEN_BUFFERS_MAX: usize = 3;
+
+/// The sorted files, the write buffers, and the views of both.
+pub(crate) struct Tree {
+    pub(super) files: FileFolder,
+    versions: Versions,
+    pub(super) options: Options,
+    pub(crate) folder: PathBuf,
+    /// Maximum size of the buffers that stay in memory although they are on disk, in bytes.
+    written_bytes_max: u64,
+    /// Sequence number of the next commit.
+    next: SequenceNumberCounter,
+    /// Views see the writes below this sequence number.
+    visible: SequenceNumberCounter,
+    /// Held during a write and while a write buffer is closed.
+    writing: Mutex<Writing>,
+    gaps: Gaps,
+    /// Number of deletions that scans have skipped.
+    skipped: AtomicU64,
+    pins: Mutex<Vec<Weak<Pin>>>,
+    /// All write buffers since the tree was opened.
+    #[cfg(test)]
+    all_buffers: Mutex<Vec<Weak<Buffer>>>,
+}
+
+struct Writing {
+    /// The applied index of the last commit.
+    applied: u64,
+    /// Whether the open buffer contains a commit.
+    has_commits: bool,
+    buffers: Arc<Buffers>,
+    /// Closed buffers that are not on disk yet, oldest first.
+    closed: VecDeque<ClosedBuffer>,
+    /// Number of buffers that have been written to disk.
+    written_out: u64,
+    /// Horizon of the newest view, if nothing has been written since it was created.
+    newest: Option<Weak<Horizon>>,
+    /// Accounting size of all commits since the tree was opened, in bytes.
+    committed_bytes: u64,
+}
+
+/// A write buffer that is ready to be written to disk.
+#[derive(Clone)]
+pub(crate) struct ClosedBuffer {
+    records: Arc<Buffer>,
+    /// The applied index that is durable once this buffer is on disk.
+    pub(crate) applied: u64,
+    /// Sequence number of the record with the applied index.
+    number: SeqNo,
+}
+
+impl ClosedBuffer {
+    /// Returns the records for a sorted file, in their order.
+    pub(crate) fn sorted(&self) -> impl Iterator<Item = InternalValue> + use<> {
+        let applied = meta(self.applied).to_vec();
+        let first = InternalValue::from_components(META_KEY, applied, self.number, ValueType::Value);
+        let records = self.records.sorted().map(|(encoded, number, write)| match write {
+            Some(value) => InternalValue::from_components(encoded, value, number, ValueType::Value),
+            None => InternalValue::new_tombstone(encoded, number),
+        });
+        std::iter::once(first).chain(records)
+    }
+}
+
+/// Iterates over records and deletions with their encoded keys.
+pub(crate) type Steps = Box<dyn Iterator<Item = Step> + Send>;
+
+impl Tree {
+    pub(super) fn open(folder: &Path, options: &Options) -> Result<Tree, StoreError> {
+        let files = FileFolder::new(file_list::sorted_files(folder), options.cache_bytes);
+        let (versions, runs) = Versions::open(folder, &files)?;
+        let after = runs.files().map(|file| file.get_highest_seqno()).max().unwrap_or(0) + 1;
+        let (next, visible) = (SequenceNumberCounter::new(after), SequenceNumberCounter::new(after));
+        let open = Arc::new(Buffer::default());
+        let writing = Mutex::new(Writing {
+            applied: 0,
+            has_commits: false,
+            buffers: Arc::new(Buffers { open, closed: Vec::new(), written: Vec::new(), runs }),
+            closed: VecDeque::new(),
+            written_out: 0,
+            newest: None,
+            committed_bytes: 0,
+        });
+        let tree = Tree {
+            files,
+            versions,
+            options: options.clone(),
+            folder: folder.to_owned(),
+            written_bytes_max: options.write_buffer_bytes * 3 / 2,
+            next,
+            visible,
+            writing,
+            gaps: Gaps::default(),
+            skipped: AtomicU64::new(0),
+            pins: Mutex::default(),
+            #[cfg(test)]
+            all_buffers: Mutex::default(),
+        };
+        tree.writing().applied = tree.stored_index()?.unwrap_or(0);
+        Ok(tree)
+    }
+
+    /// Returns the applied index, or an error if there is none.
+    pub(crate) fn applied(&self) -> Result<u64, StoreError> {
+        let missing = || error::corrupt(&self.folder, OPENING, "the record of the applied index is missing");
+        self.stored_index()?.ok_or_else(missing)
+    }
+
+    fn stored_index(&self) -> Result<Option<u64>, StoreError> {
+        let found = self.runs().get(&META_KEY);
+        let found = found.map_err(|error| error::classify(&self.folder, OPENING, error))?;
+        found.map(|meta| parse_meta(&self.folder, &meta.value)).transpose()
+    }
+
+    pub(super) fn write(&self, batch: Batch) {
+        let mut writing = self.writing();
+        writing.newest = None;
+        writing.applied = batch.applied;
+        writing.has_commits = true;
+        writing.committed_bytes += batch.bytes();
+        let number = self.next.next();
+        writing.buffers.open.write(&batch.writes, number, &self.pinned());
+        self.visible.fetch_max(number + 1);
+    }
+
+    /// Passes the value of a key to `read`, if there is one.
+    pub(crate) fn get<T>(
+        &self,
+        snapshot: &Snapshot,
+        key: Hashed<'_>,
+        mut read: impl FnMut(Lent<'_>) -> T,
+    ) -> Result<Option<T>, StoreError> {
+        let found = |buffer: &Arc<Buffer>| buffer.get(key, snapshot.number, |write| write.map(&mut read));
+        if let Some(found) = snapshot.buffers.in_memory().find_map(found) {
+            return Ok(found);
+        }
+        let value = snapshot.buffers.runs.value(key).map_err(|error| self.read_error(error))?;
+        Ok(value.map(|value| read(Lent::Shared(&value))))
+    }
+
+    /// Iterates over the records and deletions of a range, forward or in reverse.
+    pub(crate) fn scan(self: &Arc<Self>, snapshot: &Snapshot, span: &Span, reverse: bool) -> Steps {
+        let (lower, upper) = span.clone().into_bounds();
+        let range = snapshot.buffers.runs.scan((lower.map(Slice::from), upper.map(Slice::from)));
+        let tree = self.clone();
+        let step = move |record: lsm_tree::Result<InternalValue>| {
+            let record = record.map_err(|error| tree.read_error(error))?;
+            let write = (!record.is_tombstone()).then(|| Bytes::from(record.value));
+            Ok((Bytes::from(record.key.user_key), write))
+        };
+        let files: Steps = if reverse { Box::new(range.rev().map(step)) } else { Box::new(range.map(step)) };
+        let ahead = if reverse { cmp::Ordering::Greater } else { cmp::Ordering::Less };
+        let oldest_first = snapshot.buffers.unwritten().rev();
+        let scans = oldest_first.filter_map(|buffer| buffer.scan(span, reverse, snapshot.number));
+        scans.fold(files, |older, newer| Box::new(Merge::new(newer, older, ahead)))
+    }
+
+    pub(crate) fn gaps(&self) -> &Gaps {
+        &self.gaps
+    }
+
+    /// Returns the number of deletions that scans have skipped.
+    pub(crate) fn skipped(&self) -> u64 {
+        self.skipped.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn on_skipped(&self, deletions: u64) {
+        self.skipped.fetch_add(deletions, Ordering::Relaxed);
+    }
+
+    fn read_error(&self, error: lsm_tree::Error) -> StoreError {
+        error::classify(&self.folder, READING, error)
+    }
+
+    /// Closes the write buffer if it is not empty, so that the worker writes it to disk.
+    pub(crate) fn close_buffer(&self) {
+        let mut writing = self.writing();
+        if writing.has_commits {
+            self.close(&mut writing);
+        }
+    }
+
+    fn close(&self, writing: &mut Writing) {
+        let number = self.next.next();
+        self.visible.fetch_max(number + 1);
+        let Buffers { open, closed, written, runs } = &*writing.buffers;
+        let records = open.clone();
+        let closed = std::iter::once(&records).chain(closed).cloned().collect();
+        let open = Arc::new(Buffer::default());
+        #[cfg(test)]
+        self.all_buffers.lock().expect("no holder of this lock panics").push(Arc::downgrade(&open));
+        let buffers = Buffers { open, closed, written: written.clone(), runs: runs.clone() };
+        writing.buffers = Arc::new(buffers);
+        writing.closed.push_back(ClosedBuffer { records, applied: writing.applied, number });
+        writing.has_commits = false;
+    }
+
+    /// Returns the oldest closed buffer that is not on disk yet.
+    pub(crate) fn closed_buffer(&self) -> Option<ClosedBuffer> {
+        self.writing().closed.front().cloned()
+    }
+
+    /// Returns the number of closed buffers that are not on disk yet, and their size in bytes.
+    pub(crate) fn closed_buffers(&self) -> (usize, u64) {
+        let writing = self.writing();
+        (writing.closed.len(), writing.closed.iter().map(|buffer| buffer.records.bytes()).sum())
+    }
+
+    /// Returns the size of the open buffer, in bytes.
+    pub(crate) fn open_bytes(&self) -> u64 {
+        self.writing().buffers.open.bytes()
+    }
+
+    /// Returns the size of all write buffers in memory, in bytes, including those on disk.
+    #[cfg(test)]
+    pub(crate) fn held_in_buffers(&self) -> u64 {
+        let all = self.all_buffers.lock().expect("no holder of this lock panics");
+        all.iter().filter_map(Weak::upgrade).map(|buffer| buffer.bytes()).sum()
+    }
+
+    /// Returns how many buffers have ever been closed, and how many of them are on disk.
+    pub(crate) fn closed_and_written(&self) -> (u64, u64) {
+        let writing = self.writing();
+        (writing.written_out + writing.closed.len() as u64, writing.written_out)
+    }
+
+    /// Removes the oldest closed buffer from the list after it was written to disk. Returns what
+    /// the caller has to drop after releasing its locks, because freeing a buffer takes time.
+    pub(crate) fn on_written(&self) -> Arc<Buffers> {
+        let mut writing = self.writing();
+        let mut written = Vec::from_iter(writing.closed.pop_front().map(|buffer| buffer.records));
+        let Buffers { open, closed, written: older, runs } = &*writing.buffers;
+        written.extend(older.iter().take(WRITTEN_BUFFERS_MAX - 1).cloned());
+        while written.len() > 1 && written.iter().map(|buffer| buffer.bytes()).sum::<u64>() > self.written_bytes_max {
+            written.pop();
+        }
+        let closed = closed[..closed.len() - 1].to_vec();
+        let buffers = Arc::new(Buffers { open: open.clone(), closed, written, runs: runs.clone() });
+        writing.written_out += 1;
+        std::mem::replace(&mut writing.buffers, buffers)
+    }
+
+    /// Returns the applied index of the last commit in the write buffer.
+    pub(crate) fn written(&self) -> u64 {
+        self.writing().applied
+    }
+
+    /// Returns the current write buffers and files.
+    pub(crate) fn buffers(&self) -> Arc<Buffers> {
+        self.writing().buffers.clone()
+    }
+
+    /// Returns a number that increases with each commit, and is above the numbers of all writes.
+    pub(crate) fn number(&self) -> SeqNo {
+        self.visible.get()
+    }
+
+    /// Returns the accounting size of all commits since the tree was opened, in bytes.
+    pub(crate) fn committed_bytes(&self) -> u64 {
+        self.writing().committed_bytes
+    }
+
+    /// Returns about how many records exist. A deletion is stored like a record.
+    pub(crate) fn records_estimate(&self) -> u64 {
+        let buffers = self.buffers();
+        buffers.records().saturating_sub(2 * buffers.deletions())
+    }
+
+    /// Returns the size of the sorted files, in bytes.
+    pub(crate) fn bytes_on_disk(&self) -> u64 {
+        self.runs().totals.disk_bytes
+    }
+
+    /// Creates the horizon for a view of the last commit.
+    pub(crate) fn horizon(&self) -> Arc<Horizon> {
+        let mut writing = self.writing();
+        let pin = Arc::new(Pin(self.visible.get()));
+        self.pins().push(Arc::downgrade(&pin));
+        let snapshot = Snapshot { number: pin.0, buffers: writing.buffers.clone() };
+        let horizon = Arc::new(Horizon { snapshot: RwLock::new(snapshot), pin });
+        writing.newest = Some(Arc::downgrade(&horizon));
+        horizon
+    }
+
+    /// Returns the current sorted files.
+    pub(crate) fn runs(&self) -> Arc<Runs> {
+        self.writing().buffers.runs.clone()
+    }
+
+    /// Writes a closed buffer to disk as the newest run.
+    pub(crate) fn flush(&self, buffer: &ClosedBuffer) -> lsm_tree::Result<()> {
+        if self.runs().runs.len() >= RUNS_MAX {
+            return Err(io::Error::new(io::ErrorKind::StorageFull, "too many files are waiting for a merge").into());
+        }
+        let layout = FileLayout::of_buffer(self.options.file_bytes);
+        let files = self.files.write(&mut buffer.sorted().map(Ok), &|_| layout)?;
+        self.change(|runs| runs.insert(0, Run::new(files)))
+    }
+
+    /// Changes the runs durably, and lets new views read them. Runs without files are removed.
+    pub(super) fn change(&self, edit: impl FnOnce(&mut Vec<Run>)) -> lsm_tree::Result<()> {
+        Ok(self.versions.change(edit, |runs| {
+            let mut writing = self.writing();
+            writing.buffers = Arc::new(Buffers { runs, ..Buffers::clone(&writing.buffers) });
+        })?)
+    }
+
+    /// Removes the files that no view needs.
+    pub(crate) fn drop_old_files(&self) {
+        // Freeing a buffer takes time, so it is dropped after the locks are released.
+        drop(self.advance_newest_view());
+        self.versions.remove_unused();
+    }
+
+    /// Returns the size of the files that were replaced but that views still use, in bytes.
+    pub(crate) fn replaced_bytes(&self) -> u64 {
+        self.versions.replaced_bytes()
+    }
+
+    /// If nothing was written since the newest view was created, moves its horizon forward, and
+    /// returns the previous snapshot. The view sees the same records without the buffers and files
+    /// that have been replaced in the meantime.
+    fn advance_newest_view(&self) -> Option<Snapshot> {
+        let writing = self.writing();
+        let newest = writing.newest.as_ref().and_then(Weak::upgrade)?;
+        let mut snapshot = newest.snapshot.try_write().ok()?;
+        let next = Snapshot { number: self.visible.get(), buffers: writing.buffers.clone() };
+        Some(std::mem::replace(&mut *snapshot, next))
+    }
+
+    fn writing(&self) -> MutexGuard<'_, Writing> {
+        self.writing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the sequence numbers up to which views and iterators read the write buffers.
+    fn pinned(&self) -> Vec<SeqNo> {
+        let mut pins = self.pins();
+        pins.retain(|pin| pin.strong_count() > 0);
+        pins.iter().filter_map(|pin| Some(pin.upgrade()?.0)).collect()
+    }
+
+    fn pins(&self) -> MutexGuard<'_, Vec<Weak<Pin>>> {
+        self.pins.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds records to a database that is being built, bypassing the write buffer. They are sorted
+    /// by their encoded keys, and follow all records that the database has. They are added in one
+    /// durable step, and not at all after an error. `file_bytes` is [`Options::file_bytes`].
+    pub(crate) fn append(
+        &self,
+        file_bytes: u64,
+        records: &mut dyn Iterator<Item = Result<(Bytes, Bytes), StoreError>>,
+    ) -> Result<(), StoreError> {
+        let failed = |error| error::classify(&self.folder, "writing the tables", error);
+        let mut source_error = None;
+        let mut records = records.map(|record| match record {
+            Ok((encoded, value)) => Ok(InternalValue::from_components(encoded, value, 0, ValueType::Value)),
+            Err(error) => {
+                source_error = Some(error);
+                Err(lsm_tree::Error::Unrecoverable)
+            }
+        });
+        let before = self.runs().totals.data_bytes;
+        let files = self.files.write(&mut records, &|bytes| FileLayout::of_run(file_bytes, before + bytes));
+        let files = files.map_err(|error| source_error.unwrap_or_else(|| failed(error)))?;
+        let add = |runs: &mut Vec<Run>| match runs.last_mut() {
+            Some(oldest) => oldest.files.extend(files),
+            None => runs.push(Run::new(files)),
+        };
+        self.change(add).map_err(failed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Table;
+
+    #[test]
+    fn a_key_that_is_written_and_deleted_many_times_counts_as_one_deletion() {
+        let folder = tempfile::tempdir().expect("a directory");
+        let tree = Tree::open(folder.path(), &Options::default()).expect("a new tree");
+        let table = Table::engine(1, 0);
+        for applied in 1..10 {
+            let mut batch = Batch::new(applied);
+            let written =
+                if applied % 2 == 0 { batch.put(table, b"lock", "held") } else { batch.delete(table, b"lock") };
+            written.expect("the key is short");
+            tree.write(batch);
+            assert_eq!(tree.buffers().deletions(), applied % 2);
+        }
+    }
+
+    /// No file is written here, so a lookup finds only what is still in memory.
+    #[test]
+    fn a_full_buffer_stays_in_memory_after_a_small_one_but_not_after_another_full_one() {
+        let folder = tempfile::tempdir().expect("a directory");
+        let options = Options { write_buffer_bytes: 10_000, ..Options::default() };
+        let tree = Tree::open(folder.path(), &options).expect("a new tree");
+        let table = Table::engine(1, 0);
+        for (key, bytes, has_first) in [(1, 10_000, true), (2, 10, true), (3, 10_000, false)] {
+            let mut batch = Batch::new(key.into());
+            batch.put(table, &[key], vec![0; bytes]).expect("the key is short");
+            tree.write(batch);
+            tree.close_buffer();
+            tree.on_written();
+            let first = tree.horizon().read(|snapshot| tree.get(snapshot, Hashed::new(table, &[1]), |_| ()));
+            assert_eq!(first.expect("reads").is_some(), has_first);
+        }
+    }
+}
