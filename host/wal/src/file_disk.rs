@@ -8,6 +8,7 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
 use rustix::io::Errno;
 
@@ -99,7 +100,7 @@ impl Disk for FileDisk {
     fn close(&self, files: Vec<Box<dyn DiskFile>>) {
         if files.len() > CLOSED_AT_ONCE_MAX {
             // If no thread can be started, the files are dropped here.
-            drop(std::thread::Builder::new().name("free-log".to_owned()).spawn(move || drop(files)));
+            drop(std::thread::Builder::new().name("free-log".to_owned()).spawn(move || close_slowly(files)));
         }
     }
 
@@ -109,6 +110,15 @@ impl Disk for FileDisk {
 
     fn path(&self) -> String {
         self.folder.display().to_string()
+    }
+}
+
+/// Leaves three quarters of the time to the syncs of the log, which need the same journal.
+fn close_slowly(files: Vec<Box<dyn DiskFile>>) {
+    for file in files {
+        let began = Instant::now();
+        drop(file);
+        std::thread::sleep(began.elapsed() * 3);
     }
 }
 
