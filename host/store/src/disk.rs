@@ -31,6 +31,7 @@ mod options;
 mod runs;
 mod slots;
 mod sorted_file;
+mod staging;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -43,6 +44,7 @@ mod worker;
 
 pub use fjall::{FjallTables, Replacement};
 pub use options::Options;
+pub use staging::{StagedTables, Staging};
 
 use std::{
     ops::Range,
@@ -58,7 +60,7 @@ use bytes::Bytes;
 use crate::{
     Batch, Store, StoreError, Table, View,
     disk::compaction::Discarded,
-    disk::directory::DatabaseBuilder,
+    disk::directory::{BuiltDatabase, DatabaseBuilder},
     disk::options::{FileLayout, MERGED_FILES_MAX},
     disk::tables::{Opened, Tables},
     disk::view::DiskView,
@@ -114,6 +116,34 @@ impl DiskStore {
     /// order empties it, and never brings back an older state.
     pub fn parts(folder: impl AsRef<Path>) -> Result<Vec<PathBuf>, StoreError> {
         directory::databases(folder.as_ref())
+    }
+
+    /// Begins to build tables with this applied index from a snapshot, or continues if the last call
+    /// had the same arguments. There is one place for them, which [`Store::install`] uses as well.
+    pub fn stage(&self, snapshot_id: u64, applied: u64) -> Result<Staging, StoreError> {
+        Staging::open(&self.folder, self.next_number(), &self.options, (snapshot_id, applied))
+    }
+
+    /// Returns the directory of the tables that are being built. It may not exist.
+    pub fn staging_path(&self) -> PathBuf {
+        directory::unfinished(&self.folder, self.next_number())
+    }
+
+    /// Removes the tables that were being built. They must be closed.
+    pub fn discard_staging(&self) -> Result<(), StoreError> {
+        directory::remove(&self.staging_path())
+    }
+
+    /// Replaces all tables by staged ones, durably. Their applied index must not be lower than that
+    /// of the last commit.
+    pub fn switch_to(&self, staged: StagedTables) -> Result<(), StoreError> {
+        let _turn = self.write_lock.lock().unwrap_or_else(|turn| turn.into_inner());
+        self.check_halted()?;
+        self.switch(self.latest(), staged.0, &mut |_| {})
+    }
+
+    fn next_number(&self) -> u64 {
+        self.latest().tables().number() + 1
     }
 
     fn latest(&self) -> Arc<DiskView> {
@@ -220,7 +250,16 @@ impl DiskStore {
         after(InstallStep::Filled);
         let built = builder.finish();
         after(InstallStep::Finished);
+        self.switch(old, built, after)
+    }
 
+    /// Makes a complete database the store. The caller holds `write_lock`.
+    fn switch(
+        &self,
+        old: Arc<DiskView>,
+        built: BuiltDatabase,
+        after: &mut dyn FnMut(InstallStep),
+    ) -> Result<(), StoreError> {
         let new = built.switch().map_err(|error| self.halt(error))?;
         after(InstallStep::Switched);
         let Opened { tables, applied } =

@@ -45,7 +45,7 @@ mod store;
 mod transaction;
 mod writes;
 
-pub use disk::{DiskStore, FjallTables, Options, Replacement};
+pub use disk::{DiskStore, FjallTables, Options, Replacement, StagedTables, Staging};
 pub use error::StoreError;
 pub use key::KEY_BYTES_MAX;
 pub use memory::MemoryStore;

@@ -72,6 +72,13 @@ pub trait View: Send + Sync {
     /// `end`.
     fn records_between(self: Arc<Self>, start: (Table, &[u8]), end: Table) -> RecordIter;
 
+    /// Returns a view with the same records from this table and key on, which does not keep the
+    /// files before them on the disk. Earlier records must not be read from it. `None` if this view
+    /// keeps no files.
+    fn starting_at(&self, _table: Table, _key: &[u8]) -> Option<Arc<dyn View>> {
+        None
+    }
+
     /// Returns how many deleted records the scans of this view and of other views of the same
     /// tables have skipped so far. It measures work and differs between nodes, so no result may
     /// depend on it.
@@ -290,11 +297,19 @@ impl InstallCheck {
         Ok(InstallCheck { last: None })
     }
 
+    /// Continues an install after this encoded key.
+    pub(crate) fn after(last: Option<Bytes>) -> InstallCheck {
+        InstallCheck { last }
+    }
+
     /// Checks the next record and returns its encoded key.
     pub(crate) fn admit(&mut self, table: Table, key: &[u8]) -> Result<Bytes, StoreError> {
         if key::check(key).is_err() {
             let what = format!("table {table} has a key of {} bytes, which is too long", key.len());
             return Err(StoreError::Snapshot { what });
+        }
+        if table == Table::LAST {
+            return Err(StoreError::Snapshot { what: "it has a record in the reserved table".into() });
         }
         let encoded = key::encode(table, key);
         if self.last.as_ref().is_some_and(|last| encoded <= *last) {

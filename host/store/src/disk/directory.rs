@@ -3,7 +3,7 @@
 //!
 //! A new database is named `N.new` and is renamed to its number when it is complete and durable.
 //! The database with the highest number is the store. All others are left over from a crash and are
-//! removed when the directory is opened.
+//! removed when the directory is opened, except for the next one if it holds a part of a snapshot.
 
 use std::{
     fs::{self, File},
@@ -25,6 +25,8 @@ use crate::{
 
 /// Suffix of an incomplete database.
 const UNFINISHED: &str = ".new";
+/// The file in an incomplete database that names its snapshot.
+const SNAPSHOT: &str = "snapshot";
 
 /// A directory among the databases that the store never enters, for those that were set aside.
 pub(crate) const ASIDE: &str = "damaged";
@@ -73,7 +75,21 @@ pub(crate) fn open_number(folder: &Path, number: u64, options: &Options) -> Resu
     Ok(Opened { tables: Arc::new(tables), applied })
 }
 
-/// An incomplete database, which is open. It is removed if it is dropped before `finish`.
+/// The path of the database with this number while it is incomplete.
+pub(crate) fn unfinished(folder: &Path, number: u64) -> PathBuf {
+    folder.join(format!("{number}{UNFINISHED}"))
+}
+
+/// Removes a closed database, if it exists.
+pub(crate) fn remove(database: &Path) -> Result<(), StoreError> {
+    match fs::remove_dir_all(database) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(classify_io("removing obsolete tables", error)),
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+/// An incomplete database, which is open. It is removed if it is dropped before `finish`, unless it
+/// has a name.
 pub(crate) struct DatabaseBuilder {
     tables: Tables,
     file_bytes: u64,
@@ -84,11 +100,8 @@ pub(crate) struct DatabaseBuilder {
 impl DatabaseBuilder {
     /// Creates an empty database that will get this number.
     pub(crate) fn start(folder: &Path, number: u64, options: &Options) -> Result<DatabaseBuilder, StoreError> {
-        let unfinished = folder.join(format!("{number}{UNFINISHED}"));
-        match fs::remove_dir_all(&unfinished) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(build_error(error)),
-            Ok(()) | Err(_) => {}
-        }
+        let unfinished = unfinished(folder, number);
+        remove(&unfinished)?;
         fs::create_dir_all(&unfinished).map_err(build_error)?;
         let tables = Tables::open(&unfinished, number, options)?;
         tables.delete_on_drop();
@@ -103,7 +116,41 @@ impl DatabaseBuilder {
         records: &mut dyn Iterator<Item = Result<(Bytes, Bytes), StoreError>>,
     ) -> Result<(), StoreError> {
         let (first, last) = (meta::first_record(applied), meta::last_record());
-        self.tables.tree().append(self.file_bytes, &mut [Ok(first)].into_iter().chain(records).chain([Ok(last)]))
+        self.append(&mut [Ok(first)].into_iter().chain(records).chain([Ok(last)]))
+    }
+
+    /// Adds sorted records after the last one, in one durable step.
+    pub(crate) fn append(
+        &self,
+        records: &mut dyn Iterator<Item = Result<(Bytes, Bytes), StoreError>>,
+    ) -> Result<(), StoreError> {
+        self.tables.tree().append(self.file_bytes, records)
+    }
+
+    /// Returns the encoded key of the last record.
+    pub(crate) fn last_key(&self) -> Option<Bytes> {
+        self.tables.tree().runs().files().map(|file| file.last_key()).max().map(Bytes::copy_from_slice)
+    }
+
+    /// Sets or removes the name by which [`DatabaseBuilder::resume`] finds this database.
+    pub(crate) fn set_name(&self, name: Option<&str>) -> Result<(), StoreError> {
+        let file = self.unfinished.join(SNAPSHOT);
+        name.map_or_else(|| fs::remove_file(&file), |name| fs::write(&file, name)).map_err(build_error)?;
+        if name.is_some() {
+            self.tables.keep_on_drop()
+        } else {
+            self.tables.delete_on_drop()
+        }
+        sync(&self.unfinished)
+    }
+
+    /// Opens the incomplete database with this number, if it has this name and is intact.
+    pub(crate) fn resume(folder: &Path, number: u64, options: &Options, name: &str) -> Option<DatabaseBuilder> {
+        let unfinished = unfinished(folder, number);
+        fs::read(unfinished.join(SNAPSHOT)).ok().filter(|found| found == name.as_bytes())?;
+        verify::before_opening(&unfinished).ok()?;
+        let tables = Tables::open(&unfinished, number, options).ok()?;
+        Some(DatabaseBuilder { tables, file_bytes: options.file_bytes, unfinished, folder: folder.to_owned() })
     }
 
     /// Closes the complete database.
@@ -170,15 +217,8 @@ impl FolderContents {
     fn remove_all_but(self, folder: &Path, kept: u64) -> Result<(), StoreError> {
         let replaced = self.numbers.into_iter().filter(|number| *number != kept);
         let replaced = replaced.map(|number| folder.join(number.to_string()));
-        for leftover in replaced.chain(self.unfinished) {
-            match fs::remove_dir_all(leftover) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                    return Err(classify_io("removing obsolete tables", error));
-                }
-                Ok(()) | Err(_) => {}
-            }
-        }
-        Ok(())
+        let is_staged = |path: &PathBuf| *path == unfinished(folder, kept + 1) && path.join(SNAPSHOT).exists();
+        replaced.chain(self.unfinished).filter(|path| !is_staged(path)).try_for_each(|path| remove(&path))
     }
 }
 

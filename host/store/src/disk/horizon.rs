@@ -81,6 +81,15 @@ impl Horizon {
         read(&self.snapshot.read().unwrap_or_else(PoisonError::into_inner))
     }
 
+    /// Returns a horizon with the same records from this encoded key on, which holds no file that
+    /// ends before the key.
+    pub(crate) fn starting_at(&self, encoded: &[u8]) -> Horizon {
+        let (number, buffers) = self.read(|snapshot| (snapshot.number, snapshot.buffers.clone()));
+        let runs = Arc::new(buffers.runs.starting_at(encoded));
+        let buffers = Arc::new(Buffers { runs, written: Vec::new(), ..Buffers::clone(&buffers) });
+        Horizon { snapshot: RwLock::new(Snapshot { number, buffers }), pin: self.pin() }
+    }
+
     /// Returns the part of the horizon that an iterator needs, which has its own references to the
     /// buffers and files.
     pub(crate) fn pin(&self) -> Arc<Pin> {

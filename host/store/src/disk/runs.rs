@@ -88,6 +88,15 @@ impl Runs {
         Runs { version, runs, totals, hot: HotRecords::default() }
     }
 
+    /// Returns the files that can have records from this encoded key on.
+    pub(crate) fn starting_at(&self, encoded: &[u8]) -> Runs {
+        let rest = |Run { id, files }: &Run| {
+            let first = files.partition_point(|file| file.last_key() < encoded);
+            Run { id: *id, files: files[first..].to_vec() }
+        };
+        Runs::new(self.version, self.runs.iter().map(rest).collect())
+    }
+
     /// Iterates over all files.
     pub(crate) fn files(&self) -> impl Iterator<Item = &Arc<SortedFile>> {
         self.runs.iter().flat_map(|run| &run.files)

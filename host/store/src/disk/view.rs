@@ -116,6 +116,11 @@ impl View for DiskView {
         }
     }
 
+    fn starting_at(&self, table: Table, key: &[u8]) -> Option<Arc<dyn View>> {
+        let horizon = Arc::new(self.horizon.starting_at(&key::encode(table, key)));
+        Some(Arc::new(DiskView { horizon, tables: self.tables.clone(), ..*self }))
+    }
+
     fn skipped(&self) -> u64 {
         self.tables.tree().skipped()
     }

@@ -6,6 +6,7 @@ mod disk;
 mod model;
 mod scans;
 mod space;
+mod staging;
 mod transaction;
 mod views;
 
