@@ -9,6 +9,7 @@ mod archives;
 mod authoring;
 mod authority;
 mod background;
+mod catching_up;
 mod clocks;
 mod command_line;
 mod crashes;

@@ -24,7 +24,6 @@
 //! DIR/engines/     engine components, `DIGEST.wasm`; `DIGEST.removed` has the index of the entry
 //!                  that has removed one
 //! DIR/compiled/    compiled engine components: a cache, which may be deleted
-//! DIR/incoming/    incomplete snapshots: chunks survive a restart (`incoming.rs`)
 //! DIR/scratch/     temporary tables while a conversion is checked; a start deletes them
 //! DIR/ballast      reserves disk space, which the node frees when it starts on a full disk
 //!                  (`disk_space.rs`)

@@ -39,7 +39,6 @@
 use crate::assembly::Jobs;
 use crate::clock::Clock;
 use crate::data_dir::damaged_tables::DamagedTables;
-use crate::data_dir::incoming::{Staged, staged_path};
 use crate::enrolment;
 use crate::gateway::GatewayReceiver;
 use crate::loop_sender::LoopMessage;
@@ -58,7 +57,6 @@ use outboard_raft::{NodeId, SnapshotMeta};
 use outboard_replica::action::{Action, OwnerAction, StopReason};
 use outboard_replica::core::Core;
 use outboard_replica::event::Event;
-use outboard_replica::jobs::AppendJob;
 use outboard_replica::pacing::Pacer;
 use outboard_replica::permission;
 use outboard_replica::reply::{GatewayReply, ReplyHandle};
@@ -70,9 +68,9 @@ use outboard_wire::gateway::Submission;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::Divergence;
 use outboard_wire::waiting::WaitRequest;
-use std::path::PathBuf;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Interval, MissedTickBehavior, Sleep};
@@ -232,6 +230,7 @@ impl EventLoop<'_> {
         self.core.on_event(Event::Tick { refused }, now, actions);
         let (address, ports, has_lookups) = self.gateway.listener();
         self.core.announce_listener(address, ports, has_lookups, actions);
+        self.context.log_base.store(self.core.raft().base().index.0, Ordering::Relaxed);
         self.context.real_time.set(self.core.real_us(), now.mono_us);
         self.gateway.set_summary(self.core.node_summary());
         self.gateway.set_report(self.core.node_report(), counters);
@@ -357,7 +356,6 @@ impl EventLoop<'_> {
 
     /// Passes an event of a worker thread to the core.
     fn on_message(&mut self, event: Event, actions: &mut Vec<Action>) {
-        let staged = if let Event::SnapshotStaged { meta, .. } = &event { Some(self.staged_path(meta)) } else { None };
         let newest = if let Event::Applied(report) | Event::SnapshotInstalled { report, .. } = &event {
             report.control.is_some()
         } else {
@@ -366,9 +364,6 @@ impl EventLoop<'_> {
         self.core.on_event(event, self.clock.now(), actions);
         if newest {
             self.publish_engine();
-        }
-        if let Some(path) = staged {
-            self.finish_staged(path, actions);
         }
     }
 
@@ -388,24 +383,10 @@ impl EventLoop<'_> {
         self.gateway.set_engine(self.core.component(), self.core.control().allowance.limits());
     }
 
-    /// Deletes a staged snapshot unless the core installs it. The core decides this in the next
-    /// flush.
-    fn finish_staged(&mut self, path: PathBuf, actions: &mut Vec<Action>) {
-        let before = actions.len();
-        self.core.flush(self.clock.now(), actions);
-        if !actions[before..].iter().any(|action| matches!(action, Action::Log(AppendJob::BeforeInstall(_)))) {
-            tokio::spawn(snapshot::discard(path));
-        }
-    }
-
     /// Replaces the tables with a staged snapshot. All earlier batches of the log are durable now.
     fn install(&self, meta: SnapshotMeta) {
-        let staged = Staged::File(self.staged_path(&meta));
+        let staged = self.context.incoming.staged.take().expect("the core only installs staged snapshots");
         self.jobs.apply.send(ApplyInput::Install { meta, staged }).unwrap_or_default();
-    }
-
-    fn staged_path(&self, meta: &SnapshotMeta) -> PathBuf {
-        staged_path(&self.context.incoming, meta.position)
     }
 
     /// Tells the core if the process of this peer has ended.
@@ -430,7 +411,12 @@ impl EventLoop<'_> {
             return None;
         }
         match self.jobs.execute(action)? {
-            OwnerAction::SendSnapshot(request) => drop(tokio::spawn(snapshot::send(self.context.clone(), request))),
+            OwnerAction::SendSnapshot(request) => {
+                tokio::spawn(snapshot::send(self.context.clone(), request, self.core.cluster_state(request.to)));
+            }
+            // An error means that the task has ended.
+            OwnerAction::AnswerOffer(answer) => _ = self.context.incoming.answer.take()?.send(answer),
+            OwnerAction::DiscardSnapshot(_) => snapshot::discard(self.context.incoming.clone()),
             OwnerAction::PrepareEngine(engine) => drop(tokio::spawn(component::prepare(self.context.clone(), engine))),
             OwnerAction::ProbePeer(peer) => self.probe(peer),
             OwnerAction::DeleteDamagedTables => {

@@ -38,6 +38,7 @@ use outboard_state::{Halt, HaltKind, snapshot};
 use outboard_store::{Store, StoreError};
 use outboard_wal::{Disk, Wal};
 use outboard_wire::Parts;
+use outboard_wire::catch_up::ClusterState;
 use outboard_wire::client::{Owner, Request, Response};
 use outboard_wire::command::{Digest, EngineRecord};
 use outboard_wire::engine_change::EngineChange;
@@ -51,9 +52,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-pub use crate::transfer::snapshot::{read_staged, receive_snapshot};
+pub use crate::transfer::snapshot::receive_snapshot;
 pub use outboard_net::Lane;
 pub use outboard_replica::event::Now;
+pub use outboard_replica::offer::{Offer, OfferAnswer, Reception, Room};
 pub use outboard_state::inspect::record;
 
 /// Memory for the latest changes of the data, in bytes. None are kept here.
@@ -124,6 +126,8 @@ pub struct FlushOutput {
     pub state_hashes: Vec<StateHash>,
     /// Snapshots to send. Report the result with [`SteppedNode::on_snapshot_sent`].
     pub snapshots: Vec<SnapshotRequest>,
+    /// The answer to [`SteppedNode::on_offer`].
+    pub offer_answer: Option<OfferAnswer>,
     /// Components to fetch. Report the result with [`SteppedNode::on_component`].
     pub engines: Vec<EngineRecord>,
     /// A peer that is silent. If its process has ended, call [`SteppedNode::on_peer_stopped`].
@@ -205,7 +209,7 @@ pub struct SteppedNode {
     census: Option<Arc<EngineChange>>,
     queries: Vec<outboard_replica::jobs::Query>,
     has_dry_runs: bool,
-    /// Staged snapshots that the core has decided to install.
+    /// Complete snapshots, until they are installed or discarded.
     staged: Vec<(Position, Vec<Bytes>)>,
 }
 
@@ -361,19 +365,24 @@ impl SteppedNode {
         now: Now,
     ) -> Result<(), String> {
         snapshot::check(&frames)?;
-        let at = meta.position;
+        self.staged.push((meta.position, frames));
         self.on_event(Event::SnapshotStaged { from, term, meta }, now);
-        // As in the event loop, the core decides in the next flush whether to install a staged
-        // snapshot.
-        self.core.flush(now, &mut self.actions);
-        if self
-            .actions
-            .iter()
-            .any(|action| matches!(action, Action::Log(AppendJob::BeforeInstall(meta)) if meta.position == at))
-        {
-            self.staged.push((at, frames));
-        }
         Ok(())
+    }
+
+    /// Handles the offer of a snapshot. The next flush has the answer.
+    pub fn on_offer(&mut self, offer: Offer, now: Now) {
+        self.on_event(Event::SnapshotOffered(offer), now);
+    }
+
+    /// Reports that the snapshot that was accepted has advanced or stopped.
+    pub fn on_reception(&mut self, reception: Reception, now: Now) {
+        self.on_event(Event::SnapshotArriving(reception), now);
+    }
+
+    /// What this leader tells a peer about the cluster when it offers a snapshot.
+    pub fn cluster_state(&self, receiver: NodeId) -> ClusterState {
+        self.core.cluster_state(receiver)
     }
 
     /// Reports whether a snapshot was sent successfully.
@@ -470,6 +479,8 @@ impl SteppedNode {
         match self.jobs.execute(action) {
             None | Some(OwnerAction::DeleteDamagedTables) => {}
             Some(OwnerAction::SendSnapshot(request)) => output.snapshots.push(request),
+            Some(OwnerAction::AnswerOffer(answer)) => output.offer_answer = Some(answer),
+            Some(OwnerAction::DiscardSnapshot(at)) => drop(self.take_staged(at)),
             Some(OwnerAction::PrepareEngine(engine)) => output.engines.push(engine),
             Some(OwnerAction::ProbePeer(peer)) => output.probe = Some(peer),
             Some(OwnerAction::End(StopReason::Stopped)) => output.stopped = true,
@@ -482,9 +493,13 @@ impl SteppedNode {
         Ok(())
     }
 
+    fn take_staged(&mut self, position: Position) -> Vec<Bytes> {
+        let staged = self.staged.iter().rposition(|(at, _)| *at == position);
+        self.staged.remove(staged.expect("the core decides once about each staged snapshot")).1
+    }
+
     fn install(&mut self, meta: SnapshotMeta) {
-        let staged = self.staged.iter().rposition(|(at, _)| *at == meta.position);
-        let (_, frames) = self.staged.swap_remove(staged.expect("the core only installs staged snapshots"));
+        let frames = self.take_staged(meta.position);
         self.tables_queue.push_back(ApplyInput::Install { meta, staged: Staged::Frames(frames) });
     }
 

@@ -2,6 +2,7 @@
 //! Through it they send requests to the cluster, as clients do, and open streams to other nodes.
 
 use crate::clock::RealTime;
+use crate::data_dir::incoming::Incoming;
 use crate::loop_sender::LoopSender;
 use crate::published::PublishedState;
 use crate::reply_sender::task_handle;
@@ -17,6 +18,7 @@ use outboard_wire::bulk::{BulkHeader, BulkReply};
 use outboard_wire::client::{Owner, Request, RequestBody, Response};
 use outboard_wire::metrics::Metrics;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicU64;
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -51,10 +53,12 @@ pub(crate) struct TaskContext {
     pub(crate) control: watch::Receiver<Arc<Control>>,
     /// The certificate authority, if this node has its key.
     pub(crate) signer: Signer,
-    /// The directory in which incoming snapshots are staged.
-    pub(crate) incoming: PathBuf,
-    /// Locked while a snapshot is being received.
-    pub(crate) receiving: Arc<tokio::sync::Mutex<()>>,
+    /// The place for a snapshot that this node receives.
+    pub(crate) incoming: Arc<Incoming>,
+    /// The log has the entries after this index, as of the last tick.
+    pub(crate) log_base: Arc<AtomicU64>,
+    /// The highest format level that this node supports.
+    pub(crate) format_level: u8,
     /// A permit for each backup that may be sent at the same time.
     pub(crate) backups: Arc<Semaphore>,
     /// A permit for each client that may follow the log at the same time.

@@ -60,6 +60,7 @@ pub(crate) fn send_other(transport: &dyn PeerTransport, to: NodeId, message: &Pe
         | PeerMessage::StateReport(_)
         | PeerMessage::DiskSpace(_) => Lane::Append,
         PeerMessage::Clock(_)
+        | PeerMessage::ReceivingSnapshot(_)
         | PeerMessage::Program(_)
         | PeerMessage::Listener(_)
         | PeerMessage::Ports(_)

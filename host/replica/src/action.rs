@@ -1,8 +1,9 @@
 //! The output of the core: actions that its owner carries out.
 
 use crate::jobs::{AppendJob, ApplyJob, ChangesRequest, DryRunJob, Query};
+use crate::offer::OfferAnswer;
 use crate::reply::Replies;
-use outboard_raft::{Envelope, Index, NodeId, SnapshotRequest};
+use outboard_raft::{Envelope, Index, NodeId, Position, SnapshotRequest};
 use outboard_wire::command::EngineRecord;
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::peer::PeerMessage;
@@ -44,6 +45,10 @@ pub enum Action {
 pub enum OwnerAction {
     /// Send a snapshot of the tables to a peer, and report `Event::SnapshotSent`.
     SendSnapshot(SnapshotRequest),
+    /// Pass this answer to the task that has reported `Event::SnapshotOffered`.
+    AnswerOffer(OfferAnswer),
+    /// Delete the staged snapshot at this position, which is not needed.
+    DiscardSnapshot(Position),
     /// Fetch an engine if necessary, check and compile it, and report `Event::EnginePrepared`.
     PrepareEngine(EngineRecord),
     /// Find out whether the process of this peer has ended. If so, report `Event::PeerStopped`.

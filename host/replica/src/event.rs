@@ -1,5 +1,6 @@
 //! The input of the core: events, and the time at which they happen.
 
+use crate::offer::{Offer, Reception};
 use crate::proposer::Proposer;
 use crate::reply::{ClientId, OwnRequest, ReplyHandle};
 use bytes::Bytes;
@@ -66,6 +67,10 @@ pub enum Event {
     SliceHashed(HashedSlice),
     /// A snapshot transfer to a peer ended, successfully if `ok`.
     SnapshotSent { to: NodeId, at: Position, ok: bool },
+    /// A peer offers a snapshot. The core answers with `OwnerAction::AnswerOffer`.
+    SnapshotOffered(Offer),
+    /// The transfer of the snapshot that was accepted has advanced or stopped.
+    SnapshotArriving(Reception),
     /// A snapshot from a peer was received completely and staged on this node's disk.
     SnapshotStaged { from: NodeId, term: Term, meta: SnapshotMeta },
     /// A staged snapshot has replaced the tables and the log.

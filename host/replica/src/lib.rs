@@ -23,6 +23,7 @@
 //! | [`action`] | the output of the core |
 //! | [`jobs`] | what the core hands to the workers |
 //! | [`event`] | the input of the core |
+//! | [`offer`] | the offer of a snapshot, and the answer to it |
 //! | [`proposer`] | who waits for the outcome of an entry |
 //! | [`reply`] | who waits for a response, and the answers that are not sent yet |
 //! | `pipelined` | the position of a write among those of its connection, until it is answered |
@@ -35,6 +36,7 @@ pub mod event;
 pub mod jobs;
 mod lifecycle;
 mod node_session;
+pub mod offer;
 pub mod pacing;
 mod pending;
 pub mod permission;

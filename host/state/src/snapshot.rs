@@ -6,21 +6,15 @@
 //! value. The last frame is [`END`], the number of records (8 bytes) and the BLAKE3 hash of all
 //! frames before it.
 //!
-//! Where a frame ends depends on its own records and not on the amount of data before it. Two
-//! snapshots that differ in a few records therefore have nearly all frames in common. The tests are
-//! beside the code that stores frames on a node's disk.
+//! Tests: `state_machine/tests/snapshots.rs`.
 
 use bytes::{Buf, Bytes};
 use outboard_store::{RecordIter, StoreError, Table};
 use outboard_wire::limits::RECORD_BYTES_MAX;
 use std::io;
 
-/// Minimum size of a frame, in bytes, except for the last frame of records.
-const FRAME_BYTES_MIN: usize = 64 << 10;
 /// A frame ends when it has reached this size, in bytes.
 const FRAME_BYTES: usize = 512 << 10;
-/// Between these two sizes, one record in this many ends the frame. The hash of its key decides.
-const CLOSING_ONE_IN: u32 = 256;
 /// Size of the header of a record: its table, and the lengths of key and value.
 const RECORD_HEADER_BYTES: usize = 16;
 /// Maximum size of a frame, in bytes: one record more than a full frame.
@@ -32,7 +26,10 @@ pub(crate) const RECORDS: u8 = 1;
 pub const END: u8 = 2;
 
 /// Splits records into frames. Ends early, without the last frame, if `take` returns false.
-pub fn read_out(records: RecordIter, mut take: impl FnMut(Bytes) -> bool) -> Result<(), StoreError> {
+pub fn read_out(
+    records: impl Iterator<Item = Result<(Table, Bytes, Bytes), StoreError>>,
+    mut take: impl FnMut(Bytes) -> bool,
+) -> Result<(), StoreError> {
     let mut hasher = blake3::Hasher::new();
     let mut count = 0u64;
     let mut frame = new_frame();
@@ -47,7 +44,7 @@ pub fn read_out(records: RecordIter, mut take: impl FnMut(Bytes) -> bool) -> Res
         frame.extend_from_slice(&key);
         frame.extend_from_slice(&value);
         count += 1;
-        if frame.len() >= FRAME_BYTES || frame.len() >= FRAME_BYTES_MIN && closes(&key) {
+        if frame.len() >= FRAME_BYTES {
             hasher.update(&frame);
             let full = std::mem::replace(&mut frame, new_frame());
             if !take(full.into()) {
@@ -67,15 +64,9 @@ pub fn read_out(records: RecordIter, mut take: impl FnMut(Bytes) -> bool) -> Res
 }
 
 fn new_frame() -> Vec<u8> {
-    let mut frame = Vec::with_capacity(FRAME_BYTES_MIN * 2);
+    let mut frame = Vec::with_capacity(FRAME_BYTES + FRAME_BYTES / 8);
     frame.push(RECORDS);
     frame
-}
-
-fn closes(key: &[u8]) -> bool {
-    let hash = blake3::hash(key);
-    let chance = u32::from_le_bytes(hash.as_bytes()[..4].try_into().expect("a hash has more than four bytes"));
-    chance.is_multiple_of(CLOSING_ONE_IN)
 }
 
 /// The error for a snapshot that cannot be installed, for this reason.
@@ -145,7 +136,7 @@ fn take_record(frame: &mut Bytes) -> Result<(Table, Bytes, Bytes), String> {
     Ok((table, frame.split_to(key), frame.split_to(value)))
 }
 
-/// Reads the records of a staged snapshot.
+/// Reads the records of frames, up to the last frame.
 pub struct StagedFrames<F> {
     frames: F,
     frame: Bytes,
@@ -176,10 +167,18 @@ impl<F: Iterator<Item = io::Result<Bytes>>> Iterator for StagedFrames<F> {
     }
 }
 
-impl<F: Iterator<Item = io::Result<Bytes>> + Send + 'static> StagedFrames<F> {
+impl<F: Iterator<Item = io::Result<Bytes>>> StagedFrames<F> {
     /// Returns the records of these frames, which are checked while they are read. If they are
     /// damaged, the last item is an error.
-    pub fn records(frames: F) -> RecordIter {
-        Box::new(StagedFrames { frames, frame: Bytes::new(), check: Check::default() })
+    pub fn new(frames: F) -> StagedFrames<F> {
+        StagedFrames { frames, frame: Bytes::new(), check: Check::default() }
+    }
+
+    /// Works like [`StagedFrames::new`], and hides the type.
+    pub fn records(frames: F) -> RecordIter
+    where
+        F: Send + 'static,
+    {
+        Box::new(StagedFrames::new(frames))
     }
 }

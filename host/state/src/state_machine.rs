@@ -79,6 +79,7 @@ use std::sync::Arc;
 use trial::TrialInstance;
 
 pub(crate) use commands::rejection_by_reply;
+pub use copies::SnapshotSource;
 pub use deferral::{Cause, Deferred, Refused};
 pub use effects::Wake;
 
@@ -568,6 +569,11 @@ impl StateMachine {
     /// Replaces the whole state with a snapshot.
     pub fn install(&mut self, meta: &SnapshotMeta, mut records: RecordIter) -> Result<Applied, Halt> {
         self.store.install(meta.position.index.0, &mut records)?;
+        self.on_installed(meta)
+    }
+
+    /// Loads the whole state again, after a snapshot has replaced the tables.
+    pub fn on_installed(&mut self, meta: &SnapshotMeta) -> Result<Applied, Halt> {
         let view = self.store.view();
         let state = AppliedState::load(&*view)?
             .ok_or(StoreError::Corrupt { what: "the snapshot does not contain the applied state".into() })?;

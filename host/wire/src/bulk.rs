@@ -1,6 +1,7 @@
 //! Messages that begin and end a bulk transfer: the header of the stream, and the replies. The data
 //! between them is sent in raw chunks by `outboard-net`.
 
+use crate::catch_up::{SnapshotOffer, SnapshotReply};
 use crate::codec::{self, CodecError};
 use crate::command::{Digest, EngineRecord};
 use crate::peer::WireSnapshotMeta;
@@ -25,7 +26,8 @@ pub enum BulkHeader {
         /// Digest of the requested component.
         digest: Digest,
     },
-    /// A leader sends a snapshot. The list of its chunks follows. The receiver responds with
+    /// A leader sends a snapshot, and one of the two nodes does not know
+    /// [`BulkHeader::SnapshotOffer`]. The list of its chunks follows. The receiver responds with
     /// [`BulkReply::Wanted`], gets the chunks that it lacks, and responds with [`BulkReply::Done`]
     /// when the snapshot is staged.
     Snapshot {
@@ -79,6 +81,9 @@ pub enum BulkHeader {
         /// The last entry that the client has; `None` to begin at the present.
         after: Option<LogPoint>,
     },
+    /// A node offers a snapshot. The response is [`BulkReply::Snapshot`]. [`BulkReply::Refused`]
+    /// means that the receiver does not know this header.
+    SnapshotOffer(SnapshotOffer),
 }
 
 /// A committed entry of the log, and with it the state after that entry. Archives store it.
@@ -182,6 +187,8 @@ pub enum BulkReply {
     Compacted,
     /// The log of the cluster does not contain the client's last entry.
     OtherHistory,
+    /// The answer to the offer of a snapshot, or to one of its parts.
+    Snapshot(SnapshotReply),
 }
 
 /// A private key in PEM. Its `Debug` output does not contain the key.
@@ -254,6 +261,7 @@ impl BulkReply {
             | BulkReply::Tables(_)
             | BulkReply::Compacted
             | BulkReply::OtherHistory
+            | BulkReply::Snapshot(_)
             | BulkReply::Backup => "it sent an unexpected response".to_owned(),
         }
     }

@@ -77,6 +77,9 @@ pub enum PeerMessage {
         /// The receiver's number for the client.
         client: u64,
     },
+    /// The sender has received more of a snapshot, and will need the entries after this index. Sent
+    /// only to programs that support format level 6.
+    ReceivingSnapshot(Index),
     /// The further ports of the sender's Redis listener, if it has any. It precedes each
     /// `Listener`, for programs that support format level 5.
     Ports(FurtherPorts),
@@ -172,6 +175,7 @@ impl PeerMessage {
             | PeerMessage::Forward { .. }
             | PeerMessage::ForwardReply { .. }
             | PeerMessage::ReadLocally { .. }
+            | PeerMessage::ReceivingSnapshot(_)
             | PeerMessage::StateHashes(_)
             | PeerMessage::StateReport(_)
             | PeerMessage::DiskSpace(_)
@@ -192,7 +196,7 @@ impl PeerMessage {
             PeerMessage::Forward { request: body, .. } | PeerMessage::ForwardReply { response: body, .. } => {
                 body.len() + 48
             }
-            PeerMessage::ReadLocally { .. } => 32,
+            PeerMessage::ReadLocally { .. } | PeerMessage::ReceivingSnapshot(_) => 32,
             PeerMessage::StateHashes(marks) => marks.len() * 40 + 8,
             PeerMessage::StateReport(report) => (report.chain.len() + report.content.len()) * 40 + 16,
             PeerMessage::DiskSpace(_) | PeerMessage::Capacity(_) | PeerMessage::StillWorking { .. } => 32,
@@ -233,6 +237,7 @@ impl PeerMessage {
             Frame::ReadLocally { ticket, index, time_ms } => {
                 PeerMessage::ReadLocally { ticket, index: Index(index), time_ms }
             }
+            Frame::ReceivingSnapshot(index) => PeerMessage::ReceivingSnapshot(Index(index)),
             Frame::Clock(reading) => PeerMessage::Clock(reading),
             Frame::Program(program) => PeerMessage::Program(program),
             Frame::StateReport(report) => PeerMessage::StateReport(report),
@@ -296,6 +301,7 @@ enum Frame<'a> {
         #[serde(borrow)]
         response: Blob<'a>,
     },
+    ReceivingSnapshot(u64),
 }
 
 impl<'a> From<&'a PeerMessage> for Frame<'a> {
@@ -323,6 +329,7 @@ impl<'a> From<&'a PeerMessage> for Frame<'a> {
             PeerMessage::ReadLocally { ticket, index, time_ms } => {
                 Frame::ReadLocally { ticket: *ticket, index: index.0, time_ms: *time_ms }
             }
+            PeerMessage::ReceivingSnapshot(index) => Frame::ReceivingSnapshot(index.0),
             PeerMessage::Clock(reading) => Frame::Clock(*reading),
             PeerMessage::Program(program) => Frame::Program(program.clone()),
             PeerMessage::StateReport(report) => Frame::StateReport(report.clone()),

@@ -6,21 +6,17 @@
 //!   and not only hashed.
 //! - Even, from 128 on: the frames of a manifest, then the chunks that it lists.
 //! - Odd, from 128 on: chunks. A matching manifest is generated.
-//! - 254: a single frame, which is a manifest as it is stored on disk.
 
 use bytes::Bytes;
 use outboard_node::Durability;
-use outboard_node::stepped::{Now, Settings, SteppedNode, read_staged, receive_snapshot};
+use outboard_node::stepped::{Now, Settings, SteppedNode, receive_snapshot};
 use outboard_raft::{Membership, NodeId, Position, SnapshotMeta, Term};
 use outboard_sandbox::{Limits, Sandbox};
 use outboard_store::MemoryStore;
 use outboard_wal::{MemDisk, Options};
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use std::cell::RefCell;
-use std::fs;
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 const NOW: Now = Now { wall_ms: 1_700_000_000_000, mono_us: 0 };
 
@@ -31,46 +27,15 @@ thread_local! {
 /// Receives a snapshot.
 pub fn receive(bytes: &[u8]) -> bool {
     match bytes.first() {
-        Some(254) => Folder::new().is_ok_and(|folder| folder.read(&bytes[1..])),
-        Some(128..) => Folder::new().is_ok_and(|folder| folder.receive(bytes)),
+        Some(kind @ 128..) => receive_chunks(*kind, split(&bytes[1..])),
         Some(..128) | None => stage(bytes),
     }
 }
 
-/// Directory for the chunks of one input.
-struct Folder(PathBuf);
-
-impl Folder {
-    fn new() -> std::io::Result<Folder> {
-        static NEXT: AtomicU64 = AtomicU64::new(0);
-        let name = format!("outboard-fuzz-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
-        let path = std::env::temp_dir().join(name);
-        fs::create_dir(&path).map(|()| Folder(path))
-    }
-
-    fn receive(&self, bytes: &[u8]) -> bool {
-        let needs_manifest = bytes[0] % 2 == 1;
-        let records = u64::from(bytes[0] % 128 / 2);
-        let frames = split(&bytes[1..]);
-        let mut manifest = Vec::new();
-        if needs_manifest {
-            manifest.push(manifest_frame(&frames));
-            manifest.push(last_frame(&frames, records));
-        }
-        receive_snapshot(&self.0, manifest.into_iter().chain(frames)).is_ok()
-    }
-
-    /// Reads a stored manifest, under the name that the node uses for a snapshot at the start of
-    /// the log.
-    fn read(&self, manifest: &[u8]) -> bool {
-        fs::write(self.0.join("0-0.snapshot"), manifest).is_ok() && read_staged(&self.0).is_ok()
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        fs::remove_dir_all(&self.0).unwrap_or_default();
-    }
+/// Receives frames from a node of an earlier release.
+fn receive_chunks(kind: u8, frames: Vec<Bytes>) -> bool {
+    let manifest = (kind % 2 == 1).then(|| [manifest_frame(&frames), last_frame(&frames, u64::from(kind % 128 / 2))]);
+    receive_snapshot(manifest.into_iter().flatten().chain(frames)).is_ok()
 }
 
 /// Returns the frame of a manifest that lists these chunks.
@@ -86,6 +51,7 @@ fn stage(bytes: &[u8]) -> bool {
     let meta = SnapshotMeta { position: Position::ZERO, membership: Membership::of_voters([NodeId(1)]) };
     NODE.with_borrow_mut(|node| {
         let staged = node.on_snapshot(NodeId(2), Term(0), meta, frames, NOW);
+        node.flush(NOW).expect("the node does not halt");
         node.take_frames();
         staged.is_ok()
     })

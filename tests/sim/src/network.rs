@@ -128,6 +128,7 @@ impl Simulation<'_> {
             | PeerMessage::Capacity(_)
             | PeerMessage::StillWorking { .. }
             | PeerMessage::Ports(_)
+            | PeerMessage::ReceivingSnapshot(_)
             | PeerMessage::Listener(_) => Ok(()),
         }
     }

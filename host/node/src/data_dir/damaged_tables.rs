@@ -1,5 +1,6 @@
 //! Sets damaged tables aside, so that a snapshot can replace them. They are deleted when the other
-//! nodes have restored all data, and not before: until then they might be the last copy of some.
+//! nodes have restored all data. Until then they might be the last copy of some, so they go earlier
+//! only if the snapshot needs their room and a majority has all data (`replica/src/core/catch_up.rs`).
 //!
 //! ```text
 //! DIR/damaged/found      what is damaged; the next start moves the tables
@@ -13,6 +14,7 @@
 //! Each step is one rename, so a start after a crash continues with the next one. Tests:
 //! `tests/nodes/tables.rs`.
 
+use super::disk_space::bytes_in;
 use crate::error::StartError;
 use outboard_store::DiskStore;
 use std::fs::{self, File};
@@ -98,6 +100,23 @@ impl DamagedTables {
         Ok(place)
     }
 
+    /// The directories of the tables that are set aside.
+    fn places(&self) -> impl Iterator<Item = PathBuf> {
+        let folders = [self.dir.join(FOLDER), self.dir.join("tables").join(DiskStore::ASIDE)];
+        folders.into_iter().flat_map(places_in).filter(|place| place.exists())
+    }
+
+    /// The size of the tables that are set aside, in bytes.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.places().map(|place| bytes_in(&place)).sum()
+    }
+
+    /// Deletes the tables that are set aside, but not the record that their data is missing.
+    pub(crate) fn make_room(&self) -> io::Result<()> {
+        tracing::warn!("deleting the tables that were set aside: the snapshot needs their room");
+        self.places().try_for_each(fs::remove_dir_all)
+    }
+
     /// Deletes the tables that were set aside, because this node has all data again.
     pub(crate) fn delete(&self) {
         let folder = self.dir.join(FOLDER);
@@ -124,10 +143,13 @@ impl DamagedTables {
     }
 }
 
+fn places_in(folder: PathBuf) -> impl Iterator<Item = PathBuf> {
+    (1..=COPIES_MAX).map(move |number| folder.join(format!("tables-{number}")))
+}
+
 /// The first name for damaged tables that is free in this directory.
 fn free_place(folder: &Path, what: &str) -> Result<PathBuf, StartError> {
-    let mut places = (1..=COPIES_MAX).map(|number| folder.join(format!("tables-{number}")));
-    places.find(|place| !place.exists()).ok_or_else(|| {
+    places_in(folder.to_owned()).find(|place| !place.exists()).ok_or_else(|| {
         StartError::Corrupt(format!(
             "{what}; this has happened more than {COPIES_MAX} times during one repair, so the disk is probably broken"
         ))

@@ -157,6 +157,14 @@ impl DiskLayout {
     }
 }
 
+/// The size of the files below a directory, in bytes. What cannot be read counts as empty.
+pub(crate) fn bytes_in(dir: &Path) -> u64 {
+    let size = |entry: std::fs::DirEntry| {
+        entry.metadata().map_or(0, |file| if file.is_dir() { bytes_in(&entry.path()) } else { file.len() })
+    };
+    std::fs::read_dir(dir).into_iter().flatten().flatten().map(size).sum()
+}
+
 /// The default reserve, in bytes: 5 % of the disk within fixed limits, and never more than a
 /// quarter of it. The reserve is higher while merging the tables' files needs more.
 fn default_reserve(total: u64) -> u64 {

@@ -12,7 +12,7 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 
 /// Subfolders in which the node deletes unknown files.
-const NO_LINKS: [&str; 3] = ["incoming", "compiled", "engines"];
+const NO_LINKS: [&str; 2] = ["compiled", "engines"];
 
 /// The directory that belongs to root at the top of many file systems. A node never enters it.
 pub(crate) const LOST_AND_FOUND: &str = "lost+found";

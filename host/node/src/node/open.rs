@@ -5,7 +5,8 @@ use crate::clock::Clock;
 use crate::data_dir::damaged_tables::DamagedTables;
 use crate::data_dir::disk_space::{DiskLayout, NodeDisk};
 use crate::data_dir::folder::{DataFolder, IDENTITY};
-use crate::data_dir::{incoming, last_voters, private_folder, repairs};
+use crate::data_dir::incoming::Incoming;
+use crate::data_dir::{last_voters, private_folder, repairs};
 use crate::error::StartError;
 use crate::recovery::{RecoveredNode, Recovery, migration, raft_config};
 use crate::settings::NodeSettings;
@@ -19,7 +20,7 @@ use outboard_wal::{FileDisk, Inspection};
 use outboard_wire::command::EngineRecord;
 use outboard_wire::report::Repair;
 use outboard_wire::status::{Divergence, DivergenceStage};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 /// All parts of a node that are stored in its data directory, opened and checked.
@@ -27,7 +28,7 @@ pub(super) struct NodeParts {
     pub(super) node: RecoveredNode,
     pub(super) store: Arc<dyn Store>,
     pub(super) own_engine: EngineRecord,
-    pub(super) incoming: PathBuf,
+    pub(super) incoming: Incoming,
     pub(super) scratch: Scratch,
     pub(super) disk: NodeDisk,
     pub(super) layout: DiskLayout,
@@ -88,8 +89,7 @@ impl NodeParts {
         migration::migrate(folder, &log, &options, &sandbox)?;
         let store = open_tables(dir, options, recovery.tables_removed || has_all_entries(&log))?;
         let (component_store, own_engine) = open_engines(dir, sandbox, &settings.engine)?;
-        let incoming = dir.join("incoming");
-        incoming::clean_up(&incoming).map_err(|source| StartError::Folder { path: incoming.clone(), source })?;
+        let incoming = Incoming::open(dir, store.clone(), settings.disk_reserve);
         let repairs = repairs::update(folder, &log, &component_store, Clock::start().now().wall_ms);
         let node = recovery.open_node(log, store.clone(), component_store)?;
         check_last_component(&node, dir)?;
@@ -153,7 +153,7 @@ fn open_tables(
     dir: &Path,
     options: outboard_store::Options,
     may_be_missing: bool,
-) -> Result<Arc<dyn Store>, StartError> {
+) -> Result<Arc<DiskStore>, StartError> {
     let tables = dir.join("tables");
     let failed = |error| StartError::store(error, dir);
     if !may_be_missing && !DiskStore::exists(&tables).map_err(failed)? {

@@ -18,7 +18,7 @@ use crate::run::{EventLoop, LoopExit};
 use crate::settings::NodeSettings;
 use crate::signer::Signer;
 use crate::task_context::TaskContext;
-use crate::transfer::rdb;
+use crate::transfer::{rdb, snapshot};
 use crate::transport::PeerTransport;
 use crate::workers::backlog::ReplyBacklog;
 use crate::workers::query::short_read_threads;
@@ -124,8 +124,9 @@ impl NodeParts {
                 folder.authority.clone().filter(|_| !folder.credentials.is_changing_authority()),
                 !alone,
             ),
-            incoming: self.incoming,
-            receiving: Arc::default(),
+            incoming: Arc::new(self.incoming),
+            log_base: Arc::default(),
+            format_level: settings.format_level,
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
             log_streams: Arc::new(Semaphore::new(LOG_STREAMS_MAX)),
             table_views: Arc::new(Semaphore::new(outboard_wire::limits::TABLE_VIEWS_MAX)),
@@ -229,6 +230,7 @@ fn begin_tasks(context: &TaskContext, folder: &DataFolder, joins: mpsc::Receiver
     begin_task(context, "removal", connections::watch_for_removal(context.clone()));
     begin_task(context, "rivals", rivals::watch_for_rivals(context.clone()));
     begin_task(context, "voters", last_voters::maintain(folder.dir.clone(), context.control.clone()));
+    begin_task(context, "snapshots", snapshot::discard_abandoned(context.incoming.clone()));
     begin_task(context, "identity", enrolment::maintain_identity(context.clone()));
     begin_task(context, "joins", enrolment::serve_joins(context.clone(), folder.initial_members.clone(), joins));
 }

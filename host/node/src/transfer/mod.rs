@@ -21,6 +21,7 @@ use outboard_identity::Principal;
 use outboard_net::{BulkStream, NetError};
 use outboard_replica::permission;
 use outboard_wire::bulk::{BulkHeader, BulkReply};
+use outboard_wire::catch_up::SNAPSHOT_OFFER_LEVEL;
 use outboard_wire::{CodecError, protocol_1};
 
 /// Handles an incoming bulk stream.
@@ -57,10 +58,22 @@ pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
             component::on_fetch(&context, &mut stream, digest).await
         }
         (Ok(BulkHeader::Snapshot { term, meta }), Principal::Node(node)) => {
-            snapshot::on_snapshot(&context, &mut stream, *node, term, meta.into()).await
+            snapshot::on_chunks(&context, &mut stream, *node, term, meta.into()).await
+        }
+        (Ok(BulkHeader::SnapshotOffer(_)), _) if context.format_level < SNAPSHOT_OFFER_LEVEL => {
+            answer(&mut stream, BulkReply::Refused("the format level of this node is too low".into())).await
+        }
+        (Ok(BulkHeader::SnapshotOffer(offer)), Principal::Node(node)) => {
+            snapshot::on_offer(&context, &mut stream, *node, offer).await
         }
         (
-            Ok(BulkHeader::Fetch { .. } | BulkHeader::Snapshot { .. } | BulkHeader::Certify(_) | BulkHeader::Authority),
+            Ok(
+                BulkHeader::Fetch { .. }
+                | BulkHeader::Snapshot { .. }
+                | BulkHeader::SnapshotOffer(_)
+                | BulkHeader::Certify(_)
+                | BulkHeader::Authority,
+            ),
             Principal::Client { .. },
         ) => answer(&mut stream, BulkReply::Refused("only a node may do this".into())).await,
         (Err(CodecError::Version(protocol_1::VERSION)), _) => finish(&mut stream, protocol_1::refuse_transfer()).await,

@@ -210,8 +210,7 @@ impl ApplyWorker {
     /// from its sessions.
     fn install(&mut self, meta: SnapshotMeta, staged: Staged) -> Result<(), Halt> {
         self.stalled = false;
-        let applied = self.machine.install(&meta, staged.records())?;
-        staged.remove();
+        let applied = staged.install(&mut self.machine, &meta)?;
         for entry in self.queue.drain(..) {
             assert!(
                 entry.index <= meta.position.index,

@@ -1,8 +1,7 @@
 //! How much of its log a node keeps.
 //!
 //! Entries that the durable tables contain are not needed on this node any more. It keeps the
-//! newest of them for followers that lag, and all of them while a snapshot is being sent, because
-//! the receiver needs the entries after the snapshot.
+//! newest of them for followers that lag, and more for members that catch up (`log_holds.rs`).
 //!
 //! Entries that the tables contain but that are not durable there must be kept, so the tables are
 //! made durable when there are too many.
@@ -10,6 +9,9 @@
 //! The sizes begin with what the log holds at the start, so restarts do not change its bound.
 
 use super::Core;
+use super::log_holds::Bounds;
+use crate::action::Action;
+use crate::jobs::AppendJob;
 use outboard_raft::Index;
 use std::collections::VecDeque;
 
@@ -29,7 +31,8 @@ pub(super) struct LogRetention {
     unpersisted_bytes_max: u64,
     /// Value of `committed_bytes` when the tables last became durable or were asked to.
     persisted_at: u64,
-    snapshots_in_progress: usize,
+    /// Value of `committed_bytes` at the last entry that was dropped.
+    dropped_at: u64,
     /// Index up to which the tables are durable.
     durable: Index,
     damage: Option<Damage>,
@@ -48,6 +51,30 @@ impl Core {
     pub fn on_log_opened(&mut self, sizes: &[(Index, u64)]) {
         self.log.on_opened(sizes);
     }
+
+    /// Drops the entries that neither this node nor another one needs.
+    pub(super) fn compact_log(&mut self, out: &mut Vec<Action>) {
+        if self.log.damage().is_none() && self.keeps_log_for_witness() {
+            return;
+        }
+        let (now_us, base) = (self.now.mono_us, self.raft.base().index);
+        for peer in self.raft.progress() {
+            self.log_holds.on_reached(peer.id, peer.matched, now_us);
+        }
+        self.log_holds.forget(|peer| self.control.directory.is_removed(peer));
+        let room = self.disks.own().map_or(u64::MAX, |space| space.free.saturating_sub(space.reserve));
+        let bounds = Bounds { keep: self.log.keep_bytes, tables: self.disks.tables_bytes, room };
+        let held = self.log_holds.review(|index| (index >= base).then(|| self.log.bytes_after(index)), bounds, now_us);
+        for (peer, reason) in held.released {
+            let text = format!("stopped keeping the log for {}, which is catching up: {reason}", self.name_of(peer));
+            tracing::warn!("{text}");
+            self.add_event(text);
+        }
+        if let Some(upto) = self.log.droppable(held.after).filter(|upto| *upto > base) {
+            self.raft.compact(upto);
+            out.push(Action::Log(AppendJob::Compact(upto)));
+        }
+    }
 }
 
 impl LogRetention {
@@ -58,7 +85,7 @@ impl LogRetention {
             keep_bytes,
             unpersisted_bytes_max,
             persisted_at: 0,
-            snapshots_in_progress: 0,
+            dropped_at: 0,
             durable: Index(0),
             damage: None,
         }
@@ -78,7 +105,8 @@ impl LogRetention {
 
     /// The tables have applied the log up to `index`. Returns whether to make them durable now.
     pub(super) fn on_applied(&mut self, index: Index) -> bool {
-        let part = |total: u64| total / (self.keep_bytes / KEPT_PARTS).max(1);
+        let kept = self.keep_bytes.max((self.committed_bytes - self.dropped_at).next_power_of_two() / 8);
+        let part = |total: u64| total / (kept / KEPT_PARTS).max(1);
         self.applied.pop_back_if(|(_, total)| part(*total) == part(self.committed_bytes));
         self.applied.push_back((index, self.committed_bytes));
         let is_due = self.committed_bytes - self.persisted_at >= self.unpersisted_bytes_max;
@@ -88,23 +116,20 @@ impl LogRetention {
         is_due
     }
 
-    /// The tables are durable up to `index`. Returns the last entry that can be dropped.
-    pub(super) fn on_tables_durable(&mut self, index: Index) -> Option<Index> {
+    /// The tables are durable up to `index`.
+    pub(super) fn on_tables_durable(&mut self, index: Index) {
         self.durable = index;
         // The tables also become durable by themselves, when a write buffer is full.
         let durable_parts = self.applied.partition_point(|(end, _)| *end <= index);
         if let Some((_, total)) = self.applied.range(..durable_parts).next_back() {
             self.persisted_at = self.persisted_at.max(*total);
         }
-        self.droppable()
     }
 
-    pub(super) fn on_snapshots_begun(&mut self, count: usize) {
-        self.snapshots_in_progress += count;
-    }
-
-    pub(super) fn on_snapshot_ended(&mut self) {
-        self.snapshots_in_progress = self.snapshots_in_progress.saturating_sub(1);
+    /// Returns the size of the committed entries after `index`, in bytes.
+    fn bytes_after(&self, index: Index) -> u64 {
+        let before = self.applied.range(..self.applied.partition_point(|(end, _)| *end <= index)).next_back();
+        self.committed_bytes - before.map_or(self.dropped_at, |(_, total)| *total)
     }
 
     /// Records damage. The damaged part is dropped as soon as the durable tables contain all of its
@@ -127,15 +152,14 @@ impl LogRetention {
         self.durable
     }
 
-    /// Returns the last entry that can be dropped, unless it was already returned.
-    pub(super) fn droppable(&mut self) -> Option<Index> {
-        if self.snapshots_in_progress > 0 {
-            return None;
-        }
+    /// Returns the last entry that can be dropped, unless it was already returned. The entries after
+    /// `held` stay, unless they are damaged.
+    fn droppable(&mut self, held: Option<Index>) -> Option<Index> {
         let spare = self.committed_bytes.saturating_sub(self.keep_bytes);
+        let last = held.map_or(self.durable, |held| held.min(self.durable));
         let mut upto = None;
-        while let Some((end, _)) = self.applied.pop_front_if(|(end, total)| *end <= self.durable && *total <= spare) {
-            upto = Some(end);
+        while let Some((end, total)) = self.applied.pop_front_if(|(end, total)| *end <= last && *total <= spare) {
+            (upto, self.dropped_at) = (Some(end), total);
         }
         let damaged = self.damage.take_if(|damage| damage.upto <= self.durable).map(|damage| damage.upto);
         if let Some(upto) = damaged {
@@ -149,6 +173,11 @@ impl LogRetention {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn dropped(log: &mut LogRetention, durable: Index) -> Option<Index> {
+        log.on_tables_durable(durable);
+        log.droppable(None)
+    }
 
     /// A log of ten entries of 100 bytes each, all applied, of which the last 300 bytes are kept.
     fn ten_entries() -> LogRetention {
@@ -178,10 +207,10 @@ mod tests {
     fn the_log_of_earlier_runs_counts_towards_the_bound() {
         let mut log = LogRetention::new(300, 450);
         log.on_opened(&[(Index(2), 200), (Index(4), 200), (Index(5), 100)]);
-        assert_eq!(log.on_tables_durable(Index(5)), Some(Index(2)));
+        assert_eq!(dropped(&mut log, Index(5)), Some(Index(2)));
         log.on_committed(200);
         assert!(!log.on_applied(Index(6)), "the earlier entries are durable in the tables");
-        assert_eq!(log.on_tables_durable(Index(5)), Some(Index(4)));
+        assert_eq!(dropped(&mut log, Index(5)), Some(Index(4)));
     }
 
     #[test]
@@ -191,27 +220,26 @@ mod tests {
             log.on_committed(100);
             log.on_applied(Index(index));
         }
-        assert_eq!(log.on_tables_durable(Index(100_000)), Some(Index(59_039)), "40,960 entries fill the kept log");
+        assert_eq!(dropped(&mut log, Index(100_000)), Some(Index(59_039)), "40,960 entries fill the kept log");
         assert!(log.applied.len() as u64 <= KEPT_PARTS + 1);
     }
 
     #[test]
     fn the_newest_entries_and_those_that_are_not_durable_in_the_tables_are_kept() {
         let mut log = ten_entries();
-        assert_eq!(log.on_tables_durable(Index(0)), None);
-        assert_eq!(log.on_tables_durable(Index(4)), Some(Index(4)));
-        assert_eq!(log.on_tables_durable(Index(4)), None, "they are dropped already");
-        assert_eq!(log.on_tables_durable(Index(10)), Some(Index(7)));
+        assert_eq!(dropped(&mut log, Index(0)), None);
+        assert_eq!(dropped(&mut log, Index(4)), Some(Index(4)));
+        assert_eq!(dropped(&mut log, Index(4)), None, "they are dropped already");
+        assert_eq!(dropped(&mut log, Index(10)), Some(Index(7)));
     }
 
     #[test]
-    fn nothing_is_dropped_while_a_snapshot_is_sent() {
+    fn entries_that_are_held_stay_and_are_measured() {
         let mut log = ten_entries();
-        log.on_snapshots_begun(2);
-        log.on_snapshot_ended();
-        assert_eq!(log.on_tables_durable(Index(10)), None);
-        log.on_snapshot_ended();
-        assert_eq!(log.on_tables_durable(Index(10)), Some(Index(7)));
+        log.on_tables_durable(Index(10));
+        assert_eq!(log.droppable(Some(Index(2))), Some(Index(2)));
+        assert_eq!([2, 3, 10].map(|index| log.bytes_after(Index(index))), [800, 700, 0]);
+        assert_eq!(log.droppable(None), Some(Index(7)));
     }
 
     #[test]
@@ -219,9 +247,9 @@ mod tests {
         let mut log = ten_entries();
         assert!(log.on_damaged("bit rot".into(), Index(9)));
         assert!(!log.on_damaged("bit rot".into(), Index(9)));
-        assert_eq!(log.on_tables_durable(Index(8)), Some(Index(7)));
+        assert_eq!(dropped(&mut log, Index(8)), Some(Index(7)));
         assert!(log.damage().is_some());
-        assert_eq!(log.on_tables_durable(Index(9)), Some(Index(9)));
+        assert_eq!(dropped(&mut log, Index(9)), Some(Index(9)));
         assert!(log.damage().is_none());
     }
 }

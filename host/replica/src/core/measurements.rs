@@ -117,6 +117,11 @@ impl Measurements {
         }
     }
 
+    /// The highest index that another node has reported as applied.
+    pub(super) fn peers_applied(&self) -> Index {
+        self.catch_up.peers
+    }
+
     /// Another node has applied the log up to `index`.
     pub(super) fn on_peer_applied(&mut self, index: u64) {
         self.catch_up.peers = self.catch_up.peers.max(Index(index));

@@ -38,7 +38,8 @@
 //! | `subscribers` | stops counting the subscribers of listeners that are gone |
 //! | `disks` | tracks which voters' disks are full |
 //! | `measurements` | durations, lag and events, for metrics and the status page |
-//! | `log_retention` | decides how much of the log this node keeps |
+//! | `log_retention`, `log_holds` | decide how much of the log this node keeps, and for whom |
+//! | `snapshots`, `catch_up` | offers of snapshots, room for them, and the progress of a catch-up |
 //! | `housekeeping` | engine work that no client requests: removing expired keys, timers |
 //! | `time_step` | steps the log's time back |
 //! | `positions` | refuses requests for changes from beyond the end of the log |
@@ -58,6 +59,7 @@
 
 mod admin;
 mod callers;
+mod catch_up;
 mod commands;
 mod content_check;
 mod disks;
@@ -68,6 +70,7 @@ mod forwarding;
 mod housekeeping;
 mod limits;
 mod listeners;
+mod log_holds;
 mod log_retention;
 mod measurements;
 mod members;
@@ -75,6 +78,7 @@ mod pipelines;
 mod positions;
 mod report;
 mod requests;
+mod snapshots;
 mod state_check;
 mod status;
 mod subscribers;
@@ -95,6 +99,7 @@ use crate::pending::pipelines::Pipelines;
 use crate::reply::{ForwardedAnswer, OwnRequest, PeerReply, Replies, ReplyHandle};
 use crate::settings::{CoreSettings, STATE_HASH_TICKS};
 use callers::NextEngines;
+use catch_up::CatchingUp;
 use content_check::ContentCheck;
 use disks::Disks;
 use engine_change::ChangeProgress;
@@ -103,6 +108,7 @@ use format_levels::FormatLevels;
 use housekeeping::Housekeeping;
 use limits::Capacities;
 use listeners::Announcements;
+use log_holds::LogHolds;
 use log_retention::LogRetention;
 use measurements::Measurements;
 use outboard_raft::{Envelope, Index, NodeId, Position, Raft, Ready, RoleKind, Term};
@@ -117,6 +123,7 @@ use outboard_state::usage::Usage;
 use outboard_wire::client::{NodeAddress, Owner, Response};
 use outboard_wire::peer::{PeerMessage, StateReport};
 use outboard_wire::status::StateHash;
+use snapshots::Installation;
 use state_check::StateCheck;
 use status::Status;
 use std::collections::BTreeSet;
@@ -157,6 +164,9 @@ pub struct Core {
     /// Only for the components that are in memory: loading one takes too long for the core.
     component_store: ComponentStore,
     housekeeping: Housekeeping,
+    catching_up: CatchingUp,
+    installation: Installation,
+    log_holds: LogHolds,
     log: LogRetention,
     disks: Disks,
     format_levels: FormatLevels,
@@ -209,6 +219,9 @@ impl Core {
             usage: machine.usage(),
             component_store: machine.component_store().clone(),
             housekeeping: Housekeeping::new(machine.housekeeping_steps()),
+            catching_up: CatchingUp::default(),
+            installation: Installation::None,
+            log_holds: LogHolds::default(),
             log: LogRetention::new(settings.log_keep_bytes, settings.log_unpersisted_bytes),
             disks: Disks::new(now.mono_us),
             format_levels: FormatLevels::new(machine.format_level_max()),
@@ -267,9 +280,8 @@ impl Core {
             Event::Applied(report) => self.on_applied(report, out),
             Event::TablesDurable { index, bytes } => {
                 self.disks.tables_bytes = bytes;
-                let may_compact = self.log.damage().is_some() || !self.keeps_log_for_witness();
-                let upto = self.log.on_tables_durable(index);
-                self.compact_log(upto.filter(|_| may_compact), out);
+                self.log.on_tables_durable(index);
+                self.compact_log(out);
             }
             Event::LogBytes(bytes) => self.disks.log_bytes = bytes,
             Event::DiskSpace(space) => self.on_disk_space(space, out),
@@ -277,16 +289,13 @@ impl Core {
             Event::TablesDamaged(what) => self.on_tables_damaged(what, out),
             Event::SliceHashed(slice) => self.on_slice_hashed(slice, out),
             Event::SnapshotSent { to, at, ok } => {
-                self.log.on_snapshot_ended();
+                self.log_holds.on_sent(to, at.index, ok, now.mono_us);
                 self.raft.on_snapshot_sent(to, at, ok);
             }
-            Event::SnapshotStaged { from, term, meta } => self.raft.on_snapshot_received(from, term, meta),
-            Event::SnapshotInstalled { meta, report } => {
-                self.raft.on_snapshot_installed(&meta);
-                self.state_check.on_replaced();
-                self.on_applied(report, out);
-                self.content_check.on_replaced(meta.position.index, self.control.copied_from);
-            }
+            Event::SnapshotOffered(offer) => self.on_snapshot_offered(offer, out),
+            Event::SnapshotArriving(reception) => self.on_reception(reception, out),
+            Event::SnapshotStaged { from, term, meta } => self.on_snapshot_staged(from, term, meta, out),
+            Event::SnapshotInstalled { meta, report } => self.on_snapshot_installed(&meta, report, out),
             // The flush that follows starts the next reads.
             Event::ReadsFinished => {}
             Event::ReadFailed { change, reason } => self.on_read_failed(change, reason, out),
@@ -326,6 +335,7 @@ impl Core {
     /// Continues everything that the latest events may have made possible.
     fn advance(&mut self, out: &mut Vec<Action>) {
         let now = self.now;
+        self.submit_snapshot();
         if self.is_leader() {
             self.clock.on_leader(now)
         } else {
@@ -354,6 +364,7 @@ impl Core {
             self.on_ready(ready, out);
         }
         self.on_leader_change(out);
+        self.discard_unneeded_snapshot(out);
         self.finish_transfer();
         self.maybe_end(out);
     }
@@ -396,9 +407,14 @@ impl Core {
             self.pending.positions.on_lost(id, &mut self.replies);
             self.on_reads_lost(id, out);
         }
-        self.log.on_snapshots_begun(ready.snapshots.len());
-        out.extend(ready.snapshots.into_iter().map(|request| Action::Owner(OwnerAction::SendSnapshot(request))));
-        out.extend(ready.install.map(|meta| Action::Log(AppendJob::BeforeInstall(meta))));
+        for request in ready.snapshots {
+            self.log_holds.on_sending(request.to, self.raft.applied(), self.now.mono_us);
+            out.push(Action::Owner(OwnerAction::SendSnapshot(request)));
+        }
+        if let Some(meta) = ready.install {
+            self.installation = Installation::Running;
+            out.push(Action::Log(AppendJob::BeforeInstall(meta)));
+        }
         if let Some(at) = ready.removed {
             self.lifecycle.on_removed(at, self.now);
         }
@@ -429,6 +445,7 @@ impl Core {
         self.update_full_disks();
         self.measure_lag();
         self.run_housekeeping(out);
+        self.track_catch_up();
         self.check_subscribers();
         self.raise_format_level();
         self.propose_content_check();
@@ -437,6 +454,7 @@ impl Core {
         if pulse {
             self.send_state_hashes(out);
             self.check_state(out);
+            self.compact_log(out);
             for to in self.peers() {
                 out.push(self.send_clock(to));
             }
@@ -478,6 +496,7 @@ impl Core {
                 self.send_capacity(from, out);
             }
             PeerMessage::Capacity(capacity) => self.on_capacity(from, capacity, out),
+            PeerMessage::ReceivingSnapshot(index) => self.log_holds.on_receiving(from, index, self.now.mono_us),
             PeerMessage::StillWorking { client } => self.on_still_working(client),
             PeerMessage::Ports(ports) => self.announcements.on_ports(from, ports),
             PeerMessage::Listener(announcement) => {
@@ -603,21 +622,12 @@ impl Core {
         }
     }
 
-    /// Drops the log up to this index, which `LogRetention` has determined.
-    fn compact_log(&mut self, upto: Option<Index>, out: &mut Vec<Action>) {
-        if let Some(upto) = upto.filter(|upto| *upto > self.raft.base().index) {
-            self.raft.compact(upto);
-            out.push(Action::Log(AppendJob::Compact(upto)));
-        }
-    }
-
     /// A part of the log is damaged. It can be dropped once the durable tables contain its entries.
     fn on_log_damaged(&mut self, what: String, upto: Index, out: &mut Vec<Action>) {
         if self.log.on_damaged(what, upto) {
             out.push(Action::PersistTables);
         }
-        let upto = self.log.droppable();
-        self.compact_log(upto, out);
+        self.compact_log(out);
     }
 
     /// Steps down if this node cannot supply the log or the state that followers need.

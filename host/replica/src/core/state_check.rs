@@ -16,7 +16,7 @@
 use super::Core;
 use crate::action::{Action, OwnerAction, StopReason};
 use crate::event::Now;
-use outboard_raft::{NodeId, Ready};
+use outboard_raft::{Index, NodeId, Ready};
 use outboard_state::control::{Comparison, Difference, StateHashes};
 use outboard_wire::client::{Response, engine_title};
 use outboard_wire::command::{CONTENT_CHECK_LEVEL, EngineRecord};
@@ -100,6 +100,11 @@ impl StateCheck {
         self.isolated.is_some()
     }
 
+    /// Whether this node's state is wrong, or differs from another one while neither has a majority.
+    pub(super) fn is_in_doubt(&self) -> bool {
+        self.is_isolated() || self.undecided_since.is_some()
+    }
+
     pub(super) fn divergence(&self) -> Option<Divergence> {
         self.divergence.clone()
     }
@@ -135,7 +140,9 @@ impl Core {
 
     /// Processes the hashes of a peer's state.
     pub(super) fn on_state_report(&mut self, from: NodeId, report: StateReport, out: &mut Vec<Action>) {
-        self.measurements.on_peer_applied(report.chain.first().map_or(0, |newest| newest.index));
+        let applied = report.chain.first().map_or(0, |newest| newest.index);
+        self.measurements.on_peer_applied(applied);
+        self.log_holds.on_reached(from, Index(applied), self.now.mono_us);
         let copied_from = report.copied_from.map(NodeId);
         // Slices have no order in which a first difference could be searched.
         self.content_check.hashes.on_peer(from, report.content, copied_from);
@@ -245,6 +252,11 @@ impl Core {
             return self.end_without_state(StopReason::LastCopyDamaged(what), out);
         }
         self.add_event("found damage in the tables; a snapshot will replace them");
+        self.give_up_tables(what);
+    }
+
+    /// Lets the node restart without its tables, for this reason.
+    pub(super) fn give_up_tables(&mut self, what: String) {
         self.state_check.damage = Some(what.clone());
         self.isolate(Cause::Damage(what), None);
     }

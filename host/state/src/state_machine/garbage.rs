@@ -17,11 +17,6 @@ pub(super) fn used_tables(view: &dyn View, generations: &[u32]) -> Result<Vec<Ra
     Ok(merged(used))
 }
 
-/// Whether a table is in one of these ascending ranges.
-pub(super) fn is_among(ranges: &[Range<Table>], table: Table) -> bool {
-    ranges.get(ranges.partition_point(|range| range.end <= table)).is_some_and(|range| range.start <= table)
-}
-
 impl StateMachine {
     /// The generations whose tables are in use.
     pub(super) fn generations(&self) -> Vec<u32> {

@@ -320,7 +320,6 @@ fn snapshots() -> Vec<Sample> {
             .concat(),
         ),
         ("arriving-made-to-fit", [&[128 + 5], &with_length(&frame)[..]].concat()),
-        ("a-manifest-without-chunks", [&[254], &b"OUTBSNAP\0\0\0\0"[..], &snapshot::last_frame(&[], 0)].concat()),
         ("cut-short", [&[5], &with_length(&frame[..20])[..]].concat()),
     ]
 }

@@ -113,3 +113,23 @@ fn the_largest_record_of_every_kind_goes_into_a_snapshot_and_out_of_it() {
     }
     assert_eq!(machine.machine.applied_state().chain, other.machine.applied_state().chain);
 }
+
+#[test]
+fn a_snapshot_continues_after_any_of_its_records_but_cannot_go_back() {
+    let mut machine = TestMachine::new();
+    machine.apply(Command::FormatLevel(outboard_wire::FORMAT_LEVEL));
+    let mut batch = outboard_store::Batch::new(machine.store.applied());
+    for (generation, table, key) in [(1, 0, ""), (1, 0, "a"), (1, 0, "a\0"), (1, 7, ""), (9, 0, "garbage")] {
+        batch.put(outboard_store::Table::engine(generation, table), key.as_bytes(), "v").expect("short");
+    }
+    machine.store.commit(batch).expect("memory");
+    let mut source = machine.machine.publish().snapshot_source(NodeId(1)).expect("memory");
+    let all: Vec<_> = source.records().flatten().collect();
+    assert_eq!(all[0].1, "copied-from");
+    assert_eq!(all.iter().filter(|(table, ..)| table.generation() > 0).count(), 4);
+    for (number, (table, key, _)) in all.iter().enumerate() {
+        source = source.after(Some((*table, key.clone()))).expect("it goes forward");
+        assert_eq!(source.records().flatten().collect::<Vec<_>>(), all[number + 1..]);
+    }
+    assert!(source.after(None).is_none());
+}

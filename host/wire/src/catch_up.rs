@@ -1,0 +1,99 @@
+//! A node that catches up with a snapshot: the messages of the transfer, and the progress that the
+//! node reports. `node/src/transfer/snapshot.rs` describes the protocol.
+
+use crate::peer::WireSnapshotMeta;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The format level of the first program that knows these messages.
+pub const SNAPSHOT_OFFER_LEVEL: u8 = 6;
+/// The longest [`stall_timeout`].
+pub const STALL_TIMEOUT_MAX: Duration = Duration::from_secs(600);
+
+/// How long the nodes wait for a catch-up that makes no progress, with tables of this size in bytes.
+/// It is 30 s and 4 s for each GiB, because a new snapshot of large tables costs more.
+pub fn stall_timeout(tables_bytes: u64) -> Duration {
+    Duration::from_secs(30 + (tables_bytes >> 28)).min(STALL_TIMEOUT_MAX)
+}
+
+/// The beginning of a transfer. The sender repeats it to continue after an interruption.
+#[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct SnapshotOffer {
+    /// Distinguishes this transfer from others.
+    pub id: u64,
+    /// The term in which the sender led when it began.
+    pub term: u64,
+    /// The position and the membership of the snapshot.
+    pub meta: WireSnapshotMeta,
+    /// The size of the sender's tables, in bytes. The copy is smaller if they contain garbage.
+    pub bytes: u64,
+    /// What the sender knows about the cluster. `None` if it continues a transfer, because it may
+    /// no longer lead.
+    pub cluster: Option<ClusterState>,
+}
+
+/// What a leader knows when it offers a snapshot.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct ClusterState {
+    /// The leader's log has all entries after this index.
+    pub log_base: u64,
+    /// Whether a majority of the voters has all committed entries, not counting the receiver.
+    pub has_whole_majority: bool,
+}
+
+/// The receiver's answer to an offer, and to each part.
+#[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub enum SnapshotReply {
+    /// The receiver waits for the next part.
+    Continue {
+        /// The table and the key of the last record that is durable on its disk.
+        after: Option<(u64, Vec<u8>)>,
+    },
+    /// The receiver has all parts.
+    Staged,
+    /// The receiver is occupied with another stream.
+    Busy,
+    /// The receiver does not take the snapshot, for this reason.
+    Declined(String),
+}
+
+/// The progress of a node from the first offer of a snapshot until it has reached the others.
+#[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct CatchUp {
+    /// What the node is doing.
+    pub stage: CatchUpStage,
+    /// The number of snapshots that it has begun to receive. More than one means that it had to
+    /// start again.
+    pub snapshots: u32,
+    /// The time since its last progress, in milliseconds.
+    pub stalled_ms: u64,
+    /// The time until the end of the stage at the rate so far, in milliseconds.
+    pub left_ms: Option<u64>,
+    /// Why the last transfer has failed, unless there was progress since.
+    pub failure: Option<String>,
+}
+
+/// A stage of a catch-up.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub enum CatchUpStage {
+    /// The snapshot does not fit on the disk.
+    NoRoom {
+        /// How much more free space it needs, in bytes.
+        missing_bytes: u64,
+        /// Whether it would fit in place of the old tables, which the node keeps until a majority
+        /// has all data without it.
+        awaits_majority: bool,
+    },
+    /// The node receives a snapshot.
+    Snapshot {
+        /// The size of the files that it has written, in bytes.
+        done_bytes: u64,
+        /// The size of the sender's tables in bytes, unless the sender runs an earlier release.
+        total_bytes: Option<u64>,
+    },
+    /// The node applies the entries after the snapshot.
+    Log {
+        /// The number of entries by which it is behind the others.
+        entries: u64,
+    },
+}

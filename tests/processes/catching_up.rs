@@ -1,0 +1,233 @@
+//! The node n3 needs a snapshot. Small disks make a scale model: a node with 400 MiB keeps 25 MiB of
+//! its log.
+
+use crate::OUTBOARD;
+use crate::disks::noise;
+use crate::space::bytes_in;
+use outboard_tests::{Cluster, Reply, TEST_TIMEOUT, Tmpfs, wait_for};
+use std::fs;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+const MIB: u64 = 1 << 20;
+const DISK_MIB: u32 = 400;
+const VALUES_PER_MIB: u64 = 4;
+
+/// Three nodes on small disks, of which n1 leads. The nodes end before the disks are removed.
+struct Model {
+    cluster: Cluster,
+    disks: Vec<Tmpfs>,
+    /// Random text, from which the values are cut.
+    text: Vec<u8>,
+    /// Where the value of each key begins in the text.
+    values: Vec<usize>,
+}
+
+impl Model {
+    fn start(mut cluster: Cluster, third_mib: u32) -> Model {
+        let mut disks = Vec::new();
+        for (n, mib) in (1..).zip([DISK_MIB, DISK_MIB, third_mib]) {
+            let disk = Tmpfs::mount(&cluster.folder().join(format!("disk-{n}")), mib);
+            cluster.move_dir(n, &disk.path().join("node"));
+            disks.push(disk);
+        }
+        let cluster = cluster.with_redis().started();
+        cluster.make_leader(1);
+        Model { cluster, disks, text: noise(1, MIB as usize), values: Vec::new() }
+    }
+
+    /// A cluster with this many MiB of data, which n3 has missed.
+    fn without_third(cluster: Cluster, mib: u64) -> Model {
+        let mut model = Model::start(cluster, DISK_MIB);
+        model.write_without_third(0..mib);
+        model
+    }
+
+    fn value(&self, key: usize) -> &[u8] {
+        &self.text[self.values[key]..][..(MIB / VALUES_PER_MIB) as usize]
+    }
+
+    /// Gives new values to this range of the data, in MiB. No write may fail.
+    fn write(&mut self, mib: Range<u64>) {
+        let mut redis = self.cluster.redis_client(1);
+        for key in (mib.start * VALUES_PER_MIB) as usize..(mib.end * VALUES_PER_MIB) as usize {
+            self.values.resize(self.values.len().max(key + 1), 1_000 * key);
+            self.values[key] += 1;
+            assert_eq!(redis.call([b"SET", format!("k{key}").as_bytes(), self.value(key)]), Reply::ok());
+        }
+    }
+
+    fn write_without_third(&mut self, mib: Range<u64>) {
+        let applied = self.cluster.settled().commit();
+        self.cluster.terminate(3);
+        self.write(mib);
+        self.wait_for_compaction(applied + 5);
+    }
+
+    fn wait_for_compaction(&self, index: u64) {
+        wait_for("shorter logs", || {
+            let status = self.cluster.try_status()?;
+            (0..2).all(|node| status.0["nodes"][node]["status"]["log_first"].as_u64() > Some(index)).then_some(())
+        });
+    }
+
+    /// Lets n3 run in short slices until it has this many MiB of a snapshot, and leaves it paused.
+    fn pause_third_at(&self, mib: u64) {
+        let (staging, began) = (self.cluster.dir(3).join("tables/2.new"), Instant::now());
+        loop {
+            self.cluster.freeze(3);
+            if staging.exists() && bytes_in(&staging) >= mib * MIB {
+                return;
+            }
+            assert!(began.elapsed() < TEST_TIMEOUT, "n3 does not receive a snapshot");
+            self.cluster.thaw(3);
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    }
+
+    /// Fills the disk of n3 with a file of another program.
+    fn occupy(&self, mib: u64) -> PathBuf {
+        let path = self.disks[2].path().join("other");
+        fs::write(&path, vec![1; (mib * MIB) as usize]).expect("the disk has the space");
+        path
+    }
+
+    fn wait_for_warning(&self, text: &str) {
+        wait_for(text, || {
+            let status = self.cluster.run(["status"]);
+            (status.code == Some(10) && status.stderr.contains(text)).then_some(())
+        });
+    }
+
+    /// Asserts that n3 gets all data, with this many snapshots.
+    fn assert_caught_up(&self, snapshots: usize) {
+        self.cluster.settled();
+        let sent = [1, 2].map(|n| self.cluster.log(n).matches("sending a snapshot").count());
+        assert_eq!(sent[0] + sent[1], snapshots);
+        self.cluster.make_leader(3);
+        let mut redis = self.cluster.redis_client(3);
+        for key in 0..self.values.len() {
+            assert!(redis.call(["GET", &format!("k{key}")]) == Reply::bulk(self.value(key)), "k{key} is wrong");
+        }
+    }
+}
+
+fn three() -> Cluster {
+    Cluster::create(OUTBOARD, 3)
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_one_snapshot_outlasts_more_writes_than_a_log_keeps_a_crash_of_its_receiver_and_a_new_leader() {
+    let mut model = Model::without_third(three(), 100);
+    model.cluster.start_node(3);
+    model.pause_third_at(10);
+    model.cluster.kill(3);
+    model.write(0..20);
+    model.cluster.start_node(3);
+    model.pause_third_at(40);
+    model.write(80..100);
+    model.cluster.make_leader(2);
+    model.cluster.thaw(3);
+    model.assert_caught_up(1);
+    assert!(model.cluster.log(3).contains("continues=true"));
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_the_logs_are_compacted_while_the_receiver_of_a_snapshot_hangs() {
+    let mut model = Model::without_third(three(), 64);
+    let commit = model.cluster.status().commit();
+    model.cluster.start_node(3);
+    model.pause_third_at(1);
+    model.write(0..40);
+    model.wait_for_compaction(commit + 20);
+    model.cluster.thaw(3);
+    model.assert_caught_up(2);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_another_node_sends_the_snapshot_if_its_sender_dies() {
+    let mut model = Model::without_third(three(), 64);
+    model.cluster.start_node(3);
+    model.pause_third_at(1);
+    model.cluster.kill(1);
+    model.cluster.thaw(3);
+    model.cluster.wait_for_log(3, "caught up with the other nodes");
+    model.cluster.start_node(1);
+    model.assert_caught_up(2);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_node_whose_disk_is_70_percent_full_catches_up_while_the_others_serve() {
+    let mut model = Model::start(three().with_default_disk_reserve(), 300);
+    model.write(0..110);
+    model.write_without_third(0..40);
+    model.occupy(210_u64.saturating_sub(bytes_in(model.cluster.dir(3)) / MIB));
+    model.cluster.start_node(3);
+    let mut redis = model.cluster.redis_client(1);
+    wait_for("the end of the catch-up", || {
+        assert!(!redis.call(["APPEND", "growing", "x"]).is_error());
+        model.cluster.log(3).contains("peers restored the lost data").then_some(())
+    });
+    model.assert_caught_up(1);
+    assert!(model.cluster.log(3).contains("the snapshot needs their room"));
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_node_without_room_says_how_much_it_needs_and_catches_up_when_it_has_that() {
+    let mut model = Model::without_third(three(), 64);
+    let occupied = u64::from(DISK_MIB) - 50 - bytes_in(model.cluster.dir(3)) / MIB;
+    let other = model.occupy(occupied);
+    model.cluster.start_node(3);
+    model.wait_for_warning("more free space");
+    assert_eq!(model.cluster.redis_client(1).call(["SET", "new", "1"]), Reply::ok());
+    let missing = wait_for("the size", || model.cluster.status().0["nodes"][2]["catch_up"]["missing_bytes"].as_u64());
+    let file = fs::OpenOptions::new().write(true).open(other).expect("the file exists");
+    file.set_len(occupied * MIB - missing - 2 * MIB).expect("the file shrinks");
+    model.cluster.wait_for_log(3, "installed a snapshot");
+    file.set_len(0).expect("the file shrinks");
+    model.assert_caught_up(1);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_snapshot_is_given_up_before_it_fills_the_disk() {
+    let mut model = Model::without_third(three(), 100);
+    model.cluster.start_node(3);
+    model.pause_third_at(1);
+    let other = model.occupy(u64::from(DISK_MIB) - 40 - bytes_in(model.cluster.dir(3)) / MIB);
+    model.cluster.thaw(3);
+    model.cluster.wait_for_log(3, "the disk has no room for the rest");
+    assert!(!model.cluster.dir(3).join("tables/2.new").exists());
+    model.wait_for_warning("more free space");
+    fs::remove_file(other).expect("the file exists");
+    model.assert_caught_up(2);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_node_with_the_format_level_of_the_last_release_gets_chunks() {
+    let mut cluster = three();
+    cluster.set_environment(3, vec![("TEST_FORMAT_LEVEL".into(), "5".into())]);
+    let mut model = Model::without_third(cluster, 40);
+    model.cluster.start_node(3);
+    model.assert_caught_up(1);
+}
+
+#[test]
+#[ignore = "needs the program of a release in RELEASED_PROGRAM"]
+fn snapshots_go_to_and_come_from_a_release_manually() {
+    let released = std::env::var("RELEASED_PROGRAM").expect("RELEASED_PROGRAM is set");
+    for old in [&[3][..], &[1, 2]] {
+        let mut cluster = three().with_engine("kv");
+        old.iter().for_each(|n| cluster.set_program(*n, &released));
+        let mut model = Model::without_third(cluster, 40);
+        model.cluster.start_node(3);
+        model.assert_caught_up(1);
+    }
+}
