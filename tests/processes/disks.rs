@@ -187,7 +187,7 @@ pub(crate) fn fill(redis: &mut Redis, value_bytes: usize) -> usize {
 fn outside_full_disks_reject_only_writes_that_add_data_and_nodes_can_restart() {
     let (mut cluster, _disks) = on_small_disks(260);
     let written = fill(&mut cluster.redis_client(1), 60_000);
-    assert!(written * 60_000 > 60 << 20, "only {written} values fill a disk of 260 MB");
+    assert!(written * 60_000 > 110 << 20, "only {written} values fill a disk of 260 MB");
     cluster.run(["status"]).assert_exit(10).assert_stderr(["is almost full"]);
     cluster.kill_all();
     cluster.start_all();

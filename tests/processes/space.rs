@@ -2,7 +2,9 @@
 
 use crate::OUTBOARD;
 use crate::disks::{fill, noise};
-use outboard_tests::{Cluster, Redis, Reply, Tmpfs, command, wait_for};
+use crate::speed::documents;
+use outboard_sim::random::Random;
+use outboard_tests::{Cluster, Redis, Reply, Tmpfs, command, resident_kib, wait_for};
 use std::io::Write;
 use std::path::Path;
 
@@ -125,4 +127,94 @@ fn an_idle_node_frees_the_space_of_expired_keys_and_of_the_tables_of_an_earlier_
     cluster.run(["engine", "finalize"]).ok();
     wait_for("the space of the old tables", || (bytes_in(&tables) <= full * 3 / 5).then_some(()));
     assert_eq!(cluster.run(["call", "DBSIZE"]).ok().text(), "200");
+}
+
+fn document(key: u64) -> String {
+    documents::value(&mut Random::of(key, "document"))
+}
+
+fn set_documents(redis: &mut Redis, keys: std::ops::Range<u64>) {
+    for keys in keys.collect::<Vec<_>>().chunks(200) {
+        let pairs = keys.iter().flat_map(|key| [documents::key(*key), document(*key)]);
+        assert_eq!(redis.call(["MSET".to_owned()].into_iter().chain(pairs)), Reply::ok());
+    }
+}
+
+#[test]
+fn json_takes_half_its_size_and_flushdb_frees_that_even_if_the_node_is_killed() {
+    const KEYS: u64 = 20_000;
+    let mut cluster = Cluster::create(OUTBOARD, 1).with_engine("redis").with_redis().started();
+    let tables = cluster.dir(1).join("tables");
+    let in_other_database = |cluster: &Cluster, words: &[&str]| {
+        let mut redis = cluster.redis_client(1);
+        assert_eq!(redis.call(["SELECT", "1"]), Reply::ok());
+        redis.call(words)
+    };
+    assert_eq!(in_other_database(&cluster, &["SET", "other", "kept"]), Reply::ok());
+    for kills in [false, true] {
+        set_documents(&mut cluster.redis_client(1), 0..KEYS);
+        restart(&mut cluster, false);
+        let half = KEYS * documents::VALUE_BYTES as u64 / 2;
+        wait_for("compressed tables", || (half / 2..half).contains(&bytes_in(&tables)).then_some(()));
+        assert_eq!(cluster.redis_client(1).call(["FLUSHDB"]), Reply::ok());
+        set_documents(&mut cluster.redis_client(1), 0..1);
+        if kills {
+            restart(&mut cluster, true);
+        }
+        wait_for("the space of the database", || (bytes_in(&tables) <= half / 20).then_some(()));
+        restart(&mut cluster, true);
+        assert_eq!(cluster.redis_client(1).call(["DBSIZE"]), Reply::Integer(1));
+        assert_eq!(cluster.redis_client(1).call(["GET", &documents::key(0)]), Reply::bulk(document(0)));
+        assert_eq!(in_other_database(&cluster, &["GET", "other"]), Reply::bulk("kept"));
+    }
+}
+
+/// Writes values of zeros, reads them, and checks the peak of the node's memory.
+fn write_zeros(cluster: &Cluster, keys: std::ops::Range<u64>, value_bytes: usize, budget: u64) {
+    let (mut redis, zeros) = (cluster.redis_client(1), vec![0; value_bytes]);
+    for key in keys.clone() {
+        assert_eq!(redis.call([b"SET", documents::key(key).as_bytes(), &zeros]), Reply::ok());
+    }
+    for key in keys.step_by(8) {
+        assert!(redis.call(["GET", &documents::key(key)]) == Reply::bulk(zeros.clone()));
+    }
+    let peak = resident_kib(cluster.pid(1), "VmHWM") << 10;
+    println!("{} MiB of memory at the peak", peak / MIB);
+    assert!(peak < budget, "the node has used {} MiB", peak / MIB);
+}
+
+/// After compression, all these values would fit into one file.
+#[test]
+fn the_memory_budget_holds_with_large_values_of_zeros() {
+    let cluster = Cluster::create(OUTBOARD, 1).with_engine("redis").with_redis();
+    let cluster = cluster.with_arguments(["--memory", "1GiB"]).started();
+    cluster.leader();
+    write_zeros(&cluster, 0..80, 16 << 20, 1_024 * MIB);
+    assert!(bytes_in(&cluster.dir(1).join("tables")) < 64 * MIB);
+}
+
+/// The second node never runs the new program, so the format level stays.
+#[test]
+#[ignore = "needs RELEASED_PROGRAM, the path of the last release"]
+fn the_last_release_reads_and_merges_compressed_tables_manually() {
+    let released = std::env::var("RELEASED_PROGRAM").expect("RELEASED_PROGRAM is the path of a released program");
+    let cluster = Cluster::create(&released, 2).with_engine("redis").with_redis();
+    let mut cluster = cluster.with_arguments(["--memory", "1GiB"]).started();
+    cluster.leader();
+    for (round, program) in (0..).zip([OUTBOARD, &released, OUTBOARD]) {
+        cluster.kill(1);
+        cluster.set_program(1, program);
+        cluster.start_node(1);
+        cluster.make_leader(1);
+        let mut redis = cluster.redis_client(1);
+        set_documents(&mut redis, round * 60_000..(round + 1) * 60_000);
+        let first = (round + 1) << 32;
+        write_zeros(&cluster, first..first + if round == 0 { 50 } else { 10 }, 16 << 20, 1_024 * MIB);
+        for key in (0..(round + 1) * 60_000).step_by(97) {
+            assert_eq!(redis.call(["GET", &documents::key(key)]), Reply::bulk(document(key)));
+        }
+        cluster.settled();
+        assert!(!cluster.log(1).contains("damaged"), "{}", cluster.log(1));
+        println!("{program}: {} MiB of tables", bytes_in(&cluster.dir(1).join("tables")) / MIB);
+    }
 }

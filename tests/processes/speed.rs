@@ -10,6 +10,8 @@ mod additive;
 mod baseline;
 mod collections;
 mod conversions;
+mod data_cost;
+pub(crate) mod documents;
 mod expiry;
 mod follow;
 mod scan;

@@ -61,7 +61,7 @@ use crate::{
     Batch, Store, StoreError, Table, View,
     disk::compaction::Discarded,
     disk::directory::{BuiltDatabase, DatabaseBuilder},
-    disk::options::{FileLayout, MERGED_FILES_MAX},
+    disk::options::FileLayout,
     disk::tables::{Opened, Tables},
     disk::view::DiskView,
     store::InstallCheck,
@@ -70,8 +70,8 @@ use crate::{
 /// A write buffer is closed when the commits since the last time are this many times as large as a
 /// full buffer, even if they overwrote each other. After a crash, the node has to apply them again.
 const REWRITTEN_MAX: u64 = 2;
-/// Number of files of the largest size that a step of a merge writes at most.
-const SWEPT_FILES_MAX: u64 = 6;
+/// Number of files of the largest size that a step of a merge needs space for on a nearly full disk.
+const STEP_FILES_MAX: u64 = 7;
 
 /// A store that keeps its tables in a directory.
 pub struct DiskStore {
@@ -364,7 +364,7 @@ impl Store for DiskStore {
     fn merge_bytes(&self) -> u64 {
         let totals = self.latest().tables().tree().runs().totals;
         let largest = FileLayout::of_run(self.options.file_bytes, totals.data_bytes).bytes;
-        totals.disk_bytes.min((MERGED_FILES_MAX * self.options.file_bytes).max(SWEPT_FILES_MAX * largest))
+        totals.disk_bytes.min(STEP_FILES_MAX * largest)
     }
 
     fn blocked_bytes(&self) -> u64 {

@@ -147,6 +147,7 @@ pub trait Store: Send + Sync {
 
     /// Sets how much disk space the replaced files may take that old views still read, in bytes.
     /// Beyond it, merges of large runs leave the files of those views alone. Commits continue.
+    /// It also bounds a merge of more than a few files.
     fn limit_held_bytes(&self, _bytes: u64) {}
 
     /// Sets whether the disk is nearly full. The store then frees the space of deleted records

@@ -5,7 +5,7 @@
 //! (`replica/src/core/disks.rs`). The remaining space is needed to continue: deletions are written
 //! to the log, and the tables only shrink when their files are rewritten without the deleted data,
 //! before the old files are removed. On a disk of less than a few GB, data can therefore take up
-//! only about half of the space.
+//! only about two thirds of the space.
 //!
 //! The disk can still fill up, because of other programs or because writes arrive faster than nodes
 //! can report. The node then halts. At its next start it deletes the ballast, which frees enough

@@ -26,6 +26,9 @@ use crate::disk::{file_list::ListedFile, options::FileLayout};
 const OPEN_FILES_MAX: usize = 256;
 /// A block ends with the record that brings it to this size, in bytes.
 const BLOCK_BYTES: usize = 4 << 10;
+/// With records of this size, blocks are twice as large, because a few records hardly compress. In
+/// bytes.
+const LONG_RECORD_BYTES: usize = 512;
 /// About what a block stores for a record besides its key and its value, in bytes.
 const RECORD_BYTES: usize = 6;
 /// A file ends early when its index and its filter have about this size, because they are in memory
@@ -172,11 +175,16 @@ fn write_file(
         writer = writer.use_partitioned_index().use_partitioned_filter().use_meta_partition_size(part_bytes);
     }
     let (mut bytes, mut index_bytes) = (0, 0);
+    let mut is_long = false;
     let mut previous = Vec::new();
     for record in records {
         let mut record = record?;
         let key = &record.key.user_key;
         let record_bytes = key.len() + record.value.len();
+        if is_long != (record_bytes >= LONG_RECORD_BYTES) {
+            is_long = !is_long;
+            writer = writer.use_data_block_size(if is_long { 2 * BLOCK_BYTES } else { BLOCK_BYTES } as u32);
+        }
         bytes += (RECORD_BYTES + record_bytes - longest_shared_prefix_length(&previous, key)) as u64;
         // The filter has ten bits for each key, and the index has one key of each block.
         index_bytes += 2 + key.len() * record_bytes.min(BLOCK_BYTES) / BLOCK_BYTES;
@@ -190,4 +198,29 @@ fn write_file(
     }
     let (_, checksum) = writer.finish()?.expect("the file has a record");
     Ok(ListedFile { number, checksum: checksum.into_u128(), added_seqno: 0 })
+}
+
+#[cfg(test)]
+mod tests {
+    use lsm_tree::ValueType;
+
+    use super::*;
+
+    #[test]
+    fn the_files_of_a_terabyte_keep_little_of_their_indexes_and_filters_in_memory() {
+        const TIB: u64 = 1 << 40;
+        let folder = tempfile::tempdir().expect("a directory");
+        let files = FileFolder::new(folder.path().to_owned(), 0);
+        for (value_bytes, mib_max) in [(1_000, 20), (100, 50)] {
+            let value = Slice::from(vec![0; value_bytes]);
+            let record =
+                |key| Ok(InternalValue::from_components(format!("{key:030}"), value.clone(), 0, ValueType::Value));
+            let written = files.write(&mut (100_000..200_000).map(record), &|_| FileLayout::of_run(16 << 20, TIB));
+            let file = written.expect("writes").remove(0);
+            let kept =
+                file.pinned_block_index_size() as u64 + u64::from(file.regions.filter_tli.expect("parts").size());
+            let mib = (kept * TIB / (100_000 * (30 + value_bytes as u64))) >> 20;
+            assert!(mib <= mib_max && file.pinned_filter_size() == 0, "{mib} MiB with values of {value_bytes} bytes");
+        }
+    }
 }

@@ -351,11 +351,11 @@ impl Tree {
         })?)
     }
 
-    /// Removes the files that no view needs.
-    pub(crate) fn drop_old_files(&self) {
+    /// Removes files that no view needs. Returns whether there may be more of them.
+    pub(crate) fn drop_old_files(&self) -> bool {
         // Freeing a buffer takes time, so it is dropped after the locks are released.
         drop(self.advance_newest_view());
-        self.versions.remove_unused();
+        self.versions.remove_unused()
     }
 
     /// Returns the size of the files that were replaced but that views still use, in bytes.

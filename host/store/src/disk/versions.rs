@@ -19,6 +19,8 @@ use crate::{
 /// A run with more files is not that of a write buffer, so its indexes and filters do not stay in
 /// memory, even if an earlier release has written them without parts.
 const PINNED_FILES_MAX: usize = 8;
+/// Maximum number of files that are removed at a time, so that merges continue after a large discard.
+const REMOVED_FILES_MAX: usize = 64;
 
 /// The versions of the list of one database.
 pub(super) struct Versions {
@@ -79,10 +81,11 @@ impl Versions {
         Ok(())
     }
 
-    /// Removes the replaced files that no view reads.
-    pub(super) fn remove_unused(&self) {
-        let unused: Vec<_> = self.replaced().extract_if(.., |file| Arc::strong_count(file) == 1).collect();
-        drop(unused);
+    /// Removes replaced files that no view reads. Returns whether there may be more of them.
+    pub(super) fn remove_unused(&self) -> bool {
+        let is_unused = |file: &mut Arc<SortedFile>| Arc::strong_count(file) == 1;
+        let unused: Vec<_> = self.replaced().extract_if(.., is_unused).take(REMOVED_FILES_MAX).collect();
+        unused.len() == REMOVED_FILES_MAX
     }
 
     /// Returns the disk space of the files that were replaced but not removed yet, in bytes.

@@ -257,10 +257,9 @@ impl Shared {
                 }
             };
             compaction.discard(discarded);
-            self.tree.drop_old_files();
             let (flush, on_merged) = (&|| self.flush_all(), &|bytes| self.on_merged(bytes));
             let is_idle = match compaction.step(&Context { tree: &self.tree, space, flush, on_merged }) {
-                Ok(has_worked) => !has_worked,
+                Ok(has_worked) => !self.tree.drop_old_files() && !has_worked,
                 Err(error) if is_full(&error) => false,
                 Err(error) => return self.halt(error),
             };

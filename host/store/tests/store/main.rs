@@ -4,6 +4,7 @@
 mod damage;
 mod disk;
 mod model;
+mod scale;
 mod scans;
 mod space;
 mod staging;

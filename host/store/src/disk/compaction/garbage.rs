@@ -16,9 +16,9 @@ use crate::disk::{runs::Runs, sorted_file::SortedFile};
 
 /// Number of bytes that are checked. The estimate is then within about 3 % of the size of the files.
 const SAMPLES: u64 = 256;
-/// A block ends with the record that brings it to 4 KiB. One of this size consists mostly of that
-/// record, whose key is in the index, so it is not read. In bytes.
-const LARGE_BLOCK_BYTES: u32 = 16 << 10;
+/// A block ends with the record that brings it to 4 or 8 KiB. One of this size consists mostly of
+/// that record, whose key is in the index, so it is not read. In bytes.
+const LARGE_BLOCK_BYTES: u32 = 32 << 10;
 
 /// An estimate of the garbage in the sorted files.
 #[derive(Clone, Default)]

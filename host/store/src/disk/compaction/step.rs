@@ -65,16 +65,19 @@ impl Context<'_> {
 
     /// Returns the maximum size of the runs that are merged in one step, in bytes.
     pub(super) fn merged_bytes_max(&self) -> u64 {
-        self.options().merged_bytes_max().min(if self.space.is_low { self.few_bytes() } else { u64::MAX })
+        self.options().merged_bytes_max().min(self.spare_bytes())
+    }
+
+    /// Returns the disk space that second copies of records may take, in bytes.
+    fn spare_bytes(&self) -> u64 {
+        if self.space.is_low { 0 } else { self.space.held_bytes_max.unwrap_or(u64::MAX) }.max(self.few_bytes())
     }
 
     /// Returns whether a step must leave these files of the current version alone: an older view
     /// reads one of them, and views keep too many replaced files already.
     pub(super) fn postpones<'a>(&self, files: impl IntoIterator<Item = &'a Arc<SortedFile>>) -> bool {
-        let bytes_max = if self.space.is_low { Some(0) } else { self.space.held_bytes_max };
         // Each version has its own handle.
-        files.into_iter().any(|file| Arc::strong_count(file) > 1)
-            && bytes_max.is_some_and(|bytes_max| self.tree.replaced_bytes() > bytes_max.max(self.few_bytes()))
+        files.into_iter().any(|file| Arc::strong_count(file) > 1) && self.tree.replaced_bytes() > self.spare_bytes()
     }
 
     /// Returns the layout of the files for a merge of these runs.

@@ -125,7 +125,7 @@ impl Stepped {
         let before: BTreeSet<u64> = self.tree.runs().files().map(|file| file.id()).collect();
         let result = self.with_context(Compaction::step);
         assert!(result.is_ok() || self.is_full, "{result:?}");
-        self.tree.drop_old_files();
+        while self.tree.drop_old_files() {}
         let runs = self.tree.runs();
         result.ok()?.then(|| runs.files().filter(|file| !before.contains(&file.id())).map(|file| file.data_bytes).sum())
     }
