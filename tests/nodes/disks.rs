@@ -27,46 +27,47 @@ async fn until_refused(cluster: &mut TestCluster, number: u64, refused: bool) ->
 
 #[tokio::test]
 #[ignore = "slow"]
-async fn a_voter_with_a_full_disk_stops_writes_that_add_data_on_all_nodes_and_nothing_else() {
+async fn a_majority_with_full_disks_stops_writes_that_add_data_on_all_nodes_and_nothing_else() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
     assert_eq!(cluster.ask(1, &["SET", "old", "v"]).await, reply("+OK\r\n"));
-    cluster.kill(2);
-    cluster.reserve_disk(2, TOO_MUCH);
-    cluster.restart(2).await;
+    for full in [2, 3] {
+        cluster.kill(full);
+        cluster.reserve_disk(full, TOO_MUCH);
+        cluster.restart(full).await;
+    }
+    cluster.until(3, "aware of the full disks", |status| status.full_disks == [2, 3]).await;
     let refused = until_refused(&mut cluster, 1, true).await;
     assert!(
-        matches!(&refused, Response::Rejected(text) if text.contains("the disk of n2 is almost full")),
+        matches!(&refused, Response::Rejected(text) if text.contains("the disk of n2, n3 is almost full")),
         "{refused:?}"
     );
     assert_eq!(cluster.ask(3, &["GET", "old"]).await, reply("$1\r\nv\r\n"));
     assert_eq!(cluster.ask(3, &["DEL", "old"]).await, reply(":1\r\n"));
-    // Engines and leaders can still be changed.
+    // Engines can still be changed.
     cluster.push(1, outboard_embedded::KV_BASIC).await.expect("an engine");
-    let leader = cluster.leader().await;
-    assert!(matches!(cluster.transfer(leader, leader % 3 + 1).await, Response::Transferred { .. }));
-    cluster.until(3, "aware of the full disk", |status| status.full_disks == [2]).await;
+    cluster.until(1, "the leader, as the only node with room", |status| status.role == "leader").await;
 
     cluster.kill(2);
     cluster.reserve_disk(2, 0);
     cluster.restart(2).await;
     until_refused(&mut cluster, 1, false).await;
+    cluster.kill(3);
+    cluster.reserve_disk(3, 0);
+    cluster.restart(3).await;
     cluster.assert_equal_states().await;
 }
 
 #[tokio::test]
 #[ignore = "slow"]
-async fn a_full_disk_blocks_no_writes_while_its_node_is_down_or_a_learner() {
+async fn a_full_disk_blocks_writes_only_while_the_majority_needs_its_node() {
     let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
     cluster.kill(3);
     cluster.reserve_disk(3, TOO_MUCH);
     cluster.restart(3).await;
-    until_refused(&mut cluster, 1, true).await;
-    cluster.kill(3);
+    cluster.until(3, "running for a second", |status| status.uptime_ms > 1_000).await;
     until_refused(&mut cluster, 1, false).await;
-
-    cluster.restart(3).await;
+    cluster.kill(2);
     until_refused(&mut cluster, 1, true).await;
-    let change = outboard_wire::access::MemberChange::Demote { node: 3 };
-    assert_eq!(cluster.change(change, false).await, Response::Done);
+    cluster.restart(2).await;
     until_refused(&mut cluster, 1, false).await;
 }

@@ -221,11 +221,8 @@ fn outside_a_node_starts_on_a_disk_that_other_programs_have_filled() {
     let mut file = std::fs::File::create(&other_file).expect("the file can be created");
     while std::io::Write::write_all(&mut file, &[1; 64 << 10]).is_ok() {}
     cluster.start_node(3);
-    let mut keys = 0..;
-    wait_for("the error DISKFULL", || {
-        let key = format!("new-{}", keys.next().expect("the range has no end"));
-        redis.call(["SET", &key, "1"]).is_error_of("DISKFULL").then_some(())
-    });
+    cluster.wait_for_log(3, "its disk is almost full");
+    assert_eq!(redis.call([&b"SET"[..], b"long", &noise(0, 60_000)]), Reply::ok());
     let mut third = cluster.redis_client(3);
     assert_eq!(third.call(["DEL", "old"]), Reply::Integer(1));
     drop(file);

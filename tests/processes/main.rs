@@ -46,6 +46,7 @@ mod samples;
 mod sdk_examples;
 mod second_masters;
 mod sessions;
+mod sick_disks;
 mod signals;
 mod size;
 mod space;

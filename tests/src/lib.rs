@@ -13,7 +13,7 @@
 //! - `redis.rs` is a Redis client that can also send malformed input. `redis_tools.rs` runs
 //!   redis-cli and redis-benchmark.
 //! - `damage.rs` damages files. `tmpfs.rs` provides small and read-only disks, `wall_clock.rs`
-//!   wrong clocks, and `unauthorized.rs` unauthorized clients.
+//!   wrong clocks, `sick_disk.rs` slow and hung disks, and `unauthorized.rs` unauthorized clients.
 //! - `writer.rs` checks that acknowledged writes survive, `counter.rs` that each increment is
 //!   applied once, and `registers.rs` that a history is linearizable.
 //! - `hostile.rs` tries to exhaust a cluster. `memory.rs` measures the peak memory use of each
@@ -39,6 +39,7 @@ mod proxy;
 mod redis;
 mod redis_tools;
 mod registers;
+mod sick_disk;
 mod status;
 mod tmpfs;
 mod unauthorized;
@@ -61,6 +62,7 @@ pub use proxy::{LinkConditions, Proxy};
 pub use redis::{Redis, Reply};
 pub use redis_tools::RedisTools;
 pub use registers::{HistoryCheck, Registers};
+pub use sick_disk::{SickDisks, Sickness};
 pub use status::{NodeView, Status};
 pub use tmpfs::Tmpfs;
 pub use unauthorized::{datagrams_of_garbage, is_disconnected_for, is_rejected, is_rejected_without_certificate};

@@ -124,6 +124,7 @@ fn decide_on_response(response: Response, perhaps_done: impl FnOnce(String) -> N
         | Response::Blocked(_)
         | Response::Turn(_)
         | Response::HousekeepingFaults(_)
+        | Response::MemberFaults(_)
         | Response::Reports(_)
         | Response::Limits(_)
         | Response::LogTime(_)

@@ -106,6 +106,23 @@ tests:
               description: 'The node has not finished replacing the damaged part. Check the disk.'
   - interval: 1m
     input_series:
+      - series: 'outboard_member_fault{job="outboard", instance="n1", member="n2", cause="disk_hung"}'
+        values: '0x9 1x50'
+      - series: 'outboard_member_fault{job="outboard", instance="n2", member="n2", cause="disk_hung"}'
+        values: '0x9 1x50'
+      - series: 'outboard_member_fault{job="outboard", instance="n1", member="n3", cause="disk_slow"}'
+        values: '0x60'
+    alert_rule_test:
+      - { eval_time: 5m, alertname: OutboardDiskSick, exp_alerts: [] }
+      - eval_time: 30m
+        alertname: OutboardDiskSick
+        exp_alerts:
+          - exp_labels: { severity: warning, job: outboard, member: n2, cause: disk_hung }
+            exp_annotations:
+              summary: 'The disk of n2 is sick: disk_hung'
+              description: 'The others serve while they are a majority. outboard status has the details.'
+  - interval: 1m
+    input_series:
       - series: 'outboard_full_disks{job="outboard", instance="n1"}'
         values: '1x60'
     alert_rule_test:
@@ -115,7 +132,7 @@ tests:
           - exp_labels: { severity: critical, job: outboard }
             exp_annotations:
               summary: 'outboard refuses writes that add data'
-              description: 'The disk of a voter is full. Free some space on it, or delete data.'
+              description: 'No majority of the voters has room on disk. Free some space, or delete data.'
   - interval: 1m
     input_series:
       - series: 'outboard_disk_free_bytes{job="outboard", instance="n1"}'
@@ -129,7 +146,7 @@ tests:
           - exp_labels: { severity: warning, job: outboard, instance: n1 }
             exp_annotations:
               summary: 'The disk of n1 is nearly full'
-              description: 'At half of the space that is free now, the cluster refuses writes that add data.'
+              description: 'At half of the space that is free now, the disk counts as full.'
   - interval: 1m
     input_series:
       - series: 'outboard_log_sync_duration_seconds_bucket{job="outboard", instance="n1", le="0.001"}'

@@ -73,6 +73,15 @@ groups:
         annotations:
           summary: 'The log or the tables of {{ $labels.instance }} are damaged'
           description: 'The node has not finished replacing the damaged part. Check the disk.'
+      - alert: OutboardDiskSick
+        expr: >-
+          max by (job, member, cause) (outboard_member_fault{cause=~"disk_.*"}) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The disk of {{ $labels.member }} is sick: {{ $labels.cause }}'
+          description: 'The others serve while they are a majority. outboard status has the details.'
       - alert: OutboardDiskFull
         expr: >-
           max by (job) (outboard_full_disks) > 0
@@ -80,7 +89,7 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.job }} refuses writes that add data'
-          description: 'The disk of a voter is full. Free some space on it, or delete data.'
+          description: 'No majority of the voters has room on disk. Free some space, or delete data.'
       - alert: OutboardDiskNearlyFull
         expr: >-
           outboard_disk_free_bytes < 2 * outboard_disk_reserve_bytes
@@ -89,7 +98,7 @@ groups:
           severity: warning
         annotations:
           summary: 'The disk of {{ $labels.instance }} is nearly full'
-          description: 'At half of the space that is free now, the cluster refuses writes that add data.'
+          description: 'At half of the space that is free now, the disk counts as full.'
       - alert: OutboardLogSyncSlow
         expr: >-
           histogram_quantile(0.99, sum by (job, instance, le) (rate(outboard_log_sync_duration_seconds_bucket[5m]))) > 0.25

@@ -2,6 +2,7 @@
 //! question whether to send it requests.
 
 use crate::backend::NodeState;
+use outboard_wire::health::FaultCause;
 use outboard_wire::limits::http::{BEHIND_MS_MAX, SILENCE_MAX};
 
 /// The result of one check: its name, and the reason if it has failed.
@@ -36,9 +37,13 @@ pub(crate) fn readiness(state: Option<&NodeState>) -> Vec<Check> {
         Some(digest) => format!("the node is still fetching engine {digest}"),
         None => "the cluster has no engine yet".into(),
     });
-    check("disk", !status.full_disks.contains(&status.node), &|| {
-        "the disk is full; the cluster refuses writes that add data".into()
-    });
+    // A node with a slow disk still serves, and `caught-up` tells when it falls behind.
+    let mut own = report.faults.iter().filter(|fault| fault.node == status.node);
+    let fault = own.find(|fault| fault.cause == FaultCause::DiskFull || fault.cause.is_disabling());
+    let refuses = status.full_disks.contains(&status.node);
+    let why = refuses.then_some("the disk is full; the cluster refuses writes that add data");
+    let why = why.or(fault.map(|fault| fault.text.as_str()));
+    check("disk", why.is_none(), &|| why.unwrap_or_default().into());
     check("data", !status.suspended, &|| "the node lost data that its peers have not restored yet".into());
     checks
 }
@@ -74,6 +79,7 @@ pub(crate) fn answer(name: &str, checks: &[Check], is_verbose: bool) -> (u16, St
 mod tests {
     use super::*;
     use crate::testing::{report, state};
+    use outboard_wire::health::MemberFault;
     use outboard_wire::metrics::NodeReport;
     use std::time::Duration;
 
@@ -101,6 +107,11 @@ mod tests {
             assert!(code == 503 && text.contains(line) && text.ends_with("readyz check failed\n"), "{text}");
         }
         assert_eq!(ready(|report| report.status.full_disks = vec![2]).0, 200, "another node's disk");
+        for (node, cause, code) in
+            [(1, FaultCause::DiskHung, 503), (1, FaultCause::DiskSlow, 200), (2, FaultCause::DiskHung, 200)]
+        {
+            assert_eq!(ready(|report| report.faults = vec![MemberFault::new(node, cause, "sick")]).0, code);
+        }
     }
 
     #[test]

@@ -7,6 +7,7 @@ use crate::process::Process;
 use crate::status::differs;
 use outboard_net::Counters;
 use outboard_wire::entry_limits::Limit;
+use outboard_wire::health::FaultCause;
 use outboard_wire::limits::{MemoryBudget, PENDING_REQUESTS_MAX};
 use outboard_wire::metrics::{Metrics, Moment, NodeReport, ResponseKind};
 use std::time::UNIX_EPOCH;
@@ -21,6 +22,7 @@ pub(crate) fn page(state: &NodeState, metrics: &Metrics, keys: &[u64], memory: M
     requests(&mut page, &state.report, metrics);
     limits(&mut page, &state.report, metrics);
     disk(&mut page, &state.report, metrics);
+    faults(&mut page, &state.report);
     engine(&mut page, &state.report);
     databases(&mut page, keys);
     redis(&mut page, metrics);
@@ -167,14 +169,24 @@ fn disk(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {
         page.gauge("outboard_disk_size_bytes", "Size of the file system with the node's data.")
             .value(disk.total as f64);
         page.gauge("outboard_disk_free_bytes", "Space on it that the node can still use.").value(disk.free as f64);
-        page.gauge(
-            "outboard_disk_reserve_bytes",
-            "With less free space than this, the cluster refuses writes that add data.",
-        )
-        .value(disk.reserve as f64);
+        page.gauge("outboard_disk_reserve_bytes", "With less free space than this, the disk counts as full.")
+            .value(disk.reserve as f64);
     }
     page.gauge("outboard_full_disks", "Voters whose disks are so full that the cluster refuses writes that add data.")
         .value(report.status.full_disks.len() as f64);
+}
+
+fn faults(page: &mut Exposition, report: &NodeReport) {
+    let help = "Longest wait for the disk in the last six seconds; 0 below 0.1.";
+    page.gauge("outboard_disk_wait_seconds", help).value(seconds(report.disk_wait_ms.into()));
+    let help = "Whether a member has a fault, by cause: disk_slow, disk_hung, disk_failing, disk_full, behind.";
+    let mut family = page.gauge("outboard_member_fault", help);
+    for (node, name) in &report.members {
+        for cause in FaultCause::ALL {
+            let has_it = report.faults.iter().any(|fault| fault.node == *node && fault.cause == *cause);
+            family = family.with(&[("member", name), ("cause", cause.name())], flag(has_it));
+        }
+    }
 }
 
 fn engine(page: &mut Exposition, report: &NodeReport) {

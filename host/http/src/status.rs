@@ -6,6 +6,7 @@ use crate::health;
 use crate::history::History;
 use outboard_wire::client::{LocalRequest, RequestBody, Response};
 use outboard_wire::gateway::GatewayRequest;
+use outboard_wire::health::MemberFault;
 use outboard_wire::limits::http::STATUS_AGE_MAX;
 use outboard_wire::metrics::{Metrics, NodeReport};
 use outboard_wire::status::{ClusterStatus, DivergenceStage, MemberStatus, NodeStatus};
@@ -62,7 +63,13 @@ pub(crate) fn document(
     let alone = [alone(report)];
     let members = cluster.map_or(&alone[..], |cluster| &cluster.members);
     let is_ready = health::answer("readyz", &health::readiness(Some(node)), false).0 == 200;
+    let worst_fault = |member: &MemberStatus| {
+        let fault = report.faults.iter().find(|fault| fault.node == member.node)?;
+        Some(format!("{}: {}", member.name, fault.text))
+    };
+    let sick: Vec<String> = members.iter().filter_map(worst_fault).collect();
     let (level, headline) = match headline(own, members, is_ready) {
+        ("ok" | "warn", _) if !sick.is_empty() => ("warn", sick.join(". ")),
         ("ok", _) if report.log_time.is_some_and(|time| time.needs_step()) => {
             ("warn", "The log's time is ahead of the clocks: see outboard status".into())
         }
@@ -88,7 +95,7 @@ pub(crate) fn document(
         "term": own.term,
         "durability": own.durability,
         "version": own.version,
-        "members": members.iter().map(member).collect::<Vec<Value>>(),
+        "members": members.iter().map(|it| member(it, &report.faults)).collect::<Vec<Value>>(),
         "engine": engine,
         "engine_change": own.engine_change,
         "conversion": own.conversion.as_ref().map(|conversion| {
@@ -153,7 +160,8 @@ fn alone(report: &NodeReport) -> MemberStatus {
     }
 }
 
-fn member(member: &MemberStatus) -> Value {
+fn member(member: &MemberStatus, faults: &[MemberFault]) -> Value {
+    let faults = faults.iter().filter(|fault| fault.node == member.node);
     json!({
         "node": member.node,
         "name": member.name,
@@ -162,6 +170,7 @@ fn member(member: &MemberStatus) -> Value {
         "rtt_us": member.rtt_us,
         "clock_ahead_ms": member.clock_ahead_ms,
         "has_wrong_clock": member.has_wrong_clock(),
+        "faults": faults.map(|fault| json!({ "cause": fault.cause.name(), "text": fault.text })).collect::<Value>(),
         "status": member.status.as_ref().map(status),
     })
 }

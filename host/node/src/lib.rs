@@ -36,6 +36,7 @@
 //! | `transport` | sends messages to other nodes |
 //! | `loop_sender` | sends messages to the event loop |
 //! | `published` | the latest state of the tables, for all threads |
+//! | `disk_watch` | measures for how long threads have been waiting for the disk |
 //! | `clock` | the clocks of this machine |
 //! | `threads` | starts threads, and lowers their priority |
 //! | `settings` | settings, and internal limits |
@@ -56,6 +57,7 @@ mod assembly;
 pub mod backup;
 mod clock;
 mod data_dir;
+mod disk_watch;
 pub mod enrolment;
 mod error;
 pub mod formation;

@@ -15,7 +15,8 @@ impl PublishedState {
     pub(crate) fn put(&self, published: Published) {
         // The old state is dropped after the lock is released, because dropping the last reference
         // to a view can take time.
-        drop(std::mem::replace(&mut *self.lock(), published));
+        let old = std::mem::replace(&mut *self.lock(), published);
+        drop(old);
     }
 
     pub(crate) fn get(&self) -> Published {

@@ -39,6 +39,7 @@
 use crate::assembly::Jobs;
 use crate::clock::Clock;
 use crate::data_dir::damaged_tables::DamagedTables;
+use crate::disk_watch::DiskWatch;
 use crate::enrolment;
 use crate::gateway::GatewayReceiver;
 use crate::loop_sender::LoopMessage;
@@ -61,10 +62,11 @@ use outboard_replica::pacing::Pacer;
 use outboard_replica::permission;
 use outboard_replica::reply::{GatewayReply, ReplyHandle};
 use outboard_replica::settings::TICK;
-use outboard_state::Halt;
 use outboard_state::control::Control;
+use outboard_state::{Halt, HaltKind};
 use outboard_wire::client::{LocalRequest, Owner, Request, RequestBody, Response, UpdateRequest};
 use outboard_wire::gateway::Submission;
+use outboard_wire::health::FaultCause;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::Divergence;
 use outboard_wire::waiting::WaitRequest;
@@ -80,6 +82,8 @@ const MESSAGES_PER_TURN_MAX: usize = 1_024;
 /// Maximum time for which the loop runs before it yields to the other tasks on its thread, in
 /// microseconds.
 const YIELD_EVERY_US: u64 = 500;
+/// Time that the network gets to send the last report of a node that halts.
+const LAST_REPORT_TIME: Duration = Duration::from_millis(50);
 
 /// Why the loop ended.
 pub(crate) enum LoopExit {
@@ -118,6 +122,7 @@ pub(crate) struct EventLoop<'a> {
     /// The access rules that the network layer enforces now.
     pub(crate) access: RevocationList,
     pub(crate) damaged_tables: DamagedTables,
+    pub(crate) disk_watch: DiskWatch,
 }
 
 /// The input of one turn.
@@ -161,6 +166,7 @@ impl EventLoop<'_> {
                     LoopMessage::Event(event) => self.on_message(event, &mut actions),
                     LoopMessage::Install(meta) => self.install(meta),
                     LoopMessage::Halt(halt) | LoopMessage::Panicked(halt) => {
+                        self.report_halt(halt.kind).await;
                         return self.end_at_once(LoopExit::Halted(halt));
                     }
                     LoopMessage::Removed(reason) => return self.end_at_once(LoopExit::Removed(reason)),
@@ -175,6 +181,17 @@ impl EventLoop<'_> {
             if let Some(ending) = ending {
                 return ending;
             }
+        }
+    }
+
+    /// Tells the peers if the disk is why this node halts, so that `status` can name the cause.
+    async fn report_halt(&mut self, kind: HaltKind) {
+        if matches!(kind, HaltKind::Disk | HaltKind::Full) {
+            let cause = if kind == HaltKind::Full { FaultCause::DiskFull } else { FaultCause::DiskFailing };
+            for message in self.core.report_halt(cause) {
+                self.execute(message);
+            }
+            tokio::time::sleep(LAST_REPORT_TIME).await;
         }
     }
 
@@ -227,6 +244,9 @@ impl EventLoop<'_> {
         let counters = self.context.net.counters();
         let refused = rejected_count(&counters);
         let now = self.clock.now();
+        if let Some(wait) = self.disk_watch.on_tick() {
+            self.core.on_event(Event::DiskWait(wait), now, actions);
+        }
         self.core.on_event(Event::Tick { refused }, now, actions);
         let (address, ports, has_lookups) = self.gateway.listener();
         self.core.announce_listener(address, ports, has_lookups, actions);

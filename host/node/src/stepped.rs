@@ -43,9 +43,10 @@ use outboard_wire::client::{Owner, Request, Response};
 use outboard_wire::command::{Digest, EngineRecord};
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::gateway::ReplyTo;
+use outboard_wire::health::MemberFault;
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::peer::PeerMessage;
-use outboard_wire::status::{Divergence, NodeStatus, StateHash};
+use outboard_wire::status::{DiskSpace, Divergence, NodeStatus, StateHash};
 use std::collections::{BTreeSet, VecDeque};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -54,7 +55,7 @@ use tokio::sync::{mpsc, oneshot};
 
 pub use crate::transfer::snapshot::receive_snapshot;
 pub use outboard_net::Lane;
-pub use outboard_replica::event::Now;
+pub use outboard_replica::event::{DiskWait, Now};
 pub use outboard_replica::offer::{Offer, OfferAnswer, Reception, Room};
 pub use outboard_state::inspect::record;
 
@@ -310,6 +311,21 @@ impl SteppedNode {
     /// Advances the clocks of the node.
     pub fn tick(&mut self, now: Now) {
         self.on_event(Event::Tick { refused: 0 }, now);
+    }
+
+    /// Reports, before a tick, that a worker is waiting for the disk.
+    pub fn on_disk_wait(&mut self, wait: DiskWait, now: Now) {
+        self.on_event(Event::DiskWait(wait), now);
+    }
+
+    /// Reports the space of the node's disk.
+    pub fn on_disk_space(&mut self, space: DiskSpace, now: Now) {
+        self.on_event(Event::DiskSpace(space), now);
+    }
+
+    /// The faults of all members, as this node knows them.
+    pub fn member_faults(&self) -> Vec<MemberFault> {
+        self.core.member_faults()
     }
 
     /// Handles a frame from a peer. Returns false if it is invalid.

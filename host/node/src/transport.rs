@@ -64,6 +64,7 @@ pub(crate) fn send_other(transport: &dyn PeerTransport, to: NodeId, message: &Pe
         | PeerMessage::Program(_)
         | PeerMessage::Listener(_)
         | PeerMessage::Ports(_)
+        | PeerMessage::Health(_)
         | PeerMessage::Capacity(_) => Lane::Control,
     };
     transport.send(to, lane, message.encode_in_parts())

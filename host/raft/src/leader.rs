@@ -176,8 +176,10 @@ impl Leader {
             Some(to) => candidates.map(|(id, _)| *id).find(|id| *id == to),
             None => {
                 let timeout = shared.config.election_timeout_ticks;
-                let fitness = |peer: &Progress| (!peer.is_suspended(), peer.is_live(timeout), peer.matched);
-                candidates.max_by_key(|(_, peer)| fitness(peer)).map(|(id, _)| *id)
+                let fitness = |id, peer: &Progress| {
+                    (!peer.is_suspended(), peer.is_live(timeout), !shared.avoided.contains(&id), peer.matched)
+                };
+                candidates.max_by_key(|(id, peer)| fitness(**id, peer)).map(|(id, _)| *id)
             }
         };
         let target = target.ok_or(RaftError::Rejected("leadership can only be transferred to another voter"))?;
@@ -295,7 +297,7 @@ impl Leader {
         }
         let timeout = shared.config.election_timeout_ticks;
         let healthy = |peer: &&Progress| peer.is_live(timeout) && peer.matched >= shared.commit;
-        let able = |id| self.trusted_peer(id).filter(healthy);
+        let able = |id| self.trusted_peer(id).filter(healthy).filter(|_| !shared.avoided.contains(&id));
         if membership::has_quorum(shared.membership(), |id| able(id).is_some()) {
             let voters = shared.membership().voters.iter();
             let target = voters.filter_map(|id| Some((*id, able(*id)?.matched))).max_by_key(|(_, matched)| *matched);

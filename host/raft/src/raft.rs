@@ -8,6 +8,7 @@ use crate::replicate::{self, Progress, State};
 use crate::role::{CampaignPhase, Role, RoleChange};
 use crate::shared::{InitialState, InvalidState, Shared};
 use crate::types::{Config, HardState, Index, NodeId, PeerProgress, PeerState, Position, RaftError, RoleKind, Term};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The protocol state of one Raft node. The [crate documentation](crate) explains how to drive it.
@@ -229,6 +230,19 @@ impl Raft {
         {
             peer.on_disconnected();
         }
+    }
+
+    /// Sets the peers that get no entries while this node leads, for example because their disks
+    /// are full. They still get heartbeats, and a snapshot once the log has left them behind.
+    /// Nothing commits if a quorum needs one of them.
+    pub fn pause_replication(&mut self, peers: BTreeSet<NodeId>) {
+        self.shared.paused = peers;
+    }
+
+    /// Sets the peers that should not lead. [`Raft::transfer`] without a target prefers the other
+    /// live voters, and a leader whose disk stalls does not count on these peers.
+    pub fn avoid_as_successors(&mut self, peers: BTreeSet<NodeId>) {
+        self.shared.avoided = peers;
     }
 
     /// Returns the leader of this follower if its heartbeat is overdue. The owner may then try to

@@ -412,8 +412,8 @@ fn send_probe(shared: &mut Shared, to: NodeId, peer: &mut Progress) {
     let Some(prev) = position(shared, peer.next.previous()) else {
         return request_snapshot(shared, to, peer);
     };
-    let entries = next_entries(shared, peer.next).unwrap_or_default();
-    send_append(shared, to, peer, prev, entries);
+    let entries = if shared.paused.contains(&to) { None } else { next_entries(shared, peer.next) };
+    send_append(shared, to, peer, prev, entries.unwrap_or_default());
 }
 
 fn send_entries(shared: &mut Shared, to: NodeId, peer: &mut Progress) {
@@ -421,6 +421,9 @@ fn send_entries(shared: &mut Shared, to: NodeId, peer: &mut Progress) {
         let Some(prev) = position(shared, peer.next.previous()) else {
             return request_snapshot(shared, to, peer);
         };
+        if shared.paused.contains(&to) {
+            return;
+        }
         let Some(entries) = next_entries(shared, peer.next) else {
             let last_on_disk = shared.log.window_first().previous();
             let bytes_max = shared.config.append_bytes_max;

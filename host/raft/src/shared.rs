@@ -39,6 +39,10 @@ pub(crate) struct Shared {
     pub(crate) removed: Option<Index>,
     /// Uncommitted entries cannot be read from disk.
     pub(crate) log_unreadable: bool,
+    /// The peers that get no entries while this node leads.
+    pub(crate) paused: BTreeSet<NodeId>,
+    /// The peers that this node does not choose as its successor if it has a choice.
+    pub(crate) avoided: BTreeSet<NodeId>,
     next_ticket: u64,
     /// The work that the next call of [`Raft::ready`](crate::Raft::ready) returns.
     pub(crate) next_ready: Ready,
@@ -183,6 +187,8 @@ impl Shared {
             suspended,
             removed: None,
             log_unreadable: false,
+            paused: BTreeSet::new(),
+            avoided: BTreeSet::new(),
             next_ticket,
             next_ready: Ready::default(),
             after_persist: Vec::new(),

@@ -26,6 +26,15 @@ pub struct Now {
     pub mono_us: u64,
 }
 
+/// A thread of this node waits for the disk.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Default)]
+pub struct DiskWait {
+    /// What the thread does, such as "writing the log".
+    pub what: &'static str,
+    /// For how long it has made no progress, in milliseconds.
+    pub ms: u32,
+}
+
 /// An event that the core processes.
 #[expect(missing_docs, reason = "the comment of each variant describes its fields")]
 pub enum Event {
@@ -59,6 +68,10 @@ pub enum Event {
     LogBytes(u64),
     /// Free space on this node's disk.
     DiskSpace(DiskSpace),
+    /// The longest wait for the disk that is in progress. It precedes each tick that has one.
+    DiskWait(DiskWait),
+    /// A probe of the disk has failed, as this text says.
+    DiskError(String),
     /// A part of the log is damaged. All entries after `upto` are intact.
     LogDamaged { what: String, upto: Index },
     /// The tables are damaged, as this text says.

@@ -23,7 +23,8 @@ impl Proposer {
     pub fn answer(self, response: Response, peers_keep_replies: bool) -> (ReplyHandle, Response) {
         let response = self.awaited.as_ref().and_then(AwaitedReply::get).cloned().unwrap_or(response);
         // That node applies the entry too, so a long reply need not cross the network.
-        let is_known_there = peers_keep_replies && self.has_id && matches!(self.reply, ReplyHandle::Peer(_));
+        let is_known_there =
+            peers_keep_replies && self.has_id && matches!(&self.reply, ReplyHandle::Peer(peer) if peer.follows_log);
         let is_omitted = is_known_there && response.reply_bytes() > SESSION_REPLY_BYTES_MAX;
         (self.reply, if is_omitted { Response::ReplyEvicted } else { response })
     }

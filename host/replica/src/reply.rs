@@ -54,6 +54,8 @@ pub struct PeerReply {
     pub ticket: u64,
     /// The position of a write among those of its connection on that node.
     pub order: Option<WriteOrder>,
+    /// Whether that node keeps applying entries, so that it can produce a long reply itself.
+    pub follows_log: bool,
     /// The address of this node. The response passes it on, so that the client finds the leader.
     pub own_address: Arc<NodeAddress>,
 }
@@ -253,7 +255,7 @@ impl ReplyHandle {
     /// The handle of a request from a client of another node.
     pub(crate) fn of_peer(client: u64, ticket: u64) -> ReplyHandle {
         let own_address = Arc::new(NodeAddress { node: 1, address: String::new() });
-        ReplyHandle::Peer(PeerReply { to: NodeId(2), client, ticket, order: None, own_address })
+        ReplyHandle::Peer(PeerReply { to: NodeId(2), client, ticket, order: None, follows_log: true, own_address })
     }
 
     pub(crate) fn ticket(&self) -> u64 {

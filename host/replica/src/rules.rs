@@ -167,7 +167,7 @@ fn local_rule(request: &LocalRequest) -> Rule {
         LocalRequest::Status | LocalRequest::NodeStatus => "see the cluster's status",
         LocalRequest::EngineList => "list the engines",
         LocalRequest::EngineCommands => "list the commands",
-        LocalRequest::EngineOpens => "see the cluster's status",
+        LocalRequest::EngineOpens | LocalRequest::MemberFaults => "see the cluster's status",
         // Messages can quote keys and values.
         LocalRequest::EngineLogs(_) | LocalRequest::NodeEngineLog(_) => {
             return Rule::new(ADMINISTER, "read the engine's messages", RetryPolicy::Idempotent);

@@ -24,7 +24,7 @@
 //! | `mirror` | the tables of the standby engine |
 //! | `trial` | tries writes on the new engine |
 //! | `access` | members, tokens and clients |
-//! | `full_disks` | refuses commands that add data while the disk of a voter is full |
+//! | `full_disks` | refuses commands that add data while no majority has room on disk |
 //! | `level_zero` | the rules for entries of the first release |
 //! | `time_step` | steps the log's time back |
 //! | `copies` | the records of a snapshot, and the confirmation of an installed one |

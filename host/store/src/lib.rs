@@ -31,6 +31,7 @@
 //! The store does not interpret values, does not know about engines, and uses no network. Tests:
 //! `tests/store`, most of which compare the store with a plain map.
 
+mod activity;
 mod disk;
 mod error;
 mod key;
@@ -45,6 +46,7 @@ mod store;
 mod transaction;
 mod writes;
 
+pub use activity::{Activity, ActivityMark, Operation};
 pub use disk::{DiskStore, FjallTables, Options, Replacement, StagedTables, Staging};
 pub use error::StoreError;
 pub use key::KEY_BYTES_MAX;

@@ -12,6 +12,7 @@ use crate::conversion_check::TableName;
 use crate::engine_change::{ConversionProgress, EngineChange};
 use crate::engine_log::{LogPage, LogRequest};
 use crate::entry_limits::{Limit, LimitsReport};
+use crate::health::MemberFault;
 use crate::housekeeping::HousekeepingFault;
 use crate::report::{NodeReport, ReportRequest};
 use crate::status::{ClusterStatus, LogTime, NodeStatus};
@@ -275,6 +276,8 @@ pub enum LocalRequest {
     /// Opens a fresh instance of the active engine. The response is [`Response::Done`], or
     /// [`Response::Failed`] with a reason that quotes no data.
     EngineOpens,
+    /// Returns the faults of all members, as the node that is asked knows them.
+    MemberFaults,
 }
 
 impl LocalRequest {
@@ -282,6 +285,7 @@ impl LocalRequest {
     pub fn is_status(&self) -> bool {
         use LocalRequest::{NodeReport, NodeStatus, NodeStatusWithReasons, Reports, Status, StatusWithReasons};
         matches!(self, Status | NodeStatus | StatusWithReasons | NodeStatusWithReasons | Reports(_) | NodeReport(_))
+            || *self == LocalRequest::MemberFaults
     }
 }
 
@@ -434,6 +438,8 @@ pub enum Response {
     EngineLogs(Vec<LogPage>),
     /// The background work that does not get done.
     HousekeepingFaults(Vec<HousekeepingFault>),
+    /// The faults of the members, ordered by node id.
+    MemberFaults(Vec<MemberFault>),
 }
 
 /// The first variant of [`Response`], borrowing its bytes. Decoding any other variant fails.

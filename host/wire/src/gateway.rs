@@ -165,4 +165,8 @@ pub struct NodeSummary {
     pub format_level: u8,
     /// The node's list of subscribers; `None` while the cluster's format level has no such lists.
     pub subscribers: Option<OwnList>,
+    /// Whether the node has stopped applying entries because of its disk, while another node serves.
+    pub is_withdrawn: bool,
+    /// Whether an operation on the node's disk does not end, and requests may be stuck behind it.
+    pub is_hung: bool,
 }

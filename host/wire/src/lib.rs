@@ -29,6 +29,7 @@ pub mod entry_limits;
 mod extension;
 pub mod gateway;
 pub mod glob;
+pub mod health;
 pub mod housekeeping;
 pub mod incidental;
 pub mod key_stats;

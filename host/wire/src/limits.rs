@@ -130,8 +130,8 @@ pub const STATE_HASHES_RECENT_MAX: usize = 1 << 16;
 pub const STATE_HASHES_KEPT_MAX: usize = 1 << 12;
 
 /// Minimum free disk space that a node reserves, in bytes, unless that is more than a quarter of
-/// the disk or the operator has configured another reserve. Below the reserve, the cluster rejects
-/// writes that add data.
+/// the disk or the operator has configured another reserve. Below the reserve, the disk counts as
+/// full.
 pub const DISK_RESERVE_BYTES_MIN: u64 = 1 << 30;
 /// Maximum free disk space that a node reserves, in bytes, unless the operator has configured more.
 /// Between minimum and maximum, the reserve is 5 % of the disk.

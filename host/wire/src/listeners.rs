@@ -104,7 +104,7 @@ impl Advertised {
 /// What a node tells its peers about its Redis listener: every second, and after each change.
 #[derive(Clone, Eq, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct Announcement {
-    /// `None` if the node has no listener, is stopping, or has a wrong state.
+    /// `None` if the node has no listener, is stopping, has a wrong state, or has withdrawn.
     pub address: Option<Advertised>,
     /// Whether the node has its engine and reaches a leader.
     pub is_serving: bool,

@@ -6,6 +6,7 @@
 
 use crate::client::Response;
 use crate::entry_limits::{EntryLimits, Limit};
+use crate::health::MemberFault;
 use crate::key_stats::KeyTotals;
 use crate::peer::ForwardOutcome;
 use crate::status::{LogTime, NodeStatus};
@@ -379,6 +380,7 @@ impl From<&Response> for ResponseKind {
             | Response::Blocked(_)
             | Response::Turn(_)
             | Response::HousekeepingFaults(_)
+            | Response::MemberFaults(_)
             | Response::Reports(_)
             | Response::Limits(_)
             | Response::ChangesGone { .. } => ResponseKind::Ok,
@@ -429,6 +431,12 @@ pub struct NodeReport {
     pub limits: EntryLimits,
     /// Number of parts of the background work that fail or do not advance; 0 unless the node leads.
     pub housekeeping_faults: usize,
+    /// The faults of all members, including this node.
+    pub faults: Vec<MemberFault>,
+    /// The ids and the names of all members.
+    pub members: Vec<(u64, String)>,
+    /// The longest wait for the disk in the last seconds, in milliseconds; 0 if all were short.
+    pub disk_wait_ms: u32,
     /// The requests that wait.
     pub pending: PendingCounts,
     /// Size of the arguments of the writes that wait for expensive ones, in bytes.

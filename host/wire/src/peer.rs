@@ -6,6 +6,7 @@ use crate::codec::{self, Blob, CodecError, Parts};
 use crate::command::Owner;
 use crate::engine_change::LogMoment;
 use crate::entry_limits::Capacity;
+use crate::health::NodeHealth;
 use crate::listeners::{Announcement, FurtherPorts};
 use crate::pipeline::WriteOrder;
 use crate::status::{DiskSpace, StateHash};
@@ -83,6 +84,8 @@ pub enum PeerMessage {
     /// The further ports of the sender's Redis listener, if it has any. It precedes each
     /// `Listener`, for programs that support format level 5.
     Ports(FurtherPorts),
+    /// The sender's faults. Sent only to programs that support format level 6.
+    Health(NodeHealth),
 }
 
 /// What a node tells its peers about its state, so that they can compare theirs with it.
@@ -184,6 +187,7 @@ impl PeerMessage {
             | PeerMessage::Capacity(_)
             | PeerMessage::StillWorking { .. }
             | PeerMessage::Ports(_)
+            | PeerMessage::Health(_)
             | PeerMessage::Listener(_) => Vec::new(),
         };
         codec::encode_in_parts(&Frame::from(self), self.size_hint(), long)
@@ -197,6 +201,7 @@ impl PeerMessage {
                 body.len() + 48
             }
             PeerMessage::ReadLocally { .. } | PeerMessage::ReceivingSnapshot(_) => 32,
+            PeerMessage::Health(health) => health.faults.len() * 100 + 24,
             PeerMessage::StateHashes(marks) => marks.len() * 40 + 8,
             PeerMessage::StateReport(report) => (report.chain.len() + report.content.len()) * 40 + 16,
             PeerMessage::DiskSpace(_) | PeerMessage::Capacity(_) | PeerMessage::StillWorking { .. } => 32,
@@ -245,6 +250,7 @@ impl PeerMessage {
             Frame::Capacity(capacity) => PeerMessage::Capacity(capacity),
             Frame::StillWorking { client } => PeerMessage::StillWorking { client },
             Frame::Ports(ports) => PeerMessage::Ports(ports),
+            Frame::Health(health) => PeerMessage::Health(health),
         })
     }
 }
@@ -302,6 +308,7 @@ enum Frame<'a> {
         response: Blob<'a>,
     },
     ReceivingSnapshot(u64),
+    Health(NodeHealth),
 }
 
 impl<'a> From<&'a PeerMessage> for Frame<'a> {
@@ -337,6 +344,7 @@ impl<'a> From<&'a PeerMessage> for Frame<'a> {
             PeerMessage::Capacity(capacity) => Frame::Capacity(capacity.clone()),
             PeerMessage::StillWorking { client } => Frame::StillWorking { client: *client },
             PeerMessage::Ports(ports) => Frame::Ports(ports.clone()),
+            PeerMessage::Health(health) => Frame::Health(health.clone()),
         }
     }
 }

@@ -100,13 +100,13 @@ pub struct DiskSpace {
     pub total: u64,
     /// The space that the node can still use, including its ballast file, in bytes.
     pub free: u64,
-    /// The reserve, in bytes. If any voter has less free space than its reserve, the cluster
-    /// rejects writes that add data.
+    /// The reserve, in bytes. With less free space, the disk is full. The cluster rejects writes
+    /// that add data if no majority with room remains.
     pub reserve: u64,
 }
 
 impl DiskSpace {
-    /// Whether writes that add data must stop. They resume only when the free space exceeds the
+    /// Whether the disk is full. It has room again only when the free space exceeds the
     /// reserve by a quarter, so that the state does not change with every temporary file.
     pub fn is_full(&self, was_full: bool) -> bool {
         self.free < if was_full { self.reserve.saturating_add(self.reserve / 4) } else { self.reserve }

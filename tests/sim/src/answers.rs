@@ -53,6 +53,7 @@ impl Simulation<'_> {
                 self.settle_operation(operation, response, false)?;
                 self.on_probe_response(node, operation)?;
             }
+            Purpose::Service { asked_us } => self.on_service_response(asked_us, &response)?,
             Purpose::Stale { client, key } => {
                 self.check_stale(key, &response)?;
                 self.schedule_next_request(client, !matches!(response, Response::Reply(_)));
@@ -163,6 +164,7 @@ impl Simulation<'_> {
             | Response::Blocked(_)
             | Response::Turn(_)
             | Response::HousekeepingFaults(_)
+            | Response::MemberFaults(_)
             | Response::Reports(_)
             | Response::Limits(_)
             | Response::LogTime(_)

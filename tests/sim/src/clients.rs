@@ -101,6 +101,10 @@ pub(crate) enum Purpose {
         node: usize,
         operation: usize,
     },
+    /// Checks a healthy node while others are sick.
+    Service {
+        asked_us: u64,
+    },
     /// A read that may return a stale value.
     Stale {
         client: usize,
@@ -166,6 +170,7 @@ impl Purpose {
             Purpose::Queue { client, .. } => Owner::Client(format!("queue-client-{client}")),
             Purpose::Pipelined { .. } => unreachable!("the node owns the requests of its listener"),
             Purpose::Probe { .. }
+            | Purpose::Service { .. }
             | Purpose::QueueContents { .. }
             | Purpose::Stage(_)
             | Purpose::Upgrade { .. }

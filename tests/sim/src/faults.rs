@@ -27,6 +27,8 @@ pub(crate) enum FaultEnd {
     FastLog(usize),
     /// Restores the speed of the tables' disk.
     FastTables(usize),
+    /// Cures all sick disks.
+    HealthyDisks,
     /// Corrects the machine's clocks.
     CorrectClock(usize),
     /// Cuts the power although the disk has not reached the step at which it was to stop.
@@ -135,6 +137,7 @@ impl Simulation<'_> {
             Fault::Emptied => return self.empty(node),
             Fault::SilentCorruption => return Ok(self.corrupt(node)),
             Fault::TableDamage => return Ok(self.damage_tables(node)),
+            Fault::SickDisk => return Ok(self.sicken()),
             Fault::Upgrade => self.push_engine(),
             Fault::Transfer => self.transfer(),
             Fault::Loss
@@ -364,6 +367,7 @@ impl Simulation<'_> {
             FaultEnd::DiskSpace(number) => self.free_disk_space(number),
             FaultEnd::FastLog(number) => self.nodes[number].slow_log = 1,
             FaultEnd::FastTables(number) => self.nodes[number].slow_tables = 1,
+            FaultEnd::HealthyDisks => self.sick_disks = Default::default(),
             FaultEnd::CorrectClock(number) => self.correct_clock(number),
             FaultEnd::PowerLoss { node, epoch } => {
                 if self.nodes[node].epoch == epoch && self.nodes[node].loses_power {

@@ -33,6 +33,7 @@ impl Simulation<'_> {
         let none = || vec![false; count];
         self.heal = Some(Heal { since_us: self.now, written: none(), read: none(), asking: none() });
         self.links.unblock_all();
+        self.sick_disks = Default::default();
         for number in 0..count {
             self.correct_clock(number);
             let node = &mut self.nodes[number];

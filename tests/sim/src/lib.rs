@@ -13,6 +13,7 @@
 //!             ├─ queues                       producers and waiting clients
 //!             ├─ pipelines                    connections that do not wait for replies
 //!             ├─ faults, clocks               injected faults
+//!             ├─ sickness                     sick disks: the other nodes must keep serving
 //!             └─ heal                         after the faults: every node must serve requests
 //!   │
 //!   ▼
@@ -53,6 +54,7 @@ mod queues;
 pub mod random;
 pub mod report;
 pub mod shrink;
+mod sickness;
 pub mod simulation;
 mod steps;
 pub mod store;

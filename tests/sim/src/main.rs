@@ -31,6 +31,9 @@ struct Arguments {
     /// Run for this many minutes, starting with --seeds or with a seed from the clock.
     #[arg(long)]
     minutes: Option<f64>,
+    /// Inject only sick disks on a minority, and check that the other nodes keep serving.
+    #[arg(long)]
+    sick_minority: bool,
     /// Disable these faults (separated by commas).
     #[arg(long, value_delimiter = ',')]
     without: Vec<String>,
@@ -82,7 +85,8 @@ impl Arguments {
     fn plan(&self, seed: u64) -> Result<Plan> {
         let named = |name: &String| Fault::named(name).with_context(|| format!("unknown fault {name}"));
         let without: BTreeSet<Fault> = self.without.iter().map(named).collect::<Result<_>>()?;
-        let mut plan = Plan::of(seed).without(&without);
+        let drawn = if self.sick_minority { Plan::with_sick_minority(seed) } else { Plan::of(seed) };
+        let mut plan = drawn.without(&without);
         plan.faults_us = self.faults_ms.map_or(plan.faults_us, |ms| ms * MILLI);
         plan.operations_max = self.operations.unwrap_or(u64::MAX);
         if let Some(name) = &self.mutation {

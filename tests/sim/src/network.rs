@@ -129,6 +129,7 @@ impl Simulation<'_> {
             | PeerMessage::StillWorking { .. }
             | PeerMessage::Ports(_)
             | PeerMessage::ReceivingSnapshot(_)
+            | PeerMessage::Health(_)
             | PeerMessage::Listener(_) => Ok(()),
         }
     }

@@ -83,11 +83,13 @@ pub enum Fault {
     SilentCorruption,
     /// Damages the files of the tables of a node, so that reading them fails.
     TableDamage,
+    /// Makes the disks of a minority slow, hung or full for seconds.
+    SickDisk,
 }
 
 impl Fault {
     /// All faults.
-    pub const ALL: [Fault; 34] = [
+    pub const ALL: [Fault; 35] = [
         Fault::Loss,
         Fault::Duplication,
         Fault::Reordering,
@@ -122,6 +124,7 @@ impl Fault {
         Fault::Sleep,
         Fault::SilentCorruption,
         Fault::TableDamage,
+        Fault::SickDisk,
     ];
 
     /// Returns the name on the command line and in the report.
@@ -161,6 +164,7 @@ impl Fault {
             Fault::Sleep => "sleep",
             Fault::SilentCorruption => "silent-corruption",
             Fault::TableDamage => "table-damage",
+            Fault::SickDisk => "sick-disk",
         }
     }
 
@@ -240,6 +244,10 @@ pub struct Plan {
     pub pipelines: u64,
     /// The operator also offers engines with faulty conversions, and rolls upgrades back.
     pub faulty_conversions: bool,
+    /// Sick disks are the only fault, and the other nodes must keep serving.
+    pub checks_service: bool,
+    /// Nodes learn the state of their disks. Without that, the check of the service must fail.
+    pub watches_disks: bool,
     /// Rate of each fault.
     pub rates: Vec<(Fault, Rate)>,
     /// A guarantee that is broken on purpose.
@@ -284,12 +292,31 @@ impl Plan {
             pipelines: *Random::of(seed, "pipelines").pick(&[0, 0, 0, 0, 2, 3]),
             faulty_conversions: Random::of(seed, "conversions").percent(FAULTY_CONVERSIONS_PERCENT),
             rates: rates(&mut random),
+            checks_service: false,
+            watches_disks: true,
             mutation: None,
         };
         if plan.engine == QUEUE_ENGINE || Random::of(seed, "queues").percent(QUEUES_PERCENT) {
             (plan.queues, plan.engine) = (true, QUEUE_ENGINE);
         }
         plan
+    }
+
+    /// Draws a plan in which the disks of a minority fall sick, and all else is fast and sound.
+    pub fn with_sick_minority(seed: u64) -> Plan {
+        let drawn = Plan::of(seed);
+        let fast = |(low, high): (u64, u64)| (low.min(2 * MILLI), high.min(8 * MILLI));
+        Plan {
+            nodes: drawn.nodes.max(3),
+            faults_us: 18 * SECOND,
+            pause_us: drawn.pause_us.max(400 * MILLI),
+            latency_us: fast(drawn.latency_us),
+            sync_us: fast(drawn.sync_us),
+            tables_us: fast(drawn.tables_us),
+            checks_service: true,
+            rates: vec![(Fault::SickDisk, Rate::EveryUs(4 * SECOND))],
+            ..drawn
+        }
     }
 
     /// Returns the highest format level that the nodes support.
@@ -328,8 +355,11 @@ impl Plan {
 
     /// Returns the command line that repeats this plan.
     pub fn line(&self) -> String {
-        let drawn = Plan::of(self.seed);
+        let drawn = if self.checks_service { Plan::with_sick_minority(self.seed) } else { Plan::of(self.seed) };
         let mut line = format!("cargo run --release -p outboard-sim -- --seed {}", self.seed);
+        if self.checks_service {
+            line += " --sick-minority";
+        }
         if self.faults_us != drawn.faults_us {
             line += &format!(" --faults-ms {}", self.faults_us.div_ceil(MILLI));
         }

@@ -18,10 +18,11 @@ use crate::members::OperatorState;
 use crate::network::Links;
 use crate::node::SimNode;
 use crate::pipelines::{PipelineStep, Pipelines};
-use crate::plan::{Fault, Plan, Rate};
+use crate::plan::{Fault, MILLI, Plan, Rate};
 use crate::queues::{QueueStep, Queues};
 use crate::random::Random;
 use crate::report::{Failure, Figures, Report};
+use crate::sickness::SickDisks;
 use crate::trace::Trace;
 use bytes::Bytes;
 use outboard_raft::{NodeId, Position, SnapshotMeta, Term};
@@ -131,6 +132,8 @@ pub(crate) enum Step {
     Count,
     Fault(Fault),
     FaultEnd(FaultEnd),
+    /// Checks that the nodes with healthy disks serve.
+    ServiceCheck,
     Heal,
     /// Checks whether the cluster has recovered.
     Probe,
@@ -198,6 +201,7 @@ pub(crate) struct Simulation<'a> {
     pub(crate) timed: Vec<TimedKey>,
     pub(crate) queues: Queues,
     pub(crate) pipelines: Pipelines,
+    pub(crate) sick_disks: SickDisks,
     pub(crate) real_time: RealTime,
     pub(crate) operations: Vec<Operation>,
     /// Number of timestamps that the history has used.
@@ -258,6 +262,7 @@ impl<'a> Simulation<'a> {
             timed: Vec::new(),
             queues: Queues::new(plan),
             pipelines: Pipelines::new(plan),
+            sick_disks: SickDisks::default(),
             real_time: RealTime::default(),
             operations: Vec::new(),
             timestamps: 0,
@@ -324,6 +329,10 @@ impl<'a> Simulation<'a> {
 
     fn step(&mut self, step: Step) -> Checked {
         let Some(step) = self.postpone_if_paused(step) else { return Ok(()) };
+        if self.sick_disks.holds_up(&step) {
+            self.plan_in(100 * MILLI, step);
+            return Ok(());
+        }
         match step {
             Step::Tick { node, epoch } => self.on_tick(node, epoch),
             Step::Wake { node, epoch } => self.on_wake(node, epoch),
@@ -354,6 +363,7 @@ impl<'a> Simulation<'a> {
             Step::Count => self.on_count(),
             Step::Fault(fault) => self.on_fault(fault),
             Step::FaultEnd(end) => self.on_fault_end(end),
+            Step::ServiceCheck => self.check_service(),
             Step::Heal => self.on_heal(),
             Step::Probe => self.on_probe(),
         }
@@ -389,6 +399,7 @@ impl<'a> Simulation<'a> {
             | Step::Count
             | Step::Fault(_)
             | Step::FaultEnd(_)
+            | Step::ServiceCheck
             | Step::Heal
             | Step::Probe => return Some(step),
         };

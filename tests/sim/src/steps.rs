@@ -6,6 +6,7 @@ use crate::checks::{Checked, violation};
 use crate::mutation::Mutation;
 use crate::node::{Damage, Input, Misdirecting};
 use crate::plan::{Fault, MILLI, SECOND};
+use crate::sickness::Part;
 use crate::simulation::{Simulation, Step};
 use outboard_node::Halt;
 use outboard_raft::{Entry, NodeId, Payload};
@@ -37,6 +38,7 @@ fn is_grant(entry: &Entry) -> bool {
 
 impl Simulation<'_> {
     pub(crate) fn on_tick(&mut self, number: usize, epoch: u64) -> Checked {
+        self.watch_disk(number);
         let now = self.nodes[number].clock(self.now);
         let Some(live) = self.nodes[number].of_epoch(epoch) else { return Ok(()) };
         live.tick(now);
@@ -203,13 +205,14 @@ impl Simulation<'_> {
         let Some(live) = &mut node.live else { return Ok(()) };
         if live.has_table_work() && !std::mem::replace(&mut node.tables_planned, true) {
             let (low, high) = self.plan.tables_us;
-            let after = self.streams.disk.between(low, high) * node.slow_tables;
+            let after = self.streams.disk.between(low, high) * node.slow_tables
+                + self.sick_disks.delay_us(number, Part::Tables);
             self.plan_in(after, Step::Tables { node: number, epoch });
         }
         let node = &mut self.nodes[number];
         let Some(live) = &mut node.live else { return Ok(()) };
         if live.has_queries() && !std::mem::replace(&mut node.queries_planned, true) {
-            let after = self.streams.disk.between(5, 300);
+            let after = self.streams.disk.between(5, 300) + self.sick_disks.delay_us(number, Part::Reads);
             self.plan_in(after, Step::Queries { node: number, epoch });
         }
         self.send(number, frames)?;
@@ -281,7 +284,8 @@ impl Simulation<'_> {
             return self.on_halt(number, halt);
         }
         let (low, high) = self.plan.sync_us;
-        let after = self.streams.disk.between(low, high) * self.nodes[number].slow_log;
+        let after = self.streams.disk.between(low, high) * self.nodes[number].slow_log
+            + self.sick_disks.delay_us(number, Part::Log);
         self.plan_in(after, Step::LogEnd { node: number, epoch });
         self.wake(number);
         self.settle(number)

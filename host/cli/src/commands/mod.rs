@@ -11,6 +11,7 @@ pub(crate) mod demo;
 pub(crate) mod engine;
 pub(crate) mod explain;
 pub(crate) mod export;
+mod faults;
 mod housekeeping;
 pub(crate) mod import;
 pub(crate) mod join;

@@ -89,7 +89,7 @@ pub(crate) struct StartArgs {
     /// machine or container]
     #[arg(long, env = "OUTBOARD_MEMORY", value_name = "SIZE", value_parser = memory::parse)]
     memory: Option<MemoryBudget>,
-    /// Disk space to keep free; with less, the cluster refuses writes that add data [default: 5% of
+    /// Disk space to keep free; with less, the node stops storing new data [default: 5% of
     /// the disk, at least 1GiB]
     #[arg(long, env = "OUTBOARD_DISK_RESERVE", value_name = "SIZE", value_parser = units::parse_size)]
     disk_reserve: Option<u64>,

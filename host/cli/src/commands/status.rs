@@ -3,6 +3,7 @@
 
 use crate::commands::engine::versions::Update;
 use crate::commands::engine::{changes, opening};
+use crate::commands::faults::Faults;
 use crate::commands::housekeeping;
 use crate::commands::leader::name_of;
 use crate::commands::repairs::{self, Repairs, Repeated};
@@ -24,6 +25,9 @@ use outboard_wire::status::{
 use serde_json::{Value, json};
 use std::time::Duration;
 
+/// Maximum time to wait for further details if a member has a fault.
+const SICK_TIMEOUT: Duration = Duration::from_secs(3);
+
 pub(crate) async fn run(global: &Global, out: &mut Output) -> Result<(), CliError> {
     let client = session::connect(global).await?;
     let status = client.status_with_reasons().await?;
@@ -40,6 +44,7 @@ pub(crate) async fn run(global: &Global, out: &mut Output) -> Result<(), CliErro
 /// What `status` shows besides the status of the nodes. It takes further requests.
 #[derive(Default)]
 pub(crate) struct Details {
+    faults: Faults,
     housekeeping: Option<Vec<HousekeepingFault>>,
     time: Option<LogTime>,
     /// That the engine cannot open its tables.
@@ -50,6 +55,14 @@ pub(crate) struct Details {
 
 impl Details {
     pub(crate) async fn of(client: &Client, status: &ClusterStatus) -> Details {
+        let faults = Faults::of(client).await;
+        let details = Details::besides_faults(client, status);
+        // A sick node redirects these requests, and a client may be unable to follow.
+        let patience = if faults.is_empty() { Duration::MAX } else { SICK_TIMEOUT };
+        Details { faults, ..tokio::time::timeout(patience, details).await.unwrap_or_default() }
+    }
+
+    async fn besides_faults(client: &Client, status: &ClusterStatus) -> Details {
         let (housekeeping, time, unopened, repairs, limits) = tokio::join!(
             housekeeping::of(client, status),
             time::of(client, status),
@@ -57,7 +70,7 @@ impl Details {
             Repairs::of(client, status),
             limits::of(client, status)
         );
-        Details { housekeeping, time, unopened, repairs, limits }
+        Details { faults: Faults::default(), housekeeping, time, unopened, repairs, limits }
     }
 
     /// The findings that leave a cluster healthy.
@@ -70,10 +83,10 @@ impl Details {
         self.repairs.repeated(status, engine(status)?)
     }
 
-    /// The findings that make a cluster unhealthy although its nodes are well.
+    /// The findings that make a cluster unhealthy and that the status of its nodes lacks.
     fn alarms(&self, status: &ClusterStatus) -> Vec<String> {
         let repairs = self.repeated_repairs(status).map(|repeated| repeated.warning());
-        self.unopened.clone().into_iter().chain(time::warning(self.time)).chain(repairs).collect()
+        self.faults.alarms(status).chain(self.unopened.clone()).chain(time::warning(self.time)).chain(repairs).collect()
     }
 
     /// The health of a cluster with these details.
@@ -90,7 +103,7 @@ pub(crate) enum Health {
     /// The cluster serves requests, but a node does not respond, lacks its engine, or is restoring
     /// data that its disk has lost; or a disk is so full that the cluster refuses writes that add
     /// data; or the log's time is ahead of the voters' clocks; or nodes diverge again and again; or
-    /// the engine cannot open its tables.
+    /// the engine cannot open its tables; or a member has a sick disk or does not keep up.
     Degraded,
     /// There is no leader, so the cluster does not accept writes.
     NoLeader,
@@ -232,7 +245,7 @@ fn refused_writes(status: &ClusterStatus) -> Option<String> {
     ))
 }
 
-/// Warns about disks that will soon be so full that the cluster refuses writes.
+/// Warns about disks that will soon be full.
 fn low_disks(status: &ClusterStatus) -> Vec<String> {
     let disk = |member: &MemberStatus| member.status.as_ref().and_then(|node| node.disk).filter(DiskSpace::is_low);
     let line = |member: &MemberStatus| {
@@ -240,7 +253,7 @@ fn low_disks(status: &ClusterStatus) -> Vec<String> {
         let name = &member.name;
         let free = units::size(free);
         let reserve = units::size(reserve);
-        Some(format!("{name} has {free} of free disk space; below {reserve}, the cluster refuses writes that add data"))
+        Some(format!("{name} has {free} of free disk space; below {reserve}, its disk counts as full"))
     };
     status.members.iter().filter_map(line).collect()
 }
@@ -376,11 +389,11 @@ pub(crate) fn document(status: &ClusterStatus, details: &Details) -> Value {
         "repeated_repairs": details.repeated_repairs(status).map(|repeated| repeated.document()),
         "warnings": details.alarms(status).into_iter().chain(details.warnings(status)).collect::<Vec<_>>(),
         "limits": details.limits.as_ref().map(|report| limits::document(report)["limits"].take()),
-        "nodes": status.members.iter().map(|member| node(member, &details.repairs)).collect::<Vec<_>>(),
+        "nodes": status.members.iter().map(|member| node(member, details)).collect::<Vec<_>>(),
     })
 }
 
-fn node(member: &MemberStatus, repairs: &Repairs) -> Value {
+fn node(member: &MemberStatus, details: &Details) -> Value {
     let status = member.status.as_ref().map(|node| {
         json!({
             "role": node.role,
@@ -404,7 +417,7 @@ fn node(member: &MemberStatus, repairs: &Repairs) -> Value {
             "suspended": node.suspended,
             "damage": node.damage,
             "diverged": node.diverged.as_ref().map(diverged),
-            "repairs": repairs.document(member.node),
+            "repairs": details.repairs.document(member.node),
         })
     });
     json!({
@@ -414,6 +427,7 @@ fn node(member: &MemberStatus, repairs: &Repairs) -> Value {
         "voter": member.voter,
         "rtt_us": member.rtt_us,
         "clock_ahead_ms": member.clock_ahead_ms,
+        "faults": details.faults.document(member.node),
         "status": status,
     })
 }

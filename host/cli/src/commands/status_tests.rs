@@ -165,7 +165,7 @@ fn a_disk_below_twice_the_reserve_causes_a_warning_and_a_full_disk_an_error() {
     set(&mut status, 10 * GIB, &[]);
     assert!(low_disks(&status).is_empty());
     set(&mut status, 9 * GIB, &[]);
-    let warning = "n2 has 9.0 GiB of free disk space; below 5.0 GiB, the cluster refuses writes that add data";
+    let warning = "n2 has 9.0 GiB of free disk space; below 5.0 GiB, its disk counts as full";
     assert!(text(&status).contains(&warning.to_owned()), "{:?}", text(&status));
     assert!(exit_status(&status).is_ok(), "a warning is no failure");
     set(&mut status, 4 * GIB, &[2]);

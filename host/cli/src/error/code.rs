@@ -248,8 +248,10 @@ codes! {
          unless it is harmless to apply the write twice. For a change of the cluster, the error names the command that \
          shows the outcome.";
     Unhealthy = "OB0001", "the cluster is unhealthy",
-        "There is no leader, or a node does not respond, lacks its engine, is restoring data or has an almost full \
-         disk, or the log's time is ahead of the voters' clocks. `outboard status` shows which. It also counts as \
+        "There is no leader, or a node does not respond, lacks its engine, is restoring data, does not keep up, or \
+         has a slow, hung, failing or almost full disk, or the log's time is ahead of the voters' clocks. \
+         `outboard status` shows which. A node with a sick disk catches up by itself when the disk works again; \
+         otherwise replace it with `outboard member replace`. A cluster also counts as \
          unhealthy if nodes diverged twice in 24 hours under the running engine; see `outboard explain OB8002`. The \
          log's time gets ahead if the cluster starts with clocks that are ahead, and keys with a fixed expiry time \
          then expire too early. Correct the clocks, then run `outboard time step-back` as an admin.";

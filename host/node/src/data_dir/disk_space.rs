@@ -1,8 +1,8 @@
 //! Disk space: how much of its disk a node keeps free, and the ballast, a file that is deleted to
 //! free space in an emergency.
 //!
-//! When free space falls below the reserve, the cluster rejects writes that add data
-//! (`replica/src/core/disks.rs`). The remaining space is needed to continue: deletions are written
+//! Below its reserve, a node pauses replication, or the cluster rejects writes that add data
+//! (`replica/src/core/health.rs`). The remaining space is needed to continue: deletions are written
 //! to the log, and the tables only shrink when their files are rewritten without the deleted data,
 //! before the old files are removed. On a disk of less than a few GB, data can therefore take up
 //! only about two thirds of the space.
@@ -47,6 +47,20 @@ impl NodeDisk {
         // The ballast counts as free space, but merging cannot use it.
         let least = default_reserve(total).max(merge_bytes.saturating_add(self.ballast_size(total)));
         Ok(DiskSpace { total, free, reserve: self.reserve.unwrap_or(least) })
+    }
+
+    /// Returns the space that the node reports: `own`, that of the data directory, unless the log or
+    /// the tables are on another disk that is closer to its reserve and low on space.
+    pub(crate) fn tightest(&self, own: DiskSpace) -> DiskSpace {
+        let device = |path: &Path| std::fs::metadata(path).ok().map(|found| found.dev());
+        let elsewhere = |folder| {
+            let path = Some(self.dir.join(folder)).filter(|path| device(path) != device(&self.dir))?;
+            let space = NodeDisk::new(&path, None).measure(0).ok()?;
+            Some(DiskSpace { reserve: space.reserve.min(self.reserve.unwrap_or(u64::MAX)), ..space })
+        };
+        let percent = |space: &DiskSpace| u128::from(space.free) * 100 / u128::from(space.reserve.max(1));
+        let low = ["log", "tables"].into_iter().filter_map(elsewhere).filter(DiskSpace::is_low);
+        low.chain([own]).min_by_key(percent).unwrap_or(own)
     }
 
     /// Called at startup. Deletes the ballast if little other space is free. Returns whether it

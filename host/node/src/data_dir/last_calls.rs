@@ -6,6 +6,7 @@
 
 use outboard_raft::SplitMix64;
 use outboard_state::usage::{LastCall, PLACES, Usage};
+use outboard_store::Activity;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
@@ -28,6 +29,7 @@ pub(crate) fn keep(dir: &Path, usage: &Usage, now_ms: u64) {
     let saved = saved.into_iter().map(|call| LastCall { time_ms: call.time_ms.min(now_ms), ..call });
     let warning = Once::new();
     let save = move |place: usize, call| {
+        let _writing = Activity::OtherFile.begin();
         if let Err(error) = file.write_all_at(encode(call).as_flattened(), (place * RECORD_BYTES) as u64) {
             warning.call_once(|| warn(error));
         }

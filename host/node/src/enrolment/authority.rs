@@ -4,6 +4,7 @@
 use crate::data_dir::folder::AUTHORITY;
 use crate::signer::Signer;
 use crate::task_context::TaskContext;
+use crate::threads::blocking;
 use outboard_identity::Authority;
 use outboard_raft::NodeId;
 use outboard_state::control::Control;
@@ -88,7 +89,8 @@ async fn delete_authority_key(context: &TaskContext, dir: &Path) -> bool {
         );
         return false;
     }
-    match Authority::delete(&dir.join(AUTHORITY)) {
+    let home = dir.join(AUTHORITY);
+    match blocking(move || Authority::delete(&home)).await {
         Ok(()) => {
             context.signer.on_deleted();
             tracing::info!(
@@ -122,7 +124,7 @@ async fn get_authority(context: &TaskContext, dir: &Path) -> bool {
     for peer in context.peers() {
         match timeout(SIGN_TIMEOUT, context.request_peer(peer, BulkHeader::Authority)).await {
             Ok(Ok((BulkReply::Authority { certificate, key: SecretPem(key) }, _))) => {
-                match save_authority(context, dir, &certificate, &key) {
+                match save_authority(context, dir, &certificate, &key).await {
                     Ok(()) => return true,
                     Err(why) => {
                         let peer = context.name_of(peer);
@@ -138,12 +140,14 @@ async fn get_authority(context: &TaskContext, dir: &Path) -> bool {
     !away
 }
 
-fn save_authority(context: &TaskContext, dir: &Path, certificate: &str, key: &str) -> Result<(), String> {
+async fn save_authority(context: &TaskContext, dir: &Path, certificate: &str, key: &str) -> Result<(), String> {
     let authority = Authority::from_pem(certificate, key).map_err(|error| error.to_string())?;
     if authority.pin() != context.net.credentials().authority_pin() {
         return Err("the key belongs to another cluster".to_owned());
     }
-    authority.save(&dir.join(AUTHORITY)).map_err(|error| error.to_string())?;
+    let home = dir.join(AUTHORITY);
+    let authority =
+        blocking(move || authority.save(&home).map(|()| authority)).await.map_err(|error| error.to_string())?;
     context.signer.set(authority);
     tracing::info!("this node can now sign certificates");
     Ok(())

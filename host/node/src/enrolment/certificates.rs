@@ -5,6 +5,7 @@ use super::CHANGING_AUTHORITY;
 use super::authority::{NO_SIGNER, SIGN_TIMEOUT};
 use crate::data_dir::folder::IDENTITY;
 use crate::task_context::{Stopping, TaskContext};
+use crate::threads::blocking;
 use bytes::Bytes;
 use outboard_identity::{Authority, CertificateRequest, Credentials, Principal, TokenId, Validity};
 use outboard_net::Responder;
@@ -172,7 +173,8 @@ async fn try_renew(context: &TaskContext, credentials: &Credentials, dir: &Path)
     let signed = sign(context, &request, CertificateSubject::Requester, credentials.principal()).await;
     let Certified { certificate, authority } = signed.map_err(|signing_error| signing_error.why)?;
     let renewed = credentials.renewed(&certificate, &authority).map_err(|error| error.to_string())?;
-    renewed.save(&dir.join(IDENTITY)).map_err(|error| error.to_string())?;
+    let home = dir.join(IDENTITY);
+    let renewed = blocking(move || renewed.save(&home).map(|()| renewed)).await.map_err(|error| error.to_string())?;
     let until = renewed.valid_until();
     context.net.set_credentials(renewed).map_err(|error| error.to_string())?;
     Ok(until)

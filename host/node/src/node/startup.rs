@@ -22,7 +22,7 @@ use crate::transfer::{rdb, snapshot};
 use crate::transport::PeerTransport;
 use crate::workers::backlog::ReplyBacklog;
 use crate::workers::query::short_read_threads;
-use crate::workers::{persist, scrub, space};
+use crate::workers::{persist, probe, scrub, space};
 use outboard_net::{JoinRequest, Net, NetError, NetEvent, TimeSource};
 use outboard_replica::settings::CoreSettings;
 use outboard_state::control::Member;
@@ -164,6 +164,7 @@ impl NodeParts {
             control,
             gateway,
             access,
+            disk_watch: Default::default(),
             damaged_tables: DamagedTables::in_dir(&folder.dir),
         }
         .run()
@@ -221,6 +222,10 @@ fn start_maintenance(
     threads.spawn_task("scrub", move |end| scrub::check_log(scrubber, &options, &suspects, end));
     let (tables, options, to_loop) = (store.clone(), settings.log.clone(), loop_sender.clone());
     threads.spawn_task("verify", move |end| scrub::check_tables(&*tables, &options, &to_loop, end));
+    for probe in probe::PROBES {
+        let (dir, to_loop) = (folder.dir.clone(), loop_sender.clone());
+        threads.spawn_task("probe", move |end| probe.run(&dir, &to_loop, end));
+    }
     threads.spawn_task("space", move |end| space::run(&disk, &store, &loop_sender, end));
 }
 

@@ -4,13 +4,18 @@
 
 use crate::assembly::{Jobs, Workers};
 use crate::clock::Clock;
+use crate::disk_watch::DiskWatch;
 use crate::loop_sender::LoopSender;
 use crate::run::LoopExit;
 use crate::threads::{thread, yield_to_others};
 use crate::workers::persist::PersistJob;
+use outboard_replica::settings::TICK;
 use outboard_state::{Halt, HaltKind};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
+
+/// How long a node that ends waits for a disk that does not answer, in milliseconds.
+const DISK_WAIT_MS_MAX: u32 = 5_000;
 
 /// The threads of one node. They end when the event loop has dropped its [`Jobs`] and this value is
 /// consumed by [`Threads::end`].
@@ -98,10 +103,11 @@ impl Threads {
             persist.send(PersistJob::Last).unwrap_or_default();
         }
         drop(persist);
-        let mut broken = false;
-        for thread in threads {
-            broken |= thread.join().is_err();
-        }
+        let (broken, ending) = match (join(threads), ending) {
+            (Ok(broken), ending) => (broken, ending),
+            (Err(_), ending @ (LoopExit::Halted(_) | LoopExit::Removed(_))) => (false, ending),
+            (Err(hung), _) => return Err(hung),
+        };
         match ending {
             LoopExit::Halted(halt) => Err(halt),
             LoopExit::Removed(reason) => Err(Halt { kind: HaltKind::Removed, reason }),
@@ -112,6 +118,22 @@ impl Threads {
                 })
             }
             LoopExit::Stopped | LoopExit::Killed | LoopExit::Diverged(_) | LoopExit::Damaged(_) => Ok(()),
+        }
+    }
+}
+
+/// Waits for the threads, unless the disk hangs. Returns whether one of them has panicked.
+fn join(threads: Vec<JoinHandle<()>>) -> Result<bool, Halt> {
+    let (sender, joined) = channel();
+    thread("join", move || sender.send(threads.into_iter().filter_map(|thread| thread.join().err()).count() > 0));
+    let mut watch = DiskWatch::default();
+    loop {
+        if let Ok(has_panicked) = joined.recv_timeout(TICK) {
+            return Ok(has_panicked);
+        }
+        if let Some(wait) = watch.on_tick().filter(|wait| wait.ms >= DISK_WAIT_MS_MAX) {
+            let reason = format!("the disk does not answer ({}); the node recovers at its next start", wait.what);
+            return Err(Halt { kind: HaltKind::Disk, reason });
         }
     }
 }

@@ -12,6 +12,7 @@
 use crate::data_dir::fence;
 use crate::loop_sender::LoopMessage;
 use crate::task_context::TaskContext;
+use crate::threads::blocking;
 use outboard_net::Rivals;
 use outboard_raft::NodeId;
 use outboard_state::control::Control;
@@ -32,7 +33,8 @@ pub(crate) async fn watch_for_rivals(context: TaskContext) {
         let now = control.borrow_and_update().clone();
         if is_new && (Instant::now() >= new_until || !was_always_alone(&now, context.id)) {
             is_new = false;
-            if let Err(error) = fence::establish(&context.dir) {
+            let dir = context.dir.clone();
+            if let Err(error) = blocking(move || fence::establish(&dir)).await {
                 tracing::warn!(%error, "cannot record in the data directory that the cluster is no longer new");
             }
         }

@@ -85,7 +85,8 @@ pub(super) async fn send_view(
     let published = view.await;
     let is_whole = is_base || matches!(wanted, Wanted::All);
     let taken = context.real_time.now().unwrap_or_else(SystemTime::now);
-    let frames = match published.and_then(|published| read(context, published, wanted)) {
+    let owned = context.clone();
+    let frames = match crate::threads::blocking(move || read(&owned, published?, wanted)).await {
         Ok(frames) => frames,
         Err(reason) => return answer(stream, BulkReply::Refused(reason)).await,
     };

@@ -106,7 +106,8 @@ async fn open(
     let published = backup::latest(context, may_be_stale).await?;
     let state = &published.state;
     let active = state.active.as_ref().ok_or("the cluster has no engine yet, and no data")?;
-    let description = published.tables().map_err(|error| error.to_string())?;
+    let described = published.clone();
+    let description = crate::threads::blocking(move || described.tables()).await.map_err(|error| error.to_string())?;
     let extensions = active.layouts.iter().flat_map(|layout| layout.parts().skip(1)).map(|Layout { name, .. }| name);
     let info = TablesInfo {
         index: state.position.index.0,

@@ -14,6 +14,7 @@ use outboard_replica::event::Event;
 use outboard_replica::jobs::{AppendJob, CommittedRead, Unreadable};
 use outboard_replica::settings::Durability;
 use outboard_state::{Halt, HaltKind};
+use outboard_store::Activity;
 use outboard_wal::{Wal, WalError};
 use outboard_wire::metrics::Metrics;
 use std::sync::Arc;
@@ -68,12 +69,15 @@ impl AppendWorker {
     /// already.
     pub(crate) fn close(self) {
         if self.durability == Durability::Sync {
+            let _writing = Activity::WriteLog.begin();
             self.wal.close().unwrap_or_else(|error| tracing::warn!(%error, "the log was not closed cleanly"));
         }
     }
 
     /// Writes the batch or does the task, without syncing new batches.
     pub(crate) fn on_job(&mut self, job: AppendJob) -> Result<(), WalError> {
+        let reads = matches!(job, AppendJob::Read(_) | AppendJob::ReadCommitted(_) | AppendJob::CheckSegment(_));
+        let _using = if reads { Activity::ReadLog } else { Activity::WriteLog }.begin();
         match job {
             AppendJob::Persist(Persist { id, hard_state, entries, then_send }) => {
                 if hard_state.is_some() || !entries.is_empty() {
@@ -177,7 +181,7 @@ impl AppendWorker {
     pub(crate) fn flush(&mut self) -> Result<(), WalError> {
         if std::mem::take(&mut self.unsynced) && self.durability == Durability::Sync {
             let stopwatch = Clock::start();
-            self.wal.sync()?;
+            Activity::WriteLog.run(|| self.wal.sync())?;
             self.metrics.log_syncs.observe_us(stopwatch.mono_us());
         }
         for (id, then_send) in self.waiting.drain(..) {

@@ -1,6 +1,6 @@
 //! The worker threads, for each kind of blocking work: appending to the log, applying entries,
 //! running queries, telling clients about changes, making the tables durable, hashing their
-//! content, checking conversions and the files of the log and the tables, and measuring disk space.
+//! content, checking conversions and the files of the log and the tables, and watching the disk.
 //! Each thread takes jobs from a queue, reports results to the core, and ends when the sender of
 //! the queue is dropped.
 //!
@@ -16,6 +16,7 @@ pub(crate) mod changes;
 pub(crate) mod content;
 pub(crate) mod dry_run;
 pub(crate) mod persist;
+pub(crate) mod probe;
 pub(crate) mod query;
 pub(crate) mod scrub;
 pub(crate) mod space;

@@ -90,7 +90,9 @@ pub(crate) fn run(store: &Arc<dyn Store>, loop_sender: &LoopSender, jobs: &Recei
         }
         size.bytes.store(measure(), Ordering::Relaxed);
         let durable = store.durable();
-        if told.replace(durable) != Some(durable) {
+        // Compactions change the size after the last write, too.
+        let news = (durable, store.bytes_on_disk() >> 20);
+        if told.replace(news) != Some(news) {
             report(store, loop_sender, durable);
         }
         if job == Some(PersistJob::Last) {

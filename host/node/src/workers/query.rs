@@ -11,7 +11,8 @@
 //!
 //! A node can forward a read to the leader. If such a read is long, the forwarding node runs it
 //! itself, and the leader only tells it which index its tables must have reached. Long replies are
-//! therefore not sent between nodes, where they would delay the log.
+//! therefore not sent between nodes, where they would delay the log, unless the disk of the
+//! forwarding node keeps it from applying entries.
 //!
 //! Invariant: the engine and the tables of a read are from the same publication, so a read after an
 //! upgrade runs on the new engine.
@@ -30,7 +31,7 @@ use crate::settings::QUERY_BATCH;
 use bytes::Bytes;
 use outboard_replica::event::Event;
 use outboard_replica::jobs::{Query, RunningReads};
-use outboard_replica::reply::{ClientId, ReplyHandle};
+use outboard_replica::reply::{ClientId, PeerReply, ReplyHandle};
 use outboard_sandbox::Sandbox;
 use outboard_state::Halt;
 use outboard_state::state_machine::Published;
@@ -202,7 +203,8 @@ impl QueryWorker {
                 return Ok(false);
             }
             Some(Response::Reply(reply))
-                if reply.len() > FORWARDED_REPLY_BYTES_MAX && matches!(query.reply, ReplyHandle::Peer(_)) =>
+                if reply.len() > FORWARDED_REPLY_BYTES_MAX
+                    && matches!(&query.reply, ReplyHandle::Peer(peer) if peer.follows_log) =>
             {
                 self.pass_to_long_reads(published, query);
                 return Ok(false);
@@ -219,7 +221,9 @@ impl QueryWorker {
     /// that forwarded it.
     fn pass_to_long_reads(&self, published: &Published, query: Query) {
         let time_ms = time_ms(published, &query);
-        let ReplyHandle::Peer(peer) = query.reply else { return self.long.push(query) };
+        let ReplyHandle::Peer(peer @ PeerReply { follows_log: true, .. }) = query.reply else {
+            return self.long.push(query);
+        };
         self.sender.hand_read_back(peer, published.state.position.index, time_ms);
     }
 }

@@ -8,7 +8,7 @@
 use crate::loop_sender::LoopSender;
 use crate::settings::LogOptions;
 use outboard_replica::jobs::AppendJob;
-use outboard_store::{Store, StoreError};
+use outboard_store::{Activity, Store, StoreError};
 use outboard_wal::{ScrubStep, Scrubber};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
@@ -28,7 +28,7 @@ const TABLES_TIME_MAX: Duration = Duration::from_secs(12 * 3_600);
 /// Checks the log until the sender of `end` is dropped.
 pub(crate) fn check_log(mut scrubber: Scrubber, options: &LogOptions, log: &Sender<AppendJob>, end: &Receiver<()>) {
     loop {
-        let pause = match scrubber.step() {
+        let pause = match Activity::ReadLog.run(|| scrubber.step()) {
             Ok(ScrubStep::Read(bytes)) => pace(bytes, options.scrub_bytes_per_second),
             Ok(ScrubStep::Suspect(suspect)) => {
                 log.send(AppendJob::CheckSegment(suspect.segment)).unwrap_or_default();

@@ -1,12 +1,12 @@
 //! The space worker. It measures the free space of the node's disk and maintains the ballast file.
 //!
 //! It measures often, because a node can write hundreds of megabytes in a second. It reports to the
-//! core every second, and immediately when the disk becomes full or has enough space again.
+//! core every second, and every measurement while space is low.
 
 use crate::data_dir::disk_space::NodeDisk;
 use crate::loop_sender::LoopSender;
 use outboard_replica::event::Event;
-use outboard_store::Store;
+use outboard_store::{Activity, Store};
 use outboard_wire::status::DiskSpace;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -23,6 +23,7 @@ pub(crate) fn run(disk: &NodeDisk, store: &Arc<dyn Store>, loop_sender: &LoopSen
     let mut reported: Option<(DiskSpace, Instant)> = None;
     let mut is_lent = false;
     loop {
+        let measuring = Activity::OtherFile.begin();
         match disk.measure(store.merge_bytes()) {
             Ok(space) => {
                 match store.blocked_bytes() {
@@ -34,24 +35,25 @@ pub(crate) fn run(disk: &NodeDisk, store: &Arc<dyn Store>, loop_sender: &LoopSen
                     }
                     _ => {}
                 }
+                let space = disk.tightest(space);
                 store.save_space(space.is_low());
                 store.limit_held_bytes(space.free.saturating_sub(space.reserve) / SPARE_PER_HELD_BYTE);
-                if reported.is_none_or(|(before, at)| at.elapsed() >= REPORT_INTERVAL || has_changed(before, space)) {
+                if reported
+                    .is_none_or(|(before, at)| at.elapsed() >= REPORT_INTERVAL || before.is_low() || space.is_low())
+                {
                     loop_sender.event(Event::DiskSpace(space));
                     reported = Some((space, Instant::now()));
                 }
             }
-            Err(error) => {
-                return tracing::error!(%error, "free disk space is no longer monitored: it can't be measured");
+            Err(error) if error.kind() == std::io::ErrorKind::Unsupported => {
+                return tracing::error!(%error, "free disk space is not monitored: it can't be measured");
             }
+            Err(error) => loop_sender.event(Event::DiskError(format!("measuring its free space got: {error}"))),
         }
+        drop(measuring);
         match end.recv_timeout(MEASURE_EVERY) {
             Ok(()) | Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
         }
     }
-}
-
-fn has_changed(before: DiskSpace, now: DiskSpace) -> bool {
-    [true, false].into_iter().any(|was_full| before.is_full(was_full) != now.is_full(was_full))
 }

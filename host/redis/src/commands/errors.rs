@@ -101,6 +101,7 @@ pub(super) fn failure(response: &Response, listener: &ListenerState) -> String {
         | Response::Blocked(_)
         | Response::Turn(_)
         | Response::HousekeepingFaults(_)
+        | Response::MemberFaults(_)
         | Response::Reports(_)
         | Response::Limits(_)
         | Response::Certificate { .. } => {

@@ -222,6 +222,7 @@ pub(super) fn write_exec(call: &mut Call<'_>, plan: TransactionPlan, response: R
         | Response::Blocked(_)
         | Response::Turn(_)
         | Response::HousekeepingFaults(_)
+        | Response::MemberFaults(_)
         | Response::Reports(_)
         | Response::Limits(_)
         | Response::Certificate { .. }) => write_failure(call, &response),

@@ -238,6 +238,11 @@ impl Connection {
         if is_stuck || waited >= time + UNFINISHED_TIMEOUT { unread } else { 0 }
     }
 
+    /// Returns whether a command is in progress.
+    pub(crate) fn awaits_reply(&self) -> bool {
+        !self.replies.order.is_empty()
+    }
+
     /// Closes the connection at once and logs the reason. Any thread may call this.
     pub(crate) fn disconnect(&mut self, topic: LogTopic, why: &str, listener: &ListenerState) {
         // Its memory may have been released, and must not count again.

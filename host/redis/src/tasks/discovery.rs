@@ -7,6 +7,9 @@
 //! Most Sentinel clients look for the master only when they connect, so a node that stays without
 //! a leader closes its connections once. It does so only if some client of the cluster has asked
 //! which node to use, because other clients would just come back.
+//!
+//! A node that has withdrawn because of its disk does the same, and forwards the commands of the
+//! clients that stay. It has no messages or invalidations, so it keeps no client that expects any.
 
 use super::sender::Sender;
 use crate::features::discovery::{Answer, Outage, seen_from};
@@ -29,14 +32,19 @@ const CHECK_EVERY: Duration = Duration::from_millis(50);
 pub(crate) async fn follow_master(worker: Rc<Worker>) -> Infallible {
     let mut histories = [Port::Redis, Port::ForwardedRedis].map(|port| (port, MasterHistory::default()));
     let mut outage = Outage::None;
+    let (mut was_withdrawn, mut was_stuck) = (false, false);
     loop {
         for (port, history) in &mut histories {
             report(&worker, *port, history).await;
         }
-        let NodeSummary { node, listeners, .. } = worker.listener.backend.summary();
+        let NodeSummary { node, listeners, is_withdrawn, is_hung, .. } = worker.listener.backend.summary();
         if outage.sends_clients_away(&listeners, node, Instant::now()) {
             close_connections(&worker);
         }
+        if is_withdrawn {
+            withdraw(&worker, !was_withdrawn && listeners.has_lookups, !was_stuck && is_hung);
+        }
+        (was_withdrawn, was_stuck) = (is_withdrawn, is_withdrawn && is_hung);
         tokio::time::sleep(CHECK_EVERY).await;
     }
 }
@@ -111,6 +119,20 @@ async fn send(sender: &mut Sender<'_>, id: u64, subscriptions: &[(Topic, Bytes)]
     for (topic, pattern) in subscriptions {
         let head: &[&[u8]] = if *topic == Topic::Pattern { &[b"pmessage", pattern] } else { &[b"message"] };
         sender.send_to(id, head, event.channel(), event.text(name).as_bytes()).await;
+    }
+}
+
+/// Closes the connections that depend on this node's own tables. `closes_busy` includes those whose
+/// commands may be stuck behind the disk.
+fn withdraw(worker: &Worker, closes_all: bool, closes_busy: bool) {
+    for connection in worker.connections() {
+        let mut connection = connection.lock();
+        let session = connection.session();
+        let follows_changes = session.subscribed.count() > 0 || session.tracking.is_some();
+        let has_to_go = closes_all || follows_changes || closes_busy && connection.awaits_reply();
+        if has_to_go && !session.discovery.port.is_sentinel() {
+            connection.disconnect(LogTopic::Moved, "the disk of this node is sick, and others serve", &worker.listener);
+        }
     }
 }
 

@@ -70,6 +70,10 @@ impl Core {
         if to == Some(self.raft.id()) && self.lifecycle.is_stopping() {
             return self.replies.push(reply, Response::NotDone("the node is stopping".into()));
         }
+        if let Some(fault) = to.and_then(|to| self.health.objection_to(to)) {
+            let reason = format!("{} cannot lead: {}", self.name_of(NodeId(fault.node)), fault.text);
+            return self.replies.push(reply, Response::ChangeRefused { reason, can_be_forced: false });
+        }
         match self.raft.transfer(to) {
             // A transfer in progress has ended.
             Ok(to) if to == self.raft.id() => {

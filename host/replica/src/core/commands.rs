@@ -116,7 +116,8 @@ impl Core {
             );
             spec.is_some_and(|spec| !spec.writes) && !may_be_answered
         };
-        is_permitted && !self.is_leader() && self.component.as_deref().is_some_and(reads)
+        let is_able = !self.is_leader() && !self.health.own().is_withdrawn;
+        is_permitted && is_able && self.component.as_deref().is_some_and(reads)
     }
 
     /// Runs a read on this follower's tables.
@@ -149,6 +150,9 @@ impl Core {
 
     /// Answers when this node has applied every write that was acknowledged before.
     pub(super) fn await_read_index(&mut self, timeout_ms: u32, reply: ReplyHandle) {
+        if self.health.own().is_withdrawn {
+            return self.replies.push(reply, Response::NotDone(self.health.withdrawal()));
+        }
         let deadline_us = self.now.mono_us + u64::from(timeout_ms) * 1_000;
         let received_us = self.now.mono_us;
         let query = Query { arguments: Vec::new(), time_ms: None, reply, received_us, deadline_us };

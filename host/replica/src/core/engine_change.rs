@@ -86,7 +86,7 @@ impl Core {
                 let progress = change.progress(self.trial.records_total(change.id));
                 return self.replies.push(context.reply, Response::EngineConverting(progress));
             }
-            Ok((_, UpgradeStep::Convert)) if !self.control.full_disks.is_empty() => {
+            Ok((_, UpgradeStep::Convert)) if self.has_full_voter() => {
                 return self.replies.push(context.reply, Response::UpgradeRefused(DISK_IS_FULL.into()));
             }
             Err(reason) if !is_behind => return self.replies.push(context.reply, Response::UpgradeRefused(reason)),
@@ -199,7 +199,7 @@ impl Core {
         if change.is_copied() && !self.control.awaits_check(&change) || self.change_progress.step.is_some() {
             return;
         }
-        let command = if !self.control.full_disks.is_empty() {
+        let command = if self.has_full_voter() {
             Some(cancel(change.id, "a disk is almost full".to_owned()))
         } else if change.is_copied() {
             self.continue_census(change, out)

@@ -121,7 +121,8 @@ impl Core {
         if self.lifecycle.has_ended() {
             return;
         }
-        let takes_clients = !self.lifecycle.is_stopping() && !self.state_check.is_isolated();
+        let takes_clients =
+            !self.lifecycle.is_stopping() && !self.state_check.is_isolated() && !self.health.own().is_withdrawn;
         let is_serving = self.reaches_leader() && self.component.is_some();
         let now_us = self.now.mono_us;
         let state = &mut self.announcements;

@@ -170,7 +170,7 @@ impl Core {
             ));
         }
         if full.is_empty() && !before.is_empty() {
-            self.add_event("no disk is full any more");
+            self.add_event("a majority has room again: all writes are accepted");
         }
     }
 
@@ -202,6 +202,9 @@ impl Core {
             connected_peers: self.connected_peers.len(),
             limits: self.control.allowance.limits().unwrap_or(EntryLimits::FIXED),
             housekeeping_faults: self.housekeeping.faults().count(),
+            faults: self.member_faults(),
+            members: self.control.directory.iter().map(|(node, member)| (node.0, member.name.clone())).collect(),
+            disk_wait_ms: self.health.own().wait_ms,
             pending: self.pending.counts(),
             write_queue_bytes: self.pending.writes.bytes() + self.pending.long_writes.bytes(),
             entries_bytes: self.raft.cached_bytes(),

@@ -36,7 +36,8 @@
 //! | `limits` | fits the limits of entries to the members' memory, and reports what they refuse |
 //! | `listeners` | which members serve Redis clients, and which of them clients should use |
 //! | `subscribers` | stops counting the subscribers of listeners that are gone |
-//! | `disks` | tracks which voters' disks are full |
+//! | `disks` | tracks which members' disks are full |
+//! | `health` | keeps members with sick disks from stopping the others |
 //! | `measurements` | durations, lag and events, for metrics and the status page |
 //! | `log_retention`, `log_holds` | decide how much of the log this node keeps, and for whom |
 //! | `snapshots`, `catch_up` | offers of snapshots, room for them, and the progress of a catch-up |
@@ -67,6 +68,7 @@ mod engine_change;
 mod engines;
 mod format_levels;
 mod forwarding;
+mod health;
 mod housekeeping;
 mod limits;
 mod listeners;
@@ -105,6 +107,7 @@ use disks::Disks;
 use engine_change::ChangeProgress;
 use engines::Engines;
 use format_levels::FormatLevels;
+use health::Health;
 use housekeeping::Housekeeping;
 use limits::Capacities;
 use listeners::Announcements;
@@ -169,6 +172,7 @@ pub struct Core {
     log_holds: LogHolds,
     log: LogRetention,
     disks: Disks,
+    health: Health,
     format_levels: FormatLevels,
     announcements: Announcements,
     absences: Absences,
@@ -223,7 +227,8 @@ impl Core {
             installation: Installation::None,
             log_holds: LogHolds::default(),
             log: LogRetention::new(settings.log_keep_bytes, settings.log_unpersisted_bytes),
-            disks: Disks::new(now.mono_us),
+            disks: Disks::new(id),
+            health: Health::default(),
             format_levels: FormatLevels::new(machine.format_level_max()),
             announcements: Announcements::default(),
             absences: Absences::default(),
@@ -285,6 +290,8 @@ impl Core {
             }
             Event::LogBytes(bytes) => self.disks.log_bytes = bytes,
             Event::DiskSpace(space) => self.on_disk_space(space, out),
+            Event::DiskWait(wait) => self.health.on_disk_wait(wait),
+            Event::DiskError(error) => self.health.on_disk_error(error),
             Event::LogDamaged { what, upto } => self.on_log_damaged(what, upto, out),
             Event::TablesDamaged(what) => self.on_tables_damaged(what, out),
             Event::SliceHashed(slice) => self.on_slice_hashed(slice, out),
@@ -377,11 +384,12 @@ impl Core {
         }
         // Messages go first, so that the followers write to their disks while this node writes to
         // its own.
-        out.extend(ready.send.into_iter().map(Action::Send));
+        out.extend(ready.send.into_iter().filter(|envelope| self.health.may_send(envelope)).map(Action::Send));
         if let Some(persist) = ready.persist {
             if self.is_leader() {
                 self.measurements.on_persisting(persist.id, persist.entries.len(), self.now);
             }
+            self.health.on_appended(&persist.entries);
             out.push(Action::Log(AppendJob::Persist(persist)));
         }
         if !ready.apply.is_empty() {
@@ -431,8 +439,10 @@ impl Core {
     /// Runs the periodic work: at every tick (50 ms), and at every `STATE_HASH_TICKS` (1 s).
     fn on_tick(&mut self, refused: u64, out: &mut Vec<Action>) {
         self.status.rejected = refused;
-        self.raft.tick();
-        self.elections.on_tick(&mut self.raft);
+        if self.health.passes_tick() {
+            self.raft.tick();
+            self.elections.on_tick(&mut self.raft);
+        }
         out.extend(self.raft.silent_leader().map(|leader| Action::Owner(OwnerAction::ProbePeer(leader))));
         self.clock.on_tick(&self.raft.membership().voters, self.now);
         self.check_log_readable();
@@ -442,7 +452,7 @@ impl Core {
         self.expire_status_queries();
         self.resume_postponed(out);
         self.admit_enrolled_nodes();
-        self.update_full_disks();
+        self.tend_health(out);
         self.measure_lag();
         self.run_housekeeping(out);
         self.track_catch_up();
@@ -472,16 +482,19 @@ impl Core {
     fn on_peer(&mut self, from: NodeId, message: PeerMessage, out: &mut Vec<Action>) {
         match message {
             PeerMessage::Raft(_) if self.may_be_too_small_to_join(from) => {}
+            PeerMessage::Raft(envelope) if !self.health.may_receive(&envelope, self.raft.persist_waited_ticks()) => {}
             PeerMessage::Raft(envelope) => self.on_envelope(envelope, out),
             PeerMessage::Forward { ticket, owner, client, order, request } => {
                 let own_address = self.own_address.clone();
-                let reply = ReplyHandle::Peer(PeerReply { to: from, client, ticket, order, own_address });
+                let follows_log = self.health.follows_log(from);
+                let reply = ReplyHandle::Peer(PeerReply { to: from, client, ticket, order, follows_log, own_address });
                 self.on_forwarded(request, owner, reply, out);
             }
             PeerMessage::ForwardReply { ticket, outcome, seen, response } => {
                 self.on_forward_reply(from, ticket, ForwardedAnswer { encoded: response, outcome, seen }, out);
             }
-            PeerMessage::DiskSpace(space) => self.disks.on_peer(from, space, self.now.mono_us),
+            PeerMessage::DiskSpace(space) => _ = self.disks.on_report(from, space, &self.control),
+            PeerMessage::Health(health) => self.health.on_report(from, health),
             PeerMessage::ReadLocally { ticket, index, time_ms } => self.on_read_locally(ticket, index, time_ms, out),
             PeerMessage::StateHashes(chain) => {
                 self.on_state_report(from, StateReport { chain, ..StateReport::default() }, out);
@@ -547,6 +560,7 @@ impl Core {
         }
         self.raft.on_unreachable(peer);
         self.elections.reset_delay();
+        self.health.on_peer_up(peer);
         self.announcements.on_peer_up(peer, self.now.mono_us);
         out.push(self.send_clock(peer));
         out.push(Action::SendPeer { to: peer, message: PeerMessage::Program(self.format_levels.own_program()) });

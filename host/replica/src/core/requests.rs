@@ -10,7 +10,7 @@ use super::Core;
 use super::state_check::ISOLATED;
 use crate::action::Action;
 use crate::pending::{PendingRequest, RequestContext};
-use crate::reply::ReplyHandle;
+use crate::reply::{Answer, ReplyHandle};
 use bytes::Bytes;
 use outboard_raft::{NodeId, RaftError};
 use outboard_wire::client::{NodeAddress, Owner, Request, RequestBody, Response};
@@ -45,6 +45,11 @@ impl Core {
         let is_status = matches!(&body, RequestBody::Local(request) if request.is_status());
         if self.state_check.is_isolated() && !is_status {
             return self.replies.push(reply, Response::NotDone(ISOLATED.into()));
+        }
+        // Such a node does not learn of changed roles either, so it must not vouch for a client.
+        if self.health.own().is_withdrawn && !is_status && matches!(reply, ReplyHandle::Client(_)) {
+            let response = Response::NotDone(self.health.withdrawal());
+            return self.replies.push_answer(reply, Answer::Redirect(response, self.leader_hint()));
         }
         let deadline_us = self.now.mono_us + u64::from(timeout_ms.min(REQUEST_TIMEOUT_MS_MAX)) * 1_000;
         let context = RequestContext { encoded, ..RequestContext::new(owner, reply, self.now.mono_us, deadline_us) };

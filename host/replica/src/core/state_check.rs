@@ -143,6 +143,7 @@ impl Core {
         let applied = report.chain.first().map_or(0, |newest| newest.index);
         self.measurements.on_peer_applied(applied);
         self.log_holds.on_reached(from, Index(applied), self.now.mono_us);
+        self.health.on_peer_applied(Index(applied));
         let copied_from = report.copied_from.map(NodeId);
         // Slices have no order in which a first difference could be searched.
         self.content_check.hashes.on_peer(from, report.content, copied_from);

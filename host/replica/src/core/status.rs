@@ -18,6 +18,7 @@ use outboard_state::control::Member;
 use outboard_wire::client::{CommandInfo, LocalRequest, NodeAddress, Request, RequestBody, Response, ResponseFrame};
 use outboard_wire::engine_change::{ConversionProgress, EngineChange};
 use outboard_wire::gateway::NodeSummary;
+use outboard_wire::health::FaultCause;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::{ClusterStatus, MemberStatus, NodeStatus};
 use std::collections::BTreeMap;
@@ -77,6 +78,7 @@ impl Core {
             LocalRequest::NodeReport(request) => {
                 self.replies.push(reply, Response::Reports(vec![self.engine_report(request)]))
             }
+            LocalRequest::MemberFaults => self.replies.push(reply, Response::MemberFaults(self.member_faults())),
             LocalRequest::Limits => {
                 let report = self.limits_report();
                 self.replies.push(reply, Response::Limits(Box::new(report)));
@@ -317,6 +319,8 @@ impl Core {
             limits: self.control.allowance.limits(),
             format_level: self.control.format_level,
             subscribers: self.own_subscriber_list(),
+            is_withdrawn: self.health.own().is_withdrawn,
+            is_hung: self.health.own().worst() == Some(FaultCause::DiskHung),
         }
     }
 

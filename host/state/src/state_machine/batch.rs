@@ -214,6 +214,7 @@ pub(super) fn chained(response: &Response) -> Cow<'_, [u8]> {
         | Response::Changes(_)
         | Response::Turn(_)
         | Response::HousekeepingFaults(_)
+        | Response::MemberFaults(_)
         | Response::Reports(_)
         | Response::Limits(_)
         | Response::ChangesGone { .. }

@@ -1,4 +1,4 @@
-//! Refuses commands that make the tables larger while the disk of a voter is full. The engine
+//! Refuses commands that make the tables larger while no majority has room on disk. The engine
 //! executes every command; whether it is refused depends on what it has written.
 
 use super::StateMachine;
@@ -19,7 +19,7 @@ impl StateMachine {
         self.control.full_disks = self.applied_state.full_disks.clone();
         match self.full_disk_names() {
             names if names.is_empty() => {
-                tracing::info!("all disks have enough free space again: all writes are accepted")
+                tracing::info!("enough disks have free space again: all writes are accepted")
             }
             names => tracing::warn!(disks = names, "a disk is almost full: writes that add data are refused"),
         }

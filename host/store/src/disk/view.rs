@@ -6,7 +6,7 @@ use std::{ops::Deref, sync::Arc};
 use bytes::Bytes;
 
 use crate::{
-    RangeIter, RecordIter, StoreError, Table, View,
+    Activity, RangeIter, RecordIter, StoreError, Table, View,
     disk::horizon::{Horizon, Pin},
     disk::tables::Tables,
     disk::tree::Steps,
@@ -49,10 +49,12 @@ impl DiskView {
             // Such a key cannot exist, and `lsm-tree` panics on it.
             return Ok(None);
         }
+        let _reading = Activity::ReadTables.begin();
         self.horizon.read(|snapshot| self.tables.tree().get(snapshot, Hashed::new(table, key), read))
     }
 
     fn scan_records(&self, span: &Span, reverse: bool) -> Option<Steps> {
+        let _reading = Activity::ReadTables.begin();
         let scan = || self.horizon.read(|snapshot| self.tables.tree().scan(snapshot, span, reverse));
         (!span.is_empty()).then(scan)
     }
@@ -138,6 +140,7 @@ impl Iterator for AllRecords {
     type Item = Result<(Table, Bytes, Bytes), StoreError>;
 
     fn next(&mut self) -> Option<Self::Item> {
+        let _reading = Activity::ReadTables.begin();
         Some(live(&mut self.iter, &mut 0).next()?.and_then(|(encoded, value)| {
             let (table, key) = decoded(&encoded)?;
             Ok((table, key, value))
@@ -164,6 +167,7 @@ impl<V: Deref<Target = DiskView>> ViewIter<V> {
     }
 
     fn next_record(&mut self) -> Result<Option<(Bytes, Bytes)>, StoreError> {
+        let _reading = Activity::ReadTables.begin();
         let mut skipped = 0;
         let mut jumps = 0;
         let next = loop {

@@ -17,7 +17,7 @@ use std::{
 };
 
 use crate::{
-    StoreError,
+    Activity, StoreError,
     disk::compaction::{Compaction, Context, Discarded, Space},
     disk::error,
     disk::throttle::Throttle,
@@ -227,6 +227,7 @@ impl Shared {
                 self.sleep(IDLE, |_| self.tree.closed_buffer().is_some());
                 continue;
             };
+            let _writing = Activity::WriteTables.begin();
             match self.tree.flush(&buffer) {
                 Ok(()) => {
                     let mut state = self.state();
@@ -256,6 +257,7 @@ impl Shared {
                     (*space, std::mem::take(discarded))
                 }
             };
+            let _writing = Activity::WriteTables.begin();
             compaction.discard(discarded);
             let (flush, on_merged) = (&|| self.flush_all(), &|bytes| self.on_merged(bytes));
             let is_idle = match compaction.step(&Context { tree: &self.tree, space, flush, on_merged }) {
@@ -276,6 +278,7 @@ impl Shared {
 
     /// Waits until all commits so far are in files. Returns false if they cannot be written.
     fn flush_all(&self) -> bool {
+        let _waiting = Activity::suspend();
         // On a full disk, every call would add another buffer.
         if self.await_closed_buffers().is_err() {
             return false;

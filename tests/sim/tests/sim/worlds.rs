@@ -53,6 +53,21 @@ fn further_seeds_violate_no_invariant() {
     (140..by_tier(145, 640)).for_each(assert_holds);
 }
 
+#[test]
+fn the_others_keep_serving_while_a_minority_has_slow_hung_or_full_disks() {
+    let Outcome { failures, figures, .. } = campaign(0..by_tier(2, 40), 1, Plan::with_sick_minority);
+    let failures: Vec<_> = failures.iter().map(|(plan, failure)| (plan.line(), failure)).collect();
+    assert!(failures.is_empty(), "{failures:#?}");
+    assert_eq!(figures.of(Fault::SickDisk), figures.schedules);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_sick_disk_that_its_node_does_not_notice_stops_the_others() {
+    let outcome = campaign(0..40, 1, |seed| Plan { watches_disks: false, ..Plan::with_sick_minority(seed) });
+    assert_eq!(outcome.failures.first().map(|(_, failure)| failure.violation.check), Some("service"));
+}
+
 /// A schedule with many pipelines, and only these faults.
 fn with_pipelines(seed: u64, faults: &[Fault]) -> Plan {
     let rate = |fault| if fault == Fault::Trap { Rate::PerMillion(50_000) } else { Rate::EveryUs(700_000) };

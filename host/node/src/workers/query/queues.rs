@@ -68,6 +68,7 @@ mod tests {
                 client: client * 64,
                 ticket: 0,
                 order: None,
+                follows_log: true,
                 own_address,
             });
             Query { arguments: Vec::new(), time_ms: None, reply, received_us: round, deadline_us: 0 }

@@ -11,6 +11,7 @@ mod pipelines;
 mod positions;
 mod readiness;
 mod reads;
+mod sick_disks;
 mod stalled;
 mod start;
 mod stopping;

@@ -1,0 +1,21 @@
+//! The faults of members.
+
+use crate::call::unexpected_response;
+use crate::client::Client;
+use crate::error::ClientError;
+use crate::retry_decision::RetryPolicy;
+use outboard_wire::client::{LocalRequest, RequestBody, Response};
+use outboard_wire::health::MemberFault;
+
+impl Client {
+    /// Returns which members have a slow, hung, failing or full disk, or do not keep up. Nodes of
+    /// earlier releases answer with [`ClientError::Invalid`].
+    pub async fn member_faults(&self) -> Result<Vec<MemberFault>, ClientError> {
+        let response = self.call_admin(RequestBody::Local(LocalRequest::MemberFaults), RetryPolicy::Idempotent).await?;
+        if let Response::MemberFaults(faults) = response {
+            Ok(faults)
+        } else {
+            Err(unexpected_response("a request for the faults of members", &response))
+        }
+    }
+}

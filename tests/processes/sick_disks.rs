@@ -1,0 +1,176 @@
+//! A minority with slow, hung, failing or full disks does not stop the others, and `status` names it.
+//! The simulator checks how soon (`tests/sim/src/sickness.rs`).
+#![cfg(target_os = "linux")]
+
+use crate::OUTBOARD;
+use crate::disks::noise;
+use crate::monitoring::get;
+use outboard_tests::{Cluster, Redis, Reply, SickDisks, Sickness, Tmpfs, command, free_addresses, wait_for};
+use std::net::SocketAddr;
+
+/// Parts of the paths of the real files, which leave out those of the probes.
+const TABLE_FILES: &str = "/tables/1/";
+const LOG_FILES: &str = ".wal";
+
+/// Starts nodes that n1 leads. Returns their disks and the addresses of their status pages too.
+fn start(count: usize) -> (Cluster, SickDisks, Vec<SocketAddr>) {
+    let mut cluster = Cluster::create(OUTBOARD, count).with_redis();
+    let (disks, pages) = (SickDisks::create(cluster.folder()), free_addresses(count));
+    for (n, page) in (1..).zip(&pages) {
+        cluster.set_environment(n, [disks.environment(n), vec![("OUTBOARD_HTTP".into(), page.to_string())]].concat());
+    }
+    let cluster = cluster.started();
+    cluster.make_leader(1);
+    (cluster, disks, pages)
+}
+
+/// Returns the text of this fault of a node, if `status` has it.
+fn fault(cluster: &Cluster, n: usize, cause: &str) -> Option<String> {
+    let status = cluster.try_status()?;
+    let fault = status.0["nodes"][n - 1]["faults"].as_array()?.iter().find(|fault| fault["cause"] == cause)?;
+    assert_ne!(status.health(), "healthy");
+    Some(fault["text"].as_str()?.to_owned())
+}
+
+fn await_fault(cluster: &Cluster, n: usize, cause: &str, text: &str) {
+    wait_for(&format!("{cause} on n{n}: {text}"), || fault(cluster, n, cause).filter(|found| found.contains(text)));
+}
+
+fn successor(cluster: &Cluster) -> Option<usize> {
+    cluster.try_leader().filter(|leader| *leader != 1)
+}
+
+fn set(redis: &mut Redis, key: u64, bytes: usize) -> Reply {
+    redis.call([&b"SET"[..], format!("k{key}").as_bytes(), &noise(key, bytes)])
+}
+
+#[test]
+fn a_leader_whose_reads_of_the_tables_hang_hands_over_and_sends_its_clients_on() {
+    let (mut cluster, disks, pages) = start(3);
+    let mut redis = cluster.redis_client(1);
+    (0..100).for_each(|key| assert_eq!(set(&mut redis, key, 10_000), Reply::ok()));
+    // Afterwards the values are in files, and in no cache.
+    cluster.terminate(1);
+    cluster.start_all();
+    cluster.make_leader(1);
+    let [mut reader, mut writer, mut subscriber, mut idle] = [1; 4].map(|n| cluster.redis_client(n));
+    subscriber.call(["SUBSCRIBE", "news"]);
+
+    disks.sicken(1, Sickness::Hung, "r", TABLE_FILES);
+    reader.send(&command(["MGET", "k20", "k30", "k40"])).expect("connected");
+    writer.send(&command(["APPEND", "k70", "!"])).expect("connected");
+    let leader = wait_for("another leader", || successor(&cluster));
+    assert!([reader, writer, subscriber].iter_mut().all(|client| client.rest().is_empty()), "they are disconnected");
+
+    // The node forwards even what it would otherwise answer from its own tables.
+    assert_eq!(set(&mut idle, 100, 1 << 20), Reply::ok());
+    for name in ["GET", "GETDEL"] {
+        assert!(idle.call([name, "k100"]) == Reply::bulk(noise(100, 1 << 20)), "{name}");
+    }
+    assert_eq!(idle.call(["READONLY"]), Reply::ok());
+    assert_eq!(idle.call(["STRLEN", "k70"]), Reply::Integer(10_001));
+    let master = Reply::Array(["127.0.0.1".into(), cluster.redis(leader).port().to_string()].map(Reply::bulk).into());
+    assert_eq!(idle.call(["SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"]), master);
+    assert!(cluster.run(["--consistency", "stale", "get", "k30", "-o", "raw"]).ok().stdout == noise(30, 10_000));
+
+    cluster.run(["status"]).assert_exit(10).assert_stderr(["n1  its disk has not answered for", "the tables"]);
+    cluster.run(["leader", "transfer", "n1"]).assert_stderr(["n1 cannot lead"]);
+    let page = |n: usize, path| get(pages[n - 1], path).expect("the listener answers");
+    assert_eq!([page(1, "/readyz").0, page(1, "/livez").0, page(leader, "/readyz").0], [503, 200, 200]);
+    assert!(page(leader, "/metrics").1.contains("outboard_member_fault{member=\"n1\",cause=\"disk_hung\"} 1\n"));
+    assert!(page(leader, "/status").1.contains("n1: its disk has not answered"));
+
+    disks.cure(1);
+    cluster.settled();
+    cluster.make_leader(1);
+}
+
+#[test]
+fn a_leader_whose_flushes_hang_hands_over_and_can_be_stopped() {
+    let (mut cluster, disks, _) = start(3);
+    disks.sicken(1, Sickness::Hung, "s", TABLE_FILES);
+    let (mut redis, mut keys) = (cluster.redis_client(2), 0..80);
+    wait_for("another leader", || {
+        keys.next().map(|key| set(&mut redis, key, 1 << 20));
+        successor(&cluster)
+    });
+    await_fault(&cluster, 1, "disk_hung", "writing the tables");
+    cluster.run(["put", "k", "v"]).ok();
+    assert_eq!(cluster.terminate(1), Some(1));
+    disks.cure(1);
+    cluster.start_all();
+    cluster.settled();
+}
+
+#[test]
+fn a_slow_leader_hands_over_only_when_others_are_faster() {
+    let (cluster, disks, _) = start(3);
+    let (term, mut redis) = (cluster.status().term(), cluster.redis_client(2));
+    (1..=3).for_each(|n| disks.sicken(n, Sickness::Slow(700), "s", "/log/"));
+    (1..=3).for_each(|n| await_fault(&cluster, n, "disk_slow", "writing the log"));
+    (0..3).for_each(|key| assert_eq!(set(&mut redis, key, 1), Reply::ok()));
+    assert_eq!(cluster.status().term(), term);
+
+    (1..=3).for_each(|n| disks.cure(n));
+    disks.sicken(1, Sickness::Slow(700), "s", LOG_FILES);
+    wait_for("another leader", || {
+        (0..4).for_each(|key| assert_eq!(set(&mut redis, key, 1), Reply::ok()));
+        successor(&cluster)
+    });
+    disks.cure(1);
+    cluster.settled();
+}
+
+#[test]
+fn an_idle_cluster_names_the_faults_of_a_follower_and_of_a_learner() {
+    let (mut cluster, disks, _) = start(4);
+    cluster.run(["member", "demote", "n4"]).ok();
+    for (calls, doing) in [("r", "reading"), ("w", "writing")] {
+        disks.sicken(3, Sickness::Hung, calls, "/log/");
+        disks.sicken(4, Sickness::Hung, calls, "/tables/");
+        await_fault(&cluster, 3, "disk_hung", &format!("{doing} the log"));
+        await_fault(&cluster, 4, "disk_hung", &format!("{doing} the tables"));
+        cluster.run(["put", "k", calls]).ok();
+        (3..=4).for_each(|n| disks.cure(n));
+    }
+    disks.sicken(4, Sickness::Failing, "r", "/log/");
+    await_fault(&cluster, 4, "disk_failing", "Input/output error");
+    disks.sicken(3, Sickness::Failing, "s", LOG_FILES);
+    cluster.run(["put", "k", "v"]).ok();
+    assert_eq!(cluster.wait_for_end(3), Some(1));
+    await_fault(&cluster, 3, "disk_failing", "it has stopped");
+    (3..=4).for_each(|n| disks.cure(n));
+    cluster.start_all();
+    cluster.settled();
+}
+
+#[test]
+fn the_only_voter_serves_what_its_disk_allows() {
+    let (cluster, disks, _) = start(1);
+    let mut redis = cluster.redis_client(1);
+    disks.sicken(1, Sickness::Hung, "s", "/tables/");
+    await_fault(&cluster, 1, "disk_hung", "writing the tables");
+    assert_eq!(set(&mut redis, 0, 1), Reply::ok());
+    cluster.run(["get", "k0"]).ok();
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_leader_whose_disk_fills_hands_over_keeps_free_space_and_catches_up_when_it_has_room() {
+    let mut cluster = Cluster::create(OUTBOARD, 3).with_redis();
+    let disk = Tmpfs::mount(&cluster.folder().join("disk"), 400);
+    let other_file = disk.path().join("other-file");
+    std::fs::write(&other_file, vec![1; 290 << 20]).expect("the disk has enough space");
+    cluster.move_dir(1, &disk.path().join("n1"));
+    let cluster = cluster.started();
+    cluster.make_leader(1);
+    let mut redis = cluster.redis_client(1);
+    (0..120).for_each(|key| assert_eq!(set(&mut redis, key, 1_000_000), Reply::ok(), "k{key}"));
+    await_fault(&cluster, 1, "disk_full", "paused");
+    let status = cluster.status();
+    assert!(status.leader() != Some("n1") && status.0["refuses_writes_that_add_data"] == false, "{}", status.0);
+    assert!(status.0["nodes"][0]["status"]["disk_free_bytes"].as_u64() > Some(20 << 20), "{}", status.0);
+    await_fault(&cluster, 1, "behind", "behind the others");
+    std::fs::remove_file(other_file).expect("the file exists");
+    cluster.settled();
+}

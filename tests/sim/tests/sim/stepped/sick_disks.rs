@@ -1,0 +1,56 @@
+//! Elections among nodes with sick disks.
+
+use super::harness::{SteppedCluster, ok};
+use outboard_node::ELECTION_TIMEOUT;
+use outboard_node::stepped::DiskWait;
+use outboard_wire::status::DiskSpace;
+
+fn formed(seed: u64) -> (SteppedCluster, usize) {
+    let mut cluster = SteppedCluster::with_election_timeout(ELECTION_TIMEOUT, seed);
+    let written = cluster.ask(0, &["SET", "k", "v"]);
+    assert_eq!(cluster.answer(written), ok());
+    (0..40).for_each(|_| cluster.tick());
+    let leader = cluster.leader().expect("it has answered");
+    (cluster, leader)
+}
+
+#[test]
+fn a_sick_node_gets_the_lead_neither_by_an_election_nor_from_a_leader_that_stops() {
+    for seed in 0..outboard_test_support::by_tier(4, 16) {
+        let (mut cluster, leader) = formed(seed);
+        let (sick, now) = ((leader + 1 + seed as usize % 2) % 3, cluster.now());
+        cluster.nodes[sick].on_disk_space(DiskSpace { total: 1_000, free: 99, reserve: 100 }, now);
+        (0..3).for_each(|_| cluster.tick());
+        if seed % 4 < 2 {
+            cluster.disconnected = Some(leader);
+        } else {
+            let now = cluster.now();
+            cluster.nodes[leader].stop(now);
+        }
+        let next = cluster.until("another leader", |cluster| cluster.leader().filter(|next| *next != leader));
+        assert_ne!(next, sick, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_leader_is_elected_although_a_vote_takes_longer_than_the_election_timeout() {
+    let (mut cluster, leader) = formed(0);
+    let slow = (leader + 1) % 3;
+    cluster.disconnected = Some(leader);
+    cluster.stalled = Some(slow);
+    for other in [slow, (leader + 2) % 3] {
+        let (lost, now) = (cluster.nodes[leader].raft().id(), cluster.now());
+        cluster.nodes[other].on_peer_down(lost, now);
+    }
+    let mut waited_ms = 0;
+    cluster.until("another leader", |cluster| {
+        let now = cluster.now();
+        let node = &mut cluster.nodes[slow];
+        node.on_disk_wait(DiskWait { what: "writing the log", ms: waited_ms }, now);
+        if waited_ms == 0 {
+            node.log_end().and_then(|()| node.log_begin()).expect("nothing fails");
+        }
+        waited_ms = (waited_ms + 50) % 2_000;
+        cluster.leader().filter(|next| *next != leader)
+    });
+}
