@@ -155,6 +155,7 @@ fn outside_another_node_sends_the_snapshot_if_its_sender_dies() {
     model.pause_third_at(1);
     model.cluster.kill(1);
     model.cluster.thaw(3);
+    model.cluster.wait_for_log(3, "degraded: catching up: ");
     model.cluster.wait_for_log(3, "caught up with the other nodes");
     model.cluster.start_node(1);
     model.assert_caught_up(2);

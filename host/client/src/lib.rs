@@ -105,6 +105,7 @@ pub use tables::TablesView;
 pub use transaction::{Transaction, Watch};
 
 pub use outboard_wire::bulk::KeyPrefix;
+pub use outboard_wire::catch_up::{CatchUp, CatchUpStage};
 pub use outboard_wire::changes::{Change, ChangeFilter, Effect, KeyEvent, KeyFilter};
 pub use outboard_wire::client::Consistency;
 pub use outboard_wire::entry_limits::{EntryLimits, Limit, LimitsReport};

@@ -399,3 +399,32 @@ tests:
       - { eval_time: 30m, alertname: OutboardRedisClientsNearLimit, exp_alerts: [] }
       - { eval_time: 30m, alertname: OutboardBackupOld, exp_alerts: [] }
       - { eval_time: 30m, alertname: OutboardCertificateExpires, exp_alerts: [] }
+  - interval: 1m
+    input_series:
+      - series: 'outboard_member_fault{job="outboard", instance="n1", member="n2", cause="behind"}'
+        values: '1x60'
+      - series: 'outboard_member_fault{job="outboard", instance="n1", member="n3", cause="behind"}'
+        values: '1x60'
+      - series: 'outboard_member_fault{job="outboard", instance="n1", member="n4", cause="behind"}'
+        values: '1x60'
+      - series: 'outboard_catch_up_left_seconds{job="outboard", instance="n1", member="n3"}'
+        values: '600x60'
+      - series: 'outboard_catch_up_left_seconds{job="outboard", instance="n1", member="n4"}'
+        values: '600x60'
+      - series: 'outboard_catch_up_snapshots{job="outboard", instance="n1", member="n3"}'
+        values: '1x60'
+      - series: 'outboard_catch_up_snapshots{job="outboard", instance="n1", member="n4"}'
+        values: '1+1x60'
+    alert_rule_test:
+      - { eval_time: 5m, alertname: OutboardCatchUpStuck, exp_alerts: [] }
+      - eval_time: 30m
+        alertname: OutboardCatchUpStuck
+        exp_alerts:
+          - exp_labels: { severity: warning, job: outboard, member: n2 }
+            exp_annotations:
+              summary: 'n2 does not catch up'
+              description: 'It lacks disk space, makes no progress, or starts again and again. outboard status has the cause.'
+          - exp_labels: { severity: warning, job: outboard, member: n4 }
+            exp_annotations:
+              summary: 'n4 does not catch up'
+              description: 'It lacks disk space, makes no progress, or starts again and again. outboard status has the cause.'

@@ -73,6 +73,17 @@ groups:
         annotations:
           summary: 'The log or the tables of {{ $labels.instance }} are damaged'
           description: 'The node has not finished replacing the damaged part. Check the disk.'
+      - alert: OutboardCatchUpStuck
+        expr: >-
+          (max by (job, member) (outboard_member_fault{cause="behind"}) == 1
+          unless max by (job, member) (outboard_catch_up_left_seconds))
+          or max by (job, member) (outboard_catch_up_snapshots) > 2
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.member }} does not catch up'
+          description: 'It lacks disk space, makes no progress, or starts again and again. outboard status has the cause.'
       - alert: OutboardDiskSick
         expr: >-
           max by (job, member, cause) (outboard_member_fault{cause=~"disk_.*"}) == 1

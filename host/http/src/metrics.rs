@@ -23,6 +23,7 @@ pub(crate) fn page(state: &NodeState, metrics: &Metrics, keys: &[u64], memory: M
     limits(&mut page, &state.report, metrics);
     disk(&mut page, &state.report, metrics);
     faults(&mut page, &state.report);
+    catch_ups(&mut page, &state.report);
     engine(&mut page, &state.report);
     databases(&mut page, keys);
     redis(&mut page, metrics);
@@ -185,6 +186,22 @@ fn faults(page: &mut Exposition, report: &NodeReport) {
         for cause in FaultCause::ALL {
             let has_it = report.faults.iter().any(|fault| fault.node == *node && fault.cause == *cause);
             family = family.with(&[("member", name), ("cause", cause.name())], flag(has_it));
+        }
+    }
+}
+
+fn catch_ups(page: &mut Exposition, report: &NodeReport) {
+    let of = |node: u64| report.faults.iter().filter(|fault| fault.node == node).find_map(|it| it.catch_up.as_ref());
+    let help = "Snapshots that a member has begun to receive in its current catch-up.";
+    let mut family = page.gauge("outboard_catch_up_snapshots", help);
+    for (node, name) in &report.members {
+        family = family.with(&[("member", name)], of(*node).map_or(0, |catch_up| catch_up.snapshots).into());
+    }
+    let help = "Estimated time until a member ends the stage of its catch-up; absent if it does not advance.";
+    let mut family = page.gauge("outboard_catch_up_left_seconds", help);
+    for (node, name) in &report.members {
+        if let Some(left_ms) = of(*node).and_then(|catch_up| catch_up.left_ms) {
+            family = family.with(&[("member", name)], seconds(left_ms));
         }
     }
 }

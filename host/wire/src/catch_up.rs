@@ -3,6 +3,7 @@
 
 use crate::peer::WireSnapshotMeta;
 use serde::{Deserialize, Serialize};
+use std::fmt;
 use std::time::Duration;
 
 /// The format level of the first program that knows these messages.
@@ -15,6 +16,9 @@ pub const STALL_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 pub fn stall_timeout(tables_bytes: u64) -> Duration {
     Duration::from_secs(30 + (tables_bytes >> 28)).min(STALL_TIMEOUT_MAX)
 }
+
+/// A catch-up counts as stalled after this time without progress, in milliseconds.
+pub const STALLED_MS: u64 = 10_000;
 
 /// The beginning of a transfer. The sender repeats it to continue after an interruption.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
@@ -67,7 +71,8 @@ pub struct CatchUp {
     pub snapshots: u32,
     /// The time since its last progress, in milliseconds.
     pub stalled_ms: u64,
-    /// The time until the end of the stage at the rate so far, in milliseconds.
+    /// The time until the end of the stage at the rate so far, in milliseconds. `None` at its
+    /// beginning, and while the node does not come closer to the end.
     pub left_ms: Option<u64>,
     /// Why the last transfer has failed, unless there was progress since.
     pub failure: Option<String>,
@@ -96,4 +101,47 @@ pub enum CatchUpStage {
         /// The number of entries by which it is behind the others.
         entries: u64,
     },
+}
+
+impl fmt::Display for CatchUp {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.stage {
+            CatchUpStage::NoRoom { missing_bytes, awaits_majority } => {
+                let other = if awaits_majority { ", or a majority that has all data without this node" } else { "" };
+                let mib = missing_bytes.div_ceil(1 << 20);
+                return write!(f, "cannot catch up: the snapshot needs {mib} MiB more free space{other}");
+            }
+            CatchUpStage::Snapshot { done_bytes, total_bytes } => {
+                let total = total_bytes.map(|total| total.max(done_bytes));
+                let (shift, unit) = if total.unwrap_or(done_bytes) >= 10 << 30 { (30, "GiB") } else { (20, "MiB") };
+                let total = total.map_or_else(String::new, |total| format!(" of {}", total.div_ceil(1 << shift)));
+                write!(f, "catching up: {}{total} {unit}", done_bytes >> shift)?;
+            }
+            CatchUpStage::Log { entries } => write!(f, "catching up: {entries} entries behind after the snapshot")?,
+        }
+        match self.left_ms.map(|ms| ms.div_ceil(1_000)) {
+            None if self.stalled_ms >= STALLED_MS => write!(f, ", no progress for {} s", self.stalled_ms / 1_000)?,
+            None => {}
+            Some(seconds @ ..120) => write!(f, ", about {seconds} s left")?,
+            Some(seconds) => write!(f, ", about {} min left", seconds / 60)?,
+        }
+        if self.snapshots > 1 {
+            write!(f, "; this is attempt {}", self.snapshots)?;
+        }
+        self.failure.as_ref().map_or(Ok(()), |reason| write!(f, "; the transfer has stopped: {reason}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_catch_up_tells_its_progress_or_why_it_has_none() {
+        let stage = CatchUpStage::Snapshot { done_bytes: 18 << 30, total_bytes: Some(30 << 30) };
+        let going = CatchUp { stage, snapshots: 1, stalled_ms: 0, left_ms: Some(250_000), failure: None };
+        assert_eq!(going.to_string(), "catching up: 18 of 30 GiB, about 4 min left");
+        let stuck = CatchUp { snapshots: 3, stalled_ms: 12_000, left_ms: None, failure: Some("lost".into()), ..going };
+        assert!(stuck.to_string().ends_with("no progress for 12 s; this is attempt 3; the transfer has stopped: lost"));
+    }
 }

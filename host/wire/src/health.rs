@@ -3,6 +3,7 @@
 //! A node sends its [`NodeHealth`] to all peers, every second and after each change, as long as
 //! that differs from the default. So every node can name the faults of all members.
 
+use crate::catch_up::CatchUp;
 use serde::{Deserialize, Serialize};
 
 /// The format level from which a program understands [`NodeHealth`].
@@ -16,7 +17,7 @@ pub enum FaultCause {
     DiskSlow,
     /// The disk has less free space than its reserve.
     DiskFull,
-    /// The node has long lacked entries that others have applied.
+    /// The node has long lacked entries that others have applied, or needs a snapshot.
     Behind,
     /// The disk returns errors.
     DiskFailing,
@@ -61,12 +62,19 @@ pub struct MemberFault {
     pub cause: FaultCause,
     /// A description for operators, such as "its disk has not answered for 12 s". It quotes no data.
     pub text: String,
+    /// The progress of a member that is behind and has been offered a snapshot.
+    pub catch_up: Option<CatchUp>,
 }
 
 impl MemberFault {
     /// Creates a fault.
     pub fn new(node: u64, cause: FaultCause, text: impl Into<String>) -> MemberFault {
-        MemberFault { node, cause, text: text.into() }
+        MemberFault { node, cause, text: text.into(), catch_up: None }
+    }
+
+    /// Creates the fault of a member that catches up.
+    pub fn catching_up(node: u64, catch_up: CatchUp) -> MemberFault {
+        MemberFault { node, cause: FaultCause::Behind, text: catch_up.to_string(), catch_up: Some(catch_up) }
     }
 }
 

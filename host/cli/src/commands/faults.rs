@@ -1,7 +1,7 @@
 //! What `status` tells about members whose disks are sick, or that do not keep up.
 
 use crate::commands::leader::name_of;
-use outboard_client::{Client, MemberFault};
+use outboard_client::{CatchUpStage, Client, MemberFault};
 use outboard_wire::status::ClusterStatus;
 use serde_json::{Value, json};
 
@@ -25,6 +25,23 @@ impl Faults {
             let relief = other.map(|leader| format!("; {} leads", leader.name));
             format!("{}  {}{}", name_of(status, fault.node), fault.text, relief.unwrap_or_default())
         })
+    }
+
+    /// The progress of a member that needs a snapshot.
+    pub(crate) fn catch_up(&self, node: u64) -> Option<Value> {
+        let catch_up =
+            self.0.as_ref()?.iter().filter(|fault| fault.node == node).find_map(|it| it.catch_up.as_ref())?;
+        let mut document = match catch_up.stage {
+            CatchUpStage::NoRoom { missing_bytes, .. } => json!({ "stage": "no_room", "missing_bytes": missing_bytes }),
+            CatchUpStage::Snapshot { done_bytes, total_bytes } => {
+                json!({ "stage": "snapshot", "done_bytes": done_bytes, "total_bytes": total_bytes })
+            }
+            CatchUpStage::Log { entries } => json!({ "stage": "log", "entries_behind": entries }),
+        };
+        document["snapshots"] = catch_up.snapshots.into();
+        document["stalled_ms"] = catch_up.stalled_ms.into();
+        document["left_ms"] = catch_up.left_ms.into();
+        Some(document)
     }
 
     /// The faults of one member.

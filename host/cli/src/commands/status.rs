@@ -427,6 +427,7 @@ fn node(member: &MemberStatus, details: &Details) -> Value {
         "voter": member.voter,
         "rtt_us": member.rtt_us,
         "clock_ahead_ms": member.clock_ahead_ms,
+        "catch_up": details.faults.catch_up(member.node),
         "faults": details.faults.document(member.node),
         "status": status,
     })

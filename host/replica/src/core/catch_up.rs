@@ -9,7 +9,7 @@
 
 use crate::offer::{Offer, OfferAnswer, Reception, Room};
 use outboard_raft::Index;
-use outboard_wire::catch_up::{CatchUp, CatchUpStage};
+use outboard_wire::catch_up::{CatchUp, CatchUpStage, STALLED_MS};
 
 /// How long the size at which a snapshot has outgrown the disk counts for later offers, in
 /// microseconds. The data may have shrunk after that.
@@ -147,11 +147,12 @@ impl CatchingUp {
             let left_us = (u128::from(elapsed_us) * u128::from(left)).checked_div(work.checked_sub(left)?.into())?;
             u64::try_from(left_us / 1_000).ok()
         };
+        let stalled_ms = (now_us - advanced_us) / 1_000;
         Some(CatchUp {
             stage: *now,
             snapshots: self.accepted.0,
-            stalled_ms: (now_us - advanced_us) / 1_000,
-            left_ms: work.zip(work_left(*now)).and_then(estimate),
+            stalled_ms,
+            left_ms: work.zip(work_left(*now)).filter(|_| stalled_ms < STALLED_MS).and_then(estimate),
             failure: self.failure.clone(),
         })
     }

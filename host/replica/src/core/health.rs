@@ -163,7 +163,12 @@ impl Core {
             refuses_growth: !self.control.full_disks.is_empty(),
             has_other_leader: self.raft.leader().map(|leader| leader != node && !is_disabled(leader)),
         };
-        let health = self.health.symptoms.on_tick(facts);
+        let mut health = self.health.symptoms.on_tick(facts);
+        if let Some(catch_up) = self.catching_up.report(self.now.mono_us) {
+            health.faults.retain(|fault| fault.cause != FaultCause::Behind);
+            let worse = health.faults.partition_point(|fault| fault.cause > FaultCause::Behind);
+            health.faults.insert(worse, MemberFault::catching_up(node.0, catch_up));
+        }
         let before = &self.health.own().faults;
         for fault in health.faults.iter().filter(|fault| before.iter().all(|known| known.cause != fault.cause)) {
             tracing::warn!(cause = fault.cause.name(), "this node is degraded: {}", fault.text);

@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | receives a snapshot | while the transfer advances |
 //! | applies the entries after a snapshot | while it advances, and has not lost more ground than a snapshot costs |
-//! | is away or slow | up to a tenth of the size of the tables |
+//! | is away or slow | up to a tenth of the size of the tables, and at most 4 GiB |
 //!
 //! In each case, these entries take no more of the disk than stays free above the reserve. Every node
 //! keeps them, so that a change of the leader causes no second snapshot.
@@ -12,6 +12,9 @@
 use outboard_raft::{Index, NodeId};
 use outboard_wire::catch_up::stall_timeout;
 use std::collections::BTreeMap;
+
+/// Maximum size of the entries for a member that is away, in bytes. A start reads the whole log.
+const AWAY_BYTES_MAX: u64 = 4 << 30;
 
 /// What the other members need.
 #[derive(Default)]
@@ -131,7 +134,9 @@ impl LogHolds {
                 hold.phase = Phase::Ordinary;
                 released.extend((bytes > bounds.keep).then_some((*peer, reason)));
             }
-            if !matches!(hold.phase, Phase::Ordinary) || fits(bytes) && bytes <= bounds.tables / 10 {
+            if !matches!(hold.phase, Phase::Ordinary)
+                || fits(bytes) && bytes <= (bounds.tables / 10).min(AWAY_BYTES_MAX)
+            {
                 kept.push(hold.index);
             }
         }

@@ -6,7 +6,7 @@ use crate::action::{Action, OwnerAction};
 use crate::event::ApplyReport;
 use crate::offer::{Offer, OfferAnswer, Reception};
 use outboard_raft::{Index, Membership, NodeId, PeerProgress, PeerState, Position, SnapshotMeta, Term};
-use outboard_wire::catch_up::{CatchUp, ClusterState, SNAPSHOT_OFFER_LEVEL};
+use outboard_wire::catch_up::{ClusterState, SNAPSHOT_OFFER_LEVEL};
 use outboard_wire::peer::PeerMessage;
 use std::collections::BTreeSet;
 
@@ -110,11 +110,6 @@ impl Core {
         self.state_check.on_replaced();
         self.on_applied(report, out);
         self.content_check.on_replaced(index, self.control.copied_from);
-    }
-
-    /// The progress of this node's catch-up, if there is one.
-    pub fn catch_up(&self) -> Option<CatchUp> {
-        self.catching_up.report(self.now.mono_us)
     }
 
     pub(super) fn track_catch_up(&mut self) {
