@@ -4,7 +4,7 @@
 use crate::OUTBOARD;
 use crate::disks::noise;
 use crate::space::bytes_in;
-use outboard_tests::{Cluster, Reply, TEST_TIMEOUT, Tmpfs, wait_for};
+use outboard_tests::{Cluster, Reply, SickDisks, Sickness, TEST_TIMEOUT, Tmpfs, wait_for};
 use std::fs;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -117,6 +117,28 @@ fn three() -> Cluster {
     Cluster::create(OUTBOARD, 3)
 }
 
+/// A model with 64 MiB of data that n3 has missed, in which the disk of node `n` can fall sick.
+fn with_frail_disk(n: usize) -> (Model, SickDisks) {
+    let mut cluster = three();
+    let disks = SickDisks::create(cluster.folder());
+    cluster.set_environment(n, disks.environment(n));
+    (Model::without_third(cluster, 64), disks)
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_sender_with_a_slow_disk_leaves_the_snapshot_to_the_next_leader() {
+    let (mut model, disks) = with_frail_disk(1);
+    disks.sicken(1, Sickness::Slow(1_000), "r", "/tables/1/");
+    model.cluster.start_node(3);
+    model.cluster.wait_for_log(3, "receiving a snapshot");
+    model.cluster.make_leader(2);
+    model.cluster.wait_for_log(3, "caught up with the other nodes");
+    disks.cure(1);
+    model.cluster.settled();
+    assert!(model.cluster.log(2).contains("the snapshot was sent"));
+}
+
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_one_snapshot_outlasts_more_writes_than_a_log_keeps_a_crash_of_its_receiver_and_a_new_leader() {
@@ -137,13 +159,16 @@ fn outside_one_snapshot_outlasts_more_writes_than_a_log_keeps_a_crash_of_its_rec
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_the_logs_are_compacted_while_the_receiver_of_a_snapshot_hangs() {
-    let mut model = Model::without_third(three(), 64);
+    let (mut model, disks) = with_frail_disk(3);
     let commit = model.cluster.status().commit();
     model.cluster.start_node(3);
     model.pause_third_at(1);
+    disks.sicken(3, Sickness::Hung, "ws", "/tables/2.new/");
+    model.cluster.thaw(3);
     model.write(0..40);
     model.wait_for_compaction(commit + 20);
-    model.cluster.thaw(3);
+    model.wait_for_warning("MiB, no progress for");
+    disks.cure(3);
     model.assert_caught_up(2);
 }
 
@@ -167,13 +192,15 @@ fn outside_a_node_whose_disk_is_70_percent_full_catches_up_while_the_others_serv
     let mut model = Model::start(three().with_default_disk_reserve(), 300);
     model.write(0..110);
     model.write_without_third(0..40);
-    model.occupy(210_u64.saturating_sub(bytes_in(model.cluster.dir(3)) / MIB));
+    let other = model.occupy(210_u64.saturating_sub(bytes_in(model.cluster.dir(3)) / MIB));
     model.cluster.start_node(3);
     let mut redis = model.cluster.redis_client(1);
     wait_for("the end of the catch-up", || {
         assert!(!redis.call(["APPEND", "growing", "x"]).is_error());
         model.cluster.log(3).contains("peers restored the lost data").then_some(())
     });
+    // A node that has been full does not lead until it has a quarter more than its reserve.
+    fs::remove_file(other).expect("the file exists");
     model.assert_caught_up(1);
     assert!(model.cluster.log(3).contains("the snapshot needs their room"));
 }
@@ -203,9 +230,8 @@ fn outside_a_snapshot_is_given_up_before_it_fills_the_disk() {
     model.pause_third_at(1);
     let other = model.occupy(u64::from(DISK_MIB) - 40 - bytes_in(model.cluster.dir(3)) / MIB);
     model.cluster.thaw(3);
-    model.cluster.wait_for_log(3, "the disk has no room for the rest");
-    assert!(!model.cluster.dir(3).join("tables/2.new").exists());
     model.wait_for_warning("more free space");
+    wait_for("the space of the snapshot", || (!model.cluster.dir(3).join("tables/2.new").exists()).then_some(()));
     fs::remove_file(other).expect("the file exists");
     model.assert_caught_up(2);
 }

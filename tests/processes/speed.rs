@@ -14,6 +14,7 @@ mod data_cost;
 pub(crate) mod documents;
 mod expiry;
 mod follow;
+mod replacement;
 mod scan;
 
 use crate::OUTBOARD;

@@ -250,7 +250,8 @@ impl EventLoop<'_> {
         self.core.on_event(Event::Tick { refused }, now, actions);
         let (address, ports, has_lookups) = self.gateway.listener();
         self.core.announce_listener(address, ports, has_lookups, actions);
-        self.context.log_base.store(self.core.raft().base().index.0, Ordering::Relaxed);
+        self.context.raft.follows.store(self.core.raft().leader().is_some_and(|it| it != self.id), Ordering::Relaxed);
+        self.context.raft.log_base.store(self.core.raft().base().index.0, Ordering::Relaxed);
         self.context.real_time.set(self.core.real_us(), now.mono_us);
         self.gateway.set_summary(self.core.node_summary());
         self.gateway.set_report(self.core.node_report(), counters);

@@ -18,7 +18,7 @@ use outboard_wire::bulk::{BulkHeader, BulkReply};
 use outboard_wire::client::{Owner, Request, RequestBody, Response};
 use outboard_wire::metrics::Metrics;
 use std::path::PathBuf;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -55,8 +55,7 @@ pub(crate) struct TaskContext {
     pub(crate) signer: Signer,
     /// The place for a snapshot that this node receives.
     pub(crate) incoming: Arc<Incoming>,
-    /// The log has the entries after this index, as of the last tick.
-    pub(crate) log_base: Arc<AtomicU64>,
+    pub(crate) raft: Arc<RaftFacts>,
     /// The highest format level that this node supports.
     pub(crate) format_level: u8,
     /// A permit for each backup that may be sent at the same time.
@@ -65,6 +64,15 @@ pub(crate) struct TaskContext {
     pub(crate) log_streams: Arc<Semaphore>,
     /// A permit for each client that may read declared tables at the same time.
     pub(crate) table_views: Arc<Semaphore>,
+}
+
+/// The state of Raft at the last tick.
+#[derive(Default)]
+pub(crate) struct RaftFacts {
+    /// The log has the entries after this index.
+    pub(crate) log_base: AtomicU64,
+    /// Whether this node knows a leader other than itself.
+    pub(crate) follows: AtomicBool,
 }
 
 /// Permits that are held while a whole component is in memory, because it can be large: one that a

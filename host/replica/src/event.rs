@@ -66,6 +66,8 @@ pub enum Event {
     TablesDurable { index: Index, bytes: u64 },
     /// Size of the log on disk, in bytes.
     LogBytes(u64),
+    /// Free space above the reserve on the disk of the log, in bytes.
+    LogRoom(u64),
     /// Free space on this node's disk.
     DiskSpace(DiskSpace),
     /// The longest wait for the disk that is in progress. It precedes each tick that has one.

@@ -52,15 +52,17 @@ impl NodeDisk {
     /// Returns the space that the node reports: `own`, that of the data directory, unless the log or
     /// the tables are on another disk that is closer to its reserve and low on space.
     pub(crate) fn tightest(&self, own: DiskSpace) -> DiskSpace {
-        let device = |path: &Path| std::fs::metadata(path).ok().map(|found| found.dev());
-        let elsewhere = |folder| {
-            let path = Some(self.dir.join(folder)).filter(|path| device(path) != device(&self.dir))?;
-            let space = NodeDisk::new(&path, None).measure(0).ok()?;
-            Some(DiskSpace { reserve: space.reserve.min(self.reserve.unwrap_or(u64::MAX)), ..space })
-        };
         let percent = |space: &DiskSpace| u128::from(space.free) * 100 / u128::from(space.reserve.max(1));
-        let low = ["log", "tables"].into_iter().filter_map(elsewhere).filter(DiskSpace::is_low);
+        let low = ["log", "tables"].into_iter().filter_map(|folder| self.elsewhere(folder)).filter(DiskSpace::is_low);
         low.chain([own]).min_by_key(percent).unwrap_or(own)
+    }
+
+    /// Measures the disk of a folder in the data directory, if that is another disk.
+    pub(crate) fn elsewhere(&self, folder: &str) -> Option<DiskSpace> {
+        let device = |path: &Path| std::fs::metadata(path).ok().map(|found| found.dev());
+        let path = Some(self.dir.join(folder)).filter(|path| device(path) != device(&self.dir))?;
+        let space = NodeDisk::new(&path, None).measure(0).ok()?;
+        Some(DiskSpace { reserve: space.reserve.min(self.reserve.unwrap_or(u64::MAX)), ..space })
     }
 
     /// Called at startup. Deletes the ballast if little other space is free. Returns whether it

@@ -13,6 +13,7 @@ use outboard_state::Halt;
 use outboard_state::snapshot::StagedFrames;
 use outboard_state::state_machine::{Applied, StateMachine};
 use outboard_store::{DiskStore, StagedTables, Staging, Store, StoreError};
+use outboard_wire::status::DiskSpace;
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -30,7 +31,6 @@ pub(crate) type Turn = OwnedMutexGuard<Option<Instant>>;
 pub(crate) struct Incoming {
     pub(crate) store: Arc<DiskStore>,
     pub(crate) set_aside: DamagedTables,
-    /// The disk of the tables, which may not be that of the data directory.
     disk: NodeDisk,
     turn: Arc<tokio::sync::Mutex<Option<Instant>>>,
     /// Where the core's answer to an offer goes.
@@ -54,7 +54,7 @@ impl<T> Slot<T> {
 
 impl Incoming {
     /// The place in this data directory. Deletes the chunks that earlier releases kept in `incoming`.
-    pub(crate) fn open(dir: &Path, store: Arc<DiskStore>, disk_reserve: Option<u64>) -> Incoming {
+    pub(crate) fn open(dir: &Path, store: Arc<DiskStore>, disk: NodeDisk) -> Incoming {
         if let Err(error) = std::fs::remove_dir_all(dir.join("incoming"))
             && error.kind() != io::ErrorKind::NotFound
         {
@@ -62,7 +62,7 @@ impl Incoming {
         }
         Incoming {
             set_aside: DamagedTables::in_dir(dir),
-            disk: NodeDisk::new(&dir.join("tables"), disk_reserve),
+            disk,
             turn: Arc::new(store.staging_path().exists().then(Instant::now).into()),
             store,
             answer: Slot(Mutex::new(None)),
@@ -75,17 +75,17 @@ impl Incoming {
         self.turn.clone().try_lock_owned().ok()
     }
 
-    /// Measures the space for a snapshot.
+    /// Measures the space for a snapshot. It may use an eighth of the reserve, so that a node of a
+    /// full cluster can be replaced by one with the same disk. With less, the node would take no
+    /// entries afterwards (`replica/src/core/health/own.rs`).
     pub(crate) fn room(&self) -> io::Result<Room> {
-        let (free, margin) = self.free_and_margin()?;
+        let DiskSpace { free, reserve, .. } = self.space()?;
         let (tables, set_aside) = (self.store.bytes_on_disk(), self.set_aside.bytes());
-        Ok(Room { free: free + self.bytes(), margin, tables, set_aside })
+        Ok(Room { free: free + self.bytes(), margin: reserve / 8 * 7, tables, set_aside })
     }
 
-    /// A snapshot may use half of the reserve, so that a node of a full cluster can be replaced by
-    /// one with the same disk.
-    fn free_and_margin(&self) -> io::Result<(u64, u64)> {
-        self.disk.measure(0).map(|space| (space.free, space.reserve / 2))
+    fn space(&self) -> io::Result<DiskSpace> {
+        self.disk.elsewhere("tables").map_or_else(|| self.disk.measure(0), Ok)
     }
 
     fn bytes(&self) -> u64 {
@@ -102,8 +102,8 @@ impl Incoming {
         let mut reported: Option<Instant> = None;
         let (mut bytes, mut is_full) = (0, false);
         let frames = frames.map(|frame| {
-            let (free, margin) = self.free_and_margin()?;
-            is_full = free < margin + frame.len() as u64;
+            let DiskSpace { free, reserve, .. } = self.space()?;
+            is_full = free < reserve / 4 * 3 + frame.len() as u64;
             if is_full || reported.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
                 (bytes, reported) = (self.bytes(), Some(Instant::now()));
                 report(Reception::Advanced(bytes));
@@ -148,5 +148,41 @@ impl Staged {
             }
             Staged::Frames(frames) => machine.install(meta, StagedFrames::records(frames.into_iter().map(Ok))),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use outboard_state::snapshot::read_out;
+    use outboard_store::{Options, Table};
+    use std::cell::Cell;
+
+    /// Receives a part with one record. Returns whether it was stored, whether the snapshot has
+    /// outgrown the disk, and whether its directory is left.
+    fn receive(reserve: u64, change: impl FnOnce(&mut Vec<Bytes>)) -> (bool, bool, bool) {
+        let dir = tempfile::tempdir().expect("a directory");
+        let store = Arc::new(DiskStore::open(dir.path().join("tables"), Options::default()).expect("opens"));
+        let incoming = Incoming::open(dir.path(), store.clone(), NodeDisk::new(dir.path(), Some(reserve)));
+        let mut frames = Vec::new();
+        let take = |frame| {
+            frames.push(frame);
+            true
+        };
+        read_out([Ok((Table::engine(1, 0), "key".into(), "value".into()))].into_iter(), take).expect("memory");
+        change(&mut frames);
+        let is_outgrown = Cell::new(false);
+        let report = |reception| is_outgrown.set(matches!(reception, Reception::Outgrown(_)));
+        drop(incoming.write_part(store.stage(1, 7).expect("opens"), frames.into_iter(), report));
+        let is_left = store.staging_path().exists();
+        (store.stage(1, 7).expect("opens").last().is_some(), is_outgrown.get(), is_left)
+    }
+
+    #[test]
+    fn a_part_is_stored_only_if_it_is_whole_and_intact_and_leaves_most_of_the_reserve() {
+        assert_eq!(receive(0, |_| ()), (true, false, true));
+        assert_eq!(receive(0, |frames| frames.truncate(1)), (false, false, true));
+        assert_eq!(receive(0, |frames| frames[0] = frames[0].to_ascii_uppercase().into()), (false, false, true));
+        assert_eq!(receive(1 << 60, |_| ()), (false, true, false));
     }
 }

@@ -89,7 +89,7 @@ impl NodeParts {
         migration::migrate(folder, &log, &options, &sandbox)?;
         let store = open_tables(dir, options, recovery.tables_removed || has_all_entries(&log))?;
         let (component_store, own_engine) = open_engines(dir, sandbox, &settings.engine)?;
-        let incoming = Incoming::open(dir, store.clone(), settings.disk_reserve);
+        let incoming = Incoming::open(dir, store.clone(), disk.clone());
         let repairs = repairs::update(folder, &log, &component_store, Clock::start().now().wall_ms);
         let node = recovery.open_node(log, store.clone(), component_store)?;
         check_last_component(&node, dir)?;

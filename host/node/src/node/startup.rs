@@ -125,7 +125,7 @@ impl NodeParts {
                 !alone,
             ),
             incoming: Arc::new(self.incoming),
-            log_base: Arc::default(),
+            raft: Arc::default(),
             format_level: settings.format_level,
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
             log_streams: Arc::new(Semaphore::new(LOG_STREAMS_MAX)),

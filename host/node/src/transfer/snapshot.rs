@@ -13,8 +13,8 @@
 //! ```
 //!
 //! After a lost connection or a restart of the receiver, the sender repeats its offer, and the
-//! transfer continues. It also continues if the sender no longer leads. Only the end of the sender
-//! makes it start again.
+//! transfer continues. It also continues if the sender no longer leads, unless the sender's disk is
+//! slow. Another sender has to start from the beginning.
 //!
 //! Invariants: a snapshot is installed only if it is complete and intact. Every wait for the other
 //! node, and for the sender's disk, ends after `stall_timeout`. Tests: `tests/processes/catching_up.rs`.

@@ -35,12 +35,15 @@ pub(crate) fn run(disk: &NodeDisk, store: &Arc<dyn Store>, loop_sender: &LoopSen
                     }
                     _ => {}
                 }
+                let spare = |space: DiskSpace| space.free.saturating_sub(space.reserve);
+                let [log_room, tables_room] = ["log", "tables"].map(|it| spare(disk.elsewhere(it).unwrap_or(space)));
                 let space = disk.tightest(space);
                 store.save_space(space.is_low());
-                store.limit_held_bytes(space.free.saturating_sub(space.reserve) / SPARE_PER_HELD_BYTE);
+                store.limit_held_bytes(tables_room / SPARE_PER_HELD_BYTE);
                 if reported
                     .is_none_or(|(before, at)| at.elapsed() >= REPORT_INTERVAL || before.is_low() || space.is_low())
                 {
+                    loop_sender.event(Event::LogRoom(log_room));
                     loop_sender.event(Event::DiskSpace(space));
                     reported = Some((space, Instant::now()));
                 }

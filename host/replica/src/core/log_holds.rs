@@ -10,7 +10,8 @@
 //! keeps them, so that a change of the leader causes no second snapshot.
 
 use outboard_raft::{Index, NodeId};
-use outboard_wire::catch_up::stall_timeout;
+use outboard_wire::catch_up::{CatchUpStage, stall_timeout};
+use outboard_wire::health::{Intake, NodeHealth};
 use std::collections::BTreeMap;
 
 /// Maximum size of the entries for a member that is away, in bytes. A start reads the whole log.
@@ -42,6 +43,8 @@ struct Hold {
 #[derive(Copy, Clone)]
 enum Phase {
     Ordinary,
+    /// Nothing is kept for it until it has caught up or gets another snapshot.
+    Released,
     Snapshot,
     /// It applies the entries after a snapshot, and has lacked no fewer bytes of them than this.
     Log {
@@ -100,6 +103,18 @@ impl LogHolds {
         }
     }
 
+    /// Learns of a catch-up that began before this node started, and of a member whose disk has no
+    /// room for the entries that it lacks. Only a snapshot can help such a member.
+    pub(super) fn on_health(&mut self, peer: NodeId, health: &NodeHealth) {
+        let Some(hold) = self.peers.get_mut(&peer).filter(|hold| matches!(hold.phase, Phase::Ordinary)) else { return };
+        let stage = health.faults.iter().find_map(|fault| Some(fault.catch_up.as_ref()?.stage));
+        if health.intake == Intake::Closed {
+            hold.phase = Phase::Released;
+        } else if let Some(CatchUpStage::Log { .. }) = stage {
+            hold.phase = Phase::Log { least_bytes: u64::MAX };
+        }
+    }
+
     /// Forgets the nodes that were removed.
     pub(super) fn forget(&mut self, is_removed: impl Fn(NodeId) -> bool) {
         self.peers.retain(|peer, _| !is_removed(*peer));
@@ -115,14 +130,14 @@ impl LogHolds {
         let mut released = Vec::new();
         for (peer, hold) in &mut self.peers {
             let Some(bytes) = bytes_after(hold.index) else { continue };
-            if let Phase::Log { least_bytes } = hold.phase {
-                let has_arrived = bytes <= bounds.keep / 2;
-                hold.phase =
-                    if has_arrived { Phase::Ordinary } else { Phase::Log { least_bytes: least_bytes.min(bytes) } };
-            }
+            hold.phase = match hold.phase {
+                Phase::Log { .. } | Phase::Released if bytes <= bounds.keep / 2 => Phase::Ordinary,
+                Phase::Log { least_bytes } => Phase::Log { least_bytes: least_bytes.min(bytes) },
+                Phase::Ordinary | Phase::Released | Phase::Snapshot => hold.phase,
+            };
             let stalled_us = u128::from(now_us.saturating_sub(hold.advanced_us));
             let end = match hold.phase {
-                Phase::Ordinary => None,
+                Phase::Ordinary | Phase::Released => None,
                 _ if !fits(bytes) => Some("the disk of this node has no more room for it"),
                 _ if stalled_us > stall_timeout(bounds.tables).as_micros() => Some("it makes no progress"),
                 Phase::Log { least_bytes } if bytes - least_bytes > bounds.tables.max(bounds.keep) => {
@@ -131,14 +146,15 @@ impl LogHolds {
                 Phase::Snapshot | Phase::Log { .. } => None,
             };
             if let Some(reason) = end {
-                hold.phase = Phase::Ordinary;
+                hold.phase = Phase::Released;
                 released.extend((bytes > bounds.keep).then_some((*peer, reason)));
             }
-            if !matches!(hold.phase, Phase::Ordinary)
-                || fits(bytes) && bytes <= (bounds.tables / 10).min(AWAY_BYTES_MAX)
-            {
-                kept.push(hold.index);
-            }
+            let is_kept = match hold.phase {
+                Phase::Ordinary => fits(bytes) && bytes <= (bounds.tables / 10).min(AWAY_BYTES_MAX),
+                Phase::Released => false,
+                Phase::Snapshot | Phase::Log { .. } => true,
+            };
+            kept.extend(is_kept.then_some(hold.index));
         }
         Held { after: kept.into_iter().min(), released }
     }
@@ -147,6 +163,8 @@ impl LogHolds {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use outboard_wire::catch_up::CatchUp;
+    use outboard_wire::health::MemberFault;
 
     const PEER: NodeId = NodeId(2);
     const SECOND: u64 = 1_000_000;
@@ -184,6 +202,20 @@ mod tests {
         assert_eq!(held(&mut holds, 9_000, 0), Some(10));
         holds.forget(|peer| peer == PEER);
         assert_eq!(held(&mut holds, 9_000, 0), None);
+    }
+
+    #[test]
+    fn a_restarted_node_learns_of_a_catch_up_and_a_member_without_room_holds_nothing() {
+        let stage = CatchUpStage::Log { entries: 1 };
+        let catch_up = CatchUp { stage, snapshots: 1, stalled_ms: 0, left_ms: None, failure: None };
+        let behind = NodeHealth { faults: vec![MemberFault::catching_up(PEER.0, catch_up)], ..NodeHealth::default() };
+        let closed = NodeHealth { intake: Intake::Closed, ..NodeHealth::default() };
+        for (health, last, expected) in [(behind, 9_000, Some(10)), (closed, 200, None)] {
+            let mut holds = LogHolds::default();
+            holds.on_reached(PEER, Index(10), 0);
+            holds.on_health(PEER, &health);
+            assert_eq!(held(&mut holds, last, 0), expected);
+        }
     }
 
     /// Clients write 100 bytes per second, during a transfer of 300 s and after it.

@@ -17,6 +17,8 @@ use std::collections::VecDeque;
 
 /// The kept log is tracked in about this many parts. It can contain millions of batches.
 const KEPT_PARTS: u64 = 4_096;
+/// The time that a node takes after its start to learn who still needs its log, in microseconds.
+const LEARNING_US: u64 = 5_000_000;
 
 /// The size of the log, and what still needs it.
 pub(super) struct LogRetention {
@@ -33,6 +35,10 @@ pub(super) struct LogRetention {
     persisted_at: u64,
     /// Value of `committed_bytes` at the last entry that was dropped.
     dropped_at: u64,
+    /// Free space above the reserve, in bytes.
+    room_bytes: u64,
+    /// Whether the last run has left more entries than a node keeps without a reason.
+    was_long_at_start: bool,
     /// Index up to which the tables are durable.
     durable: Index,
     damage: Option<Damage>,
@@ -54,7 +60,9 @@ impl Core {
 
     /// Drops the entries that neither this node nor another one needs.
     pub(super) fn compact_log(&mut self, out: &mut Vec<Action>) {
-        if self.log.damage().is_none() && self.keeps_log_for_witness() {
+        let is_new = self.now.mono_us - self.status.started.mono_us < LEARNING_US;
+        let may_be_held = is_new && self.log.was_long_at_start && self.log.room_bytes > 0;
+        if self.log.damage().is_none() && (may_be_held || self.keeps_log_for_witness()) {
             return;
         }
         let (now_us, base) = (self.now.mono_us, self.raft.base().index);
@@ -62,8 +70,7 @@ impl Core {
             self.log_holds.on_reached(peer.id, peer.matched, now_us);
         }
         self.log_holds.forget(|peer| self.control.directory.is_removed(peer));
-        let room = self.disks.own().map_or(u64::MAX, |space| space.free.saturating_sub(space.reserve));
-        let bounds = Bounds { keep: self.log.keep_bytes, tables: self.disks.tables_bytes, room };
+        let bounds = Bounds { keep: self.log.keep_bytes, tables: self.disks.tables_bytes, room: self.log.room_bytes };
         let held = self.log_holds.review(|index| (index >= base).then(|| self.log.bytes_after(index)), bounds, now_us);
         for (peer, reason) in held.released {
             let text = format!("stopped keeping the log for {}, which is catching up: {reason}", self.name_of(peer));
@@ -86,6 +93,8 @@ impl LogRetention {
             unpersisted_bytes_max,
             persisted_at: 0,
             dropped_at: 0,
+            was_long_at_start: false,
+            room_bytes: u64::MAX,
             durable: Index(0),
             damage: None,
         }
@@ -97,6 +106,11 @@ impl LogRetention {
             self.applied.push_back((*last, self.committed_bytes));
         }
         self.persisted_at = self.committed_bytes;
+        self.was_long_at_start = self.committed_bytes / 2 > self.keep_bytes;
+    }
+
+    pub(super) fn on_room(&mut self, bytes: u64) {
+        self.room_bytes = bytes;
     }
 
     pub(super) fn on_committed(&mut self, bytes: usize) {

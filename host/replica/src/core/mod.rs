@@ -289,6 +289,7 @@ impl Core {
                 self.compact_log(out);
             }
             Event::LogBytes(bytes) => self.disks.log_bytes = bytes,
+            Event::LogRoom(bytes) => self.log.on_room(bytes),
             Event::DiskSpace(space) => self.on_disk_space(space, out),
             Event::DiskWait(wait) => self.health.on_disk_wait(wait),
             Event::DiskError(error) => self.health.on_disk_error(error),
@@ -494,7 +495,10 @@ impl Core {
                 self.on_forward_reply(from, ticket, ForwardedAnswer { encoded: response, outcome, seen }, out);
             }
             PeerMessage::DiskSpace(space) => _ = self.disks.on_report(from, space, &self.control),
-            PeerMessage::Health(health) => self.health.on_report(from, health),
+            PeerMessage::Health(health) => {
+self.log_holds.on_health(from, &health);
+self.health.on_report(from, health);
+}
             PeerMessage::ReadLocally { ticket, index, time_ms } => self.on_read_locally(ticket, index, time_ms, out),
             PeerMessage::StateHashes(chain) => {
                 self.on_state_report(from, StateReport { chain, ..StateReport::default() }, out);

@@ -5,6 +5,7 @@ use super::stream::{PartFrames, StallTimeout, Stop};
 use crate::clock::Clock;
 use crate::task_context::TaskContext;
 use crate::threads::blocking;
+use bytes::Bytes;
 use outboard_net::BulkStream;
 use outboard_raft::{NodeId, SnapshotRequest};
 use outboard_replica::event::Event;
@@ -12,9 +13,10 @@ use outboard_state::state_machine::{Published, SnapshotSource};
 use outboard_store::{RecordIter, Store, StoreError, Table};
 use outboard_wire::bulk::{BulkHeader, BulkReply};
 use outboard_wire::catch_up::{ClusterState, SnapshotOffer, SnapshotReply, stall_timeout};
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// Size of the first part on a stream, in bytes. Each further part is twice as large, so a transfer
 /// also advances over a connection that often breaks.
@@ -25,6 +27,10 @@ const PART_BYTES: u64 = 128 << 20;
 const PARTS: u64 = 128;
 /// Pause before an interrupted transfer is offered again.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// The rate at which a healthy disk is read at least, in bytes per second.
+const READ_RATE_MIN: f64 = 4e6;
+/// A sender that no longer leads gives up when its disk is this far behind that rate.
+const READ_DELAY_MAX: Duration = Duration::from_secs(15);
 
 /// Sends the current tables to a peer, and reports the result to the core.
 pub(crate) async fn send(context: TaskContext, request: SnapshotRequest, cluster: ClusterState) {
@@ -49,6 +55,8 @@ struct Transfer<'a> {
     timeout: StallTimeout,
     /// Size of the frames that were sent, in bytes.
     sent_bytes: u64,
+    /// How far reading the tables is behind [`READ_RATE_MIN`].
+    read_delay: Duration,
     /// The first interruption since the receiver last stored a part.
     interrupted: Option<Instant>,
 }
@@ -77,6 +85,7 @@ impl Transfer<'_> {
             source: source.map_err(Stop::failed)?,
             timeout: StallTimeout(stall_timeout(bytes)),
             sent_bytes: 0,
+            read_delay: Duration::ZERO,
             interrupted: None,
         })
     }
@@ -123,12 +132,27 @@ impl Transfer<'_> {
             }
             self.interrupted.take_if(|_| part_bytes > FIRST_PART_BYTES);
             let mut frames = PartFrames::read(self.records(), part_bytes, self.timeout);
-            while let Some(frame) = frames.next().await? {
+            while let Some(frame) = self.read(&mut frames).await? {
                 self.check_log()?;
                 self.sent_bytes += frame.len() as u64;
                 self.timeout.peer(stream.write_frame(frame)).await?;
             }
             part_bytes = (2 * part_bytes).min(PART_BYTES.max(self.offer.bytes.max(self.sent_bytes) / PARTS));
+        }
+    }
+
+    /// Reads the next frame. A sick disk must not keep a new leader from sending its own snapshot.
+    async fn read(&mut self, frames: &mut PartFrames) -> Result<Option<Bytes>, Stop> {
+        let (mut next, began) = (pin!(frames.next()), Instant::now());
+        loop {
+            if self.read_delay + began.elapsed() > READ_DELAY_MAX && self.context.raft.follows.load(Ordering::Relaxed) {
+                return Err(Stop::failed("this node reads its tables too slowly, and no longer leads"));
+            }
+            let Ok(frame) = timeout(RETRY_PAUSE, &mut next).await else { continue };
+            let bytes = frame.iter().flatten().map(Bytes::len).sum::<usize>();
+            let earned = Duration::from_secs_f64(bytes as f64 / READ_RATE_MIN);
+            self.read_delay = (self.read_delay + began.elapsed()).saturating_sub(earned);
+            return frame;
         }
     }
 
@@ -165,7 +189,7 @@ impl Transfer<'_> {
 
     /// A snapshot is of no use without the entries after it.
     fn check_log(&self) -> Result<(), Stop> {
-        if self.context.log_base.load(Ordering::Relaxed) > self.index {
+        if self.context.raft.log_base.load(Ordering::Relaxed) > self.index {
             return Err(Stop::failed("the log no longer has the entries after it"));
         }
         Ok(())
