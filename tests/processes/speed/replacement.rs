@@ -75,7 +75,10 @@ fn replacement_manually() {
             replace(&mut cluster, values, keys)
         };
         let seconds = median((0..setting("ROUNDS", 3)).map(round).collect());
-        println!("  median: {seconds:.1} s of CPU time, {:.1} times the first", seconds / *first.get_or_insert(seconds));
+        println!(
+            "  median: {seconds:.1} s of CPU time, {:.1} times the first",
+            seconds / *first.get_or_insert(seconds)
+        );
     }
 }
 

@@ -496,9 +496,9 @@ impl Core {
             }
             PeerMessage::DiskSpace(space) => _ = self.disks.on_report(from, space, &self.control),
             PeerMessage::Health(health) => {
-self.log_holds.on_health(from, &health);
-self.health.on_report(from, health);
-}
+                self.log_holds.on_health(from, &health);
+                self.health.on_report(from, health);
+            }
             PeerMessage::ReadLocally { ticket, index, time_ms } => self.on_read_locally(ticket, index, time_ms, out),
             PeerMessage::StateHashes(chain) => {
                 self.on_state_report(from, StateReport { chain, ..StateReport::default() }, out);
