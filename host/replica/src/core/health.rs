@@ -158,6 +158,7 @@ impl Core {
         let facts = Facts {
             node,
             applied: self.raft.applied(),
+            has_applied_all: self.raft.applied() >= self.raft.last().index,
             full: self.disks.own().filter(|_| self.disks.is_full(node, &self.control)),
             tables_bytes: self.disks.tables_bytes,
             refuses_growth: !self.control.full_disks.is_empty(),

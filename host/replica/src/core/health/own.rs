@@ -32,6 +32,8 @@ const MARKS_MAX: usize = 256;
 pub(super) struct Facts {
     pub(super) node: NodeId,
     pub(super) applied: Index,
+    /// Whether the node has applied its whole log.
+    pub(super) has_applied_all: bool,
     /// The space of the disk, if it is full.
     pub(super) full: Option<DiskSpace>,
     pub(super) tables_bytes: u64,
@@ -94,6 +96,8 @@ impl Symptoms {
             self.waits[0] = DiskWait::default();
             let slow = self.waits.iter().filter(|wait| wait.ms >= SLOW_MS).count();
             self.is_slow = slow >= if self.is_slow { WINDOW_SECONDS / 2 } else { WINDOW_SECONDS - 1 };
+            // One wait that fills the window is a hang, and says nothing about the time after it.
+            self.is_slow &= longest(&self.waits).ms < WINDOW_SECONDS as u32 * 1_000;
         }
         self.error.take_if(|(_, at)| self.ticks - *at > FAILING_TICKS);
         while self.marks.pop_front_if(|(index, _)| *index <= facts.applied).is_some() {}
@@ -120,11 +124,16 @@ impl Symptoms {
 
     /// A full node goes on for a quarter of its reserve, so that equal disks all count as full
     /// before one of them falls behind. An entry then needs space in the log and in the tables, so
-    /// those that the cluster still needs it to take use a third of the rest.
+    /// those that the cluster still needs it to take use a third of the rest. Once they are applied,
+    /// the free space shows what they have really cost, and the node goes on down to three eighths
+    /// of its reserve: a deletion may be next.
     fn intake_for_space(&mut self, facts: Facts) -> Intake {
         let eighths = if self.overdraft.is_some() { 7 } else { 6 };
         let short = facts.full.filter(|space| space.free < space.reserve / 8 * eighths && !facts.refuses_growth);
-        self.overdraft = short.map(|_| self.overdraft.unwrap_or(0));
+        self.overdraft = short.map(|space| {
+            let (taken, floor) = (self.overdraft.unwrap_or(0), space.reserve / 8 * 3);
+            if facts.has_applied_all && space.free > floor { taken.min(floor / 4) } else { taken }
+        });
         match short.zip(self.overdraft) {
             None => Intake::Open,
             Some((space, taken)) if taken <= space.free / 4 => Intake::IfNeeded,
@@ -192,6 +201,7 @@ mod tests {
         assert_eq!(worst(&[700; 4]), Some(FaultCause::DiskSlow));
         assert_eq!(worst(&[0, 0]), Some(FaultCause::DiskSlow));
         assert_eq!(worst(&[3_000]), Some(FaultCause::DiskHung));
+        assert_eq!(worst(&[4_000, 5_000, 6_000, 0]), None);
         assert_eq!(after(&mut symptoms, Facts::default(), &[50; 6]), NodeHealth::default());
     }
 
@@ -220,6 +230,9 @@ mod tests {
         symptoms.on_appended(|| 101);
         symptoms.on_peer_applied(Index(5));
         assert_eq!(after(&mut symptoms, with(400), &[0; 3]).intake, Intake::Closed);
+        for (free, intake) in [(300, Intake::Closed), (400, Intake::IfNeeded)] {
+            assert_eq!(after(&mut symptoms, Facts { has_applied_all: true, ..with(free) }, &[0]).intake, intake);
+        }
         assert_eq!(after(&mut symptoms, Facts { refuses_growth: true, ..with(400) }, &[0]).intake, Intake::Open);
         assert!(after(&mut symptoms, follower, &[0]).is_withdrawn);
         assert!(!after(&mut symptoms, Facts { applied: Index(5), ..follower }, &[0]).is_withdrawn);
