@@ -169,15 +169,16 @@ fn json_takes_half_its_size_and_flushdb_frees_that_even_if_the_node_is_killed() 
     }
 }
 
-/// Writes values of zeros, reads them, and checks the peak of the node's memory.
-fn write_zeros(cluster: &Cluster, keys: std::ops::Range<u64>, value_bytes: usize, budget: u64) {
-    let (mut redis, zeros) = (cluster.redis_client(1), vec![0; value_bytes]);
+/// Writes values of 16 MiB of zeros, reads them, and checks the peak of the node's memory.
+fn write_zeros(cluster: &Cluster, keys: std::ops::Range<u64>, budget: u64) {
+    let (mut redis, zeros) = (cluster.redis_client(1), vec![0; 16 << 20]);
     for key in keys.clone() {
         assert_eq!(redis.call([b"SET", documents::key(key).as_bytes(), &zeros]), Reply::ok());
     }
     for key in keys.step_by(8) {
         assert!(redis.call(["GET", &documents::key(key)]) == Reply::bulk(zeros.clone()));
     }
+    assert!(!redis.call(["SCAN", "0", "COUNT", "4"]).is_error());
     let peak = resident_kib(cluster.pid(1), "VmHWM") << 10;
     println!("{} MiB of memory at the peak", peak / MIB);
     assert!(peak < budget, "the node has used {} MiB", peak / MIB);
@@ -187,9 +188,9 @@ fn write_zeros(cluster: &Cluster, keys: std::ops::Range<u64>, value_bytes: usize
 #[test]
 fn the_memory_budget_holds_with_large_values_of_zeros() {
     let cluster = Cluster::create(OUTBOARD, 1).with_engine("redis").with_redis();
-    let cluster = cluster.with_arguments(["--memory", "1GiB"]).started();
+    let cluster = cluster.with_arguments(["--memory", "512MiB"]).started();
     cluster.leader();
-    write_zeros(&cluster, 0..80, 16 << 20, 1_024 * MIB);
+    write_zeros(&cluster, 0..60, 512 * MIB);
     assert!(bytes_in(&cluster.dir(1).join("tables")) < 64 * MIB);
 }
 
@@ -209,7 +210,7 @@ fn the_last_release_reads_and_merges_compressed_tables_manually() {
         let mut redis = cluster.redis_client(1);
         set_documents(&mut redis, round * 60_000..(round + 1) * 60_000);
         let first = (round + 1) << 32;
-        write_zeros(&cluster, first..first + if round == 0 { 50 } else { 10 }, 16 << 20, 1_024 * MIB);
+        write_zeros(&cluster, first..first + if round == 0 { 50 } else { 10 }, 1_024 * MIB);
         for key in (0..(round + 1) * 60_000).step_by(97) {
             assert_eq!(redis.call(["GET", &documents::key(key)]), Reply::bulk(document(key)));
         }

@@ -46,9 +46,15 @@ fn data_cost_manually() {
     }
 }
 
-/// Returns the size of the pages that a process has caused to be written to disks, in bytes.
+/// Returns how much the threads of a process have written to disks, in bytes.
 fn written_bytes(pid: u32) -> u64 {
-    let counters = std::fs::read_to_string(format!("/proc/{pid}/io")).expect("the process is running");
-    let bytes = counters.lines().find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok());
-    bytes.expect("the kernel counts writes")
+    let of_thread = |thread: std::fs::DirEntry| {
+        let counters = std::fs::read_to_string(thread.path().join("io")).ok()?;
+        let counter = |name| counters.lines().find_map(|line| line.strip_prefix(name)?.parse::<u64>().ok());
+        // `write_bytes` counts a whole folio of the page cache, up to 2 MiB, of which the disk gets
+        // only the changed blocks. On average, a call changes one block more than its own size.
+        Some(counter("write_bytes: ")?.min(counter("wchar: ")? + 4_096 * counter("syscw: ")?))
+    };
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).expect("the process is running");
+    threads.flatten().filter_map(of_thread).sum()
 }

@@ -47,6 +47,8 @@ use sweep::Sweep;
 const MERGED_RUNS_MIN: usize = 4;
 /// Maximum number of small runs in a merge. Each needs an open file.
 const MERGED_RUNS_MAX: usize = 32;
+/// Number of runs up to which no sweep begins, because reads would gain little for its writes.
+const FEW_RUNS: usize = 6;
 /// Pause of ordinary merges after one has failed for lack of space.
 const MERGE_PAUSE: Duration = Duration::from_secs(10);
 
@@ -138,7 +140,8 @@ impl Compaction {
         let runs = context.runs();
         let last_small = self.small(context, &runs.runs).len().saturating_sub(1);
         for [upper, lower] in self.above_pass(&runs.runs)[last_small..].array_windows().rev() {
-            if self.is_free(upper) && self.is_free(lower) && is_worth_merging(upper.data_bytes(), lower.data_bytes()) {
+            let is_free = self.is_free(upper) && self.is_free(lower);
+            if runs.runs.len() > FEW_RUNS && is_free && is_worth_merging(upper.data_bytes(), lower.data_bytes()) {
                 self.sweeps.push_front(Sweep::new(upper, lower));
             }
         }

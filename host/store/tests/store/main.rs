@@ -3,6 +3,8 @@
 
 mod damage;
 mod disk;
+#[cfg(target_os = "linux")]
+mod memory;
 mod model;
 mod scale;
 mod scans;

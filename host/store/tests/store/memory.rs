@@ -1,0 +1,43 @@
+//! The memory of a store with values that compress so well that all of them would fit into one file.
+
+use std::{fs, process::Command};
+
+use bytes::Bytes;
+use outboard_store::{DiskStore, Options, Store, Table};
+
+use crate::commit;
+
+const TABLE: Table = Table::engine(1, 0);
+const VALUES: u8 = 40;
+const IS_ALONE: &str = "STORE_TEST_IS_ALONE";
+
+#[test]
+#[ignore = "slow"]
+fn merging_reading_and_installing_many_zeros_takes_the_memory_of_a_few_values() {
+    // The peak is that of the process, so no other test may run in it.
+    if std::env::var_os(IS_ALONE).is_none() {
+        let mut alone = Command::new(std::env::current_exe().expect("a path"));
+        let status = alone.args(["--ignored", "many_zeros"]).env(IS_ALONE, "1").status();
+        return assert!(status.expect("the test starts").success());
+    }
+    let check_peak = |work: &str| {
+        let status = fs::read_to_string("/proc/self/status").expect("the kernel reports memory");
+        let kib = status.split("VmHWM:").nth(1).and_then(|rest| rest.split_whitespace().next()?.parse::<u64>().ok());
+        let mib = kib.expect("there is a peak") >> 10;
+        assert!(mib < 450, "{work} has taken {mib} MiB");
+    };
+    let folder = tempfile::tempdir().expect("a directory");
+    let options = Options { cache_bytes: 32 << 20, write_buffer_bytes: 8 << 20, ..Options::default() };
+    let store = DiskStore::open(folder.path(), options).expect("opens");
+    let zeros = Bytes::from(vec![0; 16 << 20]);
+    for number in 1..=VALUES {
+        commit(&store, number.into(), &[(TABLE, &[number.wrapping_mul(157)], Some(&zeros))]);
+    }
+    check_peak("writing");
+    store.install(VALUES.into(), &mut store.view().records()).expect("installs");
+    check_peak("installing");
+    let is_intact = |record: &Result<(Table, Bytes, Bytes), _>| record.as_ref().is_ok_and(|record| record.2 == zeros);
+    assert_eq!(store.view().records().filter(is_intact).count(), usize::from(VALUES));
+    check_peak("reading");
+    assert!(store.bytes_on_disk() < 8 << 20);
+}
