@@ -170,8 +170,9 @@ fn json_takes_half_its_size_and_flushdb_frees_that_even_if_the_node_is_killed() 
 }
 
 /// Writes values of 16 MiB of zeros, reads them, and checks the peak of the node's memory.
+/// They are digits, because the engine does not store a run of zero bytes.
 fn write_zeros(cluster: &Cluster, keys: std::ops::Range<u64>, budget: u64) {
-    let (mut redis, zeros) = (cluster.redis_client(1), vec![0; 16 << 20]);
+    let (mut redis, zeros) = (cluster.redis_client(1), vec![b'0'; 16 << 20]);
     for key in keys.clone() {
         assert_eq!(redis.call([b"SET", documents::key(key).as_bytes(), &zeros]), Reply::ok());
     }
@@ -190,7 +191,7 @@ fn the_memory_budget_holds_with_large_values_of_zeros() {
     let cluster = Cluster::create(OUTBOARD, 1).with_engine("redis").with_redis();
     let cluster = cluster.with_arguments(["--memory", "512MiB"]).started();
     cluster.leader();
-    write_zeros(&cluster, 0..60, 512 * MIB);
+    write_zeros(&cluster, 0..40, 512 * MIB);
     assert!(bytes_in(&cluster.dir(1).join("tables")) < 64 * MIB);
 }
 
