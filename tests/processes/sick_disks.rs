@@ -157,10 +157,10 @@ fn the_only_voter_serves_what_its_disk_allows() {
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_a_leader_whose_disk_fills_hands_over_keeps_free_space_and_catches_up_when_it_has_room() {
-    let mut cluster = Cluster::create(OUTBOARD, 3).with_redis();
+    let mut cluster = Cluster::create(OUTBOARD, 3).with_redis().with_arguments(["--disk-reserve", "128MiB"]);
     let disk = Tmpfs::mount(&cluster.folder().join("disk"), 400);
     let other_file = disk.path().join("other-file");
-    std::fs::write(&other_file, vec![1; 290 << 20]).expect("the disk has enough space");
+    std::fs::write(&other_file, vec![1; 220 << 20]).expect("the disk has enough space");
     cluster.move_dir(1, &disk.path().join("n1"));
     let cluster = cluster.started();
     cluster.make_leader(1);
@@ -169,7 +169,7 @@ fn outside_a_leader_whose_disk_fills_hands_over_keeps_free_space_and_catches_up_
     await_fault(&cluster, 1, "disk_full", "paused");
     let status = cluster.status();
     assert!(status.leader() != Some("n1") && status.0["refuses_writes_that_add_data"] == false, "{}", status.0);
-    assert!(status.0["nodes"][0]["status"]["disk_free_bytes"].as_u64() > Some(20 << 20), "{}", status.0);
+    assert!(status.0["nodes"][0]["status"]["disk_free_bytes"].as_u64() > Some(32 << 20), "{}", status.0);
     await_fault(&cluster, 1, "behind", "behind the others");
     std::fs::remove_file(other_file).expect("the file exists");
     cluster.settled();

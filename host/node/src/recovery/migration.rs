@@ -160,7 +160,7 @@ fn not_migrated(error: StoreError, dir: &Path) -> StartError {
     if let StartError::DamagedTables(text) = error {
         StartError::Corrupt(explain(text))
     } else if let StartError::Full(text) = error {
-        StartError::Full(explain(text) + "; the migration needs space for an uncompressed copy of the tables")
+        StartError::Full(explain(text) + "; the migration needs space for a second copy of the tables")
     } else {
         error
     }
