@@ -1,12 +1,15 @@
 //! The replacement of one node of three while a client writes 5 MB/s. The temporary directory needs
 //! twice the size of the data.
+//!
+//! The client adds keys. With `OVERWRITES=1` it overwrites random keys instead. Each node then reads
+//! the old records, so the latency of its disk can limit the rate.
 
 use super::{await_idle, documents, median, program, setting};
 use crate::space::bytes_in;
 use outboard_sim::random::Random;
 use outboard_tests::{Cluster, Redis, Reply, resident_kib};
 use std::io::Write;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 const KEYS_PER_MB: u64 = 1_000_000 / documents::VALUE_BYTES as u64;
@@ -31,14 +34,17 @@ impl Values {
         (0..count).filter(|_| redis.reply().expect("the node replies") != Reply::ok()).count()
     }
 
-    /// Overwrites random keys until `is_done`. Returns the failures, and the sorted latencies.
+    /// Writes until `is_done`. Returns the failures, and the sorted latencies.
     fn write_steadily(&self, mut redis: Redis, keys: u64, is_done: &AtomicBool) -> (usize, Vec<Duration>) {
         let (mut random, began) = (Random::of(keys, "keys"), Instant::now());
+        static NEW_KEY: AtomicU64 = AtomicU64::new(1 << 40);
+        let overwrites = setting("OVERWRITES", 0) == 1;
+        let mut key = |_| if overwrites { random.below(keys) } else { NEW_KEY.fetch_add(1, Ordering::Relaxed) };
         let (mut failed, mut latencies) = (0, Vec::new());
         while !is_done.load(Ordering::Relaxed) {
             std::thread::sleep((PIPELINE_INTERVAL * latencies.len() as u32).saturating_sub(began.elapsed()));
             let sent = Instant::now();
-            failed += self.set(&mut redis, (0..PIPELINE).map(|_| random.below(keys)));
+            failed += self.set(&mut redis, (0..PIPELINE).map(&mut key));
             latencies.push(sent.elapsed());
         }
         latencies.sort_unstable();

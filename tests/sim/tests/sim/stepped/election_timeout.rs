@@ -86,7 +86,10 @@ fn no_start_crash_or_failed_transfer_waits_for_the_timeout() {
                     let transfer = AdminRequest::LeaderTransfer { to: Some(id(follower).0) };
                     let mut answer = cluster.request(leader, RequestBody::Admin(transfer));
                     pass(&mut cluster, 61);
-                    assert!(matches!(answer.poll(), Ok(Some(Response::NotDone(_) | Response::ChangeRefused { .. }))), "seed {seed}, step {step}");
+                    assert!(
+                        matches!(answer.poll(), Ok(Some(Response::NotDone(_) | Response::ChangeRefused { .. }))),
+                        "seed {seed}, step {step}"
+                    );
                 }
             }
         }
