@@ -1,4 +1,5 @@
 //! Disk space is bounded across restarts, and deleted data gives its space back.
+#![allow(clippy::print_stdout, reason = "the tests print the memory that they measure")]
 
 use crate::OUTBOARD;
 use crate::disks::{fill, noise};

@@ -1,5 +1,6 @@
 //! The units under a real systemd, which the script `boot` confines. `units-0.3.0` has the units of
 //! the last release with dynamic users.
+#![allow(clippy::print_stderr, reason = "a failed test prints the log of its services")]
 
 use super::network::SETTINGS;
 use super::{packaging, read, utf8};

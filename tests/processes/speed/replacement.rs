@@ -3,6 +3,7 @@
 //!
 //! The client adds keys. With `OVERWRITES=1` it overwrites random keys instead. Each node then reads
 //! the old records, so the latency of its disk can limit the rate.
+#![allow(clippy::print_stdout, reason = "a measurement prints its figures")]
 
 use super::{await_idle, documents, median, program, setting};
 use crate::space::bytes_in;
