@@ -193,7 +193,10 @@ fn a_rolling_upgrade_from_a_released_program_fails_no_request_manually() {
     let engine = engine.to_str().expect("the path is valid UTF-8");
     Program::new(OUTBOARD, cluster.folder()).run(["engine", "extract", "kv", engine]).ok();
     let upgrade = ["engine", "upgrade", engine, "--trial", "0s", "--timeout", "110s"];
-    assert_ne!(cluster.run(upgrade).code, Some(0));
+    // The release with format level 5 already has the contract of this `kv`.
+    if level < Some(5) {
+        assert_ne!(cluster.run(upgrade).code, Some(0));
+    }
     replace(&mut cluster, 2, &released);
     assert_eq!(cluster.status().0["format_level"].as_u64(), level);
     replace(&mut cluster, 2, OUTBOARD);
