@@ -27,8 +27,10 @@ fn repaired(cluster: &Cluster, n: usize, count: usize) -> CommandResult {
     wait_for("the repair", || {
         let result = cluster.run(["status", "-o", "json"]);
         let status: Value = serde_json::from_slice(&result.stdout).ok()?;
-        let is_well =
-            |node: &Value| node["status"]["applied"] == status["commit"] && node["status"]["suspended"] == false;
+        let is_well = |node: &Value| {
+            let own = &node["status"];
+            own["applied"] == status["commit"] && own["suspended"] == false && node["catch_up"].is_null()
+        };
         let is_equal = status["state"] == json!({ "comparison": "equal", "index": status["commit"] });
         let has_all = status["nodes"][n - 1]["status"]["repairs"].as_array()?.len() >= count;
         (is_equal && has_all && status["nodes"].as_array()?.iter().all(is_well)).then_some(result)

@@ -242,9 +242,10 @@ impl Simulation<'_> {
         // Requests that need slow tables wait as long as the tables take.
         let node = &self.nodes[number];
         // A stepped worker that has found damage keeps its requests until the node restarts.
+        // The core learns of the damage a step later.
         let status = || node.live.as_ref().map(|live| live.status());
         let stalled = || status().is_some_and(|status| status.missing_engine.is_some() || status.damage.is_some());
-        let busy = || node.tables_planned || node.queries_planned || stalled();
+        let busy = || node.tables_planned || node.queries_planned || node.store.was_damaged() || stalled();
         if late && !busy() && self.nodes[number].paused_until + RESPONSE_LATE_US < now {
             return violation("responses", format!("{} did not respond to a request in time", self.nodes[number].id));
         }
