@@ -235,13 +235,23 @@ fn outside_kubernetes_up_waits_beyond_its_timeout_only_while_a_node_catches_up()
         *"get statefulset"*) echo 3 ;;
         *"rollout status"*) ! mkdir waited ;;
         *"member list"*) printf 'NODE ROLE ADDRESS REACHABLE LAG\noutboard-1 %s\n' "$MEMBER" ;;
+        *"outboard status"*) echo "$FAULT" ;;
         *) echo node ;;
         esac"#;
     write(network.hub.home().join("kubectl"), kubectl);
-    let members =
-        [("joining a:1 yes 9", 0), ("voter a:1 yes 900000", 0), ("joining a:1 no 9", 1), ("voter a:1 yes 0", 1)];
-    for (member, code) in members {
-        let script = "rm -rf waited; chmod +x kubectl; PATH=\"$PWD:$PATH\" MEMBER=$0 exec \"$1\" image";
-        network.hub.spawn(["sh", "-ec", script, member, utf8(&packaging("kubernetes-up"))]).finish().assert_exit(code);
+    for (member, fault, code) in [
+        ("joining a:1 yes 9", "catching up: 18 of 30 GiB", 0),
+        ("voter a:1 yes 900000", r#""cause": "behind""#, 0),
+        ("joining a:1 yes 9", "cannot catch up: the snapshot needs 9 MiB more free space", 1),
+        ("voter a:1 yes 900000", r#""cause": "disk_full""#, 1),
+        ("joining a:1 no 9", "", 1),
+        ("voter a:1 yes 0", "", 1),
+    ] {
+        let script = "rm -rf waited; chmod +x kubectl; PATH=\"$PWD:$PATH\" MEMBER=$0 FAULT=$1 exec \"$2\" image";
+        network
+            .hub
+            .spawn(["sh", "-ec", script, member, fault, utf8(&packaging("kubernetes-up"))])
+            .finish()
+            .assert_exit(code);
     }
 }

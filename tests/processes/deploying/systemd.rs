@@ -146,6 +146,14 @@ fn outside_the_services_start_on_a_new_machine_and_the_node_may_open_many_files(
     let limits =
         system.sh("prlimit -n --raw --noheadings -o SOFT,HARD -p $(systemctl show --value -p MainPID outboard)");
     assert!(limits.split_once(' ').is_some_and(|(soft, hard)| soft == hard), "{limits}");
+
+    // The data goes to the user that an operator has chosen.
+    system.sh(
+        "mkdir /etc/units/outboard.service.d; printf '[Service]\\nUser=db\\n' >/etc/units/outboard.service.d/user.conf",
+    );
+    system.sh("systemd-sysusers --inline 'u db'; systemctl daemon-reload; systemctl restart outboard");
+    system.count_to(2);
+    assert_eq!(system.sh("stat -c %U /var/lib/outboard/log"), "db");
 }
 
 #[test]

@@ -32,6 +32,10 @@ fn outside_imports_and_restores_work_in_a_container_without_tmp() {
     let dry_run = "outboard backup restore /archive --dry-run";
     second.exec(&format!("env TMPDIR=/tmp {dry_run}")).assert_stderr(["room for the data in /tmp; set TMPDIR"]);
     second.exec(&format!("env -u TMPDIR {dry_run}")).ok();
+    // As if the container ran under another user ID.
+    second.exec("chmod 500 /data").ok();
+    second.exec(dry_run).ok();
+    second.exec("chmod 700 /data").ok();
     second.machine.sh("umount root/var/tmp");
     second.exec(dry_run).ok();
     assert_eq!(second.exec("ls -A /data").ok().text(), "");
