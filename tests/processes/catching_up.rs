@@ -7,6 +7,7 @@ use crate::space::bytes_in;
 use outboard_tests::{Cluster, Reply, SickDisks, Sickness, TEST_TIMEOUT, Tmpfs, wait_for};
 use std::fs;
 use std::ops::Range;
+use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -25,16 +26,24 @@ struct Model {
 }
 
 impl Model {
-    fn start(mut cluster: Cluster, third_mib: u32) -> Model {
+    fn start(cluster: Cluster, third_mib: u32) -> Model {
+        Model::create(cluster, third_mib).started()
+    }
+
+    fn create(mut cluster: Cluster, third_mib: u32) -> Model {
         let mut disks = Vec::new();
         for (n, mib) in (1..).zip([DISK_MIB, DISK_MIB, third_mib]) {
             let disk = Tmpfs::mount(&cluster.folder().join(format!("disk-{n}")), mib);
             cluster.move_dir(n, &disk.path().join("node"));
             disks.push(disk);
         }
-        let cluster = cluster.with_redis().started();
-        cluster.make_leader(1);
-        Model { cluster, disks, text: noise(1, MIB as usize), values: Vec::new() }
+        Model { cluster: cluster.with_redis(), disks, text: noise(1, MIB as usize), values: Vec::new() }
+    }
+
+    fn started(mut self) -> Model {
+        self.cluster = self.cluster.started();
+        self.cluster.make_leader(1);
+        self
     }
 
     /// A cluster with this many MiB of data, which n3 has missed.
@@ -186,13 +195,9 @@ fn outside_another_node_sends_the_snapshot_if_its_sender_dies() {
     model.assert_caught_up(2);
 }
 
-#[test]
-#[ignore = "needs outside programs"]
-fn outside_a_node_whose_disk_is_70_percent_full_catches_up_while_the_others_serve() {
-    let mut model = Model::start(three().with_default_disk_reserve(), 300);
-    model.write(0..110);
-    model.write_without_third(0..40);
-    let other = model.occupy(210_u64.saturating_sub(bytes_in(model.cluster.dir(3)) / MIB));
+/// Starts n3 with its disk of 300 MiB filled to 70 %, where the snapshot fits only in place of its tables.
+fn assert_replaced_in_place(mut model: Model) {
+    let other = model.occupy(210_u64.saturating_sub(bytes_in(model.disks[2].path()) / MIB));
     model.cluster.start_node(3);
     let mut redis = model.cluster.redis_client(1);
     wait_for("the end of the catch-up", || {
@@ -203,6 +208,45 @@ fn outside_a_node_whose_disk_is_70_percent_full_catches_up_while_the_others_serv
     fs::remove_file(other).expect("the file exists");
     model.assert_caught_up(1);
     assert!(model.cluster.log(3).contains("the snapshot needs their room"));
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_node_whose_disk_is_70_percent_full_catches_up_while_the_others_serve() {
+    let mut model = Model::start(three().with_default_disk_reserve(), 300);
+    model.write(0..110);
+    model.write_without_third(0..40);
+    assert_replaced_in_place(model);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_damaged_tables_are_repaired_on_a_disk_that_is_70_percent_full() {
+    let mut model = Model::start(three().with_default_disk_reserve(), 300);
+    model.write(0..110);
+    model.cluster.settled();
+    model.cluster.terminate(3);
+    for file in fs::read_dir(model.cluster.dir(3).join("tables/1/tree/tables")).expect("a directory").flatten() {
+        let file = fs::OpenOptions::new().write(true).open(file.path()).expect("a file");
+        file.metadata().and_then(|found| file.set_len(found.len().saturating_sub(1))).expect("the file shrinks");
+    }
+    assert_replaced_in_place(model);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_the_log_and_the_tables_adapt_to_disks_of_their_own() {
+    let mut model = Model::create(three().with_default_disk_reserve(), DISK_MIB);
+    model.disks.insert(2, Tmpfs::mount(&model.cluster.folder().join("disk-tables"), 300));
+    model.disks.push(Tmpfs::mount(&model.cluster.folder().join("disk-log"), 60));
+    for (disk, name) in [(2, "tables"), (4, "log")] {
+        let target = model.disks[disk].path().join(name);
+        fs::create_dir(&target).and_then(|()| symlink(target, model.cluster.dir(3).join(name))).expect("a new link");
+    }
+    let mut model = model.started();
+    model.write(0..110);
+    model.write_without_third(0..40);
+    assert_replaced_in_place(model);
 }
 
 #[test]

@@ -62,7 +62,15 @@ impl NodeDisk {
         let device = |path: &Path| std::fs::metadata(path).ok().map(|found| found.dev());
         let path = Some(self.dir.join(folder)).filter(|path| device(path) != device(&self.dir))?;
         let space = NodeDisk::new(&path, None).measure(0).ok()?;
-        Some(DiskSpace { reserve: space.reserve.min(self.reserve.unwrap_or(u64::MAX)), ..space })
+        Some(DiskSpace { reserve: self.reserve.map_or(space.reserve, |chosen| chosen.min(space.total / 4)), ..space })
+    }
+
+    /// The sizes of the files of the log and of the tables, each for its disk.
+    pub(crate) fn layout(&self) -> io::Result<DiskLayout> {
+        let own = self.measure(0)?;
+        let [log, tables] = ["log", "tables"].map(|folder| DiskLayout::of(self.elsewhere(folder).unwrap_or(own).total));
+        let uncommitted = log.uncommitted.min(tables.uncommitted);
+        Ok(DiskLayout { uncommitted, table_buffer: tables.table_buffer, table_file: tables.table_file, ..log })
     }
 
     /// Called at startup. Deletes the ballast if little other space is free. Returns whether it

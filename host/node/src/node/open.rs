@@ -66,7 +66,7 @@ impl NodeParts {
         if disk.release_ballast().map_err(unmeasured)? {
             tracing::warn!("the disk is full: deleted the ballast file so that the node can start");
         }
-        let layout = DiskLayout::of(disk.measure(0).map_err(unmeasured)?.total);
+        let layout = disk.layout().map_err(unmeasured)?;
         let seed = folder.node.0 ^ u64::from(std::process::id()) << 32 ^ (folder.cluster.0 as u64);
         let loss_name = Clock::start().now().wall_ms.max(folder.last_loss + 1);
         let mut config = raft_config(seed, settings.memory, settings.election_timeout);
