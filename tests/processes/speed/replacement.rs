@@ -1,5 +1,6 @@
 //! The replacement of one node of three while a client writes 5 MB/s. The temporary directory needs
-//! twice the size of the data.
+//! three times the size of the data. The sizes alternate, and every round of a size begins with the
+//! same files.
 //!
 //! The client adds keys. With `OVERWRITES=1` it overwrites random keys instead. Each node then reads
 //! the old records, so the latency of its disk can limit the rate.
@@ -10,7 +11,8 @@ use crate::space::bytes_in;
 use outboard_sim::random::Random;
 use outboard_tests::{Cluster, Redis, Reply, resident_kib};
 use std::io::Write;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 const KEYS_PER_MB: u64 = 1_000_000 / documents::VALUE_BYTES as u64;
@@ -38,9 +40,9 @@ impl Values {
     /// Writes until `is_done`. Returns the failures, and the sorted latencies.
     fn write_steadily(&self, mut redis: Redis, keys: u64, is_done: &AtomicBool) -> (usize, Vec<Duration>) {
         let (mut random, began) = (Random::of(keys, "keys"), Instant::now());
-        static NEW_KEY: AtomicU64 = AtomicU64::new(1 << 40);
+        let mut new_keys = keys..;
         let overwrites = setting("OVERWRITES", 0) == 1;
-        let mut key = |_| if overwrites { random.below(keys) } else { NEW_KEY.fetch_add(1, Ordering::Relaxed) };
+        let mut key = |_| if overwrites { random.below(keys) } else { new_keys.next().expect("endless") };
         let (mut failed, mut latencies) = (0, Vec::new());
         while !is_done.load(Ordering::Relaxed) {
             std::thread::sleep((PIPELINE_INTERVAL * latencies.len() as u32).saturating_sub(began.elapsed()));
@@ -61,11 +63,13 @@ fn replacement_manually() {
     let values = &Values((0..50_021).map(|_| documents::value(&mut random)).collect());
     let cluster = Cluster::create(&program(), 3).with_engine("redis").with_redis();
     let mut cluster = cluster.with_arguments(["--memory", "2GiB"]).started();
-    let (mut loaded, mut first) = (0, None);
+    cluster.make_leader(1);
+    cluster.kill(3);
+    let folder = cluster.folder().to_owned();
+    let saved = |keys: u64, n: usize| folder.join(format!("saved-{keys}-{n}"));
+    let (mut loaded, mut sizes) = (0, Vec::new());
     for megabytes in std::env::var("DATA_MB").unwrap_or_else(|_| "1000,10000".into()).split(',') {
         let keys = megabytes.parse::<u64>().expect("a number") * KEYS_PER_MB;
-        cluster.make_leader(1);
-        cluster.kill(3);
         std::thread::scope(|scope| {
             for client in 0..4 {
                 let mut redis = cluster.redis_client(1);
@@ -74,18 +78,53 @@ fn replacement_manually() {
             }
         });
         loaded = keys;
+        await_idle(&cluster);
         println!("{megabytes} MB in tables of {} MB", bytes_in(&cluster.dir(1).join("tables")) / 1_000_000);
-        let round = |round| {
-            if round > 0 {
-                cluster.kill(3);
-            }
-            replace(&mut cluster, values, keys)
-        };
-        let seconds = median((0..setting("ROUNDS", 3)).map(round).collect());
+        restart_two(&mut cluster, |n, dir| copy_node(dir, &saved(keys, n)).expect("the disk has room"));
+        sizes.push((keys, Vec::new()));
+    }
+    for _ in 0..setting("ROUNDS", 3) {
+        for (keys, seconds) in &mut sizes {
+            restart_two(&mut cluster, |n, dir| {
+                std::fs::remove_dir_all(dir)
+                    .and_then(|()| copy_node(&saved(*keys, n), dir))
+                    .expect("the disk has room");
+            });
+            print!("{} MB:", *keys / KEYS_PER_MB);
+            seconds.push(replace(&mut cluster, values, *keys));
+            cluster.kill(3);
+        }
+    }
+    let mut first = None;
+    for (keys, seconds) in sizes {
+        let (megabytes, seconds) = (keys / KEYS_PER_MB, median(seconds));
         println!(
-            "  median: {seconds:.1} s of CPU time, {:.1} times the first",
+            "{megabytes} MB: {seconds:.1} s of CPU time, {:.1} times the first",
             seconds / *first.get_or_insert(seconds)
         );
+    }
+}
+
+/// Calls `work` with the directories of n1 and n2 while both are stopped. Afterwards n1 leads.
+fn restart_two(cluster: &mut Cluster, work: impl Fn(usize, &Path)) {
+    for n in [2, 1] {
+        cluster.terminate(n);
+        work(n, cluster.dir(n));
+    }
+    (1..=2).for_each(|n| cluster.start_node(n));
+    cluster.make_leader(1);
+}
+
+/// Copies a data directory. The sorted files and the ballast never change, so links are enough.
+fn copy_node(from: &Path, to: &Path) -> std::io::Result<()> {
+    if from.is_dir() {
+        std::fs::create_dir(to)?;
+        from.read_dir()?.flatten().try_for_each(|entry| copy_node(&entry.path(), &to.join(entry.file_name())))?;
+        std::fs::set_permissions(to, from.metadata()?.permissions())
+    } else if from.ends_with("ballast") || from.parent().is_some_and(|dir| dir.ends_with("tree/tables")) {
+        std::fs::hard_link(from, to)
+    } else {
+        std::fs::copy(from, to).map(drop)
     }
 }
 
