@@ -5,8 +5,11 @@
 use crate::OUTBOARD;
 use crate::disks::noise;
 use crate::monitoring::get;
-use outboard_tests::{Cluster, Redis, Reply, SickDisks, Sickness, Tmpfs, command, free_addresses, wait_for};
+use outboard_tests::{
+    Cluster, Redis, Reply, SickDisks, Sickness, Tmpfs, command, free_addresses, resident_kib, wait_for,
+};
 use std::net::SocketAddr;
+use std::path::Path;
 
 /// Parts of the paths of the real files, which leave out those of the probes.
 const TABLE_FILES: &str = "/tables/1/";
@@ -14,7 +17,7 @@ const LOG_FILES: &str = ".wal";
 
 /// Starts nodes that n1 leads. Returns their disks and the addresses of their status pages too.
 fn start(count: usize) -> (Cluster, SickDisks, Vec<SocketAddr>) {
-    let mut cluster = Cluster::create(OUTBOARD, count).with_redis();
+    let mut cluster = Cluster::create(OUTBOARD, count).with_redis().with_arguments(["--memory", "512MiB"]);
     let (disks, pages) = (SickDisks::create(cluster.folder()), free_addresses(count));
     for (n, page) in (1..).zip(&pages) {
         cluster.set_environment(n, [disks.environment(n), vec![("OUTBOARD_HTTP".into(), page.to_string())]].concat());
@@ -85,6 +88,76 @@ fn a_leader_whose_reads_of_the_tables_hang_hands_over_and_sends_its_clients_on()
     cluster.make_leader(1);
 }
 
+/// Lets the log of n3 hang, and waits until n3 sends its clients on.
+fn withdraw_third(disks: &SickDisks, pages: &[SocketAddr], cluster: &Cluster) {
+    let mut subscriber = cluster.redis_client(3);
+    subscriber.call(["SUBSCRIBE", "news"]);
+    disks.sicken(3, Sickness::Hung, "w", "/log/");
+    assert!(subscriber.rest().is_empty());
+    wait_for("n3 to be unready", || get(pages[2], "/readyz").filter(|(code, _)| *code == 503));
+}
+
+#[test]
+fn native_clients_that_know_only_a_withdrawn_node_find_the_others() {
+    let (cluster, disks, pages) = start(3);
+    let only_third = |context: &Path| {
+        let endpoints = format!("endpoints = [\"{}\"]", cluster.address(3));
+        let text = std::fs::read_to_string(context).expect("a context");
+        let mut table: toml::Table = text.parse().expect("valid TOML");
+        table.extend(endpoints.parse::<toml::Table>().expect("valid TOML"));
+        let file = cluster.folder().join("third.toml");
+        std::fs::copy(context, &file).and_then(|_| std::fs::write(&file, table.to_string())).expect("writable");
+        file.display().to_string()
+    };
+    let run = |context, words: &[&str]| cluster.program().run([&["-c", &only_third(context)], words].concat()).ok();
+    let watcher = cluster.program().spawn(["-c", &only_third(cluster.context()), "watch", "k", "--values"]);
+    wait_for("the watcher", || {
+        cluster.run(["put", "k", "early"]).ok();
+        watcher.stdout_text().contains("early").then_some(())
+    });
+    withdraw_third(&disks, &pages, &cluster);
+    cluster.run(["put", "k", "late"]).ok();
+    wait_for("the change", || watcher.stdout_text().contains("late").then_some(()));
+
+    let file = |name: &str| cluster.folder().join(name).display().to_string();
+    run(cluster.context(), &["backup", "save", &file("backup")]);
+    assert!(run(cluster.context(), &["export", "-", "--consistency", "stale"]).text().contains("late"));
+    run(cluster.context(), &["engine", "push", &cluster.engine_file("chaos", outboard_test_engines::CHAOS)]);
+
+    // n3 does not know this client.
+    let (token, context) = (cluster.run(["token", "create", "--client", "reader", "-q"]).ok(), file("new.toml"));
+    cluster.program().run(["-c", &context, "join", &cluster.address(1).to_string(), token.text()]).ok();
+    assert_eq!(run(Path::new(&context), &["get", "k"]).text(), "late");
+}
+
+#[test]
+fn a_node_that_withdraws_loses_no_reply_and_its_guards_follow_the_cluster() {
+    let (cluster, disks, pages) = start(3);
+    // The node closes all connections if any client looks for the master.
+    cluster.redis_client(3).call(["SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"]);
+    let count = |mut redis: Redis| {
+        let mut increment = || redis.send(&command(["INCR", "n"])).ok().and_then(|()| redis.reply().ok());
+        std::iter::from_fn(&mut increment).filter(|reply| !reply.is_error()).count()
+    };
+    let clients = [3; 4].map(|n| cluster.redis_client(n)).map(|redis| std::thread::spawn(move || count(redis)));
+    withdraw_third(&disks, &pages, &cluster);
+    let replies: usize = clients.into_iter().map(|client| client.join().expect("no panic")).sum();
+    assert_eq!(cluster.redis_client(1).call(["GET", "n"]), Reply::bulk(replies.to_string()));
+
+    let is_refused = |reply: Reply, code| format!("{reply:?}").contains(code).then_some(());
+    for mut redis in [1, 3].map(|n| cluster.redis_client(n)) {
+        assert_eq!(redis.call(["CONFIG", "SET", "min-replicas-to-write", "2"]), Reply::ok());
+        wait_for("too few replicas", || is_refused(set(&mut redis, 0, 1), "NOREPLICAS"));
+        assert_eq!(redis.call(["CONFIG", "SET", "min-replicas-to-write", "1"]), Reply::ok());
+    }
+    let mut redis = cluster.redis_client(3);
+    (0..24).for_each(|key| assert_eq!(set(&mut redis, key, 1 << 20), Reply::ok()));
+    for n in 1..=3 {
+        assert_eq!(cluster.redis_client(n).call(["CONFIG", "SET", "maxmemory", "16mb"]), Reply::ok());
+    }
+    wait_for("too much data", || is_refused(set(&mut redis, 0, 1), "OOM"));
+}
+
 #[test]
 fn a_leader_whose_flushes_hang_hands_over_and_can_be_stopped() {
     let (mut cluster, disks, _) = start(3);
@@ -142,6 +215,24 @@ fn an_idle_cluster_names_the_faults_of_a_follower_and_of_a_learner() {
     (3..=4).for_each(|n| disks.cure(n));
     cluster.start_all();
     cluster.settled();
+}
+
+#[test]
+#[ignore = "slow"]
+fn all_nodes_keep_their_memory_budget_while_a_follower_hangs() {
+    let (cluster, disks, _) = start(3);
+    let (mut redis, value) = (cluster.redis_client(1), noise(1, 1 << 20));
+    for files in [TABLE_FILES, LOG_FILES] {
+        disks.sicken(3, Sickness::Hung, "s", files);
+        for key in 0..600 {
+            assert_eq!(redis.call([b"SET", format!("k{}", key % 50).as_bytes(), &value]), Reply::ok());
+        }
+        await_fault(&cluster, 3, "disk_hung", "writing the");
+        disks.cure(3);
+        cluster.settled();
+        let peaks = [1, 2, 3].map(|n| resident_kib(cluster.pid(n), "VmHWM") >> 10);
+        assert!(peaks.iter().all(|mib| *mib < 512), "{peaks:?} MiB while {files} hung");
+    }
 }
 
 #[test]

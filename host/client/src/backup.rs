@@ -4,10 +4,10 @@
 //! the node gives up after a while. A backup that is interrupted has to begin again, because each
 //! one has its own index.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use crate::client::{Client, Inner};
+use crate::bulk::Attempt;
+use crate::client::Client;
 use crate::error::ClientError;
 use bytes::Bytes;
 use outboard_net::{BulkStream, ClientConnection, NetError};
@@ -105,7 +105,8 @@ impl Client {
     pub async fn table_plan(&self, request: &TablePlanRequest) -> Result<Option<TablePlan>, ClientError> {
         let deadline = Instant::now() + self.options().timeout;
         while Instant::now() + PAUSE < deadline {
-            let asked = self.inner.request_bulk(&BulkHeader::TablePlan, Some(request.encode().into()), deadline);
+            let frame = Some(request.encode().into());
+            let asked = self.inner.try_bulk(deadline, |node| send(node, &BulkHeader::TablePlan, frame));
             match timeout_at(deadline.min(Instant::now() + PLAN_TIMEOUT), asked).await {
                 Ok(Ok((BulkReply::TablePlan(plan), _))) => return Ok(Some(*plan)),
                 Ok(Ok(_)) => return Ok(None),
@@ -136,7 +137,8 @@ impl Client {
         let time_limit = self.options().timeout;
         let deadline = Instant::now() + time_limit;
         loop {
-            let why = match timeout_at(deadline, self.inner.request_bulk(&header, None, deadline)).await {
+            let why = match timeout_at(deadline, self.inner.try_bulk(deadline, |node| send(node, &header, None))).await
+            {
                 Ok(Ok(response)) => return Ok(response),
                 Ok(Err(Attempt::End(error))) => return Err(error),
                 Ok(Err(Attempt::Again(why))) => why,
@@ -161,39 +163,8 @@ pub(crate) fn refusal(reply: BulkReply) -> ClientError {
     }
 }
 
-enum Attempt {
-    Again(String),
-    End(ClientError),
-}
-
-impl Inner {
-    async fn request_bulk(
-        self: &Arc<Self>,
-        header: &BulkHeader,
-        frame: Option<Bytes>,
-        deadline: Instant,
-    ) -> Result<(BulkReply, BulkStream), Attempt> {
-        let (pick, link, others) = self.pick();
-        let lost = |why: String| {
-            self.lock().selector.on_lost(pick.node, Instant::now());
-            Attempt::Again(why)
-        };
-        let connection = self.connection_to((pick, &link, others), Some(deadline)).await;
-        let connection = connection.map_err(|error| match self.permanent_rejection(&error) {
-            Some(why) => Attempt::End(ClientError::Auth(why)),
-            None => Attempt::Again(error.into_text()),
-        })?;
-        let (frame, stream) = request(&connection, header, frame).await.map_err(|error| lost(error.to_string()))?;
-        let frame = frame.ok_or_else(|| lost("the node closed the stream without a response".to_owned()))?;
-        link.on_response();
-        let reply =
-            BulkReply::decode(&frame).map_err(|error| Attempt::End(ClientError::Protocol(error.to_string())))?;
-        Ok((reply, stream))
-    }
-}
-
-async fn request(
-    connection: &ClientConnection,
+async fn send(
+    connection: ClientConnection,
     header: &BulkHeader,
     frame: Option<Bytes>,
 ) -> Result<(Option<Bytes>, BulkStream), NetError> {

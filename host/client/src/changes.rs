@@ -5,10 +5,11 @@
 //! the client continues on another node, from the same index.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::call::unexpected_response;
-use crate::client::Client;
+use crate::client::{Client, Inner};
 use crate::error::ClientError;
 use crate::link::Link;
 use bytes::Bytes;
@@ -115,7 +116,7 @@ impl ChangeStream {
                     continue;
                 }
             };
-            match ask(&connection, &link, frame.clone()).await {
+            match inner.ask(&connection, &link, frame.clone()).await {
                 Some(Response::Changes(changes)) => {
                     inner.lock().selector.on_response(pick.node);
                     return Ok(*changes);
@@ -146,20 +147,32 @@ impl ChangeStream {
     }
 }
 
-/// Sends the request and waits for the response. Returns `None` if the node no longer responds.
-pub(crate) async fn ask(connection: &ClientConnection, link: &Link, frame: Bytes) -> Option<Response> {
-    let answer = connection.request(frame);
-    tokio::pin!(answer);
-    loop {
-        match timeout(SILENCE_MAX, answer.as_mut()).await {
-            Ok(Ok(bytes)) => {
-                link.on_response();
-                let invalid = |error| Response::Invalid(format!("cannot decode the response: {error}"));
-                return Some(ResponseFrame::decode(&bytes).map_or_else(invalid, |frame| frame.response));
+impl Inner {
+    /// Sends the request and waits for the response. Returns `None` if the node no longer responds.
+    pub(crate) async fn ask(
+        self: &Arc<Self>,
+        connection: &ClientConnection,
+        link: &Link,
+        frame: Bytes,
+    ) -> Option<Response> {
+        let answer = connection.request(frame);
+        tokio::pin!(answer);
+        loop {
+            match timeout(SILENCE_MAX, answer.as_mut()).await {
+                Ok(Ok(bytes)) => {
+                    link.on_response();
+                    let invalid = |error| Response::Invalid(format!("cannot decode the response: {error}"));
+                    let frame = ResponseFrame::decode(&bytes);
+                    // Any node can serve such a request, so the client moves only if this one does not.
+                    if let Ok(ResponseFrame { leader: Some(hint), response: Response::NotDone(_) }) = &frame {
+                        self.on_hint(hint);
+                    }
+                    return Some(frame.map_or_else(invalid, |frame| frame.response));
+                }
+                Ok(Err(_)) => return None,
+                Err(_) if link.still_responds(connection, SILENCE_MAX).await => {}
+                Err(_) => return None,
             }
-            Ok(Err(_)) => return None,
-            Err(_) if link.still_responds(connection, SILENCE_MAX).await => {}
-            Err(_) => return None,
         }
     }
 }

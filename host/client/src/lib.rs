@@ -68,6 +68,7 @@ struct Readme;
 
 mod admin;
 mod backup;
+mod bulk;
 mod call;
 mod changes;
 mod client;

@@ -3,10 +3,10 @@
 //!
 //! A push can be repeated safely: the same bytes have the same digest and are staged once.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use crate::client::{Client, Inner};
+use crate::bulk::Attempt;
+use crate::client::Client;
 use crate::error::ClientError;
 use bytes::Bytes;
 use outboard_net::{BulkStream, ClientConnection, NetError};
@@ -39,7 +39,8 @@ impl Client {
         }
         let deadline = Instant::now() + timeout.min(Duration::from_millis(REQUEST_TIMEOUT_MS_MAX.into()));
         loop {
-            let why = match timeout_at(deadline, self.inner.push_once(&component, deadline, &mut progress)).await {
+            let attempt = self.inner.try_bulk(deadline, |node| send(node, &component, deadline, &mut progress));
+            let why = match timeout_at(deadline, attempt).await.map(|ended| ended.map(|(reply, ())| reply)) {
                 Ok(Ok(BulkReply::Pushed(pushed))) => return Ok(pushed),
                 Ok(Ok(BulkReply::Refused(why))) => return Err(ClientError::Refused(why)),
                 Ok(Ok(BulkReply::Forbidden(why))) => return Err(ClientError::Forbidden(why)),
@@ -61,54 +62,24 @@ impl Client {
     }
 }
 
-enum Attempt {
-    Again(String),
-    End(ClientError),
-}
-
-impl Inner {
-    async fn push_once(
-        self: &Arc<Self>,
-        component: &Bytes,
-        deadline: Instant,
-        progress: &mut impl FnMut(u64),
-    ) -> Result<BulkReply, Attempt> {
-        let (pick, link, others) = self.pick();
-        let lost = |why: String| {
-            self.lock().selector.on_lost(pick.node, Instant::now());
-            Attempt::Again(why)
-        };
-        let connection = self.connection_to((pick, &link, others), Some(deadline)).await;
-        let connection = connection.map_err(|error| match self.permanent_rejection(&error) {
-            Some(why) => Attempt::End(ClientError::Auth(why)),
-            None => Attempt::Again(error.into_text()),
-        })?;
-        let left = deadline.saturating_duration_since(Instant::now());
-        let timeout_ms =
-            u32::try_from(left.saturating_sub(GRACE).max(left / 2).as_millis()).expect("a push's time is bounded");
-        let frame =
-            send(&connection, component, timeout_ms, progress).await.map_err(|error| lost(error.to_string()))?;
-        let frame = frame.ok_or_else(|| lost("the node closed the stream without a response".to_owned()))?;
-        link.on_response();
-        BulkReply::decode(&frame).map_err(|error| Attempt::End(ClientError::Protocol(error.to_string())))
-    }
-}
-
 /// Sends the bytes and waits for the response. A refusal may arrive before all bytes are sent.
 async fn send(
-    connection: &ClientConnection,
+    connection: ClientConnection,
     component: &Bytes,
-    timeout_ms: u32,
+    deadline: Instant,
     progress: &mut impl FnMut(u64),
-) -> Result<Option<Bytes>, NetError> {
+) -> Result<(Option<Bytes>, ()), NetError> {
+    let left = deadline.saturating_duration_since(Instant::now());
+    let timeout_ms =
+        u32::try_from(left.saturating_sub(GRACE).max(left / 2).as_millis()).expect("a push's time is bounded");
     let header = BulkHeader::Push { bytes: component.len() as u64, timeout_ms };
     let mut stream = connection.open_bulk(Bytes::from(header.encode())).await?;
     match write(&mut stream, component, progress).await {
-        Ok(()) => stream.read_frame().await,
+        Ok(()) => Ok((stream.read_frame().await?, ())),
         // A node that stops reading has usually sent the reason. Without one, report the write
         // error.
         Err(error) => match stream.read_frame().await {
-            Ok(Some(frame)) => Ok(Some(frame)),
+            Ok(Some(frame)) => Ok((Some(frame), ())),
             Ok(None) | Err(_) => Err(error),
         },
     }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::call::unexpected_response;
-use crate::changes::{PAUSE, ask};
+use crate::changes::PAUSE;
 use crate::client::Inner;
 use crate::error::ClientError;
 use crate::retry_decision::RetryPolicy;
@@ -52,7 +52,7 @@ impl Waiting {
         loop {
             let (pick, link, others) = inner.pick();
             match inner.connection_to((pick, &link, others), None).await {
-                Ok(connection) => match ask(&connection, &link, frame.clone()).await {
+                Ok(connection) => match inner.ask(&connection, &link, frame.clone()).await {
                     Some(Response::Turn(true)) => return Ok(()),
                     Some(Response::Turn(false)) => {
                         inner.lock().selector.on_response(pick.node);

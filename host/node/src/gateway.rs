@@ -157,9 +157,12 @@ impl Gateway {
     }
 
     /// The size of the node's tables with their write buffers, in bytes. It is measured twice a
-    /// second.
+    /// second. A node that has withdrawn returns the size of the leader's files.
     pub fn stored_bytes(&self) -> u64 {
-        self.shared.stored.bytes.load(Ordering::Relaxed)
+        match self.shared.stored.leader_bytes.load(Ordering::Relaxed) {
+            0 => self.shared.stored.bytes.load(Ordering::Relaxed),
+            bytes => bytes,
+        }
     }
 
     /// Tells the node above which [`Gateway::stored_bytes`] a listener refuses writes; 0 if it never
@@ -307,6 +310,11 @@ impl GatewayReceiver {
         let mut state = self.shared.state();
         state.summary = Arc::new(summary);
         state.summary_at = Some(Instant::now());
+    }
+
+    /// Sets what [`Gateway::stored_bytes`] returns in place of the node's own size.
+    pub(crate) fn set_leader_bytes(&self, bytes: Option<u64>) {
+        self.shared.stored.leader_bytes.store(bytes.unwrap_or(0), Ordering::Relaxed);
     }
 }
 

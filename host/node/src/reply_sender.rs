@@ -46,6 +46,11 @@ impl ReplySender {
         wakeups::after(|| replies.into_iter().for_each(|(to, response)| self.send(to, response)));
     }
 
+    /// Sends a response that names the leader.
+    pub(crate) fn redirect(&self, to: ReplyHandle, response: Response, leader: NodeAddress) {
+        self.deliver(to, response, Some(leader), None);
+    }
+
     /// Sends one response.
     pub(crate) fn send(&self, to: ReplyHandle, response: Response) {
         self.deliver(to, response, None, None);

@@ -251,6 +251,8 @@ impl EventLoop<'_> {
         let (address, ports, has_lookups) = self.gateway.listener();
         self.core.announce_listener(address, ports, has_lookups, actions);
         self.context.raft.follows.store(self.core.raft().leader().is_some_and(|it| it != self.id), Ordering::Relaxed);
+        self.context.raft.redirects.store(self.core.redirection().is_some(), Ordering::Relaxed);
+        self.gateway.set_leader_bytes(self.core.leader_tables_bytes());
         self.context.raft.log_base.store(self.core.raft().base().index.0, Ordering::Relaxed);
         self.context.real_time.set(self.core.real_us(), now.mono_us);
         self.gateway.set_summary(self.core.node_summary());
@@ -320,9 +322,17 @@ impl EventLoop<'_> {
                 {
                     return answer(responder, response);
                 }
-                if let Some(why) =
-                    permission::denial_reason(&self.control.borrow(), component, principal, &request.body)
-                {
+                let denial = permission::denial_reason(&self.control.borrow(), component, principal, &request.body);
+                // A node that has withdrawn does not know the current roles.
+                let depends_on_roles = denial.is_some()
+                    || matches!(
+                        request.body,
+                        RequestBody::Local(LocalRequest::Renew { .. } | LocalRequest::CheckPermission { .. })
+                    );
+                if depends_on_roles && let Some((response, leader)) = self.core.redirection() {
+                    return self.jobs.replies.redirect(client_handle(responder), response, leader);
+                }
+                if let Some(why) = denial {
                     return answer(responder, Response::Forbidden(why));
                 }
                 if let RequestBody::Local(LocalRequest::Renew { request }) = request.body {

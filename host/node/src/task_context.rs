@@ -73,6 +73,8 @@ pub(crate) struct RaftFacts {
     pub(crate) log_base: AtomicU64,
     /// Whether this node knows a leader other than itself.
     pub(crate) follows: AtomicBool,
+    /// Whether this node has withdrawn, and knows a leader that serves its clients.
+    pub(crate) redirects: AtomicBool,
 }
 
 /// Permits that are held while a whole component is in memory, because it can be large: one that a

@@ -142,7 +142,8 @@ pub struct NodeSummary {
     pub applied: u64,
     /// Number of voters. Learners don't count.
     pub voters: u32,
-    /// Number of voters from which the node has heard lately, including itself if it is one.
+    /// Number of voters from which the node has heard lately, including itself if it is one. Those
+    /// that have withdrawn do not count.
     pub live_voters: u32,
     /// What an acknowledged write survives: `sync` if it is synced to disk, or `none`.
     pub durability: String,

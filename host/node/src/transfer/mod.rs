@@ -23,12 +23,15 @@ use outboard_replica::permission;
 use outboard_wire::bulk::{BulkHeader, BulkReply};
 use outboard_wire::catch_up::SNAPSHOT_OFFER_LEVEL;
 use outboard_wire::{CodecError, protocol_1};
+use std::sync::atomic::Ordering;
 
 /// Handles an incoming bulk stream.
 pub(crate) async fn serve(context: TaskContext, mut stream: BulkStream) {
     let from = stream.from().clone();
     let header = BulkHeader::decode(stream.header());
     let served = match (header, &from) {
+        // Clients of every release then try another node, whereas a refusal is final.
+        (Ok(_), Principal::Client { .. }) if context.raft.redirects.load(Ordering::Relaxed) => Ok(()),
         (Ok(BulkHeader::Push { bytes, timeout_ms }), _) => {
             let refusal = permission::push_denial_reason(&context.control.borrow(), &from);
             match refusal {

@@ -33,6 +33,8 @@ pub(crate) enum PersistJob {
 #[derive(Default)]
 pub(crate) struct StoredSize {
     pub(crate) bytes: AtomicU64,
+    /// What counts in place of `bytes` while the node has withdrawn. Otherwise 0.
+    pub(crate) leader_bytes: AtomicU64,
     /// 0 if there is none.
     pub(crate) bound: AtomicU64,
 }

@@ -243,6 +243,19 @@ impl Connection {
         !self.replies.order.is_empty()
     }
 
+    /// Closes the connection after the replies to its commands in progress, and logs the reason.
+    /// Returns false if it was ending already.
+    pub(crate) fn dismiss(&mut self, why: &str, listener: &ListenerState) -> bool {
+        let was_open = self.stage == Stage::Open;
+        if was_open {
+            listener.log_event(LogTopic::Moved, self.info.peer, format_args!("closing the connection: {why}"));
+            self.close();
+            self.stop_waiting();
+            self.wake();
+        }
+        was_open
+    }
+
     /// Closes the connection at once and logs the reason. Any thread may call this.
     pub(crate) fn disconnect(&mut self, topic: LogTopic, why: &str, listener: &ListenerState) {
         // Its memory may have been released, and must not count again.

@@ -20,19 +20,24 @@ use crate::worker::Worker;
 use bytes::Bytes;
 use outboard_wire::gateway::NodeSummary;
 use outboard_wire::listeners::{Endpoint, Port};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 /// Interval at which the listener looks for a new master.
 const CHECK_EVERY: Duration = Duration::from_millis(50);
+/// Time for the commands of a client that a withdrawn node sends away. The reply to a pop has the
+/// only copy of its element.
+const LAST_REPLIES_TIME: Duration = Duration::from_secs(1);
+const SICK: &str = "the disk of this node is sick, and others serve";
 
 /// Tells the clients of this thread when they should use another node.
 pub(crate) async fn follow_master(worker: Rc<Worker>) -> Infallible {
     let mut histories = [Port::Redis, Port::ForwardedRedis].map(|port| (port, MasterHistory::default()));
     let mut outage = Outage::None;
     let (mut was_withdrawn, mut was_stuck) = (false, false);
+    let mut leaving = VecDeque::new();
     loop {
         for (port, history) in &mut histories {
             report(&worker, *port, history).await;
@@ -42,7 +47,13 @@ pub(crate) async fn follow_master(worker: Rc<Worker>) -> Infallible {
             close_connections(&worker);
         }
         if is_withdrawn {
-            withdraw(&worker, !was_withdrawn && listeners.has_lookups, !was_stuck && is_hung);
+            let dismissed = withdraw(&worker, !was_withdrawn && listeners.has_lookups, !was_stuck && is_hung);
+            leaving.extend(dismissed.into_iter().map(|id| (id, Instant::now())));
+        }
+        while let Some((id, _)) = leaving.pop_front_if(|(_, since)| since.elapsed() >= LAST_REPLIES_TIME) {
+            if let Some(connection) = worker.connection(id).filter(|it| it.lock().awaits_reply()) {
+                connection.lock().disconnect(LogTopic::Moved, SICK, &worker.listener);
+            }
         }
         (was_withdrawn, was_stuck) = (is_withdrawn, is_withdrawn && is_hung);
         tokio::time::sleep(CHECK_EVERY).await;
@@ -122,18 +133,20 @@ async fn send(sender: &mut Sender<'_>, id: u64, subscriptions: &[(Topic, Bytes)]
     }
 }
 
-/// Closes the connections that depend on this node's own tables. `closes_busy` includes those whose
-/// commands may be stuck behind the disk.
-fn withdraw(worker: &Worker, closes_all: bool, closes_busy: bool) {
+/// Begins to close the connections that depend on this node's own tables, and returns their IDs.
+/// `closes_busy` includes those whose commands may be stuck behind the disk.
+fn withdraw(worker: &Worker, closes_all: bool, closes_busy: bool) -> Vec<u64> {
+    let mut dismissed = Vec::new();
     for connection in worker.connections() {
         let mut connection = connection.lock();
         let session = connection.session();
         let follows_changes = session.subscribed.count() > 0 || session.tracking.is_some();
         let has_to_go = closes_all || follows_changes || closes_busy && connection.awaits_reply();
-        if has_to_go && !session.discovery.port.is_sentinel() {
-            connection.disconnect(LogTopic::Moved, "the disk of this node is sick, and others serve", &worker.listener);
+        if has_to_go && !session.discovery.port.is_sentinel() && connection.dismiss(SICK, &worker.listener) {
+            dismissed.push(connection.connection_info().id);
         }
     }
+    dismissed
 }
 
 fn close_connections(worker: &Worker) {

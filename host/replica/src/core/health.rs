@@ -91,6 +91,10 @@ impl Health {
         self.reports.of(peer).is_none_or(|health| health.intake == Intake::Open && !health.is_withdrawn)
     }
 
+    pub(super) fn has_withdrawn(&self, peer: NodeId) -> bool {
+        self.reports.of(peer).is_some_and(|health| health.is_withdrawn)
+    }
+
     /// The fault that makes a peer less fit to lead than this node.
     pub(super) fn objection_to(&self, peer: NodeId) -> Option<&MemberFault> {
         self.reports.of(peer)?.faults.first().filter(|fault| Some(fault.cause) > self.own().worst())
@@ -170,6 +174,9 @@ impl Core {
             let worse = health.faults.partition_point(|fault| fault.cause > FaultCause::Behind);
             health.faults.insert(worse, MemberFault::catching_up(node.0, catch_up));
         }
+        if self.is_leader() && self.connected_peers.iter().any(|peer| self.health.has_withdrawn(*peer)) {
+            health.tables_bytes = self.disks.tables_bytes.max(1);
+        }
         let before = &self.health.own().faults;
         for fault in health.faults.iter().filter(|fault| before.iter().all(|known| known.cause != fault.cause)) {
             tracing::warn!(cause = fault.cause.name(), "this node is degraded: {}", fault.text);
@@ -182,6 +189,12 @@ impl Core {
         if self.health.reports.on_tick(health, self.health.ticks) {
             out.extend(self.send_health(self.health.own()));
         }
+    }
+
+    /// The size of the leader's tables in bytes, while this node has withdrawn and its own are stale.
+    pub fn leader_tables_bytes(&self) -> Option<u64> {
+        let leader = self.raft.leader().filter(|_| self.health.own().is_withdrawn)?;
+        Some(self.health.reports.of(leader)?.tables_bytes).filter(|bytes| *bytes > 0)
     }
 
     fn send_health(&self, health: &NodeHealth) -> impl Iterator<Item = Action> {

@@ -148,8 +148,15 @@ impl Core {
         node == self.raft.id() || is_heard()
     }
 
-    pub(super) fn live_voters(&self) -> usize {
-        self.raft.membership().voters.iter().filter(|voter| self.is_live(**voter)).count()
+    fn live_voters(&self) -> impl Iterator<Item = NodeId> {
+        self.raft.membership().voters.iter().copied().filter(|voter| self.is_live(*voter))
+    }
+
+    /// The number of live voters that have not withdrawn.
+    pub(super) fn storing_voters(&self) -> usize {
+        let has_withdrawn =
+            |id| id == self.raft.id() && self.health.own().is_withdrawn || self.health.has_withdrawn(id);
+        self.live_voters().filter(|voter| !has_withdrawn(*voter)).count()
     }
 
     /// The Redis listeners of the cluster, as this node sees them now.
@@ -169,7 +176,7 @@ impl Core {
             serving.extend(announcement.is_serving.then_some(node));
         }
         live.sort_unstable_by_key(|listener| listener.node);
-        let has_majority = 2 * self.live_voters() > self.raft.membership().voters.len();
+        let has_majority = 2 * self.live_voters().count() > self.raft.membership().voters.len();
         let choices = [self.raft.leader(), serving.first().copied(), has_majority.then_some(me)];
         let master =
             choices.into_iter().flatten().map(|node| node.0).find(|node| live.iter().any(|it| it.node == *node));

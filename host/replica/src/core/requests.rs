@@ -59,6 +59,12 @@ impl Core {
         self.route_in_order(PendingRequest { body, context }, out);
     }
 
+    /// The response to native clients and the leader, if this node has withdrawn and knows one.
+    pub fn redirection(&self) -> Option<(Response, NodeAddress)> {
+        let leader = self.health.own().is_withdrawn.then(|| self.leader_hint())??;
+        Some((Response::NotDone(self.health.withdrawal()), leader))
+    }
+
     /// Routes a request again. A write of a listener first waits for the others of its connection.
     pub(super) fn route(&mut self, request: PendingRequest, out: &mut Vec<Action>) {
         match request.context.reply.pipelined() {

@@ -308,7 +308,7 @@ impl Core {
             commit: raft.commit().0,
             applied: raft.applied().0,
             voters: u32::try_from(raft.membership().voters.len()).unwrap_or(u32::MAX),
-            live_voters: u32::try_from(self.live_voters()).unwrap_or(u32::MAX),
+            live_voters: u32::try_from(self.storing_voters()).unwrap_or(u32::MAX),
             durability: self.status.durability.name().to_owned(),
             uptime_ms: (self.now.mono_us - self.status.started.mono_us) / 1_000,
             time_us: self.clock.shown_us(self.now),
