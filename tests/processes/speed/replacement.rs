@@ -9,7 +9,7 @@
 use super::{await_idle, documents, median, program, setting};
 use crate::space::bytes_in;
 use outboard_sim::random::Random;
-use outboard_tests::{Cluster, Redis, Reply, resident_kib};
+use outboard_tests::{Cluster, Redis, Reply, resident_kib, wait_for};
 use std::io::Write;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -138,9 +138,13 @@ fn replace(cluster: &mut Cluster, values: &Values, keys: u64) -> f64 {
     let (sent_before, caught_up_before) = (sent(cluster), count(cluster, 3, "caught up with"));
     let (before, began) = ([cpu_seconds(cluster, 1), cpu_seconds(cluster, 2), 0.0], Instant::now());
     let (redis, is_done) = (cluster.redis_client(1), &AtomicBool::new(false));
+    // The new node first compiles its engine, which takes equally long at every size.
+    let mut start = (Duration::ZERO, 0.0);
     let (failed, latencies) = std::thread::scope(|scope| {
         let client = scope.spawn(move || values.write_steadily(redis, keys, is_done));
         cluster.start_node(3);
+        wait_for("the snapshot", || (sent(cluster) > sent_before).then_some(()));
+        start = (began.elapsed(), (1..=3).map(|n| cpu_seconds(cluster, n) - before[n - 1]).sum());
         while count(cluster, 3, "caught up with") == caught_up_before && sent(cluster) <= sent_before + 1 {
             std::thread::sleep(Duration::from_millis(100));
         }
@@ -154,8 +158,9 @@ fn replace(cluster: &mut Cluster, values: &Values, keys: u64) -> f64 {
     let memory = [1, 3].map(|n| resident_kib(cluster.pid(n), "VmHWM") >> 10);
     println!("  {took:.1?}, {snapshots} snapshot, CPU seconds {seconds:.1?}, peak MiB of n1 and n3 {memory:?}");
     println!("    {rate:.1} MB/s, {failed} failed writes, median, 99th percentile and longest {percentiles:.0?}");
+    println!("    before the snapshot: {:.1?} and {:.1} s of CPU time", start.0, start.1);
     assert_eq!((snapshots, failed), (1, 0));
-    assert_eq!(cluster.settled().0["nodes"][2]["voter"], true);
+    wait_for("the vote of n3", || (cluster.settled().0["nodes"][2]["voter"] == true).then_some(()));
     seconds.iter().sum()
 }
 
