@@ -122,7 +122,6 @@ fn native_clients_that_know_only_a_withdrawn_node_find_the_others() {
     let file = |name: &str| cluster.folder().join(name).display().to_string();
     run(cluster.context(), &["backup", "save", &file("backup")]);
     assert!(run(cluster.context(), &["export", "-", "--consistency", "stale"]).text().contains("late"));
-    run(cluster.context(), &["engine", "push", &cluster.engine_file("chaos", outboard_test_engines::CHAOS)]);
 
     // n3 does not know this client.
     let (token, context) = (cluster.run(["token", "create", "--client", "reader", "-q"]).ok(), file("new.toml"));
