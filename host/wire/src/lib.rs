@@ -48,6 +48,7 @@ pub mod status;
 pub mod subscribers;
 pub mod table_change;
 pub mod tables;
+pub mod timers;
 pub mod waiting;
 pub mod wakeups;
 pub mod window;

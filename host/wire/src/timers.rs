@@ -1,0 +1,116 @@
+//! The stored form of timers, which engines write and the host reads and edits. The base and each
+//! extension have one table of timers:
+//!
+//! | key | value |
+//! | --- | --- |
+//! | `p` or `f` | the head of the queue of pending or failed timers, unless the queue is empty |
+//! | the same byte, a time, a sequence number | a [`Timer`] |
+//! | `n`, a database, a name | the key of the timer with this name |
+//!
+//! Numbers are big-endian, and lists are `packed` as in the contract. Released engines write this
+//! form (`sdk/src/timers/queue.rs`), so it never changes.
+
+use crate::context::{PATTERN_COMMANDS, RULE_COMMANDS};
+
+/// The table of timers, by the number that an engine gives it. See [`table_of`].
+pub const TABLE: u32 = 999_999_950;
+
+/// The number of tables in the range of an extension.
+const RANGE_TABLES: u32 = 10_000;
+const PENDING: u8 = b'p';
+const FAILED: u8 = b'f';
+const NAME: u8 = b'n';
+
+/// The number under which a node stores the timers of the part whose tables begin at `first`: 0
+/// for a base, or the range of an extension.
+pub fn table_of(first: u32) -> u32 {
+    if first == 0 { TABLE } else { first.saturating_add(TABLE % RANGE_TABLES) }
+}
+
+/// A command that runs later.
+#[derive(Clone, Eq, PartialEq, Debug, Default)]
+pub struct Timer {
+    /// When it runs next, in milliseconds since 1970.
+    pub at_ms: u64,
+    /// Orders the timers of the same time.
+    pub sequence: u64,
+    /// The database in which it runs.
+    pub database: u32,
+    /// How often it has failed. A timer that has failed is in a queue of its own.
+    pub failures: u32,
+    /// The words of the name by which the engine can replace or cancel it.
+    pub name: Option<Vec<Vec<u8>>>,
+    /// Why it has last failed.
+    pub reason: String,
+    /// Its command, behind the wrappers that carry its [`Limits`].
+    pub words: Vec<Vec<u8>>,
+}
+
+/// The limits of the user who has caused a timer.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Default)]
+pub struct Limits<'a> {
+    /// The commands that it may run, as in `-@all +del`.
+    pub rules: Option<&'a [u8]>,
+    /// The patterns of the keys that it may use, separated by spaces.
+    pub patterns: Option<&'a [u8]>,
+}
+
+impl Timer {
+    /// Decodes a record of the table. Returns `None` for heads, names and malformed records.
+    pub fn decode(key: &[u8], value: &[u8]) -> Option<Timer> {
+        let [PENDING | FAILED, place @ ..] = key else { return None };
+        let [at_ms, sequence] = numbers(place)?;
+        let (counts, rest) = value.split_at_checked(16)?;
+        let [database, failures] = numbers(counts)?.map(|number| u32::try_from(number).ok());
+        let mut parts = unpack(rest)?.into_iter();
+        let name = match &parts.next()?[..] {
+            [] => None,
+            [NAME, _, _, _, _, words @ ..] => Some(unpack(words)?),
+            _ => return None,
+        };
+        let reason = String::from_utf8(parts.next()?).ok()?;
+        Some(Timer { at_ms, sequence, database: database?, failures: failures?, name, reason, words: parts.collect() })
+    }
+
+    /// The name and the arguments of its command.
+    pub fn command(&self) -> &[Vec<u8>] {
+        self.split().1
+    }
+
+    /// The limits within which its command runs.
+    pub fn limits(&self) -> Limits<'_> {
+        self.split().0
+    }
+
+    fn split(&self) -> (Limits<'_>, &[Vec<u8>]) {
+        let (rules, words) = unwrap(RULE_COMMANDS[0], &self.words);
+        let (patterns, words) = unwrap(PATTERN_COMMANDS[0], words);
+        (Limits { rules, patterns }, words)
+    }
+}
+
+/// The argument of a wrapper, if the words begin with it, and the words behind it.
+fn unwrap<'a>(wrapper: &str, words: &'a [Vec<u8>]) -> (Option<&'a [u8]>, &'a [Vec<u8>]) {
+    match words {
+        [name, limit, rest @ ..] if !rest.is_empty() && name.eq_ignore_ascii_case(wrapper.as_bytes()) => {
+            (Some(limit), rest)
+        }
+        _ => (None, words),
+    }
+}
+
+fn numbers<const N: usize>(bytes: &[u8]) -> Option<[u64; N]> {
+    let (chunks, []) = bytes.as_chunks() else { return None };
+    Some(<[[u8; 8]; N]>::try_from(chunks).ok()?.map(u64::from_be_bytes))
+}
+
+fn unpack(mut bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
+    let mut parts = Vec::new();
+    while !bytes.is_empty() {
+        let (length, rest) = bytes.split_first_chunk()?;
+        let (part, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+        parts.push(part.to_vec());
+        bytes = rest;
+    }
+    Some(parts)
+}
