@@ -48,6 +48,14 @@ pub fn field<T: Field>(out: &mut String, label: &str, default: Option<T>) {
     }
 }
 
+/// Describes a rename within the rows whose line has begun. Its own line comes before that one.
+pub fn renamed(out: &mut String, old: &str, new: &str) {
+    let start = out.rfind('\n').map_or(0, |end| end + 1);
+    if let Some(number) = out[start..].split(' ').nth(2) {
+        out.insert_str(start, &format!("renamed {number} {old} {new}\n"));
+    }
+}
+
 /// Describes a type that consists of others: `map<K,V>`.
 pub(crate) fn generic(out: &mut String, name: &str, parameters: &[fn(&mut String)]) {
     out.push_str(name);

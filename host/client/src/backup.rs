@@ -13,7 +13,7 @@ use bytes::Bytes;
 use outboard_net::{BulkStream, ClientConnection, NetError};
 use outboard_wire::bulk::{BulkHeader, BulkReply, KeyPrefix, LogPoint};
 use outboard_wire::client::Consistency;
-use outboard_wire::table_change::{TablePlan, TablePlanRequest};
+use outboard_wire::table_change::{TablePlan, TablePlanRequest, TimerCommands};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 /// Pause between two attempts.
@@ -103,9 +103,26 @@ impl Client {
     /// Asks what an upgrade would do with the tables that engines describe. Returns `None` if the
     /// node cannot tell, for example because it runs an earlier release.
     pub async fn table_plan(&self, request: &TablePlanRequest) -> Result<Option<TablePlan>, ClientError> {
+        self.ask_for_plan(request.encode()).await
+    }
+
+    /// Like [`Client::table_plan`] for an engine that is not staged, with the commands that it can
+    /// run as timers.
+    pub async fn table_plan_with(
+        &self,
+        request: &TablePlanRequest,
+        commands: &TimerCommands,
+    ) -> Result<Option<TablePlan>, ClientError> {
+        match self.ask_for_plan(request.encode_with(commands)).await? {
+            None => self.table_plan(request).await,
+            plan => Ok(plan),
+        }
+    }
+
+    async fn ask_for_plan(&self, request: Vec<u8>) -> Result<Option<TablePlan>, ClientError> {
         let deadline = Instant::now() + self.options().timeout;
         while Instant::now() + PAUSE < deadline {
-            let frame = Some(request.encode().into());
+            let frame = Some(request.clone().into());
             let asked = self.inner.try_bulk(deadline, |node| send(node, &BulkHeader::TablePlan, frame));
             match timeout_at(deadline.min(Instant::now() + PLAN_TIMEOUT), asked).await {
                 Ok(Ok((BulkReply::TablePlan(plan), _))) => return Ok(Some(*plan)),

@@ -5,7 +5,7 @@ use crate::client::Client;
 use crate::error::ClientError;
 use crate::retry_decision::RetryPolicy;
 use outboard_wire::client::{AdminRequest, LocalRequest, RequestBody, Response, Upgraded};
-use outboard_wire::conversion_check::TableName;
+use outboard_wire::conversion_check::{Return, TableName};
 use outboard_wire::engine_change::{ConversionProgress, EngineChange};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -97,13 +97,29 @@ impl Client {
     /// cancels the change if it has not switched yet. The history of changes shows the reason.
     /// Returns the switch, if there was one.
     pub async fn end_engine_change(&self, keeps_new: bool, reason: &str) -> Result<Option<Upgraded>, ClientError> {
+        self.end_with(AdminRequest::EngineChangeEnd { keeps_new, reason: reason.to_owned() }, keeps_new).await
+    }
+
+    /// Returns to the old engine like [`Client::end_engine_change`], which accepts the loss of fields
+    /// that only the new one has. This call accepts only the losses in `seen`, as the checks in
+    /// [`Client::reports`] name them. It needs format level 6.
+    pub async fn roll_back(
+        &self,
+        change: u64,
+        seen: &[TableName],
+        reason: &str,
+    ) -> Result<Option<Upgraded>, ClientError> {
+        let request = Return { change, seen: seen.iter().copied().collect(), reason: reason.to_owned() };
+        self.end_with(AdminRequest::EngineReturn(request.into()), false).await
+    }
+
+    async fn end_with(&self, request: AdminRequest, keeps_new: bool) -> Result<Option<Upgraded>, ClientError> {
         let ended = |last: &EngineChange| {
             let end = last.ended.as_ref().filter(|end| end.keeps_new == keeps_new)?;
             let (from, to) = (last.to.engine.clone(), last.from.engine.clone());
             let back = Response::Upgraded(Box::new(Upgraded { from, to, index: end.at.index, pause_us: 0 }));
             Some(if keeps_new || last.switched.is_none() { Response::Done } else { back })
         };
-        let request = AdminRequest::EngineChangeEnd { keeps_new, reason: reason.to_owned() };
         let response = self.call_to_the_end(request, ended).await?;
         if let Response::Upgraded(upgraded) = response {
             Ok(Some(*upgraded))

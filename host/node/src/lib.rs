@@ -86,7 +86,7 @@ pub use gateway::Gateway;
 pub use node::Node;
 pub use outboard_replica::settings::{Durability, ELECTION_TIMEOUT, ELECTION_TIMEOUTS};
 pub use outboard_state::inspect::{AdmittedEngine, Inspection, inspect};
-pub use outboard_state::{Halt, HaltKind, described, rehearsal};
+pub use outboard_state::{Halt, HaltKind, described, losses, rehearsal};
 pub use outboard_wire::gateway::{GatewayRequest, NodeSummary};
 pub use recovery::offline::{RecoverError, RecoveryPlan, Survivor};
 pub use settings::{LogOptions, NodeSettings};

@@ -147,7 +147,9 @@ fn admin_rule(request: &AdminRequest) -> Rule {
         AdminRequest::LeaderTransfer { .. } => Rule::new(OPERATE, "transfer leadership", RetryPolicy::Never),
         AdminRequest::EngineUpgrade { .. } => Rule::new(DEPLOY, "upgrade the engine", RetryPolicy::Never),
         // A second attempt would change nothing, but it would be answered with an error.
-        AdminRequest::EngineChangeEnd { .. } => Rule::new(DEPLOY, "end a change of the engine", RetryPolicy::IfNotDone),
+        AdminRequest::EngineChangeEnd { .. } | AdminRequest::EngineReturn(_) => {
+            Rule::new(DEPLOY, "end a change of the engine", RetryPolicy::IfNotDone)
+        }
         AdminRequest::EngineAllowLoss { .. } => Rule::new(DEPLOY, "give up records", RetryPolicy::Idempotent),
         AdminRequest::EngineRemove { .. } => Rule::new(DEPLOY, "remove an engine", RetryPolicy::IfNotDone),
         AdminRequest::HousekeepingFaults { with_details } => {

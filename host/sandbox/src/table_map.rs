@@ -16,7 +16,7 @@
 use crate::index;
 use bytes::Bytes;
 use outboard_store::{StoreError, Table, Transaction, View};
-use outboard_tables::RANGE_TABLES;
+use outboard_tables::{RANGE_TABLES, first_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -119,7 +119,7 @@ impl TableMap {
         self.home
     }
 
-    /// A change of the map ends a change of the engine, so the home needs no other blocks then.
+    /// Stores the map as if no other generation shared its tables. See [`TableMap::share_change`].
     pub(crate) fn save(&self, transaction: &mut Transaction) -> Result<(), StoreError> {
         transaction.put(
             self.table(MAP_TABLE),
@@ -127,6 +127,30 @@ impl TableMap {
             MapRecord::encode(self.next_place, &self.places, &self.blocks),
         )?;
         if self.generation == self.home { Ok(()) } else { self.save_branch(transaction) }
+    }
+
+    /// The current command has changed the map of the `active` generation, which shares all tables
+    /// with the `standby` except those in the range that begins at `first`. Makes the change hold for
+    /// both. Returns false, and does nothing, if it has moved a table of that range.
+    pub fn share_change(
+        transaction: &mut Transaction,
+        [active, standby]: [u32; 2],
+        first: u32,
+    ) -> Result<bool, StoreError> {
+        let earlier = |generation| TableMap::load(generation, |table, key| transaction.before_command(table, key));
+        let (before, other) = (earlier(active)?, earlier(standby)?);
+        let mut map = TableMap::load(active, |table, key| transaction.get(table, key))?;
+        if !map.moved_within(first).eq(before.moved_within(first)) {
+            return Ok(false);
+        }
+        map.places.extend(other.moved_within(first));
+        let record = MapRecord::encode(map.next_place, &map.places, &earlier(map.home)?.blocks);
+        transaction.put(map.table(MAP_TABLE), MAP_KEY, record).map(|()| true)
+    }
+
+    /// The origins and places of the moved tables in the range that begins at `first`.
+    fn moved_within(&self, first: u32) -> impl Iterator<Item = (&u32, &u32)> {
+        self.places.iter().filter(move |(origin, _)| self.number_at(**origin).is_some_and(|it| first_of(it) == first))
     }
 
     fn save_branch(&self, transaction: &mut Transaction) -> Result<(), StoreError> {
@@ -361,6 +385,38 @@ mod tests {
         };
         assert!(load(1, &transaction).branch(&mut transaction, 2, RANGE).expect("a short key"));
         assert!(!is_among(&load(1, &transaction).ranges(), &load(2, &transaction).table_of(RANGE)));
+    }
+
+    #[test]
+    fn both_sides_of_a_change_share_what_is_done_to_the_tables_of_the_base() {
+        let mut transaction = Transaction::new(MemoryStore::new().view());
+        let load = |generation, transaction: &Transaction| {
+            TableMap::load(generation, |table, key| transaction.get(table, key)).expect("reads")
+        };
+        let change = |generation, transaction: &mut Transaction, change: fn(&mut TableMap) -> bool| {
+            transaction.commit_command();
+            let mut map = load(generation, transaction);
+            assert!(change(&mut map));
+            map.save(transaction).expect("a short key");
+        };
+        for (old, new) in [(1, 2), (2, 3)] {
+            change(old, &mut transaction, |map| map.clear(RANGE));
+            assert!(load(old, &transaction).branch(&mut transaction, new, RANGE).expect("a short key"));
+            let stored = |numbers: [u32; 2], transaction: &Transaction| {
+                [old, new].map(|generation| numbers.map(|number| load(generation, transaction).table_of(number)))
+            };
+            let own = stored([RANGE, RANGE + 1], &transaction);
+            for sides in [[old, new], [new, old], [new, old]] {
+                let [[one, other], _] = stored([0, 1], &transaction);
+                change(sides[0], &mut transaction, |map| map.swap(0, 1) && map.clear(2));
+                assert!(TableMap::share_change(&mut transaction, sides, RANGE).expect("a short key"));
+                assert_eq!(stored([0, 1], &transaction), [[other, one]; 2]);
+                assert_eq!(stored([RANGE, RANGE + 1], &transaction), own);
+                assert!(own[0].iter().all(|table| is_among(&load(old, &transaction).ranges(), table)));
+            }
+            change(new, &mut transaction, |map| map.swap(0, RANGE + 1));
+            assert!(!TableMap::share_change(&mut transaction, [new, old], RANGE).expect("reads"));
+        }
     }
 
     #[test]

@@ -9,7 +9,6 @@ use outboard_sandbox::TableMap;
 use outboard_store::{StoreError, Table, Transaction};
 use outboard_tables::{DESCRIPTION_BYTES_MAX, Description, Extension, Plan, Route, Stock, Upgrade, first_of, range_of};
 use outboard_wire::command::{Conversion, EngineRecord, Layout};
-use outboard_wire::conversion_check::{Loss, TableName};
 use outboard_wire::manifest::Manifest;
 use outboard_wire::table_change::ChangeTables;
 use std::collections::BTreeSet;
@@ -149,12 +148,4 @@ fn stock(
         }
     }
     Ok(stock)
-}
-
-/// Describes a loss on one line, in its author's terms if its table is described.
-pub fn describe_loss(tables: &Description, table: TableName, loss: &Loss) -> String {
-    match tables.show_table(table.0).zip(tables.show_record(table.0, &loss.key)) {
-        Some((table, record)) => loss.describe_as(&table, &record),
-        None => loss.describe(table),
-    }
 }

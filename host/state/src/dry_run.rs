@@ -3,6 +3,7 @@
 
 use crate::admission::can_run;
 use crate::command_costs::title;
+use crate::fallback;
 use crate::state_machine::Published;
 use bytes::Bytes;
 use outboard_raft::SplitMix64;
@@ -80,29 +81,26 @@ impl DryRunner {
             applier.cancel_on(write.cancel.clone());
             let outcome = applier.transaction(&mut Transaction::new(published.view.clone()), &calls)?;
             applier.on_discarded();
-            Ok::<_, NodeFault>(if let TransactionOutcome::Failed(place, why) = outcome {
-                Some((place, why))
-            } else {
-                None
-            })
+            Ok::<_, NodeFault>(outcome)
         };
 
-        let failed = attempt(applier)?;
+        let outcome = attempt(applier)?;
         let within = Verdict::Within(applier.fuel_spent());
-        let Some((place, failure, limit)) = failed.and_then(|(place, why)| Some((place, why, why.limit()?))) else {
-            return Ok(within);
-        };
+        let TransactionOutcome::Failed(place, failure) = outcome else { return Ok(within) };
+        let Some(limit) = failure.limit() else { return Ok(within) };
         if failure == Failure::TimedOut {
             return Ok(Verdict::Unknown);
         }
         // If only the new engine fails, the entry makes the cluster return to the old one.
         if let Some((_, old, generation)) = published.fallback.as_ref().filter(|_| write.fuel.is_none())
-            && calls.iter().all(|call| can_run(old, call.command))
+            && calls
+                .iter()
+                .all(|call| can_run(old, call.command) && fallback::is_understood(old, component, call.command))
         {
             match attempt(&mut Applier::new(&self.sandbox, old.clone(), *generation))? {
-                None => return Ok(within),
-                Some((_, Failure::TimedOut)) => return Ok(Verdict::Unknown),
-                Some(_) => {}
+                TransactionOutcome::Failed(_, Failure::TimedOut) => return Ok(Verdict::Unknown),
+                instead if fallback::are_done(&instead) => return Ok(within),
+                TransactionOutcome::Done(_) | TransactionOutcome::Rejected(..) | TransactionOutcome::Failed(..) => {}
             }
         }
         let location = if write.is_transaction { in_transaction(places[place]) } else { String::new() };

@@ -64,6 +64,11 @@ impl AdmittedEngine {
         self.component.tables()
     }
 
+    /// The commands that the engine can run as timers.
+    pub fn timer_commands(&self) -> outboard_wire::table_change::TimerCommands {
+        crate::stranded::timer_commands(&self.component)
+    }
+
     /// Calls the engine's `open` on empty tables, with the fuel and the memory that a node gives
     /// it. The error says how it failed, and has the message of its panic.
     pub fn open_on_empty_tables(&self) -> Result<(), String> {

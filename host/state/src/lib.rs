@@ -16,6 +16,9 @@
 //! | [`state_machine`] | applies committed entries in batches |
 //! | [`inspect`] | checks a component without a node |
 //! | [`conversion`] | checks that a conversion of the tables loses no record |
+//! | [`losses`] | names what a change of the engine would lose |
+//! | [`stranded`] | finds the timers that the other engine of a change would not run |
+//! | [`fallback`] | decides when the old engine answers in place of the new one |
 //! | [`described`] | keeps the description of the tables, and compares it with a new engine's |
 //! | [`trial`] | results of trying a new engine beside the old one |
 //! | [`admission`] | checks commands against the limits and the engine's manifest |
@@ -44,14 +47,17 @@ pub mod control;
 pub mod conversion;
 pub mod described;
 pub mod dry_run;
+pub mod fallback;
 mod halt;
 pub mod housekeeping;
 pub mod inspect;
 mod keys;
+pub mod losses;
 pub mod rehearsal;
 pub mod reuse;
 pub mod snapshot;
 pub mod state_machine;
+pub mod stranded;
 pub mod trial;
 pub mod usage;
 

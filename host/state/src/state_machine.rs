@@ -32,6 +32,7 @@
 
 mod access;
 mod batch;
+mod checks;
 mod commands;
 mod copies;
 mod deferral;
@@ -70,6 +71,7 @@ use outboard_sandbox::{Applier, Component, Moment};
 use outboard_store::{PREFETCHED_KEYS_MAX, RecordIter, Store, StoreError, Table, View};
 use outboard_wire::client::Response;
 use outboard_wire::command::{Command, EngineRecord, TimestampedCommand};
+use outboard_wire::conversion_check::NAMED_LOSS_LEVEL;
 use outboard_wire::engine_change::LogMoment;
 use outboard_wire::entry_limits::EntryLimits;
 use outboard_wire::key_stats::KeyStats;
@@ -399,6 +401,9 @@ impl StateMachine {
         batch: &mut Batch,
     ) -> Result<(u8, Response), Halt> {
         if level > self.applied_state.format_level {
+            if (self.applied_state.format_level + 1..=level).contains(&NAMED_LOSS_LEVEL) {
+                self.on_naming_losses(batch)?;
+            }
             self.applied_state.format_level = level;
             self.control.format_level = level;
             batch.control_changed = true;
@@ -486,6 +491,9 @@ impl StateMachine {
             }
             Command::EngineAllowLoss { change, is_rollback, tables } => {
                 self.changed(batch, |machine, batch| machine.allow_loss(*change, *is_rollback, tables, &mut batch.txn))
+            }
+            Command::EngineReturn(request) => {
+                self.changed(batch, |machine, batch| machine.return_to_old(at, request, &mut batch.txn))
             }
             Command::EngineChangeEnd { change, keeps_new, reason } => self.changed(batch, |machine, batch| {
                 machine.end_change(at, *change, *keeps_new, reason.clone(), &mut batch.txn)

@@ -284,7 +284,8 @@ impl Transaction {
         Ok(Some(changes))
     }
 
-    fn before_command(&self, table: Table, key: &[u8]) -> Result<Write, StoreError> {
+    /// Returns the value of `key` without the writes of the current command.
+    pub fn before_command(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         kept_value(&*self.base, &self.state.writes, table, key)
     }
 

@@ -8,7 +8,7 @@ use crate::changes::{ChangeFilter, Changes};
 use crate::codec::{self, Blob, CodecError};
 use crate::command::{Digest, EngineReadiness, EngineRecord};
 pub use crate::command::{Owner, RequestId};
-use crate::conversion_check::TableName;
+use crate::conversion_check::{Return, TableName};
 use crate::engine_change::{ConversionProgress, EngineChange};
 use crate::engine_log::{LogPage, LogRequest};
 use crate::entry_limits::{Limit, LimitsReport};
@@ -215,6 +215,8 @@ pub enum AdminRequest {
     },
     /// Like `AccessLists`, but only the tokens and clients with the role `backup`.
     BackupLists,
+    /// Returns to the old engine, unless that would lose more than the sender has seen.
+    EngineReturn(Box<Return>),
 }
 
 /// A request that any node can process.

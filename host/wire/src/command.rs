@@ -8,7 +8,7 @@
 
 use crate::access::{AccessCommand, BACKUP_ROLE_LEVEL};
 use crate::codec::{self, Blob, CodecError};
-use crate::conversion_check::{CONVERSION_CHECK_LEVEL, Census, Losses, TableName};
+use crate::conversion_check::{CONVERSION_CHECK_LEVEL, Census, Losses, NAMED_LOSS_LEVEL, Return, TableName};
 use crate::entry_limits::{Limit, LimitChange};
 use crate::pipeline::{PIPELINE_LEVEL, WriteOrder};
 use crate::subscribers::{ListUpdate, SUBSCRIBERS_LEVEL};
@@ -238,6 +238,8 @@ pub enum Command<'a> {
         /// The change.
         update: ListUpdate,
     },
+    /// Returns to the old engine, unless that would lose something else than what is accepted.
+    EngineReturn(Box<Return>),
 }
 
 /// A command has exceeded a limit that an admin can raise.
@@ -280,6 +282,7 @@ numbered!(Command<'a> {
     25 => Resume,
     26 => Refusal { id, watcher, owner, exceeded },
     27 => Subscribers { node, update },
+    28 => EngineReturn(request),
 });
 
 /// Command numbers that are recognized in an entry without decoding it.
@@ -320,6 +323,7 @@ impl Command<'_> {
             | Command::WatchIn { .. }
             | Command::EngineChecked { .. }
             | Command::EngineAllowLoss { .. }
+            | Command::EngineReturn(_)
             | Command::Limits(_)
             | Command::Grant
             | Command::Resume
@@ -343,6 +347,7 @@ impl Command<'_> {
             Command::Limits(_) | Command::Grant | Command::Resume | Command::Refusal { .. } => ENTRY_LIMITS_LEVEL,
             Command::WatchIn { .. } => CONTEXT_LEVEL,
             Command::Subscribers { .. } => SUBSCRIBERS_LEVEL,
+            Command::EngineReturn(_) => NAMED_LOSS_LEVEL,
             Command::EngineChecked { .. } | Command::EngineAllowLoss { .. } => CONVERSION_CHECK_LEVEL,
             Command::Engine(_)
             | Command::InitEngine(_)
@@ -569,6 +574,7 @@ impl TimestampedCommand<'_> {
             | Command::StepTimeBack { .. }
             | Command::EngineChecked { .. }
             | Command::EngineAllowLoss { .. }
+            | Command::EngineReturn(_)
             | Command::Limits(_)
             | Command::Grant
             | Command::Resume

@@ -1,8 +1,8 @@
 //! What the checks of a conversion have found. It is part of the replicated state.
 //!
-//! The cluster switches only if every record of the old engine is converted and would come back,
-//! and it returns only if every record that was written since then has come back. An operator can
-//! give up the records of a table instead.
+//! A change is lossless only if converting there and back gives every record again. Anything else
+//! is a [`Loss`] with a name, which only an operator can accept. Most losses stop a step until they
+//! are given up by name. Those that may be intended stop only the automatic return.
 
 use crate::limits::CHECKED_TABLES_MAX;
 use crate::numbered;
@@ -10,10 +10,18 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::Range;
 use std::str::FromStr;
 
 /// The format level from which conversions are checked.
 pub const CONVERSION_CHECK_LEVEL: u8 = 4;
+
+/// The format level from which every loss has a name, also that of a field or of timers, and the
+/// cluster returns to the old engine by itself only if there is none.
+pub const NAMED_LOSS_LEVEL: u8 = 6;
+
+/// The explanation of a loss that an engine has declared.
+const DECLARED: &str = "as the engine declares";
 
 /// Maximum length of a key or an error that a [`Loss`] quotes, in bytes.
 const QUOTED_BYTES_MAX: usize = 200;
@@ -29,6 +37,18 @@ pub struct ConversionChecks {
     pub switch: Losses,
     /// What a return to the old engine would lose, by the tables of the new engine.
     pub rollback: Losses,
+}
+
+/// A request to return to the old engine.
+#[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Return {
+    /// The change, identified by the index of its first entry.
+    pub change: u64,
+    /// The losses that an operator has seen. If clients have caused another one since, the request
+    /// is refused. An automatic return has none.
+    pub seen: BTreeSet<TableName>,
+    /// Why, for the history of changes.
+    pub reason: String,
 }
 
 /// The records of both engines at one index.
@@ -70,8 +90,8 @@ pub struct Loss {
 /// What happens to a record, from the mildest to the worst.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
 pub enum LossKind {
-    /// A difference that may be intended: the engine is too old to declare it, or a counter of 0 is
-    /// removed. This is the only kind that stops nothing.
+    /// A loss that may be intended, such as that of a field which the old engine lacks. This is the
+    /// only kind that does not stop an operator.
     Unexplained,
     /// The conversion back yields a record that does not exist.
     Added,
@@ -92,14 +112,48 @@ numbered!(LossKind {
 });
 
 /// The number of an engine's table. Users see it as `3` or `indexed-3`.
+///
+/// Numbers that no table can have stand for a field, or for the timers of one command.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug, Serialize, Deserialize)]
 pub struct TableName(pub u32);
 
 const INDEXED: u32 = 1 << 31;
+const FIELDS: Range<u32> = 1 << 30..INDEXED;
+const TIMERS: Range<u32> = 3 << 30..u32::MAX;
 
 impl TableName {
     /// Stands for all tables beyond [`CHECKED_TABLES_MAX`]. No engine can use this number.
     pub const OTHERS: TableName = TableName(u32::MAX);
+
+    /// Stands for all timers when they are given up.
+    pub const TIMERS: TableName = TableName(TIMERS.start);
+
+    /// Stands for a field of a table's rows, or for a member such as `address.zip`.
+    pub fn of_field(table: u32, path: &str) -> TableName {
+        TableName::hashed(FIELDS, table, path)
+    }
+
+    /// Stands for the timers of a command in one table of timers.
+    pub fn of_timers(table: u32, command: &str) -> TableName {
+        TableName::hashed(TIMERS, table, command)
+    }
+
+    /// These numbers are stored, so the hash (FNV-1a) never changes.
+    fn hashed(range: Range<u32>, table: u32, name: &str) -> TableName {
+        let bytes = table.to_le_bytes().into_iter().chain(name.bytes());
+        let hash = bytes.fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
+        TableName(range.start + hash % (range.end - range.start))
+    }
+
+    /// Whether it stands for a field.
+    pub fn is_field(self) -> bool {
+        FIELDS.contains(&self.0)
+    }
+
+    /// Whether it stands for timers.
+    pub fn is_timers(self) -> bool {
+        TIMERS.contains(&self.0)
+    }
 
     /// The name under which a bounded list has this table.
     pub fn within<T>(self, list: &BTreeMap<TableName, T>) -> TableName {
@@ -111,6 +165,7 @@ impl fmt::Display for TableName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             TableName::OTHERS => f.write_str("others"),
+            timers if timers.is_timers() => f.write_str("pending-timers"),
             TableName(number @ INDEXED..) => write!(f, "indexed-{}", number - INDEXED),
             TableName(number) => write!(f, "{number}"),
         }
@@ -124,6 +179,7 @@ impl FromStr for TableName {
         let table = match text.strip_prefix("indexed-") {
             Some(number) => number.parse().ok().and_then(|number| INDEXED.checked_add(number)),
             None if text == "others" => Some(u32::MAX),
+            None if text == "pending-timers" => Some(TIMERS.start),
             None => text.parse().ok(),
         };
         table.map(TableName).ok_or_else(|| "name a table as the refusal does, such as 3 or indexed-0".to_owned())
@@ -138,8 +194,26 @@ impl Loss {
         Loss { records: 1, kind, key, error }
     }
 
-    /// Describes the loss on one line, with a key.
+    /// The loss of a record, or of a part of it, that an engine has declared as given up.
+    pub fn declared(key: &[u8]) -> Loss {
+        Loss::of(LossKind::Unexplained, key, Some(DECLARED))
+    }
+
+    /// Whether an engine has declared it.
+    pub fn is_declared(&self) -> bool {
+        self.kind == LossKind::Unexplained && self.error.as_deref() == Some(DECLARED)
+    }
+
+    /// Describes the loss on one line, with a key. The key of timers is their command.
     pub fn describe(&self, table: TableName) -> String {
+        let why = self.error.as_deref().unwrap_or_default();
+        if table.is_timers() {
+            let timers = if self.records == 1 { "timer" } else { "timers" };
+            return format!("{} pending {timers} of {} would not run: {why}", self.records, self.key.escape_ascii());
+        }
+        if (table, self.kind) == (TableName::OTHERS, LossKind::Unexplained) {
+            return format!("more may be lost ({why})");
+        }
         let (table, key) = (format!("table {table}"), quote(&self.key));
         self.describe_as(&table, &if self.records == 1 { format!("the record {key} of {table}") } else { key })
     }
@@ -148,6 +222,7 @@ impl Loss {
     pub fn describe_as(&self, table: &str, record: &str) -> String {
         let is_one = self.records == 1;
         let what = match self.kind {
+            LossKind::Unexplained if self.is_declared() => "would be lost or changed",
             LossKind::Unexplained | LossKind::Changed => "would come back changed",
             LossKind::Added => "would be added by the conversion back",
             LossKind::Missing => "would not come back",
@@ -186,6 +261,14 @@ impl Losses {
         known.records = records;
     }
 
+    /// Takes back one record that was added.
+    pub fn remove_one(&mut self, table: TableName) {
+        match self.tables.get_mut(&table) {
+            Some(Loss { records: records @ 2.., .. }) => *records -= 1,
+            Some(_) | None => drop(self.tables.remove(&table)),
+        }
+    }
+
     /// The losses that stop the step.
     pub fn forbidden(&self) -> impl Iterator<Item = (TableName, &Loss)> {
         self.not_allowed().filter(|(_, loss)| loss.kind != LossKind::Unexplained)
@@ -217,7 +300,8 @@ mod tests {
 
     #[test]
     fn a_table_is_parsed_as_it_is_shown() {
-        for (number, text) in [(3, "3"), (INDEXED + 4, "indexed-4"), (u32::MAX, "others")] {
+        for (number, text) in [(3, "3"), (INDEXED + 4, "indexed-4"), (3 << 30, "pending-timers"), (u32::MAX, "others")]
+        {
             assert_eq!((TableName(number).to_string().as_str(), text.parse()), (text, Ok(TableName(number))));
         }
         for text in ["", "accounts", "-1", "indexed-", "indexed-4000000000"] {

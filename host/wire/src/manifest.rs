@@ -75,3 +75,9 @@ pub struct KeyPositions {
     /// Distance from one key to the next.
     pub step: u32,
 }
+
+/// Returns whether the engine's command with this name runs commands that its client chooses.
+pub fn runs_script(name: &[u8]) -> bool {
+    let scripts = ["EVAL", "EVALSHA", "EVAL_RO", "EVALSHA_RO", "FCALL", "FCALL_RO"];
+    scripts.iter().any(|script| script.as_bytes().eq_ignore_ascii_case(name))
+}

@@ -4,6 +4,8 @@
 use crate::codec::{self, CodecError};
 use crate::command::EngineRecord;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 /// The format level from which a cluster keeps and compares descriptions, and converts only the
 /// tables of an extension.
@@ -34,6 +36,10 @@ pub struct TablePlanRequest {
     pub description: Option<String>,
 }
 
+/// The commands that an engine can run as timers, each with its numbers of arguments. An engine
+/// without timers has none.
+pub type TimerCommands = BTreeMap<String, RangeInclusive<u32>>;
+
 /// What an upgrade would do with the tables.
 #[derive(Clone, Eq, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct TablePlan {
@@ -55,8 +61,20 @@ impl TablePlanRequest {
         codec::encode(self)
     }
 
+    /// Encodes the request and the commands of an engine that is not staged. Released nodes refuse
+    /// that.
+    pub fn encode_with(&self, commands: &TimerCommands) -> Vec<u8> {
+        codec::encode(&(self, commands))
+    }
+
     /// Decodes a request.
     pub fn decode(bytes: &[u8]) -> Result<TablePlanRequest, CodecError> {
         codec::decode_owned(bytes)
+    }
+
+    /// Decodes a request, and the commands if they follow it.
+    pub fn decode_with_commands(bytes: &[u8]) -> Result<(TablePlanRequest, Option<TimerCommands>), CodecError> {
+        let both = codec::decode_owned(bytes).map(|(request, commands)| (request, Some(commands)));
+        both.or_else(|_| Ok((TablePlanRequest::decode(bytes)?, None)))
     }
 }

@@ -15,6 +15,9 @@ use crate::context::{PATTERN_COMMANDS, RULE_COMMANDS};
 /// The table of timers, by the number that an engine gives it. See [`table_of`].
 pub const TABLE: u32 = 999_999_950;
 
+/// The sequence numbers of a log entry begin at this multiple of its index.
+pub const SEQUENCES_PER_ENTRY: u64 = 1 << 16;
+
 /// The number of tables in the range of an extension.
 const RANGE_TABLES: u32 = 10_000;
 const PENDING: u8 = b'p';

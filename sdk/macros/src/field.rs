@@ -6,6 +6,8 @@ use quote::{format_ident, quote};
 use syn::ext::IdentExt;
 use syn::{Data, DeriveInput, Error, Fields, Ident, Member, Result, parse_quote};
 
+use crate::renamed;
+
 pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
     let (name, sdk) = (&input.ident, quote!(::outboard_sdk::rows));
     let variants: Vec<(Option<&Ident>, &Fields)> = match &input.data {
@@ -39,7 +41,14 @@ pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
         let read = quote!(::core::option::Option::Some(#path { #(#members: #sdk::Field::read(input, encoding)?),* }));
         reads.push(if variant.is_some() { quote!(#position => #read,) } else { read });
     }
-    let notation = notation(&variants);
+    let mut notation = notation(&variants);
+    for (_, fields) in &variants {
+        notation.extend(renamed::of_fields(fields)?);
+    }
+    if let Data::Enum(data) = &input.data {
+        let names: Vec<_> = data.variants.iter().map(|variant| (Some(&variant.ident), &variant.attrs[..])).collect();
+        notation.extend(renamed::among(&names)?);
+    }
     let read = match input.data {
         Data::Struct(_) => quote!(#(#reads)*),
         Data::Enum(_) | Data::Union(_) => {

@@ -16,6 +16,7 @@ mod mark;
 mod names;
 mod options;
 mod print;
+mod renamed;
 mod reply;
 mod row;
 mod tables;
@@ -47,13 +48,13 @@ pub fn engine(input: TokenStream) -> TokenStream {
 }
 
 /// Lets a table hold a struct. See `outboard_sdk`.
-#[proc_macro_derive(Row, attributes(key, index, unique, added))]
+#[proc_macro_derive(Row, attributes(key, index, unique, added, renamed_from))]
 pub fn row(item: TokenStream) -> TokenStream {
     derive(item, row::expand)
 }
 
 /// Lets a type be a field of a row. See `outboard_sdk`.
-#[proc_macro_derive(Field)]
+#[proc_macro_derive(Field, attributes(renamed_from))]
 pub fn field(item: TokenStream) -> TokenStream {
     derive(item, field::expand)
 }

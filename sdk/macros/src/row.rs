@@ -1,4 +1,5 @@
-//! Implements `#[derive(Row)]`, with the attributes `key`, `index`, `unique` and `added`.
+//! Implements `#[derive(Row)]`, with the attributes `key`, `index`, `unique`, `added` and
+//! `renamed_from`.
 
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote, quote_spanned};
@@ -54,7 +55,7 @@ pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
     let (name, key_names, hash) = (words(row, ' '), names(&key), hash(&columns, &indexes));
     let key_type = nested(key.iter().map(|column| column.kind));
     let methods = methods(input, &key, &indexes);
-    let description = describe(&columns, &indexes)?;
+    let description = describe(input, &columns, &indexes)?;
     Ok(quote! {
         #[automatically_derived]
         #[allow(unused_variables)]
@@ -172,8 +173,11 @@ fn hash(columns: &[Column<'_>], indexes: &[Index<'_>]) -> TokenStream {
 }
 
 /// The items that describe the fields and the indexes.
-fn describe(columns: &[Column<'_>], indexes: &[Index<'_>]) -> Result<TokenStream> {
+fn describe(input: &DeriveInput, columns: &[Column<'_>], indexes: &[Index<'_>]) -> Result<TokenStream> {
     let mut fields = Vec::new();
+    if let Data::Struct(data) = &input.data {
+        fields.push(crate::renamed::of_fields(&data.fields)?);
+    }
     for Column { name, kind, is_key, added } in columns {
         let label = format!(" {}{}:", if *is_key { "#" } else { "" }, name.unraw());
         let default = added.map(default).transpose()?;
@@ -295,6 +299,8 @@ mod tests {
             ("struct A { #[key] a: u64, #[index] #[unique] b: u64 }", "two indexes have the name `by_b`"),
             ("struct A { #[key] #[added] a: u64 }", "a new key needs a conversion"),
             ("struct A { #[key] a: u64, #[added(3)] b: u64 }", "#[added(default = value)]"),
+            ("struct A { #[key] a: u64, #[renamed_from(c)] b: u64 }", "#[renamed_from(\"old_name\")]"),
+            ("struct A { #[key] a: u64, #[renamed_from(\"a\")] b: u64 }", "`a` is still in use"),
             ("#[index(a, b)] struct A { #[key] a: u64, b: u64 }", "#[index(by_name: field, field)]"),
             ("#[index(by_c: c)] struct A { #[key] a: u64 }", "no field `c`"),
             ("#[index(get: a)] struct A { #[key] a: u64 }", "begins with `by_`"),

@@ -2,8 +2,9 @@
 //! the first record that fails it.
 
 use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use outboard_tables::Passage;
+use outboard_tables::{Passage, Table};
 
 use super::{MemoryTables, show};
 use crate::conversion::plan::Fate;
@@ -48,7 +49,10 @@ impl RoundTrip {
         for (table, key, value) in exceptions.checked(new) {
             let returned = again.get(table, key);
             let exact = returned.as_deref().filter(|_| exceptions.fate(table) != Some(Fate::Altered));
-            let changed = exact.and_then(|returned| described.changed_field(table, key, [value, returned]));
+            let changed = exact.filter(|returned| *returned != value).and_then(|returned| {
+                let damaged = || self.damaged_field(new, described.source().table(table)?, key, [value, returned]);
+                described.changed_field(table, key, [value, returned]).or_else(damaged)
+            });
             if let Some((record, how)) = described.source().show_record(table, key).zip(changed) {
                 panic!("a rollback is not possible: {record} would come back changed: {how}");
             }
@@ -65,6 +69,32 @@ impl RoundTrip {
                  tables of {target} are converted forward and back, {difference}"
             );
         }
+    }
+
+    /// Describes a field that has come back changed although the old records depend on it.
+    fn damaged_field(self, new: &MemoryTables, table: &Table, key: &[u8], values: [&[u8]; 2]) -> Option<String> {
+        let stored = |value: &[u8]| {
+            // The other pieces of a merged record usually have the same key.
+            let others = new.records().filter(|(number, same, _)| *number != table.number && *same == key);
+            let pieces = others.chain([(table.number, key, value)]).map(|(table, key, value)| Change {
+                table,
+                key: key.to_vec(),
+                before: None,
+                after: Some(value.to_vec()),
+            });
+            let mut old = MemoryTables::default();
+            apply(self.back, pieces.collect(), &mut old).ok()?;
+            let exceptions = Exceptions::of(self.forward, &old);
+            let records = exceptions.checked(&old).map(|(table, key, value)| (table, key.to_vec(), value.to_vec()));
+            Some(records.collect::<Vec<_>>())
+        };
+        // As in a cluster, a probe on which the conversion panics tells nothing.
+        let probed = |probe: &Vec<u8>| catch_unwind(AssertUnwindSafe(|| stored(probe))).ok().flatten();
+        let own = stored(values[0])?;
+        table.differences(key, values)?.into_iter().find_map(|(spot, returned)| {
+            let depends = table.probes(key, values[0], &spot).iter().filter_map(probed).any(|other| other != own);
+            depends.then(|| spot.describe_change(&returned))
+        })
     }
 
     /// Describes the first difference between the old tables and the conversion of the new ones.

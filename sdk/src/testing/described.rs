@@ -53,12 +53,14 @@ impl TestEngine {
         let kept = self.described.used_by(&of_old);
         let extensions = extension.as_slice();
         let plan = Plan::of(&Upgrade { kept: &kept, stock: &stock, new: &of_new, route: &there, extensions });
+        let forward = Passage::forward(&plan.old, &of_new, &there);
         if let Some(reason) = Plan::refusal(&plan.findings, |_| false) {
-            panic!("the upgrade would lose data: {reason}");
+            let advice = plan.findings.iter().find_map(|finding| forward.advise_rename(finding.table));
+            panic!("the upgrade would lose data: {reason}{}", advice.map(|it| format!("; {it}")).unwrap_or_default());
         }
         self.described = plan.new;
         Described {
-            forward: Passage::forward(&plan.old, &of_new, &there),
+            forward,
             back: Passage::back(&plan.old, &of_new, &back, &there),
             is_automatic: !plan.reshaped.is_empty(),
             returned: plan.returned,

@@ -30,7 +30,7 @@ pub struct Part {
     pub commands: Vec<String>,
     /// The declared tables.
     pub tables: Vec<Table>,
-    /// The conversions of an engine. A cluster does not keep them.
+    /// The conversions of an engine. A cluster keeps only the one that stands for [`Part::renames`].
     pub converts: Vec<Converts>,
 }
 
@@ -198,7 +198,8 @@ impl Description {
             let left = before.filter(is_free).map(|table| Table { is_left: true, ..table.clone() });
             let tables = own.tables.iter().cloned().chain(left).collect();
             used.parts.retain(|part| part.first != own.first);
-            used.parts.push(Part { tables, converts: Vec::new(), ..own.clone() });
+            let converts = own.converts.iter().filter(|it| it.has_renames()).cloned().collect();
+            used.parts.push(Part { tables, converts, ..own.clone() });
         }
         used.parts.sort_by_key(|part| part.first);
         used

@@ -28,6 +28,7 @@
 //! | `index NAME FIELD…`, `unique …` | an index of the rows above. It omits rows in which a field with `?` is none |
 //! | `counter NAME NUMBER` | a table that hands out ids |
 //! | `values NAME NUMBER TYPE` | keys are bytes, and values are `i64`, `u64`, `u32`, `f64`, `bytes`, `string`, `unit` or `custom` |
+//! | `renamed NUMBER OLD NEW` | a field, member or variant in the rows of that table has got another name |
 //! | `left` | no engine uses the table above at present |
 //! | `converts SOURCE TARGET OTHERS` | a conversion, and what it does with tables that have no rule: `copies` or `other` |
 //! | `rule NUMBER ACTION FIELD…` | `copies` the table, `keeps` each row in it, or does something `other`; with the fields of the rows that it takes, if it has a type for them |
@@ -35,10 +36,12 @@
 //! [`Type`] describes the notation of types, and `outboard_sdk::rows` the stored format.
 
 mod description;
+mod difference;
 mod encoding;
 mod infer;
 mod passage;
 mod plan;
+mod rename;
 mod reshape;
 mod text;
 mod types;
@@ -46,6 +49,7 @@ mod value;
 
 pub use description::{Action, Converts, Description, Field, Index, Part, Rows, Rule, Shape, Table, ValueType};
 pub use description::{INDEX_TABLES, RANGE_TABLES, first_of, range_of};
+pub use difference::Spot;
 pub use encoding::{Encoding, Record};
 pub use passage::{Passage, Route};
 pub use plan::{Extension, Finding, Plan, Stock, Upgrade};

@@ -1,9 +1,11 @@
 //! What one direction of a change does with each described table.
 
-use crate::description::{Action, Converts, Description, INDEX_TABLES, Part, Shape, Table, ValueType, first_of};
+use crate::description::{
+    Action, Converts, Description, Field, INDEX_TABLES, Part, Rows, Shape, Table, ValueType, first_of,
+};
 use crate::encoding::{Encoding, Record};
-use crate::reshape;
 use crate::value::brief;
+use crate::{rename, reshape};
 use std::collections::BTreeMap;
 
 /// How records get from one engine to the other.
@@ -38,9 +40,17 @@ pub(crate) enum Outcome {
 #[derive(Clone, Debug)]
 pub(crate) struct Pair {
     pub(crate) source: Table,
-    /// The same table in the other engine.
+    /// The same table in the other engine, with the names that the source has for its fields.
     pub(crate) target: Option<Table>,
+    /// What the other engine calls differently.
+    pub(crate) renames: Vec<String>,
     pub(crate) outcome: Outcome,
+}
+
+impl Pair {
+    fn rows(&self) -> Option<(&Rows, &Rows)> {
+        self.source.rows().zip(self.target.as_ref()?.rows())
+    }
 }
 
 /// One direction of a change: from the tables of one engine to those of the other.
@@ -98,8 +108,10 @@ impl Passage {
                 let other = target.part(own.first);
                 let by_number = || other?.numbered(table.number).filter(|found| own.named(&found.name).is_none());
                 let found = other.and_then(|other| other.named(&table.name)).or_else(by_number);
-                let outcome = outcome(table, other, found, route, is_back);
-                pairs.insert(table.number, Pair { source: table.clone(), target: found.cloned(), outcome });
+                let (found, renames) = other.zip(found).map(|it| rename::with_names_of((own, table), it)).unzip();
+                let outcome = outcome(table, other, found.as_ref(), route, is_back);
+                let renames = renames.unwrap_or_default();
+                pairs.insert(table.number, Pair { source: table.clone(), target: found, renames, outcome });
             }
         }
         Passage { pairs, source: source.clone(), assumed: BTreeMap::new(), is_back }
@@ -115,6 +127,23 @@ impl Passage {
         if let Outcome::Lost(reason) = &self.pairs.get(&table)?.outcome { Some(reason) } else { None }
     }
 
+    /// The fields that the cluster leaves out when it converts the rows of a table by itself.
+    pub fn dropped_fields(&self, table: u32) -> Vec<&str> {
+        let rows = self.pairs.get(&table).filter(|pair| pair.outcome == Outcome::Reshaped).and_then(Pair::rows);
+        rows.into_iter().flat_map(|(from, to)| reshape::added(to, from)).map(|field| field.name.as_str()).collect()
+    }
+
+    /// Says how to keep a field of a table, if it is gone and a new one has its type.
+    pub fn advise_rename(&self, table: u32) -> Option<String> {
+        let (from, to) = self.pairs.get(&table)?.rows()?;
+        reshape::added(to, from).find_map(|Field { name: old, kind, .. }| {
+            let new = &reshape::added(from, to).find(|new| new.kind == *kind)?.name;
+            Some(format!(
+                "if {new} is the new name of {old}, keep its values with #[renamed_from(\"{old}\")] before it"
+            ))
+        })
+    }
+
     /// The pair whose rows or indexes are in a table.
     fn owner(&self, table: u32) -> Option<&Pair> {
         let of_index = || self.pairs.get(&table.checked_sub(INDEX_TABLES)?).filter(|pair| pair.source.rows().is_some());
@@ -123,12 +152,9 @@ impl Passage {
 
     /// Whether the way forward gives up the records of a table, or fields of them.
     pub(crate) fn gives_up(&self, pair: &Pair) -> bool {
-        let rows = pair.source.rows().zip(pair.target.as_ref().and_then(Table::rows));
         match &pair.outcome {
             Outcome::Lost(_) => true,
-            Outcome::Reshaped => {
-                !self.is_back && rows.is_some_and(|(from, to)| reshape::added(to, from).next().is_some())
-            }
+            Outcome::Reshaped => !self.is_back && !self.dropped_fields(pair.source.number).is_empty(),
             Outcome::Kept | Outcome::Converted | Outcome::Unseen => false,
         }
     }
@@ -147,7 +173,7 @@ impl Passage {
     /// Converts a record on the automatic route. Returns `None` if it stays as it is. The error
     /// continues a sentence about the record.
     pub fn convert(&self, table: u32, key: &[u8], value: &[u8]) -> Option<Result<Vec<Record>, String>> {
-        let Pair { source, target, outcome } = self.owner(table)?;
+        let Pair { source, target, outcome, .. } = self.owner(table)?;
         match (outcome, target) {
             (Outcome::Reshaped, Some(target)) if table == source.number => {
                 Some(reshape::convert(source, target, key, value))

@@ -80,7 +80,8 @@ impl Plan {
             plan.judge_undescribed(&old, part, upgrade);
             plan.findings.extend(renamed(&old, part, upgrade));
         }
-        let is_paired = |table: &&Table| passage.pairs.values().any(|pair| pair.target.as_ref() == Some(table));
+        let targets = || passage.pairs.values().filter_map(|pair| pair.target.as_ref());
+        let is_paired = |table: &&Table| targets().any(|target| target.number == table.number);
         let added = new.tables().filter(|table| !is_paired(table));
         let is_new = |table: &&Table| kept.part(first_of(table.number)).is_some();
         plan.changes.extend(added.clone().filter(is_new).map(|table| format!("+ {}", table.name)));
@@ -99,7 +100,7 @@ impl Plan {
         Plan { new: remaining.used_by(new), old, ..plan }
     }
 
-    fn judge(&mut self, Pair { source, target, outcome }: &Pair, upgrade: &Upgrade<'_>) {
+    fn judge(&mut self, Pair { source, target, renames, outcome }: &Pair, upgrade: &Upgrade<'_>) {
         let (name, table, first) = (&source.name, source.number, first_of(source.number));
         let has_records = upgrade.stock.contains_key(&table);
         if let Outcome::Lost(reason) = outcome {
@@ -129,7 +130,7 @@ impl Plan {
         match (&source.shape, &target.shape) {
             (Shape::Rows(from), Shape::Rows(to)) if *outcome == Outcome::Reshaped => {
                 self.reshaped.insert(first);
-                self.changes.push(format!("{}: {}", target.name, reshape::summary(from, to)));
+                self.changes.push(format!("{}: {}", target.name, reshape::summary(from, to, renames)));
                 let lost: Vec<&str> = reshape::added(to, from).map(|field| field.name.as_str()).collect();
                 if has_records && !lost.is_empty() {
                     let text = format!(

@@ -42,8 +42,8 @@ pub(crate) fn added<'a>(from: &'a Rows, to: &'a Rows) -> impl Iterator<Item = &'
 }
 
 /// Says what has changed: `+ note, + by_note`.
-pub(crate) fn summary(from: &Rows, to: &Rows) -> String {
-    let mut parts = Vec::new();
+pub(crate) fn summary(from: &Rows, to: &Rows, renames: &[String]) -> String {
+    let mut parts = renames.to_vec();
     for (sign, one, other) in [("+", from, to), ("-", to, from)] {
         parts.extend(added(one, other).map(|field| format!("{sign} {}", field.name)));
         let indexes = other.indexes.iter().filter(|index| one.indexes.iter().all(|known| known.name != index.name));

@@ -194,6 +194,10 @@ fn try_open(published: &Published, store: &ComponentStore, engine: &EngineRecord
     if active.engine.digest == engine.digest || !active.layouts.iter().all(|layout| engine.can_use(layout)) {
         return EngineCheck::Ready;
     }
+    // The engine would log an error for rows that the upgrade converts first.
+    if published.plan_tables(engine, component.tables()).is_ok_and(|plan| plan.tables.is_automatic) {
+        return EngineCheck::Ready;
+    }
     let mut applier =
         Applier::new(store.sandbox(), component.clone(), published.state.generation).with_limits(published.limits());
     match applier.open_now(&mut Transaction::new(published.view.clone())) {
@@ -201,7 +205,7 @@ fn try_open(published: &Published, store: &ComponentStore, engine: &EngineRecord
             store.sandbox().prepare(&component);
             EngineCheck::Ready
         }
-        // The upgrade converts such rows, or says what is wrong with them.
+        // The upgrade says what is wrong with such rows.
         Ok(Err(_)) if applier.layout_mismatch().is_some() && component.tables().tables().next().is_some() => {
             EngineCheck::Ready
         }

@@ -27,6 +27,7 @@ use crate::access::rules::{Category, Rules};
 use crate::access::users::{DEFAULT, Role};
 use bytes::Bytes;
 use outboard_wire::manifest::CommandSpec;
+pub(super) use outboard_wire::manifest::runs_script;
 
 const NO_KEY: &str = "NOPERM No permissions to access a key";
 const NO_CHANNEL: &str = "NOPERM No permissions to access a channel";
@@ -108,12 +109,6 @@ fn check_rules(session: &Session, rules: &Rules, commands: &Commands, words: &[B
         ));
     }
     Ok(())
-}
-
-/// Returns whether the engine's command with this name runs commands that its client chooses.
-pub(super) fn runs_script(name: &[u8]) -> bool {
-    let scripts = ["EVAL", "EVALSHA", "EVAL_RO", "EVALSHA_RO", "FCALL", "FCALL_RO"];
-    scripts.iter().any(|script| script.as_bytes().eq_ignore_ascii_case(name))
 }
 
 /// Finds the command of a user with rules or patterns, and its index in the manifest. Those of

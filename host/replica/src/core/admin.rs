@@ -41,6 +41,7 @@ impl Core {
                 self.upgrade_engine(digest, change, switches, context);
             }
             AdminRequest::EngineChangeEnd { keeps_new, reason } => self.end_engine_change(keeps_new, reason, context),
+            AdminRequest::EngineReturn(request) => self.return_to_old_engine(request, context),
             AdminRequest::EngineAllowLoss { change, is_rollback, tables } => {
                 self.allow_loss(change, is_rollback, tables, context);
             }

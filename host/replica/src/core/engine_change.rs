@@ -13,7 +13,7 @@ use outboard_state::control::{DISK_IS_FULL, UpgradeStep};
 use outboard_state::conversion::census::{Checked, Unchecked};
 use outboard_wire::client::{AdminRequest, Request, RequestBody, Response};
 use outboard_wire::command::{Command, Digest, Upgrade};
-use outboard_wire::conversion_check::TableName;
+use outboard_wire::conversion_check::{NAMED_LOSS_LEVEL, Return, TableName};
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::limits::{CHECKED_TABLES_MAX, ENGINE_REFUSAL_BYTES_MAX};
 use std::sync::Arc;
@@ -107,6 +107,17 @@ impl Core {
         self.propose_engine_command(command, AdminRequest::EngineChangeEnd { keeps_new, reason }, context);
     }
 
+    /// Returns to the old engine with the losses that an operator has seen.
+    pub(super) fn return_to_old_engine(&mut self, mut request: Box<Return>, context: RequestContext) {
+        request.reason.truncate(request.reason.floor_char_boundary(ENGINE_REFUSAL_BYTES_MAX));
+        request.seen = request.seen.into_iter().take(CHECKED_TABLES_MAX + 1).collect();
+        self.propose_engine_command(
+            Command::EngineReturn(request.clone()),
+            AdminRequest::EngineReturn(request),
+            context,
+        );
+    }
+
     /// Sets the tables that an operator gives up.
     pub(super) fn allow_loss(
         &mut self,
@@ -139,12 +150,17 @@ impl Core {
     }
 
     /// A node reports that the new engine has failed to answer a read. The cluster returns to the
-    /// old engine.
+    /// old engine, unless a write before that entry would be lost.
     pub(super) fn on_engine_failure_reported(&mut self, change: u64, reason: String, context: RequestContext) {
-        if self.control.changes.reversible().is_none_or(|current| current.id != change) {
+        if self.control.lossless_way_back().is_none_or(|current| current.id != change) {
             return self.replies.push(context.reply, Response::Done);
         }
-        let command = Command::EngineChangeEnd { change, keeps_new: false, reason: reason.clone() };
+        let command = match self.control.format_level {
+            ..NAMED_LOSS_LEVEL => Command::EngineChangeEnd { change, keeps_new: false, reason: reason.clone() },
+            NAMED_LOSS_LEVEL.. => {
+                Command::EngineReturn(Return { change, seen: [].into(), reason: reason.clone() }.into())
+            }
+        };
         self.propose_engine_command(command, AdminRequest::EngineFailed { change, reason }, context);
     }
 
@@ -199,7 +215,7 @@ impl Core {
         if change.is_copied() && !self.control.awaits_check(&change) || self.change_progress.step.is_some() {
             return;
         }
-        let command = if self.has_full_voter() {
+        let command = if self.has_full_voter() && !change.shares_tables() {
             Some(cancel(change.id, "a disk is almost full".to_owned()))
         } else if change.is_copied() {
             self.continue_census(change, out)

@@ -15,6 +15,7 @@ use crate::settings::{Durability, STATUS_TIMEOUT_MS};
 use outboard_raft::{NodeId, RoleKind};
 use outboard_sandbox::{CommandSpec, Component};
 use outboard_state::control::Member;
+use outboard_state::losses;
 use outboard_wire::client::{CommandInfo, LocalRequest, NodeAddress, Request, RequestBody, Response, ResponseFrame};
 use outboard_wire::engine_change::{ConversionProgress, EngineChange};
 use outboard_wire::gateway::NodeSummary;
@@ -285,6 +286,13 @@ impl Core {
         };
         let failed = || self.control.changes.last_ended().filter(has_failed_recently);
         let change = self.control.changes.current().map(|change| &**change).or_else(failed)?;
+        if let Some(lost) = losses::against_return(&self.control) {
+            let [old, new] = [&change.from, &change.to].map(|side| side.engine.title());
+            return Some(format!(
+                "{old} -> {new}   switched; if a command fails, the cluster does not return to the old engine, because \
+                 that would lose {lost}; see `outboard engine status`"
+            ));
+        }
         let reason = change.ended.as_ref().filter(|_| with_reason).map(|ended| format!(": {}", ended.reason));
         Some(change.summary() + &reason.unwrap_or_default())
     }

@@ -72,12 +72,6 @@ impl EngineChanges {
         self.current.as_ref()
     }
 
-    /// The change in progress, if the cluster can return to the old engine without losing a record.
-    pub fn reversible(&self) -> Option<&Arc<EngineChange>> {
-        let loses = |id| self.checks(id).is_some_and(|checks| checks.rollback.forbidden().next().is_some());
-        self.current().filter(|change| change.is_reversible() && !loses(change.id))
-    }
-
     /// The tables of the latest conversion, which may have ended.
     pub fn last_tables(&self) -> Option<&ChangeTables> {
         self.tables.as_deref()

@@ -6,8 +6,9 @@
 use super::{ActiveEngine, Control};
 use outboard_wire::client::engine_title;
 use outboard_wire::command::{Conversion, Digest, ENTRY_LIMITS_LEVEL, EngineRecord, Layout, Upgrade};
-use outboard_wire::conversion_check::CONVERSION_CHECK_LEVEL;
+use outboard_wire::conversion_check::{CONVERSION_CHECK_LEVEL, NAMED_LOSS_LEVEL};
 use outboard_wire::engine_change::EngineChange;
+use std::sync::Arc;
 
 /// Why a conversion does not begin.
 pub const DISK_IS_FULL: &str = "a disk is almost full, and the tables need space for converted records";
@@ -70,12 +71,25 @@ impl Control {
         takeover(active, to).map(|step| (to, step))
     }
 
-    /// Whether a leader has yet to check all records of a change whose copy is complete.
+    /// Whether a leader has yet to check all records of a change whose copy is complete. If both
+    /// engines use the same tables, only timers may need that, and the change has checks then.
     pub fn awaits_check(&self, change: &EngineChange) -> bool {
-        let is_converted = change.is_copied() && !change.shares_tables() && change.switched.is_none();
-        is_converted
-            && self.format_level >= CONVERSION_CHECK_LEVEL
-            && self.changes.checks(change.id).is_none_or(|checks| checks.census.is_none())
+        let checks = self.changes.checks(change.id);
+        let is_needed = match change.shares_tables() {
+            true => self.format_level >= NAMED_LOSS_LEVEL && checks.is_some(),
+            false => self.format_level >= CONVERSION_CHECK_LEVEL && change.is_copied(),
+        };
+        is_needed && change.switched.is_none() && checks.is_none_or(|checks| checks.census.is_none())
+    }
+
+    /// The change in progress, if the cluster may return to the old engine without an operator.
+    pub fn lossless_way_back(&self) -> Option<&Arc<EngineChange>> {
+        let change = self.changes.current().filter(|change| change.is_reversible())?;
+        let is_lossless = self.changes.checks(change.id).is_none_or(|checks| match self.format_level {
+            ..NAMED_LOSS_LEVEL => checks.rollback.forbidden().next().is_none(),
+            NAMED_LOSS_LEVEL.. => checks.rollback.tables.is_empty(),
+        });
+        is_lossless.then_some(change)
     }
 
     fn all_voters_ready(&self, digest: &Digest) -> Result<(), String> {

@@ -2,17 +2,21 @@
 //!
 //! The records of the new engine are converted back into temporary tables, which must equal those
 //! of the old engine. This finds the mistakes of both directions. If there is no conversion back,
-//! each record must at least produce something.
+//! each record must at least produce something, and each field have an effect on that. The new
+//! engine must also be able to run every timer.
 
+use super::fields::IgnoredFields;
 use super::records::{self, Records};
 use super::round_trip::{RoundTrip, empty_tables, produces_nothing};
 use super::scratch::Scratch;
 use super::{Direction, Exceptions, Unconverted, size};
 use crate::component_store::ComponentStore;
-use crate::control::EngineChanges;
+use crate::control::{AppliedState, EngineChanges};
+use crate::described;
 use crate::halt::Halt;
+use crate::stranded::{TimerCheck, TimerRunner};
 use outboard_store::{Change, Store, Transaction, View};
-use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, TableName};
+use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, NAMED_LOSS_LEVEL, TableName};
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::limits::{CONVERT_BYTES_MAX, CONVERT_RECORDS_MAX};
 use std::cmp::Ordering;
@@ -62,6 +66,12 @@ pub fn check(
     view: &Arc<dyn View>,
     is_wanted: &mut dyn FnMut(u64) -> bool,
 ) -> Checked {
+    let state = AppliedState::load(&**view).map_err(|error| error.to_string())?;
+    let names_all = state.is_some_and(|state| state.format_level >= NAMED_LOSS_LEVEL);
+    let losses = if names_all { stranded_timers(components, change, view, is_wanted)? } else { Losses::default() };
+    if change.shares_tables() {
+        return Ok((Census::default(), losses));
+    }
     let EngineChange { from, to, .. } = change;
     let described = EngineChanges::tables_in(&**view, change.id).map_err(|error| error.to_string())?;
     let described = described.as_ref();
@@ -69,7 +79,7 @@ pub fn check(
     let forward =
         Direction::load(components, change, described, from, to).ok_or("this node lacks an engine".to_owned())?;
     let exceptions = forward.exceptions.clone();
-    let mut run = Run { forward, exceptions, census: Census::default(), losses: Losses::default(), read: 0, is_wanted };
+    let mut run = Run { forward, exceptions, census: Census::default(), losses, names_all, read: 0, is_wanted };
     let old = || records::of(components, from, range, view.clone());
     let new = || records::of(components, to, range, view.clone());
     let is_automatic = described.is_some_and(|tables| tables.is_automatic);
@@ -88,11 +98,39 @@ pub fn check(
     Ok((census, losses))
 }
 
+fn stranded_timers(
+    components: &ComponentStore,
+    EngineChange { from, to, .. }: &EngineChange,
+    view: &Arc<dyn View>,
+    is_wanted: &mut dyn FnMut(u64) -> bool,
+) -> Result<Losses, Unchecked> {
+    let engines = components.load(&from.engine.digest).zip(components.load(&to.engine.digest));
+    let (old, new) = engines.ok_or("this node lacks an engine".to_owned())?;
+    let (mut read, mut is_abandoned) = (0_u64, false);
+    let goes_on = || {
+        read += 1;
+        is_abandoned |= read.is_multiple_of(REPORT_RECORDS) && !is_wanted(read);
+        !is_abandoned
+    };
+    let losses = described::kept(&Transaction::new(view.clone()), from.generation, old.tables())
+        .and_then(|kept| {
+            TimerCheck::new(&old, TimerRunner::of(&new), &kept, false).only_stranded().scan(
+                view,
+                from.generation,
+                goes_on,
+            )
+        })
+        .map_err(|error| error.to_string())?;
+    if is_abandoned { Err(Unchecked::Abandoned) } else { Ok(losses) }
+}
+
 struct Run<'a> {
     forward: Direction,
     exceptions: Exceptions,
     census: Census,
     losses: Losses,
+    /// Whether all nodes know the losses of fields.
+    names_all: bool,
     read: u64,
     is_wanted: &'a mut dyn FnMut(u64) -> bool,
 }
@@ -196,12 +234,16 @@ impl Run<'_> {
                 }
                 Some(_) | None => self.exceptions.judge(table, value, returned).map(|kind| Loss::of(kind, key, error)),
             };
-            loss.into_iter().for_each(|loss| self.losses.add(TableName(table), loss));
+            if let Some(loss) = loss {
+                self.losses.add(TableName(table), loss);
+                let fields = self.forward.lost_fields(table, key, [value, returned]).filter(|_| self.names_all);
+                fields.for_each(|(field, loss)| self.losses.add(field, loss));
+            }
         }
     }
 
     fn check_one_way(&mut self, mut old: Records, mut new: Records) -> Result<(), Unchecked> {
-        let mut txn = empty_tables();
+        let (mut txn, mut ignored) = (empty_tables(), IgnoredFields::default());
         while let Some(record) = self.next(&mut old)? {
             count(&mut self.census.old, &record);
             let is_ignored = produces_nothing(&mut self.forward, &mut txn, &record)?;
@@ -214,8 +256,11 @@ impl Run<'_> {
             }
             if is_ignored {
                 self.losses.add(TableName(record.table.number()), Loss::of(LossKind::NotConverted, &record.key, None));
+            } else if self.names_all {
+                ignored.probe(&mut self.forward, &record)?;
             }
         }
+        ignored.into_losses().for_each(|(field, loss)| self.losses.add(field, loss));
         while let Some(record) = self.next(&mut new)? {
             count(&mut self.census.new, &record);
         }

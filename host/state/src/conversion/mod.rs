@@ -1,22 +1,25 @@
 //! Conversions of records between the two engines of a change, and the proof that they lose none.
 //!
-//! Three checks together cover every record. `outboard_wire::conversion_check` describes their
-//! results.
+//! Three checks together apply one rule to every record: it must come back from a conversion there
+//! and back. `outboard_wire::conversion_check` describes their results.
 //!
 //! | records | check | who |
 //! | --- | --- | --- |
 //! | all that exist when the copy is complete | `census` | the leader, outside the log |
 //! | written between then and the switch | `writes::before_switch` | every node, with the entry |
-//! | written after the switch | `writes::after_switch` | every node, with the entry |
+//! | written after the switch | `way_back::after_switch` | every node, with the entry |
 //!
 //! In this module, the table of a [`Change`] has the number that its engine knows.
 
 mod automatic;
 pub mod census;
 mod exceptions;
+mod fields;
+pub(crate) mod level_five;
 mod records;
 mod round_trip;
 pub mod scratch;
+pub(crate) mod way_back;
 pub(crate) mod writes;
 
 pub(crate) use exceptions::Exceptions;
@@ -112,6 +115,11 @@ impl Direction {
     pub(crate) fn name_record(&self, table: u32, key: &[u8]) -> String {
         let in_bytes = || format!("the record {} of table {}", quote(key), TableName(table));
         self.passage.source().show_record(table, key).unwrap_or_else(in_bytes)
+    }
+
+    /// Whether a dropped table of the source has a loss of its own to report.
+    fn holds_data(&self, table: u32) -> bool {
+        !exceptions::is_bookkeeping(&self.conversion.source, table) && self.passage.loss(table).is_none()
     }
 
     /// Returns the fuel that was used since the last call.
@@ -261,9 +269,15 @@ pub(crate) fn changes_of_command(
     generation: u32,
     is_wanted: impl Fn(Table, u32, &[u8]) -> bool,
 ) -> Result<Option<Vec<Change>>, Halt> {
-    if TableMap::is_changed(txn, generation) {
-        return Ok(None);
-    }
+    if TableMap::is_changed(txn, generation) { Ok(None) } else { changed_records(txn, generation, is_wanted) }
+}
+
+/// Like [`changes_of_command`], for tables that the command has neither cleared nor swapped.
+pub(crate) fn changed_records(
+    txn: &Transaction,
+    generation: u32,
+    is_wanted: impl Fn(Table, u32, &[u8]) -> bool,
+) -> Result<Option<Vec<Change>>, Halt> {
     let map = TableMap::load(generation, |table, key| txn.get(table, key))?;
     let is_wanted = |table: Table, key: &[u8]| map.number(table).is_some_and(|number| is_wanted(table, number, key));
     let mut changes = txn.command_changes(is_wanted, MIRROR_BYTES_MAX)?;

@@ -29,6 +29,7 @@ pub(crate) fn before_switch(
     Mirrored { active: old, standby: new }: Mirrored<'_>,
     forward: &mut Direction,
     back: &mut Direction,
+    names_fields: bool,
 ) -> Result<Found, Halt> {
     let came_back = instead_of(txn, old, back, new)?;
     let mut trip = RoundTrip { there: forward, back };
@@ -37,7 +38,7 @@ pub(crate) fn before_switch(
         Err(error) => return blame(&mut trip, old, &error),
     };
     let mut found = Found::default();
-    for (place @ (table, _), (value, mut returned)) in paired(old, &came_back) {
+    for (place @ (table, key), (value, mut returned)) in paired(old, &came_back) {
         let alone;
         if let (Some(value), None) = (value, returned)
             && !trip.there.exceptions.is_ignored(table)
@@ -46,7 +47,10 @@ pub(crate) fn before_switch(
             alone = trip.alone(place, value)?.unwrap_or_default();
             returned = alone.as_deref();
         }
-        found.extend(trip.judge(place, value, returned)?.map(|loss| counted(old, place, loss)));
+        if let Some(loss) = trip.judge(place, value, returned)? {
+            found.push(counted(old, place, loss));
+            found.extend(trip.there.lost_fields(table, key, [value, returned]).filter(|_| names_fields));
+        }
         if trip.is_stuck() {
             break;
         }
@@ -55,7 +59,7 @@ pub(crate) fn before_switch(
 }
 
 /// Finds the records for which a round trip has this error. If none fails alone, it blames all.
-fn blame(trip: &mut RoundTrip<'_>, changes: &[Change], error: &str) -> Result<Found, Halt> {
+pub(super) fn blame(trip: &mut RoundTrip<'_>, changes: &[Change], error: &str) -> Result<Found, Halt> {
     let lost = |change: &Change| {
         counted(changes, (change.table.number(), &change.key), Loss::of(LossKind::Missing, &change.key, Some(error)))
     };
@@ -76,7 +80,7 @@ fn blame(trip: &mut RoundTrip<'_>, changes: &[Change], error: &str) -> Result<Fo
 
 /// Counts a record only when it is created, so that further writes do not count it again. `changes`
 /// are those of the entry.
-fn counted(changes: &[Change], (table, key): Place<'_>, loss: Loss) -> (TableName, Loss) {
+pub(super) fn counted(changes: &[Change], (table, key): Place<'_>, loss: Loss) -> (TableName, Loss) {
     // A search in many changes would take too long.
     let is_update = |change: &Change| (change.table.number(), &change.key) == (table, key) && change.before.is_some();
     let is_known = changes.len() <= 64 && changes.iter().any(is_update);
@@ -99,51 +103,6 @@ pub(crate) fn before_one_way_switch(old: &[Change], forward: &mut Direction) -> 
     Ok(found)
 }
 
-/// The records of the new engine must exist again after a conversion back and forward. Their values
-/// may differ, because fields that only the new layout has are lost, but not in a field that both
-/// describe. And a second conversion back must change nothing more, as it would if it swapped two
-/// fields.
-pub(crate) fn after_switch(
-    txn: &mut Transaction,
-    Mirrored { active: new, standby: old }: Mirrored<'_>,
-    forward: &mut Direction,
-    back: &mut Direction,
-) -> Result<Found, Halt> {
-    let again = instead_of(txn, new, forward, old)?;
-    let mut trip = RoundTrip { there: back, back: forward };
-    let again = match again {
-        Ok(again) => again,
-        Err(error) => return blame(&mut trip, new, &error),
-    };
-    let (mut found, mut changed) = (Found::default(), None);
-    for (place @ (table, key), values) in paired(new, &again) {
-        match values {
-            _ if trip.there.exceptions.is_dropped(table) || trip.is_stuck() => {}
-            (Some(value), None) if !matches!(trip.alone(place, value)?, Ok(Some(_))) => {
-                found.extend(trip.judge(place, Some(value), None)?.map(|loss| counted(new, place, loss)));
-            }
-            (Some(value), Some(returned)) if value != returned => {
-                let field = trip.there.passage.changed_field(table, key, [value, returned]);
-                match field.filter(|_| !trip.there.exceptions.gives_up(table)) {
-                    Some(how) => found.push(counted(new, place, Loss::of(LossKind::Changed, key, Some(&how)))),
-                    None => _ = changed.get_or_insert(place),
-                }
-            }
-            _ => {}
-        }
-    }
-    if let Some(place @ (_, key)) = changed {
-        let twice = instead_of(txn, old, back, &again)?;
-        // The exceptions are copied only if there is any difference.
-        if twice.as_deref() != Ok(old)
-            && differences(old, twice.as_deref().unwrap_or_default(), &forward.exceptions.exact()).next().is_some()
-        {
-            found.push(counted(new, place, Loss::of(LossKind::Changed, key, twice.as_ref().err().map(String::as_str))));
-        }
-    }
-    Ok(found)
-}
-
 /// The writes and removals that the old engine would not find or would misread, by the descriptions.
 pub(crate) fn misplaced(new: &[Change], back: &Direction) -> Found {
     let lost = new.iter().filter_map(|Change { table, key, .. }| {
@@ -154,7 +113,7 @@ pub(crate) fn misplaced(new: &[Change], back: &Direction) -> Found {
 }
 
 /// What the conversion of `source` would have changed instead of `made`, or its error.
-fn instead_of(
+pub(super) fn instead_of(
     txn: &mut Transaction,
     made: &[Change],
     direction: &mut Direction,
@@ -189,7 +148,7 @@ pub(crate) fn differences<'a>(
 type Values<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
 
 /// For each record that one of two sets of changes affects, its value after each of them.
-fn paired<'a>(one: &'a [Change], other: &'a [Change]) -> BTreeMap<(u32, &'a Bytes), Values<'a>> {
+pub(super) fn paired<'a>(one: &'a [Change], other: &'a [Change]) -> BTreeMap<(u32, &'a Bytes), Values<'a>> {
     let mut values = BTreeMap::new();
     for Change { table, key, before, after } in one {
         values.insert((table.number(), key), (after.as_deref(), before.as_deref()));

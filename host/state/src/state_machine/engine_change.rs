@@ -9,8 +9,7 @@
 //!   come back (`crate::conversion`), the change is cancelled, and clients notice nothing.
 //! - After the switch, the old engine is the standby. If the new engine fails to run a command that
 //!   the old one can run, the client gets the reply of the old one, which becomes active again with
-//!   the same entry. The cluster never returns if that would lose a record, unless an operator has
-//!   given up its table.
+//!   the same entry. The cluster never does that if it would lose anything.
 //!
 //! Invariant: until a change ends or cannot be reversed any more, the tables of the standby are
 //! always those that a conversion of the active tables would yield.
@@ -20,15 +19,14 @@ use super::batch::Batch;
 use crate::component_store::ComponentStore;
 use crate::control::{ActiveEngine, Chain, DISK_IS_FULL, UpgradeStep};
 use crate::conversion::Direction;
-use crate::described;
 use crate::halt::Halt;
+use crate::stranded::TimerCheck;
 use outboard_sandbox::{Applier, Component, Moment};
 use outboard_store::Transaction;
 use outboard_wire::client::{Response, Upgraded, engine_title};
 use outboard_wire::command::{ENTRY_LIMITS_LEVEL, EngineRecord, Upgrade};
-use outboard_wire::conversion_check::{Census, Loss, Losses, TableName};
 use outboard_wire::engine_change::{ChangeEnd, ChangeSide, CopyProgress, EngineChange, LogMoment};
-use outboard_wire::limits::{CHECKED_TABLES_MAX, CONVERT_RECORDS_MAX};
+use outboard_wire::limits::CONVERT_RECORDS_MAX;
 use outboard_wire::table_change::ChangeTables;
 use std::sync::Arc;
 
@@ -41,6 +39,8 @@ pub(super) struct Standby {
     reverse: Option<Direction>,
     /// What the conversion covers, if it is described.
     tables: Option<ChangeTables>,
+    /// Finds the timers that it would not run, once an entry has needed that.
+    pub(super) timers: Option<TimerCheck>,
 }
 
 impl Standby {
@@ -83,7 +83,9 @@ impl StateMachine {
         let mut change = match current {
             Some(change) => EngineChange::clone(change),
             None => match self.plan_tables(&to, false, txn)? {
-                Ok((plan, tables)) if tables.is_automatic && plan.findings.is_empty() => {
+                Ok((plan, tables))
+                    if plan.findings.is_empty() && (tables.is_automatic || self.endangers_timers(&to, txn)?) =>
+                {
                     return self.begin_change(at, upgrade, txn);
                 }
                 // The check before the switch finds what is wrong.
@@ -159,6 +161,10 @@ impl StateMachine {
         self.keep_new_engine(moment, "another engine replaces it", txn)?;
         let mut change = self.change_in_place(moment, to);
         if !converts && !tables.is_automatic {
+            if self.endangers_timers(&change.to.engine, txn)? {
+                // There may be too many for one entry, so the leader checks them.
+                self.control.changes.update_checks(change.id, txn, |_| ())?;
+            }
             self.save_change(change, txn)?;
             return Ok(self.current_change());
         }
@@ -185,47 +191,6 @@ impl StateMachine {
             Some(change) => Response::EngineConverting(change.progress(self.trial.records_total(change.id))),
             None => Response::UpgradeRefused("another upgrade came first".into()),
         }
-    }
-
-    /// Records the leader's check of all records.
-    pub(super) fn on_checked(
-        &mut self,
-        id: u64,
-        census: &Census,
-        losses: &Losses,
-        txn: &mut Transaction,
-    ) -> Result<Response, Halt> {
-        if self.control.changes.current().is_some_and(|change| change.id == id && self.control.awaits_check(change)) {
-            self.control.changes.update_checks(id, txn, |checks| {
-                checks.census = Some(census.clone());
-                // A write since the end of the copy may have been found by both checks.
-                for (table, loss) in &losses.tables {
-                    let table = table.within(&checks.switch.tables);
-                    let known = checks.switch.tables.get(&table).map_or(0, |known| known.records);
-                    checks.switch.add(table, Loss { records: loss.records.saturating_sub(known), ..loss.clone() });
-                }
-            })?;
-        }
-        Ok(Response::Done)
-    }
-
-    /// Sets the tables whose records the next step of a change may lose.
-    pub(super) fn allow_loss(
-        &mut self,
-        id: u64,
-        is_rollback: bool,
-        tables: &[TableName],
-        txn: &mut Transaction,
-    ) -> Result<Response, Halt> {
-        let is_next = |change: &Arc<EngineChange>| change.id == id && change.switched.is_some() == is_rollback;
-        if !self.control.changes.current().is_some_and(is_next) {
-            return Ok(Response::UpgradeRefused("this change of the engine has moved on".into()));
-        }
-        self.control.changes.update_checks(id, txn, |checks| {
-            let losses = if is_rollback { &mut checks.rollback } else { &mut checks.switch };
-            losses.allowed = tables.iter().copied().take(CHECKED_TABLES_MAX + 1).collect();
-        })?;
-        Ok(Response::Done)
     }
 
     /// Ends a change: keeps the new engine for good, returns to the old one, or cancels the change
@@ -273,14 +238,6 @@ impl StateMachine {
         let ended = Some(ChangeEnd { at: moment, keeps_new, reason });
         self.save_change(EngineChange { ended, ..EngineChange::clone(&change) }, txn)?;
         Ok(response)
-    }
-
-    /// The records that a return to the old engine would lose, as a text.
-    fn rollback_refusal(&self, change: u64) -> Option<String> {
-        let tables =
-            self.control.changes.tables(change).map(|tables| described::parse(&tables.new)).unwrap_or_default();
-        let losses = &self.control.changes.checks(change)?.rollback;
-        losses.refusal_with(|table, loss| described::describe_loss(&tables, table, loss))
     }
 
     /// The new engine of a change before the switch, if its tables are complete.
@@ -410,14 +367,14 @@ impl StateMachine {
             }
         }
         self.component_store.sandbox().prepare(&component);
-        self.standby = Some(Standby { component, mirror, reverse: None, tables });
+        self.standby = Some(Standby { component, mirror, reverse: None, tables, timers: None });
         true
     }
 
     /// The old engine, if the cluster can return to it: its component, and the generation of its
     /// tables.
     pub(super) fn fallback(&self) -> Option<(u64, Arc<Component>, u32)> {
-        let change = self.control.changes.reversible()?;
+        let change = self.control.lossless_way_back()?;
         Some((change.id, self.standby.as_ref()?.component.clone(), change.from.generation))
     }
 }

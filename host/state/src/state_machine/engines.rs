@@ -92,6 +92,7 @@ impl StateMachine {
             | Command::EngineChangeEnd { .. }
             | Command::EngineChecked { .. }
             | Command::EngineAllowLoss { .. }
+            | Command::EngineReturn(_)
             | Command::StepTimeBack { .. }
             | Command::Limits(_)
             | Command::Grant

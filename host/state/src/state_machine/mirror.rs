@@ -3,17 +3,19 @@
 
 use super::StateMachine;
 use super::batch::Batch;
+use super::checks::unchecked;
 use crate::control::Chain;
 use crate::conversion::writes::{self, Mirrored};
 use crate::conversion::{
-    Direction, MIRROR_CALLS_MAX, Unconverted, changes_of_command, combined, is_within, removals_first, renumber,
+    Direction, MIRROR_CALLS_MAX, Unconverted, changed_records, combined, is_within, level_five, removals_first,
+    renumber, way_back,
 };
 use crate::halt::Halt;
 use bytes::Bytes;
 use outboard_sandbox::{Applier, Moment, TableMap};
 use outboard_store::{Change, Table, Transaction};
 use outboard_wire::client::{Response, engine_title};
-use outboard_wire::conversion_check::CONVERSION_CHECK_LEVEL;
+use outboard_wire::conversion_check::{CONVERSION_CHECK_LEVEL, Losses, NAMED_LOSS_LEVEL};
 use outboard_wire::engine_change::{ChangeEnd, CopyProgress, EngineChange, LogMoment};
 use outboard_wire::limits::{CONVERT_BYTES_MAX, CONVERT_RECORDS_MAX};
 
@@ -91,7 +93,8 @@ impl StateMachine {
         if TableMap::is_changed(&batch.txn, self.applied_state.generation) {
             self.may_have_garbage = true;
         }
-        let changes = self.changes_to_mirror(&batch.txn, reported)?;
+        self.check_timers(batch)?;
+        let changes = self.changes_to_mirror(&mut batch.txn, reported)?;
         chain.writes(&batch.txn);
         batch.txn.commit_command();
         let mirrored = match changes {
@@ -123,7 +126,11 @@ impl StateMachine {
     /// The changes of the running entry that affect the tables of the standby engine; `None` if
     /// they are too large. `reported` are those that the active engine has reported, if it
     /// publishes its records.
-    fn changes_to_mirror(&self, txn: &Transaction, reported: Option<Vec<Change>>) -> Result<Option<Vec<Change>>, Halt> {
+    fn changes_to_mirror(
+        &self,
+        txn: &mut Transaction,
+        reported: Option<Vec<Change>>,
+    ) -> Result<Option<Vec<Change>>, Halt> {
         let mirror = self.standby.as_ref().and_then(|standby| standby.mirror.as_ref());
         let Some((change, mirror)) = self.control.changes.current().zip(mirror) else { return Ok(Some(Vec::new())) };
         let uncopied = change.copy.as_ref().filter(|copy| !copy.is_complete).map(|copy| &copy.last);
@@ -135,9 +142,15 @@ impl StateMachine {
             let wanted = |change: &Change| is_copied(change.table, &change.key);
             return Ok(reported.map(|reported| combined(reported.into_iter().filter(wanted))));
         }
-        changes_of_command(txn, change.active().generation, |table, number, key| {
-            is_within(mirror.range, number) && is_copied(table, key)
-        })
+        let sides @ [active, _] = [change.active().generation, change.standby().generation];
+        if TableMap::is_changed(txn, active) {
+            // Tables that both engines share need no conversion, whatever happens to them.
+            match mirror.range.filter(|_| self.applied_state.format_level >= NAMED_LOSS_LEVEL) {
+                Some(first) if TableMap::share_change(txn, sides, first)? => {}
+                Some(_) | None => return Ok(None),
+            }
+        }
+        changed_records(txn, active, |table, number, key| is_within(mirror.range, number) && is_copied(table, key))
     }
 
     /// Converts changes for the standby engine, and records what a switch to it would lose. The
@@ -165,6 +178,7 @@ impl StateMachine {
             Err(too_many) => return Ok(Err(too_many.into_text())),
         }
         let is_rollback = change.switched.is_some();
+        let names_all = self.applied_state.format_level >= NAMED_LOSS_LEVEL;
         let mut is_stuck = false;
         let mut found = match reverse.zip(effect) {
             Some((reverse, effect)) => {
@@ -172,14 +186,20 @@ impl StateMachine {
                 let Some(standby) = effect.into_changes() else { return Ok(Err(Unconverted::TooMany.into_text())) };
                 let mirrored = Mirrored { active: changes, standby: &standby };
                 let found = match is_rollback {
-                    true => writes::after_switch(&mut batch.txn, mirrored, reverse, mirror)?,
-                    false => writes::before_switch(&mut batch.txn, mirrored, mirror, reverse)?,
+                    true if names_all => {
+                        let none = Losses::default();
+                        let known = self.control.changes.checks(change.id).map_or(&none, |checks| &checks.rollback);
+                        way_back::after_switch(&mut batch.txn, mirrored, [reverse, mirror], known)?
+                    }
+                    true => level_five::after_switch(&mut batch.txn, mirrored, reverse, mirror)?,
+                    false => writes::before_switch(&mut batch.txn, mirrored, mirror, reverse, names_all)?,
                 };
                 batch.fuel += reverse.take_fuel();
                 is_stuck = reverse.take_stuck();
                 found
             }
             None if is_checked && !is_rollback => writes::before_one_way_switch(changes, mirror)?,
+            None if is_checked && names_all => unchecked("records that an engine publishes cannot be compared"),
             None => Vec::new(),
         };
         batch.fuel += mirror.take_fuel();
@@ -193,14 +213,8 @@ impl StateMachine {
         if is_rollback {
             found.extend(writes::misplaced(changes, mirror));
         }
-        if !found.is_empty() {
-            self.control.changes.update_checks(change.id, &mut batch.txn, |checks| {
-                let losses = if is_rollback { &mut checks.rollback } else { &mut checks.switch };
-                found.into_iter().for_each(|(table, loss)| losses.add(table, loss));
-            })?;
-            batch.control_changed = true;
-            batch.txn.commit_command();
-        }
+        self.record_losses(found, &[], batch)?;
+        batch.txn.commit_command();
         Ok(Ok(()))
     }
 }

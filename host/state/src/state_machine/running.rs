@@ -4,10 +4,12 @@
 use super::StateMachine;
 use super::batch::Batch;
 use crate::admission::can_run;
+use crate::fallback;
 use crate::halt::Halt;
 use crate::housekeeping::Steps;
 use outboard_sandbox::{Applier, Call, Failure, TransactionOutcome};
 use outboard_wire::context::name;
+use outboard_wire::conversion_check::NAMED_LOSS_LEVEL;
 use outboard_wire::entry_limits::Limit;
 
 /// A write that exceeds a limit without a grant is a failure of the new engine if the old one
@@ -65,11 +67,16 @@ impl StateMachine {
         batch: &mut Batch,
     ) -> Result<Option<TransactionOutcome>, Halt> {
         let (Some(applier), Some(change), Some(standby)) =
-            (&self.applier, self.control.changes.reversible(), &self.standby)
+            (&self.applier, self.control.lossless_way_back(), &self.standby)
         else {
             return Ok(None);
         };
-        if !calls.iter().all(|call| can_run(&standby.component, call.command)) {
+        let is_strict = self.applied_state.format_level >= NAMED_LOSS_LEVEL;
+        let knows = |Call { command, .. }: &Call<'_>| {
+            can_run(&standby.component, command)
+                && (!is_strict || fallback::is_understood(&standby.component, applier.component(), command))
+        };
+        if !calls.iter().all(knows) {
             return Ok(None);
         }
         let is_deferred = self.defers(failure);
@@ -82,6 +89,10 @@ impl StateMachine {
         let instead = old.transaction(&mut batch.txn, calls)?;
         batch.fuel += old.fuel_spent();
         match instead {
+            _ if is_strict && !fallback::are_done(&instead) => {
+                batch.txn.rollback_command();
+                return Ok(None);
+            }
             TransactionOutcome::Failed(..) => return Ok(None),
             // The old engine may refuse at once what the new one takes long for.
             TransactionOutcome::Rejected(..) if is_deferred => return Ok(None),

@@ -5,13 +5,19 @@ use super::{Published, StateMachine};
 use crate::control::{UpgradeStep, takeover};
 use crate::described::{self, Running};
 use crate::halt::Halt;
+use crate::losses::LossNames;
+use crate::stranded::{TimerCheck, TimerRunner};
 use outboard_sandbox::TableMap;
 use outboard_store::{StoreError, Transaction};
 use outboard_tables::{Description, Plan};
 use outboard_wire::command::EngineRecord;
-use outboard_wire::conversion_check::TableName;
+use outboard_wire::conversion_check::{LossKind, NAMED_LOSS_LEVEL, TableName};
 use outboard_wire::engine_change::EngineChange;
 use outboard_wire::table_change::{ChangeTables, DESCRIPTION_LEVEL, TablePlan};
+
+/// A plan looks at so many records of timers, so that it is quick. The check before the switch looks
+/// at all.
+const PLANNED_RECORDS_MAX: u32 = 1_000_000;
 
 /// A plan and the tables of its change, or the reason for refusing the upgrade.
 pub(super) type Planned = Result<(Plan, ChangeTables), String>;
@@ -53,7 +59,7 @@ impl StateMachine {
         };
         let losses = self.control.changes.checks(change.id).map(|checks| &checks.switch);
         let is_given_up = |table| losses.is_some_and(|losses| losses.allowed.contains(&TableName(table)));
-        let lost = || losses?.refusal_with(|table, loss| described::describe_loss(&plan.old, table, loss));
+        let lost = || LossNames::new(plan.old.clone()).refusal(losses?);
         if let Some(reason) = Plan::refusal(&plan.findings, is_given_up).or_else(lost) {
             return Ok(Err(format!("the switch would lose data: {reason}")));
         }
@@ -100,5 +106,21 @@ impl Published {
             planned.map_err(|error| error.to_string())??;
         let findings = findings.into_iter().map(|finding| (finding.table, finding.text)).collect();
         Ok(TablePlan { tables, findings, doubts, unchecked, changes })
+    }
+
+    /// Adds to a plan the timers that the new engine would not run.
+    pub fn plan_timers(&self, new: TimerRunner, plan: &mut TablePlan) -> Result<(), StoreError> {
+        let Some(old) = self.component.as_ref().filter(|_| self.state.format_level >= NAMED_LOSS_LEVEL) else {
+            return Ok(());
+        };
+        let mut left = 0..PLANNED_RECORDS_MAX;
+        let check = TimerCheck::new(old, new, &self.tables()?, false);
+        for (name, loss) in check.scan(&self.view, self.state.generation, || left.next().is_some())?.tables {
+            match loss.kind == LossKind::Unexplained {
+                true => plan.doubts.push(loss.describe(name)),
+                false => plan.findings.push((TableName::TIMERS.0, loss.describe(name))),
+            }
+        }
+        Ok(())
     }
 }

@@ -231,9 +231,11 @@ fn parts<'a>(command: &'a Command<'a>) -> (&'static str, &'a [Vec<Blob<'a>>], Op
         }
         Command::SessionOpen { owner } | Command::SessionClose { owner, .. } => ("session", Some(owner)),
         Command::Refusal { owner, .. } => ("refusal", Some(owner)),
-        Command::InitEngine(_) | Command::Upgrade(_) | Command::EngineConvert(_) | Command::EngineChangeEnd { .. } => {
-            ("upgrade", None)
-        }
+        Command::InitEngine(_)
+        | Command::Upgrade(_)
+        | Command::EngineConvert(_)
+        | Command::EngineChangeEnd { .. }
+        | Command::EngineReturn(_) => ("upgrade", None),
         Command::EngineStage(_)
         | Command::EngineReadiness(_)
         | Command::EngineConvertStep { .. }

@@ -2,7 +2,7 @@
 //! after they have begun.
 
 use super::checks;
-use super::tables::Names;
+use super::names::Names;
 use super::target::find_staged;
 use super::versions::Update;
 use crate::error::{CliError, Code};
@@ -13,7 +13,8 @@ use crate::output::json;
 use crate::remote::session;
 use crate::units;
 use outboard_wire::client::Upgraded;
-use outboard_wire::conversion_check::ConversionChecks;
+use outboard_wire::command::EngineRecord;
+use outboard_wire::conversion_check::{ConversionChecks, LossKind};
 use outboard_wire::engine_change::{ChangeEnd, ConversionProgress, EngineChange};
 use outboard_wire::status::ClusterStatus;
 use serde_json::{Value, json};
@@ -33,8 +34,8 @@ pub(crate) async fn status(global: &Global, out: &mut Output) -> Result<(), CliE
         Some(_) | None => None,
     };
     let checks = match changes.last() {
-        Some(change) if !change.shares_tables() => checks::of(&client, change.id).await?,
-        Some(_) | None => None,
+        Some(change) => checks::of(&client, change.id).await?,
+        None => None,
     };
     let names = match &checks {
         Some(checks) => Names::of_change(&client, checks.change).await?,
@@ -117,12 +118,15 @@ pub(crate) async fn end(global: &Global, keeps_new: bool, out: &mut Output) -> R
 
 pub(super) fn show_end(switched: Option<&Upgraded>, keeps_new: bool, out: &mut Output) -> Result<(), CliError> {
     if out.format().is_json() {
-        let from = switched.map(|switched| json::engine(&switched.from));
-        let to = switched.map(|switched| json::engine(&switched.to));
-        return out
-            .document(&json!({ "$type": "engine_change_ended", "keeps_new": keeps_new, "from": from, "to": to }));
+        return out.document(&end_document(switched.map(|switched| [&switched.from, &switched.to]), keeps_new));
     }
     out.line(ended(switched, keeps_new))
+}
+
+/// `switch` has the engines before and after the end, if they differ.
+pub(super) fn end_document(switch: Option<[&EngineRecord; 2]>, keeps_new: bool) -> Value {
+    let [from, to] = [0, 1].map(|side| switch.map(|engines| json::engine(engines[side])));
+    json!({ "$type": "engine_change_ended", "keeps_new": keeps_new, "from": from, "to": to })
 }
 
 /// How a change has ended.
@@ -173,25 +177,34 @@ fn lines(
     if change.copy.is_some() {
         lines.push(format!("  converted   {}", amount(&progress.unwrap_or_else(|| change.progress(None)))));
     }
-    if let Some((census, checks)) = checks.and_then(|checks| Some((checks.census.as_ref()?, checks))) {
+    if let Some((census, checks)) =
+        checks.filter(|_| !change.shares_tables()).and_then(|checks| Some((checks.census.as_ref()?, checks)))
+    {
         lines.push(format!("  checked     {}", checks::summary(census, &checks.switch, old)));
     }
     if let Some(switched) = &change.switched {
         lines.push(format!("  switched    at index {}", switched.index));
     }
     let is_waiting = change.switched.is_none() && change.ended.is_none();
-    lines.push(match checks.and_then(|checks| new.refusal(&checks.rollback)).filter(|_| change.is_reversible()) {
+    lines.push(match checks.and_then(|checks| new.0.refusal(&checks.rollback)).filter(|_| change.is_reversible()) {
         Some(losses) => format!("  a return to {} would lose data: {losses}", change.from.engine.title()),
         None if checks.is_some_and(|checks| checks.census.is_none()) && change.is_copied() && is_waiting => {
             "  checking the converted records; clients keep using the old engine".to_owned()
         }
         None => format!("  {}", state(change)),
     });
+    if let Some(checks) = checks.filter(|checks| change.is_reversible() && !checks.rollback.tables.is_empty()) {
+        lines.push(
+            "  if a command fails, the cluster does not return by itself, because that would lose data".to_owned(),
+        );
+        let intended = new.describe(&checks.rollback, |loss, _| loss.kind == LossKind::Unexplained);
+        lines.extend(intended.iter().map(|text| format!("  at a return, {text}")));
+    }
     lines
 }
 
 fn sides(change: &EngineChange) -> String {
-    let side = |engine: &outboard_wire::command::EngineRecord| format!("{} ({})", engine.title(), engine.layout);
+    let side = |engine: &EngineRecord| format!("{} ({})", engine.title(), engine.layout);
     format!("{} -> {}", side(&change.from.engine), side(&change.to.engine))
 }
 

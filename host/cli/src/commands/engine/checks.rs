@@ -1,7 +1,8 @@
 //! The checks before a switch: waits for the trial and for the leader's check of all records, and
 //! decides whether their results permit the switch.
 
-use super::tables::{Names, TableChanges};
+use super::names::Names;
+use super::tables::TableChanges;
 use super::upgrade::Options;
 use crate::error::{CliError, Code};
 use crate::hint;
@@ -10,11 +11,13 @@ use crate::units;
 use indicatif::ProgressBar;
 use outboard_client::{Client, ClientError};
 use outboard_wire::command::EngineRecord;
-use outboard_wire::conversion_check::{CONVERSION_CHECK_LEVEL, Census, ConversionChecks, Losses, TableName};
+use outboard_wire::conversion_check::{
+    CONVERSION_CHECK_LEVEL, Census, ConversionChecks, Loss, LossKind, Losses, TableName,
+};
 use outboard_wire::report::{NodeReport, ReportRequest, TrialCounts};
 use outboard_wire::status::{ClusterStatus, TrialReport};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -86,7 +89,7 @@ impl Findings {
             if self.checks.is_none() {
                 self.check_time = began.elapsed();
             }
-            let latest = latest(&reports, change).filter(|checks| checks.census.is_some());
+            let latest = latest(&reports, change).filter(|checks| checks.census.is_some() && self.is_converted);
             if let Some(checks) = latest {
                 self.checks.insert(checks.clone()).switch.allowed = self.tables.allowed.iter().copied().collect();
             }
@@ -120,10 +123,10 @@ impl Findings {
         let losses = &self.checks.as_ref()?.switch;
         let names = &self.tables.names[0];
         let error =
-            CliError::new(Code::UpgradeRefused, format!("the switch would lose data: {}", names.refusal(losses)?));
+            CliError::new(Code::UpgradeRefused, format!("the switch would lose data: {}", names.0.refusal(losses)?));
         let declare =
             "correct the conversion, or declare in it what is dropped, altered or rebuilt (sdk/CONVERSIONS.md)";
-        Some(error.help(format!("{declare}; {}", names.give_up(losses.tables.keys().copied()))))
+        Some(error.help(format!("{declare}; {}", names.give_up(losses))))
     }
 
     /// Decides whether to switch. The message of an error is the reason for cancelling the change.
@@ -144,10 +147,7 @@ impl Findings {
         }
         let warnings = self.warnings();
         if let (true, Some(first), Some(checks)) = (options.strict, warnings.first(), &self.checks) {
-            let help = format!(
-                "correct the conversion; {}",
-                self.tables.names[0].give_up(checks.switch.tables.keys().copied())
-            );
+            let help = format!("correct the conversion; {}", self.tables.names[0].give_up(&checks.switch));
             return Err(CliError::new(Code::UpgradeRefused, format!("the check failed: {first}")).help(help));
         }
         warnings.iter().for_each(|warning| hint::say(&format!("WARNING: {warning}")));
@@ -167,9 +167,9 @@ impl Findings {
 
     /// Differences that may be intended.
     fn warnings(&self) -> Vec<String> {
-        let unexplained = self.checks.iter().flat_map(|checks| checks.switch.not_allowed());
-        let mut warnings: Vec<String> =
-            unexplained.map(|(table, loss)| self.tables.names[0].describe(table, loss)).collect();
+        let unexplained =
+            |checks: &ConversionChecks| self.tables.names[0].describe(&checks.switch, |_, is_given_up| !is_given_up);
+        let mut warnings: Vec<String> = self.checks.iter().flat_map(unexplained).collect();
         warnings.extend_from_slice(self.tables.doubts());
         if let Some(TrialReport { commands, different: different @ 1.., samples, .. }) =
             self.trial.as_ref().map(TrialFindings::total)
@@ -198,7 +198,8 @@ impl Findings {
                     "checked",
                     format!("{}   {}", summary(census, losses, old_names), units::short(self.check_time)),
                 ));
-                lines.extend(given_up(losses, old_names).map(|text| ("given up", text)));
+                let given_up = old_names.describe(losses, |_, is_given_up| is_given_up);
+                lines.extend(given_up.into_iter().map(|text| ("given up", text)));
             }
             None if self.is_converted && self.trial.as_ref().is_none_or(|trial| trial.total().failed == 0) => {
                 lines.push(("checked", "nothing: that needs this version on all nodes".to_owned()));
@@ -304,7 +305,10 @@ pub(super) async fn of(client: &Client, change: u64) -> Result<Option<Conversion
 pub(super) fn summary(census: &Census, losses: &Losses, names: &Names) -> String {
     let what = if census.is_round_trip { "comes back unchanged" } else { "is converted, without a way back" };
     let declared = census.given_up.iter().filter(|table| !losses.tables.contains_key(table));
-    match (names.list(losses.tables.keys()), names.list(declared)) {
+    let table =
+        |name: &TableName| names.0.owner(*name).filter(|_| name.is_field()).map_or(*name, |it| TableName(it.number));
+    let lost: BTreeSet<TableName> = losses.tables.keys().filter(|name| !name.is_timers()).map(table).collect();
+    match (names.list(lost.iter()), names.list(declared)) {
         (Some(tables), _) => format!("records of {tables} would be lost or changed"),
         (None, Some(tables)) => format!("every record {what}, except as the engine declares for {tables}"),
         (None, None) if census.old.is_empty() => {
@@ -312,12 +316,6 @@ pub(super) fn summary(census: &Census, losses: &Losses, names: &Names) -> String
         }
         (None, None) => format!("every record {what}"),
     }
-}
-
-/// The losses that an operator has accepted.
-pub(super) fn given_up(losses: &Losses, names: &Names) -> impl Iterator<Item = String> {
-    let allowed = losses.tables.iter().filter(|(table, _)| losses.allowed.contains(table));
-    allowed.map(|(table, loss)| names.describe(*table, loss))
 }
 
 fn per_table(tables: &BTreeMap<TableName, u64>, names: &Names) -> String {
@@ -343,15 +341,19 @@ pub(super) fn document(checks: &ConversionChecks, [old, new]: &[Names; 2]) -> Va
     })
 }
 
-fn losses_document(losses: &Losses, names: &Names) -> Value {
-    let document = |(table, loss): (&TableName, &outboard_wire::conversion_check::Loss)| {
+pub(super) fn losses_document(losses: &Losses, names: &Names) -> Value {
+    let Losses { tables, allowed } = names.0.covered(losses);
+    let document = |(name, loss): (&TableName, &Loss)| {
+        let table = names.0.owner(*name).filter(|_| name.is_field()).map_or(*name, |table| TableName(table.number));
         json!({
             "table": table.to_string(),
-            "name": names.name(*table),
+            "name": names.name(table),
+            "field": name.is_field().then(|| names.0.word(*name)),
             "records": loss.records,
-            "description": names.describe(*table, loss),
-            "is_allowed": losses.allowed.contains(table),
+            "description": names.0.describe(*name, loss),
+            "is_allowed": allowed.contains(name),
+            "needs_allowance": loss.kind != LossKind::Unexplained,
         })
     };
-    losses.tables.iter().map(document).collect()
+    tables.iter().map(document).collect()
 }

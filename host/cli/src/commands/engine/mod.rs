@@ -12,6 +12,7 @@ mod language;
 mod list;
 mod logs;
 mod marks;
+mod names;
 mod new;
 pub(crate) mod opening;
 mod plan;
@@ -81,10 +82,9 @@ pub(crate) enum EngineCommand {
     Logs(logs::LogsArgs),
     /// Return to the old engine, or cancel a change before the switch
     Rollback {
-        /// Give up the records of these tables that would not come back, separated by commas
-        #[arg(long, value_name = "TABLE", value_delimiter = ',', value_parser = crate::input::words::item::<String>)]
-        allow_loss: Vec<String>,
-        /// Check that no record would be lost; change nothing
+        #[command(flatten)]
+        options: rollback::Options,
+        /// Show what would be lost; change nothing
         #[arg(long)]
         dry_run: bool,
     },
@@ -128,7 +128,7 @@ pub(crate) async fn run(global: &Global, command: EngineCommand, out: &mut Outpu
         }
         EngineCommand::Status => changes::status(global, out).await,
         EngineCommand::Logs(args) => logs::run(global, &args, out).await,
-        EngineCommand::Rollback { allow_loss, dry_run } => rollback::run(global, &allow_loss, dry_run, out).await,
+        EngineCommand::Rollback { options, dry_run } => rollback::run(global, &options, dry_run, out).await,
         EngineCommand::Abort => changes::abort(global, out).await,
         EngineCommand::Finalize => changes::end(global, true, out).await,
         EngineCommand::History => changes::history(global, out).await,

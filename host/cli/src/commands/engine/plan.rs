@@ -27,12 +27,12 @@ pub(super) async fn run(client: &Client, target: &str, options: &Options, out: &
     super::removed::await_replay(client).await?;
     let engines = client.engines().await?;
     let node_reports = client.reports(ReportRequest::default()).await?;
-    let (commands, new, description) = match find(target, &engines)? {
+    let (commands, new, unstaged) = match find(target, &engines)? {
         Target::File(_) => {
             let engine = inspect::admit(target)?;
             let inspection = engine.inspection();
             let names: Vec<String> = inspection.commands.into_iter().map(|(name, ..)| name).collect();
-            (CommandChanges::of(&node_reports, &names), inspection.record, Some(engine.tables().to_string()))
+            (CommandChanges::of(&node_reports, &names), inspection.record, Some(engine))
         }
         Target::Staged(engine) => (CommandChanges::of_staged(client, &engine).await?, engine, None),
     };
@@ -54,7 +54,7 @@ pub(super) async fn run(client: &Client, target: &str, options: &Options, out: &
         None => effect(old, &new, &layouts),
     };
     let mut last = last.map_err(|reason| refused(reason).help("outboard engine list"))?;
-    let tables = TableChanges::of(client, (&new, description), &options.allow_loss).await?;
+    let tables = TableChanges::of(client, (&new, unstaged.as_ref()), &options.allow_loss).await?;
     tables.check(options.strict).map_err(|error| error.with_context("the upgrade would be refused"))?;
     let warnings = [tables.doubts(), tables.unchecked()].concat();
     warnings.iter().for_each(|warning| hint::say(&format!("WARNING: {warning}")));

@@ -1,88 +1,15 @@
-//! What an upgrade does with the tables that engines describe, and their names in messages.
+//! What an upgrade does with the tables that engines describe, and with timers.
 
+use super::names::Names;
 use super::upgrade::step;
-use crate::did_you_mean;
 use crate::error::{CliError, Code};
 use outboard_client::Client;
-use outboard_node::described;
-use outboard_tables::{Description, Finding, INDEX_TABLES, Plan};
+use outboard_node::AdmittedEngine;
+use outboard_tables::{Finding, Passage, Plan, Route};
 use outboard_wire::command::EngineRecord;
-use outboard_wire::conversion_check::{Loss, Losses, TableName};
+use outboard_wire::conversion_check::TableName;
 use outboard_wire::table_change::{TablePlan, TablePlanRequest};
 use serde_json::{Value, json};
-
-/// The tables of one engine. Those without a description go by their numbers.
-#[derive(Clone, Default)]
-pub(super) struct Names(Description);
-
-impl Names {
-    /// The tables of the old and of the new engine of a change that converts them.
-    pub(super) async fn of_change(client: &Client, change: u64) -> Result<[Names; 2], CliError> {
-        let plan = client.table_plan(&TablePlanRequest::default()).await?;
-        let tables = plan.map(|plan| plan.tables).filter(|tables| tables.change == change).unwrap_or_default();
-        Ok([tables.old, tables.new].map(|text| Names(described::parse(&text))))
-    }
-
-    /// `ORDERS`, or `table 3`.
-    pub(super) fn table(&self, table: TableName) -> String {
-        self.0.show_table(table.0).unwrap_or_else(|| format!("table {table}"))
-    }
-
-    /// `ORDERS and IDS`, or `tables 3, 4`.
-    pub(super) fn list<'a>(&self, tables: impl Iterator<Item = &'a TableName>) -> Option<String> {
-        let (named, others): (Vec<&TableName>, Vec<_>) = tables.partition(|table| self.0.show_table(table.0).is_some());
-        let numbers: Vec<String> = others.iter().map(ToString::to_string).collect();
-        let plural = if numbers.len() == 1 { "" } else { "s" };
-        let numbers = (!numbers.is_empty()).then(|| format!("table{plural} {}", numbers.join(", ")));
-        let all: Vec<String> = named.into_iter().map(|table| self.table(*table)).chain(numbers).collect();
-        (!all.is_empty()).then(|| all.join(", "))
-    }
-
-    /// The name that a table has in `--allow-loss`, if it has one. Its indexes share it.
-    pub(super) fn name(&self, TableName(number): TableName) -> Option<String> {
-        let of_rows = || self.0.table(number.checked_sub(INDEX_TABLES)?).filter(|table| table.rows().is_some());
-        self.0.table(number).or_else(of_rows).map(|table| self.0.unique_name(table))
-    }
-
-    pub(super) fn describe(&self, table: TableName, loss: &Loss) -> String {
-        described::describe_loss(&self.0, table, loss)
-    }
-
-    pub(super) fn refusal(&self, losses: &Losses) -> Option<String> {
-        losses.refusal_with(|table, loss| self.describe(table, loss))
-    }
-
-    /// How an operator can accept the loss of records in these tables.
-    pub(super) fn give_up(&self, tables: impl IntoIterator<Item = TableName>) -> String {
-        let mut words: Vec<String> = Vec::new();
-        for word in tables.into_iter().map(|table| self.name(table).unwrap_or_else(|| table.to_string())) {
-            words.extend((!words.contains(&word)).then_some(word));
-        }
-        format!("to give up these records, repeat the command with --allow-loss {}", words.join(","))
-    }
-
-    /// The tables that the words of `--allow-loss` mean.
-    pub(super) fn resolve(&self, words: &[String]) -> Result<Vec<TableName>, CliError> {
-        let mut tables = Vec::new();
-        for word in words {
-            match (word.parse::<TableName>(), &self.0.find(word)[..]) {
-                (Ok(number), _) => tables.push(number),
-                (Err(_), [table]) => {
-                    tables.push(TableName(table.number));
-                    tables.extend(table.rows().map(|_| TableName(table.number + INDEX_TABLES)));
-                }
-                (Err(help), _) => {
-                    let names: Vec<String> = self.0.tables().map(|table| self.0.unique_name(table)).collect();
-                    let nearest = did_you_mean::nearest(word, names.iter().map(String::as_str));
-                    let message = format!("--allow-loss: {word:?} does not name one table of the running engine");
-                    let help = nearest.map_or(help, |name| format!("did you mean {name}?"));
-                    return Err(CliError::new(Code::Usage, message).help(help));
-                }
-            }
-        }
-        Ok(tables)
-    }
-}
 
 /// What an upgrade would do with the tables. It is empty if no node can tell; the cluster makes the
 /// same checks at the switch.
@@ -91,21 +18,48 @@ pub(super) struct TableChanges {
     plan: TablePlan,
     /// The tables before the switch, and those of the new engine.
     pub(super) names: [Names; 2],
-    /// The tables that the operator gives up.
+    /// What the cluster does with the tables, if it converts them itself.
+    automatic: Passage,
+    /// What the operator gives up.
     pub(super) allowed: Vec<TableName>,
 }
 
 impl TableChanges {
-    /// Asks a node. An engine that is not staged needs its `description`.
+    /// Asks a node. An engine that is not staged has to be given.
     pub(super) async fn of(
         client: &Client,
-        (engine, description): (&EngineRecord, Option<String>),
+        (engine, unstaged): (&EngineRecord, Option<&AdmittedEngine>),
         allow_loss: &[String],
     ) -> Result<TableChanges, CliError> {
+        let description = unstaged.map(|engine| engine.tables().to_string());
         let request = TablePlanRequest { engine: Some(engine.clone()), description };
-        let plan = client.table_plan(&request).await?.unwrap_or_default();
-        let names = [&plan.tables.old, &plan.tables.new].map(|text| Names(described::parse(text)));
-        Ok(TableChanges { allowed: names[0].resolve(allow_loss)?, plan, names })
+        let plan = match unstaged {
+            Some(engine) => client.table_plan_with(&request, &engine.timer_commands()).await?,
+            None => client.table_plan(&request).await?,
+        };
+        let plan = plan.unwrap_or_default();
+        let names = Names::of(&plan.tables);
+        let automatic = match plan.tables.is_automatic {
+            true => Passage::forward(&names[0].0.tables, &names[1].0.tables, &Route::Automatic),
+            false => Passage::default(),
+        };
+        let mut changes = TableChanges { allowed: names[0].resolve(allow_loss)?, plan, names, automatic };
+        // The cluster asks for the table, and then leaves out exactly these fields.
+        for table in changes.names[0].0.tables.tables().map(|table| TableName(table.number)) {
+            if !changes.allowed.contains(&table) && changes.lost(table.0).iter().all(|it| changes.allowed.contains(it))
+            {
+                changes.allowed.push(table);
+            }
+        }
+        Ok(changes)
+    }
+
+    /// What a finding about a table stands for: some of its fields, or all its records.
+    fn lost(&self, table: u32) -> Vec<TableName> {
+        match &self.automatic.dropped_fields(table)[..] {
+            [] => vec![TableName(table)],
+            fields => fields.iter().map(|field| TableName::of_field(table, field)).collect(),
+        }
     }
 
     /// Whether the cluster converts rows although the layout stays.
@@ -123,12 +77,15 @@ impl TableChanges {
         let findings = self.plan.findings.iter().map(|(table, text)| Finding { table: *table, text: text.clone() });
         let findings: Vec<Finding> = findings.collect();
         if let Some(reason) = Plan::refusal(&findings, |table| self.allowed.contains(&TableName(table))) {
-            let help = self.names[0].give_up(findings.iter().map(|finding| TableName(finding.table)));
+            let renames = findings.iter().filter_map(|finding| self.automatic.advise_rename(finding.table));
+            let give_up =
+                self.names[0].advise(findings.iter().flat_map(|finding| self.lost(finding.table)), "every record");
+            let help = renames.chain([give_up]).collect::<Vec<_>>().join("; ");
             return Err(CliError::new(Code::UpgradeRefused, format!("the switch would lose data: {reason}")).help(help));
         }
         match self.plan.doubts.first().filter(|_| is_strict) {
             Some(doubt) => Err(CliError::new(Code::UpgradeRefused, format!("the check failed: {doubt}"))
-                .help("correct the engine's tables, or leave out --strict if that is intended")),
+                .help("correct the engine, or leave out --strict if that is intended")),
             None => Ok(()),
         }
     }

@@ -41,7 +41,8 @@ pub(crate) struct Options {
     /// Switch without a question although the engines differ
     #[arg(short, long, conflicts_with = "strict")]
     pub(super) yes: bool,
-    /// Give up the records of these tables that the upgrade loses, separated by commas
+    /// Give up what the upgrade loses of these tables, fields (ORDERS.note) or pending-timers,
+    /// separated by commas
     #[arg(long, value_name = "TABLE", value_delimiter = ',', value_parser = crate::input::words::item::<String>)]
     pub(crate) allow_loss: Vec<String>,
     /// Give up these commands although clients use them, separated by commas

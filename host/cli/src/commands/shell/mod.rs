@@ -220,7 +220,10 @@ impl Shell<'_> {
             Step::Rollback(allowed) => {
                 let ended = match engine::dev::undo::last_save(&self.client).await? {
                     Some(save) => Some(engine::dev::undo::undo(&self.client, self.global, save, allowed).await?),
-                    None => engine::rollback::rollback(&self.client, allowed).await?,
+                    None => {
+                        let options = engine::rollback::Options { allow_loss: allowed.clone(), ..Default::default() };
+                        engine::rollback::rollback(&self.client, &options).await?.0
+                    }
                 };
                 Ok(StepOutput::plain(&engine::changes::ended(ended.as_ref(), false), Value::Null))
             }

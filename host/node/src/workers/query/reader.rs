@@ -7,6 +7,7 @@ use outboard_replica::jobs::Query;
 use outboard_sandbox::{Component, Failure, Moment, NodeFault, Outcome, Querier, Sandbox};
 use outboard_state::Halt;
 use outboard_state::command_costs::title;
+use outboard_state::fallback::{is_answered, is_understood};
 use outboard_state::reuse::emptied;
 use outboard_state::state_machine::Published;
 use outboard_state::trial::{Comparison, FreshRuns};
@@ -113,16 +114,15 @@ impl Reader {
         }
         if let Some(Outcome::Failed(failure)) = &outcome
             && *failure != Failure::TimedOut
-            && let Some((change, component, generation)) = &published.fallback
-            && can_read(component, &arguments)
+            && let Some((change, component, generation)) = old_engine(published, &arguments)
         {
             let failure = querier.describe(*failure);
             let mut old = Querier::new(&self.sandbox, component.clone(), *generation).with_limits(published.limits());
             let instead = run(&mut old, at, &arguments)?;
-            if matches!(instead, Some(Outcome::Reply(_) | Outcome::Blocked(_) | Outcome::Rejected(_))) {
+            if instead.as_ref().is_some_and(is_answered) {
                 self.report_failure(*change, &arguments, &failure);
             }
-            if !matches!(instead, Some(Outcome::Failed(_))) {
+            if instead.as_ref().is_none_or(is_answered) {
                 outcome = instead;
                 messages[1] = Some(old.take_messages());
             }
@@ -147,11 +147,8 @@ impl Reader {
     /// is not enough, but the read is a short one for the old engine, the new engine has failed,
     /// for example in a loop without end. Returns `None` if the read is long for both.
     pub(super) fn read_watched(&mut self, published: &Published, query: &Query) -> Result<Option<Response>, Halt> {
-        let Some((change, component, generation)) = &published.fallback else { return Ok(None) };
         let (at, arguments) = moment_and_arguments(published, query, self.seed(query), Vec::new());
-        if !can_read(component, &arguments) {
-            return Ok(None);
-        }
+        let Some((change, component, generation)) = old_engine(published, &arguments) else { return Ok(None) };
         let limit = self.sandbox.limits().query_timeout / WATCHED_READ_TIME_PART;
         let response = self.read(published, query, |querier, at, arguments| {
             querier.query_within(published.view.clone(), at, arguments, limit)
@@ -161,7 +158,7 @@ impl Reader {
         }
         let mut old = Querier::new(&self.sandbox, component.clone(), *generation).with_limits(published.limits());
         let answered = old.try_query(published.view.clone(), at, &arguments, SHORT_READ_FUEL_MAX)?;
-        let Some(outcome @ (Outcome::Reply(_) | Outcome::Blocked(_) | Outcome::Rejected(_))) = answered else {
+        let Some(outcome) = answered.filter(is_answered) else {
             return Ok(None);
         };
         let failure = format!("it took more than {limit:?}, and the old engine answers it at once");
@@ -253,6 +250,12 @@ pub(super) fn time_ms(published: &Published, query: &Query) -> u64 {
 pub(super) fn seen(published: &Published, query: &Query) -> Option<LogMoment> {
     let is_understood = accepts_seen(&query.reply, published.state.format_level);
     is_understood.then(|| LogMoment { index: published.state.position.index.0, time_ms: time_ms(published, query) })
+}
+
+/// The old engine of a change, if it may answer a read in place of the new one.
+fn old_engine<'a>(published: &'a Published, arguments: &[&[u8]]) -> Option<&'a (u64, Arc<Component>, u32)> {
+    let new = published.component.as_ref()?;
+    published.fallback.as_ref().filter(|(_, old, _)| can_read(old, arguments) && is_understood(old, new, arguments))
 }
 
 /// Whether the other engine of a change can run a read.

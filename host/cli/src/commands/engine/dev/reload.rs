@@ -74,7 +74,12 @@ impl Reloader<'_> {
             undo::remove(&self.client, unused).await;
         }
         match switched {
-            Err(error) if error.code == Code::UpgradeRefused => Err(error.help(REFUSED_HELP)),
+            Err(error) if error.code == Code::UpgradeRefused => {
+                // `dev` has no flag that gives anything up, but the advice before that holds.
+                let advice = error.help.as_ref().and_then(|help| help.split_once("to give up")).unwrap_or_default().0;
+                let help = format!("{advice}{REFUSED_HELP}");
+                Err(error.help(help))
+            }
             switched => switched.map(|_| new),
         }
     }
