@@ -192,10 +192,13 @@ fn the_trial_finds_wrong_writes_wrong_replies_and_results_that_depend_on_memory(
     assert_runs(&cluster, "chaos-2");
 }
 
+/// A Python program that runs its arguments on a terminal.
+pub(crate) const ON_TERMINAL: &str =
+    "import os, pty, sys; sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))";
+
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_a_terminal_is_asked_before_a_switch_to_an_engine_that_answers_differently() {
-    const ON_TERMINAL: &str = "import os, pty, sys; sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))";
     require_program("python3", "python3");
     let cluster = Cluster::start(OUTBOARD, 1);
     let (engine, context) = (broken_engine(&cluster, b"errs.."), cluster.context().display().to_string());

@@ -55,11 +55,11 @@ pub fn shop(version: &str) -> Vec<u8> {
     patched(component, "the chosen shop: ", format!("{version:47}").as_bytes())
 }
 
-/// Returns `any-tables` with this name of its layout and this description of its tables.
-pub fn declaring(layout: &str, tables: &str) -> Vec<u8> {
-    assert!(tables.len() < 4_000, "the engine has no room for this description");
-    let component = include_bytes!(concat!(env!("OUT_DIR"), "/any_tables.wasm"));
-    patched(component, "the declaration: ", format!("{layout}\n{tables}").as_bytes())
+/// Returns `any-tables` with the fields of a declaration, which its source lists.
+pub fn declaring(fields: [&dyn std::fmt::Display; 7]) -> Vec<u8> {
+    let text = fields.map(|field| format!("{field};")).concat();
+    assert!(text.len() < 16_000, "the engine has no room for this declaration");
+    patched(include_bytes!(concat!(env!("OUT_DIR"), "/any_tables.wasm")), "the declaration: ", text.as_bytes())
 }
 
 /// Replaces the bytes after a marker.

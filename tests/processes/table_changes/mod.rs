@@ -2,6 +2,7 @@
 //! changes that need no code. Each test runs for a plain engine and for an extension.
 //! `tests/engines/shop-versions` has the engines.
 
+mod losses;
 mod random;
 
 use crate::OUTBOARD;
@@ -78,6 +79,7 @@ macro_rules! for_both_kinds {
         mod extension { $(#[test] fn $test() { super::$test("extension") })* }
     };
 }
+use for_both_kinds;
 
 for_both_kinds! {
     tables_that_would_be_lost_or_misread_stop_an_upgrade

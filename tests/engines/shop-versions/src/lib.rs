@@ -5,12 +5,13 @@ mod rows;
 
 use outboard_sdk::bindings::exports::outboard::engine::{commands, conversion};
 use outboard_sdk::bindings::outboard::engine::types::{Change, Context, Layout, Manifest, Moment};
-use outboard_sdk::{Counter, Key, Result, Rows, Store, Table, Value, View, command};
-use rows::{Extended, Noted, Order, Sample, Unique, Wide, Without, narrow, widen};
+use outboard_sdk::{Counter, Key, ReadAccess, Result, Rows, Store, Table, Value, View, command};
+use rows::*;
 use std::hint::black_box;
 
 /// The end of this text is `plain` or `extension`, two colons and a version; or `base`. With an
-/// exclamation mark after it, the engine has no description, like those of earlier releases.
+/// exclamation mark after it, the engine has no description, like those of earlier releases. With
+/// `~` its manifest gives ADD another name, and with `+` one more argument.
 static CHOICE: [u8; 64] = *b"the chosen shop: base                                           ";
 
 fn choice() -> &'static str {
@@ -20,7 +21,7 @@ fn choice() -> &'static str {
 mod base {
     use super::*;
 
-    outboard_sdk::engine! { name: "base", version: "1.0.0", layout: "base/1", commands: [set, get], library: true }
+    outboard_sdk::engine! { name: "base", version: "1.0.0", layout: "base/1", commands: [set, get, swap], library: true }
 
     /// SET key value -- stores a value.
     #[command(write)]
@@ -34,6 +35,32 @@ mod base {
     fn get(store: &View, key: Key) -> Result<Option<Vec<u8>>> {
         Ok(store.get(0, &key))
     }
+
+    /// SWAPDB -- exchanges the values with those of a second table.
+    #[command(write, name = "SWAPDB")]
+    fn swap(store: &mut Store) -> Result<()> {
+        store.swap(0, 1);
+        Ok(())
+    }
+}
+
+/// LATER ms table -- adds 1 to a table after this time.
+#[command(write)]
+fn later(store: &mut Store, ms: u64, table: String) -> Result<()> {
+    store.schedule(store.now_ms() + ms, ("ADD", &table, 1))
+}
+
+/// PEEK [word] -- panics, except in the first version, which rejects a word.
+#[command(read)]
+fn peek(_store: &View, word: Option<String>) -> Result<()> {
+    assert!(choice().trim_end_matches('!').ends_with("::first"), "a mistake");
+    word.map_or(Ok(()), |_| Err("ERR syntax error".into()))
+}
+
+/// POKE [word] -- the same as a write.
+#[command(write)]
+fn poke(store: &mut Store, word: Option<String>) -> Result<()> {
+    peek(&store.view(), word)
 }
 
 macro_rules! engine {
@@ -42,8 +69,8 @@ macro_rules! engine {
             use crate::*;
 
             outboard_sdk::engine! {
-                version: "1.0.0", tables: { $($table: $kind = $number),* }, commands: [add, remove, show], library: true,
-                $($fields)*
+                version: "1.0.0", tables: { $($table: $kind = $number),* }, library: true,
+                commands: [add, remove, show, later, peek, poke], $($fields)*
             }
 
             /// ADD table number -- adds a record with this number to a table.
@@ -77,7 +104,7 @@ macro_rules! versions {
 
         macro_rules! with_chosen {
             ($d interface:ident::$d function:ident $d arguments:tt) => {
-                match choice().trim_end_matches('!').split_once("::") {
+                match choice().trim_end_matches(['!', '~', '+']).split_once("::") {
                     $(
                         Some(("plain", stringify!($module))) => {
                             <plain::$module::ENGINE as $d interface::Guest>::$d function $d arguments
@@ -113,6 +140,18 @@ versions! { $
     wide { OPEN: Rows<Wide> = 0, IDS: Counter = 1, PAID: Rows<Order> = 2, DEBTS: Table<i64> = 3 }
         [name: "shop", layout: "shop/2",
          converts: ["shop/1" => { forward: { OPEN => rows(widen) }, back: { OPEN => rows(narrow) } }]]
+    relabeled { OPEN: Rows<Relabeled> = 0, IDS: Counter = 1, PAID: Rows<Order> = 2, DEBTS: Table<i64> = 3 }
+        [name: "shop", layout: "shop/1"]
+    mislabeled { OPEN: Rows<Mislabeled> = 0, IDS: Counter = 1, PAID: Rows<Order> = 2, DEBTS: Table<i64> = 3 }
+        [name: "shop", layout: "shop/1"]
+    billed { OPEN: Rows<Billed> = 0, IDS: Counter = 1, PAID: Rows<Order> = 2, DEBTS: Table<i64> = 3, SEEN: Table<i64> = 4 }
+        [name: "shop", layout: "shop/2",
+         converts: ["shop/1" => { forward: { OPEN => rows(bill) }, back: { OPEN => rows(unbill), SEEN => dropped } }]]
+    split { OPEN: Rows<Bare> = 0, IDS: Counter = 1, PAID: Rows<Order> = 2, DEBTS: Table<i64> = 3, SUMS: Rows<Sum> = 4 }
+        [name: "shop", layout: "shop/2",
+         converts: ["shop/1" => { forward: { OPEN => rows(divide) }, back: { [OPEN, SUMS] => merge(OPEN, join) } }]]
+    bare { OPEN: Rows<Bare> = 0, IDS: Counter = 1, PAID: Rows<Order> = 2, DEBTS: Table<i64> = 3 }
+        [name: "shop", layout: "shop/2", converts: ["shop/1" => { forward: { OPEN => rows(strip) } }]]
     wide_moved { OPEN: Rows<Wide> = 0, IDS: Counter = 1, PAID: Rows<Order> = 6, DEBTS: Table<u64> = 3 }
         [name: "shop", layout: "shop/2",
          converts: ["shop/1" => { forward: { OPEN => rows(widen) }, back: { OPEN => rows(narrow) } }]]
@@ -127,7 +166,15 @@ outboard_sdk::export!(Chosen);
 
 impl commands::Guest for Chosen {
     fn describe() -> Manifest {
-        with_chosen!(commands::describe())
+        let mut manifest = with_chosen!(commands::describe());
+        for add in manifest.commands.iter_mut().filter(|command| command.name == "ADD") {
+            match choice().chars().last() {
+                Some('~') => add.name = "INSERT".to_owned(),
+                Some('+') => (add.arguments_min, add.arguments_max) = (3, Some(3)),
+                Some(_) | None => {}
+            }
+        }
+        manifest
     }
 
     fn describe_tables() -> String {
