@@ -100,6 +100,16 @@ pub(crate) fn and_libraries(count: u64) -> String {
     }
 }
 
+/// Formats a count of timers, as in `1 timer`.
+pub(crate) fn timers(count: u64) -> String {
+    format!("{} timer{}", thousands(count), if count == 1 { "" } else { "s" })
+}
+
+/// Continues a count of records, as in ` and 2 timers`. Is empty for 0.
+pub(crate) fn and_timers(count: u64) -> String {
+    if count == 0 { String::new() } else { format!(" and {}", timers(count)) }
+}
+
 /// Formats a number with thousands separators, such as `1,234,567`.
 pub(crate) fn thousands(number: u64) -> String {
     let digits = number.to_string();

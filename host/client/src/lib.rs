@@ -90,6 +90,7 @@ mod route;
 mod sessions;
 mod tables;
 mod time;
+mod timers;
 mod transaction;
 mod waiting;
 

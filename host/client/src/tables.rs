@@ -9,7 +9,7 @@ use outboard_net::{BulkStream, NetError};
 use outboard_wire::bulk::{BulkHeader, BulkReply};
 use outboard_wire::client::Consistency;
 use outboard_wire::limits::UNREAD_BACKUP_TIMEOUT;
-use outboard_wire::tables::{TableScan, TablesInfo, TablesReply, TablesRequest};
+use outboard_wire::tables::{TableScan, TablesDetails, TablesInfo, TablesReply, TablesRequest, TimerScan};
 use tokio::time::timeout;
 
 /// The tables of a node at one index of the log. The node gives the view up if the client neither
@@ -47,14 +47,33 @@ impl TablesView {
         self.send(&TablesRequest::Scan(scan)).await
     }
 
+    /// Like [`TablesView::scan`], for timers. The node must have [`TablesView::details`].
+    pub async fn scan_timers(&mut self, scan: TimerScan) -> Result<(), ClientError> {
+        self.send(&TablesRequest::Timers(scan)).await
+    }
+
+    /// Returns the layouts of the records, and which timers the engine can run. Returns `None` if
+    /// the node is of a release before 0.4.0.
+    pub async fn details(&mut self) -> Result<Option<TablesDetails>, ClientError> {
+        self.send(&TablesRequest::Details).await?;
+        match self.receive().await? {
+            TablesReply::Details(details) => Ok(Some(*details.map_err(ClientError::Unavailable)?)),
+            TablesReply::Failed(_) => Ok(None),
+            other @ (TablesReply::Records(_) | TablesReply::End | TablesReply::Used(_) | TablesReply::Forbidden(_)) => {
+                Err(unexpected(other))
+            }
+        }
+    }
+
     /// Returns the next keys and values of a scan, or `None` at its end.
     pub async fn next(&mut self) -> Result<Option<Vec<(Bytes, Bytes)>>, ClientError> {
         match self.receive().await? {
             TablesReply::Records(records) => Ok(Some(records)),
             TablesReply::End => Ok(None),
-            other @ (TablesReply::Used(_) | TablesReply::Failed(_) | TablesReply::Forbidden(_)) => {
-                Err(unexpected(other))
-            }
+            other @ (TablesReply::Used(_)
+            | TablesReply::Details(_)
+            | TablesReply::Failed(_)
+            | TablesReply::Forbidden(_)) => Err(unexpected(other)),
         }
     }
 
@@ -64,6 +83,7 @@ impl TablesView {
         match self.receive().await? {
             TablesReply::Used(tables) => Ok(tables),
             other @ (TablesReply::Records(_)
+            | TablesReply::Details(_)
             | TablesReply::End
             | TablesReply::Failed(_)
             | TablesReply::Forbidden(_)) => Err(unexpected(other)),
@@ -104,7 +124,7 @@ fn unexpected(reply: TablesReply) -> ClientError {
     match reply {
         TablesReply::Failed(why) => ClientError::Unavailable(why),
         TablesReply::Forbidden(why) => ClientError::Forbidden(why),
-        TablesReply::Records(_) | TablesReply::End | TablesReply::Used(_) => {
+        TablesReply::Records(_) | TablesReply::End | TablesReply::Used(_) | TablesReply::Details(_) => {
             ClientError::Protocol("unexpected response to a request for tables".to_owned())
         }
     }

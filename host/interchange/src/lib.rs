@@ -1,4 +1,4 @@
-//! Import and export: moves keys and rows between a cluster and the formats of other programs.
+//! Import and export: moves keys, rows and timers between a cluster and files or other programs.
 //!
 //! ```text
 //! JSON, CSV, TSV, RDB, a running Redis ──▶ import ──▶ pieces ──▶ writes of a client
@@ -13,6 +13,8 @@
 //! | [`import`] | reads a file or a Redis server, and writes its keys to a cluster |
 //! | [`export`] | writes the keys of a cluster as JSON lines or as an RDB file |
 //! | [`rows`] | the rows of declared tables in JSON |
+//! | [`timers`] | timers in JSON |
+//! | [`parts`] | the base and the extensions of a cluster, with their layouts |
 //! | [`types`] | asks an engine which types and databases it can export and import |
 //! | [`piece`] | values of every type, in pieces of bounded size |
 //! | `spool` | temporary storage for streams in RDB files |
@@ -28,8 +30,10 @@ pub mod export;
 pub mod import;
 pub mod json;
 pub mod packed;
+pub mod parts;
 pub mod piece;
 pub mod rows;
 mod spool;
 pub mod text;
+pub mod timers;
 pub mod types;

@@ -7,12 +7,12 @@
 //! | role | permissions |
 //! | --- | --- |
 //! | any | see the status of the cluster, its engines and members; renew its own certificate |
-//! | reader | commands that read; the declared tables of the engine |
+//! | reader | commands that read; the declared tables and the timers of the engine |
 //! | writer | also commands that write, transactions, watches, sessions |
 //! | operator | change the membership, transfer leadership |
 //! | deployer | push and upgrade engines |
 //! | backup | copy the whole state and the log, for an archive |
-//! | admin | all of the above; tokens, roles of other clients, revocations; backups, exports, row imports |
+//! | admin | all of the above; tokens, roles of other clients, revocations; backups, exports, row imports, timers |
 //!
 //! Sessions and watchers belong to the client that opened them. This is checked when the entry is
 //! applied (`state/src/control/leases.rs`).

@@ -130,6 +130,10 @@ fn update_rule(update: &UpdateRequest) -> Rule {
             // example with an error.
             Rule::new(role, action, RetryPolicy::IfNotDone)
         }
+        UpdateRequest::EditTimers { id, .. } => {
+            let retry = if id.is_some() { RetryPolicy::Deduplicated } else { RetryPolicy::IfNotDone };
+            Rule::new(ADMINISTER, "cancel or import timers", retry)
+        }
         UpdateRequest::Subscribers { .. } => Rule::new(NODE, "report subscribers", RetryPolicy::Idempotent),
         UpdateRequest::EngineStage(_) => Rule::new(NODE, "register engines", RetryPolicy::Never),
     }

@@ -27,6 +27,7 @@
 //! | `full_disks` | refuses commands that add data while no majority has room on disk |
 //! | `level_zero` | the rules for entries of the first release |
 //! | `time_step` | steps the log's time back |
+//! | `timers` | cancels and adds timers for an operator |
 //! | `copies` | the records of a snapshot, and the confirmation of an installed one |
 //! | `batch` | the results of a batch, and which part of an outcome enters the hash chain |
 
@@ -47,6 +48,7 @@ mod running;
 mod subscribers;
 mod tables;
 mod time_step;
+mod timers;
 mod trial;
 mod writes;
 
@@ -82,6 +84,7 @@ pub(crate) use commands::rejection_by_reply;
 pub use copies::SnapshotSource;
 pub use deferral::{Cause, Deferred, Refused};
 pub use effects::Wake;
+pub use timers::timer_tables;
 
 #[cfg(test)]
 mod tests;
@@ -419,6 +422,9 @@ impl StateMachine {
             }
             Command::Transaction { commands, watcher, owner, .. } => {
                 self.write(stamped, batch, |machine, batch| machine.transaction(at, commands, *watcher, owner, batch))
+            }
+            Command::EditTimers { edit, .. } => {
+                self.write(stamped, batch, |machine, batch| machine.edit_timers(index.0, edit, batch))
             }
             Command::Limits(change) => self.change_allowance(batch, |allowance| {
                 allowance.setting = Some(change.applied_to(allowance.setting.as_ref()));

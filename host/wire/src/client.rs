@@ -17,6 +17,7 @@ use crate::housekeeping::HousekeepingFault;
 use crate::report::{NodeReport, ReportRequest};
 use crate::status::{ClusterStatus, LogTime, NodeStatus};
 use crate::subscribers::ListUpdate;
+use crate::timers::TimerEdit;
 use crate::waiting::{Blocked, WaitRequest};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -125,6 +126,13 @@ pub enum UpdateRequest {
         node: u64,
         /// The change.
         update: ListUpdate,
+    },
+    /// Cancels or adds timers. The response is a [`Response::Reply`] with their number.
+    EditTimers {
+        /// Identifies the request, if it must be applied only once.
+        id: Option<RequestId>,
+        /// The change.
+        edit: TimerEdit,
     },
 }
 
@@ -533,13 +541,15 @@ impl RequestBody {
         match self {
             RequestBody::Command(command) => command.id,
             RequestBody::Transaction(transaction) => transaction.id,
+            RequestBody::Update(UpdateRequest::EditTimers { id, .. }) => *id,
             RequestBody::Update(_) | RequestBody::Admin(_) | RequestBody::Local(_) | RequestBody::Wait(_) => None,
         }
     }
 
-    /// Whether the request is a command or a transaction.
+    /// Whether the request is a command, a transaction or an edit of timers.
     pub fn can_have_id(&self) -> bool {
         matches!(self, RequestBody::Command(_) | RequestBody::Transaction(_))
+            || matches!(self, RequestBody::Update(UpdateRequest::EditTimers { .. }))
     }
 
     /// Sets or removes the request's id within a session. Has no effect on a request that cannot
@@ -548,6 +558,7 @@ impl RequestBody {
         match self {
             RequestBody::Command(command) => command.id = id,
             RequestBody::Transaction(transaction) => transaction.id = id,
+            RequestBody::Update(UpdateRequest::EditTimers { id: own, .. }) => *own = id,
             RequestBody::Update(_) | RequestBody::Admin(_) | RequestBody::Local(_) | RequestBody::Wait(_) => {}
         }
     }
@@ -558,6 +569,7 @@ impl RequestBody {
         match self {
             RequestBody::Command(command) => argument_bytes(&command.arguments),
             RequestBody::Transaction(transaction) => transaction.argument_bytes(),
+            RequestBody::Update(UpdateRequest::EditTimers { edit, .. }) => edit.bytes(),
             RequestBody::Update(UpdateRequest::Watch { keys, .. } | UpdateRequest::WatchIn { keys, .. }) => {
                 argument_bytes(keys)
             }

@@ -12,6 +12,7 @@ use crate::conversion_check::{CONVERSION_CHECK_LEVEL, Census, Losses, TableName}
 use crate::entry_limits::{Limit, LimitChange};
 use crate::pipeline::{PIPELINE_LEVEL, WriteOrder};
 use crate::subscribers::{ListUpdate, SUBSCRIBERS_LEVEL};
+use crate::timers::{self, TimerEdit};
 use crate::{level_zero, numbered};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -38,7 +39,8 @@ pub struct Digest(pub [u8; 32]);
 /// - Level 5: the limits of an entry are a replicated setting ([`crate::entry_limits`]), and engines
 ///   can have contract 0.4. Commands can have a [`crate::sender`].
 ///   Listeners report their [`crate::subscribers`]. Clients can have the role `backup`.
-/// - Level 6: the writes of a connection run only in their order ([`crate::pipeline`]).
+/// - Level 6: the writes of a connection run only in their order ([`crate::pipeline`]). An admin can
+///   edit [`crate::timers`].
 pub const FORMAT_LEVEL: u8 = 6;
 
 /// The format level from which the limits of an entry can be set, and which engines of contract 0.4
@@ -231,6 +233,15 @@ pub enum Command<'a> {
         /// The limit, and what the client is told.
         exceeded: Exceeded,
     },
+    /// Cancels or adds timers.
+    EditTimers {
+        /// Identifies the request, if it must be applied only once.
+        id: Option<RequestId>,
+        /// The owner that the session must have.
+        owner: Owner,
+        /// The change.
+        edit: TimerEdit,
+    },
     /// Changes the counts of the subscribers on one node.
     Subscribers {
         /// The node id.
@@ -280,6 +291,7 @@ numbered!(Command<'a> {
     25 => Resume,
     26 => Refusal { id, watcher, owner, exceeded },
     27 => Subscribers { node, update },
+    28 => EditTimers { id, owner, edit },
 });
 
 /// Command numbers that are recognized in an entry without decoding it.
@@ -299,7 +311,9 @@ impl Command<'_> {
     pub fn request_id(&self) -> Option<(RequestId, &Owner)> {
         match self {
             Command::SessionCommand { id, owner, .. } => Some((*id, owner)),
-            Command::Transaction { id, owner, .. } | Command::Refusal { id, owner, .. } => id.map(|id| (id, owner)),
+            Command::Transaction { id, owner, .. }
+            | Command::Refusal { id, owner, .. }
+            | Command::EditTimers { id, owner, .. } => id.map(|id| (id, owner)),
             Command::Engine(_)
             | Command::InitEngine(_)
             | Command::EngineStage(_)
@@ -341,6 +355,7 @@ impl Command<'_> {
             Command::CheckContent { .. } => CONTENT_CHECK_LEVEL,
             Command::StepTimeBack { .. } => 4,
             Command::Limits(_) | Command::Grant | Command::Resume | Command::Refusal { .. } => ENTRY_LIMITS_LEVEL,
+            Command::EditTimers { .. } => timers::EDIT_LEVEL,
             Command::WatchIn { .. } => CONTEXT_LEVEL,
             Command::Subscribers { .. } => SUBSCRIBERS_LEVEL,
             Command::EngineChecked { .. } | Command::EngineAllowLoss { .. } => CONVERSION_CHECK_LEVEL,
@@ -554,6 +569,7 @@ impl TimestampedCommand<'_> {
             Command::SessionCommand { arguments, .. } => bytes(arguments) + 48,
             Command::Transaction { commands, .. } => commands.iter().map(|c| bytes(c) + 4).sum::<usize>() + 64,
             Command::Watch { keys, .. } | Command::WatchIn { keys, .. } => bytes(keys) + 32,
+            Command::EditTimers { edit, .. } => edit.bytes() + 96,
             Command::CheckContent { key, .. } => key.0.len() + 32,
             Command::Unwatch { .. } | Command::SessionOpen { .. } | Command::SessionClose { .. } => 32,
             Command::InitEngine(_)

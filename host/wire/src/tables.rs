@@ -1,4 +1,4 @@
-//! Messages with which a client reads the declared tables of an engine.
+//! Messages with which a client reads the declared tables and the timers of an engine.
 //!
 //! The client opens a bulk stream with `BulkHeader::Tables`. The node takes a view of its tables
 //! and describes it with a [`TablesInfo`]. Each further frame of the client is a [`TablesRequest`],
@@ -7,9 +7,10 @@
 
 use crate::bulk::KeyPrefix;
 use crate::codec::{self, CodecError};
-use crate::command::EngineRecord;
+use crate::command::{EngineRecord, Layout};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The command with which an import writes to declared tables. The SDK provides it
 /// (`sdk/src/rows/import.rs`). It bypasses the rules of the engine, so only admins may run it,
@@ -51,6 +52,46 @@ pub enum TablesRequest {
         /// If set, only the keys of this database are exported.
         database: Option<u8>,
     },
+    /// The response is [`TablesReply::Details`]. Nodes before version 0.4.0 fail.
+    Details,
+    /// The timers of the base and of all extensions, by time and sequence number. The response is
+    /// that of a scan. Each key follows the number of its table, in four big-endian bytes.
+    Timers(TimerScan),
+}
+
+/// What exports and imports need to know about a view, besides its [`TablesInfo`].
+#[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct TablesDetails {
+    /// The layouts that the records can have, including those of extensions that have left tables.
+    pub layouts: Vec<Layout>,
+    /// The format level of the cluster.
+    pub format_level: u8,
+    /// The number of the engine's databases.
+    pub databases: u32,
+    /// Whether the engine runs timers.
+    pub runs_timers: bool,
+    /// Whether it can run a timer within key patterns.
+    pub checks_patterns: bool,
+    /// Whether it can run a timer within rules for commands.
+    pub checks_rules: bool,
+    /// Its commands that write, each with the least and the greatest number of arguments.
+    pub writes: BTreeMap<String, (u32, Option<u32>)>,
+}
+
+/// A selection of timers.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct TimerScan {
+    /// The earliest time, in milliseconds since 1970.
+    pub first_ms: u64,
+    /// The latest time, in milliseconds since 1970.
+    pub last_ms: u64,
+    /// Whether it has only the timers that have failed.
+    pub is_only_failed: bool,
+}
+
+impl TimerScan {
+    /// All timers.
+    pub const ALL: TimerScan = TimerScan { first_ms: 0, last_ms: u64::MAX, is_only_failed: false };
 }
 
 /// A range of the records of a table.
@@ -83,6 +124,8 @@ pub enum TablesReply {
     Failed(String),
     /// The client does not have the role that the request needs. The text names the role.
     Forbidden(String),
+    /// Details of the view, or why the node cannot tell them at present.
+    Details(Result<Box<TablesDetails>, String>),
 }
 
 impl TablesRequest {

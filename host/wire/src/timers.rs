@@ -3,18 +3,29 @@
 //!
 //! | key | value |
 //! | --- | --- |
-//! | `p` or `f` | the head of the queue of pending or failed timers, unless the queue is empty |
+//! | `p` or `f` | the [`Head`] of the queue of pending or failed timers, unless the queue is empty |
 //! | the same byte, a time, a sequence number | a [`Timer`] |
 //! | `n`, a database, a name | the key of the timer with this name |
 //!
 //! Numbers are big-endian, and lists are `packed` as in the contract. Released engines write this
 //! form (`sdk/src/timers/queue.rs`), so it never changes.
 
+mod edit;
+
+pub use edit::{EDIT_BYTES, EDIT_LEVEL, EDIT_TIMERS_MAX, NewTimer, TimerEdit, TimerId};
+
 use crate::context::{PATTERN_COMMANDS, RULE_COMMANDS};
 
 /// The table of timers, by the number that an engine gives it. See [`table_of`].
 pub const TABLE: u32 = 999_999_950;
 
+/// The sequence numbers of a log entry begin at this multiple of its index.
+pub const SEQUENCES_PER_ENTRY: u64 = 1 << 16;
+
+/// Maximum sizes of a record without its reason, of the reason, and of the key of a name, in bytes.
+const TIMER_BYTES_MAX: usize = 1 << 20;
+const REASON_BYTES_MAX: usize = 240;
+const NAME_BYTES_MAX: usize = 65_000;
 /// The number of tables in the range of an extension.
 const RANGE_TABLES: u32 = 10_000;
 const PENDING: u8 = b'p';
@@ -55,21 +66,88 @@ pub struct Limits<'a> {
     pub patterns: Option<&'a [u8]>,
 }
 
+/// What is known of a queue without a search.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub struct Head {
+    /// The number of its timers.
+    pub count: u64,
+    /// The sequence number of the timer that was added last.
+    pub last_sequence: u64,
+    /// No timer is before this time and sequence number.
+    pub from: (u64, u64),
+}
+
+impl Head {
+    /// Decodes the value of its record.
+    pub fn decode(value: &[u8]) -> Option<Head> {
+        let [count, last_sequence, at_ms, sequence] = numbers(value)?;
+        Some(Head { count, last_sequence, from: (at_ms, sequence) })
+    }
+
+    /// The value of its record.
+    pub fn encode(&self) -> Vec<u8> {
+        [self.count, self.last_sequence, self.from.0, self.from.1].map(u64::to_be_bytes).concat()
+    }
+}
+
+impl Limits<'_> {
+    /// The words of a timer that runs a command within these limits.
+    pub fn wrap(&self, command: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
+        let wrappers = [(RULE_COMMANDS[0], self.rules), (PATTERN_COMMANDS[0], self.patterns)];
+        let wrappers = wrappers.into_iter().filter_map(|(name, limit)| Some([name.into(), limit?.to_vec()]));
+        wrappers.flatten().chain(command).collect()
+    }
+}
+
 impl Timer {
     /// Decodes a record of the table. Returns `None` for heads, names and malformed records.
     pub fn decode(key: &[u8], value: &[u8]) -> Option<Timer> {
-        let [PENDING | FAILED, place @ ..] = key else { return None };
-        let [at_ms, sequence] = numbers(place)?;
+        let TimerId { at_ms, sequence, .. } = TimerId::of(TABLE, key)?;
+        Some(Timer { sequence, ..Timer::from_value(at_ms, value)? })
+    }
+
+    /// Decodes a timer that has no sequence number yet.
+    pub fn from_value(at_ms: u64, value: &[u8]) -> Option<Timer> {
         let (counts, rest) = value.split_at_checked(16)?;
         let [database, failures] = numbers(counts)?.map(|number| u32::try_from(number).ok());
         let mut parts = unpack(rest)?.into_iter();
         let name = match &parts.next()?[..] {
             [] => None,
-            [NAME, _, _, _, _, words @ ..] => Some(unpack(words)?),
+            key @ [NAME, _, _, _, _, words @ ..] if key.len() <= NAME_BYTES_MAX => Some(unpack(words)?),
             _ => return None,
         };
         let reason = String::from_utf8(parts.next()?).ok()?;
-        Some(Timer { at_ms, sequence, database: database?, failures: failures?, name, reason, words: parts.collect() })
+        let words = parts.collect();
+        Some(Timer { at_ms, sequence: 0, database: database?, failures: failures?, name, reason, words })
+    }
+
+    /// The value of its record.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut value = [self.database, self.failures].map(|number| u64::from(number).to_be_bytes()).concat();
+        pack(&mut value, &self.name_key().unwrap_or_default());
+        pack(&mut value, self.reason.as_bytes());
+        self.words.iter().for_each(|word| pack(&mut value, word));
+        value
+    }
+
+    /// The key of the record that finds it by its name.
+    pub fn name_key(&self) -> Option<Vec<u8>> {
+        let (words, mut key) = (self.name.as_ref()?, [&[NAME][..], &self.database.to_be_bytes()].concat());
+        words.iter().for_each(|word| pack(&mut key, word));
+        Some(key)
+    }
+
+    /// Fails if it is larger than the timers that an engine schedules.
+    pub fn check_size(&self) -> Result<(), &'static str> {
+        if self.name_key().is_some_and(|key| key.len() > NAME_BYTES_MAX) {
+            Err("the name of the timer is too long; use one of less than 60,000 bytes")
+        } else if self.reason.len() > REASON_BYTES_MAX {
+            Err("the reason of the timer is longer than 240 bytes")
+        } else if self.encode().len() - self.reason.len() > TIMER_BYTES_MAX {
+            Err("the timer exceeds 1 MiB")
+        } else {
+            Ok(())
+        }
     }
 
     /// The name and the arguments of its command.
@@ -102,6 +180,11 @@ fn unwrap<'a>(wrapper: &str, words: &'a [Vec<u8>]) -> (Option<&'a [u8]>, &'a [Ve
 fn numbers<const N: usize>(bytes: &[u8]) -> Option<[u64; N]> {
     let (chunks, []) = bytes.as_chunks() else { return None };
     Some(<[[u8; 8]; N]>::try_from(chunks).ok()?.map(u64::from_be_bytes))
+}
+
+fn pack(out: &mut Vec<u8>, part: &[u8]) {
+    out.extend((part.len() as u32).to_le_bytes());
+    out.extend(part);
 }
 
 fn unpack(mut bytes: &[u8]) -> Option<Vec<Vec<u8>>> {

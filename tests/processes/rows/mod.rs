@@ -1,6 +1,8 @@
-//! The rows of declared tables: `outboard table`, and their way through `export` and `import`.
+//! Rows and timers: `outboard table`, `outboard timer`, and their way through `export` and `import`.
 
+mod layouts;
 mod reading;
+mod timers;
 mod transfer;
 
 use crate::OUTBOARD;
@@ -22,6 +24,14 @@ fn run(cluster: &Cluster, line: &str) -> CommandResult {
 
 fn import(cluster: &Cluster, lines: &str) -> CommandResult {
     cluster.run_with_input(["import", "-"], lines.as_bytes())
+}
+
+fn export(cluster: &Cluster) -> String {
+    run(cluster, "export -").ok().text().to_owned()
+}
+
+fn import_with(cluster: &Cluster, flags: &str, lines: &str) -> CommandResult {
+    cluster.run_with_input(["import", "-"].into_iter().chain(flags.split(' ')), lines.as_bytes())
 }
 
 /// One field of each row that `table scan` prints with these arguments.

@@ -1,16 +1,12 @@
 //! Rows in exports and imports.
 
-use super::{column, import, run, start};
+use super::{column, export, import, import_with, run, start};
 use outboard_test_engines::{STOCK, STOCK_KV};
-use outboard_tests::{Cluster, Reply};
+use outboard_tests::Reply;
 use serde_json::json;
 
 fn item(id: u64, owner: &str, code: Option<&str>) -> String {
     format!("{}\n", json!({ "table": "ITEMS", "row": { "id": id, "owner": owner, "code": code, "state": "Open" } }))
-}
-
-fn export(cluster: &Cluster) -> String {
-    run(cluster, "export -").ok().text().to_owned()
 }
 
 #[test]
@@ -23,7 +19,8 @@ fn the_export_of_a_plain_engine_loads_into_an_extension_with_other_numbers_and_a
     assert_eq!(exported.documents()[0]["table"], "ITEM_IDS");
 
     let extension = start(STOCK_KV, 1);
-    import(&extension, exported.text()).ok();
+    import(&extension, exported.text()).assert_exit(2).assert_stderr(["--assume-layout stock-kv/1"]);
+    import_with(&extension, "--assume-layout stock-kv/1", exported.text()).ok();
     assert_eq!(column(&extension, "items --by owner", "level"), json!([3, 3]));
     assert_eq!(run(&extension, "call ADD ana").ok().text(), "3");
     run(&extension, "call ADD cem a-1").assert_exit(7).assert_stderr(["EXISTS"]);
@@ -37,7 +34,9 @@ fn the_export_of_a_plain_engine_loads_into_an_extension_with_other_numbers_and_a
     run(&extension, "call SEAL 6").ok();
     let both =
         run(&extension, "export -").ok().assert_stderr(["the table 77 of the extension stock-kv", "11 records, 10 of"]);
-    import(&plain, both.text()).assert_exit(1).assert_stderr(["ITEMS: there is no field level"]);
+    import_with(&plain, "--assume-layout stock/1", both.text())
+        .assert_exit(1)
+        .assert_stderr(["ITEMS: there is no field level"]);
     let keys = run(&extension, "export - --prefix user/ -o json").ok();
     assert_eq!(keys.assert_stderr(["left out: the tables ITEM_IDS, SEALS", "--prefix"]).documents().len(), 1);
 

@@ -1,4 +1,4 @@
-//! `export`: writes the rows, keys, values and expiries of the cluster to a file or to stdout.
+//! `export`: writes the timers, rows, keys and expiries of the cluster to a file or to stdout.
 
 use std::ffi::OsString;
 use std::io::{self, BufWriter, IsTerminal, Write};
@@ -19,11 +19,13 @@ use clap::{Args, ValueEnum};
 use indicatif::ProgressBar;
 use outboard_client::{Client, ClientError, TablesView};
 use outboard_interchange::export::{self, ExportError, Exported, RdbVersion};
-use outboard_interchange::rows::{Carried, NamedTable};
+use outboard_interchange::parts::Part;
+use outboard_interchange::rows::Carried;
 use outboard_interchange::text::has_extension;
+use outboard_interchange::timers::Listed;
 use outboard_interchange::types::Types;
 use outboard_wire::incidental::incidental;
-use outboard_wire::tables::TableScan;
+use outboard_wire::tables::{TableScan, TimerScan};
 use serde_json::json;
 
 const FILE_BUFFER_BYTES: usize = 256 << 10;
@@ -39,11 +41,12 @@ Examples:
 
 Each line of JSON is a document such as {\"key\":{\"utf8\":\"user/42\"},\"value\":{\"base64\":\"/wA=\"},\"expires_ms\":…}.
 A collection has \"elements\" instead of a value, and may take several lines.
-A row of a declared table is {\"table\":\"ORDERS\",\"row\":{\"id\":7,…}}.")]
+A row of a declared table is {\"table\":\"ORDERS\",\"row\":{\"id\":7,…}}.
+A timer is {\"$type\":\"timer\",\"at_ms\":…,\"command\":[…]}.")]
 pub(crate) struct ExportArgs {
     /// File for the records, or - for stdout
     file: PathBuf,
-    /// Export only keys that start with this prefix, and no tables
+    /// Export only keys that start with this prefix, and no tables or timers
     #[arg(long, default_value = "")]
     prefix: OsString,
     /// Format of the file [default: jsonl]
@@ -58,7 +61,7 @@ pub(crate) struct ExportArgs {
 
 #[derive(ValueEnum, Copy, Clone, Eq, PartialEq, Debug)]
 enum Format {
-    /// Lines of JSON, with keys and rows
+    /// Lines of JSON, with keys, rows and timers
     Jsonl,
     /// A snapshot for Redis and Valkey, with keys
     Rdb,
@@ -123,21 +126,22 @@ pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) ->
     let written = write(global, &client, types, prefix, format, Lines::new(file, target, &bar)).await;
     bar.finish_and_clear();
     tables::release(&client).await;
-    let Written { keys, rows, libraries, index, time_ms, left_out } = written?;
+    let Written { keys, rows, timers, libraries, index, time_ms, left_out } = written?;
     left_out.iter().for_each(|what| hint::say(&format!("left out: {what}")));
     if !left_out.is_empty() {
         hint!("a backup has everything: outboard backup save FILE");
     }
     let records = keys + rows;
     let of_tables = if rows > 0 { format!(", {} of them in tables,", units::thousands(rows)) } else { String::new() };
-    let (count, and_libraries) = (units::thousands(records), units::and_libraries(libraries));
-    let text = format!("{}  {count} records{of_tables}{and_libraries} at index {index}", file.display());
+    let (count, others) = (units::thousands(records), units::and_libraries(libraries) + &units::and_timers(timers));
+    let text = format!("{}  {count} records{of_tables}{others} at index {index}", file.display());
     let document = || {
         json!({
             "$type": "exported",
             "file": file.display().to_string(),
             "records": records,
             "rows": rows,
+            "timers": timers,
             "libraries": libraries,
             "index": index,
             "time_ms": time_ms,
@@ -157,6 +161,7 @@ pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) ->
 #[derive(Default)]
 struct Written {
     keys: u64,
+    timers: u64,
     rows: u64,
     libraries: u64,
     index: u64,
@@ -164,7 +169,7 @@ struct Written {
     left_out: Vec<String>,
 }
 
-/// Writes the rows and then the keys, both from one view of a node.
+/// Writes the timers, the rows and then the keys, all from one view of a node.
 async fn write(
     global: &Global,
     client: &Client,
@@ -184,21 +189,33 @@ async fn write(
     let (mut written, is_earlier_release) = (Written::default(), view.is_none());
     if let Some(view) = &mut view {
         let used = view.used().await.map_err(failed)?;
-        let (info, declared) = (view.info().clone(), tables::declared(view)?);
+        let details = view.details().await.map_err(failed)?;
+        let parts = tables::parts(view, details.as_ref());
+        let (info, declared) = (view.info().clone(), tables::declared(view, &parts)?);
         let has_keys = export::has_keys(&info.engine, types);
         let is_rdb = format != export::Format::Jsonl;
         let has_only_rows = !is_rdb && !has_keys && !declared.is_empty() && info.engine.publishes.is_none();
         let filter = (!prefix.is_empty()).then_some("--prefix").or(global.database.map(|_| "--database"));
         let filter = is_rdb.then_some("--format rdb").or(filter);
-        let Carried { tables, left_out } = Carried::of(&info, declared, &used, has_keys, filter);
+        let mut carried = Carried::of(&info, declared, &used, has_keys, filter);
+        let mut left_out = std::mem::take(&mut carried.left_out);
+        if details.is_none() && std::mem::take(&mut carried.has_timers) {
+            left_out.push("the timers, because the node is of an earlier release".to_owned());
+        }
+        if info.engine.publishes.is_some() {
+            bar.suspend(|| hint!("if {} has timers, they are left out: only it can read them", info.engine.name));
+        }
+        // An engine with neither keys nor rows cannot be exported.
+        carried.has_timers &= has_keys || has_only_rows;
         lines = tokio::select! {
-            lines = lines.add_tables(view, tables) => lines.map_err(incomplete)?,
+            lines = lines.add_all(view, carried, parts) => lines.map_err(incomplete)?,
             // This removes the incomplete file.
             _ = async { tokio::signal::ctrl_c().await }, if !is_stdout(&file) => {
                 return Err(incomplete(CliError::new(Code::Other, "interrupted")));
             }
         };
-        written = Written { rows: lines.rows, index: info.index, time_ms: info.time_ms, left_out, ..written };
+        let Lines { rows, timers, .. } = lines;
+        written = Written { rows, timers, index: info.index, time_ms: info.time_ms, left_out, ..written };
         if has_only_rows {
             return lines.into_file()?.finish().map(|()| written);
         }
@@ -216,28 +233,43 @@ async fn write(
     Ok(Written { keys: records, libraries, index, time_ms, ..written })
 }
 
-/// Writes the lines of rows.
+/// Writes the lines of timers and rows.
 struct Lines {
     file: PathBuf,
     target: BufWriter<NewFile>,
     bar: ProgressBar,
+    timers: u64,
     rows: u64,
 }
 
 impl Lines {
     fn new(file: &Path, target: NewFile, bar: &ProgressBar) -> Lines {
         let target = BufWriter::with_capacity(FILE_BUFFER_BYTES, target);
-        Lines { file: file.to_owned(), target, bar: bar.clone(), rows: 0 }
+        Lines { file: file.to_owned(), target, bar: bar.clone(), timers: 0, rows: 0 }
     }
 
-    async fn add_tables(mut self, view: &mut TablesView, all: Vec<NamedTable>) -> Result<Lines, CliError> {
-        for table in all {
+    fn add(&mut self, line: &str) -> Result<(), CliError> {
+        let written = writeln!(self.target, "{}", printable_json(line));
+        written.map_err(|error| not_exported(&self.file, ExportError::Write(error)))
+    }
+
+    async fn add_all(mut self, view: &mut TablesView, carried: Carried, parts: Vec<Part>) -> Result<Lines, CliError> {
+        carried.layout_lines().iter().try_for_each(|line| self.add(line))?;
+        if carried.has_timers {
+            view.scan_timers(TimerScan::ALL).await?;
+            (self, _) = tables::take_all(view, (self, parts), |(lines, parts), key, value| {
+                lines.timers += 1;
+                lines.bar.inc((key.len() + value.len()) as u64);
+                lines.add(&Listed::decode(parts, key, value)?.to_json().to_string())
+            })
+            .await?;
+        }
+        for table in carried.tables {
             let whole = TableScan { table: table.table.number, ..TableScan::default() };
             (self, _) = tables::scan(view, whole, (self, table), |(lines, table), key, value| {
                 lines.rows += 1;
                 lines.bar.inc((key.len() + value.len()) as u64);
-                let written = writeln!(lines.target, "{}", printable_json(&table.to_json(key, value)));
-                written.map_err(|error| not_exported(&lines.file, ExportError::Write(error)))
+                lines.add(&table.to_json(key, value))
             })
             .await?;
         }

@@ -27,7 +27,9 @@ pub(crate) fn warning(fault: &HousekeepingFault) -> String {
     } else {
         format!("the housekeeping of {engine} is stuck")
     };
-    format!("{what}: {reason}; the leader keeps trying; to fix the engine, run: outboard engine upgrade FILE")
+    let timers = "; to see the timers: outboard timer list --failed; to give them up: outboard timer cancel --failed";
+    let more = if fault.is_timer { timers } else { "" };
+    format!("{what}: {reason}; the leader keeps trying; to fix the engine, run: outboard engine upgrade FILE{more}")
 }
 
 pub(crate) fn document(faults: &[HousekeepingFault]) -> Value {

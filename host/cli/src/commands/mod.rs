@@ -30,6 +30,7 @@ pub(crate) mod start;
 pub(crate) mod status;
 pub(crate) mod table;
 pub(crate) mod time;
+pub(crate) mod timer;
 pub(crate) mod token;
 pub(crate) mod top;
 pub(crate) mod watch;

@@ -123,11 +123,19 @@ codes! {
         "`outboard table list` lists the tables that the engine declares, and `outboard table describe` shows the \
          fields and indexes of one. An engine describes only the tables in `tables` of its `engine!`, and only if it \
          was built with a current SDK. The embedded engines have keys instead; `outboard scan` lists those.";
+    UnfitInput = "OB2010", "the input is meant for another engine",
+        "An import does not convert. Its rows and timers need a layout that the engine has or reads, because the same \
+         field can hold euros in one layout and cents in the next. Import the file into a cluster with the engine that \
+         has exported it, upgrade that cluster, and export again if the data belongs elsewhere. If the values need no \
+         conversion, use --assume-layout. The engine must also be able to run every timer; see --timers.";
     KeyNotFound = "OB3001", "the key does not exist",
         "The read succeeded, but there is no value for this key.";
     EngineNotFound = "OB3002", "no engine has this digest",
         "No engine of the cluster has a digest that begins with these digits. `outboard engine list` lists the \
          engines; `outboard engine push FILE` adds one.";
+    TimerNotFound = "OB3003", "no timer has this id",
+        "The timer has run, or was cancelled or replaced. Or it has failed, which gives it a new time and a new id. \
+         The timers with the other ids were cancelled. `outboard timer list` shows the current ids.";
     ValueDiffers = "OB4001", "the value differs from the expected one",
         "The key does not exist, or its value is not the one that --if-value expects. Nothing was written. Read the \
          key again before you retry.";

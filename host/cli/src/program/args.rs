@@ -3,7 +3,7 @@
 
 use crate::commands::{
     backup, bench, client, cluster, config, data, debug, demo, engine, explain, export, import, join, leader, limits,
-    manual, member, recover, redis, scan, shell, start, table, time, token, top, watch,
+    manual, member, recover, redis, scan, shell, start, table, time, timer, token, top, watch,
 };
 use crate::input::global::Global;
 use crate::input::home;
@@ -53,9 +53,12 @@ pub(crate) enum Command {
     /// Show the tables that the engine declares, and their rows: list, describe, scan, get
     #[command(subcommand)]
     Table(table::TableCommand),
-    /// Import keys, values and rows from a file, or keys from a Redis server
+    /// Manage the commands that the engine has scheduled: list, cancel
+    #[command(subcommand)]
+    Timer(timer::TimerCommand),
+    /// Import keys, values, rows and timers from a file, or keys from a Redis server
     Import(import::ImportArgs),
-    /// Export keys, values, expiries and rows to a file
+    /// Export keys, values, expiries, rows and timers to a file
     Export(export::ExportArgs),
     /// Save, verify and restore backups, and go back in time
     #[command(subcommand)]

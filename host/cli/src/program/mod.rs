@@ -89,6 +89,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
         | Command::Watch(_)
         | Command::Call(_)
         | Command::Table(_)
+        | Command::Timer(_)
         | Command::Import(_)
         | Command::Export(_)
         | Command::Backup(_)
@@ -130,6 +131,7 @@ async fn dispatch(global: &Global, command: Command, out: &mut Output) -> Result
         Command::Scan(args) => commands::scan::run(global, args, out).await,
         Command::Watch(args) => commands::watch::run(global, args, out).await,
         Command::Table(command) => commands::table::run(global, command, out).await,
+        Command::Timer(command) => commands::timer::run(global, command, out).await.map_err(shown_by("timer list")),
         Command::Export(args) => commands::export::run(global, &args, out).await,
         Command::Backup(command) => commands::backup::run(global, command, out).await,
         Command::Import(args) => commands::import::run(global, args, out).await,

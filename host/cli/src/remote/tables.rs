@@ -3,8 +3,9 @@
 use crate::error::{CliError, Code};
 use bytes::Bytes;
 use outboard_client::{Client, TablesView};
+use outboard_interchange::parts::Part;
 use outboard_interchange::rows::NamedTable;
-use outboard_wire::tables::TableScan;
+use outboard_wire::tables::{TableScan, TablesDetails};
 use std::time::Duration;
 
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -15,14 +16,19 @@ pub(crate) async fn release(client: &Client) {
     drop(tokio::time::timeout(RELEASE_TIMEOUT, client.node_status()).await);
 }
 
+/// The parts of a view. Without its details, they are only those of the active engine.
+pub(crate) fn parts(view: &TablesView, details: Option<&TablesDetails>) -> Vec<Part> {
+    Part::all(&view.info().engine, details.map_or(&[], |details| &details.layouts))
+}
+
 /// The tables of a view.
-pub(crate) fn declared(view: &TablesView) -> Result<Vec<NamedTable>, CliError> {
+pub(crate) fn declared(view: &TablesView, parts: &[Part]) -> Result<Vec<NamedTable>, CliError> {
     let info = view.info();
     let description = info.description.parse().map_err(|error| {
         CliError::new(Code::Protocol, format!("{error}"))
             .help("compare the versions of the program and the node: outboard --version")
     })?;
-    Ok(NamedTable::all(&description, &info.engine))
+    Ok(NamedTable::all(&description, &info.engine).into_iter().map(|table| table.numbered(parts)).collect())
 }
 
 /// Passes each key and value of a scan to `take`, and returns its state. It runs in another thread,
@@ -30,10 +36,19 @@ pub(crate) fn declared(view: &TablesView) -> Result<Vec<NamedTable>, CliError> {
 pub(crate) async fn scan<S: Send + 'static>(
     view: &mut TablesView,
     scan: TableScan,
-    mut state: S,
+    state: S,
     take: fn(&mut S, &Bytes, &Bytes) -> Result<(), CliError>,
 ) -> Result<S, CliError> {
     view.scan(scan).await?;
+    take_all(view, state, take).await
+}
+
+/// Like [`scan`], for a scan that has begun.
+pub(crate) async fn take_all<S: Send + 'static>(
+    view: &mut TablesView,
+    mut state: S,
+    take: fn(&mut S, &Bytes, &Bytes) -> Result<(), CliError>,
+) -> Result<S, CliError> {
     while let Some(page) = view.next().await? {
         let taken = move || page.iter().try_for_each(|(key, value)| take(&mut state, key, value)).map(|()| state);
         state = tokio::task::spawn_blocking(taken).await.expect("printing doesn't panic")?;

@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use outboard_client::ClientError;
+use outboard_wire::command::Layout;
 
 /// Why an import has not begun, or has ended early. A record that cannot be imported is no error;
 /// the [`Tally`](super::Tally) counts it.
@@ -84,6 +85,22 @@ pub enum ImportError {
     /// The data of a server cannot be kept in this directory for temporary files.
     #[error("cannot keep the data of the server in {}: {}", .0.display(), .1)]
     Spool(PathBuf, String),
+    /// The timers cannot be kept in this directory for temporary files.
+    #[error("cannot keep the timers in {} until the data is written: {}", .0.display(), .1)]
+    KeepTimers(PathBuf, io::Error),
+    /// The input is not meant for the engine of the cluster.
+    #[error("{} line {line}: {misfit}", if *has_written { "the import stopped at" } else { "nothing was imported:" })]
+    Unfit {
+        /// The first line that shows it.
+        line: u64,
+        /// What does not fit.
+        misfit: Misfit,
+        /// Whether anything before that line was imported.
+        has_written: bool,
+    },
+    /// The engine no longer uses the layout for which the rows were checked.
+    #[error("the layout has changed from {0} to {1} during the import, so later rows were not converted")]
+    LayoutChanged(Layout, Layout),
     /// The cluster has not said what its engine accepts.
     #[error(transparent)]
     Cluster(#[from] ClientError),
@@ -96,6 +113,44 @@ pub enum ImportError {
         at: u64,
         /// The error of the write.
         source: ClientError,
+    },
+}
+
+impl ImportError {
+    pub(super) fn unfit(line: u64, misfit: Misfit) -> ImportError {
+        ImportError::Unfit { line, misfit, has_written: false }
+    }
+}
+
+/// Why rows or timers are not meant for an engine.
+#[derive(Debug, thiserror::Error)]
+pub enum Misfit {
+    /// They have a layout that the engine cannot use as it is.
+    #[error("the input has the layout {found}, and the engine has {own}, in which its values may mean something else")]
+    Layout {
+        /// Their layout, in a readable form.
+        found: String,
+        /// The layout of the base or the extension that would get them.
+        own: Layout,
+    },
+    /// They name a layout without its number, and the engine cannot use every number.
+    #[error(
+        "the input does not say which layout of {name} it has, like all exports before version 0.4.0; the engine has \
+         {own}, in which the values of an earlier layout may mean something else"
+    )]
+    NoNumber {
+        /// The name of their layout.
+        name: String,
+        /// The layout of the base or the extension that would get them.
+        own: Layout,
+    },
+    /// The cluster cannot run a timer.
+    #[error("the timer {command} cannot run: {why}")]
+    Timer {
+        /// The name of its command.
+        command: String,
+        /// What is missing.
+        why: String,
     },
 }
 

@@ -28,18 +28,23 @@ pub(super) fn whole_number(text: &str) -> Option<u64> {
 
 /// Reads the field `expires_ms`.
 pub(super) fn expiry(text: &str) -> Result<Option<u64>, String> {
+    time("expires_ms", text)
+}
+
+/// Reads a field with milliseconds since 1970.
+pub(super) fn time(name: &str, text: &str) -> Result<Option<u64>, String> {
     if ["", "null"].contains(&text.trim()) {
         return Ok(None);
     }
     let shown = || show(text.as_bytes());
     match whole_number(text) {
         Some(time) if LIKELY_SECONDS.contains(&time) => Err(format!(
-            "\"expires_ms\" is {}, which is in {} and looks like seconds; multiply it by 1000",
+            "{name:?} is {}, which is in {} and looks like seconds; multiply it by 1000",
             shown(),
             1970 + time / 31_557_600_000
         )),
         Some(time) => Ok(Some(time)),
-        None => Err(format!("\"expires_ms\" is {}; expected the milliseconds since 1970, with all digits", shown())),
+        None => Err(format!("{name:?} is {}; expected the milliseconds since 1970, with all digits", shown())),
     }
 }
 

@@ -1,9 +1,9 @@
 //! Writes the keys and values of a file or a Redis server to a cluster.
 //!
 //! A source (`file` with one module for each format, or `live`) turns its input into pieces of
-//! values. `sink` carries them to `pipeline`, which writes them or hands them to `rows`, and
-//! `tally` counts the result. No part holds more than a bounded number of bytes, whatever the input
-//! is.
+//! values. `sink` carries them to `pipeline`, which writes them or hands them to `rows` or `timers`,
+//! and `tally` counts the result. No part holds more than a bounded number of bytes, whatever the
+//! input is.
 //!
 //! [`run`] imports a source once. [`follow()`] moves a Redis that is in use.
 
@@ -15,6 +15,7 @@ mod error;
 mod fields;
 mod file;
 mod json;
+mod layouts;
 mod library;
 mod live;
 mod pipeline;
@@ -24,6 +25,7 @@ mod rdb;
 mod rows;
 mod sink;
 mod tally;
+mod timers;
 mod tsv;
 mod write;
 
@@ -35,13 +37,14 @@ use pipeline::Pipeline;
 use sink::Events;
 
 pub use csv::HasHeader;
-pub use error::{Ambiguity, ImportError, Obstacle, Stage};
+pub use error::{Ambiguity, ImportError, Misfit, Obstacle, Stage};
 pub use file::{Format, Opened, Recognized, TextOptions};
 pub use live::follow::{FollowOptions, Lag, Moved, Operator, Step, Switched, follow};
 pub use live::{Redis, TlsFiles};
 pub use pipeline::Target;
 pub use progress::{Pass, Progress};
 pub use tally::{NAMED_MAX, Tally, UPGRADE};
+pub use timers::WantedTimers;
 
 /// Where the keys come from.
 pub enum Source {

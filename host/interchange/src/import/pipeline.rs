@@ -13,6 +13,7 @@ use super::library;
 use super::rows::Rows;
 use super::sink::{Event, Events, Name, Omission, Share};
 use super::tally::{Size, Tally, UPGRADE};
+use super::timers::{Timers, WantedTimers};
 use super::write::{argument_bytes_max, write};
 use crate::encoding::show;
 use crate::piece::{LIBRARY, Piece, STRING};
@@ -20,6 +21,7 @@ use crate::rows::Nearest;
 use crate::types::Types;
 use bytes::Bytes;
 use outboard_client::{Client, ClientError};
+use outboard_wire::command::Layout;
 use outboard_wire::limits::VALUE_BYTES_MAX;
 use tokio::task::JoinSet;
 
@@ -52,6 +54,10 @@ pub struct Target {
     pub advice: fn(&ClientError) -> Option<String>,
     /// Suggests a table or a field for a misspelled one.
     pub nearest: Nearest,
+    /// The layouts that the rows and timers have, whatever their lines say.
+    pub assumed_layouts: Vec<Layout>,
+    /// Which timers are imported.
+    pub timers: WantedTimers,
 }
 
 pub(super) struct Pipeline<'a> {
@@ -67,6 +73,7 @@ pub(super) struct Pipeline<'a> {
     /// The cluster's limit for an argument, once a piece has needed more than the least one.
     argument_bytes_max: Option<usize>,
     rows: Rows,
+    timers: Timers,
 }
 
 impl<'a> Pipeline<'a> {
@@ -80,10 +87,26 @@ impl<'a> Pipeline<'a> {
             partial: HashMap::new(),
             argument_bytes_max: None,
             rows: Rows::default(),
+            timers: Timers::default(),
         }
     }
 
     pub(super) async fn run(mut self, mut events: Events) -> Result<(), ImportError> {
+        let taken = self.take_all(&mut events).await;
+        if let Err(ImportError::Unfit { line, misfit, .. }) = taken {
+            self.settle().await?;
+            let has_written = self.tally.written + self.tally.bytes + self.tally.expired + self.tally.libraries > 0;
+            return Err(ImportError::Unfit { line, misfit, has_written });
+        }
+        taken?;
+        self.settle().await?;
+        // Timers must not run on a part of their data.
+        events.finish()?;
+        self.rows.check_engine(self.target).await?;
+        self.timers.finish(self.target, self.tally).await
+    }
+
+    async fn take_all(&mut self, events: &mut Events) -> Result<(), ImportError> {
         loop {
             let event = tokio::select! {
                 biased;
@@ -99,7 +122,7 @@ impl<'a> Pipeline<'a> {
                 }
             };
             match event {
-                None => break,
+                None => return Ok(()),
                 Some(Event::Piece { at, piece, share }) if piece.kind == LIBRARY => {
                     self.on_library(at, piece).await?;
                     drop(share);
@@ -107,6 +130,10 @@ impl<'a> Pipeline<'a> {
                 Some(Event::Piece { at, piece, share }) => self.on_piece(at, piece, share).await?,
                 Some(Event::Row { at, row, share }) => {
                     self.rows.add(at, row, self.target, self.tally).await?;
+                    drop(share);
+                }
+                Some(Event::Timer { at, timer, share }) => {
+                    self.timers.add(at, timer, self.target, self.tally).await?;
                     drop(share);
                 }
                 Some(Event::Refused { at, what, abandoned }) => {
@@ -122,6 +149,10 @@ impl<'a> Pipeline<'a> {
                 Some(Event::Note(text)) => self.tally.note(&text),
             }
         }
+    }
+
+    /// Completes the writes that have begun.
+    async fn settle(&mut self) -> Result<(), ImportError> {
         self.rows.flush(self.target, self.tally).await?;
         while let Some(done) = self.writes.join_next().await {
             self.on_done(done.expect("writing doesn't panic")).await?;
@@ -130,7 +161,7 @@ impl<'a> Pipeline<'a> {
         for place in self.partial.keys().cloned().collect::<Vec<_>>() {
             self.remove_partial(&place).await?;
         }
-        events.finish()
+        Ok(())
     }
 
     fn place(&self, (database, key): Name) -> Place {

@@ -5,9 +5,10 @@
 
 use std::collections::VecDeque;
 
-use super::error::ImportError;
+use super::error::{ImportError, Misfit};
+use super::layouts::Layouts;
 use super::pipeline::Target;
-use super::sink::RowLine;
+use super::sink::{Origin, RowLine};
 use super::tally::Tally;
 use crate::encoding::show;
 use crate::rows::NamedTable;
@@ -36,6 +37,10 @@ struct Record {
 pub(super) struct Rows {
     /// The tables of the cluster, or why it takes no rows. It is asked at the first row.
     tables: Option<Result<Vec<NamedTable>, &'static str>>,
+    layouts: Option<Layouts>,
+    /// The layout and the part of the last row, which fit each other.
+    checked: Option<(Origin, Option<u32>)>,
+    has_noted_no_number: bool,
     waiting: Vec<Record>,
     waiting_bytes: usize,
 }
@@ -56,13 +61,21 @@ impl Rows {
             if self.tables.replace(Ok(Vec::new())).is_none() {
                 tally.note("a dry run asks no cluster, so it does not compare rows with the tables of an engine");
             }
-            tally.add_row(row.bytes());
+            if !row.is_announcement() {
+                tally.add_row(row.bytes());
+            }
             return Ok(());
         };
         if self.tables.is_none() {
-            self.tables = Some(tables(client).await.map_err(|source| stopped(line, source))?);
+            self.tables = Some(self.ask(client, target).await.map_err(|source| stopped(line, source))?);
         }
-        let record = match self.record(line, &row, target) {
+        let found = self.find(&row, target);
+        let first = found.as_ref().ok().map(|at| self.tables()[*at].first);
+        self.check_layout(&row.origin, first, target, tally).map_err(|misfit| ImportError::unfit(line, misfit))?;
+        if row.is_announcement() {
+            return Ok(());
+        }
+        let record = match found.and_then(|at| self.record(line, at, &row, target)) {
             Ok(record) => record,
             Err(what) => {
                 tally.refuse(line, &what);
@@ -120,6 +133,47 @@ impl Rows {
         Ok(())
     }
 
+    async fn ask(
+        &mut self,
+        client: &Client,
+        target: &Target,
+    ) -> Result<Result<Vec<NamedTable>, &'static str>, ClientError> {
+        let Some(view) = client.tables().await? else {
+            return Ok(Err("the node is of an earlier release, which cannot import rows; upgrade its program"));
+        };
+        let info = view.info();
+        let description = info.description.parse().map_err(|error| ClientError::Protocol(format!("{error}")))?;
+        self.layouts = Some(Layouts::new(&info.engine, &target.assumed_layouts));
+        Ok(Ok(NamedTable::all(&description, &info.engine)))
+    }
+
+    fn check_layout(
+        &mut self,
+        origin: &Origin,
+        first: Option<u32>,
+        target: &Target,
+        tally: &Tally,
+    ) -> Result<(), Misfit> {
+        let is_checked = self.checked.as_ref().is_some_and(|last| (&last.0, last.1) == (origin, first));
+        let Some(layouts) = self.layouts.as_ref().filter(|_| !is_checked) else { return Ok(()) };
+        layouts.check_assumed()?;
+        layouts.check_rows(origin, first)?;
+        let is_open = origin.name.is_some() && origin.number.is_none() && target.assumed_layouts.is_empty();
+        if is_open && !std::mem::replace(&mut self.has_noted_no_number, true) {
+            tally.note("the rows do not have the number of their layout; it must not be later than that of the engine");
+        }
+        self.checked = Some((origin.clone(), first));
+        Ok(())
+    }
+
+    /// Fails if an upgrade or a rollback has converted the tables since the rows were checked.
+    pub(super) async fn check_engine(&self, target: &Target) -> Result<(), ImportError> {
+        let Some((client, layouts)) = target.client.as_ref().zip(self.layouts.as_ref()) else { return Ok(()) };
+        let Some(view) = client.tables().await? else { return Ok(()) };
+        let (old, new) = (&layouts.engine.layout, &view.info().engine);
+        if new.can_use(old) { Ok(()) } else { Err(ImportError::LayoutChanged(old.clone(), new.layout.clone())) }
+    }
+
     fn tables(&self) -> &[NamedTable] {
         self.tables.as_ref().and_then(|tables| tables.as_deref().ok()).unwrap_or_default()
     }
@@ -128,8 +182,7 @@ impl Rows {
         &self.tables()[record.table]
     }
 
-    fn record(&self, line: u64, row: &RowLine, target: &Target) -> Result<Record, String> {
-        let at = self.find(row, target)?;
+    fn record(&self, line: u64, at: usize, row: &RowLine, target: &Target) -> Result<Record, String> {
         let table = &self.tables()[at];
         let read = table.record_from_json(row.row.as_deref(), row.stored.as_deref(), target.nearest);
         let (key, value) = read.map_err(|invalid| format!("{}: {invalid}", table.name))?;
@@ -148,7 +201,7 @@ impl Rows {
         }
         let mut found: Vec<usize> = (0..tables.len()).filter(|at| tables[*at].is_called(&row.table)).collect();
         let preferences: [&dyn Fn(&NamedTable) -> bool; 3] =
-            [&|table| table.is_active, &|table| row.layout.as_ref() == Some(&table.layout), &|table| {
+            [&|table| table.is_active, &|table| row.origin.name.as_ref() == Some(&table.layout), &|table| {
                 table.table.name == row.table
             }];
         for is_preferred in preferences {
@@ -184,15 +237,6 @@ impl Rows {
         }
         command
     }
-}
-
-async fn tables(client: &Client) -> Result<Result<Vec<NamedTable>, &'static str>, ClientError> {
-    let Some(view) = client.tables().await? else {
-        return Ok(Err("the node is of an earlier release, which cannot import rows; upgrade its program"));
-    };
-    let info = view.info();
-    let description = info.description.parse().map_err(|error| ClientError::Protocol(format!("{error}")))?;
-    Ok(Ok(NamedTable::all(&description, &info.engine)))
 }
 
 /// The position and the error of each row that the engine has refused.

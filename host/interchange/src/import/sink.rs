@@ -12,6 +12,7 @@ use crate::encoding::show;
 use crate::piece::Piece;
 use bytes::Bytes;
 use outboard_wire::limits::{KEY_BYTES_MAX, LONG_VALUE_BYTES_MAX};
+use outboard_wire::timers::Timer;
 use tokio::sync::mpsc;
 
 /// Maximum number of events that wait for the writer.
@@ -37,6 +38,11 @@ pub(super) enum Event {
         row: RowLine,
         share: Share,
     },
+    Timer {
+        at: u64,
+        timer: TimerLine,
+        share: Share,
+    },
     /// A line or a key is invalid. `abandoned` is a key whose further pieces will not come.
     Refused {
         at: u64,
@@ -50,15 +56,33 @@ pub(super) enum Event {
     Note(String),
 }
 
+/// The layout that a line names, as far as it does.
+#[derive(Clone, Eq, PartialEq, Default)]
+pub(super) struct Origin {
+    pub(super) name: Option<String>,
+    pub(super) number: Option<u32>,
+}
+
+pub(super) struct TimerLine {
+    pub(super) origin: Origin,
+    pub(super) has_database: bool,
+    pub(super) timer: Timer,
+}
+
 /// A row of a declared table. Its fields are still JSON, because their types are the cluster's.
 pub(super) struct RowLine {
     pub(super) table: String,
-    pub(super) layout: Option<String>,
+    pub(super) origin: Origin,
     pub(super) row: Option<String>,
     pub(super) stored: Option<String>,
 }
 
 impl RowLine {
+    /// Whether the line only names the layout of later rows.
+    pub(super) fn is_announcement(&self) -> bool {
+        self.row.is_none() && self.stored.is_none()
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.row.iter().chain(&self.stored).map(String::len).sum()
     }
@@ -134,6 +158,13 @@ impl Sink {
     pub(super) fn row(&self, at: u64, row: RowLine) {
         let share = self.budget.take(row.bytes() + WORD_OVERHEAD_BYTES);
         self.send(Event::Row { at, row, share });
+        self.budget.wait_while_exceeded();
+    }
+
+    pub(super) fn timer(&self, at: u64, timer: TimerLine) {
+        let words = timer.timer.words.iter().chain(timer.timer.name.iter().flatten());
+        let share = self.budget.take(words.map(|word| word.len() + WORD_OVERHEAD_BYTES).sum());
+        self.send(Event::Timer { at, timer, share });
         self.budget.wait_while_exceeded();
     }
 

@@ -50,6 +50,8 @@ pub struct Tally {
     pub rows: u64,
     /// The number of libraries of functions, which `written` does not include.
     pub libraries: u64,
+    /// The number of timers, which `written` does not include either.
+    pub timers: u64,
     /// The size of the keys and values that were written, in bytes.
     pub bytes: u64,
     /// The number of keys that had already expired.
@@ -79,6 +81,7 @@ impl Tally {
             written: 0,
             rows: 0,
             libraries: 0,
+            timers: 0,
             bytes: 0,
             expired: 0,
             refused: 0,
@@ -104,6 +107,11 @@ impl Tally {
     pub(super) fn add_row(&mut self, bytes: usize) {
         self.rows += 1;
         self.add(Size { bytes: bytes as u64, is_last: true, is_expired: false });
+    }
+
+    pub(super) fn add_timers(&mut self, count: u64, bytes: usize) {
+        self.timers += count;
+        self.add(Size { bytes: bytes as u64, is_last: false, is_expired: false });
     }
 
     pub(super) fn add_expired(&mut self) {

@@ -3,6 +3,7 @@
 use super::NamedTable;
 use outboard_tables::{INDEX_TABLES, RANGE_TABLES, Shape, range_of};
 use outboard_wire::tables::TablesInfo;
+use outboard_wire::timers;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Set in the number of a table whose keys the host counts.
@@ -21,6 +22,8 @@ pub struct Carried {
     /// The tables whose rows it has. Counters come first, so that an import that ends early leaves
     /// no row with an id that is still to be handed out.
     pub tables: Vec<NamedTable>,
+    /// Whether it has timers.
+    pub has_timers: bool,
     /// Each completes the sentence "left out: …".
     pub left_out: Vec<String>,
 }
@@ -40,7 +43,7 @@ impl Carried {
             let names = names.chain(info.extensions.iter().map(|name| format!("those of {name}")));
             let why = format!("because {} has a storage of its own", info.engine.name);
             let left_out = listed(names.collect()).map(|tables| format!("{tables}, {why}"));
-            return Carried { tables: Vec::new(), left_out: left_out.into_iter().collect() };
+            return Carried { left_out: left_out.into_iter().collect(), ..Carried::default() };
         }
         let mut rest: BTreeSet<u32> = used.iter().copied().filter(|number| number & !INDEXED < HOST_TABLES).collect();
         let mut tables = declared;
@@ -54,6 +57,10 @@ impl Carried {
             let names = listed(tables.drain(..).map(|table| table.name).collect());
             left_out.extend(names.map(|tables| format!("{tables}, because {flag} selects only keys")));
         }
+        let firsts = info.extensions.iter().map(|name| range_of(name)).chain([0]);
+        let has_timers = firsts.filter(|first| rest.remove(&timers::table_of(*first))).count() > 0;
+        left_out
+            .extend(filter.filter(|_| has_timers).map(|flag| format!("the timers, because {flag} selects only keys")));
         let (mut undeclared, mut of_sdk) = (BTreeMap::<String, Vec<String>>::new(), BTreeSet::new());
         for number in rest.into_iter().map(|number| number & !INDEXED) {
             let extension = info.extensions.iter().find(|name| range_of(name) == number - number % RANGE_TABLES);
@@ -71,8 +78,15 @@ impl Carried {
         left_out.extend(undeclared.into_iter().filter_map(|(owner, numbers)| {
             Some(format!("{} of {owner}, which `tables` in engine! does not declare", listed(numbers)?))
         }));
-        left_out.extend(of_sdk.into_iter().map(|owner| format!("what the SDK keeps for {owner}, such as its timers")));
-        Carried { tables, left_out }
+        left_out.extend(of_sdk.into_iter().map(|owner| format!("what the SDK keeps for {owner}")));
+        Carried { tables, has_timers: has_timers && filter.is_none(), left_out }
+    }
+
+    /// The lines that name the layouts of later rows, so that an import can refuse them before it
+    /// writes anything. If all rows have the same layout, the first row does that.
+    pub fn layout_lines(&self) -> Vec<String> {
+        let has_several = self.tables.windows(2).any(|pair| pair[0].first != pair[1].first);
+        self.tables.iter().filter(|_| has_several).map(|table| table.begin_line("layout") + "}").collect()
     }
 }
 

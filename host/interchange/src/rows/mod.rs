@@ -30,6 +30,8 @@ pub struct NamedTable {
     pub name: String,
     /// The name of the layout of its base or extension.
     pub layout: String,
+    /// The number of that layout, if it is known.
+    pub layout_number: Option<u32>,
     /// The first table number of that base or extension.
     pub first: u32,
     /// Whether the active engine has it.
@@ -53,11 +55,18 @@ impl NamedTable {
             table: table.clone(),
             name: description.unique_name(table),
             layout: part.name.clone(),
+            layout_number: None,
             first: part.first,
             is_active: !table.is_left && (part.first == 0 || engine.layout.parts().any(|own| own.name == part.name)),
             fields: fields(&table.shape),
         };
         description.parts.iter().flat_map(|part| part.tables.iter().map(move |table| named(part, table))).collect()
+    }
+
+    /// Takes the number of its layout from the parts of its cluster.
+    pub fn numbered(self, parts: &[crate::parts::Part]) -> NamedTable {
+        let part = parts.iter().find(|part| part.first == self.first && part.layout.name == self.layout);
+        NamedTable { layout_number: part.map(|part| part.layout.number), ..self }
     }
 
     /// Whether a user means this table by `orders` or `shop.orders`, in any case.
@@ -119,12 +128,18 @@ impl NamedTable {
         }
     }
 
-    /// The line of a record, without its end. The fields are in the order of their declaration.
-    pub fn to_json(&self, key: &[u8], value: &[u8]) -> String {
-        let mut line = r#"{"$type":"row","table":"#.to_owned();
+    fn begin_line(&self, kind: &str) -> String {
+        let mut line = format!(r#"{{"$type":"{kind}","table":"#);
         write::text(&self.name, &mut line);
         line.push_str(r#","layout":"#);
         write::text(&self.layout, &mut line);
+        line.extend(self.layout_number.map(|number| format!(r#","layout_number":{number}"#)));
+        line
+    }
+
+    /// The line of a record, without its end. The fields are in the order of their declaration.
+    pub fn to_json(&self, key: &[u8], value: &[u8]) -> String {
+        let mut line = self.begin_line("row");
         let (head, row) = (line.len(), self.decode(key, value));
         let known = match &row {
             Row::Fields(values) => Some((self.fields.iter().collect::<Vec<_>>(), values)),

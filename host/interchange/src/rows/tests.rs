@@ -113,18 +113,21 @@ fn a_row_with_a_custom_field_travels_as_it_is_stored() {
 
 #[test]
 fn an_export_names_every_table_with_records_that_it_lacks() {
-    let used = [0, 1, 9, 1_000, 999_999_999, 874_670_000, 874_670_005 | 1 << 31, 874_679_950];
+    let used = [0, 1, 9, 1_000, 999_999_999, 874_670_000, 874_670_005 | 1 << 31, 874_679_950, 874_679_951];
     let carried = Carried::of(&info(), tables(), &used, false, None);
     let names: Vec<_> = carried.tables.iter().map(|table| (&*table.name, table.is_active)).collect();
     assert_eq!(names, [("IDS", true), ("ALL", true), ("RULES", false)]);
     let of_limiter = [
         "the table 5 of the extension limiter, which `tables` in engine! does not declare",
-        "what the SDK keeps for the extension limiter, such as its timers",
+        "what the SDK keeps for the extension limiter",
     ];
     let of_base = "the table 9 of the layout shop/1, which `tables` in engine! does not declare";
     assert_eq!(carried.left_out, [of_limiter[0], of_base, of_limiter[1]]);
     let filtered = Carried::of(&info(), tables(), &used, true, Some("--prefix"));
     assert!(filtered.tables.is_empty());
     assert_eq!(filtered.left_out[0], "the tables IDS, ALL, RULES, because --prefix selects only keys");
-    assert_eq!(filtered.left_out[1..], of_limiter);
+    assert!(carried.has_timers && !filtered.has_timers);
+    assert_eq!(carried.layout_lines()[2], r#"{"$type":"layout","table":"RULES","layout":"limiter"}"#);
+    assert_eq!(filtered.left_out[1], "the timers, because --prefix selects only keys");
+    assert_eq!(filtered.left_out[2..], of_limiter);
 }

@@ -12,6 +12,7 @@ pub(crate) mod rdb;
 pub(crate) mod snapshot;
 mod table_plan;
 mod tables;
+mod timers;
 
 use crate::enrolment;
 use crate::task_context::TaskContext;

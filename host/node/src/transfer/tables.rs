@@ -1,13 +1,13 @@
-//! Lets a client read the declared tables of the engine, all from one view.
+//! Lets a client read the declared tables and the timers of the engine, all from one view.
 //! `outboard_wire::tables` describes the messages.
 //!
 //! As with a backup, the node reads ahead by a few pages only, limits the rate, and gives up a
 //! client that is silent for [`UNREAD_BACKUP_TIMEOUT`].
 
-use super::answer;
 use super::backup::{self, READ_INDEX_TIMEOUT, Wanted, accepted, at_low_priority};
 use super::frames::Frames;
 use super::pace::Pace;
+use super::{answer, timers};
 use crate::task_context::TaskContext;
 use bytes::Bytes;
 use outboard_net::{BulkStream, NetError};
@@ -59,14 +59,18 @@ pub(super) async fn on_tables(
             Ok(TablesRequest::Backup(only)) => Wanted::Records(only),
             Ok(TablesRequest::Export { prefix, database }) => Wanted::Export { prefix, database },
             Ok(TablesRequest::Scan(scan)) => {
-                let denial = permission::tables_denial_reason(&context.control.borrow(), stream.from());
-                let (published, description, sender) =
-                    (published.clone(), description.clone(), context.loop_sender.clone());
-                let read = move |take: Take<'_>| match denial {
-                    Some(why) => Ok(TablesReply::Forbidden(why)),
-                    None => pages(sender.reporting_damage(records(&published, &description, &scan)?), take),
-                };
-                sent = send(context, stream, read).await;
+                let (published, description) = (published.clone(), description.clone());
+                sent = send_records(context, stream, move || records(&published, &description, &scan)).await;
+                continue;
+            }
+            Ok(TablesRequest::Timers(scan)) => {
+                let published = published.clone();
+                sent = send_records(context, stream, move || timers::records(&published, scan)).await;
+                continue;
+            }
+            Ok(TablesRequest::Details) => {
+                let reply = TablesReply::Details(timers::details(&published).map(Box::new));
+                sent = accepted(stream.write_frame(reply.encode().into())).await;
                 continue;
             }
             Ok(TablesRequest::Used) => {
@@ -117,6 +121,21 @@ async fn open(
         extensions: extensions.collect::<BTreeSet<_>>().into_iter().collect(),
     };
     Ok((turn, published, Arc::new(description), info))
+}
+
+/// Sends the records of a scan, if the client still has its role.
+async fn send_records(
+    context: &TaskContext,
+    stream: &mut BulkStream,
+    records: impl FnOnce() -> Result<RecordIter, String> + Send + 'static,
+) -> Result<(), String> {
+    let denial = permission::tables_denial_reason(&context.control.borrow(), stream.from());
+    let sender = context.loop_sender.clone();
+    let read = move |take: Take<'_>| match denial {
+        Some(why) => Ok(TablesReply::Forbidden(why)),
+        None => pages(sender.reporting_damage(records()?), take),
+    };
+    send(context, stream, read).await
 }
 
 /// Sends the frames that `read` passes on, and then its result.

@@ -1,5 +1,5 @@
-//! Requests that become one log entry each and change replicated state besides the engine's data:
-//! sessions, watchers, subscribers, tokens, clients and staged engines.
+//! Requests that become one log entry each and change replicated state without running the engine:
+//! sessions, watchers, subscribers, tokens, clients, timers and staged engines.
 
 use super::Core;
 use crate::pending::write::blobs;
@@ -24,6 +24,7 @@ fn to_entry<'a>(update: &'a UpdateRequest, owner: &Owner) -> Command<'a> {
         UpdateRequest::SessionClose { session } => Command::SessionClose { session: *session, owner },
         UpdateRequest::Access(command) => Command::Access(command.clone()),
         UpdateRequest::Subscribers { node, update } => Command::Subscribers { node: *node, update: update.clone() },
+        UpdateRequest::EditTimers { id, edit } => Command::EditTimers { id: *id, owner, edit: edit.clone() },
         UpdateRequest::EngineStage(engine) => Command::EngineStage(engine.clone()),
     }
 }
@@ -46,6 +47,11 @@ impl Core {
             && let Err(answer) = admission::admit_keys(keys)
         {
             return self.replies.push(context.reply, answer);
+        }
+        if let UpdateRequest::EditTimers { edit, .. } = &update
+            && let Err(why) = edit.check_size()
+        {
+            return self.replies.push(context.reply, Response::Invalid(why));
         }
         if let Err((error, context)) = self.propose(to_entry(&update, &context.owner), context) {
             self.on_refused(error, PendingRequest { body: RequestBody::Update(update), context });
@@ -71,6 +77,7 @@ impl Core {
                 ("the role backup", "run the command")
             }
             UpdateRequest::Subscribers { .. } => ("a count of subscribers", "report them"),
+            UpdateRequest::EditTimers { .. } => ("a change of timers", "run the command"),
             UpdateRequest::WatchIn { .. } => ("another database", "watch the keys"),
             UpdateRequest::Access(_)
             | UpdateRequest::Watch { .. }

@@ -85,6 +85,7 @@ impl StateMachine {
             | Command::SessionClose { .. }
             | Command::Access(_)
             | Command::FullDisks { .. }
+            | Command::EditTimers { .. }
             | Command::Subscribers { .. }
             | Command::FormatLevel(_)
             | Command::CheckContent { .. }

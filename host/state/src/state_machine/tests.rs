@@ -9,6 +9,7 @@ mod sessions;
 mod snapshots;
 mod subscribers;
 mod time_step;
+mod timers;
 mod transactions;
 
 use super::*;

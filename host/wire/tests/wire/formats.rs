@@ -12,6 +12,7 @@ use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, TableName}
 use outboard_wire::entry_limits::{EntryLimits, Limit, LimitChange};
 use outboard_wire::pipeline::WriteOrder;
 use outboard_wire::subscribers::{ListUpdate, Subject};
+use outboard_wire::timers::{self, NewTimer, TimerEdit, TimerId};
 use outboard_wire::{Blob, FORMAT_LEVEL};
 
 /// One entry per line: a name, a space, and the bytes in hexadecimal.
@@ -120,6 +121,11 @@ fn entries_are_stored_as_fixed_bytes() {
     check("subscribers-open", subscribers(ListUpdate::Open));
     check("subscribers-counts", subscribers(ListUpdate::Counts { list: 300, sequence: 5, counts }));
     check("subscribers-close", subscribers(ListUpdate::Close));
+    let edit = |edit| Command::EditTimers { id: Some(id), owner: ana(), edit };
+    let (table, at_ms) = (timers::TABLE, 300);
+    check("timers-cancel", edit(TimerEdit::Cancel(vec![TimerId { at_ms, sequence: 5, table, is_failed: true }])));
+    let timers = vec![NewTimer { table, at_ms, value: "v".into() }];
+    check("timers-add", edit(TimerEdit::Add { engine: digest, timers }));
 }
 
 #[test]

@@ -177,9 +177,18 @@ impl Row {
     }
 }
 
+/// Formats the first words of a command for one line.
+pub(crate) fn show_words(words: &[Vec<u8>]) -> String {
+    Shortened::in_database(0, &words.iter().map(|word| Blob(word)).collect::<Vec<_>>()).text()
+}
+
 impl Shortened {
     fn of(command: &[Blob<'_>]) -> Shortened {
         let (Context { database, .. }, words) = Context::split(command);
+        Shortened::in_database(database, words)
+    }
+
+    fn in_database(database: u8, words: &[Blob<'_>]) -> Shortened {
         let shorten = |Blob(word): &Blob<'_>| {
             let end = str::from_utf8(word).map_or(WORD_BYTES_MAX, |text| text.floor_char_boundary(WORD_BYTES_MAX));
             (word[..end.min(word.len())].to_vec(), word.len())
@@ -230,6 +239,7 @@ fn parts<'a>(command: &'a Command<'a>) -> (&'static str, &'a [Vec<Blob<'a>>], Op
             ("watcher", Some(owner))
         }
         Command::SessionOpen { owner } | Command::SessionClose { owner, .. } => ("session", Some(owner)),
+        Command::EditTimers { owner, .. } => ("timers", Some(owner)),
         Command::Refusal { owner, .. } => ("refusal", Some(owner)),
         Command::InitEngine(_) | Command::Upgrade(_) | Command::EngineConvert(_) | Command::EngineChangeEnd { .. } => {
             ("upgrade", None)

@@ -10,6 +10,9 @@ mod restore;
 mod save;
 mod source;
 
+pub(super) use log::show_words;
+pub(super) use moment::show as show_time;
+
 use crate::error::{CliError, Code, unreadable};
 use crate::input::global::Global;
 use crate::output::Output;

@@ -33,7 +33,7 @@ pub(super) fn parse(text: &str) -> Result<u64, String> {
 }
 
 /// Formats a time such as `2026-03-04 14:02:11.204+01:00`.
-pub(super) fn show(time_ms: u64) -> String {
+pub(crate) fn show(time_ms: u64) -> String {
     show_in(time_ms.min(TIME_MS_MAX) as i64, local)
 }
 

@@ -2,7 +2,7 @@
 
 use crate::error::{CliError, Code};
 use outboard_client::ClientError;
-use outboard_interchange::import::{Ambiguity, ImportError, Obstacle, Stage, UPGRADE};
+use outboard_interchange::import::{Ambiguity, ImportError, Misfit, Obstacle, Stage, UPGRADE};
 
 impl From<ImportError> for CliError {
     fn from(error: ImportError) -> CliError {
@@ -32,6 +32,12 @@ impl From<ImportError> for CliError {
             }
             ImportError::Spool(..) => with_code(Code::WriteFile)
                 .help("set TMPDIR to a directory with room for the server's snapshot and the changes during the copy"),
+            ImportError::KeepTimers(..) => {
+                with_code(Code::WriteFile).help("set TMPDIR to a directory with enough space")
+            }
+            ImportError::Unfit { misfit, .. } => with_code(Code::UnfitInput).help(misfit_help(&misfit)),
+            ImportError::LayoutChanged(..) => with_code(Code::UnfitInput)
+                .help("return to the engine with which the import began, and run the import again"),
             ImportError::Cluster(error) => error.into(),
             // Another attempt would not help.
             ImportError::Stopped { unit, at, source: source @ ClientError::Forbidden(_) } => {
@@ -40,6 +46,21 @@ impl From<ImportError> for CliError {
             ImportError::Stopped { unit, at, source } => CliError::from(source)
                 .with_context(&format!("the import stopped at {unit} {at}"))
                 .help("run the import again when the cluster is healthy; writing the same values twice is safe"),
+        }
+    }
+}
+
+fn misfit_help(misfit: &Misfit) -> String {
+    const CONVERT: &str = "import into a cluster with the engine that has written the data, and then upgrade it";
+    match misfit {
+        Misfit::Layout { own, .. } => {
+            format!("{CONVERT}; or, if the values need no conversion, use --assume-layout {own}")
+        }
+        Misfit::NoNumber { own, .. } => {
+            format!("if it was exported from {own}, add --assume-layout {own}; otherwise {CONVERT}")
+        }
+        Misfit::Timer { .. } => {
+            "use the engine that has scheduled it, or leave timers out: --timers runnable or --timers none".to_owned()
         }
     }
 }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use crate::units::parse_duration;
 use clap::{Args, ValueEnum};
-use outboard_interchange::import::{Format, HasHeader, TextOptions, TlsFiles};
+use outboard_interchange::import::{Format, HasHeader, TextOptions, TlsFiles, WantedTimers};
+use outboard_wire::command::Layout;
 
 /// Flags of `import`.
 #[derive(Args, Debug)]
@@ -35,9 +36,47 @@ pub(crate) struct ImportArgs {
     /// Maximum number of concurrent writes
     #[arg(long, value_name = "N", default_value_t = 256, value_parser = clap::value_parser!(u32).range(1..=8192))]
     pub(super) pipeline: u32,
+    /// Import rows and timers unconverted into this layout of the engine, whichever layout they name;
+    /// repeat the flag for further extensions
+    #[arg(long, value_name = "NAME/NUMBER", value_parser = parse_layout, conflicts_with = "from")]
+    pub(super) assume_layout: Vec<Layout>,
+    /// Timers to import
+    #[arg(long, value_enum, value_name = "WHICH", default_value_t = TimersArg::All, conflicts_with = "from")]
+    pub(super) timers: TimersArg,
     /// Read and check the input; write nothing
     #[arg(long)]
     pub(super) dry_run: bool,
+}
+
+/// Of `redis/1+shop/2`, as `status` shows it, the last part counts.
+fn parse_layout(text: &str) -> Result<Layout, &'static str> {
+    let last = text.trim().rsplit('+').next().and_then(|last| last.split_once('/'));
+    let layout = last.and_then(|(name, number)| Some(Layout::new(&name.to_lowercase(), number.parse().ok()?)));
+    layout.ok_or("expected the name and the number of a layout, such as shop/2")
+}
+
+/// Which timers are imported.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, ValueEnum)]
+pub(super) enum TimersArg {
+    /// Every timer; the import stops if the engine cannot run one
+    All,
+    /// The timers that are not due yet, so that a repeated import runs none twice
+    Future,
+    /// The timers that the engine can run; the others are named
+    Runnable,
+    /// No timer
+    None,
+}
+
+impl From<TimersArg> for WantedTimers {
+    fn from(timers: TimersArg) -> WantedTimers {
+        match timers {
+            TimersArg::All => WantedTimers::All,
+            TimersArg::Future => WantedTimers::Future,
+            TimersArg::Runnable => WantedTimers::Runnable,
+            TimersArg::None => WantedTimers::None,
+        }
+    }
 }
 
 /// The flags for moving a Redis that is in use.

@@ -1,4 +1,4 @@
-//! `import`: writes the keys, values and rows of a file or a Redis server.
+//! `import`: writes the keys, values, rows and timers of a file or a Redis server.
 
 mod bar;
 mod errors;
@@ -16,7 +16,7 @@ use crate::output::Output;
 use crate::remote::session;
 use bar::Bar;
 pub(crate) use flags::ImportArgs;
-use outboard_interchange::import::{self, Opened, Outcome, Progress, Redis, Source, Target};
+use outboard_interchange::import::{self, ImportError, Opened, Outcome, Progress, Redis, Source, Target};
 
 /// Minimum timeout of a write. An election or a restart of a node must not end the import.
 const TIMEOUT_MIN: Duration = Duration::from_secs(60);
@@ -46,6 +46,8 @@ pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> 
         timeout: global.timeout.max(TIMEOUT_MIN),
         advice: upgrade_help,
         nearest: nearest_of,
+        assumed_layouts: args.assume_layout,
+        timers: args.timers.into(),
     };
     let source = match source {
         Source::Redis(redis) if args.follow.follow => {
@@ -63,7 +65,9 @@ pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> 
         client.close().await;
     }
     bar.clear();
-    report::print(&tally, began.elapsed(), args.dry_run, out)?;
+    if !matches!(ended, Err(ImportError::Unfit { has_written: false, .. })) {
+        report::print(&tally, began.elapsed(), args.dry_run, out)?;
+    }
     out.flush()?;
     ended?;
     report::exit_status(&tally)

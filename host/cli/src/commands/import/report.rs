@@ -24,6 +24,7 @@ pub(super) fn print(tally: &Tally, elapsed: Duration, dry_run: bool, out: &mut O
             "$type": "imported",
             "records": tally.written,
             "rows": tally.rows,
+            "timers": tally.timers,
             "libraries": tally.libraries,
             "refused": tally.refused,
             "expired": tally.expired,
@@ -39,7 +40,7 @@ pub(super) fn print(tally: &Tally, elapsed: Duration, dry_run: bool, out: &mut O
     out.line(format!(
         "{} records{} {}, {} refused, {} in {} ({}/s)",
         thousands(tally.written),
-        units::and_libraries(tally.libraries),
+        units::and_libraries(tally.libraries) + &units::and_timers(tally.timers),
         if dry_run { "checked" } else { "imported" },
         thousands(tally.refused),
         units::size(tally.bytes),

@@ -100,7 +100,8 @@ async fn run_with(client: &Client, command: TableCommand, out: &mut Output) -> R
         CliError::new(Code::Protocol, "the node is of an earlier release, which cannot show tables")
             .help("upgrade the program of the nodes; outboard status shows their versions")
     })?;
-    let declared = tables::declared(&view)?;
+    let details = view.details().await?;
+    let declared = tables::declared(&view, &tables::parts(&view, details.as_ref()))?;
     if declared.is_empty() {
         let engine = &view.info().engine;
         let message = format!("the engine {} {} does not describe any tables", engine.name, engine.version);

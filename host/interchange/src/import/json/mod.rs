@@ -6,6 +6,7 @@ mod parts;
 mod record;
 mod row;
 mod scanner;
+mod timer;
 
 use std::io::{self, BufRead};
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::etcd;
 use super::parts::OpenKeys;
-use super::row;
 use super::scanner::{Fault, Raw, Scanner};
+use super::{row, timer};
 use crate::encoding::show;
 use crate::import::collector::{ELEMENT_BYTES_MAX, is_full};
 use crate::import::fields::{Ignored, expiry, whole_number};
@@ -36,6 +36,22 @@ impl Members {
         self.0.get(name)
     }
 
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
+    }
+
+    pub(super) fn has_type(&self, kind: &str) -> bool {
+        self.text("$type").is_some_and(|own| own.trim().eq_ignore_ascii_case(kind))
+    }
+
+    pub(super) fn number(&self, name: &str) -> Result<Option<u32>, String> {
+        let Some(text) = self.text(name).filter(|text| text != "null") else { return Ok(None) };
+        let number = whole_number(&text).and_then(|number| u32::try_from(number).ok());
+        number
+            .map(Some)
+            .ok_or_else(|| format!("the field {name:?} is {}; expected a whole number", show(text.as_bytes())))
+    }
+
     /// A short value as it is written, without quotes.
     pub(super) fn text(&self, name: &str) -> Option<String> {
         self.get(name).map(|raw| String::from_utf8_lossy(unquoted(raw)).into_owned())
@@ -64,6 +80,9 @@ impl<'a> Records<'a> {
 
     /// Passes a record on, or nothing of it if it is invalid.
     pub(super) fn add(&mut self, line: u64, members: &Members) -> Result<(), String> {
+        if timer::is_timer(members) {
+            return timer::read(members).map(|timer| self.sink.timer(line, timer));
+        }
         if row::is_row(members) {
             let row = row::read(members)?;
             for (name, raw) in members.0.iter().filter(|(name, _)| !row::MEMBERS.contains(&name.as_str())) {

@@ -1,0 +1,31 @@
+//! `timer`: lists and cancels the commands that the engine has scheduled.
+
+mod cancel;
+mod list;
+mod select;
+
+use crate::error::CliError;
+use crate::input::global::Global;
+use crate::output::Output;
+use crate::remote::{session, tables};
+use clap::Subcommand;
+
+/// The subcommands of `timer`.
+#[derive(Subcommand, Debug)]
+pub(crate) enum TimerCommand {
+    /// Print the timers in the order of their times, all as of one moment
+    List(list::ListArgs),
+    /// Cancel timers by their ids, or all that the flags select
+    Cancel(cancel::CancelArgs),
+}
+
+pub(crate) async fn run(global: &Global, command: TimerCommand, out: &mut Output) -> Result<(), CliError> {
+    let client = session::connect(global).await?;
+    let done = match command {
+        TimerCommand::List(args) => list::run(global, &client, args).await,
+        TimerCommand::Cancel(args) => cancel::run(global, &client, args, out).await,
+    };
+    tables::release(&client).await;
+    client.close().await;
+    done
+}

@@ -1,0 +1,259 @@
+//! Checks timers when their lines arrive, and writes them after everything else, because a timer
+//! that is due runs at once. Meanwhile they wait in a temporary file.
+//!
+//! An export has its timers first, so a timer that the engine cannot run stops the import before it
+//! has written anything.
+
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
+
+use super::collector::now_ms;
+use super::error::{ImportError, Misfit};
+use super::layouts::Layouts;
+use super::pipeline::Target;
+use super::sink::TimerLine;
+use super::tally::Tally;
+use crate::encoding::show;
+use crate::parts::Part;
+use crate::timers::Listed;
+use outboard_client::{Client, ClientError};
+use outboard_wire::command::EngineRecord;
+use outboard_wire::tables::{TablesDetails, TimerScan};
+use outboard_wire::timers::{EDIT_BYTES, EDIT_LEVEL, EDIT_TIMERS_MAX, NewTimer, Timer, TimerEdit};
+use xxhash_rust::xxh3::xxh3_128_with_seed;
+
+const EARLIER_RELEASE: &str = "timers need format level 6; upgrade the program of all nodes";
+
+/// Which timers of the input are imported.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub enum WantedTimers {
+    /// All. A timer that the engine cannot run stops the import.
+    All,
+    /// Those that are not due yet. No earlier import can have run them.
+    Future,
+    /// Those that the engine can run. The others count as refused.
+    Runnable,
+    /// None.
+    None,
+}
+
+#[derive(Default)]
+pub(super) struct Timers {
+    /// The engine, or why the cluster takes no timers. It is asked at the first timer.
+    engine: Option<Result<Engine, &'static str>>,
+    waiting: Option<BufWriter<File>>,
+    count: u64,
+    skipped: u64,
+}
+
+struct Engine {
+    record: EngineRecord,
+    details: TablesDetails,
+    layouts: Layouts,
+}
+
+impl Timers {
+    pub(super) async fn add(
+        &mut self,
+        line: u64,
+        TimerLine { origin, has_database, mut timer }: TimerLine,
+        target: &Target,
+        tally: &mut Tally,
+    ) -> Result<(), ImportError> {
+        if target.timers == WantedTimers::None {
+            self.skipped += 1;
+            return Ok(());
+        }
+        let Some(client) = &target.client else {
+            if tally.timers == 0 {
+                tally.note("a dry run asks no cluster, so it does not check whether an engine can run the timers");
+            }
+            tally.timers += 1;
+            return Ok(());
+        };
+        if !has_database {
+            timer.database = target.database.unwrap_or(0).into();
+        }
+        let engine = match &self.engine {
+            Some(engine) => engine,
+            None => self.engine.insert(Engine::of(client, target).await.map_err(|error| stopped(line, error))?),
+        };
+        let unfit = |misfit| ImportError::unfit(line, misfit);
+        let table = match engine {
+            Err(why) => Err((*why).to_owned()),
+            Ok(engine) => {
+                engine.layouts.check_assumed().map_err(unfit)?;
+                match engine.layouts.of_timer(&origin).map_err(unfit)? {
+                    Some(part) => engine.check(&timer).map(|()| part.timer_table()),
+                    None => Err(format!(
+                        "it belongs to the layout {}, and the engine has {}",
+                        show(origin.name.unwrap_or_default().as_bytes()),
+                        engine.record.layout
+                    )),
+                }
+            }
+        };
+        let misfit = match table {
+            Ok(table) => return self.keep(line, table, &timer).map_err(not_kept),
+            Err(why) => Misfit::Timer { command: show(timer.command().first().map_or(&[], Vec::as_slice)), why },
+        };
+        if target.timers != WantedTimers::Runnable {
+            return Err(unfit(misfit));
+        }
+        tally.refuse(line, &misfit.to_string());
+        Ok(())
+    }
+
+    fn keep(&mut self, line: u64, table: u32, timer: &Timer) -> io::Result<()> {
+        let file = match &mut self.waiting {
+            Some(file) => file,
+            None => self.waiting.insert(BufWriter::new(tempfile::tempfile()?)),
+        };
+        let value = timer.encode();
+        self.count += 1;
+        file.write_all([line, table.into(), timer.at_ms, value.len() as u64].map(u64::to_le_bytes).as_flattened())?;
+        file.write_all(&value)
+    }
+
+    /// Writes the timers in the order of their lines.
+    pub(super) async fn finish(self, target: &Target, tally: &mut Tally) -> Result<(), ImportError> {
+        if self.skipped > 0 {
+            tally.note(&format!("timers that were skipped as requested: {}", self.skipped));
+        }
+        let (Some(client), Some(Ok(engine)), Some(file)) = (&target.client, self.engine, self.waiting) else {
+            return Ok(());
+        };
+        let mut file = BufReader::new(file.into_inner().map_err(|error| not_kept(error.into_error()))?);
+        let (first_line, _) = file.rewind().and_then(|()| read(&mut file)).map_err(not_kept)?;
+        file.rewind().map_err(not_kept)?;
+        let mut present = Present::of(client, &engine).await.map_err(|error| stopped(first_line, error))?;
+        let (mut batch, mut bytes, mut due) = (Vec::new(), 0, 0);
+        for number in 1..=self.count {
+            let (line, timer) = read(&mut file).map_err(not_kept)?;
+            let is_due = timer.at_ms <= present.time_ms;
+            if is_due && target.timers == WantedTimers::Future {
+                due += 1;
+            } else if present.take(&timer) {
+                tally.add_timers(1, timer.value.len());
+            } else {
+                due += u64::from(is_due);
+                bytes += timer.value.len();
+                batch.push(timer);
+            }
+            if batch.len() == EDIT_TIMERS_MAX || bytes >= EDIT_BYTES || number == self.count && !batch.is_empty() {
+                let count = batch.len() as u64;
+                let edit = TimerEdit::Add { engine: engine.record.digest, timers: std::mem::take(&mut batch) };
+                client.edit_timers(edit, target.timeout).await.map_err(|error| stopped(line, error))?;
+                tally.add_timers(count, std::mem::take(&mut bytes));
+            }
+        }
+        if due > 0 {
+            let fate = if target.timers == WantedTimers::Future {
+                "they were skipped"
+            } else {
+                "they run now, and again if you repeat the import without --timers future"
+            };
+            tally.note(&format!("timers that are already due: {due}; {fate}"));
+        }
+        Ok(())
+    }
+}
+
+/// Reads what [`Timers::keep`] has written.
+fn read(file: &mut impl Read) -> io::Result<(u64, NewTimer)> {
+    let mut numbers = [[0; 8]; 4];
+    file.read_exact(numbers.as_flattened_mut())?;
+    let [line, table, at_ms, length] = numbers.map(u64::from_le_bytes);
+    let mut value = vec![0; length as usize];
+    file.read_exact(&mut value)?;
+    Ok((line, NewTimer { table: table as u32, at_ms, value: value.into() }))
+}
+
+impl Engine {
+    async fn of(client: &Client, target: &Target) -> Result<Result<Engine, &'static str>, ClientError> {
+        let Some(mut view) = client.tables().await? else { return Ok(Err(EARLIER_RELEASE)) };
+        let details = view.details().await?.filter(|details| details.format_level >= EDIT_LEVEL);
+        let Some(details) = details else { return Ok(Err(EARLIER_RELEASE)) };
+        client.check_timer_permission().await?;
+        let record = view.info().engine.clone();
+        Ok(match record.publishes {
+            Some(_) => Err("the engine keeps its timers in a storage of its own"),
+            None => Ok(Engine { layouts: Layouts::new(&record, &target.assumed_layouts), record, details }),
+        })
+    }
+
+    /// The error says why the engine cannot run this timer.
+    fn check(&self, timer: &Timer) -> Result<(), String> {
+        let (details, words, limits) = (&self.details, timer.command(), timer.limits());
+        let named = |count| {
+            let name = String::from_utf8(words.get(..count)?.join(&b'|')).ok()?;
+            details.writes.get(&name.to_ascii_uppercase()).filter(|_| !words[0].contains(&b'|'))
+        };
+        let given = words.len().saturating_sub(1) as u32;
+        let why = match named(1).or_else(|| named(2)) {
+            _ if !details.runs_timers => "runs no timers".to_owned(),
+            None => "has no such command that writes".to_owned(),
+            Some((min, max)) if given < *min || max.is_some_and(|max| given > max) => {
+                format!("takes another number of arguments than {given} for it")
+            }
+            _ if timer.database >= details.databases => format!("has no database {}", timer.database),
+            _ if limits.patterns.is_some() && !details.checks_patterns => "cannot check its key patterns".to_owned(),
+            _ if limits.rules.is_some() && !details.checks_rules => "cannot check its rules".to_owned(),
+            Some(_) => return Ok(()),
+        };
+        Err(format!("{} {} {why}", self.record.name, self.record.version))
+    }
+}
+
+/// The timers without a name that the cluster already has. Each stands for one equal line, so a
+/// repeated import adds only those that are missing. A timer with a name replaces itself.
+struct Present {
+    /// Sorted hashes. The lowest bit is set once a line has matched.
+    hashes: Vec<u128>,
+    time_ms: u64,
+}
+
+impl Present {
+    async fn of(client: &Client, engine: &Engine) -> Result<Present, ClientError> {
+        let mut view = client.tables().await?.ok_or_else(|| ClientError::Protocol(EARLIER_RELEASE.to_owned()))?;
+        let (parts, mut hashes) = (Part::all(&view.info().engine, &engine.details.layouts), Vec::new());
+        view.scan_timers(TimerScan::ALL).await?;
+        while let Some(page) = view.next().await? {
+            for (key, value) in page {
+                let Listed { id, timer, .. } = Listed::decode(&parts, &key, &value)?;
+                hashes.extend(Present::hashes(id.table, timer).map(|both| both[usize::from(id.is_failed)]));
+            }
+        }
+        hashes.sort_unstable();
+        // The log's time stands still while nothing is written.
+        Ok(Present { hashes, time_ms: view.info().time_ms.max(now_ms()) })
+    }
+
+    /// The hashes of a timer while it is pending, and after it has failed, which changes its time.
+    fn hashes(table: u32, Timer { at_ms, database, name, words, .. }: Timer) -> Option<[u128; 2]> {
+        let content = name.is_none().then(|| Timer { database, words, ..Timer::default() }.encode())?;
+        let failed = xxh3_128_with_seed(&content, table.into());
+        Some([xxh3_128_with_seed(&failed.to_le_bytes(), at_ms) & !1, failed & !1])
+    }
+
+    fn take(&mut self, new: &NewTimer) -> bool {
+        let Some(timer) = Timer::from_value(new.at_ms, &new.value) else { return false };
+        let (has_failed, is_due) = (timer.failures > 0, timer.at_ms <= self.time_ms);
+        let Some([pending, failed]) = Present::hashes(new.table, timer) else { return false };
+        !has_failed && self.take_hash(pending) || (has_failed || is_due) && self.take_hash(failed)
+    }
+
+    /// Marks the last of equal hashes, which keeps them sorted.
+    fn take_hash(&mut self, hash: u128) -> bool {
+        let end = self.hashes.partition_point(|other| *other <= hash);
+        self.hashes[..end].last_mut().filter(|last| **last == hash).map(|last| *last |= 1).is_some()
+    }
+}
+
+fn not_kept(error: io::Error) -> ImportError {
+    ImportError::KeepTimers(tempfile::env::temp_dir(), error)
+}
+
+fn stopped(at: u64, source: ClientError) -> ImportError {
+    ImportError::Stopped { unit: "line", at, source }
+}

@@ -1,0 +1,52 @@
+//! What a view of the tables tells about timers: the timers themselves, and which ones the engine
+//! can run.
+
+use outboard_sandbox::{CommandSpec, TableMap};
+use outboard_state::state_machine::{Published, timer_tables};
+use outboard_store::RecordIter;
+use outboard_wire::housekeeping::TIMERS;
+use outboard_wire::tables::{TablesDetails, TimerScan};
+use outboard_wire::timers::TimerId;
+
+const NO_ENGINE: &str = "the node does not have the engine yet; try again later";
+
+pub(super) fn details(published: &Published) -> Result<TablesDetails, String> {
+    let (active, component) = published.state.active.as_ref().zip(published.component.as_ref()).ok_or(NO_ENGINE)?;
+    let manifest = component.manifest();
+    let arguments = |spec: &CommandSpec| (spec.name.clone(), (spec.arguments_min, spec.arguments_max));
+    Ok(TablesDetails {
+        layouts: active.layouts.iter().cloned().collect(),
+        format_level: published.state.format_level,
+        databases: manifest.databases,
+        runs_timers: component.leader_command(&[TIMERS]).is_some(),
+        checks_patterns: component.checks_patterns(),
+        checks_rules: component.checks_rules(),
+        writes: manifest.listed_commands().filter(|spec| spec.writes).map(arguments).collect(),
+    })
+}
+
+/// Merges the queues of all parts. Each key follows the number of its table.
+pub(super) fn records(published: &Published, scan: TimerScan) -> Result<RecordIter, String> {
+    let active = published.state.active.as_ref().ok_or(NO_ENGINE)?;
+    let map = TableMap::of(&*published.view, published.state.generation).map_err(|error| error.to_string())?;
+    let mut queues = Vec::new();
+    for table in timer_tables(&active.layouts) {
+        for is_failed in [true, false].into_iter().filter(|is_failed| *is_failed || !scan.is_only_failed) {
+            let at = |at_ms| TimerId { at_ms, sequence: 0, table, is_failed };
+            let end = scan.last_ms.checked_add(1).map_or_else(|| at(0).queue_end().to_vec(), |end_ms| at(end_ms).key());
+            let range = published.view.clone().range(map.table_of(table), &at(scan.first_ms).key(), Some(&end), false);
+            let identified = range.filter_map(move |record| {
+                record.map(|(key, value)| TimerId::of(table, &key).map(|id| (id, value))).transpose()
+            });
+            queues.push(identified.peekable());
+        }
+    }
+    Ok(Box::new(std::iter::from_fn(move || {
+        // An error has no id, and so comes first.
+        let firsts =
+            queues.iter_mut().filter_map(|queue| Some((queue.peek()?.as_ref().ok().map(|(id, _)| *id), queue)));
+        let next = firsts.min_by_key(|(id, _)| *id)?.1.next()?;
+        let key = |id: TimerId| [&id.table.to_be_bytes()[..], &id.key()].concat().into();
+        Some(next.map(|(id, value)| (map.table_of(id.table), key(id), value)))
+    })))
+}
