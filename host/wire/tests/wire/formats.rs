@@ -8,10 +8,11 @@ use outboard_wire::command::{
     Upgrade,
 };
 use outboard_wire::context::Context;
-use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, TableName};
+use outboard_wire::conversion_check::{Return, Census, Loss, LossKind, Losses, TableName};
 use outboard_wire::entry_limits::{EntryLimits, Limit, LimitChange};
 use outboard_wire::pipeline::WriteOrder;
 use outboard_wire::subscribers::{ListUpdate, Subject};
+use outboard_wire::timers::{self, NewTimer, TimerEdit, TimerId};
 use outboard_wire::{Blob, FORMAT_LEVEL};
 
 /// One entry per line: a name, a space, and the bytes in hexadecimal.
@@ -73,6 +74,8 @@ fn entries_are_stored_as_fixed_bytes() {
     let kinds = [LossKind::Unexplained, LossKind::Added, LossKind::Changed, LossKind::Missing, LossKind::NotConverted];
     (0..).zip(kinds).for_each(|(table, kind)| losses.add(TableName(table), Loss::of(kind, b"k", Some("no"))));
     check("engine-checked", Command::EngineChecked { change: 300, census: census.into(), losses: losses.into() });
+    let seen = [TableName::of_field(3, "address.zip"), TableName::of_timers(999_999_950, "RING")].into();
+    check("engine-return", Command::EngineReturn(Return { change: 300, seen, reason: "test".into() }.into()));
     check("engine-allow-loss", Command::EngineAllowLoss { change: 300, is_rollback: true, tables: vec![TableName(3)] });
     check("engine-remove", Command::EngineRemove(digest));
     check("engine-vote", Command::EngineReadiness(readiness));
@@ -120,6 +123,11 @@ fn entries_are_stored_as_fixed_bytes() {
     check("subscribers-open", subscribers(ListUpdate::Open));
     check("subscribers-counts", subscribers(ListUpdate::Counts { list: 300, sequence: 5, counts }));
     check("subscribers-close", subscribers(ListUpdate::Close));
+    let edit = |edit| Command::EditTimers { id: Some(id), owner: ana(), edit };
+    let (table, at_ms) = (timers::TABLE, 300);
+    check("timers-cancel", edit(TimerEdit::Cancel(vec![TimerId { at_ms, sequence: 5, table, is_failed: true }])));
+    let timers = vec![NewTimer { table, at_ms, value: "v".into() }];
+    check("timers-add", edit(TimerEdit::Add { engine: digest, timers }));
 }
 
 #[test]
