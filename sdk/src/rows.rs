@@ -50,6 +50,7 @@
 //!     note: Option<String>,                // a new optional field: `None` in existing rows
 //!     #[added] discount: i64,              // `Default::default()` in existing rows
 //!     #[added(default = 3)] priority: u8,  // 3 in existing rows
+//!     #[renamed_from("user")] buyer: u64,  // keeps its values; also for members and variants
 //! }
 //! ```
 //!

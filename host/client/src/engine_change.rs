@@ -102,7 +102,7 @@ impl Client {
 
     /// Returns to the old engine like [`Client::end_engine_change`], which accepts the loss of fields
     /// that only the new one has. This call accepts only the losses in `seen`, as the checks in
-    /// [`Client::reports`] name them. It needs format level 6.
+    /// [`Client::reports`] name them. The change 0 is the current one. It needs format level 6.
     pub async fn roll_back(
         &self,
         change: u64,

@@ -404,10 +404,10 @@ impl StateMachine {
         batch: &mut Batch,
     ) -> Result<(u8, Response), Halt> {
         if level > self.applied_state.format_level {
-            if (self.applied_state.format_level + 1..=level).contains(&NAMED_LOSS_LEVEL) {
+            let before = std::mem::replace(&mut self.applied_state.format_level, level);
+            if (before + 1..=level).contains(&NAMED_LOSS_LEVEL) {
                 self.on_naming_losses(batch)?;
             }
-            self.applied_state.format_level = level;
             self.control.format_level = level;
             batch.control_changed = true;
             tracing::info!(format_level = level, "the cluster has switched to a new format level");

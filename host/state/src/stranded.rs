@@ -97,8 +97,9 @@ impl TimerCheck {
             ))
         };
         let rests = |first: u32| {
-            let extension = kept.part(first).filter(|_| first != 0).map(|part| format!("the extension {}", part.name));
-            let lacked = extension.filter(|_| target.runs(0)).unwrap_or_else(|| "timers".to_owned());
+            let extension =
+                kept.part(first).map_or("their extension".to_owned(), |part| format!("the extension {}", part.name));
+            let lacked = if target.parts.contains(&first) { "support for timers" } else { &extension };
             Risk::All(LossKind::Unexplained, format!("{whose} lacks {lacked}, so they rest until another one has it"))
         };
         let risk = |first: u32| match (source.runs(first), target.runs(first)) {

@@ -39,10 +39,10 @@ pub struct ConversionChecks {
     pub rollback: Losses,
 }
 
-/// A request to return to the old engine.
+/// A request to return to the old engine, or to cancel a change before its switch.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Return {
-    /// The change, identified by the index of its first entry.
+    /// The change, identified by the index of its first entry. The leader replaces 0 by the current one.
     pub change: u64,
     /// The losses that an operator has seen. If clients have caused another one since, the request
     /// is refused. An automatic return has none.
@@ -259,6 +259,11 @@ impl Losses {
             *known = loss;
         }
         known.records = records;
+    }
+
+    /// Whether there is a loss with this name that is at least as bad.
+    pub fn has(&self, table: TableName, kind: LossKind) -> bool {
+        self.tables.get(&table.within(&self.tables)).is_some_and(|known| known.kind >= kind)
     }
 
     /// Takes back one record that was added.

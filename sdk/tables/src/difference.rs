@@ -8,6 +8,7 @@ use crate::description::{Shape, Table, ValueType};
 use crate::encoding::Encoding;
 use crate::types::Type;
 use crate::value::{Value, brief};
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 /// Probes have these numbers. The last one survives a division, and overflows no usual product.
@@ -44,15 +45,25 @@ impl Table {
         paths
     }
 
-    /// The fields of a row besides its key.
+    /// The innermost fields and members of a row besides its key. Of a list, only the first element counts.
     pub fn spots(&self, key: &[u8], value: &[u8]) -> Vec<Spot> {
-        let fields = self.rows().into_iter().flat_map(|rows| &rows.fields);
-        let fields = fields.zip(self.values(key, value).unwrap_or_default()).enumerate();
-        let others = fields.filter(|(_, (field, _))| !field.is_key);
-        others.map(|(at, (field, value))| Spot::new(&field.name, &field.kind, &value, &[at])).collect()
+        fn add(spots: &mut Vec<Spot>, (path, positions): (&str, &[usize]), kind: &Type, value: &Value) {
+            let before = spots.len();
+            for (at, ((name, kind), inner)) in parts(kind, variant(value)).iter().zip(children(value)).enumerate() {
+                add(spots, (&joined(path, name), &[positions, &[at]].concat()), kind, inner);
+            }
+            spots.extend((spots.len() == before).then(|| Spot::new(path, kind, value, positions)));
+        }
+        let (fields, mut spots) = (self.rows().into_iter().flat_map(|rows| &rows.fields), Vec::new());
+        for (at, (field, value)) in fields.zip(self.values(key, value).unwrap_or_default()).enumerate() {
+            if !field.is_key {
+                add(&mut spots, (&field.name, &[at]), &field.kind, &value);
+            }
+        }
+        spots
     }
 
-    /// Where the first value of a record differs from the second, once for each name, and what the
+    /// Where the first value of a record differs from the second, once for each name and type, and what the
     /// second has there. Returns `None` if only the engine can decode them.
     pub fn differences(&self, key: &[u8], [value, returned]: [&[u8]; 2]) -> Option<Vec<(Spot, String)>> {
         let fields: Vec<(&str, &Type)> = match &self.shape {
@@ -125,28 +136,33 @@ fn compare(
     if is_same {
         return;
     }
-    let variant = |value: &Value| if let Value::Variant(at, _) = value { usize::from(*at) } else { 0 };
     let [inner, others] = [one, other].map(children);
     if !inner.is_empty() && (variant(one), inner.len()) == (variant(other), others.len()) {
         for (at, (name, kind)) in parts(kind, variant(one)).iter().cycle().take(inner.len()).enumerate() {
             compare((&joined(path, name), &[positions, &[at]].concat()), kind, [&inner[at], &others[at]], found);
         }
-    } else if found.iter().all(|(known, _)| known.path != path) {
+    } else if found.iter().all(|(known, _)| (&*known.path, &known.kind) != (path, kind)) {
         found.push((Spot::new(path, kind, one, positions), brief(kind.show(other))));
     }
 }
 
 /// The names and types of the [`children`] of a value, to be repeated as needed. Elements have no
 /// names.
-fn parts(kind: &Type, variant: usize) -> Vec<(&str, Type)> {
+fn parts(kind: &Type, variant: usize) -> Vec<(&str, Cow<'_, Type>)> {
     let members = if let Type::Struct(members) = kind {
         members
     } else if let Type::Enum(variants) = kind {
         &variants[variant].1
+    } else if let Type::Map(pair) = kind {
+        return vec![("", Cow::Owned(Type::Tuple(pair.to_vec())))];
     } else {
-        return kind.elements().into_iter().map(|kind| ("", kind)).collect();
+        return kind.inner().into_iter().map(|kind| ("", Cow::Borrowed(kind))).collect();
     };
-    members.iter().map(|(name, kind)| (name.as_str(), kind.clone())).collect()
+    members.iter().map(|(name, kind)| (name.as_str(), Cow::Borrowed(kind))).collect()
+}
+
+fn variant(value: &Value) -> usize {
+    if let Value::Variant(at, _) = value { usize::from(*at) } else { 0 }
 }
 
 fn joined(path: &str, name: &str) -> String {

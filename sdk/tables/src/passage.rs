@@ -1,8 +1,6 @@
 //! What one direction of a change does with each described table.
 
-use crate::description::{
-    Action, Converts, Description, Field, INDEX_TABLES, Part, Rows, Shape, Table, ValueType, first_of,
-};
+use crate::description::{Action, Converts, Description, INDEX_TABLES, Part, Rows, Shape, Table, ValueType, first_of};
 use crate::encoding::{Encoding, Record};
 use crate::value::brief;
 use crate::{rename, reshape};
@@ -133,15 +131,12 @@ impl Passage {
         rows.into_iter().flat_map(|(from, to)| reshape::added(to, from)).map(|field| field.name.as_str()).collect()
     }
 
-    /// Says how to keep a field of a table, if it is gone and a new one has its type.
+    /// Says how to keep a field, member or variant, if it is gone and a new one has its type.
     pub fn advise_rename(&self, table: u32) -> Option<String> {
         let (from, to) = self.pairs.get(&table)?.rows()?;
-        reshape::added(to, from).find_map(|Field { name: old, kind, .. }| {
-            let new = &reshape::added(from, to).find(|new| new.kind == *kind)?.name;
-            Some(format!(
-                "if {new} is the new name of {old}, keep its values with #[renamed_from(\"{old}\")] before it"
-            ))
-        })
+        let members = |rows: &Rows| rows.fields.iter().map(|it| (it.name.clone(), it.kind.clone())).collect::<Vec<_>>();
+        let [old, new] = rename::likely(&members(from), &members(to))?;
+        Some(format!("if {new} is the new name of {old}, keep its values with #[renamed_from(\"{old}\")] before it"))
     }
 
     /// The pair whose rows or indexes are in a table.

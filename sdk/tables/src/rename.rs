@@ -1,15 +1,19 @@
 //! Fields, members and variants that have got another name.
 //!
-//! A [`Part`] is made with a literal, so it cannot get a field for them. It keeps them as the rules
-//! of a conversion whose layouts have no names, each with the old and the new name as its fields.
+//! Released programs make a [`Part`] with a literal, and read the text that a cluster keeps. So both
+//! have renames as the rules of a conversion that no engine can have, each with the old and the new
+//! name as its fields.
 
 use crate::description::{Action, Converts, Part, Rule, Shape, Table};
 use crate::types::{Member, Type};
 
+/// The source and the target of that conversion. A layout would have a number.
+const RENAMES: &str = "renames";
+
 impl Converts {
     /// Whether this stands for renames, and not for a conversion.
     pub(crate) fn has_renames(&self) -> bool {
-        self.source.is_empty()
+        self.source == RENAMES
     }
 }
 
@@ -20,7 +24,7 @@ impl Part {
         match self.converts.first_mut().filter(|first| first.has_renames()) {
             Some(renames) => renames.rules.push(rule),
             None => {
-                let [source, target] = Default::default();
+                let [source, target] = [RENAMES; 2].map(str::to_owned);
                 self.converts.insert(0, Converts { source, target, rules: vec![rule], others: Action::Copies });
             }
         }
@@ -48,6 +52,28 @@ pub(crate) fn with_names_of(source: (&Part, &Table), target: (&Part, &Table)) ->
         );
     }
     (table, renamer.made)
+}
+
+/// A name that only `from` has, and one that only `to` has for the same type, at any depth.
+pub(crate) fn likely(from: &[Member], to: &[Member]) -> Option<[String; 2]> {
+    fn within(from: &Type, to: &Type) -> Option<[String; 2]> {
+        let as_member = |(name, members): &(String, Vec<Member>)| (name.clone(), Type::Struct(members.clone()));
+        match (from, to) {
+            (Type::Struct(from), Type::Struct(to)) => likely(from, to),
+            (Type::Enum(from), Type::Enum(to)) => {
+                let [from, to] = [from, to].map(|variants| variants.iter().map(as_member).collect::<Vec<_>>());
+                likely(&from, &to)
+            }
+            _ => from.inner().into_iter().zip(to.inner()).find_map(|(from, to)| within(from, to)),
+        }
+    }
+    from.iter().find_map(|(old, kind)| match to.iter().find(|(same, _)| same == old) {
+        Some((_, other)) => within(kind, other),
+        None => {
+            let is_new = |(new, other): &&Member| other == kind && from.iter().all(|(known, _)| known != new);
+            to.iter().find(is_new).map(|(new, _)| [old.clone(), new.clone()])
+        }
+    })
 }
 
 struct Renamer<'a> {

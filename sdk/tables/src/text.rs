@@ -77,7 +77,7 @@ fn add(description: &mut Description, words: &[&str]) -> Option<()> {
         ["rule", number, what, fields @ ..] => {
             let fields = fields.iter().map(|field| name(field)).collect::<Option<_>>()?;
             let rule = Rule { number: stored(number)?, action: action(what)?, fields };
-            part.converts.last_mut().filter(|last| !last.has_renames())?.rules.push(rule);
+            part.converts.last_mut()?.rules.push(rule);
         }
         _ => return None,
     }
@@ -247,11 +247,7 @@ impl fmt::Display for Description {
                 writeln!(f, "commands{}", spaced(&part.commands))?;
             }
             part.tables.iter().try_for_each(|table| table.fmt(f))?;
-            let (renames, converts): (Vec<_>, Vec<_>) = part.converts.iter().partition(|it| it.has_renames());
-            for Rule { number, fields, .. } in renames.into_iter().flat_map(|renames| &renames.rules) {
-                writeln!(f, "renamed {}{}", number - part.first, spaced(fields))?;
-            }
-            for Converts { source, target, rules, others } in converts {
+            for Converts { source, target, rules, others } in &part.converts {
                 writeln!(f, "converts {source} {target} {}", word(*others))?;
                 for Rule { number, action, fields } in rules {
                     writeln!(f, "rule {} {}{}", number - part.first, word(*action), spaced(fields))?;
@@ -301,7 +297,7 @@ mod tests {
         rows ORDERS 0 81a3cfc5 #id:u64 größe:option<string> state:enum{Open,Paid{0:i64,at:array<u8,4>}}=00 \
         all:tuple<map<string,set<i128>>,list<struct{a:f64,b:bool}>,bytes,custom<00000000000000ff>>\n\
         unique by_größe größe?\nindex by_both state id\ncounter IDS 1\nleft\nvalues TOTALS 2147483650 i64\n\
-        renamed 0 size größe\nconverts shop/1 shop/2 copies\nrule 0 keeps id state\npart limiter 874670000\ncommands LIMIT\n\
+        converts shop/1 shop/2 copies\nrule 0 keeps id state\npart limiter 874670000\ncommands LIMIT\n\
         values SEEN 7 unit\n";
 
     #[test]
@@ -309,6 +305,14 @@ mod tests {
         let description: Description = TEXT.parse().expect("it is valid");
         assert_eq!(description.to_string(), TEXT);
         assert_eq!(description.find("Limiter.seen")[0].number, 874_670_007);
+    }
+
+    #[test]
+    fn a_rename_is_kept_in_lines_that_released_programs_read() {
+        let description: Description = "part shop 0\nrenamed 3 a b".parse().expect("it is valid");
+        let text = description.to_string();
+        assert_eq!(text, "part shop 0\nconverts renames renames copies\nrule 3 keeps a b\n");
+        assert!(text.parse::<Description>().expect("it is valid").parts[0].renames(3).eq([["a", "b"]]));
     }
 
     #[test]

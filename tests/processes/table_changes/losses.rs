@@ -172,7 +172,9 @@ fn a_timer_that_could_not_run_stops_a_rollback_until_it_has_run(kind: &'static s
     shop.rollback(&["--strict", "--dry-run"]).ok();
     shop.later(HOUR_MS);
     shop.rollback(&[]).assert_exit(7).assert_stderr(["1 pending timer of ADD would not run: the old engine has no"]);
-    shop.rollback(&["--allow-loss", "pending-timers"]).ok();
+    shop.rollback(&["--dry-run", "--allow-loss", "pending-timers"]).ok();
+    shop.cluster.run(["timer", "cancel", "--command", "ADD", "--yes"]).ok();
+    shop.rollback(&["--strict"]).ok();
 }
 
 #[test]
@@ -212,7 +214,10 @@ fn a_rename_takes_one_line_and_loses_nothing(kind: &'static str) {
     let shop = Shop::start(kind, "first", 1).filled();
     let advice = ["if amount is the new name of total", "#[renamed_from(\"total\")]", "give up every record of OPEN"];
     shop.upgrade("mislabeled", &["--allow-loss", "OPEN.total"]).assert_exit(7).assert_stderr(advice);
+    let export = shop.cluster.run(["export", "-"]).ok().stdout;
+    shop.cluster.run(["call", "REMOVE", "2"]).ok();
     shop.upgrade("relabeled", &["--strict"]).ok().assert_stderr(["OPEN: total -> amount, New -> Fresh, + by_amount"]);
+    shop.cluster.run_with_input(["import", "-", "--format", "jsonl"], &export).ok();
     shop.add("OPEN", "8");
     assert!(shop.show().starts_with("OPEN 2:5,5:8,1:70;"));
     shop.rollback(&["--strict"]).ok();

@@ -218,8 +218,9 @@ codes! {
     UpgradeRefused = "OB7004", "the upgrade was rejected",
         "Every voter must be ready to run the new engine, and the new engine must be able to read the current table \
          layout. `outboard engine list` shows which nodes are ready. An upgrade or a rollback is also rejected if it \
-         would lose records, and an upgrade if it removes a command that clients use. The message names them: correct \
-         the engine, or give them up with --allow-loss or --allow-removed. The current engine is still running.";
+         would lose records, values or timers, and an upgrade if it removes a command that clients use. The message \
+         names them: correct the engine, or give them up with --allow-loss or --allow-removed. The current \
+         engine is still running.";
     NewerFormat = "OB7005", "this version cannot use the format of the data",
         "The data is not damaged, and nothing was changed. The error names the format of the data and the version of \
          this program. Use the version that the other nodes run or that wrote the data, or a later one. Every version \

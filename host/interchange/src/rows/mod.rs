@@ -38,6 +38,8 @@ pub struct NamedTable {
     pub is_active: bool,
     /// The fields of its rows.
     pub fields: Vec<Field>,
+    /// The old and the new name of each field, member or variant that the engine has renamed.
+    renames: Vec<[String; 2]>,
 }
 
 /// A stored record, as far as it can be decoded.
@@ -59,6 +61,7 @@ impl NamedTable {
             first: part.first,
             is_active: !table.is_left && (part.first == 0 || engine.layout.parts().any(|own| own.name == part.name)),
             fields: fields(&table.shape),
+            renames: part.renames(table.number).map(|names| names.map(str::to_owned)).collect(),
         };
         description.parts.iter().flat_map(|part| part.tables.iter().map(move |table| named(part, table))).collect()
     }

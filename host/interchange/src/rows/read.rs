@@ -49,7 +49,7 @@ impl fmt::Display for Invalid {
 
 /// Reads a value as an export has it.
 pub fn value_from_json(kind: &Type, text: &str, nearest: Nearest) -> Result<Value, Invalid> {
-    Reader { values_left: VALUES_MAX, nearest }.value(kind, text.trim_ascii())
+    Reader { values_left: VALUES_MAX, nearest, renames: &[] }.value(kind, text.trim_ascii())
 }
 
 /// Reads a value as a user types it: like JSON, but strings and variants need no quotes.
@@ -88,7 +88,7 @@ impl NamedTable {
         stored: Option<&str>,
         nearest: Nearest,
     ) -> Result<(Vec<u8>, Vec<u8>), Invalid> {
-        let mut reader = Reader { values_left: VALUES_MAX, nearest };
+        let mut reader = Reader { values_left: VALUES_MAX, nearest, renames: &self.renames };
         let Some(stored) = stored else {
             if self.is_custom() {
                 return Err(Invalid::new("a field has a custom type, so the line needs \"stored\", as in an export"));
@@ -125,12 +125,13 @@ impl NamedTable {
 /// The name of a member, its type, and its encoded default.
 type Wanted<'a> = (&'a str, &'a Type, Option<&'a [u8]>);
 
-struct Reader {
+struct Reader<'a> {
     values_left: usize,
     nearest: Nearest,
+    renames: &'a [[String; 2]],
 }
 
-impl Reader {
+impl Reader<'_> {
     fn value(&mut self, kind: &Type, text: &str) -> Result<Value, Invalid> {
         let left = self.values_left.checked_sub(1);
         self.values_left = left.ok_or_else(|| Invalid::new("the row is too large: it has at most 1 MiB"))?;
@@ -254,14 +255,16 @@ impl Reader {
         Ok(Value::Variant(at as u8, values))
     }
 
-    /// Finds a name, in another case too if that means only one.
+    /// Finds a name or the new one for it, in another case too if that means only one.
     fn position(&self, what: &str, name: &str, names: &[&str]) -> Result<usize, Invalid> {
         let similar = || {
             let name = name.trim().to_lowercase();
             let mut found = (0..names.len()).filter(|at| names[*at].to_lowercase() == name);
             found.next().filter(|_| found.next().is_none())
         };
-        names.iter().position(|known| *known == name).or_else(similar).ok_or_else(|| {
+        let exact = |name: &str| names.iter().position(|known| *known == name);
+        let renamed = || self.renames.iter().filter(|[old, _]| old == name).find_map(|[_, new]| exact(new));
+        exact(name).or_else(renamed).or_else(similar).ok_or_else(|| {
             let name = show(name.as_bytes());
             let help = (self.nearest)(&name, names)
                 .map_or_else(|| format!("the {what}s are {}", names.join(", ")), |it| format!("did you mean {it}?"));

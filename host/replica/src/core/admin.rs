@@ -14,6 +14,7 @@ impl Core {
             request,
             AdminRequest::EngineUpgrade { .. }
                 | AdminRequest::EngineChangeEnd { .. }
+                | AdminRequest::EngineReturn(_)
                 | AdminRequest::EngineRemove { .. }
         );
         if needs_engines && !self.has_applied_earlier_terms() {

@@ -29,6 +29,8 @@ const REPORT_US: u64 = 1_000_000;
 /// How long a report of a failed read can take, in milliseconds.
 const REPORT_TIMEOUT_MS: u32 = 5_000;
 
+const NO_CHANGE: &str = "no change of the engine is in progress";
+
 /// What this node does for the current change of the engine.
 #[derive(Default)]
 pub(super) struct ChangeProgress {
@@ -99,8 +101,7 @@ impl Core {
     /// Ends the current change as an operator has requested.
     pub(super) fn end_engine_change(&mut self, keeps_new: bool, mut reason: String, context: RequestContext) {
         let Some(change) = self.control.changes.current() else {
-            let reason = "no change of the engine is in progress";
-            return self.replies.push(context.reply, Response::UpgradeRefused(reason.into()));
+            return self.replies.push(context.reply, Response::UpgradeRefused(NO_CHANGE.into()));
         };
         reason.truncate(reason.floor_char_boundary(ENGINE_REFUSAL_BYTES_MAX));
         let command = Command::EngineChangeEnd { change: change.id, keeps_new, reason: reason.clone() };
@@ -109,6 +110,12 @@ impl Core {
 
     /// Returns to the old engine with the losses that an operator has seen.
     pub(super) fn return_to_old_engine(&mut self, mut request: Box<Return>, context: RequestContext) {
+        let Some(current) = self.control.changes.current() else {
+            return self.replies.push(context.reply, Response::UpgradeRefused(NO_CHANGE.into()));
+        };
+        if request.change == 0 {
+            request.change = current.id;
+        }
         request.reason.truncate(request.reason.floor_char_boundary(ENGINE_REFUSAL_BYTES_MAX));
         request.seen = request.seen.into_iter().take(CHECKED_TABLES_MAX + 1).collect();
         self.propose_engine_command(

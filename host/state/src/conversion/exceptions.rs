@@ -2,7 +2,7 @@
 
 use super::round_trip::ZERO;
 use outboard_sandbox::{Component, Fate};
-use outboard_tables::{INDEX_TABLES, Passage, first_of};
+use outboard_tables::Passage;
 use outboard_wire::command::{Conversion, Layout};
 use outboard_wire::conversion_check::LossKind;
 use std::collections::BTreeMap;
@@ -16,10 +16,10 @@ const KV_EXCEPTIONS: [(u32, Fate); 4] =
 const REDIS_DATABASE_TABLES: u32 = 4 * 16;
 
 /// Whether a dropped table holds nothing that a client has written. Released engines declare as
-/// dropped the indexes of rows, positions of sweeps, and the parts of deleted values.
+/// dropped the positions of sweeps and the parts of deleted values.
 pub(super) fn is_bookkeeping(layout: &Layout, table: u32) -> bool {
     let is_of_redis = (layout.name.as_str(), layout.number) == ("redis", 1) && table < REDIS_DATABASE_TABLES;
-    is_of_redis || (table - first_of(table)) / INDEX_TABLES == 1 || Exceptions::of_layout(layout).is_dropped(table)
+    is_of_redis || Exceptions::of_layout(layout).is_dropped(table)
 }
 
 /// The tables of a conversion's source that it does not keep as they are.

@@ -11,7 +11,7 @@ use super::round_trip::{Place, RoundTrip};
 use super::writes::{Found, Mirrored, blame, counted, differences, instead_of, paired};
 use crate::halt::Halt;
 use outboard_store::{Change, Table, Transaction};
-use outboard_tables::Spot;
+use outboard_tables::{INDEX_TABLES, Spot, first_of};
 use outboard_wire::conversion_check::{Loss, LossKind, Losses, TableName};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,14 +29,16 @@ pub(crate) fn after_switch(
         Err(error) => return blame(&mut trip, new, &error),
     };
     let written: BTreeSet<u32> = new.iter().map(|change| change.table.number()).collect();
-    let mut fields = Fields { known, are_stored: BTreeMap::new(), found: Found::new() };
+    let mut fields = Fields { known, found: BTreeMap::new(), damaged: BTreeSet::new(), probes_left: PROBES_MAX };
     let (mut found, mut opaque) = (Found::new(), None);
     for (place @ (table, key), (value, returned)) in paired(new, &again) {
         if value == returned || trip.is_stuck() {
             continue;
         }
         if trip.there.exceptions.is_dropped(table) {
-            let is_data = written.contains(&table) && trip.there.holds_data(table);
+            // Engines declare the indexes of their rows as dropped.
+            let is_index = (table - first_of(table)) / INDEX_TABLES == 1 && written.contains(&(table - INDEX_TABLES));
+            let is_data = written.contains(&table) && !is_index && trip.there.holds_data(table);
             found.extend(is_data.then(|| counted(new, place, Loss::declared(key))));
             continue;
         }
@@ -49,15 +51,14 @@ pub(crate) fn after_switch(
         let loss = match (value, returned.or(alone.as_deref())) {
             (value, returned) if value == returned => None,
             (None, _) => Some(intended("it does not exist, and would after another upgrade")),
-            // A counter that is 0 is the same as none.
-            (Some(_), None) => trip.judge(place, value, None)?.filter(|loss| loss.kind != LossKind::Unexplained),
+            (Some(_), None) => trip.judge(place, value, None)?,
             (Some(value), Some(returned)) => {
                 let spots = trip.there.differences(table, key, [value, returned]);
                 if spots.is_empty() || is_declared {
                     opaque.get_or_insert(place);
                     Some(intended(NO_PLACE))
                 } else {
-                    fields.judge(txn, &mut trip, place, [value, returned], spots)?
+                    fields.judge(txn, &mut trip, place, [value, returned], &spots)?
                 }
             }
         };
@@ -67,18 +68,23 @@ pub(crate) fn after_switch(
         let loss = changes_again(txn, &mut trip, [old, &again], key)?;
         found.extend(loss.map(|loss| (TableName(table), Loss { records: 0, ..loss })));
     }
-    found.append(&mut fields.found);
+    found.extend(fields.found);
+    found.retain(|(name, loss)| loss.records > 0 || !known.has(*name, loss.kind));
     Ok(found)
 }
 
 const NO_PLACE: &str = "the old layout cannot hold all of it";
 
+/// One entry converts at most so many probes. The fields of further rows are named all the same.
+const PROBES_MAX: u32 = 256;
+
 /// The fields that the writes of one entry would lose.
 struct Fields<'a> {
     known: &'a Losses,
-    /// Whether the old records depend on each of them.
-    are_stored: BTreeMap<TableName, bool>,
-    found: Found,
+    found: BTreeMap<TableName, Loss>,
+    /// The tables in which this entry has found a damaged value.
+    damaged: BTreeSet<u32>,
+    probes_left: u32,
 }
 
 impl Fields<'_> {
@@ -90,51 +96,56 @@ impl Fields<'_> {
         trip: &mut RoundTrip<'_>,
         place @ (table, key): Place<'_>,
         values @ [value, _]: [&[u8]; 2],
-        spots: Vec<(Spot, String)>,
+        spots: &[(Spot, String)],
     ) -> Result<Option<Loss>, Halt> {
-        // The cluster's own conversion damages nothing.
-        let is_engines = trip.there.converter.is_some();
-        let mut damage = is_engines.then(|| trip.there.passage.changed_field(table, key, values)).flatten();
-        let was_damaged = self.known.tables.get(&TableName(table)).is_some_and(|it| it.kind != LossKind::Unexplained);
-        for (spot, returned) in &spots {
-            let name = TableName::of_field(table, &spot.path);
-            if !self.are_stored.contains_key(&name) {
-                let is_new = !self.known.tables.contains_key(&name);
-                self.found.extend(field_loss(table, key, spot).filter(|_| is_new));
-                self.are_stored
-                    .insert(name, is_engines && (is_new || was_damaged) && is_stored(txn, trip, place, value, spot)?);
-            }
-            damage = damage.or_else(|| self.are_stored[&name].then(|| spot.describe_change(returned)));
+        for (name, loss) in spots.iter().filter_map(|(spot, _)| field_loss(table, key, spot)) {
+            self.found.entry(name).or_insert(Loss { records: 0, ..loss });
         }
+        // The cluster's own conversion damages nothing.
+        if trip.there.converter.is_none() {
+            return Ok(None);
+        }
+        let mut damage = trip.there.passage.changed_field(table, key, values);
+        let is_refused = self.damaged.contains(&table) || self.known.has(TableName(table), LossKind::Changed);
+        for (spot, returned) in spots {
+            if damage.is_none()
+                && !is_refused
+                && self.probes_left > 0
+                && self.is_stored(txn, trip, place, value, spot)?
+            {
+                damage = Some(spot.describe_change(returned));
+            }
+        }
+        self.damaged.extend(damage.is_some().then_some(table));
         let is_number = spots.iter().any(|(spot, _)| spot.path.is_empty());
         Ok(match damage {
             Some(how) => Some(Loss::of(LossKind::Changed, key, Some(&how))),
             None => is_number.then(|| Loss::of(LossKind::Unexplained, key, Some(NO_PLACE))),
         })
     }
-}
 
-/// Whether another value at a spot of a new record would change the old records.
-fn is_stored(
-    txn: &mut Transaction,
-    RoundTrip { there: back, back: forward }: &mut RoundTrip<'_>,
-    (number, key): Place<'_>,
-    value: &[u8],
-    spot: &Spot,
-) -> Result<bool, Halt> {
-    for probe in back.probes(number, key, value, spot) {
-        let table = Table::engine(forward.generation, number);
-        let change = Change { table, key: key.clone(), before: Some(value.to_vec().into()), after: Some(probe.into()) };
-        // No client has written the probe, so its failure means nothing.
-        let effect = txn.what_if(|txn| back.effect(txn, &[change]))?.unwrap_or_default();
-        if back.take_stuck() {
-            break;
+    /// Whether another value at a spot of a new record would change the old records.
+    fn is_stored(
+        &mut self,
+        txn: &mut Transaction,
+        RoundTrip { there: back, back: forward }: &mut RoundTrip<'_>,
+        (number, key): Place<'_>,
+        value: &[u8],
+        spot: &Spot,
+    ) -> Result<bool, Halt> {
+        for probe in back.probes(number, key, value, spot) {
+            self.probes_left = self.probes_left.saturating_sub(1);
+            let table = Table::engine(forward.generation, number);
+            let change =
+                Change { table, key: key.clone(), before: Some(value.to_vec().into()), after: Some(probe.into()) };
+            // An error may only mean that the probe is no valid row. A loop must not be repeated.
+            let effect = txn.what_if(|txn| back.effect(txn, &[change]))?.unwrap_or_default();
+            if back.take_stuck() || effect.iter().any(|change| !forward.exceptions.is_dropped(change.table.number())) {
+                return Ok(true);
+            }
         }
-        if effect.iter().any(|change| !forward.exceptions.is_dropped(change.table.number())) {
-            return Ok(true);
-        }
+        Ok(false)
     }
-    Ok(false)
 }
 
 /// Finds swapped fields in records that only the engine can decode: converting the changes that

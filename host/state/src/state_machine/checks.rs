@@ -95,12 +95,18 @@ impl StateMachine {
         })?)
     }
 
-    /// The cluster has reached the level that names every loss. What was written before may have
-    /// fields that the old engine lacks.
+    /// The cluster has reached the level that names every loss. Until now, a change in progress has
+    /// checked neither fields nor timers.
     pub(super) fn on_naming_losses(&mut self, batch: &mut Batch) -> Result<(), Halt> {
-        let change = self.control.changes.current().filter(|change| change.is_reversible() && !change.shares_tables());
-        let found = change.map(|_| unchecked("fields were not checked before format level 6")).unwrap_or_default();
-        self.record_losses(found, &[], batch)?;
+        let Some(change) = self.control.changes.current().filter(|it| it.needs_standby()).cloned() else {
+            return Ok(());
+        };
+        let has_timers = self.endangers_timers(&change.standby().engine, &batch.txn)?;
+        if change.switched.is_none() && has_timers {
+            self.control.changes.update_checks(change.id, &mut batch.txn, |checks| checks.census = None)?;
+        } else if change.switched.is_some() && (has_timers || !change.shares_tables()) {
+            self.record_losses(unchecked("fields and timers were not checked before format level 6"), &[], batch)?;
+        }
         // The entry's command may still be discarded.
         batch.txn.commit_command();
         Ok(())

@@ -8,7 +8,7 @@ use outboard_wire::command::{
     Upgrade,
 };
 use outboard_wire::context::Context;
-use outboard_wire::conversion_check::{Return, Census, Loss, LossKind, Losses, TableName};
+use outboard_wire::conversion_check::{Census, Loss, LossKind, Losses, Return, TableName};
 use outboard_wire::entry_limits::{EntryLimits, Limit, LimitChange};
 use outboard_wire::pipeline::WriteOrder;
 use outboard_wire::subscribers::{ListUpdate, Subject};

@@ -22,7 +22,7 @@ use outboard_wire::command::{
     Command, Conversion, Digest, EngineReadiness, EngineRecord, Layout, Owner, TimestampedCommand, Upgrade,
 };
 use outboard_wire::context::Context;
-use outboard_wire::conversion_check::{Return, Loss, LossKind, Losses, TableName};
+use outboard_wire::conversion_check::{Loss, LossKind, Losses, Return, TableName};
 use outboard_wire::engine_change::LogMoment;
 use outboard_wire::listeners::{Advertised, Announcement, Endpoint, Port};
 use outboard_wire::peer::{ClockReading, ForwardOutcome, PeerMessage, Program, StateReport};
@@ -224,7 +224,9 @@ fn entry() -> Vec<Sample> {
         ("checked", stamped(Command::EngineChecked { change: 300, census: Box::default(), losses: losses.into() })),
         (
             "allow-loss",
-            stamped(Command::EngineReturn(Return { change: 300, seen: [TableName(3)].into(), reason: "a".into() }.into())),
+            stamped(Command::EngineReturn(
+                Return { change: 300, seen: [TableName(3)].into(), reason: "a".into() }.into(),
+            )),
             stamped(Command::EngineAllowLoss { change: 300, is_rollback: true, tables: vec![TableName(3)] }),
         ),
         ("watch-in", stamped(Command::WatchIn { database: 9, watcher: Some(3), owner: ana(), keys: blobs(&["a"]) })),

@@ -209,7 +209,7 @@ impl Run<'_> {
     async fn step(&mut self, again: Option<Declaration>) -> Option<Declaration> {
         self.model.write(&self.client, &mut self.dice).await;
         let export =
-            self.dice.one_in(3).then(|| (self.model.clone(), self.cluster.run(["export"]).ok().text().to_owned()));
+            self.dice.one_in(3).then(|| (self.model.clone(), self.cluster.run(["export", "-"]).ok().text().to_owned()));
         let old = self.model.running.clone();
         let next = again.unwrap_or_else(|| self.dice.next(&old));
         println!("layout {}, {:?}\n{}", next.layout, next.timer, next.description());

@@ -5,6 +5,7 @@ use super::checks;
 use super::names::Names;
 use super::target::find_staged;
 use super::versions::Update;
+use crate::commands::status;
 use crate::error::{CliError, Code};
 use crate::hint::hint;
 use crate::input::global::Global;
@@ -12,9 +13,10 @@ use crate::output::Output;
 use crate::output::json;
 use crate::remote::session;
 use crate::units;
+use outboard_client::{Client, ClientError};
 use outboard_wire::client::Upgraded;
 use outboard_wire::command::EngineRecord;
-use outboard_wire::conversion_check::{ConversionChecks, LossKind};
+use outboard_wire::conversion_check::{ConversionChecks, LossKind, NAMED_LOSS_LEVEL};
 use outboard_wire::engine_change::{ChangeEnd, ConversionProgress, EngineChange};
 use outboard_wire::status::ClusterStatus;
 use serde_json::{Value, json};
@@ -100,20 +102,41 @@ pub(crate) async fn history(global: &Global, out: &mut Output) -> Result<(), Cli
 
 /// Cancels the change that is in progress, unless the cluster has switched already.
 pub(crate) async fn abort(global: &Global, out: &mut Output) -> Result<(), CliError> {
-    let changes = session::connect(global).await?.engine_changes().await?;
+    let client = session::connect(global).await?;
+    let changes = client.engine_changes().await?;
     if let Some(change) = changes.last().filter(|change| change.ended.is_none() && change.switched.is_some()) {
         let message = format!("the cluster has already switched to {}", change.to.engine.title());
         return Err(CliError::new(Code::UpgradeRefused, message).help(way_back(change)));
     }
-    end(global, false, out).await
+    show_end(cancel(&client, None, BY_OPERATOR).await.map_err(not_ended)?.as_ref(), false, out)
 }
 
-/// Ends the change that is in progress.
-pub(crate) async fn end(global: &Global, keeps_new: bool, out: &mut Output) -> Result<(), CliError> {
-    let client = session::connect(global).await?;
-    let switched = client.end_engine_change(keeps_new, BY_OPERATOR).await;
-    let switched = switched.map_err(|error| CliError::from(error).help("outboard engine history"))?;
-    show_end(switched.as_ref(), keeps_new, out)
+/// Cancels a change, or else the current one. If the cluster has switched, it returns to the old
+/// engine unless that would lose anything.
+pub(super) async fn cancel(
+    client: &Client,
+    change: Option<u64>,
+    reason: &str,
+) -> Result<Option<Upgraded>, ClientError> {
+    match names_every_loss(client).await? {
+        true => client.roll_back(change.unwrap_or(0), &[], reason).await,
+        false => client.end_engine_change(false, reason).await,
+    }
+}
+
+/// Whether the cluster also knows which fields and timers a return would lose.
+pub(super) async fn names_every_loss(client: &Client) -> Result<bool, ClientError> {
+    Ok(status::format_level(&client.status().await?) >= NAMED_LOSS_LEVEL)
+}
+
+/// Keeps the new engine for good.
+pub(crate) async fn finalize(global: &Global, out: &mut Output) -> Result<(), CliError> {
+    session::connect(global).await?.end_engine_change(true, BY_OPERATOR).await.map_err(not_ended)?;
+    show_end(None, true, out)
+}
+
+pub(super) fn not_ended(error: ClientError) -> CliError {
+    CliError::from(error).help("outboard engine history")
 }
 
 pub(super) fn show_end(switched: Option<&Upgraded>, keeps_new: bool, out: &mut Output) -> Result<(), CliError> {

@@ -124,6 +124,9 @@ impl Findings {
         let names = &self.tables.names[0];
         let error =
             CliError::new(Code::UpgradeRefused, format!("the switch would lose data: {}", names.0.refusal(losses)?));
+        if losses.forbidden().all(|(name, _)| name.is_timers()) {
+            return Some(error.help(names.give_up(losses)));
+        }
         let declare =
             "correct the conversion, or declare in it what is dropped, altered or rebuilt (sdk/CONVERSIONS.md)";
         Some(error.help(format!("{declare}; {}", names.give_up(losses))))

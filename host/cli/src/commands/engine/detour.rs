@@ -1,7 +1,7 @@
 //! Upgrades from `redis` to an engine that can follow only `kv`. They are two changes: to `kv`, and
 //! from there to the new engine. If the cluster refuses the second, it returns to `redis`.
 
-use super::changes::BY_OPERATOR;
+use super::changes::{BY_OPERATOR, cancel};
 use super::component;
 use super::removed::CommandChanges;
 use super::upgrade::{self, Options, Switch};
@@ -71,7 +71,7 @@ pub(super) async fn switch(
 async fn go_back(client: &Client, global: &Global, (via, old): (&EngineRecord, &EngineRecord)) -> Result<(), CliError> {
     let changes = client.engine_changes().await?;
     if changes.last().is_some_and(|change| change.is_reversible() && change.from.engine.digest == old.digest) {
-        client.end_engine_change(false, BY_OPERATOR).await?;
+        cancel(client, None, BY_OPERATOR).await?;
         return Ok(());
     }
     upgrade::switch_to(client, global, (via, old), &Options::default()).await?.check()

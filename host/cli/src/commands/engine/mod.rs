@@ -130,7 +130,7 @@ pub(crate) async fn run(global: &Global, command: EngineCommand, out: &mut Outpu
         EngineCommand::Logs(args) => logs::run(global, &args, out).await,
         EngineCommand::Rollback { options, dry_run } => rollback::run(global, &options, dry_run, out).await,
         EngineCommand::Abort => changes::abort(global, out).await,
-        EngineCommand::Finalize => changes::end(global, true, out).await,
+        EngineCommand::Finalize => changes::finalize(global, out).await,
         EngineCommand::History => changes::history(global, out).await,
         EngineCommand::Remove { target } => changes::remove(global, &target, out).await,
         EngineCommand::List => list::run(global, out).await,

@@ -1,10 +1,9 @@
 //! `engine rollback`: names what a return to the old engine would lose of the writes since the
 //! switch, and returns if the operator accepts that.
 
-use super::changes::{self, BY_OPERATOR};
+use super::changes::{self, BY_OPERATOR, not_ended};
 use super::checks;
 use super::names::Names;
-use crate::commands::status;
 use crate::error::{CliError, Code};
 use crate::hint::{self, hint};
 use crate::input::confirm;
@@ -71,9 +70,8 @@ async fn plan(client: &Client, options: &Options, out: &mut Output) -> Result<()
 /// Returns to the old engine, or cancels a change before its switch. The document lists what is
 /// lost. Also used by the shell.
 pub(crate) async fn rollback(client: &Client, options: &Options) -> Result<(Option<Upgraded>, Value), CliError> {
-    let failed = |error: ClientError| CliError::from(error).help("outboard engine history");
     let Some(change) = current(client).await?.filter(EngineChange::is_reversible) else {
-        return Ok((client.end_engine_change(false, BY_OPERATOR).await.map_err(failed)?, json!([])));
+        return Ok((changes::cancel(client, None, BY_OPERATOR).await.map_err(not_ended)?, json!([])));
     };
     let (mut seen, mut attempts) = (Vec::new(), 1..ATTEMPTS_MAX);
     let mut price = Price::of(client, &change, options).await?;
@@ -98,10 +96,10 @@ pub(crate) async fn rollback(client: &Client, options: &Options) -> Result<(Opti
             Err(refusal @ ClientError::Refused(_)) => {
                 price = Price::of(client, &change, options).await?;
                 if price.unseen(&seen).tables.is_empty() || attempts.next().is_none() {
-                    return Err(failed(refusal));
+                    return Err(not_ended(refusal));
                 }
             }
-            Err(error) => return Err(failed(error)),
+            Err(error) => return Err(not_ended(error)),
         }
     }
 }
@@ -123,9 +121,9 @@ struct Price {
 impl Price {
     /// Asks the cluster. Fails if the options do not accept the answer.
     async fn of(client: &Client, change: &EngineChange, options: &Options) -> Result<Price, CliError> {
-        let ([_, names], checks, cluster) =
+        let ([_, names], checks, is_complete) =
             tokio::try_join!(Names::of_change(client, change.id), checks::of(client, change.id), async {
-                Ok(client.status().await?)
+                Ok(changes::names_every_loss(client).await?)
             })?;
         let known = checks.unwrap_or_default().rollback;
         let allowed = match change.shares_tables() {
@@ -140,7 +138,7 @@ impl Price {
         };
         let price = Price {
             changes_allowance: allowed != known.allowed,
-            is_complete: status::format_level(&cluster) >= NAMED_LOSS_LEVEL,
+            is_complete,
             losses: Losses { allowed, tables: known.tables },
             names,
         };

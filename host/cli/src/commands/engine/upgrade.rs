@@ -209,7 +209,7 @@ async fn convert_and_check(
         decided = commands.check(new, &options.allow_removed);
     }
     let Err(error) = decided else { return Ok(id) };
-    client.end_engine_change(false, &error.message).await?;
+    changes::cancel(client, Some(id), &error.message).await?;
     Err(keeps_running(error, old))
 }
 
