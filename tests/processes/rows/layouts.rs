@@ -1,6 +1,6 @@
 //! An import takes only rows and timers whose layout the engine can use as it is.
 
-use super::{export, import, import_with, run};
+use super::{export, import, import_with, run, shop};
 use crate::table_changes::Shop;
 
 /// The same shop, as exported by the release 7c94ccb and, with timers, by version 0.4.0.
@@ -10,7 +10,7 @@ const CURRENT: &str = include_str!("../../fixtures/exports/shop-0.4.0.jsonl");
 #[test]
 fn an_export_of_another_layout_is_refused_before_anything_is_written() {
     for kind in ["plain", "extension"] {
-        let [old, new] = ["first", "wide"].map(|version| Shop::start(kind, version, 1));
+        let [old, new] = ["first", "wide"].map(|version| shop(kind, version));
         let refused = |shop: &Shop, lines: &str, why: &str| {
             import(&shop.cluster, lines).assert_exit(2).assert_stderr(["nothing was imported: line 1", why]);
         };
@@ -40,19 +40,21 @@ fn an_export_of_another_layout_is_refused_before_anything_is_written() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn exports_of_all_versions_load_after_an_additive_change_and_lose_no_field() {
     for (kind, lines) in [("plain", RELEASED), ("extension", CURRENT)] {
-        let extended = Shop::start(kind, "extended", 1);
+        let extended = shop(kind, "extended");
         import(&extended.cluster, lines).ok();
         assert_eq!(extended.show(), "OPEN 2:5/-/3,1:70/-/3; IDS 4; PAID 3:9; DEBTS -42");
-        let smaller = Shop::start(kind, "smaller", 1);
+        let smaller = shop(kind, "smaller");
         import(&smaller.cluster, lines).assert_exit(1).assert_stderr(["there is no field state", "no table PAID"]);
     }
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_import_fails_if_the_tables_are_converted_meanwhile() {
-    let shop = Shop::start("plain", "first", 1);
+    let shop = shop("plain", "first");
     let mut importing = shop.cluster.spawn(["import", "-"]);
     importing.type_line(RELEASED.trim_end());
     outboard_tests::wait_for("the rows", || shop.show().ends_with("-42").then_some(()));

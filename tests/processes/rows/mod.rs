@@ -6,15 +6,22 @@ mod timers;
 mod transfer;
 
 use crate::OUTBOARD;
+use crate::table_changes::Shop;
 use outboard_tests::{Cluster, CommandResult};
 use serde_json::Value;
 
 /// Starts a cluster whose first engine is this component.
 fn start(component: &[u8], nodes: usize) -> Cluster {
-    let folder = tempfile::tempdir().expect("a temporary directory");
-    let file = folder.path().join("engine.wasm");
+    let cluster = Cluster::create(OUTBOARD, nodes);
+    let file = cluster.folder().join("engine.wasm");
     std::fs::write(&file, component).expect("the file can be written");
-    Cluster::create(OUTBOARD, nodes).with_engine(file.to_str().expect("the path is text")).with_redis().started()
+    (1..=nodes).for_each(|n| outboard_test_engines::add_compiled(cluster.dir(n), component));
+    cluster.with_engine(file.to_str().expect("the path is text")).with_redis().started()
+}
+
+/// Starts a node with a version of the shop.
+fn shop(kind: &'static str, version: &str) -> Shop {
+    Shop { cluster: start(&outboard_test_engines::shop(&format!("{kind}::{version}")), 1), kind }
 }
 
 /// Runs a command whose arguments have no spaces.

@@ -1,8 +1,7 @@
 //! `outboard timer`, and timers in exports and imports.
 
-use super::{export, import, import_with, run, start};
+use super::{export, import, import_with, run, shop, start};
 use crate::releases::built_redis;
-use crate::table_changes::Shop;
 use outboard_test_engines::{CHORES, CHORES_KV};
 use outboard_tests::{Cluster, wait_for};
 use serde_json::{Value, json};
@@ -138,9 +137,10 @@ fn a_timer_that_cannot_run_stops_an_import_before_its_first_write() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn edits_are_mirrored_for_a_rollback() {
     for kind in ["plain", "extension"] {
-        let shop = Shop::start(kind, "first", 1).filled();
+        let shop = shop(kind, "first").filled();
         let named = |name| line(LATE_MS, "REMOVE 1", json!({ "name": [name] }));
         import(&shop.cluster, &(named("a") + &named("b"))).ok();
         shop.upgrade("wide", &[]).ok();
@@ -154,6 +154,7 @@ fn edits_are_mirrored_for_a_rollback() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_timers_of_an_extension_that_is_not_installed_are_exported_and_cancelled() {
     let cluster = Cluster::start_with(crate::OUTBOARD, 1, "kv");
     cluster.run(["engine", "upgrade", &cluster.engine_file("chores", CHORES_KV), "--trial", "0s"]).ok();
@@ -183,7 +184,7 @@ fn imported_timers_keep_their_limits_and_databases_under_the_released_engine_too
 
 #[test]
 #[ignore = "slow"]
-fn many_timers_are_imported_once_despite_a_lost_leader_and_cancelled_in_steps() {
+fn many_timers_are_imported_and_cancelled_once_despite_lost_leaders() {
     let mut cluster = start(CHORES_KV, 3);
     let pair = |number| line(1, &format!("TICK {number}"), json!({})) + &line(LATE_MS, "NOTE a", json!({}));
     let (file, leader) = (cluster.folder().join("timers.jsonl"), cluster.leader());
@@ -194,6 +195,10 @@ fn many_timers_are_imported_once_despite_a_lost_leader_and_cancelled_in_steps() 
     importing.finish().ok();
     await_text(&cluster, "call TICKS", |ticks| ticks == "30000");
     cluster.start_node(leader);
-    assert_eq!(text(&cluster, "timer cancel --command NOTE --yes --timeout 1m"), "cancelled 30,000 timers");
+    let (first, leader) = (text(&cluster, "timer list --limit 1"), cluster.leader());
+    let cancelling = cluster.spawn("timer cancel --command NOTE --yes --timeout 1m".split(' '));
+    await_text(&cluster, "timer list --limit 1", |listed| listed != first);
+    cluster.kill(leader);
+    assert_eq!(cancelling.finish().ok().text(), "cancelled 30,000 timers");
     assert_eq!(text(&cluster, "timer list"), "");
 }

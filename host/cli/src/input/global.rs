@@ -40,6 +40,11 @@ pub(crate) struct Global {
 }
 
 impl Global {
+    /// The same flags for a command that decides by its reads what to write.
+    pub(crate) fn without_stale_reads(&self) -> Global {
+        Global { consistency: ReadConsistency::Linearizable, ..self.clone() }
+    }
+
     /// Returns the addresses of `--endpoint`.
     pub(crate) fn endpoints(&self) -> Vec<String> {
         self.endpoint.iter().filter(|endpoint| !endpoint.is_empty()).cloned().collect()

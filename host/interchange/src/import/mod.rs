@@ -27,6 +27,7 @@ mod sink;
 mod tally;
 mod timers;
 mod tsv;
+mod view;
 mod write;
 
 use std::sync::Arc;

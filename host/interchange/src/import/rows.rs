@@ -10,12 +10,13 @@ use super::layouts::Layouts;
 use super::pipeline::Target;
 use super::sink::{Origin, RowLine};
 use super::tally::Tally;
+use super::view::with_view;
 use crate::encoding::show;
 use crate::rows::NamedTable;
 use bytes::Bytes;
 use outboard_client::{Client, ClientError, Reply};
 use outboard_wire::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
-use outboard_wire::tables::ROWS_COMMAND;
+use outboard_wire::tables::{ROWS_COMMAND, TablesInfo};
 
 /// Maximum number of rows in one write, so that it delays no other client.
 const WRITE_ROWS_MAX: usize = 256;
@@ -41,6 +42,7 @@ pub(super) struct Rows {
     /// The layout and the part of the last row, which fit each other.
     checked: Option<(Origin, Option<u32>)>,
     has_noted_no_number: bool,
+    last_line: u64,
     waiting: Vec<Record>,
     waiting_bytes: usize,
 }
@@ -69,6 +71,7 @@ impl Rows {
         if self.tables.is_none() {
             self.tables = Some(self.ask(client, target).await.map_err(|source| stopped(line, source))?);
         }
+        self.last_line = line;
         let found = self.find(&row, target);
         let first = found.as_ref().ok().map(|at| self.tables()[*at].first);
         self.check_layout(&row.origin, first, target, tally).map_err(|misfit| ImportError::unfit(line, misfit))?;
@@ -138,10 +141,9 @@ impl Rows {
         client: &Client,
         target: &Target,
     ) -> Result<Result<Vec<NamedTable>, &'static str>, ClientError> {
-        let Some(view) = client.tables().await? else {
+        let Some(info) = info(client, target).await? else {
             return Ok(Err("the node is of an earlier release, which cannot import rows; upgrade its program"));
         };
-        let info = view.info();
         let description = info.description.parse().map_err(|error| ClientError::Protocol(format!("{error}")))?;
         self.layouts = Some(Layouts::new(&info.engine, &target.assumed_layouts));
         Ok(Ok(NamedTable::all(&description, &info.engine)))
@@ -169,8 +171,9 @@ impl Rows {
     /// Fails if an upgrade or a rollback has converted the tables since the rows were checked.
     pub(super) async fn check_engine(&self, target: &Target) -> Result<(), ImportError> {
         let Some((client, layouts)) = target.client.as_ref().zip(self.layouts.as_ref()) else { return Ok(()) };
-        let Some(view) = client.tables().await? else { return Ok(()) };
-        let (old, new) = (&layouts.engine.layout, &view.info().engine);
+        let info = info(client, target).await.map_err(|source| stopped(self.last_line, source))?;
+        let Some(info) = info else { return Ok(()) };
+        let (old, new) = (&layouts.engine.layout, &info.engine);
         if new.can_use(old) { Ok(()) } else { Err(ImportError::LayoutChanged(old.clone(), new.layout.clone())) }
     }
 
@@ -237,6 +240,10 @@ impl Rows {
         }
         command
     }
+}
+
+async fn info(client: &Client, target: &Target) -> Result<Option<TablesInfo>, ClientError> {
+    with_view(client, target.timeout, |view| async move { Ok(view.info().clone()) }).await
 }
 
 /// The position and the error of each row that the engine has refused.

@@ -13,10 +13,11 @@ use super::layouts::Layouts;
 use super::pipeline::Target;
 use super::sink::TimerLine;
 use super::tally::Tally;
+use super::view::with_view;
 use crate::encoding::show;
 use crate::parts::Part;
 use crate::timers::Listed;
-use outboard_client::{Client, ClientError};
+use outboard_client::{Client, ClientError, TablesView};
 use outboard_wire::command::EngineRecord;
 use outboard_wire::tables::{TablesDetails, TimerScan};
 use outboard_wire::timers::{EDIT_BYTES, EDIT_LEVEL, EDIT_TIMERS_MAX, NewTimer, Timer, TimerEdit};
@@ -86,7 +87,7 @@ impl Timers {
                 match engine.layouts.of_timer(&origin).map_err(unfit)? {
                     Some(part) => engine.check(&timer).map(|()| part.timer_table()),
                     None => Err(format!(
-                        "it belongs to the layout {}, and the engine has {}",
+                        "it belongs to the layout {}, and the engine has {}; if that is a new name, see --assume-layout",
                         show(origin.name.unwrap_or_default().as_bytes()),
                         engine.record.layout
                     )),
@@ -126,7 +127,9 @@ impl Timers {
         let mut file = BufReader::new(file.into_inner().map_err(|error| not_kept(error.into_error()))?);
         let (first_line, _) = file.rewind().and_then(|()| read(&mut file)).map_err(not_kept)?;
         file.rewind().map_err(not_kept)?;
-        let mut present = Present::of(client, &engine).await.map_err(|error| stopped(first_line, error))?;
+        let present = with_view(client, target.timeout, |view| Present::of(view, &engine)).await;
+        let present = present.and_then(|it| it.ok_or_else(|| ClientError::Protocol(EARLIER_RELEASE.to_owned())));
+        let mut present = present.map_err(|error| stopped(first_line, error))?;
         let (mut batch, mut bytes, mut due) = (Vec::new(), 0, 0);
         for number in 1..=self.count {
             let (line, timer) = read(&mut file).map_err(not_kept)?;
@@ -171,11 +174,14 @@ fn read(file: &mut impl Read) -> io::Result<(u64, NewTimer)> {
 
 impl Engine {
     async fn of(client: &Client, target: &Target) -> Result<Result<Engine, &'static str>, ClientError> {
-        let Some(mut view) = client.tables().await? else { return Ok(Err(EARLIER_RELEASE)) };
-        let details = view.details().await?.filter(|details| details.format_level >= EDIT_LEVEL);
-        let Some(details) = details else { return Ok(Err(EARLIER_RELEASE)) };
+        let read = |mut view: TablesView| async move {
+            let details = view.details().await?.filter(|details| details.format_level >= EDIT_LEVEL);
+            Ok(details.map(|details| (view.info().engine.clone(), details)))
+        };
+        let Some((record, details)) = with_view(client, target.timeout, read).await?.flatten() else {
+            return Ok(Err(EARLIER_RELEASE));
+        };
         client.check_timer_permission().await?;
-        let record = view.info().engine.clone();
         Ok(match record.publishes {
             Some(_) => Err("the engine keeps its timers in a storage of its own"),
             None => Ok(Engine { layouts: Layouts::new(&record, &target.assumed_layouts), record, details }),
@@ -214,8 +220,7 @@ struct Present {
 }
 
 impl Present {
-    async fn of(client: &Client, engine: &Engine) -> Result<Present, ClientError> {
-        let mut view = client.tables().await?.ok_or_else(|| ClientError::Protocol(EARLIER_RELEASE.to_owned()))?;
+    async fn of(mut view: TablesView, engine: &Engine) -> Result<Present, ClientError> {
         let (parts, mut hashes) = (Part::all(&view.info().engine, &engine.details.layouts), Vec::new());
         view.scan_timers(TimerScan::ALL).await?;
         while let Some(page) = view.next().await? {

@@ -13,7 +13,7 @@ use crate::did_you_mean::nearest_of;
 use crate::error::{CliError, Code, upgrade_help};
 use crate::input::global::Global;
 use crate::output::Output;
-use crate::remote::session;
+use crate::remote::{session, tables};
 use bar::Bar;
 pub(crate) use flags::ImportArgs;
 use outboard_interchange::import::{self, ImportError, Opened, Outcome, Progress, Redis, Source, Target};
@@ -22,6 +22,7 @@ use outboard_interchange::import::{self, ImportError, Opened, Outcome, Progress,
 const TIMEOUT_MIN: Duration = Duration::from_secs(60);
 
 pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> Result<(), CliError> {
+    let global = &global.without_stale_reads();
     let connect = async || if args.dry_run { Ok(None) } else { session::client(global).await.map(Some) };
     let (source, client, bar) = match (&args.from, &args.file) {
         (Some(url), _) => {
@@ -62,6 +63,7 @@ pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> 
     let began = Instant::now();
     let Outcome { tally, ended } = import::run(source, &target, bar.clone()).await?;
     if let Some(client) = target.client {
+        tables::release(&client).await;
         client.close().await;
     }
     bar.clear();

@@ -18,7 +18,7 @@ pub(super) fn print(tally: &Tally, elapsed: Duration, dry_run: bool, out: &mut O
     if tally.expired > 0 {
         hint!("{} had already expired; an expiry counts milliseconds since 1970", plural(tally.expired, "key"));
     }
-    let rate = tally.written as f64 / elapsed.as_secs_f64().max(1e-6);
+    let rate = (tally.written + tally.timers) as f64 / elapsed.as_secs_f64().max(1e-6);
     if out.format().is_json() {
         return out.document(&json!({
             "$type": "imported",

@@ -21,6 +21,8 @@ const PASSES_MAX: usize = 50;
 
 /// Flags of `timer cancel`.
 #[derive(Args, Debug)]
+#[command(override_usage = "outboard timer cancel <ID>...\n       \
+    outboard timer cancel <--command <NAME>|--name <WORDS>|--extension <NAME>|--failed|--all> [--yes]")]
 #[command(after_help = "\
 Examples:
   outboard timer cancel p1798616000000-458752
@@ -101,8 +103,12 @@ impl Cancellation<'_> {
         }
         for _ in 0..PASSES_MAX {
             let before = self.cancelled;
-            if self.pass(Pass::Cancel).await? == self.cancelled - before {
-                return Ok(self.cancelled);
+            match self.pass(Pass::Cancel).await {
+                Ok(found) if found == self.cancelled - before => return Ok(self.cancelled),
+                Ok(_) => {}
+                // The node with the view may have stopped.
+                Err(error) if matches!(error.code, Code::Unavailable | Code::Timeout) && self.cancelled > before => {}
+                Err(error) => return Err(error),
             }
         }
         Err(CliError::new(Code::Conflict, "some of the timers keep running before they can be cancelled")

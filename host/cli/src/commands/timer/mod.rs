@@ -20,7 +20,10 @@ pub(crate) enum TimerCommand {
 }
 
 pub(crate) async fn run(global: &Global, command: TimerCommand, out: &mut Output) -> Result<(), CliError> {
-    let client = session::connect(global).await?;
+    let client = match command {
+        TimerCommand::List(_) => session::connect(global).await?,
+        TimerCommand::Cancel(_) => session::connect(&global.without_stale_reads()).await?,
+    };
     let done = match command {
         TimerCommand::List(args) => list::run(global, &client, args).await,
         TimerCommand::Cancel(args) => cancel::run(global, &client, args, out).await,
