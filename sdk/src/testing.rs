@@ -225,9 +225,10 @@ impl TestEngine {
     /// or if one of the engines has a [`Storage`](crate::Storage).
     ///
     /// It makes the checks of a cluster, and panics with the table and key of a record that fails
-    /// one. No declared table may be lost or misread. With a conversion back, converting there and back must result in the same tables.
-    /// Without one, every record must be converted to something. Tables that the conversion
-    /// declares as `dropped`, `altered` or `rebuilt` are the exceptions.
+    /// one. No declared table may be lost or misread, and the new engine must be able to run every
+    /// pending timer. With a conversion back, converting there and back must result in the same
+    /// tables. Without one, every record must be converted to something. Tables that the
+    /// conversion declares as `dropped`, `altered` or `rebuilt` are the exceptions.
     ///
     /// Until a rollback, every write is checked too. It is converted back, and the result must be
     /// that of converting all records. Unless the engine has `caches`, it also runs twice on the
@@ -244,6 +245,7 @@ impl TestEngine {
             self.engine.storage.is_none() && engine.storage.is_none(),
             "upgrades of an engine with a storage run only in a cluster: see `outboard demo`"
         );
+        checks::assert_timers_can_run(&self.tables, engine);
         let old = std::mem::replace(&mut self.engine, engine);
         self.repeats_writes = !engine.caches;
         let conversion = find(engine, old, from, to);
@@ -287,12 +289,13 @@ impl TestEngine {
     ///
     /// Like a cluster, it checks that no record is lost. Each one must exist again after a
     /// conversion back and forward, unless its table is `dropped` on the way back. Its value may
-    /// differ, but not in a field that both engines declare, and converting it back once more must
-    /// have the same result as the first time.
+    /// differ only in fields for which the old layout has no place, and converting it back once more
+    /// must have the same result as the first time.
     pub fn rollback(&mut self) {
         let previous = std::mem::replace(&mut self.previous, no_way_back());
         let Previous { engine, converted, described } =
             previous.unwrap_or_else(|reason| panic!("a rollback is not possible: {reason}"));
+        checks::assert_timers_can_run(&self.tables, engine);
         if let Some(later) =
             self.tables.reported_layouts().iter().find(|it| converted.is_none() && !engine.can_use(**it))
         {

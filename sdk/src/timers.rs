@@ -65,6 +65,8 @@ use crate::dispatch::find;
 use crate::error::{Error, Result};
 use crate::store::Store;
 use queue::Timer;
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use queue::words_of;
 
 /// Maximum size of a stored timer, in bytes. A record has room for the reason of a failure too.
 const TIMER_BYTES_MAX: usize = 1 << 20;

@@ -9,7 +9,10 @@ use outboard_tables::{Passage, Table};
 use super::{MemoryTables, show};
 use crate::conversion::plan::Fate;
 use crate::conversion::{Change, Conversion, Converted, Record, quoted};
+use crate::engine::Engine;
+use crate::extension::TableRange;
 use crate::store::ReadTables;
+use crate::{dispatch, timers};
 
 /// The conversions from an old layout to a new one and back.
 #[derive(Copy, Clone)]
@@ -143,6 +146,21 @@ pub(super) fn assert_all_are_converted(conversion: &Conversion, tables: &MemoryT
             exceptions.fate(table) == Some(Fate::Rebuilt) || !convert_alone(conversion, record).0.is_empty(),
             "in the conversion from {source} to {target}, {} is lost; {CONVERT_OR_DROP}",
             name(table, key)
+        );
+    }
+}
+
+/// Checks that the `next` engine can run the timers of its base and its extensions.
+pub(super) fn assert_timers_can_run(tables: &MemoryTables, next: &Engine) {
+    let own: Vec<u32> = TableRange::levels(next.layout).map(|range| range.stored(timers::TIMERS)).collect();
+    let records = tables.records().filter(|(table, ..)| own.contains(table));
+    for words in records.filter_map(|(_, key, value)| timers::words_of(key, value)) {
+        assert!(
+            dispatch::find(next.commands, &words).is_ok_and(|command| command.writes()),
+            "a pending timer would not run: {} {} has no such command that writes, with as many arguments: {}",
+            next.name,
+            next.version,
+            words.join(&b' ').escape_ascii()
         );
     }
 }

@@ -147,6 +147,12 @@ pub(super) fn cancel(store: &mut Store<'_>, name: &[u8]) -> bool {
     true
 }
 
+/// The words of a record of the table, if it is a timer.
+#[cfg(not(target_family = "wasm"))]
+pub(crate) fn words_of(key: &[u8], value: &[u8]) -> Option<Vec<Vec<u8>>> {
+    matches!(key, [b'p' | b'f', _, ..]).then(|| Timer::decode(value).words)
+}
+
 pub(super) fn first(view: &View<'_>, queue: Queue) -> Option<(Place, Timer)> {
     let start = Head::load(view, queue)?.from.key(queue);
     let (key, record) = view.scan(TIMERS, &start, Some(&[queue as u8 + 1]), 1).pop()?;

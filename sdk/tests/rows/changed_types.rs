@@ -21,6 +21,8 @@ rows! {
     OtherEnum { #[key] id: u64, #[unique] name: String, #[index] city: String, role: Reordered }
     Aged { #[key] id: u64, #[unique] name: String, city: String, role: Role, #[index] age: u32 }
     Noted { #[key] id: u64, #[unique] name: String, city: String, role: Role, #[index] #[added(default = 7)] age: u32 }
+    Town { #[key] id: u64, #[unique] name: String, #[index] town: String, role: Role }
+    Relabeled { #[key] #[renamed_from("id")] number: u64, #[unique] name: String, #[renamed_from("city")] town: String, role: Role }
     Name { #[key] id: u64, #[unique] name: String }
     City { #[key] id: u64, #[index] city: String }
 }
@@ -77,6 +79,16 @@ version!(other_key, OtherKey, layout: "users/1");
 version!(other_index, OtherIndex, layout: "users/1");
 version!(other_enum, OtherEnum, layout: "users/1");
 version!(noted, Noted, |id, name, city| Noted { id, name, city, role: Role::Guest, age: 40 }, layout: "users/1");
+version!(town, Town, layout: "users/1");
+version!(relabeled, Relabeled, |number, name, town| Relabeled { number, name, town, role: Role::Guest }, layout: "users/1");
+version!(
+    shortened, Town, |id, name, town| Town { id, name, town, role: Role::Guest },
+    layout: "users/2",
+    converts: ["users/1" => {
+        forward: { USERS => rows(|User { id, name, city, role }| Town { id, name, town: city, role }) },
+        back: { USERS => rows(|Town { id, name, town, role }| User { id, name, city: format!("{town:.4}"), role }) },
+    }],
+);
 version!(reads, Aged, layout: "users/2", reads: ["users/1"]);
 version!(no_rule, Aged, layout: "users/2", converts: ["users/1" => { forward: {} }]);
 version!(wrong_old, Aged, layout: "users/2", converts: ["users/1" => { forward: { USERS => rows(|old: Aged| old) } }]);
@@ -148,6 +160,7 @@ fn a_changed_type_without_a_conversion_is_refused() {
         (&other_key::ENGINE, "its key changes from id to id and city"),
         (&other_enum::ENGINE, "its field role changes from enum{Guest,Admin} to enum{Admin,Guest}"),
         (&reads::ENGINE, "its new field age has no default"),
+        (&town::ENGINE, "if town is the new name of city, keep its values with #[renamed_from(\"city\")]"),
         (&no_rule::ENGINE, "add a rule `USERS => rows(function)`"),
         (&other_index::ENGINE, "the row id 2 of USERS cannot be converted: another row has the same city"),
         (&swapped::ENGINE, "the index by_city is unique"),
@@ -175,6 +188,25 @@ fn a_field_with_a_default_and_other_indexes_need_no_conversion() {
     engine.rollback();
     let expected = run_script(&first::ENGINE, "PUT 1 ana rome => OK \n PUT 2 bea oslo => OK");
     assert!(engine.tables().records().eq(expected.tables().records()));
+}
+
+#[test]
+fn renamed_fields_keep_their_values() {
+    let mut engine = with_users();
+    engine.upgrade(&relabeled::ENGINE);
+    assert_eq!(engine.run("PUT 2 bea oslo"), "OK");
+    engine.rollback();
+    let expected = run_script(&first::ENGINE, "PUT 1 ana rome => OK \n PUT 2 bea oslo => OK");
+    assert!(engine.tables().records().eq(expected.tables().records()));
+}
+
+#[test]
+#[should_panic(expected = "its field town is \"lisbon\" and would become \"lisb\"")]
+fn a_damaged_field_stops_a_rollback_although_it_has_another_name() {
+    let mut engine = with_users();
+    engine.upgrade(&shortened::ENGINE);
+    engine.run("PUT 3 cem lisbon");
+    engine.rollback();
 }
 
 #[test]

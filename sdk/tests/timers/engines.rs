@@ -68,14 +68,14 @@ fn housekeeping_due(_: &View) -> Result<Option<u64>> {
     Ok(Some(9_000_000_000_000))
 }
 
-/// It has no command REFUSE, and its conversions know only the notes.
+/// It has no command AGAIN, and its conversions know only the notes.
 pub mod second {
     use outboard_sdk::{Converted, Record, Result};
 
     outboard_sdk::engine! {
         name: "diary", version: "0.2.0", layout: "diary/2", databases: 2,
         converts: ["diary/1" => { forward: { _ => only_notes }, back: { _ => only_notes } }],
-        commands: [super::later, super::cancel, super::note, super::notes],
+        commands: [super::later, super::cancel, super::note, super::notes, super::refuse],
     }
 
     fn only_notes(record: Record, converted: &mut Converted) -> Result<()> {

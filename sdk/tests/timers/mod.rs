@@ -81,7 +81,13 @@ fn so_does_one_that_fails_after_a_write() {
 }
 
 #[test]
-fn a_conversion_carries_timers_and_one_without_a_command_is_tried_again() {
+#[should_panic(expected = "a pending timer would not run")]
+fn a_timer_whose_command_is_gone_stops_an_upgrade() {
+    run_script(&ENGINE, "LATER 1 AGAIN => OK").upgrade(&second::ENGINE);
+}
+
+#[test]
+fn a_conversion_carries_timers_and_one_that_fails_is_tried_again() {
     let mut engine = run_script(&ENGINE, "LATER 1 REFUSE => OK\nLATER 2 NOTE a => OK\nNAMED n 9 NOTE b => OK");
     engine.upgrade(&second::ENGINE);
     continue_script(&mut engine, "CANCEL n => (true)\nLATER 7000 NOTE c => OK\n.wait 2");
@@ -90,7 +96,7 @@ fn a_conversion_carries_timers_and_one_without_a_command_is_tried_again() {
     for delay_ms in [1_000, 2_000] {
         let failed = engine.run("HOUSEKEEPING-TIMERS-DUE FAILED");
         assert!(failed.starts_with(&format!("1) (integer) {}\n2) (integer) 1\n", engine.now_ms() + delay_ms)));
-        assert!(failed.contains("unknown command 'REFUSE'"), "{failed}");
+        assert!(failed.contains("REFUSE") && failed.contains("ERR"), "{failed}");
         engine.advance_ms(delay_ms);
         engine.run("HOUSEKEEPING-TIMERS FAILED 9 1");
     }
