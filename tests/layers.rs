@@ -144,6 +144,18 @@ fn the_state_and_the_decisions_of_a_node_use_no_threads_or_sockets() {
     }
 }
 
+#[test]
+fn only_the_adapter_knows_the_commands_of_hooks() {
+    let knows =
+        |code: &str| ["HOUSEKEEPING", "housekeeping-", "+housekeeping", "sCAN"].iter().any(|it| code.contains(it));
+    let mut found = Vec::new();
+    for name in documented_layers().concat() {
+        let files = sources(&root().join(&name).join("src")).into_iter().filter(|(_, code)| knows(code));
+        found.extend(files.map(|(path, _)| format!("{name}/src/{}", path.display())));
+    }
+    assert_eq!(found, ["host/wire/src/adapter.rs"]);
+}
+
 /// The files below `src`, each with its code, without tests and comments.
 fn sources(src: &Path) -> Vec<(PathBuf, String)> {
     let mut found = Vec::new();

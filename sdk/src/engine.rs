@@ -97,7 +97,7 @@ pub trait CommandDefinition {
 
 /// Limits of the host, which rejects engines with longer names or more commands.
 const NAME_BYTES_MAX: usize = 64;
-pub(crate) const COMMANDS_MAX: usize = 1024;
+const COMMANDS_MAX: usize = 1024;
 
 impl Engine {
     /// Checks at compile time what the host would otherwise reject when the engine is pushed.
@@ -136,7 +136,18 @@ impl Engine {
         context: Context,
         command: Vec<Vec<u8>>,
     ) -> Result<Vec<u8>> {
-        let found = find(self.commands, &command)?;
+        self.run(find(self.commands, &command)?, tables, at, context, command)
+    }
+
+    /// Runs a command that was already found.
+    pub(crate) fn run(
+        &self,
+        found: &Command,
+        tables: &mut dyn Tables,
+        at: Moment,
+        context: Context,
+        command: Vec<Vec<u8>>,
+    ) -> Result<Vec<u8>> {
         let Handler::Write(run) = found.run else { return self.run_read(found, tables, at, context, command) };
         let run =
             |tables: &mut dyn Tables| run(&mut Store::scoped(tables, at, context, self.scope()), found.args(command));
@@ -162,7 +173,7 @@ impl Engine {
         self.run_read(find(self.commands, &command)?, tables, at, context, command)
     }
 
-    fn run_read(
+    pub(crate) fn run_read(
         &self,
         found: &Command,
         tables: &dyn ReadTables,

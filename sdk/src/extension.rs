@@ -59,7 +59,7 @@
 //! # fn main() {}
 //! ```
 //!
-//! The exceptions are `HOUSEKEEPING`, `HOUSEKEEPING-DUE` and `HOUSEKEEPING-WATCH`. The leader runs
+//! The exceptions are the [hooks](crate::hooks) for housekeeping and `before_watch`. The leader runs
 //! the first two for each engine on its own, so the base goes on if those of the extension fail.
 //! Called by its name, each of the three runs in both engines, in one transaction, and returns the
 //! earlier time.

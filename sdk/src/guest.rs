@@ -3,6 +3,10 @@
 //! Lists of byte strings arrive in one buffer, because each list element that the host passes
 //! separately costs another call into the component.
 
+pub(crate) mod limits;
+pub mod optional;
+mod pieces;
+
 use std::panic::PanicHookInfo;
 use std::sync::Once;
 
@@ -11,10 +15,10 @@ use crate::bindings::outboard::engine::{log, types};
 use crate::context::{Context, Protocol};
 use crate::conversion::plan::{Fate, Plan};
 use crate::conversion::{Change, Conversion, Record};
+use crate::dispatch::find;
 use crate::engine::{Command, Engine, Layout};
 use crate::extension::definition::has_housekeeping;
 use crate::host::HostTables;
-use crate::housekeeping::{PART, PROVIDED};
 use crate::rows::import;
 use crate::store::{Moment, View};
 
@@ -39,6 +43,10 @@ pub trait ExportedEngine {
     const MARK: Option<&'static crate::marks::EngineMark> = None;
     /// Which engines have housekeeping: the lowest bit for the base, and one for each extension.
     const HOUSEKEEPERS: u64 = has_housekeeping(Self::ENGINE.commands) as u64;
+    /// The engine at the bottom, if this one is an extension.
+    const BASE: Option<&'static Engine> = None;
+    /// Whether the engine runs timers. One that schedules none may find those of an earlier version.
+    const HAS_TIMERS: bool = true;
     /// The plans of the engine's conversions, in the same order.
     const PLANS: &'static [Plan] = &[];
 
@@ -59,26 +67,22 @@ impl<T: ExportedEngine> commands::Guest for T {
     fn open() {
         // Every instance runs this before its first command.
         std::panic::set_hook(Box::new(report_panic));
+        optional::RUNNING.set(Some(<T as optional::Guest>::definition()));
         if let Some(open) = T::ENGINE.open {
             open(&View::new(&HostTables, Moment::default()));
         }
     }
 
     fn apply(at: types::Moment, chosen: types::Context, command: Vec<u8>) -> Result<Vec<u8>, String> {
-        if let Some(part) = const { import::offered(T::IMPORTS) }
-            && import::is_called(&command)
-        {
-            return part
-                .apply(T::ENGINE, &mut HostTables, moment(at), words(&command))
-                .map_err(crate::Error::into_text);
-        }
-        let reply = T::ENGINE.apply_in(&mut HostTables, moment(at), context(chosen), words(&command));
-        reply.map_err(crate::Error::into_text)
+        let words = words(&command);
+        let found = find(T::ENGINE.commands, &words).map_err(crate::Error::into_text)?;
+        T::ENGINE.run(found, &mut HostTables, moment(at), context(chosen), words).map_err(crate::Error::into_text)
     }
 
     fn query(at: types::Moment, chosen: types::Context, command: Vec<u8>) -> Result<Vec<u8>, String> {
-        let reply = T::ENGINE.query_in(&HostTables, moment(at), context(chosen), words(&command));
-        reply.map_err(crate::Error::into_text)
+        let words = words(&command);
+        let found = find(T::ENGINE.commands, &words).map_err(crate::Error::into_text)?;
+        T::ENGINE.run_read(found, &HostTables, moment(at), context(chosen), words).map_err(crate::Error::into_text)
     }
 }
 
@@ -186,7 +190,7 @@ fn manifest<T: ExportedEngine>() -> types::Manifest {
     let from_records = engine
         .storage
         .map(|storage| types::Conversion { source: layout(storage.layout), target: layout(engine.layout) });
-    let commands = engine.commands.iter().chain(import::listed(engine, T::IMPORTS));
+    let commands = engine.commands.iter().filter(|command| !<T as optional::Guest>::OFFERS.serves(command.name));
     types::Manifest {
         name: engine.name.to_owned(),
         version: crate::extension::version::with_bases(engine.version, T::MARK.and_then(|mark| mark.base)),
@@ -198,19 +202,8 @@ fn manifest<T: ExportedEngine>() -> types::Manifest {
         databases: T::DATABASES,
         reports_keys: T::REPORTS_KEYS,
         long_arguments: T::LONG_ARGUMENTS,
-        commands: commands.map(command_spec).chain(provided(T::HOUSEKEEPERS)).collect(),
+        commands: commands.map(command_spec).collect(),
     }
-}
-
-/// The commands that the SDK provides for the leader.
-fn provided(housekeepers: u64) -> Vec<types::CommandSpec> {
-    let mut specs = Vec::new();
-    for command in &PROVIDED {
-        let levels = (0..u64::BITS).filter(|level| (housekeepers >> level) & 1 == 1);
-        let part = |level| types::CommandSpec { name: format!("{PART}|{level}"), ..command_spec(command) };
-        if command.name == PART { specs.extend(levels.map(part)) } else { specs.push(command_spec(command)) }
-    }
-    specs
 }
 
 fn command_spec(command: &Command) -> types::CommandSpec {

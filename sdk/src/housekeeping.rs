@@ -1,7 +1,8 @@
 //! The commands that the SDK provides for the leader: they run timers, and the housekeeping of a
-//! base apart from that of its extensions. `wit/engine.wit` describes them.
+//! base apart from that of its extensions. They serve the interfaces `timers` and `housekeeping`,
+//! and native tests call them directly.
 //!
-//! They are not among [`Engine::commands`], and a node hides them from clients.
+//! They are not among [`Engine::commands`], so no client or script can call them.
 
 use crate::args::{Args, FromArgs};
 use crate::call::{AnyReply, FromReply};
@@ -9,6 +10,7 @@ use crate::dispatch;
 use crate::engine::{Command, Engine, Handler, name_code};
 use crate::error::{Error, Result};
 use crate::extension::{Scope, TableRange, Trace};
+use crate::hooks::name;
 use crate::reply::encode;
 use crate::shape::{ArgumentSpec, KeyPositions};
 use crate::store::{Store, View};
@@ -19,15 +21,12 @@ const fn command(name: &'static str, min: u32, max: u32, run: Handler) -> Comman
     Command { name, summary: "The leader runs it.", arguments, run, code: name_code(name.as_bytes()) }
 }
 
-/// The manifest has a subcommand of [`PART`] for each engine with housekeeping, and the others as
-/// they are.
-pub(crate) const PART: &str = "HOUSEKEEPING-PART";
-pub(crate) static PROVIDED: [Command; 5] = [
-    command(PART, 1, 1, Handler::Write(part)),
-    command("HOUSEKEEPING-PART-DUE", 1, 1, Handler::Read(part_due)),
-    command("HOUSEKEEPING-TIMERS", 3, 4, Handler::Write(run::step)),
-    command("HOUSEKEEPING-TIMERS-DUE", 1, 1, Handler::Read(run::due)),
-    command("HOUSEKEEPING-TIMERS-FAILED", 3, 3, Handler::Write(run::failed)),
+static PROVIDED: [Command; 5] = [
+    command(name::RUN_PART, 1, 1, Handler::Write(part)),
+    command(name::PART_DUE, 1, 1, Handler::Read(part_due)),
+    command(name::RUN_TIMERS, 3, 4, Handler::Write(run::step)),
+    command(name::TIMERS_DUE, 1, 1, Handler::Read(run::due)),
+    command(name::POSTPONE, 3, 3, Handler::Write(run::failed)),
 ];
 
 /// Finds a command among those of an engine, or else among the provided ones.
@@ -43,14 +42,14 @@ pub(crate) fn running(scope: Scope<'_>) -> &Engine {
 
 /// HOUSEKEEPING-PART level
 fn part(store: &mut Store<'_>, args: Args) -> Result<Vec<u8>> {
-    let (command, trace) = select(store.scope(), "HOUSEKEEPING", args)?;
+    let (command, trace) = select(store.scope(), name::RUN, args)?;
     let scope = Scope { trace: Some(&trace), ..store.scope() };
     command.apply(&mut store.within(scope), Vec::new()).map(as_time)
 }
 
 /// HOUSEKEEPING-PART-DUE level
 fn part_due(view: &View<'_>, args: Args) -> Result<Vec<u8>> {
-    let (command, trace) = select(view.scope(), "HOUSEKEEPING-DUE", args)?;
+    let (command, trace) = select(view.scope(), name::DUE, args)?;
     command.query(&view.within(Scope { trace: Some(&trace), ..view.scope() }), Vec::new()).map(as_time)
 }
 

@@ -46,6 +46,7 @@
 //! - [`Store`] and [`View`]: tables, time, random numbers, events and messages.
 //! - [`Wait`]: commands that let their client wait.
 //! - [`timers`]: commands that run later.
+//! - [`hooks`]: functions that the node calls, such as housekeeping that removes expired records.
 //! - [`extension`]: engines that add commands to another one, such as `redis`.
 //! - [`testing`]: scripts, native tests and random tests.
 //! - [`log`] and [`mod@print`]: the engine's log, which also receives `println!` and panics.
@@ -61,26 +62,6 @@
 //!     Ok(())
 //! }
 //! ```
-//!
-//! # Housekeeping
-//!
-//! Commands run when a client sends them, or as [`timers`]. An engine can also find its own work
-//! that becomes due with time, such as removing expired records. It then defines two more commands,
-//! without arguments, and the leader runs them:
-//!
-//! - `HOUSEKEEPING-DUE` reads. It returns when the next work is due, in milliseconds since 1970, or
-//!   nil (`Option<u64>`). The leader runs it about once a second, on its own tables.
-//! - `HOUSEKEEPING` writes. It does a small part of the work, because other commands wait
-//!   meanwhile, and then returns the same as `HOUSEKEEPING-DUE`. When work is due, the leader puts
-//!   this command into the log, and repeats it until nothing is due.
-//!
-//! If one of them fails, or `HOUSEKEEPING` does the same again and again while work stays due, the
-//! leader backs off and `outboard status` warns: see "Background work" in `sdk/REFERENCE.md`.
-//!
-//! Both are optional. `engines/kv` removes expired keys in this way. An engine whose keys expire
-//! also defines `HOUSEKEEPING-WATCH key [key ...]`, a write that runs before a client watches keys.
-//! It removes those that have expired, and returns the last millisecond in which all others exist,
-//! or nil. The client's transaction fails after that time.
 //!
 //! # Determinism
 //!
@@ -120,6 +101,7 @@ pub mod glob;
 #[doc(hidden)]
 pub mod guest;
 mod hash;
+pub mod hooks;
 mod host;
 mod housekeeping;
 pub mod log;
@@ -175,6 +157,10 @@ pub use waiting::Wait;
 /// may let its client [`Wait`] declares that: `#[command(write, waits)]`.
 pub use outboard_sdk_macros::command;
 
+/// Turns a function into one that the node calls by itself, such as `#[hook(housekeeping)]`: see
+/// [`hooks`].
+pub use outboard_sdk_macros::hook;
+
 /// Turns the crate into an engine. Also defines a static `ENGINE` for tests.
 ///
 /// - `name`, `version`, `layout` and `commands` are required.
@@ -196,6 +182,8 @@ pub use outboard_sdk_macros::command;
 /// - `caches: true` declares that the engine keeps data in its own memory between commands.
 /// - `open: function` runs when an instance starts, to fill such caches.
 /// - `storage: STORAGE` keeps the records in another storage library: see [`Storage`].
+/// - `timers: false` leaves out the code that runs [`timers`], and lets [`Store::schedule`] fail on
+///   a node.
 /// - `library: true` only defines the engine, for crates that extend or [`export!`] it.
 ///
 /// `commands` can also be a list that several engines share, created with [`commands!`].
@@ -353,7 +341,52 @@ macro_rules! export {
         #[cfg(target_family = "wasm")]
         const _: () = {
             type Component = $engine;
-            $crate::bindings::export_component! { Component with_types_in $crate::bindings }
+            use $crate::bindings::{exports::outboard::engine as exports, worlds};
+            const OFFERS: $crate::guest::optional::Offers = <Component as $crate::guest::optional::Guest>::OFFERS;
+            $crate::export_interface!(commands, __export_outboard_engine_commands_0_5_0_cabi);
+            $crate::export_interface!(conversion, __export_outboard_engine_conversion_0_5_0_cabi);
+            $crate::export_interface!(housekeeping, __export_outboard_engine_housekeeping_0_5_0_cabi);
+            $crate::export_interface!(timers, __export_outboard_engine_timers_0_5_0_cabi);
+            $crate::export_interface!(expiry, __export_outboard_engine_expiry_0_5_0_cabi);
+            $crate::export_interface!(access, __export_outboard_engine_access_0_5_0_cabi);
+            $crate::export_interface!(settings, __export_outboard_engine_settings_0_5_0_cabi);
+            $crate::export_interface!(counts, __export_outboard_engine_counts_0_5_0_cabi);
+            $crate::export_interface!(key_export, __export_outboard_engine_key_export_0_5_0_cabi);
+            $crate::export_interface!(key_import, __export_outboard_engine_key_import_0_5_0_cabi);
+            $crate::export_interface!(row_import, __export_outboard_engine_row_import_0_5_0_cabi);
+    $crate::export_world!(REQUIRED if true);
+    $crate::export_world!(HOUSEKEEPING if OFFERS.housekeeping);
+    $crate::export_world!(TIMERS if OFFERS.timers);
+    $crate::export_world!(EXPIRY if OFFERS.expiry);
+    $crate::export_world!(ACCESS if OFFERS.access());
+    $crate::export_world!(SETTINGS if OFFERS.settings);
+    $crate::export_world!(COUNTS if OFFERS.counts());
+    $crate::export_world!(KEY_EXPORT if OFFERS.key_export);
+    $crate::export_world!(KEY_IMPORT if OFFERS.key_import);
+    $crate::export_world!(ROW_IMPORT if OFFERS.row_import);
+        };
+    };
+}
+
+/// Gives the core module of `export!` the functions of an interface.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! export_interface {
+    ($interface:ident, $functions:ident) => {
+        $crate::bindings::exports::outboard::engine::$interface::$functions!(Component with_types_in exports::$interface);
+    };
+}
+
+/// Lets the component export a world if a constant is true. A constant cannot remove a function of
+/// the core module, but a component exports only what these custom sections describe.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! export_world {
+    ($world:ident if $is_offered:expr) => {
+        const _: () = {
+            const WORLD: &[u8] = if $is_offered { worlds::$world } else { worlds::NOTHING };
+            #[unsafe(link_section = concat!("component-type:outboard:", stringify!($world)))]
+            pub static SECTION: [u8; WORLD.len()] = *WORLD.first_chunk().expect("it has this length");
         };
     };
 }

@@ -47,6 +47,12 @@
 //! which they were scheduled. They never run early, and usually less than a second late. Their
 //! commands do not wait, and nobody gets their replies.
 //!
+//! # Limited users
+//!
+//! A timer has the limits that the user who has caused it had at that time, and passes them on to
+//! the timers that it schedules. So its [`Key`](crate::Key) arguments must match the user's key
+//! patterns, and a script can call only what the user may run. `sdk/REFERENCE.md` has the details.
+//!
 //! # Failures
 //!
 //! A command may return an error, panic, exceed a limit, or no longer exist after an upgrade. It
@@ -55,14 +61,18 @@
 //! status` warns until the timer has succeeded, or is cancelled or replaced. So a command that
 //! finds nothing left to do should return `Ok`. In a test, a timer that fails ends the script.
 
+mod limits;
 mod queue;
 pub(crate) mod run;
 
+#[doc(hidden)]
+pub use limits::{PatternCheck, is_running, set_pattern_check};
 pub(crate) use queue::{Queue, TIMERS};
 
 use crate::call::ToArgs;
 use crate::dispatch::find;
 use crate::error::{Error, Result};
+use crate::guest::optional::RUNNING;
 use crate::store::Store;
 use queue::Timer;
 
@@ -76,8 +86,9 @@ impl Store<'_> {
     /// `store.schedule(store.now_ms() + 5000, ("REMIND", &user))?`. See [`timers`](crate::timers).
     ///
     /// Fails if the engine has no such command, if that only reads or takes another number of
-    /// arguments, or if the words exceed 1 MiB. What a timer schedules runs in a later millisecond
-    /// than the timer itself, so that it cannot hold up the others.
+    /// arguments, if the user's key patterns do not allow it, or if the words exceed 1 MiB. What a
+    /// timer schedules runs in a later millisecond than the timer itself, so that it cannot hold up
+    /// the others.
     pub fn schedule(&mut self, at_ms: u64, command: impl ToArgs) -> Result<()> {
         self.add_timer(Vec::new(), at_ms, words(&command))
     }
@@ -98,6 +109,9 @@ impl Store<'_> {
     fn add_timer(&mut self, name: Vec<u8>, at_ms: u64, words: Vec<Vec<u8>>) -> Result<()> {
         let refusal =
             |why: &str| Error::new(format!("ERR cannot schedule a timer: {}", why.trim_start_matches("ERR ")));
+        if RUNNING.get().is_some_and(|engine| !engine.offers.timers) {
+            return Err(refusal("the engine declares `timers: false`"));
+        }
         let scope = self.scope();
         let found = match (scope.engine, scope.trace.and_then(|trace| trace.find)) {
             (Some(engine), _) => find(engine.commands, &words),
@@ -112,6 +126,9 @@ impl Store<'_> {
         if name.len() > NAME_BYTES_MAX {
             return Err(refusal("its name is too long; use one of less than 60,000 bytes"));
         }
+        let words = limits::inherit(command, words, scope.tables).map_err(|error| {
+            format!("NOPERM cannot schedule the timer {}: {}", command.name, error.text().trim_start_matches("NOPERM "))
+        })?;
         let timer = Timer { database: self.context().database, failures: 0, name, reason: String::new(), words };
         if timer.bytes() > TIMER_BYTES_MAX {
             return Err(refusal("it exceeds 1 MiB; store the data in a table, and pass its key"));

@@ -52,7 +52,7 @@ fn break_and_mend(cluster: &Cluster, ways: &[(&str, &str)], meanwhile: impl Fn()
         let fault = await_fault(cluster, reason);
         assert_eq!((&fault["engine"], &fault["work"]), (&"chores".into(), &"housekeeping".into()));
         let status = cluster.run(["status"]).ok();
-        assert!(status.text().contains("the housekeeping of chores is stuck: HOUSEKEEPING"), "{}", status.text());
+        assert!(status.text().contains("the housekeeping of chores is stuck: housekeeping."), "{}", status.text());
         meanwhile();
         call(cluster, "FAULT none");
         await_reply(cluster, "PILED", "0");
@@ -67,9 +67,9 @@ fn the_base_goes_on_while_the_housekeeping_of_an_extension_is_stuck() {
     let ways = [
         ("panics", "dropped the broom"),
         ("idles", "does not advance"),
-        ("spins", "HOUSEKEEPING fails: ENGINE"),
-        ("due-panics", "HOUSEKEEPING-DUE fails: ENGINE trapped"),
-        ("due-spins", "HOUSEKEEPING-DUE fails: ENGINE"),
+        ("spins", "housekeeping.run fails: ENGINE"),
+        ("due-panics", "housekeeping.due fails: ENGINE trapped"),
+        ("due-spins", "housekeeping.due fails: ENGINE"),
     ];
     break_and_mend(&cluster, &ways, || {
         for line in ["SET brief x PX 1", "LITTER", "LATER t 0 SET timer x PX 1"] {
@@ -91,8 +91,8 @@ fn faulty_housekeeping_of_a_plain_engine_is_reported_and_a_backlog_is_not() {
     assert!(!cluster.log(1).contains("is stuck"), "{}", cluster.log(1));
 
     let ways = [
-        ("errs", "HOUSEKEEPING returns an error: ERR no broom"),
-        ("due-errs", "HOUSEKEEPING-DUE returns an error: ERR no broom"),
+        ("errs", "housekeeping.run returns an error: ERR no broom"),
+        ("due-errs", "housekeeping.due returns an error: ERR no broom"),
         ("due-babbles", "returns neither a time nor nil: +soon"),
     ];
     break_and_mend(&cluster, &ways, || drop(await_metric("\noutboard_housekeeping_faults 1\n")));
@@ -181,7 +181,7 @@ fn a_timer_changes_the_keys_of_its_database_and_clients_cannot_run_timers() {
     assert!(matches!(refused, Reply::Error(text) if text.starts_with("ERR unknown command")));
     let Reply::Array(listed) = client.call(["COMMAND", "LIST"]) else { panic!("a list of commands") };
     let is_listed = |name| listed.contains(&Reply::bulk(name));
-    assert!(is_listed("housekeeping-due") && !is_listed("housekeeping-timers"));
+    assert!(is_listed("later") && !is_listed("housekeeping-due") && !is_listed("housekeeping-timers"));
 }
 
 #[test]

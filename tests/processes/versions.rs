@@ -72,8 +72,14 @@ fn an_engine_is_refused_until_the_cluster_has_the_format_level_of_its_contract()
     cluster.start_all();
     cluster.run(["put", "kept", "safely"]).ok();
     let upgrade = ["engine", "upgrade", "kv", "--trial", "0s", "--timeout", "100s"];
-    cluster.run(upgrade).assert_stderr(["contract needs format level 5", "upgrade all members"]);
+    let of_contract_4 = released.replace("654df0a", "7c94ccb");
+    let push = ["engine", "push", &of_contract_4, "--timeout", "100s"];
+    cluster.run(push).assert_stderr(["contract needs format level 5", "upgrade all members"]);
     cluster.run(["limits", "set", "fuel", "60s"]).assert_stderr(["needs format level 5"]);
+
+    restart(&mut cluster, 1, 5);
+    cluster.run(push).ok();
+    cluster.run(upgrade).assert_stderr(["contract needs format level 6", "upgrade all members"]);
 
     restart(&mut cluster, 1, OLD);
     cluster.run(upgrade).ok();

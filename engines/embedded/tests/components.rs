@@ -40,21 +40,27 @@ fn surface(component: &[u8]) -> (BTreeSet<String>, BTreeSet<String>) {
 #[test]
 fn engines_import_only_what_the_contract_offers() {
     // With `callers`, every log entry would be longer.
-    let offered = ["types", "tables", "changes", "waiting", "log"].map(|name| format!("outboard:engine/{name}@0.4.0"));
+    let offered =
+        ["types", "values", "tables", "changes", "waiting", "log"].map(|name| format!("outboard:engine/{name}@0.5.0"));
     for (name, component) in ALL {
         let (imports, _) = surface(component);
-        assert!(imports.contains("outboard:engine/tables@0.4.0"), "{name} imports {imports:?}");
+        assert!(imports.contains("outboard:engine/tables@0.5.0"), "{name} imports {imports:?}");
         let foreign: Vec<_> = imports.iter().filter(|import| !offered.contains(import)).collect();
         assert!(foreign.is_empty(), "{name} imports {foreign:?}");
     }
 }
 
 #[test]
-fn engines_export_all_that_the_contract_asks() {
-    for (name, component) in ALL {
-        let (_, exports) = surface(component);
-        let asked = ["outboard:engine/commands@0.4.0", "outboard:engine/conversion@0.4.0"];
-        assert_eq!(exports, asked.map(str::to_owned).into(), "{name}");
+fn engines_export_only_the_optional_interfaces_that_they_serve() {
+    let of_kv = "housekeeping timers expiry counts";
+    let of_redis = format!("{of_kv} access settings key-export key-import");
+    for ((name, component), optional) in ALL.into_iter().zip([&of_redis, of_kv, "", of_kv]) {
+        let interfaces = ["commands", "conversion"].into_iter().chain(optional.split_whitespace());
+        assert_eq!(
+            surface(component).1,
+            interfaces.map(|it| format!("outboard:engine/{it}@0.5.0")).collect(),
+            "{name}"
+        );
     }
 }
 

@@ -1,6 +1,6 @@
 //! Commands for the expiry of keys.
 
-use outboard_sdk::{Key, OneOrMore, Result, Store, Value, View, command};
+use outboard_sdk::{Key, OneOrMore, Result, Store, Value, View, command, hook};
 
 use crate::keyspace::{Keyspace, count_expiries, live, next_removal_ms};
 use crate::options::{ExpireOptions, Unit};
@@ -73,30 +73,30 @@ pub(crate) fn persist(store: &mut Store, key: Key) -> Result<i64> {
 /// about 10 ms, during which other writes wait.
 const HOUSEKEEPING_KEYS_MAX: u32 = 500;
 
-/// HOUSEKEEPING -- removes some expired keys; returns when there are more to remove, in
+/// Removes some expired keys; returns when there are more to remove, in
 /// milliseconds since 1970, or nil.
-#[command(write)]
+#[hook(housekeeping)]
 pub(crate) fn housekeeping(store: &mut Store) -> Result<Option<u64>> {
     Keyspace::open(store).remove_expired(HOUSEKEEPING_KEYS_MAX);
     Ok(next_removal_ms(store))
 }
 
-/// HOUSEKEEPING-DUE -- when there are expired keys to remove, in milliseconds since 1970, or nil.
-#[command(read, name = "HOUSEKEEPING-DUE")]
+/// When there are expired keys to remove, in milliseconds since 1970, or nil.
+#[hook(housekeeping_due)]
 pub(crate) fn housekeeping_due(store: &View) -> Result<Option<u64>> {
     Ok(next_removal_ms(store))
 }
 
-/// HOUSEKEEPING-EXPIRES [cursor] -- counts some keys that have an expiry; returns their number and
+/// Counts some keys that have an expiry; returns their number and
 /// the next cursor, or nil. INFO runs it.
-#[command(read, name = "HOUSEKEEPING-EXPIRES")]
+#[hook(count_expiries)]
 pub(crate) fn housekeeping_expires(store: &View, cursor: Option<Value>) -> Result<(u64, Option<Vec<u8>>)> {
     Ok(count_expiries(store, cursor.as_deref()))
 }
 
-/// HOUSEKEEPING-WATCH key [key ...] -- removes the keys that have expired, and returns the first
+/// Removes the keys that have expired, and returns the first
 /// expiry of the others, or nil. WATCH runs it.
-#[command(write, name = "HOUSEKEEPING-WATCH")]
+#[hook(before_watch)]
 pub(crate) fn housekeeping_watch(store: &mut Store, keys: OneOrMore<Key>) -> Result<Option<u64>> {
     let mut keyspace = Keyspace::open(store);
     Ok(keys.iter().filter_map(|key| keyspace.find(key).record?.expires_ms()).min())

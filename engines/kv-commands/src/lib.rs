@@ -4,9 +4,9 @@
 //! can [extend](outboard_sdk::extension) [`ENGINE`](static@ENGINE), and call them as the functions
 //! of this crate.
 //!
-//! Replies and error texts are the same as those of Redis 7.0, in RESP3 notation. `tests/kv/redis/`
-//! compares them with a real redis-server, with thousands of random sequences of commands. These
-//! differences are intended:
+//! Replies and error texts are the same as those of Redis 7.0, in RESP3 notation. The tests in
+//! `engines/redis/tests/redis/kv` compare them with a real redis-server, with random sequences of
+//! commands. These differences are intended:
 //!
 //! | What              | Redis 7.0                | `kv`                                        |
 //! |-------------------|--------------------------|---------------------------------------------|
@@ -21,8 +21,7 @@
 //! | DBSIZE            | also counts expired keys | the same; they are removed at other times   |
 //! | error texts       | quote any bytes          | replace invalid UTF-8 with U+FFFD           |
 //!
-//! - `kv` also has CAS (compare and set), and commands whose names begin with HOUSEKEEPING, with
-//!   which the node removes and counts keys that expire.
+//! - `kv` also has CAS (compare and set).
 //! - Changes of keys are reported with the events of Redis. CAS reports `set`.
 //! - `kv` does not have DUMP, INCRBYFLOAT, LCS, MIGRATE, MOVE, OBJECT, RESTORE, SUBSTR, SWAPDB, bit
 //!   operations and other data types. INCRBYFLOAT is missing because Redis computes it with the
@@ -39,8 +38,7 @@
 //!   `keys.rs`, `scan.rs`, `copy_rename.rs`, `flush.rs`. Commands on expiry: `expiry.rs`.
 //!   [`options`] parses options such as `EX 10`.
 //!
-//! The tests are in `engines/kv/tests`: scripts for each command, and comparisons of random
-//! commands with a model and with Redis.
+//! The other tests are in `engines/kv/tests`.
 
 mod backlog;
 mod copy_rename;
@@ -66,7 +64,7 @@ pub use keyspace::count_records;
 
 outboard_sdk::engine! {
     name: "kv",
-    version: "0.2.0",
+    version: "0.3.0",
     layout: "kv/1",
     // The first release of `kv-basic` named its layout after itself, although it is the same.
     reads: ["kv-basic/1"],

@@ -15,7 +15,7 @@ mod records;
 
 outboard_sdk::engine! {
     name: "redb",
-    version: "0.2.0",
+    version: "0.3.0",
     layout: "redb/1",
     storage: STORAGE,
     reports_keys: true,

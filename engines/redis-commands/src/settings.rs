@@ -1,12 +1,12 @@
 //! The settings of Redis that have an effect here. CONFIG SET and CONFIG GET reach them through the
-//! two commands of this file.
+//! two hooks of this file.
 //!
 //! Table 70 has a record for each setting that has been set: its name, and its value as a decimal
 //! number. The table is part of the layout `redis/1`, because an engine that ignores it misreads
 //! nothing.
 
 use outboard_sdk::args::parse_i64;
-use outboard_sdk::{Command, OneOrMore, ReadAccess, Result, Store, Value, View, command, commands};
+use outboard_sdk::{Command, OneOrMore, Result, Store, View, commands, hook};
 
 use crate::keyspace::FIRST_SHARED_TABLE;
 
@@ -30,19 +30,20 @@ impl Setting {
     }
 }
 
-/// HOUSEKEEPING-CONFIG name value [name value ...] -- stores settings. CONFIG SET runs it.
-#[command(write, name = "HOUSEKEEPING-CONFIG")]
-fn config(store: &mut Store, settings: OneOrMore<(Value, i64)>) -> Result<()> {
-    if !settings.iter().all(|(name, _)| ALL.iter().any(|known| known.0.as_bytes() == &name[..])) {
+/// Stores settings. CONFIG SET runs it.
+#[hook(set_settings)]
+fn config(store: &mut Store, settings: OneOrMore<(String, i64)>) -> Result<()> {
+    if !settings.iter().all(|(name, _)| ALL.iter().any(|known| known.0 == name)) {
         return Err(format!("ERR the engine has only the settings {}", ALL.map(|known| known.0).join(", ")).into());
     }
-    settings.iter().for_each(|(name, value)| store.put(TABLE, name, value.to_string().as_bytes()));
+    settings.iter().for_each(|(name, value)| store.put(TABLE, name.as_bytes(), value.to_string().as_bytes()));
     Ok(())
 }
 
-/// HOUSEKEEPING-CONFIG_RO -- the name and the value of each setting that has been set. CONFIG GET
+/// The name and the value of each setting that has been set. CONFIG GET
 /// runs it.
-#[command(read, name = "HOUSEKEEPING-CONFIG_RO")]
-fn config_ro(store: &View) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
-    Ok(store.view().pages(TABLE, b"", None).collect())
+#[hook(get_settings)]
+fn config_ro(store: &View) -> Result<Vec<(String, i64)>> {
+    let stored = |Setting(name)| Some((name.to_owned(), parse_i64(&store.get(TABLE, name.as_bytes())?)?));
+    Ok(ALL.into_iter().filter_map(stored).collect())
 }

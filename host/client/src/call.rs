@@ -10,6 +10,7 @@ use crate::retry_decision::RetryPolicy;
 use crate::waiting::Waiting;
 use bytes::Bytes;
 use outboard_resp::Reply;
+use outboard_wire::adapter::spell_as_incidental;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
 use outboard_wire::context::Context;
 
@@ -21,6 +22,7 @@ pub struct Call<'a> {
     arguments: Vec<Bytes>,
     consistency: Consistency,
     idempotent: bool,
+    is_incidental: bool,
     timeout: Duration,
     context: Context,
 }
@@ -30,7 +32,7 @@ impl<'a> Call<'a> {
         let options = client.options();
         let (consistency, timeout) = (options.consistency, options.timeout);
         let context = Context { database: client.database, ..Context::default() };
-        Call { client, arguments, consistency, idempotent: false, timeout, context }
+        Call { client, arguments, consistency, idempotent: false, is_incidental: false, timeout, context }
     }
 
     /// Declares that executing the command twice has the same effect as executing it once. This is
@@ -42,6 +44,13 @@ impl<'a> Call<'a> {
     /// the declaration.)
     pub fn idempotent(mut self, idempotent: bool) -> Self {
         self.idempotent = idempotent;
+        self
+    }
+
+    /// Declares that no application depends on this read, as with one of a tool that shows data. It
+    /// then does not stop an upgrade to an engine that lacks the command.
+    pub fn incidental(mut self, is_incidental: bool) -> Self {
+        self.is_incidental = is_incidental;
         self
     }
 
@@ -73,7 +82,16 @@ impl<'a> Call<'a> {
         if let Response::Reply(bytes) = response { Ok(bytes) } else { Err(unexpected_response("a command", &response)) }
     }
 
-    async fn attempt(&self, arguments: Vec<Bytes>) -> Result<Response, ClientError> {
+    async fn attempt(&self, mut arguments: Vec<Bytes>) -> Result<Response, ClientError> {
+        if self.is_incidental {
+            let read = CommandRequest { arguments: arguments.clone(), consistency: self.consistency, id: None };
+            let policy = self.client.retry_policy(self.idempotent);
+            match self.client.inner.call(RequestBody::IncidentalRead(read), policy, self.timeout).await {
+                // The node is of an earlier release.
+                Err(ClientError::Invalid(_)) => spell_as_incidental(&mut arguments),
+                answer => return answer,
+            }
+        }
         let body = RequestBody::Command(CommandRequest { arguments, consistency: self.consistency, id: None });
         self.client.inner.call(body, self.client.retry_policy(self.idempotent), self.timeout).await
     }

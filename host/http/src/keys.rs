@@ -4,7 +4,6 @@ use crate::backend::Backend;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
 use outboard_wire::context::Context;
 use outboard_wire::gateway::GatewayRequest;
-use outboard_wire::incidental::incidental;
 use outboard_wire::limits::http::STATUS_AGE_MAX;
 use std::sync::Weak;
 use std::time::{Duration, Instant};
@@ -40,9 +39,9 @@ async fn count(backend: &impl Backend) -> Option<Vec<u64>> {
     manifest.commands.iter().find(|command| command.name == DBSIZE && !command.writes)?;
     let ask = |database| {
         let (reply, answer) = oneshot::channel();
-        let arguments = Context { database, ..Context::default() }.attach(vec![incidental(DBSIZE)]);
+        let arguments = Context { database, ..Context::default() }.attach(vec![DBSIZE.into()]);
         backend.submit(GatewayRequest {
-            body: RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Stale, id: None }),
+            body: RequestBody::IncidentalRead(CommandRequest { arguments, consistency: Consistency::Stale, id: None }),
             timeout_ms: TIMEOUT.as_millis() as u32,
             client: Weak::new(),
             reply: Box::new(|response| drop(reply.send(response))),

@@ -1,7 +1,7 @@
 //! Values of every type, in pieces of bounded size: as an engine lists them, and as JSON lines.
 //!
 //! A piece is a list of words: a header, and then its elements. `KINDS` names the words, and is
-//! all that this program knows about types. `sdk/REFERENCE.md` describes the engine's side.
+//! all that this program knows about types. `wit/engine.wit` describes the engine's side.
 
 use crate::encoding;
 use crate::json;

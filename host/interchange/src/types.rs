@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use outboard_client::{Client, ClientError};
-use outboard_wire::bulk::EXPORT_COMMAND;
+use outboard_wire::hooks::HookCall;
 
 /// What an engine can export and import.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
@@ -17,7 +17,8 @@ pub enum Types {
 impl Types {
     /// Asks the active engine.
     pub async fn of(client: &Client, timeout: Duration) -> Result<Types, ClientError> {
-        match client.select(0).command([EXPORT_COMMAND, "KEY", "", ""]).idempotent(true).timeout(timeout).await {
+        let command = HookCall::export_key(b"", b"").words();
+        match client.select(0).command_bytes(command).idempotent(true).timeout(timeout).await {
             Ok(_) => Ok(Types::All),
             Err(ClientError::Rejected(_)) => Ok(Types::Strings),
             Err(error) => Err(error),

@@ -52,8 +52,8 @@ struct SharedState {
 #[derive(Default)]
 struct GatewayState {
     manifest: Option<Arc<Manifest>>,
-    /// The component and the limits for which `manifest` was published.
-    engine: (Option<Digest>, Option<EntryLimits>),
+    /// The component, the limits and the format level for which `manifest` was published.
+    engine: (Option<Digest>, Option<EntryLimits>, u8),
     /// Whether that component can count its lookups.
     counts_lookups: bool,
     summary: Arc<NodeSummary>,
@@ -99,7 +99,7 @@ impl Gateway {
     }
 
     /// A number that changes after each change of [`Gateway::manifest`], which is also replaced when
-    /// the limits in [`Gateway::summary`] change. Reading it takes no lock.
+    /// the limits or the format level in [`Gateway::summary`] change. Reading it takes no lock.
     pub fn manifest_version(&self) -> u64 {
         self.shared.manifest_version.load(Ordering::Acquire)
     }
@@ -263,10 +263,10 @@ impl GatewayReceiver {
         (state.advertised.clone(), state.ports.clone(), state.has_lookups)
     }
 
-    /// Publishes the manifest and the limits, if one of them has changed.
+    /// Publishes the manifest and the limits, if one of them or the format level has changed.
     pub(crate) fn set_engine(&self, component: Option<&Arc<Component>>, limits: Option<EntryLimits>) {
-        let engine = (component.map(|component| component.digest()), limits);
         let mut state = self.shared.state();
+        let engine = (component.map(|component| component.digest()), limits, state.summary.format_level);
         if state.engine == engine {
             return;
         }

@@ -104,6 +104,8 @@ pub struct Query {
     /// Deadline on the core's monotonic clock, in microseconds. After it, the read is answered with
     /// `NotDone`.
     pub deadline_us: u64,
+    /// Whether the read does not count as a use of its command.
+    pub is_incidental: bool,
 }
 
 /// The number of reads that the core has passed to the query worker and that are not finished. The

@@ -6,7 +6,7 @@ use outboard_wire::client::{
     AdminRequest, CommandRequest, LocalRequest, RequestBody, TransactionRequest, UpdateRequest,
 };
 use outboard_wire::context::{name, words};
-use outboard_wire::tables::ROWS_COMMAND;
+use outboard_wire::hooks::Hook;
 use outboard_wire::waiting::{Queues, WaitRequest};
 
 /// The role that a request requires.
@@ -69,7 +69,7 @@ impl RetryPolicy {
 /// Returns the rule for a request.
 pub(crate) fn rule(body: &RequestBody, component: Option<&Component>) -> Rule {
     match body {
-        RequestBody::Command(command) => command_rule(command, component),
+        RequestBody::Command(command) | RequestBody::IncidentalRead(command) => command_rule(command, component),
         RequestBody::Transaction(transaction) => transaction_rule(transaction),
         RequestBody::Update(update) => update_rule(update),
         RequestBody::Admin(request) => admin_rule(request),
@@ -102,7 +102,7 @@ fn transaction_rule(transaction: &TransactionRequest) -> Rule {
 
 /// Whether a command writes rows past the rules of the engine.
 fn imports_rows(command: &[impl AsRef<[u8]>]) -> bool {
-    name(command).eq_ignore_ascii_case(ROWS_COMMAND.as_bytes())
+    Hook::ImportRows.is_called_by(name(command))
 }
 
 /// What a request that becomes one entry requires.

@@ -19,7 +19,7 @@ use wasmtime::{Engine, OutOfMemory, Store};
 use crate::cache::Cache;
 use crate::compile::{NotCompiled, compile_apart, compile_here};
 use crate::component::{Code, Component, Digest, Exceptions, Fate};
-use crate::contract::CALLERS;
+use crate::contract::{CALLERS, HookExports};
 use crate::contract::{
     CommandParams, CommandParamsV1, CommandParamsV2, CommandResults, Contract, ConvertParams, ConvertResults,
     DescribeParams, DescribeResults, DescribeResultsV1, DescribeResultsV2, DescribeResultsV3, ExceptionsParams,
@@ -32,6 +32,7 @@ use crate::instance;
 use crate::limits::Limits;
 use crate::manifest;
 use crate::outcome::CallError;
+use outboard_wire::hooks::Hook;
 use outboard_wire::manifest::Manifest;
 
 /// The reason why a component is refused.
@@ -92,7 +93,8 @@ pub enum AdmissionError {
     },
     /// A required export is missing, so the component is not an engine.
     #[error(
-        "the component does not export {name}; an engine must have all exports of the world `engine` in wit/engine.wit"
+        "the component does not export {name}; an engine must have all exports of the world `engine` in wit/engine.wit, \
+         and all functions of each interface that it exports"
     )]
     MissingExport {
         /// Name of the export.
@@ -149,7 +151,7 @@ pub enum AdmissionError {
 
 /// The interfaces that an engine of the current contract can import, for messages.
 fn allowed_imports() -> String {
-    let contract = Contract::V0_4;
+    let contract = Contract::V0_5;
     let mut names: Vec<String> = contract.imports().iter().map(|name| contract.interface(name)).collect();
     let last = names.pop().unwrap_or_default();
     format!("{} and {last}", names.join(", "))
@@ -240,27 +242,29 @@ fn check(
     let pre = linker.instantiate_pre(compiled).map_err(|error| AdmissionError::WrongImport { detail: text(&error) })?;
     let contract = contract(compiled);
     let exported = |interface: &str, function: &str| export(compiled, &contract.interface(interface), function);
-    let code = Code {
+    let mut code = Code {
         describe: exported("commands", "describe")?,
         open: exported("commands", "open")?,
         apply: exported("commands", "apply")?,
         query: exported("commands", "query")?,
         conversion: match contract {
             Contract::V0_1 => None,
-            Contract::V0_2 | Contract::V0_3 | Contract::V0_4 => {
+            Contract::V0_2 | Contract::V0_3 | Contract::V0_4 | Contract::V0_5 => {
                 Some([exported("conversion", "convert")?, exported("conversion", "records")?])
             }
         },
         exceptions: match contract {
             Contract::V0_1 | Contract::V0_2 => None,
-            Contract::V0_3 | Contract::V0_4 => exported("conversion", "exceptions").ok(),
+            Contract::V0_3 | Contract::V0_4 | Contract::V0_5 => exported("conversion", "exceptions").ok(),
         },
-        describe_tables: exported("commands", "describe-tables").ok().filter(|_| contract == Contract::V0_4),
+        describe_tables: exported("commands", "describe-tables").ok().filter(|_| contract >= Contract::V0_4),
         asks_for_callers: compiled.component_type().get_import(engine, &contract.interface(CALLERS)).is_some(),
+        hook_exports: HookExports::find(compiled, contract).map_err(|name| AdmissionError::MissingExport { name })?,
+        typed_hooks: Vec::new(),
         contract,
         pre,
     };
-    let (manifest, exceptions, tables) = describe(&code, limits)?;
+    let (manifest, exceptions, tables) = describe(&mut code, limits)?;
     Ok(Component::new(digest, bytes_len, manifest, exceptions, tables, code))
 }
 
@@ -302,7 +306,7 @@ fn check_foreign_imports(bytes: &[u8]) -> Result<(), AdmissionError> {
 /// reported for the newest version.
 fn contract(compiled: &component::Component) -> Contract {
     let fits = |contract: &Contract| compiled.get_export_index(None, contract.interface("commands")).is_some();
-    Contract::ALL.into_iter().find(fits).unwrap_or(Contract::V0_4)
+    Contract::ALL.into_iter().find(fits).unwrap_or(Contract::V0_5)
 }
 
 fn check_imports(engine: &Engine, compiled: &component::Component) -> Result<(), AdmissionError> {
@@ -310,7 +314,7 @@ fn check_imports(engine: &Engine, compiled: &component::Component) -> Result<(),
     let contract = contract(compiled);
     for (name, import) in compiled.component_type().imports(engine) {
         let is = |interface: &str| Contract::ALL.iter().any(|contract| contract.interface(interface) == name);
-        if is("types") {
+        if is("types") || is("values") {
             // An interface that contains only types is listed as an import. It is harmless as long
             // as it has no functions.
             check_only_types(engine, name, &import.ty)?;
@@ -351,7 +355,7 @@ fn export(
 
 /// Checks the types of the exports, and calls `describe` twice and then `exceptions` and
 /// `describe-tables` on a temporary instance.
-fn describe(code: &Code, limits: &Limits) -> Result<(Manifest, Exceptions, Description), AdmissionError> {
+fn describe(code: &mut Code, limits: &Limits) -> Result<(Manifest, Exceptions, Description), AdmissionError> {
     let mut store = instance::store(code.pre.engine(), Arc::from("(unnamed)"), 1, limits);
     store.set_fuel(limits.open_fuel).expect("fuel is configured");
     let instance = match code.pre.instantiate(&mut store) {
@@ -365,7 +369,7 @@ fn describe(code: &Code, limits: &Limits) -> Result<(Manifest, Exceptions, Descr
         match code.contract {
             Contract::V0_1 => check_type::<CommandParamsV1<'_>, CommandResults>(&mut store, instance, export, name)?,
             Contract::V0_2 => check_type::<CommandParamsV2<'_>, CommandResults>(&mut store, instance, export, name)?,
-            Contract::V0_3 | Contract::V0_4 => {
+            Contract::V0_3 | Contract::V0_4 | Contract::V0_5 => {
                 check_type::<CommandParams<'_>, CommandResults>(&mut store, instance, export, name)?
             }
         }
@@ -380,7 +384,7 @@ fn describe(code: &Code, limits: &Limits) -> Result<(Manifest, Exceptions, Descr
         Contract::V0_3 => {
             check_type::<DescribeParams, DescribeResultsV3>(&mut store, instance, code.describe, "describe")?;
         }
-        Contract::V0_4 => {
+        Contract::V0_4 | Contract::V0_5 => {
             check_type::<DescribeParams, DescribeResults>(&mut store, instance, code.describe, "describe")?;
         }
     }
@@ -396,7 +400,8 @@ fn describe(code: &Code, limits: &Limits) -> Result<(Manifest, Exceptions, Descr
     if first != second {
         return Err(AdmissionError::UnstableManifest);
     }
-    let manifest = manifest::checked(first, code.contract).map_err(|detail| AdmissionError::Manifest { detail })?;
+    let mut manifest = manifest::checked(first, code.contract).map_err(|detail| AdmissionError::Manifest { detail })?;
+    code.typed_hooks = add_hooks(&mut store, instance, &code.hook_exports, &mut manifest, limits)?;
     let mut exceptions = Exceptions::new();
     if let Some(export) = code.exceptions {
         for conversion in &manifest.converts {
@@ -406,6 +411,35 @@ fn describe(code: &Code, limits: &Limits) -> Result<(Manifest, Exceptions, Descr
     let text = code.describe_tables.map(|export| call_describe_tables(&mut store, instance, export, limits));
     let tables = manifest::checked_tables(&text.transpose()?.unwrap_or_default(), &manifest);
     Ok((manifest, exceptions, tables.map_err(|detail| AdmissionError::Manifest { detail })?))
+}
+
+/// Checks the optional exports, and adds the commands that encode their calls to the manifest.
+/// Returns their hooks.
+fn add_hooks(
+    store: &mut Store<Host>,
+    instance: Instance,
+    exports: &HookExports,
+    manifest: &mut Manifest,
+    limits: &Limits,
+) -> Result<Vec<Hook>, AdmissionError> {
+    let functions = exports
+        .typed(store, instance)
+        .map_err(|(name, error)| AdmissionError::WrongExport { name: name.to_owned(), detail: text(&error) })?;
+    store.set_fuel(limits.apply_fuel).expect("fuel is configured");
+    store.data_mut().log.lines_left = limits.log_lines_max;
+    let commands = functions
+        .offered(store, exports, manifest.layout.parts().count() as u32)
+        .map_err(|error| broken(store, "`parts`, `enforces` or `offered` failed", &error, limits, limits.apply_fuel))?;
+    let hooks: Vec<Hook> = commands.iter().filter_map(|spec| Hook::of_listed(&spec.name)).collect();
+    for spec in &manifest.commands {
+        let listed = Hook::of_command(spec.name.split('|').next().unwrap_or_default().as_bytes());
+        if let Some(hook) = listed.filter(|listed| hooks.iter().any(|hook| hook.function() == listed.function())) {
+            let detail = format!("it has both the export `{hook}` and the command {}, which that replaces", spec.name);
+            return Err(AdmissionError::Manifest { detail });
+        }
+    }
+    manifest.commands.extend(commands);
+    Ok(hooks)
 }
 
 fn call_describe_tables(
@@ -462,7 +496,7 @@ fn call_describe(
                 .expect(checked);
             describe.call(&mut *store, ()).map(|(manifest,)| manifest.into())
         }
-        Contract::V0_4 => {
+        Contract::V0_4 | Contract::V0_5 => {
             let describe =
                 instance.get_typed_func::<DescribeParams, DescribeResults>(&mut *store, code.describe).expect(checked);
             describe.call(&mut *store, ()).map(|(manifest,)| manifest)

@@ -7,11 +7,12 @@ use std::sync::{Arc, LazyLock};
 
 use wasmtime::component::{ComponentExportIndex, InstancePre};
 
-use crate::contract::Contract;
+use crate::contract::{Contract, HookExports};
 use crate::host::Host;
 use outboard_tables::Description;
 use outboard_wire::command::{Conversion, ENTRY_LIMITS_LEVEL};
-use outboard_wire::context::{PATTERN_COMMANDS, RULE_COMMANDS, sender};
+use outboard_wire::context::sender;
+use outboard_wire::hooks::Hook;
 use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
 
 /// The BLAKE3 hash of a component, which identifies it.
@@ -89,6 +90,9 @@ pub(crate) struct Code {
     pub(crate) exceptions: Option<ComponentExportIndex>,
     /// This one is optional too.
     pub(crate) describe_tables: Option<ComponentExportIndex>,
+    pub(crate) hook_exports: HookExports,
+    /// The hooks that these exports serve. The engine gets any others as commands.
+    pub(crate) typed_hooks: Vec<Hook>,
 }
 
 /// Maximum length of a command name, in bytes.
@@ -143,17 +147,32 @@ impl Component {
 
     /// Whether the engine keeps a command within the key patterns of its client.
     pub fn checks_patterns(&self) -> bool {
-        self.has_wrappers(PATTERN_COMMANDS)
+        self.has_wrappers(Hook::PATTERNS)
     }
 
     /// Whether the engine keeps a script within the commands that its client may run.
     pub fn checks_rules(&self) -> bool {
-        self.has_wrappers(RULE_COMMANDS)
+        self.has_wrappers(Hook::RULES)
     }
 
-    fn has_wrappers(&self, names: [&str; 2]) -> bool {
-        self.format_level() >= ENTRY_LIMITS_LEVEL
-            && names.iter().all(|name| self.engine_command(name.as_bytes()).is_some())
+    fn has_wrappers(&self, hooks: [Hook; 2]) -> bool {
+        self.format_level() >= ENTRY_LIMITS_LEVEL && hooks.iter().all(|hook| self.hook(*hook).is_some())
+    }
+
+    /// The command that encodes the calls of a hook, if the engine offers it.
+    pub fn hook(&self, hook: Hook) -> Option<&CommandSpec> {
+        if hook.is_for_leader() {
+            self.leader_command(&[hook.command()])
+        } else {
+            self.engine_command(hook.command().as_bytes())
+        }
+    }
+
+    /// Whether the engine runs a timer that has these limits. Before contract 0.5, only an engine that
+    /// enforces them does.
+    pub fn runs_timer_within(&self, limits: outboard_wire::timers::Limits<'_>) -> bool {
+        self.code.typed_hooks.contains(&Hook::RunTimers)
+            || (limits.patterns.is_none() || self.checks_patterns()) && (limits.rules.is_none() || self.checks_rules())
     }
 
     /// Whether the engine checks the key patterns and the rules of a command, if it has any.
@@ -170,7 +189,7 @@ impl Component {
 
     /// Whether the contract of the component lets it count its lookups.
     pub fn can_count_lookups(&self) -> bool {
-        self.code.contract == Contract::V0_4
+        self.code.contract >= Contract::V0_4
     }
 
     /// The engine's description of itself.

@@ -11,7 +11,7 @@ use outboard_wire::limits::ENGINE_MEMORY_BYTES_MAX;
 use outboard_wire::waiting::Blocked;
 use wasmtime::ResourceLimiter;
 
-use crate::contract::WitCaller;
+use crate::contract::KnownCaller;
 use crate::effects::Effects;
 use crate::large_reads::LargeTurn;
 use crate::limits::{CORE_INSTANCES_MAX, FUNCTION_TABLES_MAX, Limits, MEMORIES_MAX, TABLE_ELEMENTS_MAX};
@@ -37,7 +37,7 @@ pub(crate) struct Host {
     /// The context of the current command.
     pub(crate) context: Context,
     /// The caller of the current command, if the engine can ask for it.
-    pub(crate) caller: Option<WitCaller>,
+    pub(crate) caller: Option<KnownCaller>,
     /// What the current command has reported.
     pub(crate) effects: Effects,
     /// What the current command waits for.

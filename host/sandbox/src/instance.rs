@@ -10,7 +10,8 @@ use wasmtime::{OutOfMemory, Store, Trap};
 use crate::component::Component;
 use crate::contract::{
     CommandParams, CommandParamsV1, CommandParamsV2, CommandResults, Contract, ConvertParams, ConvertResults,
-    OpenParams, OpenResults, RecordsParams, RecordsResults, WitChange, WitChangeRef, pack,
+    HookFunctions, KnownCaller, Limited, OpenParams, OpenResults, RecordsParams, RecordsResults, WitChange,
+    WitChangeRef, pack,
 };
 use crate::effects::Effects;
 use crate::engine_log::Lines;
@@ -22,9 +23,11 @@ use crate::prefetch::FirstLookups;
 use crate::watch::{self, ContinueCheck};
 use bytes::Bytes;
 use outboard_store::Change;
+use outboard_wire::adapter::is_reserved;
 use outboard_wire::command::Conversion;
-use outboard_wire::context::{Context, PATTERN_COMMANDS, PATTERNS_UNCHECKED, RULE_COMMANDS, RULES_UNCHECKED, sender};
+use outboard_wire::context::{Context, PATTERNS_UNCHECKED, RULES_UNCHECKED, sender};
 use outboard_wire::engine_log::Level;
+use outboard_wire::hooks::Hook;
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::sender::Sender;
 
@@ -39,6 +42,9 @@ pub(crate) struct Instance {
     convert: Option<TypedFunc<ConvertParams<'static>, ConvertResults>>,
     /// Space for the arguments of a command, which is reused.
     packed: Vec<u8>,
+    hooks: Box<HookFunctions<'static>>,
+    /// The hooks that these functions serve.
+    typed_hooks: Vec<Hook>,
     checks_patterns: bool,
     checks_rules: bool,
     asks_for_callers: bool,
@@ -72,12 +78,13 @@ impl Instance {
         let mut command = |export| match code.contract {
             Contract::V0_1 => CommandFunction::V0_1(instance.get_typed_func(&mut store, export).expect(checked)),
             Contract::V0_2 => CommandFunction::V0_2(instance.get_typed_func(&mut store, export).expect(checked)),
-            Contract::V0_3 | Contract::V0_4 => {
+            Contract::V0_3 | Contract::V0_4 | Contract::V0_5 => {
                 CommandFunction::V0_3(instance.get_typed_func(&mut store, export).expect(checked))
             }
         };
         let apply = command(code.apply);
         let query = command(code.query);
+        let hooks = Box::new(code.hook_exports.typed(&mut store, instance).expect(checked));
         let checks_patterns = component.checks_patterns();
         Ok(Box::new(Instance {
             store,
@@ -87,6 +94,8 @@ impl Instance {
             instance,
             convert: None,
             packed: Vec::new(),
+            hooks,
+            typed_hooks: code.typed_hooks.clone(),
             checks_patterns,
             checks_rules: component.checks_rules(),
             asks_for_callers: component.asks_for_callers(),
@@ -278,30 +287,20 @@ impl Instance {
             let rejected = Outcome::Rejected("ERR DB index is out of range".to_owned());
             return (std::mem::take(&mut self.store.data_mut().tables), Ok(rejected));
         }
-        if let Some(Err(error)) = sender.map(|sender| self.pass_on(sender, phase)) {
+        if let Some(Err(error)) = sender.map(|sender| self.pass_on(sender)) {
             return (std::mem::take(&mut self.store.data_mut().tables), Ok(Outcome::Rejected(error.to_owned())));
         }
         self.store.data_mut().context = context;
         self.store.data_mut().first_lookups.on_command(command);
-        if !matches!(function, CommandFunction::V0_1(_)) {
-            self.packed.reserve(command.iter().map(|part| 4 + part.len()).sum());
-            command.iter().for_each(|part| pack(part, &mut self.packed));
-        }
-        let called = match function {
-            CommandFunction::V0_1(function) => {
-                let function: TypedFunc<CommandParamsV1<'_>, CommandResults> = function;
-                function.call(&mut self.store, (at.into(), command))
-            }
-            CommandFunction::V0_2(function) => {
-                let function: TypedFunc<CommandParamsV2<'_>, CommandResults> = function;
-                function.call(&mut self.store, (at.into(), &self.packed))
-            }
-            CommandFunction::V0_3(function) => {
-                let function: TypedFunc<CommandParams<'_>, CommandResults> = function;
-                function.call(&mut self.store, (at.into(), context.into(), &self.packed))
-            }
+        let Sender { patterns, rules, .. } = sender.unwrap_or_default();
+        let called = if patterns.is_some() || rules.is_some() || command.first().is_some_and(|name| is_reserved(name)) {
+            self.call_hook(function, at, context, Limited { patterns, rules, writes: phase != Phase::Query }, command)
+        } else {
+            self.call(function, at, context, command)
         };
-        self.store.data_mut().caller = None;
+        if self.asks_for_callers {
+            self.store.data_mut().caller = None;
+        }
         self.packed.clear();
         self.packed.shrink_to(REUSED_BYTES_MAX);
         let (tables, ended) = self.end(called);
@@ -317,22 +316,91 @@ impl Instance {
         (tables, outcome)
     }
 
+    /// Calls `apply` or `query` with a command, behind the words that are already packed.
+    #[inline(always)]
+    fn call(
+        &mut self,
+        function: CommandFunction,
+        at: Moment,
+        context: Context,
+        command: &[&[u8]],
+    ) -> wasmtime::Result<CommandResults> {
+        if !matches!(function, CommandFunction::V0_1(_)) {
+            self.packed.reserve(command.iter().map(|part| 4 + part.len()).sum());
+            command.iter().for_each(|part| pack(part, &mut self.packed));
+        }
+        match function {
+            CommandFunction::V0_1(function) => {
+                let function: TypedFunc<CommandParamsV1<'_>, CommandResults> = function;
+                function.call(&mut self.store, (at.into(), command))
+            }
+            CommandFunction::V0_2(function) => {
+                let function: TypedFunc<CommandParamsV2<'_>, CommandResults> = function;
+                function.call(&mut self.store, (at.into(), &self.packed))
+            }
+            CommandFunction::V0_3(function) => {
+                let function: TypedFunc<CommandParams<'_>, CommandResults> = function;
+                function.call(&mut self.store, (at.into(), context.into(), &self.packed))
+            }
+        }
+    }
+
+    /// Runs a command that has limits or a reserved name, through a typed export if there is one.
+    #[inline(never)]
+    fn call_hook<'a>(
+        &mut self,
+        function: CommandFunction,
+        at: Moment,
+        context: Context,
+        mut limited: Limited<'a>,
+        mut command: &'a [&'a [u8]],
+    ) -> wasmtime::Result<CommandResults> {
+        let typed = |name: &[u8]| Hook::of_command(name).filter(|hook| self.typed_hooks.contains(hook));
+        // A client can limit its own command in the words of contract 0.4.
+        for (hooks, limit) in [(Hook::RULES, &mut limited.rules), (Hook::PATTERNS, &mut limited.patterns)] {
+            if let [name, given, rest @ ..] = command
+                && let Some(hook) = typed(name).filter(|hook| limit.is_none() && hooks.contains(hook))
+            {
+                (*limit, command) = (Some(*given), rest);
+                limited.writes &= hook == hooks[0];
+            }
+        }
+        let limits = [(Hook::RULES, limited.rules), (Hook::PATTERNS, limited.patterns)];
+        let mut limits = limits
+            .into_iter()
+            .filter_map(|(hooks, limit)| Some((hooks[usize::from(!limited.writes)], limit?)))
+            .peekable();
+        match (limits.peek(), command.first().and_then(|name| typed(name))) {
+            (None, Some(hook)) => {
+                let hooks: &HookFunctions<'_> = &self.hooks;
+                hooks.call(&mut self.store, (at.into(), context.database.into()), hook, &command[1..])
+            }
+            (Some((hook, _)), _) if self.typed_hooks.contains(hook) => {
+                command.iter().for_each(|part| pack(part, &mut self.packed));
+                let hooks: &HookFunctions<'_> = &self.hooks;
+                hooks.run_limited(&mut self.store, (at.into(), context.into()), limited, &self.packed)
+            }
+            _ => {
+                limits
+                    .flat_map(|(hook, limit)| [hook.command().as_bytes(), limit])
+                    .for_each(|part| pack(part, &mut self.packed));
+                self.call(function, at, context, command)
+            }
+        }
+    }
+
     /// Prepares what the engine learns about the sender of the next command. Returns the client's
     /// error if the engine would ignore its limits.
-    fn pass_on(&mut self, sender: Sender<'_>, phase: Phase) -> Result<(), &'static str> {
+    fn pass_on(&mut self, sender: Sender<'_>) -> Result<(), &'static str> {
         if sender.patterns.is_some() && !self.checks_patterns {
             return Err(PATTERNS_UNCHECKED);
         }
         if sender.rules.is_some() && !self.checks_rules {
             return Err(RULES_UNCHECKED);
         }
-        for (wrappers, limits) in [(RULE_COMMANDS, sender.rules), (PATTERN_COMMANDS, sender.patterns)] {
-            if let Some(limits) = limits {
-                pack(wrappers[usize::from(phase == Phase::Query)].as_bytes(), &mut self.packed);
-                pack(limits, &mut self.packed);
-            }
+        if self.asks_for_callers {
+            self.store.data_mut().caller = KnownCaller::of(sender);
         }
-        self.store.data_mut().caller = sender.caller.filter(|_| self.asks_for_callers).map(Into::into);
         Ok(())
     }
 

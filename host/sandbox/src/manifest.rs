@@ -6,6 +6,7 @@ use crate::component::{COMMAND_NAME_BYTES_MAX, Fate};
 use crate::contract::{Contract, WitCommandSpec, WitException, WitKeyPositions, WitManifest};
 use outboard_tables::{DESCRIPTION_BYTES_MAX, Description, Malformed, Part, range_of};
 use outboard_wire::command::{Conversion, Layout};
+use outboard_wire::hooks::Hook;
 use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
 
 const NAME_BYTES_MAX: usize = 64;
@@ -18,7 +19,7 @@ const EXCEPTIONS_MAX: usize = 4096;
 impl Contract {
     /// Whether a component of this contract offers the command only to the leader.
     pub(crate) fn is_for_leader(self, name: &str) -> bool {
-        self == Contract::V0_4 && outboard_wire::housekeeping::is_for_leader(name.as_bytes())
+        self >= Contract::V0_4 && Hook::of_listed(name).is_some_and(Hook::is_for_leader)
     }
 }
 
@@ -37,7 +38,7 @@ pub(crate) fn checked(manifest: WitManifest, contract: Contract) -> Result<Manif
         long_arguments,
         commands,
     } = manifest;
-    let has_context = matches!(contract, Contract::V0_3 | Contract::V0_4);
+    let has_context = contract >= Contract::V0_3;
     let layout = Layout::from(layout);
     let reads: Vec<Layout> = reads.into_iter().map(Layout::from).collect();
     let converts: Vec<Conversion> = converts.into_iter().map(Conversion::from).collect();

@@ -4,7 +4,7 @@
 
 use outboard_sandbox::{Applier, Call, TransactionOutcome};
 use outboard_store::Transaction;
-use outboard_wire::housekeeping::{PART, RUN, TIMERS};
+use outboard_wire::hooks::Hook;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Mutex, PoisonError};
@@ -36,8 +36,10 @@ pub struct Step {
 /// Names the work that a command does, if it is a step.
 fn work(command: &[&[u8]]) -> Option<Vec<u8>> {
     match command {
-        [name] if *name == RUN.as_bytes() => Some(Vec::new()),
-        [name, which, ..] if *name == PART.as_bytes() || *name == TIMERS.as_bytes() => Some(which.to_vec()),
+        [name] if Hook::Run.is_called_by(name) => Some(Vec::new()),
+        [name, which, ..] if Hook::RunPart.is_called_by(name) || Hook::RunTimers.is_called_by(name) => {
+            Some(which.to_vec())
+        }
         _ => None,
     }
 }

@@ -8,6 +8,7 @@
 //!
 //! The progress of a conversion and of its check is here, too, because it is not replicated either.
 
+use outboard_wire::adapter::is_reserved;
 use outboard_wire::report::TrialCounts;
 use outboard_wire::status::TrialReport;
 use std::collections::HashMap;
@@ -149,7 +150,7 @@ impl Trial {
 
     /// A command begins to run on the new engine.
     pub fn begin(self: &Arc<Trial>, command: &[u8]) -> Running {
-        if is_housekeeping(command) {
+        if is_reserved(command) {
             return Running(None);
         }
         self.running.fetch_add(1, Ordering::SeqCst);
@@ -161,7 +162,7 @@ impl Trial {
         let name = String::from_utf8_lossy(command).to_ascii_uppercase();
         let is_failure = matches!(comparison, Comparison::Failed(_) | Comparison::DependsOnMemory);
         // Each engine has its own way of doing background work, and no client has asked for it.
-        if is_housekeeping(command) && !is_failure {
+        if is_reserved(command) && !is_failure {
             return;
         }
         let mut result = self.lock();
@@ -230,10 +231,6 @@ impl Trial {
     }
 }
 
-fn is_housekeeping(command: &[u8]) -> bool {
-    command.get(..12).is_some_and(|start| start.eq_ignore_ascii_case(b"HOUSEKEEPING"))
-}
-
 impl TrialTime {
     /// Whether the thread has time to try a command.
     pub(crate) fn is_left(&mut self, change: u64, now_us: u64) -> bool {
@@ -252,12 +249,14 @@ impl TrialTime {
 mod tests {
     use super::*;
 
+    const DUE: &[u8] = outboard_wire::hooks::Hook::Due.command().as_bytes();
+
     #[test]
     fn a_report_counts_commands_and_names_those_with_another_result() {
         let trial = Trial::default();
         trial.record(1, b"GET", Comparison::Failed("ENGINE trapped".into()));
         trial.record(2, b"GET", Comparison::SAME);
-        trial.record(2, b"HOUSEKEEPING-DUE", Comparison::OTHER_REPLY);
+        trial.record(2, DUE, Comparison::OTHER_REPLY);
         (0..3).for_each(|_| trial.record(2, b"ttl", Comparison::OTHER_REPLY));
         trial.record(2, b"DEL", Comparison::Ran { is_same_reply: true, writes: Some(Writes::Differ("k".into())) });
         trial.record(2, b"SET", Comparison::Failed("ENGINE trapped".into()));
@@ -275,7 +274,7 @@ mod tests {
     #[test]
     fn a_command_that_still_runs_is_counted_and_not_reported() {
         let trial = Arc::new(Trial::default());
-        let running = [trial.begin(b"GET"), trial.begin(b"housekeeping-due")];
+        let running = [trial.begin(b"GET"), trial.begin(&DUE.to_ascii_lowercase())];
         assert_eq!((trial.counts(1).map(|counts| counts.commands), trial.report(1, false)), (Some(1), None));
         drop(running);
         assert_eq!(trial.counts(1), None);

@@ -6,8 +6,8 @@
 
 use outboard_raft::SplitMix64;
 use outboard_sandbox::Component;
+use outboard_wire::adapter::is_spelled_as_incidental;
 use outboard_wire::context::{name, words};
-use outboard_wire::incidental::is_incidental;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -68,9 +68,12 @@ impl Usage {
         assert!(self.save.set(save).is_ok(), "calls are restored once");
     }
 
-    /// Records a read, unless the engine does not have the command or the program has chosen it.
+    /// Records a read, unless the engine does not have the command, or an earlier release has marked
+    /// it as incidental.
     pub fn record(&self, component: &Component, command: &[&[u8]], time_ms: u64) {
-        if let Some(spec) = component.find_in_engine(words(command)).filter(|_| !is_incidental(name(command))) {
+        if let Some(spec) =
+            component.find_in_engine(words(command)).filter(|_| !is_spelled_as_incidental(name(command)))
+        {
             self.record_name(&spec.name, time_ms);
         }
     }

@@ -50,7 +50,7 @@ pub enum BulkHeader {
         /// If set, the backup has only these records, and no engine component.
         only: Option<KeyPrefix>,
     },
-    /// A client requests all replies of the engine's [`EXPORT_COMMAND`], as of one index. The
+    /// A client requests all replies of [`crate::hooks::Hook::ExportKeys`], as of one index. The
     /// response is [`BulkReply::Backup`], followed by a backup without a component. The keys of its
     /// records count up. Their values are the replies in parts, and an empty one ends each reply.
     Export {
@@ -96,10 +96,6 @@ pub struct LogPoint {
     /// The log's time after the entry, in milliseconds since 1970.
     pub time_ms: u64,
 }
-
-/// The optional command with which an engine lists its keys and values. `sdk/REFERENCE.md`
-/// describes it.
-pub const EXPORT_COMMAND: &str = "HOUSEKEEPING-EXPORT";
 
 /// The records of one of the engine's tables whose keys begin with a prefix.
 #[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]

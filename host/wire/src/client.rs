@@ -48,6 +48,10 @@ pub enum RequestBody {
     Local(LocalRequest),
     /// Lets a client wait after [`Response::Blocked`].
     Wait(WaitRequest),
+    /// Like `Command`, for a read that the program chooses by itself, such as SCAN for `outboard
+    /// scan` and DBSIZE for INFO. No application depends on it, so it does not stop an upgrade to an
+    /// engine that lacks the command. Releases before 0.4.0 answer with [`Response::Invalid`].
+    IncidentalRead(CommandRequest),
 }
 
 /// An engine command.
@@ -539,7 +543,7 @@ impl RequestBody {
     /// Returns the id of the request within its session, if it has one.
     pub fn id(&self) -> Option<RequestId> {
         match self {
-            RequestBody::Command(command) => command.id,
+            RequestBody::Command(command) | RequestBody::IncidentalRead(command) => command.id,
             RequestBody::Transaction(transaction) => transaction.id,
             RequestBody::Update(UpdateRequest::EditTimers { id, .. }) => *id,
             RequestBody::Update(_) | RequestBody::Admin(_) | RequestBody::Local(_) | RequestBody::Wait(_) => None,
@@ -548,7 +552,7 @@ impl RequestBody {
 
     /// Whether the request is a command, a transaction or an edit of timers.
     pub fn can_have_id(&self) -> bool {
-        matches!(self, RequestBody::Command(_) | RequestBody::Transaction(_))
+        matches!(self, RequestBody::Command(_) | RequestBody::IncidentalRead(_) | RequestBody::Transaction(_))
             || matches!(self, RequestBody::Update(UpdateRequest::EditTimers { .. }))
     }
 
@@ -556,7 +560,7 @@ impl RequestBody {
     /// have one.
     pub fn set_id(&mut self, id: Option<RequestId>) {
         match self {
-            RequestBody::Command(command) => command.id = id,
+            RequestBody::Command(command) | RequestBody::IncidentalRead(command) => command.id = id,
             RequestBody::Transaction(transaction) => transaction.id = id,
             RequestBody::Update(UpdateRequest::EditTimers { id: own, .. }) => *own = id,
             RequestBody::Update(_) | RequestBody::Admin(_) | RequestBody::Local(_) | RequestBody::Wait(_) => {}
@@ -567,7 +571,7 @@ impl RequestBody {
     /// requests need almost none.
     pub fn argument_bytes(&self) -> usize {
         match self {
-            RequestBody::Command(command) => argument_bytes(&command.arguments),
+            RequestBody::Command(command) | RequestBody::IncidentalRead(command) => argument_bytes(&command.arguments),
             RequestBody::Transaction(transaction) => transaction.argument_bytes(),
             RequestBody::Update(UpdateRequest::EditTimers { edit, .. }) => edit.bytes(),
             RequestBody::Update(UpdateRequest::Watch { keys, .. } | UpdateRequest::WatchIn { keys, .. }) => {

@@ -40,12 +40,16 @@ pub struct Digest(pub [u8; 32]);
 ///   can have contract 0.4. Commands can have a [`crate::sender`].
 ///   Listeners report their [`crate::subscribers`]. Clients can have the role `backup`.
 /// - Level 6: the writes of a connection run only in their order ([`crate::pipeline`]). An admin can
-///   edit [`crate::timers`].
+///   edit [`crate::timers`]. Engines can have contract 0.5, and a caller can have limits.
 pub const FORMAT_LEVEL: u8 = 6;
 
 /// The format level from which the limits of an entry can be set, and which engines of contract 0.4
 /// need.
 pub const ENTRY_LIMITS_LEVEL: u8 = 5;
+
+/// The format level that engines of contract 0.5 need. From this level on, all nodes know
+/// [`crate::sender::Caller::Limited`] and [`crate::client::RequestBody::IncidentalRead`].
+pub const HOOKS_LEVEL: u8 = 6;
 
 /// The format level from which a command can have a [`crate::sender`].
 pub const SENDER_LEVEL: u8 = 5;

@@ -5,8 +5,8 @@
 //! entries carry the context of each command without another format. A cluster takes the word for
 //! an unknown command unless it has format level 4 or an engine of contract 0.3.
 //!
-//! The word can continue with a [`Sender`]. Only an engine that has the [`PATTERN_COMMANDS`] runs a
-//! command with key patterns, and only one that has the [`RULE_COMMANDS`] a command with rules.
+//! The word can continue with a [`Sender`]. Only an engine that enforces key patterns runs a command
+//! with patterns, and only one that enforces rules a command with rules.
 
 use crate::sender::{Caller, Sender};
 use bytes::Bytes;
@@ -32,18 +32,11 @@ const FLAGS: usize = 16;
 /// Size of a context word without a sender, in bytes.
 const START_BYTES: usize = 3;
 
-/// The optional commands of an engine that run another command within key patterns: the one that
-/// writes, and the one that reads. `wit/engine.wit` describes them.
-pub const PATTERN_COMMANDS: [&str; 2] = ["HOUSEKEEPING-PATTERNS", "HOUSEKEEPING-PATTERNS_RO"];
-
-/// The error for a command with key patterns, if the engine lacks the [`PATTERN_COMMANDS`].
+/// The error for a command with key patterns, if the engine does not enforce them.
 pub const PATTERNS_UNCHECKED: &str =
     "NOPERM the cluster has changed to an engine that does not check key patterns; nothing was changed";
 
-/// The same for a script of a user that is limited to certain commands.
-pub const RULE_COMMANDS: [&str; 2] = ["HOUSEKEEPING-RULES", "HOUSEKEEPING-RULES_RO"];
-
-/// The error for a command with rules, if the engine lacks the [`RULE_COMMANDS`].
+/// The error for a command with rules, if the engine does not enforce them.
 pub const RULES_UNCHECKED: &str =
     "NOPERM the cluster has changed to an engine that does not check the commands of scripts; nothing was changed";
 
@@ -207,6 +200,7 @@ mod tests {
             (all, &b"\0\0\x02~a*\x01-@all +get\0uana"[..]),
             (Sender { patterns: None, caller: None, ..all }, b"\0\0\x02\x01-@all +get"),
             (Sender { caller: Some(Caller::Client(b"~\x01")), ..Sender::default() }, b"\0\0\x02\0c~\x01"),
+            (Sender { caller: Some(Caller::Limited(b"~a*\0uana")), ..Sender::default() }, b"\0\0\x02\0l~a*\0uana"),
             (DEFAULT_USER, b"\0\0\x02\0udefault"),
         ] {
             let command = context.attach_from(from, get());

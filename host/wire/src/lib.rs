@@ -12,6 +12,7 @@
 //! Tests are beside the code; `codec.rs` tests the decoding of damaged messages.
 
 pub mod access;
+pub mod adapter;
 pub mod bulk;
 pub mod catch_up;
 pub mod changes;
@@ -30,8 +31,8 @@ mod extension;
 pub mod gateway;
 pub mod glob;
 pub mod health;
+pub mod hooks;
 pub mod housekeeping;
-pub mod incidental;
 pub mod key_stats;
 pub mod level_zero;
 pub mod limits;

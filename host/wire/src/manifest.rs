@@ -2,6 +2,7 @@
 //! commands from it.
 
 use crate::command::{Conversion, Layout};
+use crate::hooks::Hook;
 
 /// The description of an engine, checked at admission. `wit/engine.wit` explains the fields.
 #[derive(Clone, Eq, PartialEq, Debug)]
@@ -28,14 +29,14 @@ pub struct Manifest {
     pub has_context: bool,
     /// Whether the commands accept arguments of more than 1 MiB.
     pub long_arguments: bool,
-    /// The commands, each with a unique name.
+    /// The commands, each with a unique name. Among them are those that encode the calls of hooks.
     pub commands: Vec<CommandSpec>,
 }
 
 impl Manifest {
-    /// The commands that users are shown: all but the one for imports, which the SDK adds.
+    /// The commands that users are shown: all but those of hooks.
     pub fn listed_commands(&self) -> impl Iterator<Item = &CommandSpec> {
-        self.commands.iter().filter(|command| command.name != crate::tables::ROWS_COMMAND)
+        self.commands.iter().filter(|command| !command.is_hook())
     }
 
     /// Whether a transaction can continue after a rejected command. The instance of an engine with
@@ -63,6 +64,13 @@ pub struct CommandSpec {
     pub arguments_max: Option<u32>,
     /// Which arguments are keys.
     pub keys: KeyPositions,
+}
+
+impl CommandSpec {
+    /// Whether the command encodes the calls of a hook. No list of commands shows it.
+    pub fn is_hook(&self) -> bool {
+        Hook::of_listed(&self.name).is_some()
+    }
 }
 
 /// Which arguments are keys, in the notation of Redis: the name of the command is argument 0.

@@ -9,6 +9,9 @@
 //! | 1 | the rules for the commands that a script calls, separated by spaces |
 //! | 0 | `u` for a Redis user or `c` for a native client, and its name |
 //!
+//! From format level 6, the caller can also be `l` and another sender: a user with all its limits.
+//! An engine must enforce the outer limits. The inner ones are only for the timers that it schedules.
+//!
 //! The caller is last, so that an entry can leave it out without a copy.
 
 const PATTERNS_MARK: u8 = b'~';
@@ -22,6 +25,26 @@ pub enum Caller<'a> {
     User(&'a [u8]),
     /// A client of the native protocol.
     Client(&'a [u8]),
+    /// A user with patterns or rules, as an [encoded](Sender::encode) sender.
+    Limited(&'a [u8]),
+}
+
+impl<'a> Caller<'a> {
+    /// The name of the user or the client.
+    pub fn name(self) -> &'a [u8] {
+        match self.with_limits().caller {
+            Some(Caller::User(name) | Caller::Client(name)) => name,
+            Some(Caller::Limited(_)) | None => &[],
+        }
+    }
+
+    /// The user or the client, and its limits.
+    pub fn with_limits(self) -> Sender<'a> {
+        match self {
+            Caller::Limited(encoded) => Sender::decode(encoded),
+            Caller::User(_) | Caller::Client(_) => Sender { caller: Some(self), ..Sender::default() },
+        }
+    }
 }
 
 /// What a command says about its client.
@@ -48,6 +71,7 @@ impl<'a> Sender<'a> {
         let caller = match caller {
             Some([b'u', name @ ..]) => Some(Caller::User(name)),
             Some([b'c', name @ ..]) => Some(Caller::Client(name)),
+            Some([b'l', encoded @ ..]) => Some(Caller::Limited(encoded)),
             Some(_) | None => None,
         };
         Sender { patterns: patterns.strip_prefix(&[PATTERNS_MARK]), rules, caller }
@@ -59,12 +83,18 @@ impl<'a> Sender<'a> {
         split_at(bytes, CALLER_MARK).0.len()
     }
 
+    /// Encodes the sender for [`Caller::Limited`].
+    pub fn encode(self) -> Vec<u8> {
+        self.encode_after(&[])
+    }
+
     /// Returns the beginning of a context word, followed by this sender.
     pub(crate) fn encode_after(self, start: &[u8]) -> Vec<u8> {
         let part = |mark: &'static [u8], text: Option<&'a [u8]>| text.map_or([&[][..]; 2], |text| [mark, text]);
         let caller = match self.caller {
             Some(Caller::User(name)) => part(&[CALLER_MARK, b'u'], Some(name)),
             Some(Caller::Client(name)) => part(&[CALLER_MARK, b'c'], Some(name)),
+            Some(Caller::Limited(encoded)) => part(&[CALLER_MARK, b'l'], Some(encoded)),
             None => part(&[], None),
         };
         [[start, &[]], part(&[PATTERNS_MARK], self.patterns), part(&[RULES_MARK], self.rules), caller]

@@ -12,11 +12,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The command with which an import writes to declared tables. The SDK provides it
-/// (`sdk/src/rows/import.rs`). It bypasses the rules of the engine, so only admins may run it,
-/// Redis clients cannot, and no list of commands has it.
-pub const ROWS_COMMAND: &str = "HOUSEKEEPING-ROWS";
-
 /// Maximum length of an encoded [`TablesRequest`], in bytes. It has room for two keys.
 pub const TABLES_REQUEST_BYTES_MAX: usize = 256 << 10;
 

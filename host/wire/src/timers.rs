@@ -14,7 +14,7 @@ mod edit;
 
 pub use edit::{EDIT_BYTES, EDIT_LEVEL, EDIT_TIMERS_MAX, NewTimer, TimerEdit, TimerId};
 
-use crate::context::{PATTERN_COMMANDS, RULE_COMMANDS};
+use crate::hooks::Hook;
 
 /// The table of timers, by the number that an engine gives it. See [`table_of`].
 pub const TABLE: u32 = 999_999_950;
@@ -93,7 +93,7 @@ impl Head {
 impl Limits<'_> {
     /// The words of a timer that runs a command within these limits.
     pub fn wrap(&self, command: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
-        let wrappers = [(RULE_COMMANDS[0], self.rules), (PATTERN_COMMANDS[0], self.patterns)];
+        let wrappers = [(Hook::ApplyInRules.command(), self.rules), (Hook::ApplyInPatterns.command(), self.patterns)];
         let wrappers = wrappers.into_iter().filter_map(|(name, limit)| Some([name.into(), limit?.to_vec()]));
         wrappers.flatten().chain(command).collect()
     }
@@ -161,8 +161,8 @@ impl Timer {
     }
 
     fn split(&self) -> (Limits<'_>, &[Vec<u8>]) {
-        let (rules, words) = unwrap(RULE_COMMANDS[0], &self.words);
-        let (patterns, words) = unwrap(PATTERN_COMMANDS[0], words);
+        let (rules, words) = unwrap(Hook::ApplyInRules.command(), &self.words);
+        let (patterns, words) = unwrap(Hook::ApplyInPatterns.command(), words);
         (Limits { rules, patterns }, words)
     }
 }

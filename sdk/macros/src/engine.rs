@@ -29,6 +29,7 @@ pub(crate) struct Engine {
     pub(crate) commands: Option<Commands>,
     pub(crate) extends: Option<Path>,
     library: Option<LitBool>,
+    timers: Option<LitBool>,
     tables: Option<Tables>,
     schemas: Schemas,
 }
@@ -76,11 +77,12 @@ impl Parse for Engine {
                 "commands" => once(&field, &mut engine.commands, input.parse()?)?,
                 "extends" => once(&field, &mut engine.extends, input.parse()?)?,
                 "library" => once(&field, &mut engine.library, input.parse()?)?,
+                "timers" => once(&field, &mut engine.timers, input.parse()?)?,
                 "schema" | "reads_schemas" | "migrate" => engine.schemas.parse_field(&field, input)?,
                 _ => {
                     let known = "unknown field: an engine has name, version, layout and commands, and optionally \
                                  extends, tables, reads, converts, databases, reports_keys, long_arguments, caches, \
-                                 open, storage and library";
+                                 open, storage, timers and library";
                     return Err(Error::new(field.span(), known));
                 }
             }
@@ -172,11 +174,14 @@ impl Engine {
             None => optional(None),
         };
         let storage = optional(self.storage);
-        let housekeepers = self.extends.is_some().then(|| {
+        let housekeepers = self.extends.as_ref().map(|base| {
             quote!(
+                const BASE: ::core::option::Option<&'static ::outboard_sdk::Engine> =
+                    ::core::option::Option::Some(::outboard_sdk::extension::definition::first_base::<#base>());
                 const HOUSEKEEPERS: u64 = ::outboard_sdk::extension::definition::housekeepers::<OutboardExtension>();
             )
         });
+        let has_timers = self.timers.is_none_or(|timers| timers.value);
         let is_library = self.library.is_some_and(|library| library.value);
         let export =
             (!is_library).then(|| quote!(#[cfg(not(feature = "outboard-library"))] ::outboard_sdk::export!(ENGINE);));
@@ -214,6 +219,7 @@ impl Engine {
                 const ENGINE: &'static ::outboard_sdk::Engine = &ENGINE;
                 #mark
                 #housekeepers
+                const HAS_TIMERS: bool = #has_timers;
                 const DATABASES: u32 = OUTBOARD_DATABASES;
                 const IMPORTS: ::core::option::Option<&'static ::outboard_sdk::rows::import::Part> = #imports;
                 const REPORTS_KEYS: bool = OUTBOARD_REPORTS_KEYS;

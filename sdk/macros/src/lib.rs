@@ -10,6 +10,7 @@ mod deprecated;
 mod engine;
 mod extension;
 mod field;
+mod hook;
 mod import;
 mod layout;
 mod mark;
@@ -28,7 +29,18 @@ use quote::ToTokens;
 pub fn command(attribute: TokenStream, item: TokenStream) -> TokenStream {
     let function = syn::parse_macro_input!(item as syn::ItemFn);
     let made = syn::parse(attribute).and_then(|attribute| command::expand(&attribute, &function));
-    // Keep the function if there is an error. Otherwise, each use of it would cause another error.
+    or_unchanged(made, &function)
+}
+
+/// Turns a function into a hook. See `outboard_sdk`.
+#[proc_macro_attribute]
+pub fn hook(attribute: TokenStream, item: TokenStream) -> TokenStream {
+    let function = syn::parse_macro_input!(item as syn::ItemFn);
+    or_unchanged(hook::expand(attribute.into(), &function), &function)
+}
+
+/// Keeps the function if there is an error. Otherwise, each use of it would cause another error.
+fn or_unchanged(made: syn::Result<proc_macro2::TokenStream>, function: &syn::ItemFn) -> TokenStream {
     made.unwrap_or_else(|error| {
         let mut tokens = error.into_compile_error();
         function.to_tokens(&mut tokens);

@@ -2,7 +2,7 @@
 
 use super::range::SEPARATOR;
 use super::{TableRange, run};
-use crate::engine::{Command, Handler, Layout, Open, is_engine_name};
+use crate::engine::{Command, Engine, Handler, Layout, Open, is_engine_name};
 use crate::guest::ExportedEngine;
 use crate::store::View;
 
@@ -143,6 +143,11 @@ pub const fn commands<E: Extension, const N: usize>() -> [Command; N] {
         own = rest;
     }
     all
+}
+
+/// Returns [`ExportedEngine::BASE`] of an extension of this engine.
+pub const fn first_base<T: ExportedEngine>() -> &'static Engine {
+    if let Some(base) = T::BASE { base } else { T::ENGINE }
 }
 
 /// Returns [`ExportedEngine::HOUSEKEEPERS`] of an extension.

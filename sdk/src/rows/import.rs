@@ -1,34 +1,16 @@
-//! The command with which `outboard import` writes to declared tables.
+//! Writes the rows of `outboard import` to declared tables, for the interface `row-import`.
 //!
-//! `HOUSEKEEPING-ROWS first table key value rest [table key value rest …]` writes stored records
-//! to the base or the extension whose tables begin at the number `first`. The value of a record
-//! comes in two parts, because a row can be longer than an argument. The reply has the position and
-//! the error of each record that was refused; the others are written.
-//!
-//! The command bypasses the rules of the engine. So only the component has it: it is not among
-//! [`Engine::commands`], where scripts and other commands would find it.
+//! This bypasses the rules of the engine. So it is no command, which scripts and other commands
+//! would find.
 
 use super::{Counter, Row, Rows, decode};
-use crate::args::parse_u64;
+use crate::bindings::exports::outboard::engine::row_import::{self, RefusedRow};
 use crate::context::Context;
-use crate::engine::{COMMANDS_MAX, Command, Engine, Handler, Layout, name_code};
+use crate::engine::{Engine, Layout};
 use crate::error::{Error, Result};
 use crate::extension::{Scope, TableRange};
-use crate::reply::encode;
-use crate::shape::ArgumentSpec;
 use crate::store::{Moment, Store, Tables};
 use crate::table::{Table, TableValue};
-
-const COMMAND: &str = "HOUSEKEEPING-ROWS";
-
-/// The command for the manifest. [`Part::apply`] runs it.
-static LISTED: Command = Command {
-    name: COMMAND,
-    summary: "HOUSEKEEPING-ROWS first table key value rest [...] -- writes the rows of an import.",
-    arguments: ArgumentSpec { min: 5, ..ArgumentSpec::OPTIONS },
-    run: Handler::Write(|_, _| Err(NO_TABLE)),
-    code: name_code(COMMAND.as_bytes()),
-};
 
 const OTHER_TYPE: Error = Error::constant("ERR the stored bytes do not have the type of the table");
 const NO_TABLE: Error = Error::constant("ERR the engine does not declare this table");
@@ -56,18 +38,6 @@ pub(crate) const fn offered(part: Option<&'static Part>) -> Option<&'static Part
     if matches!(part, Some(part) if part.has_tables()) { part } else { None }
 }
 
-/// The command, if the manifest of this engine has it.
-pub(crate) fn listed(engine: &Engine, part: Option<&'static Part>) -> Option<&'static Command> {
-    (offered(part).is_some() && engine.commands.len() < COMMANDS_MAX).then_some(&LISTED)
-}
-
-/// Whether a buffer of the type `packed` begins with the name of the command.
-#[inline]
-pub(crate) fn is_called(command: &[u8]) -> bool {
-    let rest = command.strip_prefix(&(COMMAND.len() as u32).to_le_bytes());
-    rest.and_then(|rest| rest.get(..COMMAND.len())).is_some_and(|name| name.eq_ignore_ascii_case(COMMAND.as_bytes()))
-}
-
 impl Part {
     /// Whether it or one of its bases declares a table.
     const fn has_tables(&self) -> bool {
@@ -84,33 +54,33 @@ impl Part {
         }
     }
 
-    /// Runs the command. `words` begin with its name.
-    pub(crate) fn apply(
+    /// Writes rows to the part whose tables begin at `first`, and returns those that it refuses.
+    pub(crate) fn write(
         &self,
         engine: &Engine,
         tables: &mut dyn Tables,
         at: Moment,
-        mut words: Vec<Vec<u8>>,
-    ) -> Result<Vec<u8>> {
-        let [_, first, records @ ..] = &mut words[..] else { return Err(Error::wrong_count(COMMAND)) };
-        let (records, []) = records.as_chunks_mut::<4>() else { return Err(Error::wrong_count(COMMAND)) };
-        let part = self.find(parse_u64(first).ok_or(NO_TABLE)?)?;
+        first: u32,
+        rows: Vec<row_import::Row>,
+    ) -> Result<Vec<RefusedRow>> {
+        let part = self.find(first.into())?;
         let scope = Scope { tables: TableRange::of(part.layout), ..Scope::default() };
-        let mut run = |tables: &mut dyn Tables| {
-            let (mut store, mut refused) = (Store::scoped(tables, at, Context::default(), scope), Vec::new());
-            for (position, [table, key, value, rest]) in (0u64..).zip(&mut *records) {
-                value.append(rest);
-                let found = part.tables.iter().find(|(name, _)| name.as_bytes() == &table[..]).ok_or(NO_TABLE);
-                if let Err(error) = found.and_then(|(_, write)| write(&mut store, key, std::mem::take(value))) {
-                    refused.push((position, error.into_text()));
+        let mut refused = Vec::new();
+        let run = |tables: &mut dyn Tables| {
+            let mut store = Store::scoped(tables, at, Context::default(), scope);
+            for (position, row) in (0..).zip(rows) {
+                let found = part.tables.iter().find(|(name, _)| *name == row.table).ok_or(NO_TABLE);
+                if let Err(error) = found.and_then(|(_, write)| write(&mut store, &row.key, row.value)) {
+                    refused.push(RefusedRow { position, reason: error.into_text() });
                 }
             }
-            Ok(encode(&refused))
+            Ok(Vec::new())
         };
         match &engine.storage {
             None => run(tables),
             Some(storage) => storage.run(tables, run),
-        }
+        }?;
+        Ok(refused)
     }
 }
 

@@ -6,7 +6,8 @@
 //! | the same byte, a time, a sequence number | a [`Timer`] |
 //! | `n`, a database, a name | the key of the timer with this name |
 //!
-//! Numbers are big-endian, and lists are `packed` as in the contract.
+//! Numbers are big-endian, and lists are `packed` as in the contract. This form is a part of the
+//! contract, because the host reads and edits it: see `timers` in `wit/engine.wit`.
 
 use crate::guest::unpacked;
 use crate::store::{ReadAccess, Store, View};

@@ -1,9 +1,10 @@
-//! The commands with which the leader runs timers. `wit/engine.wit` describes their arguments and
-//! replies.
+//! The commands with which the leader runs timers. They serve the interface `timers` of
+//! `wit/engine.wit`.
 //!
 //! An engine cannot undo a part of a command's writes. So if a timer fails after an effect, the
 //! whole step fails. The leader then runs one timer at a time, and reports the one that fails.
 
+use super::limits;
 use super::queue::{self, Head, Place, Queue, Timer};
 use crate::args::{Args, FromArgs};
 use crate::context::Context;
@@ -11,6 +12,7 @@ use crate::dispatch::find;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::extension::{Scope, TableRange, Trace, keys};
+use crate::guest::limits::Limits;
 use crate::housekeeping::running;
 use crate::reply::encode;
 use crate::store::{Moment, ReadAccess, Store, View};
@@ -43,7 +45,8 @@ impl Next {
     }
 
     fn command(&self) -> String {
-        self.timer.words.first().map(|name| String::from_utf8_lossy(name).to_ascii_uppercase()).unwrap_or_default()
+        let (_, words) = Limits::split(&self.timer.words);
+        words.first().map(|name| String::from_utf8_lossy(name).to_ascii_uppercase()).unwrap_or_default()
     }
 
     fn remove(&self, store: &mut Store<'_>, queue: Queue) {
@@ -104,7 +107,7 @@ pub(crate) fn step(store: &mut Store<'_>, mut args: Args) -> Result<Vec<u8>> {
         let is_wanted = |next: &Next| next.place.at_ms <= now_ms && only.as_ref().is_none_or(|id| *id == next.id());
         let Some(next) = Next::of(&store.view(), queue).filter(is_wanted) else { break };
         next.remove(store, queue);
-        match run(store, engine, &next.timer, seeds.next_u64(), reports_keys) {
+        match run(store, engine, &next, seeds.next_u64(), reports_keys) {
             Ran::Done => {}
             Ran::ChangedAnyKey => drop(changed_databases.insert(next.timer.database)),
             Ran::Rejected(error) => next.postpone(store, error.text()),
@@ -143,22 +146,33 @@ enum Ran {
     Incomplete(Error),
 }
 
-fn run(store: &mut Store<'_>, engine: &Engine, timer: &Timer, seed: u64, reports_keys: bool) -> Ran {
-    let command = match find(engine.commands, &timer.words) {
-        Ok(command) => command,
+fn run(
+    store: &mut Store<'_>,
+    engine: &Engine,
+    Next { timer, tables, .. }: &Next,
+    seed: u64,
+    reports_keys: bool,
+) -> Ran {
+    let (limits, words) = Limits::split(&timer.words);
+    let begun = find(engine.commands, words).and_then(|command| {
+        let (running, wrapped) = limits::begin(engine, limits, (command, words), *tables)?;
+        Ok((command, running, find(engine.commands, &wrapped)?, wrapped))
+    });
+    let (command, _running, outermost, wrapped) = match begun {
+        Ok(begun) => begun,
         Err(error) => return Ran::Rejected(error),
     };
     let trace = Trace::of_timer(command.name);
     let (moment, scope) = (Moment { seed, ..store.moment() }, Scope { trace: Some(&trace), ..store.scope() });
     let mut store =
         store.within(scope).at(moment).with_context(Context { database: timer.database, ..Context::default() });
-    let error = match command.apply(&mut store, timer.words.clone()) {
+    let error = match outermost.apply(&mut store, wrapped) {
         Ok(reply) if reply.starts_with(b"-") => Error::new(String::from_utf8_lossy(&reply[1..])),
         Ok(_) if reports_keys || !trace.has_effects() => return Ran::Done,
         // The node would assume the same if a client had sent the command.
         Ok(_) if command.arguments.keys.first == 0 => return Ran::ChangedAnyKey,
         Ok(_) => {
-            keys(command.arguments.keys, &timer.words[1..]).iter().for_each(|key| store.changed(key));
+            keys(command.arguments.keys, &words[1..]).iter().for_each(|key| store.changed(key));
             return Ran::Done;
         }
         Err(error) => error,

@@ -64,7 +64,7 @@ const COMMANDS: [CommandAccess; 36] = [
 ];
 
 /// Requests that no command sends directly, with the roles that may send them.
-fn requests() -> [(&'static str, RequestBody); 13] {
+fn requests() -> [(&'static str, RequestBody); 14] {
     let words = |words: &[&str]| words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect::<Vec<_>>();
     let write = || words(&["SET", PROTECTED_KEY.0, "changed"]);
     let spec =
@@ -77,6 +77,7 @@ fn requests() -> [(&'static str, RequestBody); 13] {
     let id = Some(RequestId { session: 1, sequence: 1, acked_below: 1 });
     [
         ("W", RequestBody::Command(CommandRequest { arguments: write(), consistency: Consistency::Stale, id })),
+        ("W", RequestBody::IncidentalRead(CommandRequest { arguments: write(), consistency: Consistency::Stale, id })),
         ("W", RequestBody::Transaction(TransactionRequest { commands: vec![write()], watcher: None, id: None })),
         ("W", RequestBody::Update(UpdateRequest::Watch { watcher: None, keys: words(&[PROTECTED_KEY.0]) })),
         ("W", RequestBody::Update(UpdateRequest::Unwatch { watcher: 1 })),

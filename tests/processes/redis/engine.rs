@@ -9,7 +9,7 @@ pub(crate) fn cluster(nodes: usize) -> Cluster {
     Cluster::create(OUTBOARD, nodes).with_redis().with_engine("redis").with_arguments(super::THREADS).started()
 }
 
-pub(super) fn run(client: &mut Redis, line: &str) -> Reply {
+pub(crate) fn run(client: &mut Redis, line: &str) -> Reply {
     client.call(line.split(' '))
 }
 

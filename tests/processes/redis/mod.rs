@@ -17,6 +17,8 @@
 //! - `users.rs`: users that only read, and the reloading of users and certificates.
 //! - `patterns.rs`: applications that share a cluster, each within its key patterns.
 //! - `callers.rs`, `command_rules.rs`: commands know their callers, and users are limited to some.
+//! - `timer_limits.rs`: a timer has the limits of the user who has caused it.
+//! - `hooks.rs`: the optional interfaces, beside the commands that they replace.
 //! - `finding.rs`: Sentinel and cluster mode while members fail, move and leave.
 //! - `sentinels.rs`: what libraries, also those for Java and .NET, send to their Sentinels.
 //! - `foreign_protocols.rs`: clients that violate the protocol.
@@ -45,6 +47,7 @@ mod field_expiry;
 mod finding;
 mod foreign_protocols;
 mod functions;
+mod hooks;
 pub(crate) mod installation;
 mod libraries;
 mod limits;
@@ -61,6 +64,7 @@ mod sentinels;
 pub(crate) mod settings;
 mod subscriber_counts;
 mod subscriptions;
+pub(crate) mod timer_limits;
 mod tools;
 mod tracking;
 mod transactions;

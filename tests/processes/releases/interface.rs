@@ -5,6 +5,7 @@ use super::{RELEASES, fixture};
 use crate::OUTBOARD;
 use crate::monitoring::get;
 use outboard_tests::{Cluster, Program, Reply, free_addresses, wait_for};
+use outboard_wire::hooks::Hook;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -347,6 +348,13 @@ fn add_redis_commands(interface: &mut Interface, prefix: &str, cluster: &Cluster
     for command in commands {
         let Reply::Bulk(name) = command else { panic!("a name is a string") };
         interface.insert(format!("{prefix} {}", String::from_utf8_lossy(&name)), ANY.into());
+    }
+    // Earlier releases have listed the commands of hooks, so clients can still call them.
+    for name in Hook::all().map(|hook| hook.command().to_lowercase()) {
+        let reply = cluster.redis_client(1).call([&name]);
+        if !matches!(reply, Reply::Error(text) if text.starts_with("ERR unknown command")) {
+            interface.insert(format!("{prefix} {name}"), ANY.into());
+        }
     }
 }
 

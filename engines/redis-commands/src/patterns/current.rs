@@ -6,7 +6,7 @@
 use std::cell::{Cell, RefCell};
 
 use outboard_sdk::glob::Glob;
-use outboard_sdk::{Error, Result};
+use outboard_sdk::{Error, Result, timers};
 
 pub(crate) const NO_KEY: Error = Error::constant("NOPERM No permissions to access a key");
 
@@ -30,6 +30,7 @@ struct Reset;
 impl Drop for Reset {
     fn drop(&mut self) {
         ARE_SET.set(false);
+        timers::set_pattern_check(None);
         HAS_STRAYED.set(false);
         PATTERNS.take();
     }
@@ -50,6 +51,7 @@ pub(super) fn within<T>(patterns: &[u8], run: impl FnOnce() -> Result<T>) -> Res
     let _reset = Reset;
     PATTERNS.set(patterns.split(|byte| *byte == b' ').map(parse).collect());
     ARE_SET.set(true);
+    timers::set_pattern_check(Some(super::check_timer));
     attempt(run)
 }
 

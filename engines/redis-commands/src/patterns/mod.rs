@@ -1,7 +1,7 @@
 //! Keeps the commands of a user with key patterns away from all other keys and channels.
 //!
-//! The node passes such a command to HOUSEKEEPING-PATTERNS, which makes the patterns `current`
-//! while it runs. Three checks follow each other:
+//! The interface `access` passes such a command to HOUSEKEEPING-PATTERNS, which makes the patterns
+//! `current` while it runs. Three checks follow each other:
 //!
 //! 1. [`check`] refuses a command before it starts if a key at a declared position does not match,
 //!    or if the command is not known to stay within patterns.
@@ -15,7 +15,7 @@ pub(crate) mod databases;
 
 use outboard_sdk::reply::Encoded;
 use outboard_sdk::{Command, Error, KeyPositions, OneOrMore, ReadAccess, Result, Store, Value, View};
-use outboard_sdk::{command, commands, find_command};
+use outboard_sdk::{command, commands, find_command, timers};
 
 pub(crate) use current::{NO_KEY, admits, are_set, attempt, has_strayed};
 
@@ -36,6 +36,7 @@ const WITHOUT_DECLARED_KEYS: &str = "EVALSHA EVAL EVALSHA_RO EVAL_RO XREAD XREAD
 fn within_patterns(store: &mut Store, patterns: Value, words: OneOrMore<Vec<u8>>) -> Result<Encoded> {
     let words = words.0;
     let command = find_command(store.view().commands().unwrap_or_default(), &words)?;
+    let check = if timers::is_running() { check_timer } else { check };
     current::within(&patterns, || check(command, &words).and_then(|()| command.apply(store, words))).map(Encoded)
 }
 
@@ -60,6 +61,14 @@ pub(crate) fn check(command: &Command, words: &[Vec<u8>]) -> Result<()> {
         return refuse(command.name);
     }
     if keys.iter().step_by(step.max(1) as usize).all(|key| current::matches(key)) { Ok(()) } else { Err(NO_KEY) }
+}
+
+/// Like [`check`], for the command of a timer. That of an extension needs no keys, because it
+/// continues a call that had some. Its lookups are checked all the same.
+fn check_timer(command: &Command, words: &[Vec<u8>]) -> Result<()> {
+    let has_keys = (1..words.len()).contains(&(command.arguments.keys.first as usize));
+    let is_of_redis = || crate::ENGINE.commands.iter().any(|known| known.name == command.name);
+    if has_keys || is_of_redis() { check(command, words) } else { Ok(()) }
 }
 
 /// Fails if there are current patterns, because this command concerns the data of all users.

@@ -18,7 +18,7 @@ mod shebang;
 
 use outboard_sdk::reply::{Encoded, KeptError, encode};
 use outboard_sdk::{Command, Error, OneOrMore, ReadAccess, Result, SimpleString, Store, Value, View};
-use outboard_sdk::{command, commands};
+use outboard_sdk::{command, commands, hook};
 
 use crate::numbers::integer;
 use caller::Caller;
@@ -214,9 +214,9 @@ fn script_help(_store: &View) -> Result<Vec<SimpleString>> {
     Ok(help("SCRIPT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:", COMMANDS))
 }
 
-/// HOUSEKEEPING-SCRIPTS [cursor] -- counts some stored scripts; returns their number and the next
+/// Counts some stored scripts; returns their number and the next
 /// cursor, or nil. INFO runs it.
-#[command(read, name = "HOUSEKEEPING-SCRIPTS")]
+#[hook(count_scripts)]
 fn housekeeping_scripts(store: &View, cursor: Option<Value>) -> Result<(u64, Option<Vec<u8>>)> {
     Ok(catalog::count(store, cursor.map(|cursor| cursor.0).unwrap_or_default()))
 }

@@ -103,7 +103,7 @@ fn settings_are_stored_all_or_none_and_outlast_flushes() {
         FUNCTION FLUSH          => OK
         HOUSEKEEPING-CONFIG_RO  =>
             | 1) 1) "hash-max-listpack-value"
-            |    2) "7"
+            |    2) (integer) 7
         "#,
     );
 }

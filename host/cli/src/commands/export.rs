@@ -24,7 +24,6 @@ use outboard_interchange::rows::Carried;
 use outboard_interchange::text::has_extension;
 use outboard_interchange::timers::Listed;
 use outboard_interchange::types::Types;
-use outboard_wire::incidental::incidental;
 use outboard_wire::tables::{TableScan, TimerScan};
 use serde_json::json;
 
@@ -120,7 +119,7 @@ pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) ->
     };
     if global.database.is_some_and(|database| database != 0) {
         // This fails if the engine has no such database.
-        client.command([incidental("EXISTS"), "".into()]).idempotent(true).await?;
+        client.command(["EXISTS", ""]).idempotent(true).incidental(true).await?;
     }
     let bar = backup::bar(global, "export", Path::new(""));
     let written = write(global, &client, types, prefix, format, Lines::new(file, target, &bar)).await;

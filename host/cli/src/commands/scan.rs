@@ -18,7 +18,6 @@ use bytes::Bytes;
 use clap::Args;
 use outboard_client::{Client, Reply};
 use outboard_interchange::piece::Piece;
-use outboard_wire::incidental::incidental;
 use serde_json::json;
 use tokio::task::JoinSet;
 
@@ -180,17 +179,16 @@ impl Keys {
     /// Returns the keys of the next page, or `None` after the last page. A page can be empty.
     pub(crate) async fn page(&mut self) -> Result<Option<Vec<Bytes>>, CliError> {
         let Some(cursor) = self.cursor.take() else { return Ok(None) };
-        let command: [&[u8]; 6] =
-            [&incidental("SCAN"), &cursor, b"MATCH", &self.pattern, b"COUNT", PAGE_KEYS.as_bytes()];
-        match self.client.command(command).idempotent(true).await {
+        let command: [&[u8]; 6] = [b"SCAN", &cursor, b"MATCH", &self.pattern, b"COUNT", PAGE_KEYS.as_bytes()];
+        match self.client.command(command).idempotent(true).incidental(true).await {
             Ok(reply) => {
                 let (next, keys) = split_page(reply)?;
                 self.cursor = (next.as_ref() != b"0").then_some(next);
                 Ok(Some(keys))
             }
             Err(error) if self.client.lacks_command("SCAN", &error).await => {
-                let command: [&[u8]; 2] = [&incidental("KEYS"), &self.pattern];
-                let reply = self.client.command(command).idempotent(true).await?;
+                let command: [&[u8]; 2] = [b"KEYS", &self.pattern];
+                let reply = self.client.command(command).idempotent(true).incidental(true).await?;
                 Ok(Some(byte_strings(reply)?))
             }
             Err(error) => Err(error.into()),

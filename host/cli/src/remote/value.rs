@@ -6,8 +6,7 @@ use bytes::Bytes;
 use outboard_client::{Client, ClientError, Reply};
 use outboard_interchange::encoding::show;
 use outboard_interchange::piece::{BITMAP, EXPIRING_HASH, HASH, Page, Piece, SORTED_SET, STREAM, STRING};
-use outboard_wire::bulk::EXPORT_COMMAND;
-use outboard_wire::incidental::incidental;
+use outboard_wire::hooks::HookCall;
 use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
 use serde_json::{Value, json};
 
@@ -34,16 +33,16 @@ pub(crate) struct Collection {
 
 /// Reads a key. The engine lists a value for which it refuses GET, if it can.
 pub(crate) async fn read(client: &Client, key: &[u8]) -> Result<Found, ClientError> {
-    read_with(client, b"GET", key).await
+    read_with(client, key, false).await
 }
 
 /// Like [`read`], for a key of a list that the program prints.
 pub(crate) async fn read_listed(client: &Client, key: &[u8]) -> Result<Found, ClientError> {
-    read_with(client, &incidental("GET"), key).await
+    read_with(client, key, true).await
 }
 
-async fn read_with(client: &Client, get: &[u8], key: &[u8]) -> Result<Found, ClientError> {
-    let refusal = match client.command([get, key]).idempotent(true).await {
+async fn read_with(client: &Client, key: &[u8], is_incidental: bool) -> Result<Found, ClientError> {
+    let refusal = match client.command([b"GET", key]).idempotent(true).incidental(is_incidental).await {
         Err(refusal @ (ClientError::Rejected(_) | ClientError::Failed(_))) => refusal,
         reply => return reply.map(Found::Plain),
     };
@@ -68,7 +67,7 @@ async fn read_with(client: &Client, get: &[u8], key: &[u8]) -> Result<Found, Cli
 }
 
 async fn page(client: &Client, key: &[u8], cursor: &[u8]) -> Result<Reply, ClientError> {
-    client.command([EXPORT_COMMAND.as_bytes(), b"KEY", key, cursor]).idempotent(true).await
+    client.command_bytes(HookCall::export_key(key, cursor).words()).idempotent(true).await
 }
 
 /// Reads further pieces of a key.

@@ -15,8 +15,9 @@ use crate::encoding::show;
 use crate::rows::NamedTable;
 use bytes::Bytes;
 use outboard_client::{Client, ClientError, Reply};
+use outboard_wire::hooks::{HookCall, ImportedRow};
 use outboard_wire::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
-use outboard_wire::tables::{ROWS_COMMAND, TablesInfo};
+use outboard_wire::tables::TablesInfo;
 
 /// Maximum number of rows in one write, so that it delays no other client.
 const WRITE_ROWS_MAX: usize = 256;
@@ -105,7 +106,7 @@ impl Rows {
         while let Some(batch) = batches.pop_front() {
             let refused = match client.command_bytes(self.command(batch)).timeout(target.timeout).send().await {
                 Ok(reply) => refusals(reply).ok_or_else(|| {
-                    stopped(batch[0].line, ClientError::Protocol(format!("the reply to {ROWS_COMMAND} is unknown")))
+                    stopped(batch[0].line, ClientError::Protocol("the reply to a write of rows is unknown".to_owned()))
                 })?,
                 // One row may be to blame, or all together may exceed a limit.
                 Err(ClientError::Failed(_) | ClientError::Invalid(_)) if batch.len() > 1 => {
@@ -232,13 +233,11 @@ impl Rows {
     }
 
     fn command(&self, batch: &[Record]) -> Vec<Bytes> {
-        let mut command = vec![ROWS_COMMAND.into(), self.table(&batch[0]).first.to_string().into()];
-        for record in batch {
-            let mut value = record.value.clone();
-            let rest = value.split_off(value.len().min(VALUE_BYTES_MAX));
-            command.extend([self.table(record).table.name.clone().into(), record.key.clone(), value, rest]);
-        }
-        command
+        let rows = batch.iter().map(|record| {
+            let value = record.value.split_at(record.value.len().min(VALUE_BYTES_MAX)).into();
+            ImportedRow { table: &self.table(record).table.name, key: &record.key, value }
+        });
+        HookCall::ImportRows { first: self.table(&batch[0]).first, rows: rows.collect() }.words()
     }
 }
 

@@ -5,11 +5,9 @@ use std::time::Duration;
 use crate::piece::{EXPIRING_HASH, Piece, STRING};
 use bytes::Bytes;
 use outboard_client::{Client, ClientError};
-use outboard_wire::bulk::EXPORT_COMMAND;
+use outboard_wire::hooks::HookCall;
 use outboard_wire::limits::{LONG_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
 
-/// The command that adds a piece for which Redis has none.
-const IMPORT_COMMAND: &str = "HOUSEKEEPING-IMPORT";
 /// Maximum number of elements in one write, so that it has enough fuel and delays no other client.
 const WRITE_ELEMENTS_MAX: usize = 512;
 /// A write ends when its elements have reached this size, in bytes.
@@ -19,7 +17,7 @@ const WRITE_BYTES: usize = 128 << 10;
 /// closes the connection at a request that is far above its limit, so the question exceeds only the
 /// limit of an argument.
 pub(super) async fn argument_bytes_max(client: &Client, timeout: Duration) -> Result<usize, ClientError> {
-    let command = vec![EXPORT_COMMAND.into(), "KEY".into(), vec![0; VALUE_BYTES_MAX + 1].into(), Bytes::new()];
+    let command = HookCall::export_key(&vec![0; VALUE_BYTES_MAX + 1], b"").words();
     match client.select(0).command_bytes(command).idempotent(true).timeout(timeout).await {
         Ok(_) => Ok(LONG_VALUE_BYTES_MAX),
         Err(ClientError::Rejected(_) | ClientError::Invalid(_)) => Ok(VALUE_BYTES_MAX),
@@ -44,7 +42,7 @@ pub(super) async fn write(
     }
     let mut start = match kind.add {
         Some(name) => vec![name.into(), key.clone()],
-        None => vec![IMPORT_COMMAND.into(), key.clone(), kind.name.into()],
+        None => HookCall::ImportKey { key: &key, kind: kind.name, words: &[] }.words(),
     };
     start.extend(header);
     let (mut elements, mut replaces) = (elements.into_iter(), part == 0);

@@ -1,4 +1,4 @@
-//! Runs the optional command `HOUSEKEEPING-EXPORT` of an engine on one view, page after page, so
+//! Calls the optional interface `key-export` of an engine on one view, page after page, so
 //! that all pages show the same moment. `BulkHeader::Export` describes the records that carry them.
 
 use bytes::Bytes;
@@ -6,8 +6,8 @@ use outboard_resp::Reply;
 use outboard_sandbox::{Moment, NodeFault, Outcome, Querier, Sandbox};
 use outboard_state::state_machine::Published;
 use outboard_store::{RecordIter, StoreError, Table, View};
-use outboard_wire::bulk::EXPORT_COMMAND;
 use outboard_wire::context::Context;
+use outboard_wire::hooks::{ExportScope, Hook, HookCall};
 use std::io;
 use std::sync::Arc;
 
@@ -22,8 +22,9 @@ pub(super) struct Pages {
     querier: Querier,
     view: Arc<dyn View>,
     at: Moment,
-    /// The command without its last argument, the cursor.
-    command: Vec<Bytes>,
+    context: Context,
+    scope: ExportScope,
+    prefix: Vec<u8>,
     /// `None` after the last page.
     cursor: Option<Bytes>,
 }
@@ -35,17 +36,20 @@ struct Page {
 }
 
 impl Pages {
-    /// Returns `None` if the active engine does not have the command.
+    /// Returns `None` if the active engine does not have the interface.
     pub(super) fn new(sandbox: &Sandbox, published: &Published, prefix: &[u8], database: Option<u8>) -> Option<Pages> {
         let component = published.component.clone()?;
-        component.engine_command(EXPORT_COMMAND.as_bytes()).filter(|command| !command.writes)?;
-        let (state, scope) = (&published.state, if database.is_some() { "DATABASE" } else { "ALL" });
+        component.hook(Hook::ExportKeys).filter(|command| !command.writes)?;
+        let (state, scope) =
+            (&published.state, if database.is_some() { ExportScope::Database } else { ExportScope::All });
         let context = Context { database: database.unwrap_or(0), ..Context::default() };
         Some(Pages {
             querier: Querier::new(sandbox, component, state.generation).with_limits(published.limits()),
             view: published.view.clone(),
             at: Moment { index: state.position.index.0, time_ms: state.time_ms, seed: 0 },
-            command: context.attach(vec![EXPORT_COMMAND.into(), scope.into(), Bytes::copy_from_slice(prefix)]),
+            context,
+            scope,
+            prefix: prefix.to_vec(),
             cursor: Some(Bytes::new()),
         })
     }
@@ -84,7 +88,9 @@ impl Pages {
     }
 
     fn read(&mut self, cursor: &[u8]) -> Result<Page, StoreError> {
-        let command: Vec<&[u8]> = self.command.iter().map(AsRef::as_ref).chain([cursor]).collect();
+        let call = HookCall::ExportKeys { scope: self.scope, prefix: &self.prefix, cursor };
+        let command = self.context.attach(call.words());
+        let command: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
         let reply = match self.querier.query(self.view.clone(), self.at, &command) {
             Ok(Outcome::Reply(reply)) => Bytes::from(reply),
             Ok(Outcome::Blocked(_)) => return Err(failed("the command waits")),

@@ -4,9 +4,9 @@
 use outboard_sandbox::{CommandSpec, TableMap};
 use outboard_state::state_machine::{Published, timer_tables};
 use outboard_store::RecordIter;
-use outboard_wire::housekeeping::TIMERS;
+use outboard_wire::hooks::Hook;
 use outboard_wire::tables::{TablesDetails, TimerScan};
-use outboard_wire::timers::TimerId;
+use outboard_wire::timers::{Limits, TimerId};
 
 const NO_ENGINE: &str = "the node does not have the engine yet; try again later";
 
@@ -18,9 +18,9 @@ pub(super) fn details(published: &Published) -> Result<TablesDetails, String> {
         layouts: active.layouts.iter().cloned().collect(),
         format_level: published.state.format_level,
         databases: manifest.databases,
-        runs_timers: component.leader_command(&[TIMERS]).is_some(),
-        checks_patterns: component.checks_patterns(),
-        checks_rules: component.checks_rules(),
+        runs_timers: component.hook(Hook::RunTimers).is_some(),
+        checks_patterns: component.runs_timer_within(Limits { patterns: Some(b"*"), rules: None }),
+        checks_rules: component.runs_timer_within(Limits { patterns: None, rules: Some(b"-@all") }),
         writes: manifest.listed_commands().filter(|spec| spec.writes).map(arguments).collect(),
     })
 }

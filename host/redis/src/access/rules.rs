@@ -7,6 +7,7 @@
 //! `engines/redis-commands/src/scripts/rules.rs` reads the rules in the same way for the commands
 //! that a script calls.
 
+use outboard_wire::adapter::is_reserved;
 use outboard_wire::limits::redis::USER_RULES_BYTES_MAX;
 use std::fmt;
 use std::sync::Arc;
@@ -32,7 +33,7 @@ pub enum RulesError {
     )]
     UnknownCategory,
     /// A rule allows a command that only nodes run.
-    #[error("a user that is limited to certain commands cannot run those of HOUSEKEEPING; remove that rule")]
+    #[error("a user that is limited to certain commands cannot run the hooks of an engine; remove that rule")]
     Housekeeping,
     /// All together are too long.
     #[error("the rules of a user have at most {USER_RULES_BYTES_MAX} bytes together; use categories such as +@read")]
@@ -100,7 +101,7 @@ fn check(rule: &str) -> Result<(), RulesError> {
     if subject.starts_with('@') {
         let is_known = subject == ALL || CATEGORIES.iter().any(|(_, name)| *name == subject);
         if is_known { Ok(()) } else { Err(RulesError::UnknownCategory) }
-    } else if rule.starts_with("+housekeeping") {
+    } else if rule.starts_with('+') && is_reserved(subject.as_bytes()) {
         Err(RulesError::Housekeeping)
     } else if subject.splitn(2, '|').all(|word| !word.is_empty() && word.bytes().all(is_letter)) {
         Ok(())
@@ -156,7 +157,8 @@ mod tests {
             assert_eq!(parse(text), Err(RulesError::Invalid), "{text}");
         }
         assert_eq!(parse("-@dangerous"), Err(RulesError::UnknownCategory));
-        assert_eq!(parse("+HOUSEKEEPING-PATTERNS"), Err(RulesError::Housekeeping));
+        let hook = outboard_wire::hooks::Hook::ApplyInPatterns.command();
+        assert_eq!(parse(&format!("+{hook}")), Err(RulesError::Housekeeping));
         assert_eq!(parse(&"+command ".repeat(500)), Err(RulesError::TooLong));
     }
 }

@@ -2,7 +2,7 @@
 
 use super::table::Commands;
 use crate::state::ListenerState;
-use outboard_wire::command::SENDER_LEVEL;
+use outboard_wire::command::{HOOKS_LEVEL, SENDER_LEVEL};
 use outboard_wire::entry_limits::RequestLimits;
 use outboard_wire::manifest::Manifest;
 use std::cell::{Cell, RefCell};
@@ -48,6 +48,7 @@ fn build(manifest: Option<Arc<Manifest>>, listener: &ListenerState) -> Rc<Comman
     let summary = listener.backend.summary();
     commands.limits = RequestLimits { entry: summary.limits, long_arguments };
     commands.has_callers = summary.format_level >= SENDER_LEVEL;
+    commands.has_limited_callers = summary.format_level >= HOOKS_LEVEL;
     *listener.shared.threads[listener.thread].command_stats.lock() = commands.stats.clone();
     Rc::new(commands)
 }

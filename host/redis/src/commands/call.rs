@@ -126,6 +126,15 @@ impl Call<'_> {
         self.session.user.as_ref().filter(|_| self.commands.has_callers).map(|name| Caller::User(name.as_bytes()))
     }
 
+    /// Encodes the caller with the limits of the user that a sender lacks, if there are any. The
+    /// engine gives them to the timers that it schedules.
+    pub(super) fn limited_caller(&self, sender: Sender<'_>) -> Option<Vec<u8>> {
+        let patterns = self.session.patterns.as_ref().filter(|_| sender.patterns.is_none()).map(Patterns::as_bytes);
+        let rules = self.session.rules.as_ref().filter(|_| sender.rules.is_none()).map(Rules::as_bytes);
+        let is_needed = self.commands.has_limited_callers && patterns.or(rules).is_some();
+        is_needed.then(|| Sender { patterns, rules, caller: self.caller() }.encode())
+    }
+
     /// Returns the context word of an engine's command, if it needs one.
     ///
     /// It has the key patterns of the user if the engine checks them. If it does not, the listener
@@ -143,14 +152,21 @@ impl Call<'_> {
             caller: self.caller(),
         };
         let refusal = self.refusal_for(&arguments[0]);
-        let key = (context, [sender.patterns.is_some(), sender.rules.is_some(), sender.caller.is_some()], refusal);
+        let has_limits = self.commands.has_limited_callers;
+        let key = (
+            context,
+            [sender.patterns.is_some(), sender.rules.is_some(), sender.caller.is_some(), has_limits],
+            refusal,
+        );
         match &self.session.last_word {
             Some((last, word)) if *last == key => Some(word.clone()),
             // No name of an engine's command looks like a context word.
             _ if key == Default::default() => None,
             _ => {
                 let rules = refusal.map(|refusal| guards::rules(refusal, sender.rules));
-                let word = context.word(Sender { rules: rules.as_deref().or(sender.rules), ..sender });
+                let limited = self.limited_caller(sender);
+                let caller = limited.as_deref().map(Caller::Limited).or(sender.caller);
+                let word = context.word(Sender { rules: rules.as_deref().or(sender.rules), caller, ..sender });
                 self.session.last_word = Some((key, word.clone()));
                 Some(word)
             }

@@ -40,7 +40,7 @@ fn find<'a>(name: &[u8], commands: &'a Commands) -> Option<Listed<'a>> {
     }
     match commands.find(name)? {
         CommandRef::Builtin(spec) => Some(Listed::Builtin(spec)),
-        CommandRef::Engine(place) => commands.engine_command(place).map(Listed::Engine),
+        CommandRef::Engine(place) => commands.engine_command(place).filter(|spec| !spec.is_hook()).map(Listed::Engine),
         CommandRef::Container(index) => Some(Listed::Container(commands.container(index), commands)),
     }
 }

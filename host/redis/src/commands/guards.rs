@@ -1,8 +1,8 @@
 //! Which writes `maxmemory` and `min-replicas-to-write` refuse, as in Redis.
 //!
 //! Only the engine knows what a script does, so it gets the refusal as the last of the script's
-//! rules (`wit/engine.wit`). With an engine that checks no rules, every script that may write is
-//! refused.
+//! rules, from which the sandbox makes a `refusal`. With an engine that checks no rules, every
+//! script that may write is refused.
 
 use super::permission::runs_script;
 use super::table::Commands;

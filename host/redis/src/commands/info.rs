@@ -10,13 +10,13 @@ use super::expected::ReplyKind;
 use super::table::Commands;
 use crate::features::counters::Counters;
 use crate::features::guards::replicas;
-use crate::features::long_counts::SCRIPTS_COMMAND;
 use crate::features::subscriptions::Topic;
 use crate::replies::admission::Concurrency;
 use crate::replies::inbox::{Counts, KeyCount};
 use crate::state::ListenerState;
 use bytes::Bytes;
 use outboard_resp::Writer;
+use outboard_wire::hooks::Hook;
 use std::fmt::Write;
 
 /// The Redis version whose protocol and replies this listener implements with any engine.
@@ -60,7 +60,7 @@ impl Sections {
 /// Answers INFO. Another task gets the numbers of keys and scripts from the engine.
 pub(super) fn start(call: &mut Call<'_>, arguments: Vec<Bytes>) {
     let sections = Sections::of(&arguments[1..]);
-    let wants_scripts = sections.0.contains(&"memory") && call.commands.find(SCRIPTS_COMMAND.as_bytes()).is_some();
+    let wants_scripts = sections.0.contains(&"memory") && call.commands.offers(Hook::CountScripts);
     if sections.want_keys() || wants_scripts {
         call.listener.key_counts.push(call.expect(ReplyKind::Info(sections), Concurrency::Alone, 0));
     } else {

@@ -26,6 +26,7 @@ use crate::access::patterns::Patterns;
 use crate::access::rules::{Category, Rules};
 use crate::access::users::{DEFAULT, Role};
 use bytes::Bytes;
+use outboard_wire::adapter::is_reserved;
 use outboard_wire::manifest::CommandSpec;
 
 const NO_KEY: &str = "NOPERM No permissions to access a key";
@@ -117,14 +118,14 @@ pub(super) fn runs_script(name: &[u8]) -> bool {
 }
 
 /// Finds the command of a user with rules or patterns, and its index in the manifest. Those of
-/// housekeeping are refused, because they can run other commands and use any key.
+/// hooks are refused, because they can run other commands and use any key.
 fn spec_for_limited<'a>(
     session: &Session,
     commands: &'a Commands,
     words: &[Bytes],
 ) -> Result<(usize, &'a CommandSpec), String> {
     // The engine may have changed since the command was parsed.
-    let found = commands.spec_of(words).filter(|(_, spec)| !spec.name.starts_with("HOUSEKEEPING"));
+    let found = commands.spec_of(words).filter(|(_, spec)| !is_reserved(spec.name.as_bytes()));
     found.ok_or_else(|| no_permission(session, &String::from_utf8_lossy(&words[0])))
 }
 
@@ -147,7 +148,7 @@ pub(super) fn all_keys<'a>(spec: &CommandSpec, words: &'a [Bytes]) -> Option<Vec
     let has_option = |token: &[u8]| words.iter().skip(2).any(|word| word.eq_ignore_ascii_case(token));
     let finds_others = match spec.name.strip_suffix("_RO").unwrap_or(&spec.name) {
         "SORT" => has_option(b"BY") || has_option(b"GET"),
-        name => name.starts_with("HOUSEKEEPING") || runs_script(name.as_bytes()),
+        name => is_reserved(name.as_bytes()) || runs_script(name.as_bytes()),
     };
     KeyRules::of(spec).find_possible(words).filter(|keys| !finds_others && !keys.is_empty())
 }

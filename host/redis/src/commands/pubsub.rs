@@ -19,6 +19,7 @@ use outboard_resp::Writer;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
 use outboard_wire::context::set_caller;
 use outboard_wire::gateway::NodeSummary;
+use outboard_wire::sender::{Caller, Sender};
 
 /// Maximum number of steps of a list inside a transaction, where it can't pause.
 const STEPS_AT_ONCE_MAX: usize = 16;
@@ -185,7 +186,8 @@ pub(super) fn publish(call: &mut Call<'_>, arguments: Vec<Bytes>) {
 
 /// Returns a PUBLISH with its caller, for an engine that has this command itself.
 pub(super) fn with_caller(call: &Call<'_>, mut arguments: Vec<Bytes>) -> Vec<Bytes> {
-    set_caller(&mut arguments, call.caller());
+    let limited = call.limited_caller(Sender::default());
+    set_caller(&mut arguments, limited.as_deref().map(Caller::Limited).or(call.caller()));
     arguments
 }
 

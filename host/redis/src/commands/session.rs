@@ -18,8 +18,9 @@ use outboard_wire::context::Context;
 use std::net::SocketAddr;
 use std::time::Instant;
 
-/// A context; whether its word has the user's patterns, rules and name; and the refusal in it.
-type WordContent = (Context, [bool; 3], Option<Refusal>);
+/// A context; whether its word has the user's patterns, rules, name and other limits; and the
+/// refusal in it.
+type WordContent = (Context, [bool; 4], Option<Refusal>);
 
 /// Information about a connection for CLIENT LIST and other connections.
 #[derive(Clone, Debug)]

@@ -13,10 +13,9 @@ use bytes::Bytes;
 use hashbrown::HashMap;
 use outboard_resp::{Protocol, Writer};
 use outboard_wire::client::argument_bytes;
-use outboard_wire::context::{PATTERN_COMMANDS, RULE_COMMANDS};
 use outboard_wire::entry_limits::{Oversize, RequestLimits};
+use outboard_wire::hooks::Hook;
 use outboard_wire::manifest::{CommandSpec, Manifest};
-use outboard_wire::tables::ROWS_COMMAND;
 use std::cell::OnceCell;
 use std::sync::Arc;
 
@@ -37,6 +36,8 @@ pub(crate) struct Commands {
     checks_rules: bool,
     /// Whether the cluster's format level lets a command name its caller.
     pub(crate) has_callers: bool,
+    /// Whether it lets that caller have limits.
+    pub(crate) has_limited_callers: bool,
     /// For each command of the engine, whether the positions of its keys depend on its arguments.
     movable_keys: OnceCell<Vec<bool>>,
     pub(crate) stats: Arc<CommandStats>,
@@ -136,7 +137,7 @@ impl Commands {
             }
         }
         // It would let a client bypass the rules of the engine.
-        by_name.remove(ROWS_COMMAND.as_bytes());
+        by_name.remove(Hook::ImportRows.command().as_bytes());
         // The commands of the listener take precedence, because clients rely on them.
         for spec in BUILTINS {
             let name: Box<[u8]> = spec.name.to_ascii_uppercase().into_bytes().into();
@@ -146,9 +147,10 @@ impl Commands {
         }
         let stats = Arc::new(CommandStats::new(manifest.clone()));
         Commands {
-            checks_patterns: PATTERN_COMMANDS.iter().all(|name| by_name.contains_key(name.as_bytes())),
-            checks_rules: RULE_COMMANDS.iter().all(|name| by_name.contains_key(name.as_bytes())),
+            checks_patterns: Hook::PATTERNS.iter().all(|hook| by_name.contains_key(hook.command().as_bytes())),
+            checks_rules: Hook::RULES.iter().all(|hook| by_name.contains_key(hook.command().as_bytes())),
             has_callers: false,
+            has_limited_callers: false,
             movable_keys: OnceCell::new(),
             manifest,
             by_name,
@@ -168,6 +170,11 @@ impl Commands {
     /// Returns whether the engine is `redis` or one that builds on its commands.
     pub(crate) fn is_redis(&self) -> bool {
         self.manifest.as_ref().is_some_and(|manifest| manifest.layout.base().name == "redis")
+    }
+
+    /// Returns whether the engine has this hook.
+    pub(crate) fn offers(&self, hook: Hook) -> bool {
+        self.by_name.contains_key(hook.command().as_bytes())
     }
 
     /// Returns whether the engine keeps a command within the key patterns of its user.
@@ -243,9 +250,9 @@ impl Commands {
         container.subcommands.iter().filter_map(|(_, place)| self.engine_command(*place))
     }
 
-    /// Returns the commands of the engine that clients can call, without subcommands.
+    /// Returns the commands of the engine that clients are shown, without subcommands.
     pub(crate) fn of_engine(&self) -> impl Iterator<Item = &CommandSpec> {
-        let commands = self.manifest.iter().flat_map(|manifest| manifest.commands.iter());
+        let commands = self.manifest.iter().flat_map(|manifest| manifest.listed_commands());
         commands.filter(|spec| matches!(self.find(spec.name.as_bytes()), Some(CommandRef::Engine(_))))
     }
 

@@ -2,18 +2,14 @@
 //! restarts, and they have no effect.
 //!
 //! The exceptions decide how long a hash keeps the order of its fields. An engine that has the
-//! [`WRITE`] and [`READ`] commands stores these, so they hold for the whole cluster.
+//! interface `settings` stores these, so they hold for the whole cluster.
 
 use super::spec::{Need, Question};
 use super::table::Commands;
 use crate::protocol::request::integer;
 use bytes::Bytes;
 use outboard_resp::Reply;
-
-/// Takes names and values in turn.
-const WRITE: &str = "HOUSEKEEPING-CONFIG";
-/// Returns a pair of name and value for each setting that has been set.
-const READ: &str = "HOUSEKEEPING-CONFIG_RO";
+use outboard_wire::hooks::{Hook, HookCall};
 
 /// The names of each setting, and its default. The first name is the one for the engine.
 const SETTINGS: &[(&[&str], &str)] = &[
@@ -82,7 +78,7 @@ impl Tuning {
     }
 
     pub(super) fn is_of_engine(self, commands: &Commands) -> bool {
-        self.name().starts_with("hash-max-") && [WRITE, READ].iter().all(|it| commands.find(it.as_bytes()).is_some())
+        self.name().starts_with("hash-max-") && commands.offers(Hook::GetSettings) && commands.offers(Hook::SetSettings)
     }
 
     /// Returns the value according to the engine's reply to [`read`]. `None` if that is no list.
@@ -106,12 +102,12 @@ pub(super) fn size(text: &[u8]) -> Option<u64> {
 
 /// Returns the command that asks the engine for its settings.
 pub(super) fn read(need: Need) -> Question {
-    Question { command: vec![READ.into()], need }
+    Question { command: HookCall::GetSettings.words(), need }
 }
 
 /// Returns the command that stores these settings of the engine, unless there are none.
 pub(super) fn write(settings: impl Iterator<Item = (Tuning, String)>) -> Option<Question> {
-    let words = settings.flat_map(|(setting, value)| [setting.name().into(), value.into()]);
-    let command: Vec<Bytes> = std::iter::once(WRITE.into()).chain(words).collect();
-    (command.len() > 1).then_some(Question { command, need: Need::Write })
+    let number = |value: String| value.parse().expect("the settings of an engine were parsed as integers");
+    let settings: Vec<(&str, i64)> = settings.map(|(setting, value)| (setting.name(), number(value))).collect();
+    (!settings.is_empty()).then(|| Question { command: HookCall::SetSettings { settings }.words(), need: Need::Write })
 }

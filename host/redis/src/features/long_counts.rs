@@ -8,9 +8,6 @@ use tokio::sync::Notify;
 /// Time for which a count of all pages is shown.
 pub(crate) const AGE_MAX: Duration = Duration::from_secs(600);
 
-/// The optional command of an engine that counts its scripts.
-pub(crate) const SCRIPTS_COMMAND: &str = "HOUSEKEEPING-SCRIPTS";
-
 /// What an engine counts in pages.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd)]
 pub(crate) enum Counted {

@@ -5,14 +5,14 @@
 //! needed when something is wrong, so it leaves out a number that is not known in time.
 
 use crate::commands::table::ParsedCommand;
-use crate::features::long_counts::{AGE_MAX, Counted, SCRIPTS_COMMAND};
+use crate::features::long_counts::{AGE_MAX, Counted};
 use crate::replies::inbox::{Completion, Counts, KeyCount};
 use crate::worker::Worker;
 use bytes::Bytes;
 use outboard_resp::Reply;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
 use outboard_wire::context::Context;
-use outboard_wire::incidental::incidental;
+use outboard_wire::hooks::HookCall;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Instant;
@@ -33,7 +33,7 @@ pub(crate) async fn count_keys(worker: Rc<Worker>) -> Infallible {
         let scripts = read_page(&worker, Counted::Scripts, None);
         let databases = (0..=u8::MAX).take(worker.commands().databases());
         let sizes: Vec<_> =
-            databases.map(|database| (database, read(&worker, database, vec![incidental("DBSIZE")]))).collect();
+            databases.map(|database| (database, read(&worker, database, vec!["DBSIZE".into()]))).collect();
         let mut pages = Vec::new();
         for (database, size) in sizes {
             if let Some(keys @ 1..) = size.await.as_ref().and_then(number) {
@@ -86,7 +86,7 @@ fn read(worker: &Worker, database: u8, command: Vec<Bytes>) -> impl Future<Outpu
         ParsedCommand::Engine { writes: false, arguments, .. } => {
             let arguments = Context { database, ..Context::default() }.attach(arguments);
             let request = CommandRequest { arguments, consistency: Consistency::Stale, id: None };
-            Some(listener.ask(RequestBody::Command(request), listener.options.timeout_ms.min(TIMEOUT_MS)))
+            Some(listener.ask(RequestBody::IncidentalRead(request), listener.options.timeout_ms.min(TIMEOUT_MS)))
         }
         ParsedCommand::Engine { .. }
         | ParsedCommand::Builtin { .. }
@@ -110,11 +110,12 @@ type Page = (u64, Option<Bytes>);
 
 /// Asks for a page at once.
 fn read_page(worker: &Worker, counted: Counted, cursor: Option<Bytes>) -> impl Future<Output = Option<Page>> + use<> {
-    let (database, name) = match counted {
-        Counted::Expiries(database) => (database, "HOUSEKEEPING-EXPIRES"),
-        Counted::Scripts => (0, SCRIPTS_COMMAND),
+    let cursor = cursor.as_deref();
+    let (database, call) = match counted {
+        Counted::Expiries(database) => (database, HookCall::CountExpiries { cursor }),
+        Counted::Scripts => (0, HookCall::CountScripts { cursor }),
     };
-    let reply = read(worker, database, [name.into()].into_iter().chain(cursor).collect());
+    let reply = read(worker, database, call.words());
     async {
         let [count, cursor] = <[Reply; 2]>::try_from(reply.await?.into_array()?).ok()?;
         Some((number(&count)?, cursor.into_bytes()))

@@ -114,7 +114,7 @@ fn info_lists_the_databases_that_have_keys() {
     client.send("INFO keyspace\r\n");
     for _ in 0..16 {
         let request = server.fake.next();
-        let RequestBody::Command(command) = &request.body else { panic!("a command") };
+        let RequestBody::IncidentalRead(command) = &request.body else { panic!("a command") };
         match shown(&command.arguments).0.database {
             2 => (request.reply)(reply(":5\r\n")),
             3 => drop(request),

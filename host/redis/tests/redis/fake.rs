@@ -285,7 +285,7 @@ impl Worker {
 
     fn carry_out(&mut self, body: &RequestBody) -> Response {
         match body {
-            RequestBody::Command(CommandRequest { arguments, .. }) => self.command(arguments),
+            RequestBody::Command(command) | RequestBody::IncidentalRead(command) => self.command(&command.arguments),
             RequestBody::Transaction(TransactionRequest { commands, watcher, .. }) => {
                 self.transaction(commands, *watcher)
             }
@@ -403,7 +403,8 @@ impl Worker {
 }
 
 fn reads(body: &RequestBody) -> bool {
-    let RequestBody::Command(CommandRequest { arguments, consistency, .. }) = body else { return false };
+    let (RequestBody::Command(command) | RequestBody::IncidentalRead(command)) = body else { return false };
+    let CommandRequest { arguments, consistency, .. } = command;
     *consistency == Consistency::Stale
         || manifest()
             .commands

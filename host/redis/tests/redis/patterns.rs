@@ -8,7 +8,8 @@ use crate::operators::{id, shown};
 use crate::security::HASH;
 use outboard_redis::{Options, Users};
 use outboard_wire::client::{RequestBody, Response};
-use outboard_wire::context::{PATTERN_COMMANDS, RULE_COMMANDS, patterns};
+use outboard_wire::context::patterns;
+use outboard_wire::hooks::Hook;
 use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
 use outboard_wire::waiting::{Blocked, Queues};
 use std::net::TcpStream;
@@ -49,7 +50,9 @@ fn engine(checks_patterns: bool) -> Manifest {
         command("XREADGROUP GROUP group consumer [COUNT count] [NOACK] STREAMS key [key ...] id [id ...]", 0),
         command("HOUSEKEEPING-IMPORT key", 1),
     ]);
-    manifest.commands.extend(PATTERN_COMMANDS.iter().filter(|_| checks_patterns).map(|name| command(name, 0)));
+    manifest
+        .commands
+        .extend(Hook::PATTERNS.map(Hook::command).iter().filter(|_| checks_patterns).map(|name| command(name, 0)));
     manifest
 }
 
@@ -68,7 +71,9 @@ fn a_user_with_rules_runs_no_script_on_an_engine_that_would_ignore_them() {
     let server = server(Fake::start(Order::ByHand));
     let mut checking = engine(true);
     let last = checking.commands.last().expect("a command").clone();
-    checking.commands.extend(RULE_COMMANDS.map(|name| CommandSpec { name: name.into(), ..last.clone() }));
+    checking
+        .commands
+        .extend(Hook::RULES.map(Hook::command).map(|name| CommandSpec { name: name.into(), ..last.clone() }));
     server.fake.set_manifest(checking);
     let mut client = log_in(&server, "limited");
     assert_eq!([client.ask("MULTI"), client.ask("EVAL x 0")], [OK, "+QUEUED\r\n"]);

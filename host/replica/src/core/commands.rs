@@ -155,7 +155,8 @@ impl Core {
         }
         let deadline_us = self.now.mono_us + u64::from(timeout_ms) * 1_000;
         let received_us = self.now.mono_us;
-        let query = Query { arguments: Vec::new(), time_ms: None, reply, received_us, deadline_us };
+        let query =
+            Query { arguments: Vec::new(), time_ms: None, reply, received_us, deadline_us, is_incidental: false };
         let id = self.pending.reads.next_id();
         match self.raft.read_local(id) {
             Ok(()) => self.pending.reads.wait(id, vec![query]),
@@ -198,7 +199,7 @@ impl Core {
 
     /// Sends reads to the new leader.
     fn reroute_reads(&mut self, queries: Vec<Query>, out: &mut Vec<Action>) {
-        for Query { arguments, reply, received_us, deadline_us, .. } in queries {
+        for Query { arguments, reply, received_us, deadline_us, is_incidental, .. } in queries {
             if arguments.is_empty() {
                 // It concerns the tables of this node, and the task tries again.
                 self.replies.push(reply, Response::NotDone("the leader has changed".into()));
@@ -207,15 +208,16 @@ impl Core {
             let command = CommandRequest { arguments, consistency: Consistency::Linearizable, id: None };
             // The owner does not matter: a read uses no session, and already has its caller.
             let owner = self.as_owner();
-            let context = RequestContext::new(owner, reply, received_us, deadline_us);
+            let context =
+                RequestContext { is_incidental, ..RequestContext::new(owner, reply, received_us, deadline_us) };
             self.route(PendingRequest { body: RequestBody::Command(command), context }, out);
         }
     }
 
     /// The job with which the query worker runs a read command.
     pub(super) fn query(&self, mut command: CommandRequest, context: RequestContext, time_ms: Option<u64>) -> Query {
-        let RequestContext { owner, reply, received_us, deadline_us, .. } = context;
+        let RequestContext { owner, reply, received_us, deadline_us, is_incidental, .. } = context;
         name_client(std::slice::from_mut(&mut command.arguments), &owner, self.reads_need_callers());
-        Query { arguments: command.arguments, time_ms, reply, received_us, deadline_us }
+        Query { arguments: command.arguments, time_ms, reply, received_us, deadline_us, is_incidental }
     }
 }

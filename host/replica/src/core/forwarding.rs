@@ -22,9 +22,11 @@ use crate::rules::RetryPolicy;
 use bytes::Bytes;
 use outboard_raft::{Index, NodeId};
 use outboard_wire::access::AccessCommand;
+use outboard_wire::adapter::spell_as_incidental;
 use outboard_wire::client::{
     LocalRequest, Owner, Request, RequestBody, RequestId, Response, ResponseFrame, UpdateRequest,
 };
+use outboard_wire::command::HOOKS_LEVEL;
 use outboard_wire::limits::{REQUEST_TIMEOUT_MS_MAX, SESSION_REPLY_BYTES_MAX};
 use outboard_wire::peer::{ForwardOutcome, PeerMessage};
 use outboard_wire::waiting::WaitRequest;
@@ -39,6 +41,16 @@ fn is_own_address(body: &RequestBody, owner: &Owner) -> bool {
         return false;
     };
     matches!(owner, Owner::Node(sender) if sender == node)
+}
+
+/// Marks a command as an incidental read, in a way that every node of this format level knows.
+fn incidental(body: RequestBody, format_level: u8) -> RequestBody {
+    let RequestBody::Command(mut command) = body else { return body };
+    if format_level >= HOOKS_LEVEL {
+        return RequestBody::IncidentalRead(command);
+    }
+    spell_as_incidental(&mut command.arguments);
+    RequestBody::Command(command)
 }
 
 fn is_rejection(answer: &ForwardedAnswer) -> bool {
@@ -98,6 +110,9 @@ impl Core {
         }
         self.await_reply(body.id(), &mut context);
         let retry = self.retry_policy(&body);
+        if context.is_incidental {
+            body = incidental(body, self.control.format_level);
+        }
         let is_wait = matches!(body, RequestBody::Wait(WaitRequest::Turn { .. }));
         let left_ms = context.deadline_us.saturating_sub(self.now.mono_us) / 1_000;
         let timeout_ms = u32::try_from(left_ms).unwrap_or(REQUEST_TIMEOUT_MS_MAX);
@@ -253,7 +268,11 @@ impl Core {
     pub(super) fn on_read_locally(&mut self, ticket: u64, index: Index, time_ms: u64, out: &mut Vec<Action>) {
         let Some(forwarded) = self.pending.forwarded.remove(&ticket) else { return };
         let request = into_pending(forwarded, &mut self.replies);
-        if let Some(PendingRequest { body: RequestBody::Command(command), context }) = request {
+        if let Some(PendingRequest {
+            body: RequestBody::Command(command) | RequestBody::IncidentalRead(command),
+            context,
+        }) = request
+        {
             self.read_at(index, vec![self.query(command, context, Some(time_ms))], out);
         }
     }

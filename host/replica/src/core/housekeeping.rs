@@ -31,7 +31,8 @@ use outboard_sandbox::{Component, Digest};
 use outboard_state::housekeeping::Steps;
 use outboard_wire::client::Response;
 use outboard_wire::command::Command;
-use outboard_wire::housekeeping::{DUE, HousekeepingFault, PART, RUN, TIMERS};
+use outboard_wire::hooks::{Hook, HookCall};
+use outboard_wire::housekeeping::HousekeepingFault;
 use part::{Next, Part, Work};
 use std::sync::Arc;
 
@@ -114,19 +115,18 @@ fn parts(component: &Component) -> Vec<Part> {
     let mut names: Vec<String> = manifest.layout.parts().map(|layout| layout.name).collect();
     names.pop();
     names.push(manifest.name.clone());
-    let has_part = |(level, _): &(usize, String)| component.leader_command(&[PART, &level.to_string()]).is_some();
-    let mut levels: Vec<(usize, String)> = names.into_iter().enumerate().filter(has_part).collect();
-    let has = |name: &str, writes| {
-        component.command(name.as_bytes()).is_some_and(|spec| spec.writes == writes && spec.arguments_min == 0)
-    };
+    let has_part =
+        |(level, _): &(u32, String)| component.leader_command(&HookCall::Run { part: Some(*level) }.words()).is_some();
+    let mut levels: Vec<(u32, String)> = (0..).zip(names).filter(has_part).collect();
+    let has = |hook, writes| component.hook(hook).is_some_and(|spec| spec.writes == writes && spec.arguments_min == 0);
     let part = |work, name| Part::new(work, name, manifest.reports_keys);
     let mut parts = Vec::new();
     if levels.len() > 1 {
         parts.extend(levels.into_iter().map(|(level, name)| part(Work::Level(level), name)));
-    } else if has(DUE, false) && has(RUN, true) {
+    } else if has(Hook::Due, false) && has(Hook::Run, true) {
         parts.push(part(Work::All, levels.pop().map_or_else(|| manifest.name.clone(), |(_, name)| name)));
     }
-    if component.leader_command(&[TIMERS]).is_some() {
+    if component.hook(Hook::RunTimers).is_some() {
         parts.extend([Work::Timers, Work::FailedTimers].map(|work| part(work, manifest.name.clone())));
     }
     parts
@@ -153,11 +153,12 @@ impl Core {
                 Next::Ask => {
                     slot.running = Some(Running::Query);
                     let query = Query {
-                        arguments: slot.part.question(),
+                        arguments: slot.part.question().words(),
                         time_ms: Some(now_ms),
                         reply: ReplyHandle::Core(OwnRequest::Housekeeping(slot.id)),
                         received_us: self.now.mono_us,
                         deadline_us: u64::MAX,
+                        is_incidental: true,
                     };
                     self.run_queries(vec![query], out);
                 }
@@ -191,7 +192,7 @@ impl Core {
             if slot.resume_us.take_if(|resume_us| *resume_us <= self.now.mono_us).is_none() {
                 continue;
             }
-            let (command, together) = (slot.part.step(), slot.part.steps_together());
+            let (command, together) = (slot.part.step().words(), slot.part.steps_together());
             if self.is_leader() && !self.lifecycle.is_stopping() {
                 // The last step tells whether more is due.
                 for _ in 1..together {
@@ -206,7 +207,7 @@ impl Core {
     /// Proposes the next step of a part. If Raft refuses it, the part asks again later.
     fn start_step(&mut self, at: usize) {
         let slot = &self.housekeeping.parts[at];
-        let (command, reply) = (slot.part.step(), ReplyHandle::Core(OwnRequest::Housekeeping(slot.id)));
+        let (command, reply) = (slot.part.step().words(), ReplyHandle::Core(OwnRequest::Housekeeping(slot.id)));
         let (after, began_us) = (self.raft.last().index, self.now.mono_us);
         if self.propose_own(Command::Engine(blobs(&command)), reply) {
             let time_ms = self.log_time_ms();

@@ -69,12 +69,19 @@ impl Core {
     }
 
     fn may_write(&self, body: &RequestBody) -> bool {
-        let RequestBody::Command(command) = body else { return body.can_have_id() };
+        let (RequestBody::Command(command) | RequestBody::IncidentalRead(command)) = body else {
+            return body.can_have_id();
+        };
         self.component.as_ref().and_then(|it| it.find(words(&command.arguments))).is_none_or(|spec| spec.writes)
     }
 }
 
 /// Whether the sender of a request accepts what this node knows by itself.
 fn may_be_stale(body: &RequestBody) -> bool {
-    matches!(body, RequestBody::Local(_) | RequestBody::Command(CommandRequest { consistency: Consistency::Stale, .. }))
+    matches!(
+        body,
+        RequestBody::Local(_)
+            | RequestBody::Command(CommandRequest { consistency: Consistency::Stale, .. })
+            | RequestBody::IncidentalRead(CommandRequest { consistency: Consistency::Stale, .. })
+    )
 }

@@ -81,6 +81,10 @@ impl Core {
         }
         match (body, self.locate_leader()) {
             (RequestBody::Local(request), _) => self.process_local(request, context, out),
+            (RequestBody::IncidentalRead(command), _) => {
+                let context = RequestContext { is_incidental: true, encoded: None, ..context };
+                self.route_now(PendingRequest { body: RequestBody::Command(command), context }, out);
+            }
             (RequestBody::Command(command), _) if self.can_read_here(&command) => {
                 self.read_here(command, context, out);
             }

@@ -28,12 +28,23 @@ pub(crate) struct RequestContext {
     pub(crate) maybe_applied: bool,
     /// Where this node leaves the outcome when it applies any attempt at the request.
     pub(crate) awaited: Option<AwaitedReply>,
+    /// The command has arrived as a [`RequestBody::IncidentalRead`].
+    pub(crate) is_incidental: bool,
 }
 
 impl RequestContext {
     /// The context of a request that has just arrived, or that this node makes itself.
     pub(crate) fn new(owner: Owner, reply: ReplyHandle, received_us: u64, deadline_us: u64) -> RequestContext {
-        RequestContext { encoded: None, owner, reply, received_us, deadline_us, maybe_applied: false, awaited: None }
+        RequestContext {
+            encoded: None,
+            owner,
+            reply,
+            received_us,
+            deadline_us,
+            maybe_applied: false,
+            awaited: None,
+            is_incidental: false,
+        }
     }
 
     /// What has to stay of the request while its entry is in the log.
@@ -45,7 +56,7 @@ impl RequestContext {
     /// The context of a request whose entry had no effect.
     pub(crate) fn of_proposer(owner: Owner, proposer: Proposer) -> RequestContext {
         let Proposer { reply, received_us, deadline_us, maybe_applied, awaited, .. } = proposer;
-        RequestContext { encoded: None, owner, reply, received_us, deadline_us, maybe_applied, awaited }
+        RequestContext { maybe_applied, awaited, ..RequestContext::new(owner, reply, received_us, deadline_us) }
     }
 
     /// The outcome of the request, if this node has applied an attempt at it.

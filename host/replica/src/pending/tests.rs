@@ -12,7 +12,14 @@ fn handle(ticket: u64) -> ReplyHandle {
 }
 
 fn query(ticket: u64, deadline_us: u64) -> Query {
-    Query { arguments: Vec::new(), time_ms: None, reply: handle(ticket), received_us: 0, deadline_us }
+    Query {
+        arguments: Vec::new(),
+        time_ms: None,
+        reply: handle(ticket),
+        received_us: 0,
+        deadline_us,
+        is_incidental: false,
+    }
 }
 
 fn context(ticket: u64, deadline_us: u64) -> RequestContext {

@@ -10,27 +10,31 @@
 
 mod callers;
 mod clearing;
+mod hooks;
+mod pieces;
 mod reports;
 mod tables;
 mod types;
+mod user_limits;
 
 use crate::host::{Host, Phase};
 use crate::level_zero;
 use crate::limits::price;
 use crate::outcome::{CallError, Failure};
-use outboard_wire::command::{CONTEXT_LEVEL, ENTRY_LIMITS_LEVEL};
+use outboard_wire::command::{CONTEXT_LEVEL, ENTRY_LIMITS_LEVEL, HOOKS_LEVEL};
 use outboard_wire::engine_log::Level;
 use wasmtime::component::{Linker, WasmStr};
 use wasmtime::{AsContextMut, Engine, StoreContextMut};
 
-pub(crate) use callers::{CALLERS, WitCaller};
+pub(crate) use callers::{CALLERS, KnownCaller};
+pub(crate) use hooks::{HookExports, HookFunctions, Limited};
 pub(crate) use types::*;
 
 /// Prefix of the names of all our interfaces.
 pub(crate) const PACKAGE: &str = "outboard:engine/";
 
 /// A version of the contract.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
 pub(crate) enum Contract {
     /// Layouts had a number only, commands were lists of lists, and there were no conversions.
     V0_1,
@@ -38,13 +42,16 @@ pub(crate) enum Contract {
     V0_2,
     /// Arguments had 1 MiB, and an engine could not report a later layout.
     V0_3,
-    /// The version in `wit/engine.wit`.
+    /// Commands with reserved names took the place of the optional interfaces.
     V0_4,
+    /// The version in `wit/engine.wit`.
+    V0_5,
 }
 
 impl Contract {
     /// All versions, beginning with the newest.
-    pub(crate) const ALL: [Contract; 4] = [Contract::V0_4, Contract::V0_3, Contract::V0_2, Contract::V0_1];
+    pub(crate) const ALL: [Contract; 5] =
+        [Contract::V0_5, Contract::V0_4, Contract::V0_3, Contract::V0_2, Contract::V0_1];
 
     /// The full name of an interface.
     pub(crate) fn interface(self, name: &str) -> String {
@@ -53,6 +60,7 @@ impl Contract {
             Contract::V0_2 => "0.2.0",
             Contract::V0_3 => "0.3.0",
             Contract::V0_4 => "0.4.0",
+            Contract::V0_5 => "0.5.0",
         };
         format!("{PACKAGE}{name}@{version}")
     }
@@ -63,6 +71,7 @@ impl Contract {
             Contract::V0_1 | Contract::V0_2 => 0,
             Contract::V0_3 => CONTEXT_LEVEL,
             Contract::V0_4 => ENTRY_LIMITS_LEVEL,
+            Contract::V0_5 => HOOKS_LEVEL,
         }
     }
 
@@ -72,7 +81,7 @@ impl Contract {
             Contract::V0_1 => &["tables", "watch", "log"],
             Contract::V0_2 => &["tables", "changes", "log"],
             Contract::V0_3 => &["tables", "changes", "waiting", "log"],
-            Contract::V0_4 => &["tables", "changes", "waiting", CALLERS, "log"],
+            Contract::V0_4 | Contract::V0_5 => &["tables", "changes", "waiting", CALLERS, "log"],
         }
     }
 }

@@ -6,6 +6,7 @@ mod chaos;
 mod common;
 mod determinism;
 mod exceptions;
+mod hooks;
 mod indexes;
 mod kv;
 mod outcomes;

@@ -41,7 +41,7 @@ impl Bench {
 fn the_engine_uses_the_whole_contract() {
     let sandbox = outboard_test_engines::sandbox();
     let [redis, kv] = [outboard_embedded::REDIS, outboard_embedded::KV].map(|bytes| common::admitted(&sandbox, bytes));
-    let names = redis.manifest().commands.iter().filter_map(|spec| spec.name.split('|').next());
+    let names = redis.manifest().listed_commands().filter_map(|spec| spec.name.split('|').next());
     let added: BTreeSet<&str> = names.filter(|name| kv.command(name.as_bytes()).is_none()).collect();
     assert_eq!(Vec::from_iter(added), outboard_embedded::redis_only_commands());
 

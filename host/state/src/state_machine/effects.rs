@@ -11,10 +11,7 @@ use outboard_wire::Blob;
 use outboard_wire::changes::{Change, Effect, KeyEvent};
 use outboard_wire::command::Owner;
 use outboard_wire::context::Context;
-use outboard_wire::housekeeping;
-
-/// The command with which an engine tells when watched keys expire.
-const WATCH_COMMAND: &[u8] = b"HOUSEKEEPING-WATCH";
+use outboard_wire::hooks::{Hook, HookCall};
 
 /// What an entry tells waiting clients.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
@@ -53,9 +50,11 @@ impl StateMachine {
     ) -> Result<Decided, Halt> {
         let component = self.applier.as_ref().map(|applier| applier.component());
         let mut until_ms = None;
-        if component.is_some_and(|it| it.manifest().has_context && it.engine_command(WATCH_COMMAND).is_some()) {
-            let head = Context { database, ..Context::default() }.attach(vec![WATCH_COMMAND.into()]);
-            let command: Vec<&[u8]> = head.iter().map(|word| &word[..]).chain(keys.iter().map(|key| key.0)).collect();
+        if component.is_some_and(|it| it.manifest().has_context && it.hook(Hook::BeforeWatch).is_some()) {
+            let keys: Vec<&[u8]> = keys.iter().map(|key| key.0).collect();
+            let command =
+                Context { database, ..Context::default() }.attach(HookCall::BeforeWatch { keys: &keys }.words());
+            let command: Vec<&[u8]> = command.iter().map(|word| &word[..]).collect();
             // If the engine can't tell, the transaction must not succeed.
             until_ms = Some(0);
             if let Some(TransactionOutcome::Done(done)) = self.run(&[Call { at, command: &command }], batch)? {
@@ -84,7 +83,7 @@ impl StateMachine {
         let (Context { database, .. }, words) = Context::split(command);
         let applier = self.applier.as_ref().expect("an engine ran the command");
         let (component, spec) = (applier.component(), applier.spec_of(number));
-        let unlisted = || component.leader_command(words).map_or("", |_| housekeeping::RUN);
+        let unlisted = || component.leader_command(words).map_or("", |_| Hook::Run.command());
         let name = spec.map_or_else(unlisted, |spec| spec.name.as_str()).as_bytes();
         let watchers = &mut self.watchers;
         // The database whose keys the last change has listed as flushed.

@@ -3,6 +3,7 @@
 
 use outboard_sdk::bindings::exports::outboard::engine::{commands, conversion};
 use outboard_sdk::bindings::outboard::engine::types::{Change, Context, Layout, Manifest, Moment};
+use outboard_sdk::guest::optional;
 use outboard_sdk::{Result, Store, Value, View, command};
 use std::hint::black_box;
 
@@ -45,6 +46,14 @@ fn list(store: &View, table: u32) -> Result<Vec<Vec<u8>>> {
 pub struct Declared;
 
 outboard_sdk::export!(Declared);
+
+impl optional::Guest for Declared {
+    const OFFERS: optional::Offers = <ENGINE as optional::Guest>::OFFERS;
+
+    fn definition() -> &'static optional::Definition {
+        <ENGINE as optional::Guest>::definition()
+    }
+}
 
 impl commands::Guest for Declared {
     fn describe() -> Manifest {

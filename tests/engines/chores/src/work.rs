@@ -3,8 +3,22 @@
 use outboard_sdk::call::AnyReply;
 use outboard_sdk::{Command, Key, OneOrMore, ReadAccess, Result, Store, Table, Value, View, command, commands};
 
-pub(crate) const COMMANDS: &[Command] =
-    commands![fault, pile, piled, housekeeping, housekeeping_due, later, cancel, many, note, notes, tick, ticks, flaky];
+pub(crate) const COMMANDS: &[Command] = commands![
+    fault,
+    pile,
+    piled,
+    housekeeping,
+    housekeeping_due,
+    later,
+    after,
+    cancel,
+    many,
+    note,
+    notes,
+    tick,
+    ticks,
+    flaky
+];
 
 const TEXTS: Table<String> = Table::new(0);
 const NUMBERS: Table<u64> = Table::new(1);
@@ -72,6 +86,12 @@ fn housekeeping_due(store: &View) -> Result<AnyReply> {
 #[command(write)]
 fn later(store: &mut Store, name: Value, delay_ms: u64, words: OneOrMore<Value>) -> Result<()> {
     store.schedule_as(name, store.now_ms() + delay_ms, words)
+}
+
+/// AFTER key ms word [word ...] -- schedules a command, with the key as its name.
+#[command(write)]
+fn after(store: &mut Store, key: Key, delay_ms: u64, words: OneOrMore<Value>) -> Result<()> {
+    store.schedule_as(key, store.now_ms() + delay_ms, words)
 }
 
 /// CANCEL name -- cancels that; 1 if it was pending.

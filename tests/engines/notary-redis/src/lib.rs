@@ -1,16 +1,16 @@
-//! The commands of `notary` as an extension of `redis`.
+//! The commands of `notary` as an extension of `redis`, and some that use its keys.
 
 #[path = "../../notary/src/commands.rs"]
 mod commands;
 
 use commands::*;
-use outboard_sdk::{Key, Result, Store, command};
+use outboard_sdk::{Key, OneOrMore, Result, Store, Value, command};
 
 outboard_sdk::engine! {
     name: "notary-redis",
     version: "0.1.0",
     extends: redis_commands::ENGINE,
-    commands: [who, sign, signer, cosign, spare, spare_now, due, housekeeping, stamp],
+    commands: [who, sign, signer, cosign, spare, spare_now, due, housekeeping, stamp, after, relay],
 }
 
 /// STAMP key -- sets a key of `redis` to the name of the caller.
@@ -18,4 +18,16 @@ outboard_sdk::engine! {
 fn stamp(store: &mut Store, key: Key) -> Result<()> {
     let caller = store.caller().ok_or("ERR only clients can stamp")?;
     redis_commands::ENGINE.call(store, ("SET", &key, caller.name()))
+}
+
+/// AFTER key ms word [word ...] -- schedules a command, with the key as its name.
+#[command(write)]
+fn after(store: &mut Store, key: Key, delay_ms: u64, words: OneOrMore<Value>) -> Result<()> {
+    store.schedule_as(key, store.now_ms() + delay_ms, words)
+}
+
+/// RELAY word [word ...] -- calls a command of `redis`, and declares no keys.
+#[command(write)]
+fn relay(store: &mut Store, words: OneOrMore<Value>) -> Result<()> {
+    redis_commands::ENGINE.call(store, words)
 }

@@ -147,7 +147,7 @@ impl Row {
         let shown: Vec<Shortened> = listed.by_ref().take(COMMANDS_MAX).map(|words| Shortened::of(words)).collect();
         let named = commands.iter().find_map(|command| context::sender(command)?.caller);
         let caller = match (named, owner) {
-            (Some(Caller::User(name) | Caller::Client(name)), _) => Some(name.to_vec()),
+            (Some(caller), _) => Some(Caller::name(caller).to_vec()),
             (None, Some(Owner::Client(name))) => Some(name.clone().into_bytes()),
             (None, Some(Owner::Node(_)) | None) => None,
         };

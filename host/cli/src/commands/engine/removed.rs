@@ -56,8 +56,8 @@ impl CommandChanges {
             let calls = reports.iter().flat_map(|report| &report.calls).filter(|(called, _)| called == name);
             calls.filter_map(|(_, ago_ms)| *ago_ms).min().filter(|ago_ms| *ago_ms < IN_USE_MS)
         };
-        // Only nodes call these, and only if the engine has them.
-        let is_for_clients = |name: &&String| !name.starts_with("HOUSEKEEPING");
+        // Nodes of earlier releases list the commands of hooks.
+        let is_for_clients = |name: &&String| !outboard_wire::adapter::is_reserved(name.as_bytes());
         // An engine can have a command as a whole that the other has as subcommands.
         let covers = |known: &String, name: &String| known == name || name.split('|').next() == Some(known);
         let removed = old.iter().map(|(name, _)| name).filter(is_for_clients);
@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn only_a_command_that_some_node_has_run_within_the_hour_stops_an_upgrade() {
-        let names = ["GET", "JOURNAL", "ORDER|LIST", "HOUSEKEEPING"];
+        let names = ["GET", "JOURNAL", "ORDER|LIST", outboard_wire::hooks::Hook::Run.command()];
         let node = |calls: [Option<u64>; 4]| report(&names.into_iter().zip(calls).collect::<Vec<_>>());
         let reports = [node([Some(1), Some(IN_USE_MS), None, Some(1)]), node([None, None, Some(5_000), None])];
         let changes = CommandChanges::of(&reports, &["GET".into(), "STATEMENT".into()]).expect("reports");

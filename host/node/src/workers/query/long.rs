@@ -286,6 +286,7 @@ mod tests {
             let answer =
                 ReplyTo::callback(Box::new(move |response| answers.send((client, response)).expect("the test waits")));
             Query {
+                is_incidental: false,
                 arguments: vec![argument.into()],
                 time_ms: None,
                 reply: ReplyHandle::Gateway(GatewayReply::new(Arc::downgrade(&self.alive[client]), answer)),

@@ -71,7 +71,14 @@ mod tests {
                 follows_log: true,
                 own_address,
             });
-            Query { arguments: Vec::new(), time_ms: None, reply, received_us: round, deadline_us: 0 }
+            Query {
+                arguments: Vec::new(),
+                time_ms: None,
+                reply,
+                received_us: round,
+                deadline_us: 0,
+                is_incidental: false,
+            }
         };
         for rounds in [0..2, 2..3] {
             queues.send(rounds.flat_map(|round| (0..400).map(move |client| query(client, round))).collect());

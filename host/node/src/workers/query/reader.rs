@@ -105,7 +105,9 @@ impl Reader {
         querier.set_limits(published.limits());
         let spare = std::mem::take(&mut self.spare);
         let (at, arguments) = moment_and_arguments(published, query, seed, spare);
-        published.usage.record(component, &arguments, at.time_ms);
+        if !query.is_incidental {
+            published.usage.record(component, &arguments, at.time_ms);
+        }
         let mut outcome = run(querier, at, &arguments)?;
         let mut messages = [Some(querier.take_messages()), None];
         if matches!(outcome, Some(Outcome::Reply(_) | Outcome::Blocked(_))) {

@@ -1,5 +1,7 @@
 //! The names of events for engines that report none.
 
+use outboard_wire::hooks::Hook;
+
 /// Guesses the event for an engine that reports none: the name that Redis gives to the change of a
 /// command's key, by the place of the key among those of the command. `None` if the command only
 /// reads this key.
@@ -9,7 +11,7 @@ pub(crate) fn event(command: &[u8], place: usize) -> Option<String> {
         (b"UNLINK" | b"GETDEL" | b"FLUSHALL" | b"FLUSHDB", _) => "del".to_owned(),
         (b"INCR" | b"DECR" | b"DECRBY", _) => "incrby".to_owned(),
         (b"PEXPIRE" | b"EXPIREAT" | b"PEXPIREAT" | b"GETEX", _) => "expire".to_owned(),
-        (b"HOUSEKEEPING", _) => "expired".to_owned(),
+        (name, _) if Hook::Run.is_called_by(name) => "expired".to_owned(),
         (b"RENAME" | b"RENAMENX", 0) => "rename_from".to_owned(),
         (b"RENAME" | b"RENAMENX", _) => "rename_to".to_owned(),
         (b"COPY", 0) => return None,
@@ -30,7 +32,7 @@ mod tests {
             ("DECR", 0, "incrby"),
             ("RENAME", 0, "rename_from"),
             ("RENAME", 1, "rename_to"),
-            ("HOUSEKEEPING", 7, "expired"),
+            (Hook::Run.command(), 7, "expired"),
             ("VISIT", 0, "visit"),
         ] {
             assert_eq!(event(command.as_bytes(), place).as_deref(), Some(name), "{command}");

@@ -8,7 +8,8 @@ use super::replies::{self, Due, FirstTimer, Trouble, one_line};
 use bytes::Bytes;
 use outboard_state::housekeeping::Step;
 use outboard_wire::client::Response;
-use outboard_wire::housekeeping::{DUE, HousekeepingFault, PART, PART_DUE, RUN, TIMERS, TIMERS_DUE, TIMERS_FAILED};
+use outboard_wire::hooks::{Hook, HookCall, TimerQueue};
+use outboard_wire::housekeeping::HousekeepingFault;
 use outboard_wire::limits::writes::{CHEAP_FUEL_MAX, UNAPPLIED_FUEL_MAX};
 
 const TICK_MS: u64 = 50;
@@ -33,7 +34,7 @@ pub(super) enum Work {
     /// All housekeeping of the engine.
     All,
     /// That of the base (0), or of the extension at this position of the layout.
-    Level(usize),
+    Level(u32),
     Timers,
     FailedTimers,
 }
@@ -109,34 +110,34 @@ impl Part {
         self.has_timers() && self.timers > 1
     }
 
-    fn command(&self, [all, level, timers]: [&'static str; 3]) -> Vec<Bytes> {
+    /// The part of the layout, if the work is the housekeeping of only one.
+    fn level(&self) -> Option<u32> {
+        if let Work::Level(level) = self.work { Some(level) } else { None }
+    }
+
+    fn queue(&self) -> Option<TimerQueue> {
         match self.work {
-            Work::All => vec![all.into()],
-            Work::Level(number) => vec![level.into(), number.to_string().into()],
-            Work::Timers => vec![timers.into(), "PENDING".into()],
-            Work::FailedTimers => vec![timers.into(), "FAILED".into()],
+            Work::All | Work::Level(_) => None,
+            Work::Timers => Some(TimerQueue::Pending),
+            Work::FailedTimers => Some(TimerQueue::Failed),
         }
     }
 
     /// The read that tells when work is due.
-    pub(super) fn question(&self) -> Vec<Bytes> {
-        self.command([DUE, PART_DUE, TIMERS_DUE])
+    pub(super) fn question(&self) -> HookCall<'_> {
+        self.queue().map_or(HookCall::Due { part: self.level() }, |queue| HookCall::TimersDue { queue })
     }
 
     /// The write that does the next step.
-    pub(super) fn step(&self) -> Vec<Bytes> {
-        if let Some(failed) = &self.failed_timer {
-            return [self.command([TIMERS_FAILED; 3]), failed.to_vec()].concat();
+    pub(super) fn step(&self) -> HookCall<'_> {
+        let Some(queue) = self.queue() else { return HookCall::Run { part: self.level() } };
+        if let Some([id, reason]) = &self.failed_timer {
+            return HookCall::PostponeTimer { queue, id, reason };
         }
-        let mut command = self.command([RUN, PART, TIMERS]);
-        if self.has_timers() {
-            // A single timer is named, so that no other is blamed for its failure.
-            let id = self.single_timer().map(|first| first.id.clone());
-            let count = if self.timers == 1 && id.is_none() { 0 } else { self.timers };
-            command.extend([count, self.reports_keys.into()].map(|number| Bytes::from(number.to_string())));
-            command.extend(id);
-        }
-        command
+        // A single timer is named, so that no other is blamed for its failure.
+        let only = self.single_timer().map(|first| &first.id[..]);
+        let count = if self.timers == 1 && only.is_none() { 0 } else { self.timers };
+        HookCall::RunTimers { queue, count, report_keys: !self.reports_keys, only }
     }
 
     fn single_timer(&self) -> Option<&FirstTimer> {
@@ -179,8 +180,8 @@ impl Part {
                 self.on_due(due);
             }
             Err(trouble) => {
-                let command = if self.has_timers() { TIMERS_DUE } else { DUE };
-                let Some((problem, detail)) = trouble.describe(command, None) else { return };
+                let hook = if self.has_timers() { Hook::TimersDue } else { Hook::Due };
+                let Some((problem, detail)) = trouble.describe(hook, None) else { return };
                 self.set_fault(Cause::Question, problem, detail);
                 self.ask_ticks = self.next_delay(FAILED_TICKS_MAX);
             }
@@ -248,7 +249,8 @@ impl Part {
         if self.progress.has_recovered() {
             self.end_fault(&[Cause::Stuck]);
         } else if self.progress.is_stuck() || was_stuck && !has_advanced {
-            let problem = format!("{RUN} does not advance: it keeps replying that work is due, and does nothing new");
+            let problem =
+                format!("{} does not advance: it keeps replying that work is due, and does nothing new", Hook::Run);
             self.set_fault(Cause::Stuck, problem, None);
             self.hold_ticks = self.next_delay(STUCK_TICKS_MAX);
         }
@@ -267,8 +269,8 @@ impl Part {
                 return Next::Step;
             }
         }
-        let command = if self.has_timers() { TIMERS } else { RUN };
-        if let Some((problem, detail)) = trouble.describe(command, step.failure.as_deref()) {
+        let hook = if self.has_timers() { Hook::RunTimers } else { Hook::Run };
+        if let Some((problem, detail)) = trouble.describe(hook, step.failure.as_deref()) {
             self.set_fault(Cause::Step, problem, detail);
             self.hold_ticks = self.next_delay(FAILED_TICKS_MAX);
         }
@@ -331,12 +333,12 @@ mod tests {
     fn a_faulty_part_backs_off_until_it_works_again() {
         let (due, failed) = (reply(":1\r\n"), Response::Failed("ENGINE trapped".to_owned()));
         for (to_question, to_step, problem, requests_max) in [
-            (&due, &due, "HOUSEKEEPING does not advance", (60, 40)),
-            (&due, &failed, "HOUSEKEEPING fails: ENGINE trapped", (60, 6)),
-            (&due, &Response::Rejected("ERR no".to_owned()), "HOUSEKEEPING returns an error", (60, 6)),
-            (&due, &reply("+OK\r\n"), "HOUSEKEEPING returns neither", (60, 6)),
-            (&failed, &due, "HOUSEKEEPING-DUE fails", (6, 0)),
-            (&reply(":-1\r\n"), &due, "HOUSEKEEPING-DUE returns neither", (6, 0)),
+            (&due, &due, "housekeeping.run does not advance", (60, 40)),
+            (&due, &failed, "housekeeping.run fails: ENGINE trapped", (60, 6)),
+            (&due, &Response::Rejected("ERR no".to_owned()), "housekeeping.run returns an error", (60, 6)),
+            (&due, &reply("+OK\r\n"), "housekeeping.run returns neither", (60, 6)),
+            (&failed, &due, "housekeeping.due fails", (6, 0)),
+            (&reply(":-1\r\n"), &due, "housekeeping.due returns neither", (6, 0)),
         ] {
             let mut part = Part::new(Work::Level(1), "shop".to_owned(), false);
             let (questions, steps) = minute(&mut part, to_question, to_step);
@@ -350,17 +352,18 @@ mod tests {
     #[test]
     fn the_timer_that_fails_is_singled_out_and_postponed() {
         let mut part = Part::new(Work::Timers, "shop".to_owned(), true);
-        let words = |part: &Part| String::from_utf8_lossy(&part.step().join(&b' ')).into_owned();
+        let queue = TimerQueue::Pending;
+        let run = |count, only| HookCall::RunTimers { queue, count, report_keys: false, only };
         let state = || reply("*3\r\n:1\r\n:9\r\n*3\r\n+id\r\n+PAY\r\n+\r\n");
         part.on_answer(state());
-        for expected in ["HOUSEKEEPING-TIMERS PENDING 16 1", "HOUSEKEEPING-TIMERS PENDING 1 1 id"] {
-            assert_eq!(words(&part), expected);
+        for expected in [run(16, None), run(1, Some(b"id"))] {
+            assert_eq!(part.step(), expected);
             assert_eq!(part.on_step(Response::Rejected("ERR no".to_owned()), &Step::default(), 5), Next::Step);
         }
-        assert_eq!(words(&part), "HOUSEKEEPING-TIMERS-FAILED PENDING id ERR no");
+        assert_eq!(part.step(), HookCall::PostponeTimer { queue, id: b"id", reason: b"ERR no" });
         for _ in 0..2 {
             assert_eq!(part.on_step(state(), &Step { has_effects: true, ..Step::default() }, 5), Next::Step);
         }
-        assert_eq!((words(&part).as_str(), part.fault()), ("HOUSEKEEPING-TIMERS PENDING 2 1", None));
+        assert_eq!((part.step(), part.fault()), (run(2, None), None));
     }
 }

@@ -1,8 +1,9 @@
-//! The replies of the commands for background work.
+//! The replies of the hooks for background work.
 
 use bytes::Bytes;
 use outboard_resp::Reply;
 use outboard_wire::client::Response;
+use outboard_wire::hooks::Hook;
 
 /// Maximum length of a text of the engine in a fault, in characters.
 const TEXT_CHARS_MAX: usize = 300;
@@ -38,16 +39,16 @@ pub(super) enum Trouble {
 }
 
 impl Trouble {
-    /// Describes the trouble of a command as the problem and the detail of a fault. `panic` is the
+    /// Describes the trouble of a hook as the problem and the detail of a fault. `panic` is the
     /// failure with its message.
-    pub(super) fn describe(self, command: &str, panic: Option<&str>) -> Option<(String, Option<String>)> {
+    pub(super) fn describe(self, hook: Hook, panic: Option<&str>) -> Option<(String, Option<String>)> {
         match self {
             Trouble::NotRun => None,
-            Trouble::NoTime(reply) => Some((format!("{command} returns neither a time nor nil"), Some(reply))),
-            Trouble::Rejected(error) => Some((format!("{command} returns an error"), Some(error))),
+            Trouble::NoTime(reply) => Some((format!("{hook} returns neither a time nor nil"), Some(reply))),
+            Trouble::Rejected(error) => Some((format!("{hook} returns an error"), Some(error))),
             Trouble::Failed(error) => Some(match panic.filter(|panic| panic.starts_with(&error) && *panic != error) {
-                Some(panic) => (format!("{command} fails"), Some(one_line(panic.as_bytes()))),
-                None => (format!("{command} fails: {error}"), None),
+                Some(panic) => (format!("{hook} fails"), Some(one_line(panic.as_bytes()))),
+                None => (format!("{hook} fails: {error}"), None),
             }),
         }
     }

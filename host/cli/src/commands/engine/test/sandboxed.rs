@@ -183,7 +183,7 @@ fn failed<T>(failure: sandbox::Failure, run: &Run<T>, limits: EntryLimits) -> St
         }
         Is::OutOfFuel => format!(
             "a command or a transaction has {} units of fuel; divide the work among several commands, or leave it to \
-             HOUSEKEEPING",
+             housekeeping",
             thousands(limits.get(Limit::Fuel))
         ),
         Is::OutOfMemory => format!("an instance has {} of memory", size(limits.get(Limit::Memory))),

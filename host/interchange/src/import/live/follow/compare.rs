@@ -15,7 +15,7 @@ use crate::piece::{BITMAP, EXPIRING_HASH, HASH, Kind, LIST, Page, Piece, SET, SO
 use crate::types::Types;
 use bytes::Bytes;
 use outboard_client::{Client, ClientError};
-use outboard_wire::bulk::EXPORT_COMMAND;
+use outboard_wire::hooks::HookCall;
 use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -183,7 +183,7 @@ async fn read_cluster(
     let (mut digester, mut cursor) = (Digester::new(horizon_ms), Some(Bytes::new()));
     let mut digest = None;
     while let Some(from) = cursor {
-        let command = vec![EXPORT_COMMAND.into(), "KEY".into(), key.clone(), from];
+        let command = HookCall::export_key(&key[..], &from).words();
         let page = match client.command_bytes(command).idempotent(true).timeout(timeout).await {
             Ok(reply) => Page::parse(reply).map_err(|error| ClientError::Protocol(error.to_string()))?,
             Err(ClientError::Rejected(_) | ClientError::Invalid(_)) => return Ok(Found::Unreadable),
