@@ -10,17 +10,23 @@ use outboard_store::{StoreError, Table, Transaction, View};
 use outboard_tables::{Description, first_of, range_of};
 use outboard_wire::command::Layout;
 use outboard_wire::conversion_check::{Loss, LossKind, Losses, TableName};
+use outboard_wire::hooks::Hook;
 use outboard_wire::table_change::TimerCommands;
-use outboard_wire::timers::{self, Timer};
+use outboard_wire::timers::{self, Limits, Timer};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 /// The commands that an engine can run as timers.
 pub fn timer_commands(engine: &Component) -> TimerCommands {
-    let has_timers = engine.leader_command(&[outboard_wire::housekeeping::TIMERS]).is_some();
+    let has_timers = engine.hook(Hook::RunTimers).is_some();
     let writes = engine.manifest().listed_commands().filter(|spec| has_timers && spec.writes);
-    writes.map(|spec| (spec.name.clone(), spec.arguments_min..=spec.arguments_max.unwrap_or(u32::MAX))).collect()
+    TimerCommands {
+        arguments: writes
+            .map(|spec| (spec.name.clone(), spec.arguments_min..=spec.arguments_max.unwrap_or(u32::MAX)))
+            .collect(),
+        takes_limits: engine.runs_timer_within(Limits { patterns: Some(b"*"), rules: Some(b"+@all") }),
+    }
 }
 
 /// Which timers an engine runs.
@@ -43,19 +49,23 @@ impl TimerRunner {
     }
 
     fn runs(&self, first: u32) -> bool {
-        !self.commands.is_empty() && self.parts.contains(&first)
+        !self.commands.arguments.is_empty() && self.parts.contains(&first)
     }
 
     /// The command or subcommand that these words call.
     fn find(&self, words: &[Vec<u8>]) -> Option<(&String, &RangeInclusive<u32>)> {
         (1..=2).find_map(|length| {
             let name = words.get(..length)?.join(&b'|').to_ascii_uppercase();
-            self.commands.get_key_value(str::from_utf8(&name).ok()?)
+            self.commands.arguments.get_key_value(str::from_utf8(&name).ok()?)
         })
     }
 
-    /// Why it cannot run these words, as the end of a sentence about it.
-    fn fault(&self, words: &[Vec<u8>]) -> Option<&'static str> {
+    /// Why it cannot run a timer, as the end of a sentence about it.
+    fn fault(&self, timer: &Timer) -> Option<&'static str> {
+        if !self.commands.takes_limits && timer.limits() != Limits::default() {
+            return Some("does not run the timers of limited users");
+        }
+        let words = timer.command();
         let Some((_, counts)) = self.find(words) else { return Some("has no such command that writes") };
         (!counts.contains(&(words.len() as u32 - 1))).then_some("takes another number of arguments")
     }
@@ -83,9 +93,14 @@ impl TimerCheck {
     pub(crate) fn new(source: &Component, target: TimerRunner, kept: &Description, is_back: bool) -> TimerCheck {
         let whose = if is_back { "the old engine" } else { "the new engine" };
         let source = TimerRunner::of(source);
-        let has_all_commands = source.commands.iter().all(|(name, counts)| {
-            target.commands.get(name).is_some_and(|own| own.contains(counts.start()) && own.contains(counts.end()))
-        });
+        let has_all_commands = target.commands.takes_limits >= source.commands.takes_limits
+            && source.commands.arguments.iter().all(|(name, counts)| {
+                target
+                    .commands
+                    .arguments
+                    .get(name)
+                    .is_some_and(|own| own.contains(counts.start()) && own.contains(counts.end()))
+            });
         let renamed = |first: u32| {
             let old = kept.part(first).filter(|_| !target.parts.contains(&first))?;
             let mut added = target.tables.parts.iter().filter(|new| !source.parts.contains(&new.first));
@@ -178,10 +193,10 @@ impl TimerCheck {
         let (kind, why) = match self.risks.get(&table)? {
             Risk::All(kind, why) => (*kind, why.clone()),
             // The change does not harm a timer that cannot run now.
-            Risk::Commands if self.source.runs(first_of(table)) && self.source.fault(words).is_some() => {
+            Risk::Commands if self.source.runs(first_of(table)) && self.source.fault(timer).is_some() => {
                 return None;
             }
-            Risk::Commands => (LossKind::Missing, format!("{} {}", self.whose, self.target.fault(words)?)),
+            Risk::Commands => (LossKind::Missing, format!("{} {}", self.whose, self.target.fault(timer)?)),
         };
         let command = match self.source.find(words) {
             Some((name, _)) => name.replace('|', " "),

@@ -36,9 +36,14 @@ pub struct TablePlanRequest {
     pub description: Option<String>,
 }
 
-/// The commands that an engine can run as timers, each with its numbers of arguments. An engine
-/// without timers has none.
-pub type TimerCommands = BTreeMap<String, RangeInclusive<u32>>;
+/// What an engine can run as timers.
+#[derive(Clone, Eq, PartialEq, Debug, Serialize, Deserialize)]
+pub struct TimerCommands {
+    /// The numbers of arguments of each command. An engine without timers has none.
+    pub arguments: BTreeMap<String, RangeInclusive<u32>>,
+    /// Whether it runs timers that have the limits of a user.
+    pub takes_limits: bool,
+}
 
 /// What an upgrade would do with the tables.
 #[derive(Clone, Eq, PartialEq, Debug, Default, Serialize, Deserialize)]

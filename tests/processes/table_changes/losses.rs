@@ -34,7 +34,7 @@ impl Shop {
     }
 
     fn later(&self, ms: &str) {
-        self.cluster.run(["call", "LATER", ms, "OPEN"]).ok();
+        self.cluster.run(["call", "LATER", ms, "ADD", "OPEN", "1"]).ok();
     }
 
     fn client(&self) -> Client {
@@ -175,6 +175,15 @@ fn a_timer_that_could_not_run_stops_a_rollback_until_it_has_run(kind: &'static s
     shop.rollback(&["--dry-run", "--allow-loss", "pending-timers"]).ok();
     shop.cluster.run(["timer", "cancel", "--command", "ADD", "--yes"]).ok();
     shop.rollback(&["--strict"]).ok();
+}
+
+#[test]
+fn a_timer_that_panics_does_not_lead_back_to_an_engine_that_rejects_it() {
+    let shop = Shop::start("plain", "first", 1);
+    shop.upgrade("noted", &[]).ok();
+    shop.cluster.run(["call", "LATER", "0", "POKE", "NEW-OPTION"]).ok();
+    wait_for("its failure", || shop.cluster.run(["timer", "list", "--failed"]).text().contains("POKE").then_some(()));
+    assert!(!shop.has_returned());
 }
 
 #[test]

@@ -5,7 +5,7 @@ mod rows;
 
 use outboard_sdk::bindings::exports::outboard::engine::{commands, conversion};
 use outboard_sdk::bindings::outboard::engine::types::{Change, Context, Conversion, Layout, Manifest, Moment};
-use outboard_sdk::guest::ExportedEngine;
+use outboard_sdk::guest::{ExportedEngine, optional};
 use outboard_sdk::{Engine, ReadAccess, Result, Store, Value, View, command};
 use std::hint::black_box;
 
@@ -106,6 +106,14 @@ pub struct Declared;
 
 outboard_sdk::export!(Declared);
 
+impl optional::Guest for Declared {
+    const OFFERS: optional::Offers = <Importing as optional::Guest>::OFFERS;
+
+    fn definition() -> &'static optional::Definition {
+        <Importing as optional::Guest>::definition()
+    }
+}
+
 impl commands::Guest for Declared {
     fn describe() -> Manifest {
         let (Declaration { layout, timer: (timer, count), earlier, .. }, mut manifest) =
@@ -129,7 +137,7 @@ impl commands::Guest for Declared {
     fn open() {}
 
     fn apply(at: Moment, context: Context, command: Vec<u8>) -> std::result::Result<Vec<u8>, String> {
-        <Importing as commands::Guest>::apply(at, context, command)
+        <ENGINE as commands::Guest>::apply(at, context, command)
     }
 
     fn query(at: Moment, context: Context, command: Vec<u8>) -> std::result::Result<Vec<u8>, String> {

@@ -5,6 +5,7 @@ mod rows;
 
 use outboard_sdk::bindings::exports::outboard::engine::{commands, conversion};
 use outboard_sdk::bindings::outboard::engine::types::{Change, Context, Layout, Manifest, Moment};
+use outboard_sdk::guest::optional;
 use outboard_sdk::{Counter, Key, ReadAccess, Result, Rows, Store, Table, Value, View, command};
 use rows::*;
 use std::hint::black_box;
@@ -44,10 +45,10 @@ mod base {
     }
 }
 
-/// LATER ms table -- adds 1 to a table after this time.
+/// LATER ms [word ...] -- schedules a command.
 #[command(write)]
-fn later(store: &mut Store, ms: u64, table: String) -> Result<()> {
-    store.schedule(store.now_ms() + ms, ("ADD", &table, 1))
+fn later(store: &mut Store, ms: u64, words: Vec<String>) -> Result<()> {
+    store.schedule(store.now_ms() + ms, words)
 }
 
 /// PEEK [word] -- panics, except in the first version, which rejects a word.
@@ -163,6 +164,14 @@ versions! { $
 pub struct Chosen;
 
 outboard_sdk::export!(Chosen);
+
+impl optional::Guest for Chosen {
+    const OFFERS: optional::Offers = <plain::first::ENGINE as optional::Guest>::OFFERS;
+
+    fn definition() -> &'static optional::Definition {
+        with_chosen!(optional::definition())
+    }
+}
 
 impl commands::Guest for Chosen {
     fn describe() -> Manifest {
