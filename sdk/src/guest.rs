@@ -3,6 +3,7 @@
 //! Lists of byte strings arrive in one buffer, because each list element that the host passes
 //! separately costs another call into the component.
 
+pub mod by_hand;
 pub(crate) mod limits;
 pub mod optional;
 mod pieces;
@@ -190,7 +191,6 @@ fn manifest<T: ExportedEngine>() -> types::Manifest {
     let from_records = engine
         .storage
         .map(|storage| types::Conversion { source: layout(storage.layout), target: layout(engine.layout) });
-    let commands = engine.commands.iter().filter(|command| !<T as optional::Guest>::OFFERS.serves(command.name));
     types::Manifest {
         name: engine.name.to_owned(),
         version: crate::extension::version::with_bases(engine.version, T::MARK.and_then(|mark| mark.base)),
@@ -202,7 +202,7 @@ fn manifest<T: ExportedEngine>() -> types::Manifest {
         databases: T::DATABASES,
         reports_keys: T::REPORTS_KEYS,
         long_arguments: T::LONG_ARGUMENTS,
-        commands: commands.map(command_spec).collect(),
+        commands: engine.commands.iter().map(command_spec).collect(),
     }
 }
 

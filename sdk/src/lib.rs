@@ -340,30 +340,45 @@ macro_rules! export {
     ($engine:ty) => {
         #[cfg(target_family = "wasm")]
         const _: () = {
-            type Component = $engine;
-            use $crate::bindings::{exports::outboard::engine as exports, worlds};
-            const OFFERS: $crate::guest::optional::Offers = <Component as $crate::guest::optional::Guest>::OFFERS;
-            $crate::export_interface!(commands, __export_outboard_engine_commands_0_5_0_cabi);
-            $crate::export_interface!(conversion, __export_outboard_engine_conversion_0_5_0_cabi);
-            $crate::export_interface!(housekeeping, __export_outboard_engine_housekeeping_0_5_0_cabi);
-            $crate::export_interface!(timers, __export_outboard_engine_timers_0_5_0_cabi);
-            $crate::export_interface!(expiry, __export_outboard_engine_expiry_0_5_0_cabi);
-            $crate::export_interface!(access, __export_outboard_engine_access_0_5_0_cabi);
-            $crate::export_interface!(settings, __export_outboard_engine_settings_0_5_0_cabi);
-            $crate::export_interface!(counts, __export_outboard_engine_counts_0_5_0_cabi);
-            $crate::export_interface!(key_export, __export_outboard_engine_key_export_0_5_0_cabi);
-            $crate::export_interface!(key_import, __export_outboard_engine_key_import_0_5_0_cabi);
-            $crate::export_interface!(row_import, __export_outboard_engine_row_import_0_5_0_cabi);
-    $crate::export_world!(REQUIRED if true);
-    $crate::export_world!(HOUSEKEEPING if OFFERS.housekeeping);
-    $crate::export_world!(TIMERS if OFFERS.timers);
-    $crate::export_world!(EXPIRY if OFFERS.expiry);
-    $crate::export_world!(ACCESS if OFFERS.access());
-    $crate::export_world!(SETTINGS if OFFERS.settings);
-    $crate::export_world!(COUNTS if OFFERS.counts());
-    $crate::export_world!(KEY_EXPORT if OFFERS.key_export);
-    $crate::export_world!(KEY_IMPORT if OFFERS.key_import);
-    $crate::export_world!(ROW_IMPORT if OFFERS.row_import);
+            // The names of the inner block must not hide those in `$engine`.
+            type OutboardEngine = $engine;
+            const _: () = {
+                use $crate::bindings::{exports::outboard::engine as exports, worlds};
+                #[allow(unused_imports, reason = "only a type without a definition needs it")]
+                use $crate::guest::by_hand::Undefined;
+                use $crate::guest::{by_hand, optional};
+                const OFFERS: optional::Offers = <by_hand::Either<OutboardEngine>>::OFFERS;
+                struct Component;
+                impl optional::Guest for Component {
+                    const OFFERS: optional::Offers = OFFERS;
+
+                    fn definition() -> &'static optional::Definition {
+                        <by_hand::Either<OutboardEngine>>::definition()
+                    }
+                }
+                type Commands = optional::WithoutHooks<OutboardEngine, Component>;
+                $crate::export_interface!(Commands, commands, __export_outboard_engine_commands_0_5_0_cabi);
+                $crate::export_interface!(OutboardEngine, conversion, __export_outboard_engine_conversion_0_5_0_cabi);
+                $crate::export_interface!(Component, housekeeping, __export_outboard_engine_housekeeping_0_5_0_cabi);
+                $crate::export_interface!(Component, timers, __export_outboard_engine_timers_0_5_0_cabi);
+                $crate::export_interface!(Component, expiry, __export_outboard_engine_expiry_0_5_0_cabi);
+                $crate::export_interface!(Component, access, __export_outboard_engine_access_0_5_0_cabi);
+                $crate::export_interface!(Component, settings, __export_outboard_engine_settings_0_5_0_cabi);
+                $crate::export_interface!(Component, counts, __export_outboard_engine_counts_0_5_0_cabi);
+                $crate::export_interface!(Component, key_export, __export_outboard_engine_key_export_0_5_0_cabi);
+                $crate::export_interface!(Component, key_import, __export_outboard_engine_key_import_0_5_0_cabi);
+                $crate::export_interface!(Component, row_import, __export_outboard_engine_row_import_0_5_0_cabi);
+        $crate::export_world!(REQUIRED if true);
+        $crate::export_world!(HOUSEKEEPING if OFFERS.housekeeping);
+        $crate::export_world!(TIMERS if OFFERS.timers);
+        $crate::export_world!(EXPIRY if OFFERS.expiry);
+        $crate::export_world!(ACCESS if OFFERS.access());
+        $crate::export_world!(SETTINGS if OFFERS.settings);
+        $crate::export_world!(COUNTS if OFFERS.counts());
+        $crate::export_world!(KEY_EXPORT if OFFERS.key_export);
+        $crate::export_world!(KEY_IMPORT if OFFERS.key_import);
+        $crate::export_world!(ROW_IMPORT if OFFERS.row_import);
+            };
         };
     };
 }
@@ -372,8 +387,8 @@ macro_rules! export {
 #[doc(hidden)]
 #[macro_export]
 macro_rules! export_interface {
-    ($interface:ident, $functions:ident) => {
-        $crate::bindings::exports::outboard::engine::$interface::$functions!(Component with_types_in exports::$interface);
+    ($guest:ident, $interface:ident, $functions:ident) => {
+        $crate::bindings::exports::outboard::engine::$interface::$functions!($guest with_types_in exports::$interface);
     };
 }
 

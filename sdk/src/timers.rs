@@ -101,6 +101,12 @@ impl Store<'_> {
         self.add_timer(queue::name_key(self.context().database, &words(&name)), at_ms, words(&command))
     }
 
+    /// Like [`Store::schedule_as`], for a timer that works for all users. It does not have the limits
+    /// of the one who has caused it, so that user must not be able to choose its words.
+    pub fn schedule_shared(&mut self, name: impl ToArgs, at_ms: u64, command: impl ToArgs) -> Result<()> {
+        limits::without(|| self.schedule_as(name, at_ms, command))
+    }
+
     /// Cancels the timer to which [`Store::schedule_as`] has given this name. Returns false if
     /// there is none, for example because it has run.
     pub fn cancel_timer(&mut self, name: impl ToArgs) -> bool {
@@ -128,7 +134,7 @@ impl Store<'_> {
         if name.len() > NAME_BYTES_MAX {
             return Err(refusal("its name is too long; use one of less than 60,000 bytes"));
         }
-        let words = limits::inherit(command, words, scope.tables).map_err(|error| {
+        let words = limits::inherit(command, words, scope).map_err(|error| {
             format!("NOPERM cannot schedule the timer {}: {}", command.name, error.text().trim_start_matches("NOPERM "))
         })?;
         let timer = Timer { database: self.context().database, failures: 0, name, reason: String::new(), words };

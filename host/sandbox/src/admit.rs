@@ -19,12 +19,12 @@ use wasmtime::{Engine, OutOfMemory, Store};
 use crate::cache::Cache;
 use crate::compile::{NotCompiled, compile_apart, compile_here};
 use crate::component::{Code, Component, Digest, Exceptions, Fate};
-use crate::contract::{CALLERS, HookExports};
 use crate::contract::{
     CommandParams, CommandParamsV1, CommandParamsV2, CommandResults, Contract, ConvertParams, ConvertResults,
     DescribeParams, DescribeResults, DescribeResultsV1, DescribeResultsV2, DescribeResultsV3, ExceptionsParams,
     ExceptionsResults, OpenParams, OpenResults, PACKAGE, RecordsParams, RecordsResults, WitManifest,
 };
+use crate::contract::{HookExports, wanted_callers};
 use crate::exceeded;
 use crate::host::Host;
 use crate::installed;
@@ -258,7 +258,7 @@ fn check(
             Contract::V0_3 | Contract::V0_4 | Contract::V0_5 => exported("conversion", "exceptions").ok(),
         },
         describe_tables: exported("commands", "describe-tables").ok().filter(|_| contract >= Contract::V0_4),
-        asks_for_callers: compiled.component_type().get_import(engine, &contract.interface(CALLERS)).is_some(),
+        wanted_callers: wanted_callers(compiled, contract),
         hook_exports: HookExports::find(compiled, contract).map_err(|name| AdmissionError::MissingExport { name })?,
         typed_hooks: Vec::new(),
         contract,

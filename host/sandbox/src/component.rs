@@ -14,6 +14,7 @@ use outboard_wire::command::{Conversion, ENTRY_LIMITS_LEVEL};
 use outboard_wire::context::sender;
 use outboard_wire::hooks::Hook;
 use outboard_wire::manifest::{CommandSpec, KeyPositions, Manifest};
+use outboard_wire::sender::WantedCallers;
 
 /// The BLAKE3 hash of a component, which identifies it.
 #[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Hash)]
@@ -79,7 +80,7 @@ pub(crate) struct Code {
     pub(crate) pre: InstancePre<Host>,
     pub(crate) contract: Contract,
     /// Whether it imports the interface `callers`.
-    pub(crate) asks_for_callers: bool,
+    pub(crate) wanted_callers: WantedCallers,
     pub(crate) describe: ComponentExportIndex,
     pub(crate) open: ComponentExportIndex,
     pub(crate) apply: ComponentExportIndex,
@@ -184,7 +185,12 @@ impl Component {
 
     /// Whether the engine can ask who has sent a command.
     pub fn asks_for_callers(&self) -> bool {
-        self.code.asks_for_callers
+        self.code.wanted_callers != WantedCallers::None
+    }
+
+    /// Which callers it needs for that.
+    pub fn wanted_callers(&self) -> WantedCallers {
+        self.code.wanted_callers
     }
 
     /// Whether the contract of the component lets it count its lookups.

@@ -5,12 +5,13 @@
 //! extension. That stops the step. A timer *rests* if the other engine lacks its extension, or
 //! timers at all. It runs when its engine is back, so that may be intended.
 
-use outboard_sandbox::{Component, TableMap};
+use outboard_sandbox::{CommandSpec, Component, TableMap};
 use outboard_store::{StoreError, Table, Transaction, View};
 use outboard_tables::{Description, first_of, range_of};
 use outboard_wire::command::Layout;
-use outboard_wire::conversion_check::{Loss, LossKind, Losses, TableName};
+use outboard_wire::conversion_check::{Loss, LossKind, Losses, NAMED_LOSS_LEVEL, TableName};
 use outboard_wire::hooks::Hook;
+use outboard_wire::manifest::runs_script;
 use outboard_wire::table_change::TimerCommands;
 use outboard_wire::timers::{self, Limits, Timer};
 use std::collections::BTreeMap;
@@ -20,12 +21,18 @@ use std::sync::Arc;
 /// The commands that an engine can run as timers.
 pub fn timer_commands(engine: &Component) -> TimerCommands {
     let has_timers = engine.hook(Hook::RunTimers).is_some();
-    let writes = engine.manifest().listed_commands().filter(|spec| has_timers && spec.writes);
+    let writes = || engine.manifest().listed_commands().filter(|spec| has_timers && spec.writes);
+    let takes_limits = engine.runs_timer_within(Limits { patterns: Some(b"*"), rules: Some(b"+@all") });
+    // Before contract 0.5, it takes them only for what the user could send.
+    let is_limited = |spec: &CommandSpec| {
+        takes_limits
+            && (engine.format_level() >= NAMED_LOSS_LEVEL || spec.keys.first > 0 || runs_script(spec.name.as_bytes()))
+    };
     TimerCommands {
-        arguments: writes
+        arguments: writes()
             .map(|spec| (spec.name.clone(), spec.arguments_min..=spec.arguments_max.unwrap_or(u32::MAX)))
             .collect(),
-        takes_limits: engine.runs_timer_within(Limits { patterns: Some(b"*"), rules: Some(b"+@all") }),
+        only_unlimited: writes().filter(|spec| !is_limited(spec)).map(|spec| spec.name.clone()).collect(),
     }
 }
 
@@ -62,11 +69,11 @@ impl TimerRunner {
 
     /// Why it cannot run a timer, as the end of a sentence about it.
     fn fault(&self, timer: &Timer) -> Option<&'static str> {
-        if !self.commands.takes_limits && timer.limits() != Limits::default() {
-            return Some("does not run the timers of limited users");
-        }
         let words = timer.command();
-        let Some((_, counts)) = self.find(words) else { return Some("has no such command that writes") };
+        let Some((name, counts)) = self.find(words) else { return Some("has no such command that writes") };
+        if timer.limits() != Limits::default() && self.commands.only_unlimited.contains(name) {
+            return Some("does not run it for limited users");
+        }
         (!counts.contains(&(words.len() as u32 - 1))).then_some("takes another number of arguments")
     }
 }
@@ -93,7 +100,7 @@ impl TimerCheck {
     pub(crate) fn new(source: &Component, target: TimerRunner, kept: &Description, is_back: bool) -> TimerCheck {
         let whose = if is_back { "the old engine" } else { "the new engine" };
         let source = TimerRunner::of(source);
-        let has_all_commands = target.commands.takes_limits >= source.commands.takes_limits
+        let has_all_commands = target.commands.only_unlimited.is_subset(&source.commands.only_unlimited)
             && source.commands.arguments.iter().all(|(name, counts)| {
                 target
                     .commands

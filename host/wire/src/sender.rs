@@ -47,6 +47,17 @@ impl<'a> Caller<'a> {
     }
 }
 
+/// The callers that an engine can ask for, from the fewest to the most.
+#[derive(Copy, Clone, Eq, PartialEq, Ord, PartialOrd, Debug)]
+pub enum WantedCallers {
+    /// None at all.
+    None,
+    /// Only [`Caller::Limited`], because it asks for nothing but the limits.
+    Limited,
+    /// Every caller.
+    All,
+}
+
 /// What a command says about its client.
 #[derive(Copy, Clone, Eq, PartialEq, Debug, Default)]
 pub struct Sender<'a> {

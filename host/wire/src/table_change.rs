@@ -4,7 +4,7 @@
 use crate::codec::{self, CodecError};
 use crate::command::EngineRecord;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 /// The format level from which a cluster keeps and compares descriptions, and converts only the
@@ -41,8 +41,8 @@ pub struct TablePlanRequest {
 pub struct TimerCommands {
     /// The numbers of arguments of each command. An engine without timers has none.
     pub arguments: BTreeMap<String, RangeInclusive<u32>>,
-    /// Whether it runs timers that have the limits of a user.
-    pub takes_limits: bool,
+    /// Those that it cannot run within the limits of a user.
+    pub only_unlimited: BTreeSet<String>,
 }
 
 /// What an upgrade would do with the tables.

@@ -40,6 +40,8 @@ pub(crate) struct Trace {
     part: Option<TableRange>,
     /// Finds a command of the extension that runs, or of its base.
     pub(crate) find: Option<Find>,
+    /// The commands of the extension that runs.
+    pub(crate) commands: &'static [Command],
 }
 
 type Find = fn(&[Vec<u8>]) -> Result<&'static Command>;
@@ -112,7 +114,8 @@ pub(super) fn write<E: Extension>(store: &mut Store<'_>, args: Args) -> Result<V
     let must_report = E::Base::REPORTS_KEYS && !E::REPORTS_KEYS && !command.name.starts_with("HOUSEKEEPING");
     let keys = if must_report { keys(command.arguments.keys, args.remaining()) } else { Vec::new() };
     let outer = store.scope();
-    let trace = Trace { timer: outer.timer(), find: Some(find_in_both::<E>), ..Trace::default() };
+    let trace =
+        Trace { timer: outer.timer(), find: Some(find_in_both::<E>), commands: E::COMMANDS, ..Trace::default() };
     let reply = command.run_with(&mut store.within(scope::<E>(outer, &trace)), args);
     if let Some(outer) = outer.trace.filter(|_| trace.has_effects.get()) {
         outer.has_effects.set(true);

@@ -2,10 +2,11 @@
 //! the SDK provides.
 
 use std::cell::Cell;
+use std::marker::PhantomData;
 
 use super::{ExportedEngine, context, limits, moment, pieces, unpacked};
 use crate::bindings::exports::outboard::engine::{
-    access, counts, expiry, housekeeping, key_export, key_import, row_import, settings, timers,
+    access, commands, counts, expiry, housekeeping, key_export, key_import, row_import, settings, timers,
 };
 use crate::bindings::outboard::engine::types::{self, Moment, UserLimits};
 use crate::call::{AnyReply, FromReply};
@@ -106,7 +107,7 @@ impl Offers {
 
     /// Whether an export takes the place of this command in the manifest.
     #[inline]
-    pub(super) fn serves(self, command: &str) -> bool {
+    fn serves(self, command: &str) -> bool {
         match command {
             name::RUN | name::DUE => self.housekeeping,
             name::WATCH => self.expiry,
@@ -119,6 +120,35 @@ impl Offers {
             name::IMPORT => self.key_import,
             _ => false,
         }
+    }
+}
+
+/// The commands of `T`, with a manifest that leaves out those which the exports of `O` serve.
+pub struct WithoutHooks<T, O>(PhantomData<(T, O)>);
+
+impl<T: commands::Guest, O: Guest> commands::Guest for WithoutHooks<T, O> {
+    fn describe() -> types::Manifest {
+        let mut manifest = T::describe();
+        manifest.commands.retain(|command| !O::OFFERS.serves(&command.name));
+        manifest
+    }
+
+    fn describe_tables() -> String {
+        T::describe_tables()
+    }
+
+    fn open() {
+        T::open();
+    }
+
+    #[inline]
+    fn apply(at: Moment, context: types::Context, command: Vec<u8>) -> Answer<Vec<u8>> {
+        T::apply(at, context, command)
+    }
+
+    #[inline]
+    fn query(at: Moment, context: types::Context, command: Vec<u8>) -> Answer<Vec<u8>> {
+        T::query(at, context, command)
     }
 }
 

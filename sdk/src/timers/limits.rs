@@ -8,7 +8,7 @@ use std::cell::{Cell, RefCell};
 
 use crate::engine::{Command, Engine};
 use crate::error::{Error, Result};
-use crate::extension::{TableRange, keys};
+use crate::extension::{Scope, TableRange, keys};
 use crate::glob::Glob;
 use crate::guest::limits::{Limits, WRITING};
 use crate::guest::optional::RUNNING;
@@ -46,16 +46,29 @@ fn of_caller() -> Limits {
     Limits::default()
 }
 
-/// Returns the words to store for a command that the part with these tables schedules now.
-pub(super) fn inherit(command: &Command, words: Vec<Vec<u8>>, tables: TableRange) -> Result<Vec<Vec<u8>>> {
+/// Lets a function schedule timers without limits.
+pub(super) fn without<T>(schedule: impl FnOnce() -> T) -> T {
+    let own = OF_TIMER.replace(Some(Limits::default()));
+    let result = schedule();
+    OF_TIMER.set(own);
+    result
+}
+
+/// Returns the words to store for a command that is scheduled now.
+pub(super) fn inherit(command: &Command, words: Vec<Vec<u8>>, scope: Scope<'_>) -> Result<Vec<Vec<u8>>> {
     let limits = OF_TIMER.with_borrow(Clone::clone).unwrap_or_else(of_caller);
     if limits != Limits::default() && command.name.starts_with(name::RUN) {
         return Err(Error::constant("NOPERM a limited user cannot run a hook"));
     }
+    let is_own = || scope.trace.is_some_and(|trace| trace.commands.iter().any(|own| own.name == command.name));
     match (&limits.patterns, PATTERN_CHECK.get()) {
         (None, _) => {}
+        // It belongs to another extension.
+        (Some(_), _) if keys(command.arguments.keys, &words[1..]).is_empty() && !is_own() && !is_of_base(command) => {
+            return Err(unlimitable(command));
+        }
         (Some(_), Some(check)) => check(command, &words)?,
-        (Some(patterns), None) => check_keys(patterns, command, &words, tables)?,
+        (Some(patterns), None) => check_keys(patterns, command, &words, scope.tables)?,
     }
     Ok(limits.wrap(WRITING, words))
 }
@@ -66,14 +79,16 @@ pub(super) fn inherit(command: &Command, words: Vec<Vec<u8>>, tables: TableRange
 fn check_keys(patterns: &[u8], command: &Command, words: &[Vec<u8>], tables: TableRange) -> Result<()> {
     let keys = keys(command.arguments.keys, &words[1..]);
     if keys.is_empty() && tables.is_extension() && is_of_base(command) {
-        let name = command.name.to_ascii_lowercase();
-        return Err(
-            format!("NOPERM '{name}' cannot be limited to key patterns; run it as a user without patterns").into()
-        );
+        return Err(unlimitable(command));
     }
     let globs: Vec<Glob> = patterns.split(|byte| *byte == b' ').map(Glob::new).collect();
     let are_own = keys.iter().all(|key| globs.iter().any(|glob| glob.matches(key)));
     if are_own { Ok(()) } else { Err(Error::constant("NOPERM No permissions to access a key")) }
+}
+
+fn unlimitable(command: &Command) -> Error {
+    let name = command.name.to_ascii_lowercase();
+    format!("NOPERM '{name}' cannot be limited to key patterns; run it as a user without patterns").into()
 }
 
 /// Whether no extension has added a command.

@@ -8,6 +8,7 @@ use crate::OUTBOARD;
 use outboard_raft::SplitMix64;
 use outboard_test_engines::{CHORES, CHORES_KV, NOTARY_REDIS};
 use outboard_tests::{Cluster, Redis, Reply, wait_for};
+use outboard_wire::sender::WantedCallers;
 
 /// Calls the command in its arguments.
 const CALL: &str = "EVAL return(redis.call(unpack(ARGV))) 0";
@@ -74,12 +75,20 @@ fn a_timer_for_another_key_is_refused_in_every_kind_of_engine() {
 }
 
 #[test]
+fn an_engine_with_timers_needs_only_the_callers_that_have_limits() {
+    let sandbox = outboard_test_engines::sandbox();
+    let wanted = [CHORES, NOTARY_REDIS].map(|engine| sandbox.admit(engine).expect("an engine").wanted_callers());
+    assert_eq!(wanted, [WantedCallers::Limited, WantedCallers::All]);
+}
+
+#[test]
 fn a_timer_without_keys_must_belong_to_the_engine_that_schedules_it() {
     for engine in [CHORES, CHORES_KV] {
         let cluster = start(OUTBOARD, 1, engine);
         let [mut ana, _, mut root] = clients(&cluster, 1);
         if engine == CHORES_KV {
             assert_refused(&mut ana, "AFTER a:t 0 FLUSHALL");
+            assert_refused(&mut ana, "AFTER a:t 0 LITTER");
         }
         ok(&mut ana, "AFTER a:t 0 TICK 0");
         await_reply(&mut root, "TICKS", &Reply::Integer(1));
@@ -92,7 +101,9 @@ fn a_timer_without_keys_must_belong_to_the_engine_that_schedules_it() {
 fn redis_checks_the_keys_channels_and_calls_that_only_the_running_timer_finds() {
     let cluster = start(OUTBOARD, 1, NOTARY_REDIS);
     let [mut ana, mut app, mut root] = clients(&cluster, 1);
-    ok(&mut root, "MSET a:1 x b:1 x");
+    ok(&mut root, "MSET a:1 x b:1 x swept x");
+    ok(&mut ana, "SWEEP a:1");
+    await_reply(&mut root, "GET swept", &Reply::Nil);
     assert_refused(&mut ana, "AFTER a:t 0 SWAPDB 0 1");
     assert_refused(&mut ana, &format!("{CALL} AFTER a:t 0 DEL b:1"));
     assert_refused(&mut app, &format!("AFTER t 0 HOUSEKEEPING-RULES +@all {CALL} DEL b:1"));

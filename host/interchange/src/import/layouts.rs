@@ -39,8 +39,8 @@ impl Layouts {
 
     /// The part that takes a timer, if there is one.
     pub(super) fn of_timer(&self, origin: &Origin) -> Result<Option<&Part>, Misfit> {
-        let Some(name) = &origin.name else { return Ok(self.parts.last()) };
-        let part = self.named(name).or_else(|| self.parts.iter().rfind(|part| self.is_assumed(part)));
+        let named = |name| self.named(name).or_else(|| self.parts.iter().rfind(|part| self.is_assumed(part)));
+        let part = origin.name.as_deref().map_or(self.parts.last(), named);
         part.map(|part| self.check(origin, part).map(|()| part)).transpose()
     }
 

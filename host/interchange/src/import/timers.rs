@@ -124,6 +124,14 @@ impl Timers {
         let (Some(client), Some(Ok(engine)), Some(file)) = (&target.client, self.engine, self.waiting) else {
             return Ok(());
         };
+        if tally.refused > 0 && target.timers != WantedTimers::Runnable {
+            tally.note(&format!(
+                "timers that were held back, because they may need the skipped lines: {}; correct these and repeat the \
+                 import, or add --timers runnable",
+                self.count
+            ));
+            return Ok(());
+        }
         let mut file = BufReader::new(file.into_inner().map_err(|error| not_kept(error.into_error()))?);
         let (first_line, _) = file.rewind().and_then(|()| read(&mut file)).map_err(not_kept)?;
         file.rewind().map_err(not_kept)?;

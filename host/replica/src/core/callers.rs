@@ -11,8 +11,8 @@ use super::Core;
 use bytes::Bytes;
 use outboard_raft::{Index, Term};
 use outboard_wire::command::{Owner, SENDER_LEVEL};
-use outboard_wire::context::set_caller;
-use outboard_wire::sender::Caller;
+use outboard_wire::context::{sender, set_caller};
+use outboard_wire::sender::{Caller, WantedCallers};
 
 /// What the leader knows about the engines that may run its next entries.
 pub(super) struct NextEngines {
@@ -20,8 +20,8 @@ pub(super) struct NextEngines {
     pub(super) change_proposed: Index,
     /// The last term of which this node is known to have applied an entry.
     applied_term: Term,
-    /// A change of the engine, and whether one of its two engines asks for callers.
-    change: Option<(u64, bool)>,
+    /// A change of the engine, and the callers that its two engines ask for.
+    change: Option<(u64, WantedCallers)>,
 }
 
 impl NextEngines {
@@ -31,19 +31,26 @@ impl NextEngines {
 }
 
 impl Core {
-    /// On the leader: whether the next entry needs its callers.
-    pub(super) fn logs_callers(&mut self) -> bool {
-        self.control.format_level >= SENDER_LEVEL
-            && (self.active_engine_asks() || self.may_change_engine() || self.engine_of_change_asks())
+    /// On the leader: whether the next entry needs the callers of these commands.
+    pub(super) fn logs_callers(&mut self, commands: &[Vec<Bytes>]) -> bool {
+        let is_limited =
+            |command: &Vec<Bytes>| matches!(sender(command).and_then(|it| it.caller), Some(Caller::Limited(_)));
+        match self.wanted_by_active_engine().max(self.wanted_by_change()) {
+            _ if self.control.format_level < SENDER_LEVEL => false,
+            WantedCallers::All => true,
+            WantedCallers::Limited if commands.iter().any(is_limited) => true,
+            WantedCallers::Limited | WantedCallers::None => self.may_change_engine(),
+        }
     }
 
     /// Whether a read that starts now needs its caller. It may run after an upgrade.
     pub(super) fn reads_need_callers(&self) -> bool {
-        self.control.format_level >= SENDER_LEVEL && (self.active_engine_asks() || self.control.has_other_engines())
+        self.control.format_level >= SENDER_LEVEL
+            && (self.wanted_by_active_engine() == WantedCallers::All || self.control.has_other_engines())
     }
 
-    fn active_engine_asks(&self) -> bool {
-        self.component.as_ref().is_none_or(|component| component.asks_for_callers())
+    fn wanted_by_active_engine(&self) -> WantedCallers {
+        self.component.as_ref().map_or(WantedCallers::All, |component| component.wanted_callers())
     }
 
     /// Whether an unapplied entry may change the engine, as any of an earlier leader may.
@@ -55,15 +62,15 @@ impl Core {
         self.next_engines.applied_term != term || self.next_engines.change_proposed > applied
     }
 
-    /// Whether an engine asks that is on trial or stands by.
-    fn engine_of_change_asks(&mut self) -> bool {
-        let Some(change) = self.control.changes.current() else { return false };
+    /// What an engine asks for that is on trial or stands by.
+    fn wanted_by_change(&mut self) -> WantedCallers {
+        let Some(change) = self.control.changes.current() else { return WantedCallers::None };
         if self.next_engines.change.is_none_or(|(id, _)| id != change.id) {
             let loaded = [&change.from, &change.to].map(|side| self.component_store.loaded(&side.engine.digest));
-            let [Some(from), Some(to)] = loaded else { return true };
-            self.next_engines.change = Some((change.id, from.asks_for_callers() || to.asks_for_callers()));
+            let [Some(from), Some(to)] = loaded else { return WantedCallers::All };
+            self.next_engines.change = Some((change.id, from.wanted_callers().max(to.wanted_callers())));
         }
-        self.next_engines.change == Some((change.id, true))
+        self.next_engines.change.map_or(WantedCallers::All, |(_, wanted)| wanted)
     }
 }
 

@@ -33,7 +33,7 @@ impl Core {
             }
             Ok(true) => {
                 // A dry run needs the caller too.
-                name_client(std::slice::from_mut(&mut command.arguments), &context.owner, self.logs_callers());
+                name_client(std::slice::from_mut(&mut command.arguments), &context.owner, self.logs_callers(&[]));
                 self.start_write(WriteCommands::One(command), context)
             }
             Ok(false) => self.start_read(command, context),
@@ -43,7 +43,7 @@ impl Core {
     /// On the leader: checks a transaction, and proposes it as one write.
     pub(super) fn process_transaction(&mut self, mut transaction: TransactionRequest, context: RequestContext) {
         // The callers count for the size of the transaction.
-        name_client(&mut transaction.commands, &context.owner, self.logs_callers());
+        name_client(&mut transaction.commands, &context.owner, self.logs_callers(&[]));
         let Some(component) = &self.component else {
             return self.queue_until_leader(PendingRequest { body: RequestBody::Transaction(transaction), context });
         };

@@ -141,7 +141,7 @@ impl Core {
     fn propose_write(&mut self, write: Write) {
         let fuel = write.fuel();
         let Write { mut commands, context, .. } = write;
-        let with_callers = self.logs_callers();
+        let with_callers = self.logs_callers(commands.all_mut());
         // A change of the engine may have begun while the write was queued.
         if with_callers
             && name_client(commands.all_mut(), &context.owner, true)

@@ -5,8 +5,9 @@ use super::{Called, Contract, Guest, charge, stop};
 use crate::host::Host;
 use crate::limits::price;
 use crate::outcome::Failure;
-use outboard_wire::sender::{Caller, Sender};
-use wasmtime::component::{ComponentType, Linker, Lower};
+use outboard_wire::sender::{Caller, Sender, WantedCallers};
+use wasmtime::component::types::ComponentItem;
+use wasmtime::component::{Component, ComponentType, Linker, Lower};
 
 /// The name of the interface.
 pub(crate) const CALLERS: &str = "callers";
@@ -36,6 +37,18 @@ impl KnownCaller {
         let Sender { patterns, rules, .. } = given.with_limits();
         let [patterns, rules] = [patterns.or(sender.patterns), rules.or(sender.rules)].map(|it| it.map(<[u8]>::to_vec));
         Some(KnownCaller { caller, patterns, rules })
+    }
+}
+
+/// The callers that a component can learn of with the functions that it imports.
+pub(crate) fn wanted_callers(component: &Component, contract: Contract) -> WantedCallers {
+    let engine = component.engine();
+    match component.component_type().get_import(engine, &contract.interface(CALLERS)).map(|import| import.ty) {
+        None => WantedCallers::None,
+        Some(ComponentItem::ComponentInstance(imported)) if imported.get_export(engine, "current").is_none() => {
+            WantedCallers::Limited
+        }
+        Some(_) => WantedCallers::All,
     }
 }
 

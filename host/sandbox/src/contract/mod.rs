@@ -26,7 +26,7 @@ use outboard_wire::engine_log::Level;
 use wasmtime::component::{Linker, WasmStr};
 use wasmtime::{AsContextMut, Engine, StoreContextMut};
 
-pub(crate) use callers::{CALLERS, KnownCaller};
+pub(crate) use callers::{KnownCaller, wanted_callers};
 pub(crate) use hooks::{HookExports, HookFunctions, Limited};
 pub(crate) use types::*;
 
@@ -81,7 +81,7 @@ impl Contract {
             Contract::V0_1 => &["tables", "watch", "log"],
             Contract::V0_2 => &["tables", "changes", "log"],
             Contract::V0_3 => &["tables", "changes", "waiting", "log"],
-            Contract::V0_4 | Contract::V0_5 => &["tables", "changes", "waiting", CALLERS, "log"],
+            Contract::V0_4 | Contract::V0_5 => &["tables", "changes", "waiting", callers::CALLERS, "log"],
         }
     }
 }

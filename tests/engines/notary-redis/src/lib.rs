@@ -10,7 +10,7 @@ outboard_sdk::engine! {
     name: "notary-redis",
     version: "0.1.0",
     extends: redis_commands::ENGINE,
-    commands: [who, sign, signer, cosign, spare, spare_now, due, housekeeping, stamp, after, relay, forge],
+    commands: [who, sign, signer, cosign, spare, spare_now, due, housekeeping, stamp, after, relay, sweep, forge],
 }
 
 /// STAMP key -- sets a key of `redis` to the name of the caller.
@@ -30,6 +30,12 @@ fn forge(_store: &View) -> Result<()> {
 #[command(write)]
 fn after(store: &mut Store, key: Key, delay_ms: u64, words: OneOrMore<Value>) -> Result<()> {
     store.schedule_as(key, store.now_ms() + delay_ms, words)
+}
+
+/// SWEEP key -- schedules the removal of the key `swept`, for all users.
+#[command(write)]
+fn sweep(store: &mut Store, _key: Key) -> Result<()> {
+    store.schedule_shared("sweep", 0, ("DEL", "swept"))
 }
 
 /// RELAY word [word ...] -- calls a command of `redis`, and declares no keys.

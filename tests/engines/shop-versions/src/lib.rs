@@ -5,7 +5,6 @@ mod rows;
 
 use outboard_sdk::bindings::exports::outboard::engine::{commands, conversion};
 use outboard_sdk::bindings::outboard::engine::types::{Change, Context, Layout, Manifest, Moment};
-use outboard_sdk::guest::optional;
 use outboard_sdk::{Counter, Key, ReadAccess, Result, Rows, Store, Table, Value, View, command};
 use rows::*;
 use std::hint::black_box;
@@ -164,14 +163,6 @@ versions! { $
 pub struct Chosen;
 
 outboard_sdk::export!(Chosen);
-
-impl optional::Guest for Chosen {
-    const OFFERS: optional::Offers = <plain::first::ENGINE as optional::Guest>::OFFERS;
-
-    fn definition() -> &'static optional::Definition {
-        with_chosen!(optional::definition())
-    }
-}
 
 impl commands::Guest for Chosen {
     fn describe() -> Manifest {

@@ -227,7 +227,10 @@ fn entry() -> Vec<Sample> {
             stamped(Command::EngineReturn(
                 Return { change: 300, seen: [TableName(3)].into(), reason: "a".into() }.into(),
             )),
-), ("allow-loss", stamped(Command::EngineAllowLoss { change: 300, is_rollback: true, tables: vec![TableName(3)] }),
+        ),
+        (
+            "allow-loss",
+            stamped(Command::EngineAllowLoss { change: 300, is_rollback: true, tables: vec![TableName(3)] }),
         ),
         ("watch-in", stamped(Command::WatchIn { database: 9, watcher: Some(3), owner: ana(), keys: blobs(&["a"]) })),
         ("transaction", stamped(Command::Transaction { commands, watcher: Some(3), id: Some(ID), owner: ana() })),
