@@ -2,7 +2,7 @@
 
 use super::*;
 use outboard_test_engines::{CHORES, CHORES_KV};
-use outboard_wire::housekeeping::TIMERS;
+use outboard_wire::hooks::Hook;
 use outboard_wire::timers::{Head, NewTimer, TABLE, Timer, TimerEdit, TimerId, table_of};
 
 /// A timer without its sequence number, and its table.
@@ -117,7 +117,7 @@ fn edits_and_the_engine_keep_the_same_order_counts_and_names() {
                 _ => {
                     now_ms += below(2);
                     let (queue, failures) = [("PENDING", 0), ("FAILED", 1)][below(2) as usize];
-                    machine.apply_at(now_ms, engine_command(&[TIMERS, queue, "3", "0"]));
+                    machine.apply_at(now_ms, engine_command(&[Hook::RunTimers.command(), queue, "3", "0"]));
                     for (_, ran) in
                         model.extract_if(.., |(_, it)| it.at_ms <= now_ms && it.failures == failures).take(3)
                     {
@@ -139,7 +139,7 @@ fn a_repeated_edit_does_not_bring_back_a_timer_that_has_run() {
     let command = Command::EditTimers { id, owner: ana(), edit: addition(&machine, &[(TABLE, timer(1, None, "a"))]) };
     for _ in 0..2 {
         assert_eq!(machine.apply(command.clone()), count(1));
-        machine.call(&[TIMERS, "PENDING", "3", "0"]);
+        machine.call(&[Hook::RunTimers.command(), "PENDING", "3", "0"]);
         machine.reopen();
     }
     assert_eq!(machine.call(&["NOTES"]), reply("$3\r\na0,\r\n"));
