@@ -9,14 +9,21 @@ fn invalidation(keys: &[&str]) -> Reply {
     Reply::Push(vec![Reply::bulk("invalidate"), keys])
 }
 
-/// Returns a connection with RESP3 that has run these commands.
+/// Returns a connection with RESP3 that has run these commands without an invalidation. Rarely, the
+/// reply to a write overtakes its change on the way to the listener, which then sends one in vain.
 fn caching(cluster: &Cluster, node: usize, lines: &[&str]) -> Redis {
-    let mut client = cluster.redis_client(node);
-    for line in ["HELLO 3"].iter().chain(lines) {
-        let reply = run(&mut client, line);
-        assert!(!reply.is_error() && !matches!(reply, Reply::Push(_)), "{line}: {reply:?}");
+    for _ in 0..3 {
+        let mut client = cluster.redis_client(node);
+        let is_quiet = |line: &&str| {
+            let reply = run(&mut client, line);
+            assert!(!reply.is_error(), "{line}: {reply:?}");
+            !matches!(reply, Reply::Push(_))
+        };
+        if ["HELLO 3"].iter().chain(lines).all(is_quiet) {
+            return client;
+        }
     }
-    client
+    panic!("{lines:?} cause an invalidation each time")
 }
 
 #[track_caller]
@@ -42,7 +49,7 @@ fn every_mode_gets_its_invalidations_for_writes_through_any_node() {
         let mut redirected = cluster.redis_client(node);
         assert_eq!(run(&mut redirected, &format!("CLIENT TRACKING ON REDIRECT {id}")), Reply::ok());
         run(&mut redirected, "GET b");
-        assert_eq!(fields(&mut redirected, "clients")["tracking_clients"], "5");
+        wait_for("five clients", || (fields(&mut redirected, "clients")["tracking_clients"] == "5").then_some(()));
 
         for line in ["SET a 1", "SET a 2", "DEL b", "INCR c", "MSET user:1 x other y user:2 z", "SET end 1"] {
             run(&mut writer, line);
