@@ -153,19 +153,7 @@ impl Findings {
             let help = format!("correct the conversion; {}", self.tables.names[0].give_up(&checks.switch));
             return Err(CliError::new(Code::UpgradeRefused, format!("the check failed: {first}")).help(help));
         }
-        warnings.iter().for_each(|warning| hint::say(&format!("WARNING: {warning}")));
-        if warnings.is_empty() || options.yes {
-            return Ok(());
-        }
-        if !confirm::is_possible() {
-            hint::say("WARNING: switching anyway, because nobody can be asked; --strict refuses such an engine");
-            return Ok(());
-        }
-        // The connection must stay alive meanwhile.
-        match tokio::task::spawn_blocking(|| confirm::ask("Switch to the new engine anyway?")).await {
-            Ok(true) => Ok(()),
-            Ok(false) | Err(_) => Err(CliError::new(Code::NotConfirmed, "the switch was not confirmed")),
-        }
+        confirm(&warnings, options.yes, "switch", "Switch to the new engine anyway?").await
     }
 
     /// Differences that may be intended.
@@ -282,6 +270,28 @@ impl TrialFindings {
             "compared_writes": self.sum(|counts| counts.compared_writes),
             "samples": samples,
         })
+    }
+}
+
+/// Shows the warnings before a step, and asks at a terminal unless the answer is known to be `yes`.
+pub(super) async fn confirm(
+    warnings: &[String],
+    yes: bool,
+    step: &str,
+    question: &'static str,
+) -> Result<(), CliError> {
+    warnings.iter().for_each(|warning| hint::say(&format!("WARNING: {warning}")));
+    if warnings.is_empty() || yes {
+        return Ok(());
+    }
+    if !confirm::is_possible() {
+        hint::say(&format!("WARNING: {step}ing anyway, because nobody can be asked; --strict refuses such a {step}"));
+        return Ok(());
+    }
+    // The connection must stay alive meanwhile.
+    match tokio::task::spawn_blocking(move || confirm::ask(question)).await {
+        Ok(true) => Ok(()),
+        Ok(false) | Err(_) => Err(CliError::new(Code::NotConfirmed, format!("the {step} was not confirmed"))),
     }
 }
 

@@ -5,8 +5,7 @@ use super::changes::{self, BY_OPERATOR, not_ended};
 use super::checks;
 use super::names::Names;
 use crate::error::{CliError, Code};
-use crate::hint::{self, hint};
-use crate::input::confirm;
+use crate::hint::hint;
 use crate::input::global::Global;
 use crate::output::Output;
 use crate::remote::session;
@@ -76,8 +75,9 @@ pub(crate) async fn rollback(client: &Client, options: &Options) -> Result<(Opti
     let (mut seen, mut attempts) = (Vec::new(), 1..ATTEMPTS_MAX);
     let mut price = Price::of(client, &change, options).await?;
     loop {
-        price.confirm(&seen, options).await?;
-        seen.extend(price.unseen(&seen).tables.into_keys());
+        let unseen = price.unseen(&seen);
+        checks::confirm(&price.warnings(&unseen), options.yes, "return", "Return to the old engine anyway?").await?;
+        seen.extend(unseen.tables.into_keys());
         // The cluster must not remember the permission of a command that fails before this point.
         if price.changes_allowance {
             client.allow_loss(change.id, true, &Vec::from_iter(price.losses.allowed.iter().copied())).await?;
@@ -178,23 +178,5 @@ impl Price {
     /// The losses that neither the operator nor the engine has named.
     fn warnings(&self, losses: &Losses) -> Vec<String> {
         self.names.describe(losses, |loss, is_allowed| !is_allowed && !loss.is_declared())
-    }
-
-    /// Shows the warnings that the operator has not seen, and asks at a terminal.
-    async fn confirm(&self, seen: &[TableName], options: &Options) -> Result<(), CliError> {
-        let warnings = self.warnings(&self.unseen(seen));
-        warnings.iter().for_each(|warning| hint::say(&format!("WARNING: {warning}")));
-        if warnings.is_empty() || options.yes {
-            return Ok(());
-        }
-        if !confirm::is_possible() {
-            hint::say("WARNING: returning anyway, because nobody can be asked; --strict refuses such a return");
-            return Ok(());
-        }
-        // The connection must stay alive meanwhile.
-        match tokio::task::spawn_blocking(|| confirm::ask("Return to the old engine anyway?")).await {
-            Ok(true) => Ok(()),
-            Ok(false) | Err(_) => Err(CliError::new(Code::NotConfirmed, "the return was not confirmed")),
-        }
     }
 }
