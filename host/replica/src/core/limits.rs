@@ -201,6 +201,7 @@ impl Core {
         }
         if is_pulse {
             self.repeat_program(out);
+            self.show_level_of_health(out);
         }
     }
 
