@@ -11,7 +11,6 @@ use crate::reply::ReplyHandle;
 use crate::settings::RELEASED_LEVEL_MIN;
 use outboard_raft::NodeId;
 use outboard_wire::command::Command;
-use outboard_wire::health::HEALTH_LEVEL;
 use outboard_wire::peer::Program;
 use std::collections::BTreeMap;
 
@@ -20,8 +19,8 @@ pub(super) struct FormatLevels {
     own: u8,
     /// Levels of the peers that this node is connected to.
     peers: BTreeMap<NodeId, u8>,
-    /// What each peer has reported last, also if it is no longer connected.
-    programs: BTreeMap<NodeId, Program>,
+    /// The version that each peer has reported last, also if it is no longer connected.
+    versions: BTreeMap<NodeId, String>,
     /// When this node last proposed a higher level.
     proposed_us: Option<u64>,
 }
@@ -31,7 +30,7 @@ const PROPOSE_AGAIN_US: u64 = 1_000_000;
 
 impl FormatLevels {
     pub(super) fn new(own: u8) -> FormatLevels {
-        FormatLevels { own, peers: BTreeMap::new(), programs: BTreeMap::new(), proposed_us: None }
+        FormatLevels { own, peers: BTreeMap::new(), versions: BTreeMap::new(), proposed_us: None }
     }
 
     /// The version and format level that this node reports to its peers.
@@ -41,13 +40,13 @@ impl FormatLevels {
 
     pub(super) fn on_program(&mut self, from: NodeId, program: &Program) {
         self.peers.insert(from, program.format_level);
-        self.programs.insert(from, program.clone());
+        self.versions.insert(from, program.version.clone());
     }
 
     /// Names both versions if the peer runs another one than this node, for a log line.
     pub(super) fn version_difference(&self, peer: NodeId) -> Option<String> {
         let own = self.own_program().version;
-        let other = self.programs.get(&peer).map(|program| &program.version).filter(|other| **other != own)?;
+        let other = self.versions.get(&peer).filter(|other| **other != own)?;
         Some(format!("this node runs {own} and the peer runs {other}, which may be the cause"))
     }
 
@@ -64,11 +63,7 @@ impl FormatLevels {
     /// A peer has sent a message that needs this level. It does not repeat its level if only this
     /// node's connection to it was lost.
     pub(super) fn on_message_of_level(&mut self, peer: NodeId, level: u8) {
-        let known = self.peers.entry(peer).or_insert(level);
-        // The message may be from before a downgrade.
-        if self.programs.get(&peer).is_none_or(|program| program.format_level >= level) {
-            *known = level.max(*known);
-        }
+        self.peers.entry(peer).or_insert(level);
     }
 
     pub(super) fn on_peer_down(&mut self, peer: NodeId) {
@@ -96,13 +91,6 @@ impl Core {
         if let Some(level) = self.common_format_level().filter(|level| *level > self.control.format_level) {
             self.format_levels.proposed_us = Some(now_us);
             self.propose_own(Command::FormatLevel(level), ReplyHandle::Discard);
-        }
-    }
-
-    /// Learns from a report on a peer's health that it supports their level.
-    pub(super) fn on_level_of_health(&mut self, peer: NodeId) {
-        if self.control.format_level < HEALTH_LEVEL && self.connected_peers.contains(&peer) {
-            self.format_levels.on_message_of_level(peer, HEALTH_LEVEL);
         }
     }
 
@@ -136,17 +124,6 @@ mod tests {
         assert_eq!(levels.common(NodeId(1), nodes()), Some(3));
         levels.on_peer_down(NodeId(2));
         assert_eq!(levels.common(NodeId(1), nodes()), None, "n2 may come back with an older version");
-    }
-
-    #[test]
-    fn a_level_that_was_forgotten_with_a_connection_follows_from_later_messages() {
-        let (mut levels, peer) = (FormatLevels::new(6), NodeId(2));
-        for reported in [6, 5] {
-            levels.on_program(peer, &Program { version: String::new(), format_level: reported });
-            levels.on_peer_down(peer);
-            [5, 6, 5].into_iter().for_each(|level| levels.on_message_of_level(peer, level));
-            assert_eq!(levels.common(NodeId(1), [peer].into_iter()), Some(reported));
-        }
     }
 
     #[test]

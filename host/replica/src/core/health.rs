@@ -197,13 +197,6 @@ impl Core {
         Some(self.health.reports.of(leader)?.tables_bytes).filter(|bytes| *bytes > 0)
     }
 
-    /// Until the cluster has the level of these reports, they also show that this node supports it.
-    pub(super) fn show_level_of_health(&self, out: &mut Vec<Action>) {
-        if self.control.format_level < HEALTH_LEVEL {
-            out.extend(self.send_health(self.health.own()));
-        }
-    }
-
     fn send_health(&self, health: &NodeHealth) -> impl Iterator<Item = Action> {
         let understands = |peer: &&NodeId| {
             self.control.format_level >= HEALTH_LEVEL || self.format_levels.supports(**peer, HEALTH_LEVEL)

@@ -201,7 +201,6 @@ impl Core {
         }
         if is_pulse {
             self.repeat_program(out);
-            self.show_level_of_health(out);
         }
     }
 

@@ -496,7 +496,6 @@ impl Core {
             }
             PeerMessage::DiskSpace(space) => _ = self.disks.on_report(from, space, &self.control),
             PeerMessage::Health(health) => {
-                self.on_level_of_health(from);
                 self.log_holds.on_health(from, &health);
                 self.health.on_report(from, health);
             }
