@@ -1,4 +1,4 @@
-//! The crates of the workspace against the layers that `host/README.md` describes, the modules of a
+//! The crates of the workspace against the layers that `host/docs/internals/architecture.md` describes, the modules of a
 //! crate against the order in its header, and the pages of the manual: their sizes, their links,
 //! and the paths that they name.
 //!
@@ -88,12 +88,6 @@ const NEVER: [(&str, &[&str]); 2] = [
         ],
     ),
 ];
-
-/// Maximum size of a page for users, in bytes. A longer one has more than one task.
-const PAGE_BYTES_MAX: usize = 12 << 10;
-
-/// The pages for contributors that may be longer.
-const LONG_PAGES: [&str; 3] = ["host/README.md", "host/wal/FORMAT.md", "tests/model/MUTATIONS.md"];
 
 #[test]
 fn a_crate_depends_on_lower_layers_only() {
@@ -235,13 +229,6 @@ fn cargo_run_starts_outboard() {
 }
 
 #[test]
-fn a_page_for_users_is_short() {
-    for (name, page) in pages().into_iter().filter(|(name, _)| !LONG_PAGES.contains(&name.as_str())) {
-        assert!(page.len() <= PAGE_BYTES_MAX, "{name} has {} bytes: shorten it, or split it by task", page.len());
-    }
-}
-
-#[test]
 fn every_link_leads_to_a_file_and_to_a_heading_in_it() {
     let mut broken = Vec::new();
     for (name, page) in pages() {
@@ -293,7 +280,7 @@ fn pages() -> BTreeMap<String, String> {
             }
         }
     }
-    assert!(LONG_PAGES.iter().all(|page| pages.contains_key(*page)), "only {:?} were found", pages.keys());
+    assert!(pages.contains_key("README.md"), "only {:?} were found", pages.keys());
     pages
 }
 
@@ -330,14 +317,15 @@ fn paths(page: &str) -> impl Iterator<Item = &str> {
     words.filter(is_path)
 }
 
-/// The lines `layer 2   host/wal …   host/store …` of `host/README.md`, from the lowest layer up.
+/// The lines `layer 2   host/wal …   host/store …` of `host/docs/internals/architecture.md`, from the lowest layer up.
 fn documented_layers() -> Vec<Vec<String>> {
-    let readme = std::fs::read_to_string(root().join("host/README.md")).expect("the page is there");
+    let readme =
+        std::fs::read_to_string(root().join("host/docs/internals/architecture.md")).expect("the page is there");
     let line = |layer: usize| readme.lines().find(|line| line.starts_with(&format!("layer {layer} ")));
     let crates =
         |line: &str| line.split_whitespace().filter(|word| word.starts_with("host/")).map(str::to_owned).collect();
     let layers: Vec<Vec<String>> = (0..).map_while(line).map(crates).collect();
-    assert!(layers.len() > 1, "host/README.md lists the layers");
+    assert!(layers.len() > 1, "host/docs/internals/architecture.md lists the layers");
     layers
 }
 

@@ -1,4 +1,4 @@
-//! The tables of `host/cli/LIMITS.md` against the module that defines the limits,
+//! The tables of `host/docs/reference/limits.md` against the module that defines the limits,
 //! `host/wire/src/limits.rs`. After a change of a limit:
 //!
 //! ```text
@@ -35,7 +35,7 @@ const FOR_USERS: [(&str, &str, &str); 9] = [
 #[test]
 fn the_page_for_users_has_their_limits_and_the_parts_of_the_memory_budget() {
     check_page(
-        "host/cli/LIMITS.md",
+        "host/docs/reference/limits.md",
         &[("settings", settings_table()), ("limits", users_table()), ("memory", memory_table())],
     );
 }

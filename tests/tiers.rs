@@ -1,4 +1,4 @@
-//! Every test belongs to a tier, so that none is left out unnoticed. `tests/README.md` has the rules.
+//! Every test belongs to a tier, so that none is left out unnoticed. `host/docs/internals/tests.md` has the rules.
 
 use super::{metadata, root, text};
 use serde_json::Value;
@@ -47,7 +47,7 @@ fn the_name_of_a_test_agrees_with_the_reason_why_it_is_ignored() {
                 Some(_) => (false, true),
             };
             let found = (name.starts_with("outside_"), name.ends_with("_manually"));
-            assert_eq!(found, expected, "{}: {name}: see tests/README.md", file.display());
+            assert_eq!(found, expected, "{}: {name}: see host/docs/internals/tests.md", file.display());
         }
     }
 }
@@ -56,7 +56,7 @@ fn the_name_of_a_test_agrees_with_the_reason_why_it_is_ignored() {
 #[test]
 fn every_guarantee_names_a_test_that_exists() {
     let read = |path: PathBuf| std::fs::read_to_string(path).expect("the file is text");
-    let page = read(root().join("host/docs/guarantees.md"));
+    let page = read(root().join("host/docs/concepts/guarantees.md"));
     let workloads = read(root().join("tests/processes/guarantees/mod.rs"));
     let code: String = rust_files(&root().join("tests")).into_iter().map(read).collect();
     for section in page.split("\n## ").skip(1) {

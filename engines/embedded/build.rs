@@ -31,7 +31,7 @@ const CARRIED_CRATES: [&str; 7] = [
     "engines/redis-rdb",
 ];
 /// The other files and directories that the program carries.
-const CARRIED: [&str; 20] = [
+const CARRIED: [&str; 13] = [
     "Cargo.toml",
     "Cargo.lock",
     "engines/examples/job-queue/src",
@@ -41,13 +41,6 @@ const CARRIED: [&str; 20] = [
     "engines/examples/rate-limiter/src",
     "sdk/LICENSE",
     "sdk/README.md",
-    "sdk/CONVERSIONS.md",
-    "sdk/EXTENDING.md",
-    "sdk/LANGUAGES.md",
-    "sdk/REFERENCE.md",
-    "sdk/REPLACING.md",
-    "sdk/TABLES.md",
-    "sdk/TESTING.md",
     "sdk/engine.wit",
     "sdk/js",
     "sdk/python",

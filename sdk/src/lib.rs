@@ -207,7 +207,7 @@ pub use outboard_sdk_macros::hook;
 ///
 /// `converts: ["ledger/1" => { forward: { rules }, back: { rules } }]` has rules for the tables of
 /// the other layout, and optionally for those of the engine's own. A table without a rule is
-/// copied. `sdk/CONVERSIONS.md` has an example.
+/// copied. `host/docs/engines/conversions.md` has an example.
 ///
 /// | rule | meaning |
 /// | --- | --- |

@@ -144,8 +144,8 @@ fn the_backup_in_the_readme_is_saved_restored_and_exported() {
     let node = host.start("unset OUTBOARD_ENGINE;", &start);
     wait_for("the node to start", || node.stderr_text().contains("listens on").then_some(()));
     // The export shows the keys that the example of the backup has written.
-    let export = examples("host/cli/EXPORT.md", "outboard export users");
-    for example in examples("host/cli/BACKUPS.md", "backup save").into_iter().chain(export) {
+    let export = examples("host/docs/using/export.md", "outboard export users");
+    for example in examples("host/docs/operating/backups.md", "backup save").into_iter().chain(export) {
         let with_paths = |text: &str| {
             let text =
                 text.replace("nightly.obk", &in_home("nightly.obk")).replace("users.jsonl", &in_home("users.jsonl"));
@@ -165,7 +165,7 @@ fn a_cluster_that_is_created_offline_starts_and_serves() {
     let host = Host::new(home.path());
     let addresses = free_addresses(3);
     let mut nodes = Vec::new();
-    for mut example in examples("host/cli/CLUSTER.md", "cluster init") {
+    for mut example in examples("host/docs/operating/cluster.md", "cluster init") {
         for (number, address) in addresses.iter().enumerate() {
             example.line = example.line.replace(&format!("127.0.0.1:441{number}"), &address.to_string());
         }
@@ -184,7 +184,8 @@ fn outside_the_tour_leads_from_nothing_to_a_rolling_upgrade() {
     require_program("curl", "curl");
     let home = tempfile::tempdir().expect("a temporary directory can be created");
     let blocks = ["--out tour", "save tour.obk", ">changes", "ends the tour"];
-    let tour: Vec<Example> = blocks.into_iter().flat_map(|text| examples("host/cli/README.md", text)).collect();
+    let tour: Vec<Example> =
+        blocks.into_iter().flat_map(|text| examples("host/docs/getting-started/tour.md", text)).collect();
     let programs = Path::new(OUTBOARD).parent().expect("the program is in a directory").display();
     let mut script = format!("set -e; cd; PATH='{programs}':$PATH; trap 'kill -9 $(jobs -pr) || true' EXIT\n");
     script.push_str("export OUTBOARD_DISK_RESERVE=0 OUTBOARD_TIMEOUT=1m no_proxy=127.0.0.1\n");

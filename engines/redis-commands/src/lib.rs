@@ -24,7 +24,7 @@
 //! # }
 //! ```
 //!
-//! Replies, errors and events are those of Redis. `host/redis/DIFFERENCES.md` lists the exceptions,
+//! Replies, errors and events are those of Redis. `host/docs/reference/redis-differences.md` lists the exceptions,
 //! and `engines/redis/tests` compares random commands with a real server.
 //!
 //! - `keyspace` finds, writes and removes keys, and frees what expired and deleted keys leave.

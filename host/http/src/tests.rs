@@ -143,7 +143,7 @@ fn the_readme_lists_every_metric() {
     for (name, kind, help) in families() {
         table.push_str(&format!("| `{name}` | {kind} | {help} |\n"));
     }
-    let path = home().join("README.md");
+    let path = home().join("../docs/operating/monitoring.md");
     let text = fs::read_to_string(&path).expect("the README is there");
     let begin = "<!-- metrics: begin -->\n";
     let end = "<!-- metrics: end -->";
@@ -153,7 +153,10 @@ fn the_readme_lists_every_metric() {
     if std::env::var_os("UPDATE_METRICS").is_some() {
         fs::write(&path, current).expect("writable");
     } else {
-        assert!(text == current, "the table in host/http/README.md is out of date; see the header of this test");
+        assert!(
+            text == current,
+            "the table in host/docs/operating/monitoring.md is out of date; see the header of this test"
+        );
     }
 }
 
@@ -164,7 +167,12 @@ fn alerts_and_the_dashboard_use_metrics_that_exist() {
     let parts: Vec<String> =
         parts.flat_map(|name| ["_bucket", "_count", "_sum"].map(|it| format!("{name}{it}"))).collect();
     known.extend(parts);
-    for file in ["monitoring/alerts.yml", "monitoring/alerts.test.yml", "monitoring/dashboard.json", "README.md"] {
+    for file in [
+        "monitoring/alerts.yml",
+        "monitoring/alerts.test.yml",
+        "monitoring/dashboard.json",
+        "../docs/operating/monitoring.md",
+    ] {
         let text = fs::read_to_string(home().join(file)).expect("the file is there");
         let words = text.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
         for name in words.filter(|word| word.starts_with("outboard_")) {

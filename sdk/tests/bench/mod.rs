@@ -28,7 +28,9 @@ fn the_scripts_pass() {
 
 #[test]
 fn the_script_of_the_readme_passes() {
-    let (_, rest) = include_str!("../../TESTING.md").split_once("```text\n# tests/tickets.txt").expect("the example");
+    let (_, rest) = include_str!("../../../host/docs/engines/testing.md")
+        .split_once("```text\n# tests/tickets.txt")
+        .expect("the example");
     let engine = run_script(&ENGINE, &format!("#{}", rest.split("```").next().expect("its end")));
     assert_eq!(engine.now_ms() - TestEngine::new(&ENGINE).now_ms(), 500);
 }

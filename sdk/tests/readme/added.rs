@@ -1,4 +1,4 @@
-//! The additive changes of `TABLES.md`.
+//! The additive changes of `host/docs/engines/changing-tables.md`.
 
 use outboard_sdk::Row;
 

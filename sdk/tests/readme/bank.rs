@@ -1,4 +1,4 @@
-//! The engine that the example in `sdk/CONVERSIONS.md` replaces.
+//! The engine that the example in `host/docs/engines/conversions.md` replaces.
 
 use outboard_sdk::{Result, Row, Rows, Store, View, command};
 

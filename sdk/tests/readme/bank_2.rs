@@ -1,4 +1,4 @@
-//! The example in `sdk/CONVERSIONS.md`.
+//! The example in `host/docs/engines/conversions.md`.
 
 use outboard_sdk::{Converted, Pieces, Result, Row, Rows, Store, View, command};
 

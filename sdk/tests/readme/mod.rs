@@ -13,7 +13,7 @@ mod visits;
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
 mod visits_2;
 
-// The test in `sdk/TESTING.md`.
+// The test in `host/docs/engines/testing.md`.
 use outboard_sdk::testing::run_script;
 
 #[test]

@@ -1,4 +1,4 @@
-//! The example of tables in `sdk/README.md`.
+//! The example of tables in `host/docs/engines/first-engine.md`.
 
 use outboard_sdk::{Counter, Options, Reply, Result, Row, Rows, Store, View, command};
 

@@ -1,4 +1,4 @@
-//! The first engine in `sdk/README.md`.
+//! The first engine in `host/docs/engines/first-engine.md`.
 
 use outboard_sdk::{Key, OneOrMore, Result, Row, Rows, Store, View, command};
 

@@ -1,4 +1,4 @@
-//! The second layout in `sdk/REPLACING.md`.
+//! The second layout in `host/docs/engines/new-versions.md`.
 
 use outboard_sdk::{Key, Result, Row, Rows, Store, View, command};
 

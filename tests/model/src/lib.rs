@@ -11,7 +11,7 @@
 //!   schedules.
 //!
 //! `cargo test --test checks` searches small versions of the models, runs three mutations,
-//! checks `MUTATIONS.md` against the source, and runs the last two items.
+//! checks `mutation-tests.md` against the source, and runs the last two items.
 
 pub mod bounded_model;
 pub mod hashed;

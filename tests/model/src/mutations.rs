@@ -4,7 +4,7 @@
 //!
 //! The simulator breaks guarantees of disks, nodes and clients, for example that a node syncs a
 //! write before it acknowledges it: see `outboard_sim::mutation::Mutation`, and run `cargo run
-//! --release -p outboard-sim -- --mutations`. `MUTATIONS.md` contains the results.
+//! --release -p outboard-sim -- --mutations`. `mutation-tests.md` contains the results.
 //! `tests/checks/mutations.rs` compares that table with the source code and runs the scripts on a
 //! few mutations; the full run takes a quarter of an hour and is started by hand.
 

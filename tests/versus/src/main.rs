@@ -3,9 +3,9 @@
 //!
 //! | first argument | benchmark | described in |
 //! | --- | --- | --- |
-//! | `redis` | servers for Redis clients | `README.md`, `redis/` |
-//! | `draw` | none: it makes the table and the picture of a saved run of `redis` | `README.md` |
-//! | `distant` | the same servers with a slower network and disk | `DISTANT.md`, `distant/` |
+//! | `redis` | servers for Redis clients | `speed.md`, `redis/` |
+//! | `draw` | none: it makes the table and the picture of a saved run of `redis` | `speed.md` |
+//! | `distant` | the same servers with a slower network and disk | `latency.md`, `distant/` |
 //! | a flag, or none | etcd | `etcd/` |
 
 #[cfg(feature = "etcd")]

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 /// One mutation each of elections, replication and reads.
 const SAMPLES: [&str; 3] = ["one-vote", "own-term-commit", "read-this-round"];
 
-/// What `MUTATIONS.md` says about a mutation.
+/// What `mutation-tests.md` says about a mutation.
 struct Row {
     /// Pairs of a model and the property that it violates.
     models: Vec<(&'static str, &'static str)>,
@@ -23,8 +23,10 @@ struct Row {
 
 fn row(mutation: &Mutation) -> Row {
     let start = format!("| `{}` | {} |", mutation.name, mutation.effect);
-    let row = include_str!("../../MUTATIONS.md").lines().find_map(|line| line.strip_prefix(&start));
-    let row = row.unwrap_or_else(|| panic!("{}: run the mutations again and update MUTATIONS.md", mutation.name));
+    let row = include_str!("../../../../host/docs/internals/mutation-tests.md")
+        .lines()
+        .find_map(|line| line.strip_prefix(&start));
+    let row = row.unwrap_or_else(|| panic!("{}: run the mutations again and update mutation-tests.md", mutation.name));
     let [models, tests, scripts, ""] = row.split('|').map(str::trim).collect::<Vec<_>>()[..] else { panic!("{row}") };
     let quoted = |cell: &'static str| cell.split('`').skip(1).step_by(2);
     let models = models.split_terminator("<br>").map(|model| model.split_once(": ").unwrap());

@@ -13,7 +13,7 @@ use std::path::Path;
 /// The promise covers the crates in and below these folders.
 const LIBRARIES: [&str; 5] = ["sdk", "host/client", "host/raft", "engines/kv-commands", "engines/redis-commands"];
 
-/// The first release that has a list. `host/cli/UPGRADING.md` has the changes up to it.
+/// The first release that has a list. `host/docs/operating/upgrading.md` has the changes up to it.
 const FIRST_LISTED: &str = "7c94ccb";
 
 /// Returns the sources of a checkout's libraries, and their names.

@@ -2,7 +2,7 @@
 //!
 //! `group.rs` starts a peer behind the delays of `proxy.rs` and `disk.rs`. `counts.rs` counts the
 //! round trips and syncs of a request, and `rates.rs` runs the loads of `generator.rs`. Each of the
-//! two has a section in `DISTANT.md`.
+//! two has a section in the manual's `latency.md`.
 
 mod counts;
 mod disk;
@@ -19,7 +19,7 @@ use crate::redis::peer::Peer;
 use anyhow::{Context, Result, bail, ensure};
 use group::Group;
 
-const PAGE: &str = "DISTANT.md";
+const PAGE: &str = "../../host/docs/reference/latency.md";
 /// Help for the command-line arguments.
 const USAGE: &str = "[--only counts|rates] [--seconds 2] [--rounds 3] [--publish] [--build NAME]";
 

@@ -5,7 +5,7 @@
 //! `lineup.rs` chooses the servers and `peer.rs` starts them. `load.rs` lists the loads, and
 //! `contestant.rs` runs one for as long as `length.rs` says. `threads.rs` divides the processor
 //! time, `goals.rs` has the ratios to reach, and `report.rs` prints the medians.
-//! `summary.rs` reads a saved run, `picture.rs` draws it, and `page.rs` puts it into `README.md`.
+//! `summary.rs` reads a saved run, `picture.rs` draws it, and `page.rs` puts it into `speed.md`.
 
 mod bullmq;
 mod contestant;

@@ -1,4 +1,4 @@
-//! Saves a run beside `README.md`, and makes the table and the picture of that page from it.
+//! Saves a run, and makes the table and the picture of the manual's `speed.md` from it.
 
 use super::length::Plan;
 use super::lineup;
@@ -11,8 +11,8 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 
-const PAGE: &str = "README.md";
-const PICTURE: &str = "speed.svg";
+const PAGE: &str = "../../host/docs/reference/speed.md";
+const PICTURE: &str = "../../host/docs/reference/speed.svg";
 
 /// The run that the page shows.
 pub(super) fn results_file() -> PathBuf {

@@ -5,7 +5,7 @@ use outboard_test_support::RedisServer;
 use crate::harness::{self, Value};
 
 /// The page has a row that lists what scripts cannot call.
-const DIFFERENCES: &str = include_str!("../../../../../host/redis/DIFFERENCES.md");
+const DIFFERENCES: &str = include_str!("../../../../../host/docs/reference/redis-differences.md");
 
 fn text(value: &Value) -> String {
     match value {

@@ -127,8 +127,7 @@ impl Findings {
         if losses.forbidden().all(|(name, _)| name.is_timers()) {
             return Some(error.help(names.give_up(losses)));
         }
-        let declare =
-            "correct the conversion, or declare in it what is dropped, altered or rebuilt (sdk/CONVERSIONS.md)";
+        let declare = "correct the conversion, or declare in it what is dropped, altered or rebuilt (host/docs/engines/conversions.md)";
         Some(error.help(format!("{declare}; {}", names.give_up(losses))))
     }
 

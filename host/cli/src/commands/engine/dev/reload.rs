@@ -16,8 +16,7 @@ use outboard_component::Linking;
 use outboard_wire::client::engine_title;
 use outboard_wire::command::{Digest, EngineRecord};
 
-const REFUSED_HELP: &str =
-    "see .outboard/sdk/CONVERSIONS.md for a new layout, or delete the data with outboard engine dev --reset";
+const REFUSED_HELP: &str = "see .outboard/host/docs/engines/conversions.md for a new layout, or delete the data with outboard engine dev --reset";
 
 /// Builds the project on a thread of its own, which the end of the program does not wait for.
 pub(super) async fn build(project: &Project) -> Result<Component, CliError> {
