@@ -17,9 +17,9 @@
 //!
 //! 1. `on_request` decodes the client's request, checks its permission and passes it to the core,
 //!    together with a `ReplyHandle`, the handle through which the client gets its response.
-//! 2. The core of a follower forwards the request to the leader (`replica/src/core/forwarding.rs`).
+//! 2. The core of a follower forwards the request to the leader (`replica/src/core/handlers/forwarding.rs`).
 //!    The core of the leader appends it to its Raft log as an entry
-//!    (`replica/src/core/commands.rs`) and remembers the reply under the entry's position.
+//!    (`replica/src/core/handlers/writes.rs`) and remembers the reply under the entry's position.
 //! 3. The next `flush` returns `Action::Send`, which replicates the entry, and `Action::Log`, which
 //!    hands it to the thread that writes the log. That thread reports `Event::Persisted` after the
 //!    sync.

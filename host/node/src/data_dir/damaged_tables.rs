@@ -1,6 +1,6 @@
 //! Sets damaged tables aside, so that a snapshot can replace them. They are deleted when the other
 //! nodes have restored all data. Until then they might be the last copy of some, so they go earlier
-//! only if the snapshot needs their room and a majority has all data (`replica/src/core/catch_up.rs`).
+//! only if the snapshot needs their room and a majority has all data (`replica/src/core/duties/catch_up.rs`).
 //!
 //! ```text
 //! DIR/damaged/found      what is damaged; the next start moves the tables

@@ -2,7 +2,7 @@
 //! free space in an emergency.
 //!
 //! Below its reserve, a node pauses replication, or the cluster rejects writes that add data
-//! (`replica/src/core/health.rs`). The remaining space is needed to continue: deletions are written
+//! (`replica/src/core/duties/health.rs`). The remaining space is needed to continue: deletions are written
 //! to the log, and the tables only shrink when their files are rewritten without the deleted data,
 //! before the old files are removed. On a disk of less than a few GB, data can therefore take up
 //! only about two thirds of the space.

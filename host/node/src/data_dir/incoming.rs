@@ -77,7 +77,7 @@ impl Incoming {
 
     /// Measures the space for a snapshot. It may use an eighth of the reserve, so that a node of a
     /// full cluster can be replaced by one with the same disk. With less, the node would take no
-    /// entries afterwards (`replica/src/core/health/own.rs`).
+    /// entries afterwards (`replica/src/core/duties/health/own.rs`).
     pub(crate) fn room(&self) -> io::Result<Room> {
         let DiskSpace { free, reserve, .. } = self.space()?;
         let (tables, set_aside) = (self.store.bytes_on_disk(), self.set_aside.bytes());

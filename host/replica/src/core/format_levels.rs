@@ -6,16 +6,13 @@
 //! log entry on. Before that entry, a node can still be downgraded. After it, the older version
 //! refuses to start on the data, with an error that says why.
 
-use super::Core;
-use crate::reply::ReplyHandle;
 use crate::settings::RELEASED_LEVEL_MIN;
 use outboard_raft::NodeId;
-use outboard_wire::command::Command;
 use outboard_wire::peer::Program;
 use std::collections::BTreeMap;
 
 /// The levels that this node and its peers support.
-pub(super) struct FormatLevels {
+pub(crate) struct FormatLevels {
     own: u8,
     /// Levels of the peers that this node is connected to.
     peers: BTreeMap<NodeId, u8>,
@@ -72,38 +69,24 @@ impl FormatLevels {
 
     /// The highest level that all of these nodes support, or `None` if one of them is not
     /// connected.
-    fn common(&self, own: NodeId, mut members: impl Iterator<Item = NodeId>) -> Option<u8> {
+    pub(super) fn common(&self, own: NodeId, mut members: impl Iterator<Item = NodeId>) -> Option<u8> {
         members.try_fold(self.own, |common, member| {
             let level = if member == own { Some(self.own) } else { self.peers.get(&member).copied() };
             level.map(|level| level.min(common))
         })
     }
-}
 
-impl Core {
-    /// Proposes a higher level once all members support it.
-    pub(super) fn raise_format_level(&mut self) {
-        let now_us = self.now.mono_us;
-        let is_proposed = self.format_levels.proposed_us.is_some_and(|at_us| now_us - at_us < PROPOSE_AGAIN_US);
-        if is_proposed || !self.is_leader() || !self.clock.is_leading() {
-            return;
-        }
-        if let Some(level) = self.common_format_level().filter(|level| *level > self.control.format_level) {
-            self.format_levels.proposed_us = Some(now_us);
-            self.propose_own(Command::FormatLevel(level), ReplyHandle::Discard);
-        }
+    /// The level of a new cluster of which some members are not connected. They may run any release.
+    pub(super) fn assumed(&self) -> u8 {
+        self.peers.values().copied().fold(self.own, u8::min).min(RELEASED_LEVEL_MIN)
     }
 
-    /// The level of a new cluster. Members that are not connected may run any release.
-    pub(super) fn first_format_level(&self) -> u8 {
-        let levels = &self.format_levels;
-        let connected = levels.peers.values().copied().fold(levels.own, u8::min);
-        self.common_format_level().unwrap_or(connected.min(RELEASED_LEVEL_MIN))
-    }
-
-    /// The highest level that all members support, or `None` if one of them is not connected.
-    pub(super) fn common_format_level(&self) -> Option<u8> {
-        self.format_levels.common(self.raft.id(), self.control.directory.nodes())
+    /// Returns whether to propose a higher level now, or to wait for the last proposal.
+    pub(super) fn may_propose(&mut self, now_us: u64) -> bool {
+        self.proposed_us.take_if(|at_us| now_us - *at_us >= PROPOSE_AGAIN_US);
+        let is_due = self.proposed_us.is_none();
+        self.proposed_us.get_or_insert(now_us);
+        is_due
     }
 }
 

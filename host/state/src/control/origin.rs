@@ -3,7 +3,7 @@
 //! A snapshot copies a wrong state as faithfully as a right one, so a copy and its source are one
 //! witness, not two (`state_hashes.rs`). The record is part of the snapshot, and so it is installed
 //! together with the tables, and passed on with copies of the copy. A node deletes it when all
-//! members have had the same content as the copy (`replica/src/core/content_check.rs`).
+//! members have had the same content as the copy (`replica/src/core/duties/content_check.rs`).
 
 use super::{HEAD, decode_record, encode_record};
 use bytes::Bytes;

@@ -1,0 +1,71 @@
+//! The space on the members' disks. Every node reports its own to the others, and `health` decides
+//! what follows from a full one.
+
+use crate::action::Action;
+use crate::core::node::NodeState;
+use outboard_raft::NodeId;
+use outboard_state::control::Control;
+use outboard_wire::peer::PeerMessage;
+use outboard_wire::status::DiskSpace;
+use std::collections::BTreeMap;
+
+/// The reports of all nodes.
+pub(crate) struct Disks {
+    id: NodeId,
+    /// Size of this node's tables, in bytes.
+    pub(crate) tables_bytes: u64,
+    /// Size of this node's log, in bytes.
+    pub(crate) log_bytes: u64,
+    /// The last report of each node, including this one, and whether its disk counts as full.
+    reports: BTreeMap<NodeId, (DiskSpace, bool)>,
+}
+
+impl Disks {
+    pub(crate) fn new(id: NodeId) -> Disks {
+        Disks { id, tables_bytes: 0, log_bytes: 0, reports: BTreeMap::new() }
+    }
+
+    /// This node's disk space, or `None` before the first measurement.
+    pub(crate) fn own(&self) -> Option<DiskSpace> {
+        self.reports.get(&self.id).map(|(space, _)| *space)
+    }
+
+    /// Returns whether the disk has become full, or is no longer full.
+    pub(crate) fn on_report(&mut self, node: NodeId, space: DiskSpace, control: &Control) -> bool {
+        let was_full = self.is_full(node, control);
+        self.reports.insert(node, (space, space.is_full(was_full)));
+        space.is_full(was_full) != was_full
+    }
+
+    /// Whether the disk of a node is full. Until the node has reported, the log tells.
+    pub(crate) fn is_full(&self, node: NodeId, control: &Control) -> bool {
+        self.reports.get(&node).map_or_else(|| control.full_disks.contains(node), |(_, is_full)| *is_full)
+    }
+
+    /// Whether a peer's tables of this size exceed this node's by more than garbage explains, and
+    /// by enough to matter for its disk.
+    pub(crate) fn is_much_larger(&self, peer: NodeId, tables_bytes: u64) -> bool {
+        let excess = tables_bytes.saturating_sub(self.tables_bytes);
+        self.reports.get(&peer).is_some_and(|(space, _)| excess > (tables_bytes / 5).max(space.reserve / 4))
+    }
+
+    /// Processes a measurement of this node's disk. Reports it at once if the disk has become full
+    /// or is no longer full.
+    pub(crate) fn on_disk_space(&mut self, node: &NodeState, space: DiskSpace, out: &mut Vec<Action>) {
+        if self.on_report(node.raft.id(), space, &node.control) {
+            self.report_disk_space(node, out);
+        }
+    }
+
+    /// Whether the disk of a running voter is full, even if a majority with room remains.
+    pub(crate) fn has_full_voter(&self, node: &NodeState) -> bool {
+        let mut running = node.connected_peers.iter().chain([&self.id]);
+        running.any(|id| node.control.voters.contains(id) && self.is_full(*id, &node.control))
+    }
+
+    /// Reports this node's disk space to all other nodes.
+    pub(crate) fn report_disk_space(&self, node: &NodeState, out: &mut Vec<Action>) {
+        let Some(space) = self.own() else { return };
+        out.extend(node.peers().into_iter().map(|to| Action::SendPeer { to, message: PeerMessage::DiskSpace(space) }));
+    }
+}

@@ -1,0 +1,148 @@
+//! What the core observes for operators: changes of the leader and of the control state, and how
+//! far this node is behind the others.
+
+use crate::core::node::NodeState;
+use crate::event::Now;
+use outboard_raft::{Index, NodeId, Term};
+use outboard_state::control::Control;
+use outboard_wire::client::engine_title;
+
+/// The observations of one run of a node.
+pub(crate) struct Observations {
+    leader: (Term, Option<NodeId>),
+    pub(crate) leader_since_ms: u64,
+    pub(crate) leader_changes: u64,
+    catch_up: CatchUp,
+}
+
+/// Measures how long this node has been behind. The target is what the nodes had committed or
+/// applied at some moment. When this node has applied it, it gets a new target.
+#[derive(Default)]
+struct CatchUp {
+    target: Index,
+    /// The highest index that another node has reported as applied.
+    peers: Index,
+    /// When this node last reached a target.
+    reached_us: Option<u64>,
+}
+
+impl CatchUp {
+    /// `has_news` is set if this node leads, or has heard from the others how far they are.
+    fn on_tick(&mut self, applied: Index, commit: Index, has_news: bool, now_us: u64) {
+        // The first target is what the others have when this node hears from them.
+        let target = if self.reached_us.is_none() { self.peers } else { self.target };
+        if has_news && applied >= target {
+            self.reached_us = Some(now_us);
+            self.target = commit.max(self.peers);
+        }
+    }
+}
+
+impl Observations {
+    pub(crate) fn new(node: &NodeState) -> Observations {
+        let leader = (node.raft.term(), None);
+        Observations { leader, leader_since_ms: node.now.wall_ms, leader_changes: 0, catch_up: CatchUp::default() }
+    }
+
+    /// The time since this node last had what the others had, in milliseconds.
+    pub(crate) fn behind_ms(&self, now: Now) -> Option<u64> {
+        self.catch_up.reached_us.map(|reached_us| now.mono_us.saturating_sub(reached_us) / 1_000)
+    }
+
+    /// Returns whether the term or the leader has changed since the last call.
+    pub(crate) fn notice_leader(&mut self, node: &NodeState) -> bool {
+        let (term, leader, role) = (node.raft.term(), node.raft.leader(), node.raft.role());
+        let before = std::mem::replace(&mut self.leader, (term, leader));
+        if before == self.leader {
+            return false;
+        }
+        match leader {
+            Some(leader) => tracing::info!(%term, leader = %node.name_of(leader), %role, "leader changed"),
+            None => tracing::info!(%term, %role, "there is no leader"),
+        }
+        if leader.or(before.1).is_none() {
+            return true;
+        }
+        self.leader_since_ms = node.now.wall_ms;
+        match leader {
+            Some(leader) => {
+                self.leader_changes += 1;
+                node.add_event(format!("{} leads, term {term}", node.name_of(leader)));
+            }
+            None => node.add_event(format!("no leader, term {term}")),
+        }
+        true
+    }
+
+    /// Measures at every tick whether this node keeps up with the others.
+    pub(crate) fn on_tick(&mut self, node: &NodeState) {
+        let applied = node.raft.applied();
+        let commit = node.raft.commit();
+        let catch_up = &mut self.catch_up;
+        // A new leader may not know yet which entries of earlier terms are committed.
+        let leads = node.raft.leader() == Some(node.raft.id()) && node.raft.term_at(applied) == Some(node.raft.term());
+        let has_news = leads || catch_up.peers > Index(0);
+        catch_up.on_tick(applied, commit, has_news, node.now.mono_us);
+    }
+
+    /// The highest index that another node has reported as applied.
+    pub(crate) fn peers_applied(&self) -> Index {
+        self.catch_up.peers
+    }
+
+    /// Another node has applied the log up to `index`.
+    pub(crate) fn on_peer_applied(&mut self, index: u64) {
+        self.catch_up.peers = self.catch_up.peers.max(Index(index));
+    }
+}
+
+/// Remembers a change of the engine, and of the voters whose disks are full.
+pub(crate) fn note_control_change(node: &NodeState, after: &Control) {
+    log_own_role(node, after);
+    let engine = |control: &Control| control.active.as_ref().map(|active| active.engine.digest);
+    if let Some(active) = after.active.as_ref().filter(|_| engine(after) != engine(&node.control)) {
+        node.add_event(format!("the engine is {} since entry {}", engine_title(&active.engine), active.since));
+    }
+    let full = after.full_disks.nodes();
+    let before = node.control.full_disks.nodes();
+    for id in full.difference(before) {
+        node.add_event(format!("the disk of {} is full: writes that add data are refused", node.name_of(NodeId(*id))));
+    }
+    if full.is_empty() && !before.is_empty() {
+        node.add_event("a majority has room again: all writes are accepted");
+    }
+}
+
+/// Logs when this node's role in the cluster changes. Operators wait for this after adding a
+/// node.
+fn log_own_role(node: &NodeState, after: &Control) {
+    let me = node.raft.id();
+    let standing = |control: &Control| (control.voters.contains(&me), control.membership.learners.contains(&me));
+    match standing(after) {
+        now if now == standing(&node.control) => {}
+        (true, _) => tracing::info!("this node is now a voter"),
+        (false, true) => tracing::info!("this node is now a learner"),
+        (false, false) => tracing::info!("this node is no longer a member"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_is_behind_until_it_has_applied_what_the_others_had() {
+        let mut catch_up = CatchUp::default();
+        catch_up.on_tick(Index(0), Index(0), false, 1);
+        assert_eq!(catch_up.reached_us, None, "it has not heard from the others");
+        catch_up.peers = Index(100);
+        catch_up.on_tick(Index(40), Index(40), true, 2);
+        assert_eq!(catch_up.reached_us, None);
+        catch_up.on_tick(Index(100), Index(110), true, 3);
+        assert_eq!(catch_up.reached_us, Some(3));
+        catch_up.on_tick(Index(105), Index(300), true, 4);
+        assert_eq!(catch_up.reached_us, Some(3), "it had to reach 110");
+        catch_up.on_tick(Index(110), Index(300), true, 5);
+        assert_eq!(catch_up.reached_us, Some(5), "new entries do not count against it");
+    }
+}

@@ -1,0 +1,213 @@
+//! Membership changes, requested by an operator or caused by an enrolment. Raft validates and
+//! performs them. This module starts them and translates the results into replies.
+//!
+//! A node that joins is first enrolled: a log entry adds it to the directory. The leader then adds
+//! every enrolled node to the membership. An enrolment is therefore a single entry, and no step is
+//! lost if the leader fails.
+//!
+//! Invariant: a leader adds nodes only after it has applied all entries that may change the
+//! directory or the membership. A leader whose tables are behind would otherwise re-add a node
+//! that has been removed, or is being removed.
+
+use crate::core::node::Tracked;
+use crate::core::server::Server;
+use crate::pending::{PendingRequest, RequestContext};
+use outboard_raft::{Membership, MembershipChange, MembershipStep, NodeId, RaftError};
+use outboard_wire::access::{AccessCommand, MemberChange, MemberInfo, MemberState, NodeRole};
+use outboard_wire::client::{AdminRequest, RequestBody, Response};
+use outboard_wire::command::Command;
+
+/// On the leader: adds the first enrolled node that is not a member yet.
+pub(crate) fn admit_enrolled_nodes(server: &mut Server) {
+    if !server.node.is_leader() || !has_applied_membership(server) {
+        return;
+    }
+    let members = server.node.raft.membership().members();
+    let due = server.node.control.directory.iter().find(|(node, _)| !members.contains(node));
+    let Some((node, listed)) = due else { return };
+    let step = match listed.role {
+        NodeRole::Voter => MembershipStep::AddVoter(node),
+        NodeRole::Learner => MembershipStep::AddLearner(node),
+    };
+    match server.node.raft.propose_membership(MembershipChange { steps: vec![step] }) {
+        Ok(position) => tracing::info!(node = %listed.name, %position, "adding an enrolled node to the membership"),
+        // The next tick tries again.
+        Err(error) => {
+            tracing::debug!(node = %listed.name, %error, "an enrolled node cannot be added yet")
+        }
+    }
+}
+
+/// Whether this leader has applied every entry, its own and those of earlier leaders, that may
+/// change the directory or the membership. Comparing memberships is not enough: a node that was
+/// added and removed again would look like one that was never added.
+fn has_applied_membership(server: &Server) -> bool {
+    let applied = server.node.raft.applied();
+    server.node.has_applied_earlier_terms()
+        && applied >= server.node.raft.membership_since()
+        && !server.node.has_unapplied(Tracked::Access)
+}
+
+/// The members and their progress, as this leader knows them.
+pub(crate) fn members(server: &Server) -> Vec<MemberInfo> {
+    let me = server.node.raft.id();
+    let membership = server.node.raft.membership();
+    let last = server.node.raft.last().index;
+    let progress = server.node.raft.progress();
+    let member = |(node, listed): (NodeId, &outboard_state::control::DirectoryEntry)| {
+        let peer = progress.iter().find(|peer| peer.id == node);
+        let matched = if node == me { Some(last) } else { peer.map(|peer| peer.matched) };
+        MemberInfo {
+            node: node.0,
+            name: listed.name.clone(),
+            address: listed.address.clone(),
+            state: member_state(membership, node),
+            leader: node == me,
+            is_reachable: node == me || peer.is_some_and(|peer| peer.is_live),
+            lag: last.0 - matched.map_or(0, |matched| matched.0.min(last.0)),
+        }
+    };
+    server.node.control.directory.iter().map(member).collect()
+}
+
+/// Performs a membership change that an operator has requested, or only checks it if `dry_run`
+/// is set.
+pub(crate) fn change_members(
+    server: &mut Server,
+    change: MemberChange,
+    (forced, dry_run): (bool, bool),
+    context: RequestContext,
+) {
+    let request = AdminRequest::MemberChange { change, forced, dry_run };
+    if let Some(reason) = unknown_member(server, change) {
+        return server.replies.push(context.reply, Response::ChangeRefused { reason, can_be_forced: false });
+    }
+    if let Some(node) = enrolled_nonmember(server, change) {
+        let command = Command::Access(AccessCommand::MemberForget { node: node.0 });
+        if dry_run {
+            server.replies.push(context.reply, Response::Done);
+        } else if let Err((error, context)) = server.propose(command, context) {
+            server.on_refused(error, PendingRequest { body: RequestBody::Admin(request), context });
+        }
+        return;
+    }
+    let steps = MembershipChange { steps: vec![step(change, forced)] };
+    if dry_run {
+        return match server.node.raft.preview_membership(&steps, forced) {
+            Ok(_) => server.replies.push(context.reply, Response::Done),
+            Err(error) => on_change_refused(server, error, change, request, context),
+        };
+    }
+    let proposed =
+        if forced { server.node.raft.force_membership(steps) } else { server.node.raft.propose_membership(steps) };
+    match proposed {
+        Ok(position) => {
+            tracing::info!(change = describe_change(server, change), %position, "proposed a membership change");
+            server.pending.proposals.push(position, [].into(), context.into_proposer(false), &mut server.replies);
+        }
+        Err(error) => on_change_refused(server, error, change, request, context),
+    }
+}
+
+fn describe_change(server: &Server, change: MemberChange) -> String {
+    let name = |node| server.node.name_of(NodeId(node));
+    match change {
+        MemberChange::Promote { node } => format!("promote {}", name(node)),
+        MemberChange::Demote { node } => format!("demote {}", name(node)),
+        MemberChange::Remove { node } => format!("remove {}", name(node)),
+        MemberChange::Replace { old, new } => format!("replace {} with {}", name(old), name(new)),
+    }
+}
+
+/// Raft refused the change. Tries again later if an earlier change is in progress, and
+/// otherwise answers with the reason.
+fn on_change_refused(
+    server: &mut Server,
+    error: RaftError,
+    change: MemberChange,
+    request: AdminRequest,
+    context: RequestContext,
+) {
+    match error {
+        // An earlier change is still in progress. The next tick tries again.
+        RaftError::MembershipBusy | RaftError::Transferring => {
+            server.postpone(PendingRequest { body: RequestBody::Admin(request), context });
+        }
+        RaftError::AtRisk(reason) => {
+            let reason = format!("{reason}{}", unreachable_voters(server, change));
+            server.replies.push(context.reply, Response::ChangeRefused { reason, can_be_forced: true });
+        }
+        RaftError::Rejected(reason) => {
+            let reason = reason.to_owned();
+            server.replies.push(context.reply, Response::ChangeRefused { reason, can_be_forced: false });
+        }
+        RaftError::NotLeader { .. } | RaftError::Overloaded => {
+            server.on_refused(error, PendingRequest { body: RequestBody::Admin(request), context });
+        }
+    }
+}
+
+/// Returns an error text if the change names a node that does not exist.
+fn unknown_member(server: &Server, change: MemberChange) -> Option<String> {
+    let nodes = match change {
+        MemberChange::Promote { node } | MemberChange::Demote { node } | MemberChange::Remove { node } => {
+            vec![node]
+        }
+        MemberChange::Replace { old, new } => vec![old, new],
+    };
+    let stranger = nodes.into_iter().map(NodeId).find(|node| server.node.control.directory.get(*node).is_none())?;
+    Some(match server.node.control.directory.is_removed(stranger) {
+        true => format!("{stranger} was removed"),
+        false => format!("there is no node {stranger}"),
+    })
+}
+
+/// Returns the node to remove if it was enrolled but never became a member.
+fn enrolled_nonmember(server: &Server, change: MemberChange) -> Option<NodeId> {
+    match change {
+        MemberChange::Remove { node } => {
+            let node = NodeId(node);
+            let settled = has_applied_membership(server);
+            (settled && !server.node.raft.membership().members().contains(&node)).then_some(node)
+        }
+        MemberChange::Promote { .. } | MemberChange::Demote { .. } | MemberChange::Replace { .. } => None,
+    }
+}
+
+/// Lists the voters that do not respond, as a suffix for an error text.
+fn unreachable_voters(server: &Server, change: MemberChange) -> String {
+    let leaves = match change {
+        MemberChange::Demote { node } | MemberChange::Remove { node } => Some(NodeId(node)),
+        MemberChange::Replace { old, .. } => Some(NodeId(old)),
+        MemberChange::Promote { .. } => None,
+    };
+    let unreachable = server.node.raft.progress().into_iter().filter(|peer| peer.voter && !peer.is_live);
+    let staying = unreachable.filter(|peer| Some(peer.id) != leaves);
+    let names: Vec<String> = staying.map(|peer| server.node.name_of(peer.id)).collect();
+    if names.is_empty() { String::new() } else { format!(" (unreachable: {})", names.join(", ")) }
+}
+
+fn step(change: MemberChange, forced: bool) -> MembershipStep {
+    match change {
+        // Unless forced, the node becomes a voter only after it has caught up.
+        MemberChange::Promote { node } if forced => MembershipStep::Promote(NodeId(node)),
+        MemberChange::Promote { node } => MembershipStep::AddVoter(NodeId(node)),
+        MemberChange::Demote { node } => MembershipStep::Demote(NodeId(node)),
+        MemberChange::Remove { node } => MembershipStep::Remove(NodeId(node)),
+        MemberChange::Replace { old, new } => MembershipStep::Replace { old: NodeId(old), new: NodeId(new) },
+    }
+}
+
+fn member_state(membership: &Membership, node: NodeId) -> MemberState {
+    if membership.voters.contains(&node) {
+        return MemberState::Voter;
+    }
+    if membership.outgoing.contains(&node) {
+        return MemberState::Leaving;
+    }
+    match membership.joining.get(&node) {
+        Some(replaces) => MemberState::Joining { replaces: replaces.map(|old| old.0) },
+        None if membership.learners.contains(&node) => MemberState::Learner,
+        None => MemberState::Enrolled,
+    }
+}

@@ -1,0 +1,279 @@
+//! Decides where and when each request is processed.
+//!
+//! - `on_request` rejects it if too many requests are pending, and sets its deadline.
+//! - `route_in_order` numbers the writes of a connection, and holds them behind a retried one.
+//! - `route_now` calls the handler of its class. The leader processes writes and linearizable
+//!   reads. Other nodes forward them to the leader, or park them while there is none. A follower
+//!   can run a linearizable read itself: it only needs the read index from the leader.
+//!
+//! A write that has ended with `Unknown` may still be on its way. Any later write of its connection
+//! takes its turn away, but a read has no entry. So a *fence* goes before that read: a write that
+//! changes nothing.
+
+use super::duties::Duties;
+use super::duties::state_check::ISOLATED;
+use super::handlers::{Handlers, admin, forwarding, reads, updates, waiting};
+use super::node::Leader;
+use super::server::Server;
+use crate::action::Action;
+use crate::pending::{PendingRequest, RequestContext};
+use crate::reply::{Answer, ForwardedAnswer, GatewayReply, ReplyHandle};
+use bytes::Bytes;
+use outboard_raft::NodeId;
+use outboard_wire::client::{
+    CommandRequest, Consistency, LocalRequest, Owner, Request, RequestBody, Response, TransactionRequest,
+};
+use outboard_wire::context::words;
+use outboard_wire::gateway::ReplyTo;
+use outboard_wire::limits::{PENDING_REQUESTS_MAX, REQUEST_TIMEOUT_MS_MAX};
+use outboard_wire::pipeline::PIPELINE_LEVEL;
+use std::sync::Weak;
+
+/// A transaction without commands, whose watcher never exists.
+const FENCE: RequestBody =
+    RequestBody::Transaction(TransactionRequest { commands: Vec::new(), watcher: Some(0), id: None });
+
+/// Borrows the parts of the core while it routes. It has no state of its own.
+pub(super) struct Router<'a> {
+    pub(super) server: &'a mut Server,
+    pub(super) handlers: &'a mut Handlers,
+    pub(super) duties: &'a mut Duties,
+    pub(super) out: &'a mut Vec<Action>,
+}
+
+impl Router<'_> {
+    /// Accepts a request from a client of this node, from another node, or from this node itself.
+    /// `encoded` is the request as it was received, if it came over the network.
+    pub(super) fn on_request(&mut self, request: Request, encoded: Option<Bytes>, owner: Owner, reply: ReplyHandle) {
+        forwarding::relay_own_address(self.server, &request, &owner, self.out);
+        let Request { timeout_ms, body } = request;
+        if self.server.pending.len() >= PENDING_REQUESTS_MAX {
+            return self.server.replies.push(reply, Response::Overloaded);
+        }
+        let is_status = matches!(&body, RequestBody::Local(request) if request.is_status());
+        if self.duties.state_check.is_isolated() && !is_status {
+            return self.server.replies.push(reply, Response::NotDone(ISOLATED.into()));
+        }
+        // Such a node does not learn of changed roles either, so it must not vouch for a client.
+        if self.duties.health.own().is_withdrawn && !is_status && matches!(reply, ReplyHandle::Client(_)) {
+            let response = Response::NotDone(self.duties.health.withdrawal());
+            return self.server.replies.push_answer(reply, Answer::Redirect(response, self.server.node.leader_hint()));
+        }
+        let deadline_us = self.server.node.now.mono_us + u64::from(timeout_ms.min(REQUEST_TIMEOUT_MS_MAX)) * 1_000;
+        let context =
+            RequestContext { encoded, ..RequestContext::new(owner, reply, self.server.node.now.mono_us, deadline_us) };
+        // Earlier requests of the same client may be waiting for the leader that is known now.
+        self.on_leader_change();
+        self.retry_parked();
+        self.route_in_order(PendingRequest { body, context });
+    }
+
+    /// Accepts a request that another node has forwarded to this node as the last known leader.
+    pub(super) fn on_forwarded(&mut self, encoded: Bytes, owner: Owner, reply: ReplyHandle) {
+        let request = match Request::decode(&encoded) {
+            Ok(request) => request,
+            Err(error) => return self.server.replies.push(reply, Response::Invalid(error.to_string())),
+        };
+        // A node that has moved may not reach the leader before the leader knows its new address.
+        let is_relayed = self.server.node.raft.leader().is_some() && forwarding::is_own_address(&request.body, &owner);
+        if self.server.node.is_leader()
+            || is_relayed
+            || matches!(
+                request.body,
+                RequestBody::Local(
+                    LocalRequest::NodeStatus
+                        | LocalRequest::NodeStatusWithReasons
+                        | LocalRequest::NodeReport(_)
+                        | LocalRequest::NodeEngineLog(_)
+                )
+            )
+        {
+            self.on_request(request, Some(encoded), owner, reply);
+        } else {
+            let response = Response::NotDone("the request reached a node that is no longer the leader".into());
+            self.server.replies.push_answer(reply, Answer::Redirect(response, self.server.node.leader_hint()));
+        }
+    }
+
+    /// Routes a new or resumed request, unless it has to wait for earlier writes of its connection.
+    #[inline(always)] // A call would copy the request, which is large.
+    fn route_in_order(&mut self, mut request: PendingRequest) {
+        if self.take_turn(&mut request) {
+            self.route_now(request);
+        } else {
+            self.server.pending.pipelines.hold(request);
+        }
+    }
+
+    /// Gives a request its place among those of its connection. Returns whether it may leave now.
+    fn take_turn(&mut self, PendingRequest { body, context }: &mut PendingRequest) -> bool {
+        let ReplyHandle::Gateway(reply) = &mut context.reply else { return true };
+        if reply.pipelined.is_none() && !reply.client.ptr_eq(&Weak::new()) && self.may_write(body) {
+            self.server.pending.pipelines.number(reply);
+        }
+        if reply.pipelined.is_some() {
+            return !self.server.pending.pipelines.is_held_up(&context.reply);
+        }
+        let in_doubt =
+            self.server.pending.pipelines.progress(reply.id).filter(|it| it.is_in_doubt() && !may_be_stale(body));
+        let Some(progress) = in_doubt else { return true };
+        if progress.unanswered() == 0 {
+            let nobody = GatewayReply::with_id(reply.id, reply.client.clone(), ReplyTo::callback(Box::new(drop)));
+            let reply = ReplyHandle::Gateway(nobody);
+            let context = RequestContext::new(
+                self.server.node.as_owner(),
+                reply,
+                self.server.node.now.mono_us,
+                context.deadline_us,
+            );
+            self.route_in_order(PendingRequest { body: FENCE, context });
+        }
+        false
+    }
+
+    fn may_write(&self, body: &RequestBody) -> bool {
+        let (RequestBody::Command(command) | RequestBody::IncidentalRead(command)) = body else {
+            return body.can_have_id();
+        };
+        self.server
+            .node
+            .component
+            .as_ref()
+            .and_then(|it| it.find(words(&command.arguments)))
+            .is_none_or(|spec| spec.writes)
+    }
+
+    /// Processes a request on this node, forwards it to the leader, or parks it until there is one.
+    fn route_now(&mut self, request: PendingRequest) {
+        let PendingRequest { body, context } = request;
+        if context.outcome().is_some() {
+            return context.answer(Response::ReplyEvicted, &mut self.server.replies);
+        }
+        let Router { server, handlers: Handlers { writes, forwarder, local }, duties, out } = self;
+        match (body, server.node.locate_leader()) {
+            (RequestBody::Local(request), _) => local.process(server, duties, request, context, out),
+            (RequestBody::IncidentalRead(command), _) => {
+                let context = RequestContext { is_incidental: true, encoded: None, ..context };
+                self.route_now(PendingRequest { body: RequestBody::Command(command), context });
+            }
+            (RequestBody::Command(command), _)
+                if !duties.health.own().is_withdrawn && reads::can_read_here(server, &command) =>
+            {
+                reads::read_here(server, command, context, out);
+            }
+            // Waiting clients must not take the places of other requests.
+            (body @ RequestBody::Wait(_), Leader::Unavailable) => server.postpone(PendingRequest { body, context }),
+            (body, Leader::Unavailable) => server.queue_until_leader(PendingRequest { body, context }),
+            // Only the node that holds the client knows in which order its commands have to go.
+            (body, Leader::Peer(_)) if body.can_have_id() && matches!(context.reply, ReplyHandle::Peer(_)) => {
+                context.end("the leader has changed", &mut server.replies);
+            }
+            (body, Leader::Peer(leader)) => forwarder.forward(server, leader, body, context, out),
+            (RequestBody::Command(command), Leader::Here) => {
+                // The command may have to let waiting clients go first.
+                if let Some((command, context)) = server.pending.waiters.hold(command, context) {
+                    writes.process_command(server, command, context);
+                }
+            }
+            (RequestBody::Transaction(request), Leader::Here) => writes.process_transaction(server, request, context),
+            (RequestBody::Update(update), Leader::Here) => updates::process_update(server, update, context),
+            (RequestBody::Admin(request), Leader::Here) => admin::process(server, duties, request, context),
+            (RequestBody::Wait(request), Leader::Here) => waiting::process_wait(server, request, context),
+        }
+    }
+
+    /// Routes the parked requests again, in their order, if there is now a leader that can process
+    /// them.
+    fn retry_parked(&mut self) {
+        let is_possible = match self.server.node.locate_leader() {
+            Leader::Here => !self.server.node.raft.is_transferring() && self.server.node.component.is_some(),
+            Leader::Peer(_) => !self.handlers.forwarder.awaits_session(self.server.node.now),
+            Leader::Unavailable => false,
+        };
+        if is_possible && !self.server.pending.awaiting_leader.is_empty() {
+            let parked = std::mem::take(&mut self.server.pending.awaiting_leader);
+            self.route(parked);
+        }
+    }
+
+    /// Routes the held requests of the connections that have no write under way any more.
+    fn resume_pipelines(&mut self) {
+        if self.server.node.reaches_leader() {
+            let is_enforced = self.server.node.control.format_level >= PIPELINE_LEVEL;
+            for request in self.server.pending.pipelines.resume(is_enforced, &mut self.server.replies) {
+                self.route_in_order(request);
+            }
+        }
+    }
+
+    /// Accepts requests of this node's duties. Their replies are ignored.
+    pub(super) fn submit(&mut self, requests: impl IntoIterator<Item = Request>) {
+        for request in requests {
+            if !self.server.node.lifecycle.has_ended() {
+                self.on_request(request, None, self.server.node.as_owner(), ReplyHandle::Discard);
+            }
+        }
+    }
+
+    /// Routes requests again. A write of a listener first waits for the others of its connection.
+    pub(super) fn route(&mut self, requests: impl IntoIterator<Item = PendingRequest>) {
+        for request in requests {
+            match request.context.reply.pipelined() {
+                Some(_) => self.server.pending.pipelines.hold(request),
+                None => self.route_now(request),
+            }
+        }
+    }
+
+    /// Continues the requests that the latest events may have released.
+    pub(super) fn release(&mut self) {
+        self.on_leader_change();
+        self.retry_parked();
+        let writes = self.handlers.writes.release(self.server, self.out);
+        self.route(writes);
+        let waiters = waiting::release(self.server, &mut self.handlers.writes);
+        self.route(waiters);
+        self.resume_pipelines();
+    }
+
+    /// Another node has answered the request with this ticket.
+    pub(super) fn on_forward_reply(&mut self, from: NodeId, ticket: u64, answer: ForwardedAnswer) {
+        if self.handlers.local.on_answer(self.server.node.now, from, ticket, &answer.encoded) {
+            self.handlers.local.finish(self.server, self.duties, false);
+        } else if let Some(request) = self.handlers.forwarder.on_forward_reply(self.server, ticket, answer) {
+            self.route([request]);
+        }
+    }
+
+    /// If the leader has changed, resends the requests that were waiting for the previous one.
+    pub(super) fn on_leader_change(&mut self) {
+        if self.duties.observations.notice_leader(&self.server.node) {
+            self.server.pending.pipelines.interrupt_all();
+            if self.server.node.raft.leader().is_some() {
+                self.reroute_forwarded();
+                self.resume_postponed();
+            }
+        }
+    }
+
+    pub(super) fn reroute_forwarded(&mut self) {
+        let stale = forwarding::take_stale(self.server);
+        self.route(stale);
+        self.handlers.forwarder.on_leader(self.server.node.raft.leader());
+    }
+
+    pub(super) fn resume_postponed(&mut self) {
+        let postponed = std::mem::take(&mut self.server.pending.postponed);
+        self.route(postponed);
+    }
+}
+
+/// Whether the sender of a request accepts what this node knows by itself.
+fn may_be_stale(body: &RequestBody) -> bool {
+    matches!(
+        body,
+        RequestBody::Local(_)
+            | RequestBody::Command(CommandRequest { consistency: Consistency::Stale, .. })
+            | RequestBody::IncidentalRead(CommandRequest { consistency: Consistency::Stale, .. })
+    )
+}
