@@ -66,27 +66,15 @@ const EXCLUSIVE: [(&str, &str); 3] = [("wasmtime", "host/sandbox"), ("lsm-tree",
 const LAYERED_CRATES: &[&str] =
     &["host/state", "host/replica", "host/node", "host/redis", "host/interchange", "host/cli"];
 
-/// What the code of a crate must not name, outside its tests.
-const NEVER: [(&str, &[&str]); 2] = [
-    (
-        "host/state",
-        &["tokio", "outboard_net", "outboard_wal", "RoleKind", "thread::spawn", "Socket::", "TcpStream", "mpsc"],
-    ),
-    (
-        "host/replica",
-        &[
-            "tokio",
-            "outboard_net",
-            "outboard_wal",
-            "std::thread",
-            "Socket::",
-            "TcpStream",
-            "std::fs",
-            "mpsc",
-            "Instant",
-            "SystemTime",
-        ],
-    ),
+/// The folders whose files form no cycle of imports, and whose headers list their modules likewise.
+const LAYERED_FOLDERS: [&str; 3] = ["host/replica/src/core", "host/cli/src/commands", "host/redis/src/commands"];
+
+/// What the code of a folder must not name, outside its tests.
+const NEVER: &[(&str, &str)] = &[
+    ("host/state/src", "tokio, outboard_net, outboard_wal, RoleKind, thread::spawn, Socket::, TcpStream, mpsc"),
+    ("host/replica/src", "tokio, outboard_net, outboard_wal, std::thread, Socket::, TcpStream, mpsc"),
+    ("host/replica/src", "std::fs, Instant, SystemTime"),
+    ("host/replica/src/core/duties", "&mut NodeState, &mut Raft, crate::pending, Replies"),
 ];
 
 #[test]
@@ -108,32 +96,52 @@ fn a_crate_depends_on_lower_layers_only() {
 
 #[test]
 fn a_module_uses_only_those_below_it() {
-    for name in LAYERED_CRATES {
-        let src = root().join(name).join("src");
-        let header = std::fs::read_to_string(src.join("lib.rs")).expect("the crate is there");
-        let order: Vec<&str> =
-            header.lines().filter_map(|line| line.strip_prefix("//! | ")?.split('`').nth(1)).collect();
-        let mut existing = BTreeSet::new();
-        for (path, code) in sources(&src).into_iter().filter(|(path, _)| path != Path::new("lib.rs")) {
-            let top = Path::new(path.iter().next().expect("a path has a part"));
-            let module = top.with_extension("").to_str().expect("modules have plain names").to_owned();
-            let place = order.iter().position(|listed| *listed == module);
-            let allowed = &order[place.unwrap_or_else(|| panic!("the header of {name} does not list {module}"))..];
-            for used in used_modules(&code, path.iter().count() - usize::from(path.ends_with("mod.rs"))) {
-                assert!(allowed.contains(&used), "{name}/src/{} uses `{used}`, which is not below it", path.display());
+    let mut headers: Vec<PathBuf> = LAYERED_CRATES.iter().map(|name| root().join(name).join("src/lib.rs")).collect();
+    for folder in LAYERED_FOLDERS.map(|folder| root().join(folder)) {
+        let below = sources(&folder).into_iter().map(|(path, _)| folder.join(path));
+        headers.extend(below.filter(|path| path.ends_with("mod.rs") && !listed_modules(path).is_empty()));
+        assert!(headers.contains(&folder.join("mod.rs")), "the header of {folder:?} lists no modules");
+    }
+    for header in headers {
+        let (rows, folder) = (listed_modules(&header), header.with_file_name(""));
+        let child = |module: &Path| module.iter().next().map(|name| name.to_string_lossy().into_owned());
+        let modules = imports(&folder);
+        let existing: BTreeSet<String> = modules.keys().filter_map(|module| child(module)).collect();
+        assert_eq!(existing, rows.keys().cloned().collect(), "the modules in {header:?}");
+        for (module, all_used) in &modules {
+            let Some(own) = child(module) else { continue };
+            for used in all_used {
+                let is_below = child(used).is_some_and(|used| used == own || rows[&used] > rows[&own]);
+                assert!(is_below, "{module:?} uses {used:?}, which is not below it in {header:?}");
             }
-            existing.insert(module);
         }
-        assert_eq!(existing.len(), order.len(), "the header of {name} lists a module that does not exist");
     }
 }
 
 #[test]
-fn the_state_and_the_decisions_of_a_node_use_no_threads_or_sockets() {
-    for (name, words) in NEVER {
-        for (path, code) in sources(&root().join(name).join("src")) {
-            let found = words.iter().find(|word| code.contains(**word));
-            assert_eq!(found, None, "{name}/src/{}", path.display());
+fn the_core_and_the_commands_have_no_cycles_and_keep_methods_with_their_types() {
+    for folder in LAYERED_FOLDERS {
+        let mut left = imports(&root().join(folder));
+        while let Some((lowest, _)) = left.iter().find(|(_, used)| !used.iter().any(|it| left.contains_key(it))) {
+            left.remove(&lowest.clone());
+        }
+        assert!(left.is_empty(), "these modules of {folder} are in a cycle, or use one: {:#?}", left.keys());
+        // A call of a method needs no import, so it would hide a cycle.
+        for (path, code) in sources(&root().join(folder)) {
+            for line in code.lines().filter(|line| line.starts_with("impl") && !line.contains(" for ")) {
+                let is_defined = |name| ["struct", "enum"].iter().any(|it| code.contains(&format!("{it} {name}")));
+                let mut names = line.split(|c: char| !c.is_alphanumeric()).filter(|name| name.len() > 1);
+                assert!(names.any(is_defined), "{folder}/{} has `{line}` for another file's type", path.display());
+            }
+        }
+    }
+}
+
+#[test]
+fn code_names_nothing_that_it_may_not_touch() {
+    for (folder, words) in NEVER {
+        for (path, code) in sources(&root().join(folder)) {
+            assert_eq!(words.split(", ").find(|word| code.contains(word)), None, "{folder}/{}", path.display());
         }
     }
 }
@@ -168,14 +176,52 @@ fn sources(src: &Path) -> Vec<(PathBuf, String)> {
             found.push((path.strip_prefix(src).expect("it was found there").to_owned(), code.join("\n")));
         }
     }
+    assert!(!found.is_empty(), "{src:?} has no sources");
     found
 }
 
-/// What code names at the root of its crate, from a module that is `depth` levels below the root.
-fn used_modules(code: &str, depth: usize) -> Vec<&str> {
-    let starts = ["crate::".to_owned(), "super::".repeat(depth)];
-    let paths = starts.iter().flat_map(|start| code.split(start.as_str()).skip(1));
-    paths.filter_map(|path| path.split(|c: char| !c.is_alphanumeric() && c != '_').next()).collect()
+/// The modules in the first column of the table in a file's header, each with the number of its row.
+fn listed_modules(file: &Path) -> BTreeMap<String, usize> {
+    let text = std::fs::read_to_string(file).expect("sources are text");
+    let cells = text.lines().filter_map(|line| line.strip_prefix("//! | ")?.split('|').next()).enumerate();
+    cells.flat_map(|(row, cell)| cell.split('`').skip(1).step_by(2).map(move |name| (name.to_owned(), row))).collect()
+}
+
+/// The modules of a folder, each with the others there that it names. The folder's own is "".
+fn imports(folder: &Path) -> BTreeMap<PathBuf, BTreeSet<PathBuf>> {
+    let src = folder.ancestors().find(|it| it.ends_with("src")).expect("it is in a crate");
+    let module = |file: PathBuf| file.with_extension("").iter().filter(|it| *it != "mod" && *it != "lib").collect();
+    let all: BTreeMap<PathBuf, String> = sources(folder).into_iter().map(|(file, code)| (module(file), code)).collect();
+    let resolve = |from: &Path, path: &str| {
+        let mut found = folder.join(from);
+        for name in path.split("::") {
+            match name {
+                "crate" => found = src.to_owned(),
+                "super" => _ = found.pop(),
+                _ => found.push(name),
+            }
+        }
+        let used = found.strip_prefix(folder).ok()?.ancestors().find(|it| all.contains_key(*it))?;
+        (used != from).then(|| used.to_owned())
+    };
+    let used = |from, code| paths_in(code).iter().filter_map(|path| resolve(from, path)).collect();
+    all.iter().map(|(from, code)| (from.clone(), used(from, code))).collect()
+}
+
+/// The paths that code names. `a::{b, c}` counts as `a::b` and `a::c`.
+fn paths_in(code: &str) -> Vec<String> {
+    let is_end = |c: char| !c.is_alphanumeric() && !"_:".contains(c);
+    let (mut paths, mut groups) = (Vec::new(), Vec::new());
+    for token in code.split_inclusive(is_end) {
+        let word = token.trim_end_matches(is_end);
+        if token.ends_with("::{") {
+            groups.push(word);
+        } else if word.contains("::") || !groups.is_empty() && !word.is_empty() {
+            paths.push(groups.concat() + word);
+        }
+        groups.pop_if(|_| token.ends_with('}'));
+    }
+    paths
 }
 
 #[test]

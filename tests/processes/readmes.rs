@@ -72,33 +72,33 @@ impl Host {
 fn check_demo(text: &str) {
     occupy_default_port();
     let home = tempfile::tempdir().expect("a temporary directory can be created");
-    for mut example in examples("README.md", text) {
+    for mut example in examples("host/docs/getting-started/demo.md", text) {
         example.line = example.line.replace("cargo run --", "outboard");
         Host::new(home.path()).check(&example);
     }
 }
 
 #[test]
-fn the_job_queue_in_the_readme_survives_a_killed_leader() {
+fn the_job_queue_of_the_demo_survives_a_killed_leader() {
     check_demo("blmove");
 }
 
 #[test]
-fn the_upgrade_in_the_readme_prints_what_the_page_shows() {
+fn the_upgrade_of_the_demo_prints_what_the_page_shows() {
     check_demo(":upgrade");
 }
 
 #[test]
 fn the_cluster_in_the_readme_starts_and_serves() {
     let home = tempfile::tempdir().expect("a temporary directory can be created");
-    let addresses = free_addresses(2).into_iter().map(|address| address.to_string()).collect::<Vec<_>>();
+    let addresses = free_addresses(4).into_iter().map(|address| address.to_string()).collect::<Vec<_>>();
     let hosts = ["host1", "host2"].map(|name| Host::new(&home.path().join(name)));
     let data_dir = home.path().join("data").display().to_string();
     let mut nodes = Vec::new();
     let mut join = None;
     for example in examples("README.md", "host2$") {
         let host = usize::from(example.host == "host2");
-        let line = example.line.replace("/var/lib/outboard", &data_dir);
+        let line = example.line.replace("/var/lib/outboard", &data_dir).replace("127.0.0.1:6379", &addresses[2 + host]);
         let settings = format!("unset OUTBOARD_ENGINE; OUTBOARD_LISTEN={}", addresses[host]);
         if line.starts_with("outboard start ") {
             nodes.push(hosts[host].start(&settings, &line));
@@ -107,9 +107,9 @@ fn the_cluster_in_the_readme_starts_and_serves() {
             let created = hosts[host].start("", &line).finish().ok();
             join =
                 created.stderr.lines().map(str::trim).find(|line| line.starts_with("outboard join")).map(str::to_owned);
-        } else if line.starts_with("outboard join host1:4410 obt1_") {
+        } else if let Some(flags) = line.strip_prefix("outboard join host1:4410 obt1_…") {
             // The page shows the command that `token create` has printed.
-            nodes.push(hosts[host].start(&settings, join.as_ref().expect("the page creates a token first")));
+            nodes.push(hosts[host].start(&settings, &(join.take().expect("the page creates a token first") + flags)));
             wait_for("the second node to become a voter", || {
                 let members = hosts[0].start("", "outboard member list").finish().ok();
                 members.text().contains("voter").then_some(())
@@ -119,6 +119,7 @@ fn the_cluster_in_the_readme_starts_and_serves() {
         }
     }
     assert_eq!(nodes.len(), 2, "the page starts two nodes");
+    assert!(addresses[2..].iter().all(|it| std::net::TcpStream::connect(it).is_ok()), "both serve Redis clients");
     let status = hosts[0].start("", "outboard status -o json").finish().document();
     assert_eq!(status["engine"]["name"], "redis", "{status}");
 }
@@ -192,7 +193,7 @@ fn outside_the_tour_leads_from_nothing_to_a_rolling_upgrade() {
     for example in &tour {
         script.push_str(&format!("{}\necho @end\n", example.line));
     }
-    for (port, free) in [":4411", ":4412", ":4413", ":4414", ":9411"].into_iter().zip(free_addresses(5)) {
+    for (port, free) in [":4411", ":4412", ":4413", ":4414", ":9411", ":6381"].into_iter().zip(free_addresses(6)) {
         script = script.replace(port, &format!(":{}", free.port()));
     }
     // If a command hangs, `timeout` also ends the nodes.

@@ -52,7 +52,7 @@ fn outside_the_readme_leads_from_the_package_to_three_nodes_with_the_data_of_a_r
     let _redis = machine.spawn(["redis-server", "--bind", "127.0.0.1", "--save", ""]);
     wait_for("Redis", || (machine.spawn(["redis-cli", "ping"]).finish().code == Some(0)).then_some(()));
     machine.sh("redis-cli hset user:42 name Ana; redis-cli rpush jobs mail invoice; redis-cli set session 7 ex 3600");
-    let steps = examples("README.md", "import --from");
+    let steps = examples("host/docs/using/migrating-from-redis.md", "import --from");
     let mut script = "set -e; PATH=$PWD/root/usr/bin:$PATH; trap 'kill -9 $(jobs -pr) || true' EXIT\n".to_owned();
     script.push_str("unset OUTBOARD_ENGINE\n");
     for step in &steps {

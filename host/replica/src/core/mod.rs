@@ -15,13 +15,14 @@
 //! | `status` | reads all state for reports |
 //! | `upkeep` | calls the duties, and carries out what they return |
 //! | `shutdown` | hands over leadership, and ends the node |
-//! | `duties`, `server` | decide the work that no request causes; proposes, parks and answers |
+//! | `server` | proposes entries, and parks and answers requests |
+//! | `duties` | decide the work that no request causes |
 //! | `node` | Raft, the time and the control state, which all parts may read |
 //! | `format_levels`, `write_times` | the levels that the peers support; the latency of writes |
 //!
-//! `on_ready` takes what Raft has decided. Committed entries go to the apply worker with their reply
-//! handles, and confirmed reads to the query worker. The workers send those replies. All that the
-//! core answers itself leaves in one [`Action::Replies`] per flush.
+//! `on_ready` takes what Raft has decided. Committed entries go to the apply worker with their
+//! reply handles, and confirmed reads to the query worker. The workers send those replies. All that
+//! the core answers itself leaves in one [`Action::Replies`] per flush.
 //!
 //! To add a request, define it in `outboard_wire::client`, add its rule to `rules.rs`, and its code
 //! to the handler of its class: `updates`, `admin` or `local`.

@@ -120,12 +120,8 @@ impl Router<'_> {
         if progress.unanswered() == 0 {
             let nobody = GatewayReply::with_id(reply.id, reply.client.clone(), ReplyTo::callback(Box::new(drop)));
             let reply = ReplyHandle::Gateway(nobody);
-            let context = RequestContext::new(
-                self.server.node.as_owner(),
-                reply,
-                self.server.node.now.mono_us,
-                context.deadline_us,
-            );
+            let node = &self.server.node;
+            let context = RequestContext::new(node.as_owner(), reply, node.now.mono_us, context.deadline_us);
             self.route_in_order(PendingRequest { body: FENCE, context });
         }
         false
@@ -135,12 +131,8 @@ impl Router<'_> {
         let (RequestBody::Command(command) | RequestBody::IncidentalRead(command)) = body else {
             return body.can_have_id();
         };
-        self.server
-            .node
-            .component
-            .as_ref()
-            .and_then(|it| it.find(words(&command.arguments)))
-            .is_none_or(|spec| spec.writes)
+        let component = self.server.node.component.as_ref();
+        component.and_then(|it| it.find(words(&command.arguments))).is_none_or(|spec| spec.writes)
     }
 
     /// Processes a request on this node, forwards it to the leader, or parks it until there is one.

@@ -83,7 +83,7 @@ impl Server {
     }
 
     /// Appends commands of this node whose outcome nobody waits for. If Raft refuses one, its duty
-    /// returns it again later.
+    /// must return it again later.
     pub(super) fn propose_all<'a>(&mut self, commands: impl IntoIterator<Item = Command<'a>>) {
         for command in commands {
             self.propose_own(command, ReplyHandle::Discard);

@@ -219,11 +219,8 @@ impl Status<'_> {
     /// The engine's messages on this node.
     pub(super) fn engine_log(&self, request: &LogRequest) -> Response {
         let node = (self.node.raft.id().0, self.node.name.clone());
-        Response::EngineLogs(vec![self.node.component_store.sandbox().engine_log().page(
-            request,
-            node,
-            self.node.raft.applied().0,
-        )])
+        let log = self.node.component_store.sandbox().engine_log();
+        Response::EngineLogs(vec![log.page(request, node, self.node.raft.applied().0)])
     }
 
     pub(super) fn engine_commands(&self) -> Response {

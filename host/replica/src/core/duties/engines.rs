@@ -165,8 +165,8 @@ impl Engines {
         let term = node.raft.term();
         self.proposed.retain(|(position, _)| position.index > applied && position.term == term);
         let unapplied = self.proposed.iter().map(|(_, known)| known);
-        let known = unapplied.chain(node.control.readiness_of(&readiness.digest, NodeId(readiness.node)));
-        known.into_iter().any(|known| is_same_result(known, readiness))
+        let mut known = unapplied.chain(node.control.readiness_of(&readiness.digest, NodeId(readiness.node)));
+        known.any(|known| is_same_result(known, readiness))
     }
 
     /// An engine was tested. Notes the result, and continues to apply entries if they were

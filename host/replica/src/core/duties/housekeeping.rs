@@ -122,7 +122,7 @@ impl Housekeeping {
         !self.parts.is_empty()
     }
 
-    /// Lets each part ask when it is due, or run its next step. `time_ms` is the log's time.
+    /// Returns the next task of each idle part. `time_ms` is the log's time.
     pub(crate) fn on_tick(&mut self, now: Now, time_ms: u64) -> Vec<Task> {
         let task = |slot: &mut Slot| match slot.part.on_tick(time_ms) {
             Next::Wait => None,

@@ -93,6 +93,7 @@ impl Duties {
     }
 
     /// Passes a peer's report on its state to the duties that learn from it.
+    #[must_use]
     pub(crate) fn on_state_report(
         &mut self,
         node: &NodeState,

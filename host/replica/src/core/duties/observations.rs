@@ -1,5 +1,5 @@
-//! What the core observes for operators: changes of the leader and of the control state, and how
-//! far this node is behind the others.
+//! Notices and logs changes of the leader and of the control state, and measures how far this node
+//! is behind the others.
 
 use crate::core::node::NodeState;
 use crate::event::Now;
@@ -49,27 +49,24 @@ impl Observations {
         self.catch_up.reached_us.map(|reached_us| now.mono_us.saturating_sub(reached_us) / 1_000)
     }
 
-    /// Returns whether the term or the leader has changed since the last call.
+    /// Returns whether the term or the leader has changed since the last call. Only the router
+    /// calls this, because it must not miss a change.
     pub(crate) fn notice_leader(&mut self, node: &NodeState) -> bool {
         let (term, leader, role) = (node.raft.term(), node.raft.leader(), node.raft.role());
         let before = std::mem::replace(&mut self.leader, (term, leader));
         if before == self.leader {
             return false;
         }
-        match leader {
-            Some(leader) => tracing::info!(%term, leader = %node.name_of(leader), %role, "leader changed"),
-            None => tracing::info!(%term, %role, "there is no leader"),
+        if let Some(name) = leader.map(|leader| node.name_of(leader)) {
+            tracing::info!(%term, leader = %name, %role, "leader changed");
+            node.add_event(format!("{name} leads, term {term}"));
+            self.leader_changes += 1;
+        } else {
+            tracing::info!(%term, %role, "there is no leader");
+            before.1.inspect(|_| node.add_event(format!("no leader, term {term}")));
         }
-        if leader.or(before.1).is_none() {
-            return true;
-        }
-        self.leader_since_ms = node.now.wall_ms;
-        match leader {
-            Some(leader) => {
-                self.leader_changes += 1;
-                node.add_event(format!("{} leads, term {term}", node.name_of(leader)));
-            }
-            None => node.add_event(format!("no leader, term {term}")),
+        if leader.or(before.1).is_some() {
+            self.leader_since_ms = node.now.wall_ms;
         }
         true
     }
@@ -80,7 +77,7 @@ impl Observations {
         let commit = node.raft.commit();
         let catch_up = &mut self.catch_up;
         // A new leader may not know yet which entries of earlier terms are committed.
-        let leads = node.raft.leader() == Some(node.raft.id()) && node.raft.term_at(applied) == Some(node.raft.term());
+        let leads = node.raft.leader() == Some(node.raft.id()) && node.has_applied_earlier_terms();
         let has_news = leads || catch_up.peers > Index(0);
         catch_up.on_tick(applied, commit, has_news, node.now.mono_us);
     }
@@ -96,7 +93,7 @@ impl Observations {
     }
 }
 
-/// Remembers a change of the engine, and of the voters whose disks are full.
+/// Records a change of this node's role, of the engine, and of the voters whose disks are full.
 pub(crate) fn note_control_change(node: &NodeState, after: &Control) {
     log_own_role(node, after);
     let engine = |control: &Control| control.active.as_ref().map(|active| active.engine.digest);

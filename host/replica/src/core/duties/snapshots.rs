@@ -1,5 +1,4 @@
-//! Passes the events of snapshot transfers between Raft, the receiver's catch-up (`catch_up.rs`) and
-//! the other nodes, which keep their logs for it (`log_holds.rs`).
+//! Decides about the snapshots that this node is offered, and follows them until they are installed.
 
 use super::catch_up::CatchingUp;
 use crate::action::{Action, OwnerAction};

@@ -153,6 +153,7 @@ impl StateCheck {
     }
 
     /// Processes the hashes of a peer's state.
+    #[must_use]
     pub(crate) fn on_state_report(
         &mut self,
         node: &NodeState,
@@ -170,6 +171,7 @@ impl StateCheck {
     }
 
     /// The content worker has hashed a slice.
+    #[must_use]
     pub(crate) fn on_slice_hashed(
         &mut self,
         node: &NodeState,
@@ -183,6 +185,7 @@ impl StateCheck {
     }
 
     /// Compares this node's state with the hashes of the other nodes.
+    #[must_use]
     pub(crate) fn check_state(&mut self, node: &NodeState, out: &mut Vec<Action>) -> Option<Remedy> {
         if self.is_isolated() {
             return None;
@@ -249,6 +252,7 @@ impl StateCheck {
 
     /// A worker has found damage in the tables, and has ended. Other voters can replace them. The
     /// only voter ends at once.
+    #[must_use]
     pub(crate) fn on_tables_damaged(&mut self, node: &NodeState, what: String) -> Option<Remedy> {
         if self.is_isolated() {
             return None;
@@ -266,19 +270,21 @@ impl StateCheck {
     }
 
     /// Lets the node restart without its tables, for this reason.
+    #[must_use]
     pub(crate) fn give_up_tables(&mut self, node: &NodeState, what: String) -> Option<Remedy> {
         self.damage = Some(what.clone());
         self.isolate(node, Cause::Damage(what), None)
     }
 
-    /// Stops serving requests and gives up leadership, preferably to a node with the right state.
+    /// Marks this node's state as wrong. `right` is a node with the right state.
     fn isolate(&mut self, node: &NodeState, cause: Cause, right: Option<NodeId>) -> Option<Remedy> {
         self.isolated = Some((node.now, cause));
         node.is_leader().then_some(Remedy::HandOver(right))
     }
 
-    /// Ends an isolated node. Another node must lead and the first entry that differs must be
-    /// found, or `ISOLATION_US` have passed. A node that the operator stops must not restart.
+    /// Decides when an isolated node ends: once another node leads and the first entry that differs
+    /// is found, or after `ISOLATION_US`. A node that the operator stops must not restart.
+    #[must_use]
     pub(crate) fn maybe_discard_state(&mut self, node: &NodeState) -> Option<Remedy> {
         let (since, cause) = self.isolated.clone()?;
         let is_late = node.now.mono_us - since.mono_us >= ISOLATION_US;

@@ -43,7 +43,7 @@ impl Absences {
         self.close_abandoned_lists(node, listeners)
     }
 
-    /// Returns the next part of the deletion of each such list, unless the last parts are pending.
+    /// Returns the next part of the deletion of each abandoned list, unless parts are pending.
     fn close_abandoned_lists(&mut self, node: &NodeState, listeners: &Announcements) -> Vec<Command<'static>> {
         let control = &node.control;
         self.unannounced.retain(|id, _| control.subscriber_lists.contains_key(id));

@@ -9,7 +9,7 @@ use outboard_raft::{NodeId, RaftError};
 use outboard_wire::client::{AdminRequest, RequestBody, Response};
 use outboard_wire::command::Command;
 
-/// Answers a request, or proposes its entry.
+/// Answers a request, or proposes its entry. Any answer without an entry is an `Err` here.
 pub(crate) fn process(server: &mut Server, duties: &mut Duties, mut request: AdminRequest, context: RequestContext) {
     let node = &mut server.node;
     let decision = match request {

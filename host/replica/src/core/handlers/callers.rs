@@ -38,8 +38,8 @@ impl NextEngines {
 
     /// Whether an unapplied entry may change the engine, as any of an earlier leader may.
     fn may_change_engine(&mut self, node: &NodeState) -> bool {
-        let (applied, term) = (node.raft.applied(), node.raft.term());
-        if self.applied_term != term && node.raft.term_at(applied) == Some(term) {
+        let term = node.raft.term();
+        if self.applied_term != term && node.has_applied_earlier_terms() {
             self.applied_term = term;
         }
         self.applied_term != term || node.has_unapplied(Tracked::EngineChange)
@@ -64,6 +64,7 @@ pub(crate) fn name_client(commands: &mut [Vec<Bytes>], owner: &Owner, is_needed:
     let caller = is_needed.then_some(Caller::Client(name.as_bytes()));
     commands.iter_mut().map(|command| set_caller(command, caller)).filter(|has_changed| *has_changed).count() > 0
 }
+
 /// Whether a read that starts now needs its caller. It may run after an upgrade.
 pub(crate) fn reads_need_callers(node: &NodeState) -> bool {
     node.control.format_level >= SENDER_LEVEL

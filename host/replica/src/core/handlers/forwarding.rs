@@ -94,8 +94,9 @@ impl Forwarder {
         body.id().is_some() || !self.session.is_awaited(server.node.now)
     }
 
-    /// The leader has answered a forwarded request. Passes the answer to the client, or retries the
-    /// request.
+    /// The leader has answered a forwarded request. Passes the answer to the client, postpones the
+    /// request, or returns it to be routed again.
+    #[must_use]
     pub(crate) fn on_forward_reply(
         &mut self,
         server: &mut Server,
@@ -230,6 +231,7 @@ pub(crate) fn on_read_locally(server: &mut Server, ticket: u64, index: Index, ti
 
 /// Returns the requests that were sent to a node that no longer leads or is no longer connected, if
 /// a retry is safe. The other requests wait for their answer or their deadline.
+#[must_use]
 pub(crate) fn take_stale(server: &mut Server) -> Vec<PendingRequest> {
     let leader = server.node.raft.leader();
     let is_stale = |forwarded: &mut ForwardedRequest| forwarded.retry.always() && Some(forwarded.to) != leader;

@@ -27,6 +27,7 @@ pub(crate) fn start_read(server: &mut Server, command: CommandRequest, context: 
 
 /// Starts the next group of linearizable reads if it is time. `on_barrier` continues them once
 /// a quorum has confirmed that this node still leads.
+#[must_use]
 pub(crate) fn start_reads(server: &mut Server) -> Vec<PendingRequest> {
     if !server.node.is_leader() {
         let lost = server.pending.reads.take_collected();
@@ -131,7 +132,8 @@ pub(crate) fn read_at(server: &mut Server, index: Index, queries: Vec<Query>, ou
     }
 }
 
-/// Leadership was lost before these reads were confirmed.
+/// Leadership was lost before these reads were confirmed. Returns them, to be routed again.
+#[must_use]
 pub(crate) fn on_reads_lost(server: &mut Server, id: ReadId) -> Vec<PendingRequest> {
     server.pending.reads.rounds.on_lost();
     let lost = server.pending.reads.take(id);

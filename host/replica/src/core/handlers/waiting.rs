@@ -25,14 +25,8 @@ pub(crate) fn process_wait(server: &mut Server, request: WaitRequest, context: R
         WaitRequest::Turn { place, after, queues } => {
             // No attempt is beyond the log. Such an index would hide wakes from other clients.
             let after = after.min(server.node.raft.last().index.0);
-            server.pending.waiters.wait(
-                (place, owner),
-                after,
-                queues,
-                context,
-                server.node.now.mono_us,
-                &mut server.replies,
-            );
+            let (waiters, now_us) = (&mut server.pending.waiters, server.node.now.mono_us);
+            waiters.wait((place, owner), after, queues, context, now_us, &mut server.replies);
         }
         WaitRequest::Leave(place) => {
             server.pending.waiters.leave((place, owner), server.node.now.mono_us, &mut server.replies);
@@ -43,6 +37,7 @@ pub(crate) fn process_wait(server: &mut Server, request: WaitRequest, context: R
 
 /// Continues with the first attempts that were held back. A node that no longer leads returns
 /// its own clients, for the new leader. Other nodes do the same with theirs.
+#[must_use]
 pub(crate) fn release(server: &mut Server, writes: &mut Writes) -> Vec<PendingRequest> {
     let mut again = Vec::new();
     let can_propose = server.node.is_leader() && server.node.knows_log_time();

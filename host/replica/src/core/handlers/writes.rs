@@ -138,6 +138,7 @@ impl Writes {
 
     /// Proposes the queued writes whose turn has come, and rejects those beyond the limit of the
     /// queue. A node that no longer leads returns them, for the new leader.
+    #[must_use]
     pub(crate) fn release(&mut self, server: &mut Server, out: &mut Vec<Action>) -> Vec<PendingRequest> {
         if !server.node.is_leader() {
             // A grant that is not committed may be overwritten.
@@ -173,11 +174,8 @@ impl Writes {
         match server.pending.long_writes.examine(write, &self.command_costs, last, now_us) {
             Some(write) => self.propose_write(server, write),
             None if bytes_before > waiting_bytes_max(server) => {
-                server
-                    .pending
-                    .long_writes
-                    .take(client)
-                    .for_each(|write| write.context.end_overloaded(&mut server.replies));
+                let refused = server.pending.long_writes.take(client);
+                refused.for_each(|write| write.context.end_overloaded(&mut server.replies));
             }
             None => {}
         }
@@ -198,12 +196,8 @@ impl Writes {
         match server.propose(commands.to_entry(&context.owner, with_callers), context) {
             Ok(position) => {
                 server.pending.writes.on_proposed(position.index, fuel);
-                server.pending.waiters.on_proposed(
-                    position.index.0,
-                    &commands,
-                    server.node.now.mono_us,
-                    &mut server.replies,
-                );
+                let now_us = server.node.now.mono_us;
+                server.pending.waiters.on_proposed(position.index.0, &commands, now_us, &mut server.replies);
             }
             Err((error, context)) => server.on_refused(error, PendingRequest { body: commands.into(), context }),
         }
