@@ -62,6 +62,23 @@ fn nodes_are_upgraded_one_by_one_and_can_be_downgraded_until_all_support_the_new
 }
 
 #[test]
+fn the_level_rises_if_the_followers_are_killed_for_their_upgrade() {
+    if !cfg!(debug_assertions) {
+        return skip("a debug build, which can use another format level");
+    }
+    let mut cluster = Cluster::start(OUTBOARD, 3);
+    restart(&mut cluster, 1, NEW);
+    wait_for("n1 to lead", || (cluster.run(["leader", "transfer", "n1"]).code == Some(0)).then_some(()));
+    for node in [2, 3] {
+        cluster.kill(node);
+        cluster.set_environment(node, vec![("TEST_FORMAT_LEVEL".to_owned(), NEW.to_string())]);
+        cluster.start_node(node);
+        cluster.settled();
+    }
+    wait_for("the new format level", || (format_level(&cluster) == Some(NEW.into())).then_some(()));
+}
+
+#[test]
 fn an_engine_is_refused_until_the_cluster_has_the_format_level_of_its_contract() {
     if !cfg!(debug_assertions) {
         return skip("a debug build, which can use another format level");

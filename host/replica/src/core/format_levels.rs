@@ -16,8 +16,8 @@ pub(crate) struct FormatLevels {
     own: u8,
     /// Levels of the peers that this node is connected to.
     peers: BTreeMap<NodeId, u8>,
-    /// The version that each peer has reported last, also if it is no longer connected.
-    versions: BTreeMap<NodeId, String>,
+    /// What each peer has reported last, also if it is no longer connected.
+    programs: BTreeMap<NodeId, Program>,
     /// When this node last proposed a higher level.
     proposed_us: Option<u64>,
 }
@@ -27,7 +27,7 @@ const PROPOSE_AGAIN_US: u64 = 1_000_000;
 
 impl FormatLevels {
     pub(super) fn new(own: u8) -> FormatLevels {
-        FormatLevels { own, peers: BTreeMap::new(), versions: BTreeMap::new(), proposed_us: None }
+        FormatLevels { own, peers: BTreeMap::new(), programs: BTreeMap::new(), proposed_us: None }
     }
 
     /// The version and format level that this node reports to its peers.
@@ -37,13 +37,13 @@ impl FormatLevels {
 
     pub(super) fn on_program(&mut self, from: NodeId, program: &Program) {
         self.peers.insert(from, program.format_level);
-        self.versions.insert(from, program.version.clone());
+        self.programs.insert(from, program.clone());
     }
 
     /// Names both versions if the peer runs another one than this node, for a log line.
     pub(super) fn version_difference(&self, peer: NodeId) -> Option<String> {
         let own = self.own_program().version;
-        let other = self.versions.get(&peer).filter(|other| **other != own)?;
+        let other = self.programs.get(&peer).map(|it| &it.version).filter(|other| **other != own)?;
         Some(format!("this node runs {own} and the peer runs {other}, which may be the cause"))
     }
 
@@ -54,7 +54,12 @@ impl FormatLevels {
 
     /// Like [`FormatLevels::supports`], but also true if the peer has not told its level.
     pub(super) fn may_support(&self, peer: NodeId, level: u8) -> bool {
-        self.peers.get(&peer).is_none_or(|supported| *supported >= level) && self.own >= level
+        self.peers.get(&peer).is_none_or(|known| self.reported(peer).max(*known) >= level) && self.own >= level
+    }
+
+    /// The level that a peer has reported last, or 0.
+    pub(super) fn reported(&self, peer: NodeId) -> u8 {
+        self.programs.get(&peer).map_or(0, |program| program.format_level)
     }
 
     /// A peer has sent a message that needs this level. It does not repeat its level if only this

@@ -122,6 +122,13 @@ impl NodeState {
         self.is_leader() && self.clock.is_leading()
     }
 
+    /// Whether all members are connected, and have reported a higher level than the cluster has.
+    pub(super) fn expects_higher_level(&self) -> bool {
+        let (levels, current) = (&self.format_levels, self.control.format_level);
+        let is_ready = |peer| self.connected_peers.contains(&peer) && levels.reported(peer) > current;
+        levels.own_program().format_level > current && self.peers().into_iter().all(is_ready)
+    }
+
     /// Returns the entry that raises the format level, once all members support a higher one.
     pub(super) fn raise_format_level(&mut self) -> Option<Command<'static>> {
         let level =

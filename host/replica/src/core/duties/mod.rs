@@ -109,10 +109,13 @@ impl Duties {
     }
 
     /// A peer tells its capacity once it knows this node's format level. If it has not, it may have
-    /// missed that message.
+    /// missed that message. A leader that does not raise the level may have forgotten the message:
+    /// it can notice the loss of an old connection after this node has reported on a new one.
     pub(crate) fn repeat_program(&mut self, node: &NodeState, out: &mut Vec<Action>) {
         for &peer in &node.connected_peers {
-            if self.limits.memory_of(node, peer).is_none() && node.format_levels.may_support(peer, ENTRY_LIMITS_LEVEL) {
+            let is_missed =
+                self.limits.memory_of(node, peer).is_none() && node.format_levels.may_support(peer, ENTRY_LIMITS_LEVEL);
+            if is_missed || node.raft.leader() == Some(peer) && node.expects_higher_level() {
                 let message = PeerMessage::Program(node.format_levels.own_program());
                 out.push(Action::SendPeer { to: peer, message });
                 // The peer takes the message for a restart, and forgets this node's listener.
