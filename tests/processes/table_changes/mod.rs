@@ -88,6 +88,16 @@ for_both_kinds! {
     a_field_that_both_layouts_have_must_come_back
     additive_changes_need_no_code_and_have_a_way_back
     the_first_upgrade_from_an_engine_without_a_description_is_checked_by_the_records
+    a_conversion_back_leaves_no_trace_of_the_later_layout
+}
+
+fn a_conversion_back_leaves_no_trace_of_the_later_layout(kind: &'static str) {
+    let shop = Shop::start(kind, "first", 1).filled();
+    for version in ["wide", "first", "extended"] {
+        shop.upgrade(version, &[]).ok();
+        shop.cluster.run(["engine", "finalize"]).ok();
+    }
+    assert!(shop.show().ends_with("IDS 4; PAID 3:9; DEBTS -42"));
 }
 
 fn tables_that_would_be_lost_or_misread_stop_an_upgrade(kind: &'static str) {

@@ -25,6 +25,7 @@ use outboard_sandbox::{Applier, Component, Moment};
 use outboard_store::Transaction;
 use outboard_wire::client::{Response, Upgraded, engine_title};
 use outboard_wire::command::{ENTRY_LIMITS_LEVEL, EngineRecord, Upgrade};
+use outboard_wire::conversion_check::NAMED_LOSS_LEVEL;
 use outboard_wire::engine_change::{ChangeEnd, ChangeSide, CopyProgress, EngineChange, LogMoment};
 use outboard_wire::limits::CONVERT_RECORDS_MAX;
 use outboard_wire::table_change::ChangeTables;
@@ -175,8 +176,10 @@ impl StateMachine {
             let (old, new) = (&change.from.layouts, &change.to.engine);
             let mut layouts = new.layouts_after_conversion(old);
             if self.applied_state.format_level >= ENTRY_LIMITS_LEVEL {
-                // The conversion of an extension keeps the records of its base.
-                layouts.extend(old.iter().filter(|layout| layout.is_later_than(&new.layout)).cloned());
+                // The conversion of an extension keeps the records of its base. A conversion back to
+                // an earlier layout leaves no record that the new engine cannot use.
+                let remains = |layout| self.applied_state.format_level < NAMED_LOSS_LEVEL || new.can_use(layout);
+                layouts.extend(old.iter().filter(|it| it.is_later_than(&new.layout) && remains(it)).cloned());
             }
             change.to.layouts = layouts;
         }
