@@ -1,4 +1,4 @@
-//! Timers as JSON lines. `host/docs/engines/timers.md` describes the fields.
+//! Timers as JSON lines. `host/docs/reference/row-and-timer-formats.md` describes the fields.
 //!
 //! A line has neither `key` nor `table`, so earlier programs refuse it.
 

@@ -20,8 +20,8 @@ fn outside_the_readme_leads_from_the_package_to_three_nodes_with_the_data_of_a_r
     let patiently = |script: &str| machine.spawn(["sh", "-ec", script]).finish_within(4 * TEST_TIMEOUT).ok();
     let built = patiently(&format!("{fast} '{}' --program '{OUTBOARD}' --out .", utf8(&script)));
     let [tarball, deb] = built.text().lines().collect::<Vec<_>>()[..] else { panic!("{built}") };
-    let page = read(packaging("../../../README.md"));
-    assert!(page.contains(&format!("outboard_{}_", env!("CARGO_PKG_VERSION"))), "the README names another version");
+    let page = read(packaging("../../docs/getting-started/installing.md"));
+    assert!(page.contains(&format!("outboard_{}_", env!("CARGO_PKG_VERSION"))), "the page names another version");
     machine.sh(&format!(
         "mkdir -p local root/var/lib/dpkg; touch root/var/lib/dpkg/status
         tar -xzf {tarball} -C local --strip-components 1

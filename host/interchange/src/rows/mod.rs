@@ -1,7 +1,8 @@
 //! The declared tables of an engine as JSON lines, by the names of tables and fields.
 //!
 //! All kinds of tables have rows here: a counter has one with the field `last`, and a table of
-//! values has the fields `key` and `value`. `host/docs/engines/inspecting-tables.md` describes the JSON.
+//! values has the fields `key` and `value`. `host/docs/reference/row-and-timer-formats.md`
+//! describes the JSON.
 
 mod carried;
 mod read;

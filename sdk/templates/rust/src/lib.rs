@@ -5,7 +5,7 @@ use outboard_sdk::{OneOrMore, Reply, Result, Row, Rows, Store, View, command};
 outboard_sdk::engine! {
     name: "my-engine",
     version: "0.1.0",
-    // Raise this number if you change a struct of which rows are stored.
+    // Raise this number if stored rows need a conversion. New optional fields and indexes need none.
     layout: "my-engine/1",
     tables: { PAGES: Rows<Page> = 0 },
     commands: [visit, visits, top, forget],
