@@ -4,7 +4,7 @@
 //! parallel.
 
 use crate::OUTBOARD;
-use outboard_tests::{Program, Running, free_addresses, occupy_default_port, require_program, wait_for};
+use outboard_tests::{CommandResult, Program, Running, free_addresses, occupy_default_port, require_program, wait_for};
 use std::path::Path;
 
 /// A command line on a page, and the output that the page shows for it.
@@ -187,20 +187,27 @@ fn outside_the_tour_leads_from_nothing_to_a_rolling_upgrade() {
     let blocks = ["--out tour", "save tour.obk", ">changes", "ends the tour"];
     let tour: Vec<Example> =
         blocks.into_iter().flat_map(|text| examples("host/docs/getting-started/tour.md", text)).collect();
-    let programs = Path::new(OUTBOARD).parent().expect("the program is in a directory").display();
-    let mut script = format!("set -e; cd; PATH='{programs}':$PATH; trap 'kill -9 $(jobs -pr) || true' EXIT\n");
-    script.push_str("export OUTBOARD_DISK_RESERVE=0 OUTBOARD_TIMEOUT=1m no_proxy=127.0.0.1\n");
-    for example in &tour {
-        script.push_str(&format!("{}\necho @end\n", example.line));
-    }
+    let mut script = script_of(&tour, "cd; export OUTBOARD_DISK_RESERVE=0 OUTBOARD_TIMEOUT=1m no_proxy=127.0.0.1");
     for (port, free) in [":4411", ":4412", ":4413", ":4414", ":9411", ":6381"].into_iter().zip(free_addresses(6)) {
         script = script.replace(port, &format!(":{}", free.port()));
     }
     // If a command hangs, `timeout` also ends the nodes.
-    let result = Program::new("timeout", home.path()).run(["110", "bash", "-c", &script]).ok();
-    let printed: Vec<&str> = result.text().split_terminator("@end").map(str::trim).collect();
-    assert_eq!(printed.len(), tour.len(), "{result}");
-    for (example, printed) in tour.iter().zip(printed).filter(|(example, _)| !example.output.is_empty()) {
+    assert_printed(&tour, &Program::new("timeout", home.path()).run(["110", "bash", "-c", &script]).ok());
+}
+
+/// A script for bash that runs `setup` and then these examples. It kills its jobs at its end.
+pub(crate) fn script_of(examples: &[Example], setup: &str) -> String {
+    let programs = Path::new(OUTBOARD).parent().expect("the program is in a directory").display();
+    let lines: String = examples.iter().map(|example| format!("{}\necho @end\n", example.line)).collect();
+    format!("set -e; PATH='{programs}':$PATH; trap 'kill -9 $(jobs -pr) || true' EXIT\n{setup}\n{lines}")
+}
+
+/// Compares the output of such a script with the page. Returns what follows the last example.
+pub(crate) fn assert_printed<'a>(examples: &[Example], result: &'a CommandResult) -> &'a str {
+    let printed: Vec<&str> = result.text().split("@end").map(str::trim).collect();
+    assert_eq!(printed.len(), examples.len() + 1, "{result}");
+    for (example, printed) in examples.iter().zip(&printed).filter(|(example, _)| !example.output.is_empty()) {
         assert_eq!(without_numbers(printed), without_numbers(&example.output.join("\n")), "{}", example.line);
     }
+    printed[examples.len()]
 }

@@ -1,16 +1,16 @@
 //! The packages, and the README's way from them to three nodes with the data of a Redis server.
 
-use super::network::Network;
+use super::network::{Machine, Network};
 use super::{packaging, read, utf8};
 use crate::OUTBOARD;
-use crate::readmes::{examples, without_numbers};
-use outboard_tests::{TEST_TIMEOUT, wait_for};
+use crate::readmes::{assert_printed, examples, script_of};
+use outboard_tests::{CommandResult, TEST_TIMEOUT, wait_for};
 
 const DEMO: &str = "demo --engine redis --nodes 1 --exec 'set a 1'";
 
 #[test]
 #[ignore = "needs outside programs"]
-fn outside_the_readme_leads_from_the_package_to_three_nodes_with_the_data_of_a_redis() {
+fn outside_the_manual_leads_from_the_package_to_three_nodes_with_the_data_of_a_redis() {
     let network = Network::create(&["dpkg-deb", "redis-server", "redis-cli"]);
     let machine = &network.hub;
     let script = packaging("package");
@@ -53,18 +53,36 @@ fn outside_the_readme_leads_from_the_package_to_three_nodes_with_the_data_of_a_r
     wait_for("Redis", || (machine.spawn(["redis-cli", "ping"]).finish().code == Some(0)).then_some(()));
     machine.sh("redis-cli hset user:42 name Ana; redis-cli rpush jobs mail invoice; redis-cli set session 7 ex 3600");
     let steps = examples("host/docs/using/migrating-from-redis.md", "import --from");
-    let mut script = "set -e; PATH=$PWD/root/usr/bin:$PATH; trap 'kill -9 $(jobs -pr) || true' EXIT\n".to_owned();
-    script.push_str("unset OUTBOARD_ENGINE\n");
-    for step in &steps {
+    let script = script_of(&steps, "PATH=$PWD/root/usr/bin:$PATH; unset OUTBOARD_ENGINE")
         // There is nobody to press Enter.
-        script.push_str(&format!("{}\necho @end\n", step.line.replace("--follow", "--follow --switch")));
-    }
-    script.push_str("for n in 1 2 3; do redis-cli -p 638$n lindex jobs 1; redis-cli -p 638$n persist session; done");
+        .replace("--follow", "--follow --switch")
+        + "for n in 1 2 3; do redis-cli -p 638$n lindex jobs 1; redis-cli -p 638$n persist session; done";
+    assert_eq!(assert_printed(&steps, &run(machine, &script)), "invoice\n1\ninvoice\n0\ninvoice\n0");
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_the_guides_set_up_tls_replace_a_node_and_restore_a_moment() {
+    let network = Network::create(&["openssl", "redis-cli"]);
+    let page = read(packaging("../../docs/operating/cluster.md"));
+    let credentials: String = page.split("```sh").skip(1).take(2).flat_map(|rest| rest.split("```").next()).collect();
+    let blocks = [
+        ("cluster", "secure="),
+        ("replacing-a-node", "--out n2"),
+        ("point-in-time-recovery", "follow archive"),
+        ("point-in-time-recovery", "--until 28"),
+    ];
+    let steps: Vec<_> =
+        blocks.iter().flat_map(|(page, text)| examples(&format!("host/docs/operating/{page}.md"), text)).collect();
+    let find = "outboard backup log archive --command flushall";
+    let script = script_of(&steps, &format!("export TZ=CET-1 OUTBOARD_ENGINE=kv; {credentials}"))
+        .replace("redis-cli ", "redis-cli --no-raw ")
+        .replace(find, &format!("until {find} | grep flushall; do sleep 1; done"))
+        .replace("--until 28", &format!("--until $({find} | awk '{{ print $1 - 1; exit }}')"));
+    assert_printed(&steps, &run(&network.hub, &script));
+}
+
+fn run(machine: &Machine, script: &str) -> CommandResult {
     // If a command hangs, `timeout` also ends the nodes.
-    let result = machine.spawn(["timeout", "230", "bash", "-c", &script]).finish_within(2 * TEST_TIMEOUT).ok();
-    let printed: Vec<&str> = result.text().split("@end").map(str::trim).collect();
-    for (step, printed) in steps.iter().zip(&printed).filter(|(step, _)| !step.output.is_empty()) {
-        assert_eq!(without_numbers(printed), without_numbers(&step.output.join("\n")), "{}", step.line);
-    }
-    assert_eq!(printed[steps.len()..], ["invoice\n1\ninvoice\n0\ninvoice\n0"], "{result}");
+    machine.spawn(["timeout", "230", "bash", "-c", script]).finish_within(2 * TEST_TIMEOUT).ok()
 }
