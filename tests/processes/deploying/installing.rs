@@ -1,4 +1,4 @@
-//! The packages, and the README's way from them to three nodes with the data of a Redis server.
+//! The packages, and the guides of the manual that need a machine with ports of its own.
 
 use super::network::{Machine, Network};
 use super::{packaging, read, utf8};
