@@ -34,6 +34,11 @@ pub(crate) fn say(text: &str) {
     }
 }
 
+/// Prints warnings, even with `--quiet`.
+pub(crate) fn warn(warnings: &[String]) {
+    warnings.iter().for_each(|warning| say(&format!("WARNING: {warning}")));
+}
+
 /// Like `eprintln!`, but prints exactly one line, as [`say`] does, and nothing with `--quiet`.
 macro_rules! hint {
     ($($text:tt)*) => {

@@ -17,9 +17,10 @@
 //! | `program` | parses the command line, runs the command, and returns its exit code |
 //! | `commands` | one module for each command, with its own flags |
 //! | `node` | the settings, the data directory and the listeners of a node in this process |
+//! | `component` | finds the file of an engine, and checks it as a node does |
 //! | `remote` | reaches a cluster: contexts, clients, joining with a token, downloads |
 //! | `input` | the global flags, keys and values, addresses, paths, and questions to the user |
-//! | `output` | data in four formats, tables, files that appear only when complete, and errors |
+//! | `output` | data in four formats, tables, progress bars, files that appear whole, and errors |
 //! | `error` | the error of all commands, the codes, and their explanations |
 //! | `logging` | the log, as text or JSON |
 //! | `hint` | lines on stderr that `--quiet` disables |
@@ -36,6 +37,7 @@
 #![allow(clippy::print_stderr, reason = "hints and errors go to stderr here, and only here")]
 
 mod commands;
+mod component;
 mod did_you_mean;
 mod error;
 mod hint;

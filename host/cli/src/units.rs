@@ -1,6 +1,6 @@
 //! Parses and formats times and sizes such as `500ms`, `3s`, `64KiB` and `1GiB`.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const KIB: f64 = 1024.0;
 
@@ -91,23 +91,34 @@ pub(crate) fn age(milliseconds: u64) -> String {
     }
 }
 
-/// Continues a count of records, as in ` and 2 function libraries`. Is empty for 0.
-pub(crate) fn and_libraries(count: u64) -> String {
-    match count {
+/// Formats a time as hours, minutes, seconds and milliseconds of its day in UTC.
+pub(crate) fn time_of_day(time_ms: u64) -> String {
+    let seconds = time_ms / 1_000;
+    let ms = time_ms % 1_000;
+    format!("{:02}:{:02}:{:02}.{ms:03}Z", seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60)
+}
+
+pub(crate) fn now_ms() -> u64 {
+    millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+}
+
+pub(crate) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Continues a count of records, as in ` and 2 function libraries and 1 timer`. Leaves out a 0.
+pub(crate) fn and_others(libraries: u64, timers: u64) -> String {
+    let text = match libraries {
         0 => String::new(),
         1 => " and 1 function library".to_owned(),
-        _ => format!(" and {} function libraries", thousands(count)),
-    }
+        _ => format!(" and {} function libraries", thousands(libraries)),
+    };
+    if timers == 0 { text } else { format!("{text} and {}", plural(timers, "timer")) }
 }
 
-/// Formats a count of timers, as in `1 timer`.
-pub(crate) fn timers(count: u64) -> String {
-    format!("{} timer{}", thousands(count), if count == 1 { "" } else { "s" })
-}
-
-/// Continues a count of records, as in ` and 2 timers`. Is empty for 0.
-pub(crate) fn and_timers(count: u64) -> String {
-    if count == 0 { String::new() } else { format!(" and {}", timers(count)) }
+/// Formats a count with its noun, as in `1 timer` or `2,000 keys`.
+pub(crate) fn plural(count: u64, unit: &str) -> String {
+    format!("{} {unit}{}", thousands(count), if count == 1 { "" } else { "s" })
 }
 
 /// Formats a number with thousands separators, such as `1,234,567`.

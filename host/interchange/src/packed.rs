@@ -1,4 +1,6 @@
-//! Recognizes compressed files and archives by their first bytes.
+//! Recognizes compressed files and archives by their first bytes, and words the errors of gzip.
+
+use std::io::{self, ErrorKind, Read};
 
 /// The first bytes of a file in the format of gzip.
 pub const GZIP: &[u8] = b"\x1f\x8b";
@@ -38,4 +40,16 @@ pub fn recognize(head: &[u8]) -> Option<Packing> {
 
 pub(crate) fn has_at(head: &[u8], offset: usize, magic: &[u8]) -> bool {
     head.get(offset..).is_some_and(|rest| rest.starts_with(magic))
+}
+
+/// Says of a gzip decoder's own errors that the file is damaged, with the kind `InvalidData`.
+pub struct Gunzip<R>(pub R);
+
+impl<R: Read> Read for Gunzip<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer).map_err(|error| match error.raw_os_error() {
+            Some(_) => error,
+            None => io::Error::new(ErrorKind::InvalidData, format!("the gzip file is cut short or damaged: {error}")),
+        })
+    }
 }

@@ -2,11 +2,10 @@
 
 use crate::error::CliError;
 use crate::input::global::Global;
-use crate::output::Output;
-use crate::output::table::{Align, columns};
+use crate::output::{Output, table};
 use crate::remote::session;
 use clap::Subcommand;
-use outboard_client::ClientError;
+use outboard_client::{Client, ClientError};
 use outboard_wire::access::{AnyRole, ClientEntry, Role};
 use serde_json::json;
 
@@ -36,39 +35,30 @@ pub(crate) enum ClientCommand {
 }
 
 pub(crate) async fn run(global: &Global, command: ClientCommand, out: &mut Output) -> Result<(), CliError> {
+    let client = session::connect(global).await?;
     match command {
-        ClientCommand::List => list(global, out).await,
+        ClientCommand::List => list(&client, out).await,
         ClientCommand::Role { name, role, dry_run } => {
-            let client = session::connect(global).await?;
+            let document = json!({ "$type": "client", "name": name, "role": role.name(), "revoked": false });
             if dry_run {
                 check_change(&client.access_lists().await?.clients, &name, Some(role.listed()))?;
-                let text = format!("would change the role of {name} to {role}");
-                return out
-                    .plan(text, json!({ "$type": "client", "name": name, "role": role.name(), "revoked": false }));
+                return out.plan([format!("would change the role of {name} to {role}")], document);
             }
             if role == AnyRole::Backup {
                 client.set_backup_role(&name).await.map_err(refused)?;
             } else {
                 client.set_role(&name, role.listed()).await.map_err(refused)?;
             }
-            if out.format().is_json() {
-                return out
-                    .document(&json!({ "$type": "client", "name": name, "role": role.name(), "revoked": false }));
-            }
-            out.line(format!("{name} now has the role {role}"))
+            out.report([format!("{name} now has the role {role}")], document)
         }
         ClientCommand::Revoke { name, dry_run } => {
-            let client = session::connect(global).await?;
+            let document = json!({ "$type": "client", "name": name, "revoked": true });
             if dry_run {
                 check_change(&client.access_lists().await?.clients, &name, None)?;
-                let text = format!("would revoke {name}");
-                return out.plan(text, json!({ "$type": "client", "name": name, "revoked": true }));
+                return out.plan([format!("would revoke {name}")], document);
             }
             client.revoke_client(&name).await.map_err(refused)?;
-            if out.format().is_json() {
-                return out.document(&json!({ "$type": "client", "name": name, "revoked": true }));
-            }
-            out.line(format!("{name} is revoked"))
+            out.report([format!("{name} is revoked")], document)
         }
     }
 }
@@ -95,26 +85,17 @@ fn refused(error: ClientError) -> CliError {
     CliError::from(error).conflict_shown_by("client list")
 }
 
-async fn list(global: &Global, out: &mut Output) -> Result<(), CliError> {
-    let admin = session::connect(global).await?;
+async fn list(admin: &Client, out: &mut Output) -> Result<(), CliError> {
     let clients = admin.access_lists().await?.clients;
     let backups = admin.backup_lists().await?.clients;
     let role = |client: &ClientEntry| {
         let is_backup = backups.iter().any(|backup| backup.name == client.name);
         if is_backup { AnyRole::Backup.name() } else { client.role.name() }
     };
-    if out.format().is_json() {
-        let document =
-            |client: &ClientEntry| json!({ "name": client.name, "role": role(client), "revoked": client.revoked });
-        let clients: Vec<_> = clients.iter().map(document).collect();
-        return out.document(&json!({ "$type": "clients", "clients": clients }));
-    }
-    let head = ["CLIENT", "ROLE"].map(str::to_owned).to_vec();
-    let row = |client: &ClientEntry| {
-        vec![client.name.clone(), if client.revoked { "revoked" } else { role(client) }.to_owned()]
-    };
-    let rows: Vec<Vec<String>> = std::iter::once(head).chain(clients.iter().map(row)).collect();
-    columns(&[Align::Left, Align::Left], &rows).iter().try_for_each(|line| out.line(line))
+    let rows = clients.iter().map(|it| [it.name.clone(), if it.revoked { "revoked" } else { role(it) }.to_owned()]);
+    let documents = clients.iter().map(|it| json!({ "name": it.name, "role": role(it), "revoked": it.revoked }));
+    let document = json!({ "$type": "clients", "clients": Vec::from_iter(documents) });
+    out.report(table::titled(["CLIENT", "ROLE"], rows), document)
 }
 
 #[cfg(test)]

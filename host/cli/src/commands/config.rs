@@ -34,20 +34,11 @@ pub(crate) fn run(command: ConfigCommand, program: &clap::Command, out: &mut Out
     let ConfigCommand::Show(args) = command;
     let config = Config::find(args.config.as_deref())?;
     check(&config, program)?;
-    let mut rows = Vec::new();
-    for key in &KEYS {
-        let (value, origin) = setting(&config, key);
-        if out.format().is_json() {
-            out.item(&json!({ "$type": "setting", "key": key.name, "value": value, "origin": origin }))?;
-        } else if args.origin {
-            rows.push(vec![key.name.to_owned(), value, origin]);
-        } else {
-            rows.push(vec![key.name.to_owned(), value]);
-        }
-    }
-    let align = [Align::Left; 3];
-    for line in columns(&align[..if args.origin { 3 } else { 2 }], &rows) {
-        out.line(line)?;
+    let settings = KEYS.each_ref().map(|key| (key.name, setting(&config, key)));
+    let shown = |origin: String| if args.origin { origin } else { String::new() };
+    let rows = settings.clone().map(|(key, (value, origin))| [key.to_owned(), value, shown(origin)]);
+    for (line, (key, (value, origin))) in columns([Align::Left; 3], &rows).iter().zip(settings) {
+        out.event([line], &json!({ "$type": "setting", "key": key, "value": value, "origin": origin }))?;
     }
     out.flush()
 }

@@ -6,16 +6,14 @@ use crate::error::{CliError, Code, upgrade_help};
 use crate::hint::{self, hint};
 use crate::input::Encoding;
 use crate::input::global::Global;
-use crate::output::json;
-use crate::output::reply;
-use crate::output::{Format, Output};
+use crate::output::{Format, Output, json, reply};
 use crate::remote::session;
 use crate::remote::value::{self, Collection, Found};
 use bytes::Bytes;
 use clap::Args;
 use outboard_client::{Client, ClientError, Reply};
 use outboard_interchange::encoding::show;
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// Flags of `get`.
 #[derive(Args, Debug)]
@@ -77,28 +75,16 @@ pub(crate) async fn get(global: &Global, args: GetArgs, out: &mut Output) -> Res
     if value.is_nil() {
         return Err(CliError::new(Code::KeyNotFound, format!("the key {} does not exist", show(&key))));
     }
-    match out.format() {
-        Format::Text => out.data(reply::text(&value)),
-        Format::Raw => out.bytes(&reply::raw(&value)),
-        Format::Json | Format::Jsonl => {
-            out.document(&json!({ "$type": "value", "key": json::bytes(&key), "value": reply::value(&value) }))
-        }
-    }
+    print(&value, || json!({ "$type": "value", "key": json::bytes(&key), "value": reply::value(&value) }), out)
 }
 
 fn show_collection(collection: &Collection, out: &mut Output) -> Result<(), CliError> {
     let Collection { first, .. } = collection;
-    match out.format() {
-        Format::Text => out.data(reply::text(&collection.to_reply()))?,
-        Format::Raw => out.bytes(&reply::raw(&collection.to_reply()))?,
-        Format::Json | Format::Jsonl => {
-            let mut document = collection.document();
-            document["$type"] = "value".into();
-            document["key"] = json::bytes(&first.key);
-            document["value"] = first.elements_to_json();
-            document["more"] = collection.is_cut().into();
-            return out.document(&document);
-        }
+    let (key, value) = (json::bytes(&first.key), first.elements_to_json());
+    let more = json!({ "$type": "value", "key": key, "value": value, "more": collection.is_cut() });
+    print(&collection.to_reply(), || json::merged(collection.document(), more), out)?;
+    if out.format().is_json() {
+        return Ok(());
     }
     out.flush()?;
     if collection.is_cut() {
@@ -130,7 +116,7 @@ pub(crate) async fn put(global: &Global, args: PutArgs, out: &mut Output) -> Res
         Err(error) => return Err(not_put(&client, is_conditional, error).await),
     };
     check_written(&key, expected.is_some(), args.if_absent, &answer)?;
-    done(out, json!({ "$type": "written", "key": json::bytes(&key) }), "OK")
+    out.report(["OK"], json!({ "$type": "written", "key": json::bytes(&key) }))
 }
 
 pub(crate) async fn del(global: &Global, args: DelArgs, out: &mut Output) -> Result<(), CliError> {
@@ -145,7 +131,7 @@ pub(crate) async fn del(global: &Global, args: DelArgs, out: &mut Output) -> Res
         Ok(answer) => answer.as_integer().unwrap_or_default(),
         Err(error) => return Err(engine_error(&client, "del", "DEL", error).await),
     };
-    done(out, json!({ "$type": "removed", "count": removed }), &removed.to_string())
+    out.report([removed.to_string()], json!({ "$type": "removed", "count": removed }))
 }
 
 pub(crate) async fn call(global: &Global, args: CallArgs, out: &mut Output) -> Result<(), CliError> {
@@ -157,11 +143,7 @@ pub(crate) async fn call(global: &Global, args: CallArgs, out: &mut Output) -> R
     let answer = client.command(command).idempotent(args.idempotent).may_wait(true).await;
     client.close().await;
     let answer = answer?;
-    match out.format() {
-        Format::Text => out.data(reply::text(&answer)),
-        Format::Raw => out.bytes(&reply::raw(&answer)),
-        Format::Json | Format::Jsonl => out.document(&json!({ "$type": "reply", "reply": reply::value(&answer) })),
-    }
+    print(&answer, || json!({ "$type": "reply", "reply": reply::value(&answer) }), out)
 }
 
 /// Returns an error if the reply says that a conditional write was not made.
@@ -179,10 +161,12 @@ fn check_written(key: &[u8], if_value: bool, if_absent: bool, answer: &Reply) ->
     Ok(())
 }
 
-fn done(out: &mut Output, document: serde_json::Value, text: &str) -> Result<(), CliError> {
+/// Prints a reply of the engine, or the document that has it.
+fn print(reply: &Reply, document: impl FnOnce() -> Value, out: &mut Output) -> Result<(), CliError> {
     match out.format() {
-        Format::Text | Format::Raw => out.line(text),
-        Format::Json | Format::Jsonl => out.document(&document),
+        Format::Text => out.data(reply::text(reply)),
+        Format::Raw => out.bytes(&reply::raw(reply)),
+        Format::Json | Format::Jsonl => out.document(&document()),
     }
 }
 
@@ -205,12 +189,8 @@ async fn not_put(client: &Client, is_conditional: bool, error: ClientError) -> C
 /// which another engine may not have.
 async fn engine_error(client: &Client, verb: &str, command: &str, error: ClientError) -> CliError {
     let lacks = client.lacks_command(command, &error).await;
-    let cli_error = CliError::from(error);
-    if lacks {
-        cli_error.help(format!("the running engine does not support {verb}; see outboard engine inspect running"))
-    } else {
-        cli_error
-    }
+    let help = format!("the running engine does not support {verb}; see outboard engine inspect running");
+    CliError::from(error).help_if(lacks, help)
 }
 
 #[cfg(test)]

@@ -5,19 +5,20 @@
 //! the reason, because a cluster with a problem often does not answer everything.
 
 use std::path::PathBuf;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use crate::commands::status;
+use crate::commands::{ask, show};
 use crate::error::{CliError, Code, unwritable};
 use crate::hint::hint;
 use crate::input::address;
 use crate::input::global::Global;
 use crate::node::http;
-use crate::output::Output;
-use crate::output::json;
+use crate::output::{Output, json};
 use crate::remote::session;
+use crate::units;
 use clap::{Args, Subcommand};
 use outboard_client::{Client, ClientError};
+use outboard_wire::client::EngineInfo;
 use serde_json::{Value, json};
 
 /// Subcommands of `debug`.
@@ -49,10 +50,9 @@ pub(crate) async fn run(global: &Global, command: DebugCommand, out: &mut Output
         Ok(client) => cluster(&client).await,
         Err(error) => error.document(),
     };
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let bundle = json!({
         "$type": "debug_bundle",
-        "at_ms": now.as_millis() as u64,
+        "at_ms": units::now_ms(),
         "machine": machine(),
         "cluster": cluster,
         "nodes": nodes,
@@ -71,18 +71,12 @@ pub(crate) async fn run(global: &Global, command: DebugCommand, out: &mut Output
 /// What the cluster reports to its clients.
 async fn cluster(client: &Client) -> Value {
     let reason = |error: ClientError| CliError::from(error).document();
-    let engines = client.engines().await.map(|engines| {
-        let engine = |info: &outboard_wire::client::EngineInfo| {
-            let mut engine = json::engine(&info.engine);
-            engine["active"] = json!(info.active);
-            engine
-        };
-        Value::from(engines.iter().map(engine).collect::<Vec<Value>>())
-    });
+    let engine = |info: &EngineInfo| json::merged(json::engine(&info.engine), json!({ "active": info.active }));
+    let engines = client.engines().await.map(|engines| Value::from_iter(engines.iter().map(engine)));
     json!({
         // Without the reasons why an engine has failed, which can contain keys.
         "status": match client.status().await {
-            Ok(status) => status::document(&status, &status::Details::of(client, &status).await),
+            Ok(status) => show::status::document(&status, &ask::status::details(client, &status).await),
             Err(error) => reason(error),
         },
         "engines": engines.unwrap_or_else(reason),

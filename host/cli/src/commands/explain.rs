@@ -2,7 +2,7 @@
 
 use crate::did_you_mean;
 use crate::error::{CliError, Code};
-use crate::output::Output;
+use crate::output::{Output, json};
 use clap::Args;
 use serde_json::json;
 
@@ -14,34 +14,16 @@ pub(crate) struct ExplainArgs {
 }
 
 pub(crate) fn run(args: &ExplainArgs, out: &mut Output) -> Result<(), CliError> {
-    match &args.code {
-        Some(text) => one(find(text)?, out)?,
-        None => {
-            for code in Code::all() {
-                let title = code.title();
-                if out.format().is_json() {
-                    out.item(
-                        &json!({ "$type": "error_code", "code": code.text(), "exit": code.exit(), "title": title }),
-                    )?;
-                } else {
-                    out.line(format!("{}  exit {:>2}  {title}", code.text(), code.exit()))?;
-                }
-            }
-        }
+    let brief = |it: Code| json!({ "$type": "error_code", "code": it.text(), "exit": it.exit(), "title": it.title() });
+    if let Some(code) = args.code.as_deref().map(find).transpose()? {
+        let heading = format!("{}: {} (exit code {})", code.text(), code.title(), code.exit());
+        let document = json::merged(brief(code), json!({ "text": code.explanation() }));
+        return out.report([heading.as_str(), "", code.explanation()], document);
+    }
+    for code in Code::all() {
+        out.event([format!("{}  exit {:>2}  {}", code.text(), code.exit(), code.title())], &brief(code))?;
     }
     out.flush()
-}
-
-fn one(code: Code, out: &mut Output) -> Result<(), CliError> {
-    let (title, body) = (code.title(), code.explanation());
-    if out.format().is_json() {
-        let text = code.text();
-        let exit = code.exit();
-        return out
-            .document(&json!({ "$type": "error_code", "code": text, "exit": exit, "title": title, "text": body }));
-    }
-    let heading = format!("{}: {title} (exit code {})", code.text(), code.exit());
-    [heading.as_str(), "", body].iter().try_for_each(|line| out.line(line))
 }
 
 fn find(text: &str) -> Result<Code, CliError> {

@@ -9,8 +9,8 @@ use crate::error::{CliError, Code, unwritable};
 use crate::hint::{self, hint};
 use crate::input::Encoding;
 use crate::input::global::Global;
-use crate::output::Output;
 use crate::output::new_file::{NewFile, is_stdout};
+use crate::output::{Output, progress};
 use crate::remote::download::{download, not_begun};
 use crate::remote::{session, tables};
 use crate::terminal::printable_json;
@@ -121,7 +121,7 @@ pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) ->
         // This fails if the engine has no such database.
         client.command(["EXISTS", ""]).idempotent(true).incidental(true).await?;
     }
-    let bar = backup::bar(global, "export", Path::new(""));
+    let bar = progress::transfer("export", None);
     let written = write(global, &client, types, prefix, format, Lines::new(file, target, &bar)).await;
     bar.finish_and_clear();
     tables::release(&client).await;
@@ -132,28 +132,20 @@ pub(crate) async fn run(global: &Global, args: &ExportArgs, out: &mut Output) ->
     }
     let records = keys + rows;
     let of_tables = if rows > 0 { format!(", {} of them in tables,", units::thousands(rows)) } else { String::new() };
-    let (count, others) = (units::thousands(records), units::and_libraries(libraries) + &units::and_timers(timers));
+    let (count, others) = (units::thousands(records), units::and_others(libraries, timers));
     let text = format!("{}  {count} records{of_tables}{others} at index {index}", file.display());
-    let document = || {
-        json!({
-            "$type": "exported",
-            "file": file.display().to_string(),
-            "records": records,
-            "rows": rows,
-            "timers": timers,
-            "libraries": libraries,
-            "index": index,
-            "time_ms": time_ms,
-            "left_out": left_out,
-        })
-    };
-    match (is_stdout(file), out.format().is_json()) {
-        (true, true) => hint!("{}", document()),
-        (true, false) => hint!("{text}"),
-        (false, true) => out.document(&document())?,
-        (false, false) => out.line(text)?,
-    }
-    Ok(())
+    let document = json!({
+        "$type": "exported",
+        "file": file.display().to_string(),
+        "records": records,
+        "rows": rows,
+        "timers": timers,
+        "libraries": libraries,
+        "index": index,
+        "time_ms": time_ms,
+        "left_out": left_out,
+    });
+    out.report_file(file, &[text], document)
 }
 
 /// What an export has written.
@@ -287,7 +279,7 @@ fn not_exported(file: &Path, error: ExportError) -> CliError {
         ExportError::FieldExpiries(_) => CliError::new(Code::Usage, format!("nothing was exported: {error}"))
             .help("name the server that loads the file: --target redis-7.4, redis-8.8 or valkey-9"),
         ExportError::Form(error) => error.into(),
-        ExportError::Backup(error) => backup::unusable(file, error),
+        ExportError::Backup(error) => backup::file::unusable(file, error),
         // The reader of stdout may need only the first lines.
         ExportError::Write(error) if is_stdout(file) && error.kind() == io::ErrorKind::BrokenPipe => {
             CliError::new(Code::OutputClosed, "the output was closed")

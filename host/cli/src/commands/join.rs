@@ -16,9 +16,8 @@ use crate::hint::hint;
 use crate::input::address::{self, with_port};
 use crate::input::global::Global;
 use crate::output::Output;
-use crate::remote::contexts;
-use crate::remote::enrol;
 use crate::remote::session::{self, DEFAULT_CONTEXT};
+use crate::remote::{contexts, enrol};
 use clap::Args;
 use outboard_client::{Client, ClientError, Context, Options};
 use outboard_identity::{Principal, Token};
@@ -120,7 +119,9 @@ async fn client(global: &Global, seed: &str, token: &Token, name: &str, out: &mu
     let (_, joined) = enrol::contact(&[seed.to_owned()], global.timeout, join).await?.map_err(|error| {
         if matches!(&error, EnrolError::Join(JoinError::Refused(_))) && !error.is_passing() {
             // The cluster rejected the request, so no later attempt can continue with this key.
-            drop(std::fs::remove_dir_all(&key_dir));
+            if let Err(error) = std::fs::remove_dir_all(&key_dir) {
+                tracing::error!(%error, "cannot remove the rejected key in {}", key_dir.display());
+            }
         }
         enrol::not_joined(error)
     })?;
@@ -159,17 +160,9 @@ fn check_context(known: &Context, path: &Path, token: &Token, name: &str) -> Res
 
 fn print_client(context: &Context, path: &Path, out: &mut Output) -> Result<(), CliError> {
     let principal = context.credentials.principal().to_string();
-    if out.format().is_json() {
-        out.document(&json!({
-            "$type": "joined",
-            "cluster": context.cluster.to_string(),
-            "principal": principal,
-            "context": path.display().to_string(),
-        }))?;
-    } else {
-        out.line(format!("joined {} as {principal}", context.cluster))?;
-    }
-    out.flush()?;
+    let (cluster, file) = (context.cluster.to_string(), path.display().to_string());
+    let document = json!({ "$type": "joined", "cluster": cluster, "principal": principal, "context": file });
+    out.report([format!("joined {cluster} as {principal}")], document)?;
     hint!("the context is in {}; try: outboard status", path.display());
     Ok(())
 }

@@ -1,20 +1,16 @@
-//! `leader transfer`: transfers leadership. Also finds a node by its name or number.
+//! `leader transfer`: transfers leadership.
 
-use crate::did_you_mean;
+use crate::commands::decide::cluster;
+use crate::error::node::no_such_node;
 use crate::error::{CliError, Code};
 use crate::input::global::Global;
-use crate::output::Output;
-use crate::output::json;
+use crate::output::{Output, json};
 use crate::remote::session;
 use clap::Subcommand;
 use outboard_client::Client;
 use outboard_wire::client::{AdminRequest, RequestBody};
 use outboard_wire::status::{ClusterStatus, MemberStatus};
-use serde_json::json;
-
-/// Maximum length of a short node name such as `n1`, in bytes. All short names are similar, so none
-/// is suggested for another.
-const SHORT_NAME: usize = 3;
+use serde_json::{Value, json};
 
 /// Subcommands of `leader`.
 #[derive(Subcommand, Debug)]
@@ -40,21 +36,15 @@ pub(crate) async fn run(global: &Global, command: LeaderCommand, out: &mut Outpu
         check_transfer(&status, to)?;
         let name = to.map(|member| member.name.as_str());
         let text = format!("would transfer leadership to {}", name.unwrap_or("the most up-to-date voter"));
-        return out.plan(text, json!({ "$type": "transferred", "leader": name, "term": null }));
+        return out.plan([text], json!({ "$type": "transferred", "leader": name, "term": null }));
     }
-    let change = transfer(&client, node.as_deref()).await?;
-    if out.format().is_json() {
-        out.document(&json!({ "$type": "transferred", "leader": change.name, "term": json::id(change.term) }))
-    } else {
-        out.line(change.text())
-    }
+    let (line, document) = transfer(&client, node.as_deref()).await?;
+    out.report([line], json::merged(document, json!({ "$type": "transferred" })))
 }
 
 /// Checks that there is a leader, and that the new one is a voter that responds.
 fn check_transfer(status: &ClusterStatus, to: Option<&MemberStatus>) -> Result<(), CliError> {
-    if status.leader().is_none() {
-        return Err(CliError::new(Code::Unavailable, "there is no leader").help("outboard status"));
-    }
+    find_node(status, "leader")?;
     match to {
         Some(member) if !member.voter => Err(CliError::conflict(format!("{} is not a voter", member.name))),
         Some(member) if member.status.is_none() => {
@@ -64,27 +54,17 @@ fn check_transfer(status: &ClusterStatus, to: Option<&MemberStatus>) -> Result<(
     }
 }
 
-/// The result of a leadership transfer.
-pub(crate) struct LeaderChange {
-    pub(crate) name: String,
-    pub(crate) term: u64,
-}
-
-impl LeaderChange {
-    pub(crate) fn text(&self) -> String {
-        format!("{} is the leader of term {}", self.name, self.term)
-    }
-}
-
-pub(crate) async fn transfer(client: &Client, to: Option<&str>) -> Result<LeaderChange, CliError> {
+/// Transfers leadership, and returns the new leader as a line and as JSON.
+pub(crate) async fn transfer(client: &Client, to: Option<&str>) -> Result<(String, Value), CliError> {
     let status = client.status().await?;
     let to = to.map(|name| find_node(&status, name)).transpose()?;
     let (node, term) = client.transfer(to.map(|member| member.node)).await?;
-    Ok(LeaderChange { name: name_of(&status, node), term })
+    let name = cluster::name_of(&status, node);
+    Ok((format!("{name} is the leader of term {term}"), json!({ "leader": name, "term": term })))
 }
 
 /// Finds a node by its name, by its number, as `n<number>`, or as `leader`.
-pub(crate) fn find_node<'a>(status: &'a ClusterStatus, text: &str) -> Result<&'a MemberStatus, CliError> {
+fn find_node<'a>(status: &'a ClusterStatus, text: &str) -> Result<&'a MemberStatus, CliError> {
     if text == "leader" {
         let none = || CliError::new(Code::Unavailable, "there is no leader").help("outboard status");
         return status.leader().ok_or_else(none);
@@ -93,27 +73,6 @@ pub(crate) fn find_node<'a>(status: &'a ClusterStatus, text: &str) -> Result<&'a
     let by_name = status.members.iter().find(|member| member.name == text);
     let found = by_name.or_else(|| status.members.iter().find(|member| Some(member.node) == number));
     found.ok_or_else(|| no_such_node(text, status.members.iter().map(|member| member.name.as_str())))
-}
-
-/// Creates the error for an unknown node. Suggests the most similar name, or lists all names.
-pub(crate) fn no_such_node<'a>(text: &str, names: impl Iterator<Item = &'a str>) -> CliError {
-    let names: Vec<&str> = names.collect();
-    let error = CliError::new(Code::UnknownNode, format!("there is no node {text}"));
-    // All short names are similar to each other.
-    let near = did_you_mean::nearest(text, names.iter().copied()).filter(|_| text.len() > SHORT_NAME);
-    match near {
-        Some(near) if names.len() > 1 => error.help(format!("did you mean {near}? The nodes are {}", names.join(", "))),
-        Some(_) | None => match names.as_slice() {
-            [only] => error.help(format!("the only node is {only}")),
-            all => error.help(format!("the nodes are {}", all.join(", "))),
-        },
-    }
-}
-
-/// Returns the name of a node.
-pub(crate) fn name_of(status: &ClusterStatus, node: u64) -> String {
-    let member = status.members.iter().find(|member| member.node == node);
-    member.map_or_else(|| format!("#{node}"), |member| member.name.clone())
 }
 
 #[cfg(test)]

@@ -1,22 +1,18 @@
 //! `limits`: shows and changes what one command or transaction may use.
 
-use crate::commands::status::Health;
-use crate::commands::time::{UNHEALTHY_TIMEOUT, not_known};
-use crate::error::{CliError, Code};
+use crate::commands::{decide, show};
+use crate::error::{CliError, Code, not_known};
 use crate::hint::hint;
 use crate::input::global::Global;
 use crate::output::Output;
-use crate::output::table::{Align, columns};
 use crate::remote::session;
 use crate::units;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use outboard_client::Client;
-use outboard_wire::command::ENTRY_LIMITS_LEVEL;
-use outboard_wire::entry_limits::{EntryLimits, Limit, LimitSetting, LimitsReport, Refusals, memory_flag};
+use outboard_wire::entry_limits::{EntryLimits, Limit, memory_flag};
 use outboard_wire::limits::{FUEL_PER_SECOND, MemoryBudget};
-use outboard_wire::status::ClusterStatus;
-use serde_json::{Value, json};
+use serde_json::json;
 
 /// The arguments of `limits`.
 #[derive(Args, Debug)]
@@ -68,7 +64,10 @@ fn limit_parser() -> impl TypedValueParser<Value = Limit> {
 pub(crate) async fn run(global: &Global, args: LimitsArgs, out: &mut Output) -> Result<(), CliError> {
     let usage = |message: String| CliError::new(Code::Usage, message);
     let (changes, dry_run): (Vec<(Limit, Option<u64>)>, bool) = match args.command {
-        None | Some(LimitsCommand::Show) => return show(&session::client(global).await?, out).await,
+        None | Some(LimitsCommand::Show) => {
+            let report = session::client(global).await?.limits().await.map_err(not_known)?;
+            return out.report(show::limits::text(&report), show::limits::document(&report));
+        }
         Some(LimitsCommand::Set { limit, value, dry_run }) => {
             (vec![(limit, Some(parse_value(limit, &value).map_err(usage)?))], dry_run)
         }
@@ -80,20 +79,12 @@ pub(crate) async fn run(global: &Global, args: LimitsArgs, out: &mut Output) -> 
             return Err(usage(format!("a node needs at least {}", memory_flag(MemoryBudget::MIN))));
         }
         Some(LimitsCommand::Fit { memory, dry_run }) => {
-            let limits = limits_of(&session::client(global).await?.limits().await.map_err(not_known)?);
+            let limits = decide::limits::limits_of(&session::client(global).await?.limits().await.map_err(not_known)?);
             let too_large = Limit::ALL.into_iter().filter(|limit| limit.memory_needed(limits.get(*limit)) > memory);
             (too_large.map(|limit| (limit, Some(EntryLimits::fitting(memory).get(limit)))).collect(), dry_run)
         }
     };
     change(&session::client(global).await?, &changes, dry_run, out).await
-}
-
-async fn show(client: &Client, out: &mut Output) -> Result<(), CliError> {
-    let report = client.limits().await.map_err(not_known)?;
-    if out.format().is_json() {
-        return out.document(&document(&report));
-    }
-    text(&report).iter().try_for_each(|line| out.line(line))
 }
 
 async fn change(
@@ -117,12 +108,12 @@ async fn change(
     let changed = changes.iter().map(|(limit, value)| json!({ "name": limit.name(), "value": value }));
     let document = json!({ "$type": "limits_changed", "limits": changed.collect::<Vec<_>>() });
     if dry_run {
-        return out.plan_lines(&lines, document);
+        return out.plan(lines, document);
     }
     if matches!(changes, [(Limit::Fuel, Some(fuel))] if *fuel > EntryLimits::default().get(Limit::Fuel)) {
         hint!("other writes wait while a long command runs; after the clean-up, run: outboard limits reset fuel");
     }
-    if out.format().is_json() { out.document(&document) } else { lines.iter().try_for_each(|line| out.line(line)) }
+    out.report(lines, document)
 }
 
 /// Parses a value of a limit, and checks its range.
@@ -144,131 +135,11 @@ fn parse_value(limit: Limit, text: &str) -> Result<u64, String> {
         .ok_or_else(|| format!("the limit '{limit}' must be between {low} and {high}, not '{text}'; give {example}"))
 }
 
-/// Asks for the limits of a cluster with this status. `None` if the node does not tell them.
-pub(crate) async fn of(client: &Client, status: &ClusterStatus) -> Option<LimitsReport> {
-    if Health::of(status) == Health::Healthy {
-        client.limits().await.ok()
-    } else {
-        tokio::time::timeout(UNHEALTHY_TIMEOUT, client.limits()).await.ok()?.ok()
-    }
-}
-
-fn limits_of(report: &LimitsReport) -> EntryLimits {
-    report.setting.as_ref().map_or(EntryLimits::FIXED, |setting| setting.limits)
-}
-
-fn meaning(limit: Limit) -> &'static str {
-    match limit {
-        Limit::Fuel => "its work",
-        Limit::Arguments => "its arguments, or the commands of a transaction",
-        Limit::Command => "the size of its arguments, and of its messages",
-        Limit::Writes => "the size of what it writes",
-        Limit::Replies => "the size of its replies",
-        Limit::Memory => "the memory of the engine",
-    }
-}
-
-fn source(report: &LimitsReport, limit: Limit) -> &'static str {
-    match &report.setting {
-        None => "fixed",
-        Some(setting) if setting.chosen.contains(&limit) => "admin",
-        Some(setting) if is_reduced(setting, limit) => "reduced",
-        Some(_) => "default",
-    }
-}
-
-/// Whether a limit is below its default because of a member's memory.
-fn is_reduced(setting: &LimitSetting, limit: Limit) -> bool {
-    let is_lower = setting.limits.get(limit) < EntryLimits::default().get(limit);
-    is_lower && limit != Limit::Fuel && !setting.chosen.contains(&limit)
-}
-
-/// The latest refusal by a limit on any member, with the highest count.
-fn refusals(report: &LimitsReport, limit: Limit) -> Option<Refusals> {
-    let all = report.members.iter().filter_map(|(_, capacity)| capacity.as_ref()).flat_map(|it| &it.refusals);
-    let all = all.filter(|refusals| refusals.limit == limit);
-    let count = all.clone().map(|refusals| refusals.count).max()?;
-    Some(Refusals { count, ..all.min_by_key(|refusals| refusals.ago_ms)?.clone() })
-}
-
-/// The warnings of `status` and of `limits show`.
-pub(crate) fn warnings(report: &LimitsReport) -> Vec<String> {
-    let limits = limits_of(report);
-    let refused = |Refusals { limit, count, command, ago_ms }: Refusals| {
-        let way_out = match report.setting {
-            Some(_) => limit.explain(limits.get(limit)),
-            None => format!("the limit '{limit}' is fixed until all nodes support format level {ENTRY_LIMITS_LEVEL}"),
-        };
-        let times = if count == 1 { String::new() } else { format!(" ({} so far)", units::thousands(count)) };
-        format!("{command} exceeded a limit {} ago{times}: {way_out}", units::age(ago_ms))
-    };
-    let mut warnings: Vec<String> = Limit::ALL.iter().filter_map(|it| refusals(report, *it)).map(refused).collect();
-    let Some(setting) = &report.setting else { return warnings };
-    let smaller_than = |needed: u64| {
-        let small = report.members.iter().filter(|(_, it)| it.as_ref().is_some_and(|it| it.memory < needed));
-        small.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ")
-    };
-    let (needed, usual) = (limits.memory_needed(), EntryLimits::default().memory_needed());
-    if let names = smaller_than(needed)
-        && !names.is_empty()
-    {
-        warnings.push(format!("the limits need more memory on {names}; restart with {}", memory_flag(needed)));
-    } else if let names = smaller_than(usual)
-        && !names.is_empty()
-        && Limit::ALL.iter().any(|limit| is_reduced(setting, *limit))
-    {
-        warnings.push(format!(
-            "the limits of a command are reduced to fit the memory of {names}; they rise when all nodes have {} \
-             (see: outboard limits)",
-            memory_flag(usual)
-        ));
-    }
-    warnings
-}
-
-fn text(report: &LimitsReport) -> Vec<String> {
-    let limits = limits_of(report);
-    let mut rows = vec![["LIMIT", "VALUE", "SOURCE", "OF ONE COMMAND"].map(str::to_owned).to_vec()];
-    rows.extend(Limit::ALL.map(|limit| {
-        [limit.name(), &limit.show(limits.get(limit)), source(report, limit), meaning(limit)]
-            .map(str::to_owned)
-            .to_vec()
-    }));
-    let mut lines = columns(&[Align::Left; 4], &rows);
-    let value = units::size(report.request_limits().value_bytes() as u64);
-    lines.push(match report.setting {
-        Some(_) => format!("an argument has at most {value}; every node needs {}", memory_flag(limits.memory_needed())),
-        None => format!("the limits are fixed until all nodes support format level {ENTRY_LIMITS_LEVEL}"),
-    });
-    lines.extend(warnings(report));
-    lines
-}
-
-pub(crate) fn document(report: &LimitsReport) -> Value {
-    let limits = limits_of(report);
-    let limit = |limit: Limit| {
-        let refusals = refusals(report, limit)
-            .map(|it| json!({ "count": it.count, "last_command": it.command, "last_ago_ms": it.ago_ms }));
-        json!({ "name": limit.name(), "value": limits.get(limit), "source": source(report, limit), "refusals": refusals })
-    };
-    let members = report
-        .members
-        .iter()
-        .map(|(name, it)| json!({ "name": name, "memory_bytes": it.as_ref().map(|it| it.memory) }));
-    json!({
-        "$type": "limits",
-        "limits": Limit::ALL.map(limit),
-        "argument_bytes": report.request_limits().value_bytes(),
-        "memory_needed_bytes": limits.memory_needed(),
-        "nodes": members.collect::<Vec<_>>(),
-        "warnings": warnings(report),
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use outboard_wire::entry_limits::{Capacity, LimitChange};
+    use crate::commands::decide::limits::warnings;
+    use outboard_wire::entry_limits::{Capacity, LimitChange, LimitsReport, Refusals};
 
     #[test]
     fn a_value_is_read_in_the_unit_of_its_limit() {

@@ -1,5 +1,23 @@
-//! The commands, one module each.
+//! The commands, each with its flags. Those that judge a cluster are sequences of steps from `ask`,
+//! `decide` and `show`; `status` is the shortest example. In the tables here and in the folders
+//! below, a module uses only those of later rows.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `engine` | lists the subcommands of `engine` |
+//! | `engine_authoring` | for authors: `engine new`, `build`, `test` and `dev` |
+//! | `demo` | a cluster in this process, with a shell |
+//! | `shell` | runs commands from a terminal or a script |
+//! | `engine_operating` | for operators: `engine upgrade`, `rollback`, `push` and the others |
+//! | `data`, `scan`, `watch`, `table`, `timer`, `import`, `export`, `bench` | work with data |
+//! | `status`, `top`, `debug`, `limits`, `time`, `leader`, `member`, `client` | manage a cluster |
+//! | `join`, `cluster`, `recover`, `config`, `redis` | set up nodes |
+//! | `start`, `token`, `backup` | commands of which those above use parts |
+//! | `explain`, `manual`, `precompile` | need no cluster |
+//! | `ask`, `show` | requests that print nothing; text and JSON that ask nothing |
+//! | `decide` | pure verdicts on the answers of a cluster |
 
+mod ask;
 pub(crate) mod backup;
 pub(crate) mod bench;
 pub(crate) mod client;
@@ -7,25 +25,25 @@ pub(crate) mod cluster;
 pub(crate) mod config;
 pub(crate) mod data;
 pub(crate) mod debug;
+mod decide;
 pub(crate) mod demo;
 pub(crate) mod engine;
+pub(crate) mod engine_authoring;
+mod engine_operating;
 pub(crate) mod explain;
 pub(crate) mod export;
-mod faults;
-mod housekeeping;
 pub(crate) mod import;
 pub(crate) mod join;
 pub(crate) mod leader;
 pub(crate) mod limits;
 pub(crate) mod manual;
 pub(crate) mod member;
-mod mixed_versions;
 pub(crate) mod precompile;
 pub(crate) mod recover;
 pub(crate) mod redis;
-pub(crate) mod repairs;
 pub(crate) mod scan;
 pub(crate) mod shell;
+mod show;
 pub(crate) mod start;
 pub(crate) mod status;
 pub(crate) mod table;

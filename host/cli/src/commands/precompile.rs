@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::engine::component::EMBEDDED;
+use crate::component::file::EMBEDDED;
 use crate::error::{CliError, unwritable};
 use clap::Args;
 use outboard_sandbox::{Limits, Sandbox};

@@ -73,12 +73,7 @@ pub(crate) fn run(command: RedisCommand, out: &mut Output) -> Result<(), CliErro
     };
     let line = patterns.iter().fold(line, |line, patterns| format!("{line} {patterns}"));
     let line = rules.iter().fold(line, |line, rules| format!("{line} {rules}"));
-    if out.format().is_json() {
-        out.document(&json!({ "$type": "redis_user", "line": line }))?;
-    } else {
-        out.line(line)?;
-    }
-    out.flush()
+    out.report([&line], json!({ "$type": "redis_user", "line": line }))
 }
 
 /// Reads the password from the first line of stdin. As an argument, it would be visible in the

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::commands::engine::component;
-use crate::commands::engine::inspect::check_first_engine;
+use crate::component::admission::check_first_engine;
+use crate::component::file;
 use crate::error::node::{halted, not_started};
 use crate::error::{CliError, Code};
 use crate::hint::hint;
@@ -28,8 +28,7 @@ use crate::remote::enrol;
 use crate::units;
 use clap::{Args, ValueEnum};
 use outboard_identity::Token;
-use outboard_node::formation;
-use outboard_node::{Durability, ELECTION_TIMEOUT, ELECTION_TIMEOUTS, Node, NodeSettings, StartError};
+use outboard_node::{Durability, ELECTION_TIMEOUT, ELECTION_TIMEOUTS, Node, NodeSettings, StartError, formation};
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::limits::reads::SHORT_READ_THREADS_MAX;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -126,31 +125,23 @@ impl StartArgs {
         let file = Config::find(self.config.as_deref())?;
         let redis = self.redis.resolve(&file)?;
         let http = HttpArgs {
-            http: self.http.http.map_or_else(|| file.parsed("http", str::parse), |address| Ok(Some(address)))?,
+            http: file.or(self.http.http, "http", str::parse)?,
             http_public: file.is_on("http-public")? || self.http.http_public,
         };
         Ok(StartArgs {
             data_dir: self.data_dir.or_else(|| file.path_of("data-dir")),
             cluster_file: self.cluster_file.or_else(|| file.path_of("cluster-file")),
             engine: self.engine.or_else(|| file.text("engine").map(str::to_owned)),
-            listen: self.listen.map_or_else(|| file.address("listen"), |address| Ok(Some(address)))?,
-            advertise: self
-                .advertise
-                .map_or_else(|| file.parsed("advertise", address::node), |address| Ok(Some(address)))?,
+            listen: file.or(self.listen, "listen", address::listener)?,
+            advertise: file.or(self.advertise, "advertise", address::node)?,
             name: self.name.or_else(|| file.text("name").map(str::to_owned)),
-            join: self.join.map_or_else(|| file.parsed("join", address::node), |address| Ok(Some(address)))?,
+            join: file.or(self.join, "join", address::node)?,
             token_file: self.token_file.or_else(|| file.path_of("token-file")),
             durability: self.durability.map_or_else(|| file.choice("durability"), |choice| Ok(Some(choice)))?,
-            election_timeout: self
-                .election_timeout
-                .map_or_else(|| file.parsed("election-timeout", election_timeout), |time| Ok(Some(time)))?,
-            memory: self.memory.map_or_else(|| file.parsed("memory", memory::parse), |budget| Ok(Some(budget)))?,
-            disk_reserve: self
-                .disk_reserve
-                .map_or_else(|| file.parsed("disk-reserve", units::parse_size), |size| Ok(Some(size)))?,
-            read_threads: self
-                .read_threads
-                .map_or_else(|| file.parsed("read-threads", read_threads), |count| Ok(Some(count)))?,
+            election_timeout: file.or(self.election_timeout, "election-timeout", election_timeout)?,
+            memory: file.or(self.memory, "memory", memory::parse)?,
+            disk_reserve: file.or(self.disk_reserve, "disk-reserve", units::parse_size)?,
+            read_threads: file.or(self.read_threads, "read-threads", read_threads)?,
             log_format: self.log_format.map_or_else(|| file.choice("log-format"), |choice| Ok(Some(choice)))?,
             http,
             redis,
@@ -233,7 +224,7 @@ pub(crate) fn run(args: StartArgs, token: Option<Token>, global: &Global) -> Res
     let hangups = Hangups::new(&runtime)?;
     let listener = Listener::prepare(&args.redis, memory)?;
     let http = HttpListener::prepare(&args.http, memory)?;
-    let engine = component::named(args.engine.as_deref().unwrap_or(DEFAULT_ENGINE))?;
+    let engine = file::named(args.engine.as_deref().unwrap_or(DEFAULT_ENGINE))?;
     let _owner = KeepOwner::of(&data_dir);
     let cluster_file = match args.cluster_file.as_deref().map(|path| ClusterFile::open(path, &data_dir)).transpose() {
         Err(error) if error.code == Code::ReadFile => do_without(error, &data_dir).map(|()| None)?,
@@ -369,7 +360,8 @@ fn allow_files() {
     let is_raised = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).is_ok();
     if !is_raised && current.is_some_and(|files| files < FILES) {
         let current = Some(maximum.map_or(FILES, |maximum| maximum.min(FILES)));
-        setrlimit(Resource::Nofile, Rlimit { current, maximum }).unwrap_or_default();
+        setrlimit(Resource::Nofile, Rlimit { current, maximum })
+            .unwrap_or_else(|error| tracing::warn!(%error, "cannot raise the limit on open files"));
     }
 }
 

@@ -4,11 +4,8 @@
 use std::time::Duration;
 
 use crate::error::{CliError, Code};
-use crate::hint::hint;
 use crate::input::global::Global;
-use crate::output::Output;
-use crate::output::json;
-use crate::output::table::{Align, columns};
+use crate::output::{Output, json, table};
 use crate::remote::session;
 use crate::units;
 use clap::{Args, Subcommand};
@@ -28,7 +25,6 @@ pub(crate) enum TokenCommand {
     /// Revoke a token, so that it can no longer be used
     Revoke {
         /// Id of the token: t- and 13 characters
-        #[arg(value_parser = parse_id)]
         id: TokenId,
         /// Check that the token exists; change nothing
         #[arg(long)]
@@ -60,19 +56,17 @@ pub(crate) async fn run(global: &Global, command: TokenCommand, out: &mut Output
     match command {
         TokenCommand::Create(args) => run_create(global, &args, out).await,
         TokenCommand::List => list(global, out).await,
-        TokenCommand::Revoke { id, dry_run: true } => {
-            let known = session::connect(global).await?.access_lists().await?.tokens;
-            if !known.iter().any(|token| token.id == id.0) {
+        TokenCommand::Revoke { id, dry_run } => {
+            let client = session::connect(global).await?;
+            let document = json!({ "$type": "token_revoked", "id": id.to_string() });
+            if !dry_run {
+                client.revoke_token(id.0).await.map_err(refused)?;
+                return out.report([format!("{id} is revoked")], document);
+            }
+            if !client.access_lists().await?.tokens.iter().any(|token| token.id == id.0) {
                 return Err(refused(ClientError::Conflict(format!("there is no token {id}"))));
             }
-            out.plan(format!("would revoke {id}"), json!({ "$type": "token_revoked", "id": id.to_string() }))
-        }
-        TokenCommand::Revoke { id, dry_run: false } => {
-            session::connect(global).await?.revoke_token(id.0).await.map_err(refused)?;
-            if out.format().is_json() {
-                return out.document(&json!({ "$type": "token_revoked", "id": id.to_string() }));
-            }
-            out.line(format!("{id} is revoked"))
+            out.plan([format!("would revoke {id}")], document)
         }
     }
 }
@@ -84,7 +78,7 @@ async fn run_create(global: &Global, args: &CreateArgs, out: &mut Output) -> Res
         (None, false) => TokenPurpose::Node(NodeRole::Voter),
     };
     let uses = if args.uses == 1 { "one use".to_owned() } else { format!("{} uses", args.uses) };
-    let lasts_ms = u64::try_from(args.expires.as_millis()).unwrap_or(u64::MAX);
+    let lasts_ms = units::millis(args.expires);
     if !(1..=TOKEN_TTL_MS_MAX).contains(&lasts_ms) {
         return Err(
             CliError::new(Code::Usage, "a token must be valid for 1 ms to 30 days").help("for example: --expires 1h")
@@ -93,14 +87,11 @@ async fn run_create(global: &Global, args: &CreateArgs, out: &mut Output) -> Res
     let is_backup = args.client == Some(AnyRole::Backup);
     let enrols = enrols(purpose, is_backup);
     let what = format!("{enrols}, {uses}, {}", exactly(lasts_ms));
+    let document = json!({ "$type": "token", "enrols": enrols, "uses": args.uses, "expires_in_ms": lasts_ms });
     if args.dry_run {
         // Listing tokens needs the same role as creating them.
         session::connect(global).await?.access_lists().await?;
-        let expires_in_ms = json::id(lasts_ms);
-        return out.plan(
-            format!("would create a token: {what}"),
-            json!({ "$type": "token", "enrols": enrols, "uses": args.uses, "expires_in_ms": expires_in_ms }),
-        );
+        return out.plan([format!("would create a token: {what}")], document);
     }
     let context = session::context(global)?;
     let client = session::connect(global).await?;
@@ -112,22 +103,9 @@ async fn run_create(global: &Global, args: &CreateArgs, out: &mut Output) -> Res
         create(&client, &context, purpose, args.expires, args.uses).await?
     };
     let seed = context.endpoints.first().map_or("HOST:PORT", String::as_str);
-    if out.format().is_json() {
-        return out.document(&json!({
-            "$type": "token",
-            "token": token.reveal(),
-            "id": token.id().to_string(),
-            "enrols": enrols,
-            "uses": args.uses,
-            "expires_in_ms": json::id(args.expires.as_millis() as u64),
-            "join": seed,
-        }));
-    }
-    out.line(token.reveal())?;
-    out.flush()?;
-    hint!("{what}; on the new machine, run:");
-    hint!("  outboard join {seed} {}", token.reveal());
-    Ok(())
+    let created = json!({ "token": token.reveal(), "id": token.id().to_string(), "join": seed });
+    let next = [format!("{what}; on the new machine, run:"), format!("  outboard join {seed} {}", token.reveal())];
+    out.conclude(token.reveal(), json::merged(document, created), &next)
 }
 
 /// What a token is for. Its purpose cannot name the role `backup`.
@@ -159,7 +137,7 @@ pub(crate) async fn create(
 /// Returns a new token, and what the cluster stores of it.
 fn generate(context: &Context, purpose: TokenPurpose, ttl: Duration, uses: u32) -> (Token, TokenSpec) {
     let token = Token::generate(purpose, context.credentials.authority_pin());
-    let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
+    let ttl_ms = units::millis(ttl);
     let spec = TokenSpec { id: token.id().0, verifier: token.public_key().0, purpose, ttl_ms, uses };
     (token, spec)
 }
@@ -174,32 +152,22 @@ async fn list(global: &Global, out: &mut Output) -> Result<(), CliError> {
     let tokens = client.access_lists().await?.tokens;
     let backups = client.backup_lists().await?.tokens;
     let purpose = |token: &TokenInfo| enrols(token.purpose, backups.iter().any(|backup| backup.id == token.id));
-    if out.format().is_json() {
-        let document = |token: &TokenInfo| {
-            json!({
-                "id": TokenId(token.id).to_string(),
-                "enrols": purpose(token),
-                "uses_left": token.uses_left,
-                "expires_in_ms": json::id(token.remaining_ms),
-                "used_by": token.used_by,
-            })
-        };
-        let tokens: Vec<_> = tokens.iter().map(document).collect();
-        return out.document(&json!({ "$type": "tokens", "tokens": tokens }));
-    }
-    let head = ["TOKEN", "FOR", "USES LEFT", "EXPIRES IN", "USED BY"].map(str::to_owned).to_vec();
+    let document = |token: &TokenInfo| {
+        json!({
+            "id": TokenId(token.id).to_string(),
+            "enrols": purpose(token),
+            "uses_left": token.uses_left,
+            "expires_in_ms": token.remaining_ms,
+            "used_by": token.used_by,
+        })
+    };
     let row = |token: &TokenInfo| {
         let left = if token.remaining_ms == 0 { "expired".to_owned() } else { units::age(token.remaining_ms) };
         let used = if token.used_by.is_empty() { "-".to_owned() } else { token.used_by.join(", ") };
-        vec![TokenId(token.id).to_string(), purpose(token), token.uses_left.to_string(), left, used]
+        [TokenId(token.id).to_string(), purpose(token), token.uses_left.to_string(), left, used]
     };
-    let rows: Vec<Vec<String>> = std::iter::once(head).chain(tokens.iter().map(row)).collect();
-    use Align::{Left, Right};
-    columns(&[Left, Left, Right, Left, Left], &rows).iter().try_for_each(|line| out.line(line))
-}
-
-fn parse_id(text: &str) -> Result<TokenId, String> {
-    text.parse::<TokenId>().map_err(|error| error.to_string())
+    let lines = table::titled(["TOKEN", "FOR", ">USES LEFT", "EXPIRES IN", "USED BY"], tokens.iter().map(row));
+    out.report(lines, json!({ "$type": "tokens", "tokens": Vec::from_iter(tokens.iter().map(document)) }))
 }
 
 #[cfg(test)]

@@ -5,10 +5,10 @@ use std::ffi::OsString;
 use crate::error::{CliError, Code};
 use crate::input::Encoding;
 use crate::input::global::Global;
-use crate::output::json;
-use crate::output::{Format, Output};
+use crate::output::{Output, json};
 use crate::remote::session;
 use crate::remote::value::{self, Found};
+use crate::units;
 use bytes::Bytes;
 use clap::Args;
 use outboard_client::{Change, ChangeFilter, ClientError, Effect, KeyEvent, KeyFilter};
@@ -80,10 +80,7 @@ pub(crate) async fn run(global: &Global, args: WatchArgs, out: &mut Output) -> R
             }
             document["values"] = values.into();
         }
-        match out.format() {
-            Format::Json | Format::Jsonl => out.item(&document)?,
-            Format::Text | Format::Raw => lines.iter().try_for_each(|line| out.line(line))?,
-        }
+        out.event(lines, &document)?;
         if !changes.has_next() {
             out.flush()?;
         }
@@ -112,7 +109,7 @@ fn changed_keys(change: &Change) -> Option<(u8, Vec<&Bytes>)> {
 /// command.
 fn line(change: &Change) -> Vec<String> {
     let command = String::from_utf8_lossy(&change.command);
-    let start = format!("{}  {}  {command}", change.index, time_of_day(change.time_ms));
+    let start = format!("{}  {}  {command}", change.index, units::time_of_day(change.time_ms));
     let place = |database: u8| if database == 0 { String::new() } else { format!("  (database {database})") };
     match &change.effect {
         Effect::Keys(keys) => keys.iter().map(|key| format!("{start}  {}", show(key))).collect(),
@@ -154,21 +151,14 @@ fn document(change: &Change) -> Value {
     let all_events = reported.map(|events| Value::from_iter(events.iter().map(with_key)));
     json!({
         "$type": "change",
-        "index": json::id(change.index),
-        "time_ms": json::id(change.time_ms),
+        "index": change.index,
+        "time_ms": change.time_ms,
         "command": String::from_utf8_lossy(&change.command),
         "database": database_of(change),
         "keys": keys,
         "events": events,
         "all_events": all_events,
     })
-}
-
-/// Formats a time as hours, minutes, seconds and milliseconds of its day in UTC.
-pub(crate) fn time_of_day(time_ms: u64) -> String {
-    let seconds = time_ms / 1_000;
-    let ms = time_ms % 1_000;
-    format!("{:02}:{:02}:{:02}.{ms:03}Z", seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60)
 }
 
 #[cfg(test)]

@@ -3,11 +3,12 @@
 mod code;
 pub(crate) mod node;
 
-pub(crate) use code::Code;
-
+use crate::did_you_mean;
 use crate::terminal::one_line;
+pub(crate) use code::Code;
 use outboard_client::{ClientError, ContextError};
 use outboard_embedded::redis_only_commands;
+use outboard_identity::CredentialsError;
 use outboard_interchange::piece::UnknownForm;
 use serde_json::json;
 
@@ -33,6 +34,16 @@ impl CliError {
     pub(crate) fn help(mut self, help: impl Into<String>) -> CliError {
         self.help = Some(help.into());
         self
+    }
+
+    /// Sets the hint only if it applies.
+    pub(crate) fn help_if(self, applies: bool, help: impl Into<String>) -> CliError {
+        if applies { self.help(help) } else { self }
+    }
+
+    /// Suggests the known word that is nearest to a wrong one, or else gives the other hint.
+    pub(crate) fn suggest<'a>(self, word: &str, known: impl IntoIterator<Item = &'a str>, other: &str) -> CliError {
+        self.help(did_you_mean::nearest(word, known).map_or(other.to_owned(), |near| format!("did you mean {near}?")))
     }
 
     /// If the outcome is unknown, names the command that shows it.
@@ -134,7 +145,7 @@ impl From<ContextError> for CliError {
         match error {
             ContextError::NotFound { name, known, .. } => {
                 let cli_error = CliError::new(Code::NoContext, message);
-                match crate::did_you_mean::nearest(&name, known.iter().map(String::as_str)) {
+                match did_you_mean::nearest(&name, known.iter().map(String::as_str)) {
                     Some(near) => cli_error.help(format!("did you mean -c {near}?")),
                     None if known.is_empty() => {
                         cli_error.help("run outboard demo, or use -c DIR/admin.toml after outboard cluster init")
@@ -147,6 +158,27 @@ impl From<ContextError> for CliError {
             ContextError::Write { .. } => CliError::new(Code::WriteFile, message),
             ContextError::Damaged { .. } => CliError::new(Code::Credentials, message),
         }
+    }
+}
+
+impl From<CredentialsError> for CliError {
+    fn from(error: CredentialsError) -> CliError {
+        let code = match &error {
+            CredentialsError::Read { .. } => Code::ReadFile,
+            CredentialsError::Write { .. } => Code::WriteFile,
+            CredentialsError::Damaged { .. } | CredentialsError::Issue { .. } => Code::Credentials,
+        };
+        CliError::new(code, error.to_string())
+    }
+}
+
+/// Explains that a node of an earlier version cannot decode the request.
+pub(crate) fn not_known(error: ClientError) -> CliError {
+    if let ClientError::Invalid(_) = error {
+        CliError::new(Code::NewerFormat, "a node runs a version that does not know this command")
+            .help("upgrade all nodes; outboard status shows their versions")
+    } else {
+        error.into()
     }
 }
 

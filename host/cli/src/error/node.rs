@@ -1,10 +1,14 @@
 //! Converts the errors of nodes: a data directory that could not be created, a node that did not
-//! start, and a node that halted.
+//! start, a node that halted, and a name that no node has.
 
+use crate::did_you_mean;
 use crate::error::{CliError, Code};
 use outboard_node::formation::FormError;
 use outboard_node::{Halt, HaltKind, StartError};
 
+/// Maximum length of a short node name such as `n1`, in bytes. All short names are similar, so none
+/// is suggested for another.
+const SHORT_NAME: usize = 3;
 const REJOIN_HELP: &str = "to join again, delete the data directory and run: outboard join HOST:PORT TOKEN";
 const FENCED_HELP: &str = "to join the living cluster, empty the data directory, delete the file of --cluster-file, \
                            and as an admin of that cluster run outboard member replace NODE, or outboard token create \
@@ -78,6 +82,18 @@ pub(crate) fn halted(halt: Halt) -> CliError {
         HaltKind::Full => CliError::new(Code::DiskFull, message).help(FREE_SPACE_HELP),
         HaltKind::Disk | HaltKind::Machine => CliError::new(Code::Halted, message).help("outboard explain OB1009"),
     }
+}
+
+/// Creates the error for an unknown node. Suggests the most similar name, or lists all names.
+pub(crate) fn no_such_node<'a>(text: &str, names: impl Iterator<Item = &'a str>) -> CliError {
+    let names: Vec<&str> = names.collect();
+    let error = CliError::new(Code::UnknownNode, format!("there is no node {text}"));
+    let near = did_you_mean::nearest(text, names.iter().copied()).filter(|_| text.len() > SHORT_NAME);
+    error.help(match (&names[..], near) {
+        ([only], _) => format!("the only node is {only}"),
+        (all, Some(near)) => format!("did you mean {near}? The nodes are {}", all.join(", ")),
+        (all, None) => format!("the nodes are {}", all.join(", ")),
+    })
 }
 
 #[cfg(test)]

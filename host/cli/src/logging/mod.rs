@@ -42,7 +42,7 @@ pub(crate) fn start(node: Option<LogFormat>, hides_engine: bool, verbose: u8, qu
     };
     // This fails only if logging was already started in this process. The first settings then
     // apply.
-    started.unwrap_or_default();
+    started.ok();
     if let Some(error) = error {
         tracing::error!("OUTBOARD_LOG is not valid and is ignored: {error} (example: info,outboard_net=debug)");
     }

@@ -11,14 +11,11 @@
 //! Numbers and booleans need no quotes. An unknown key is an error that suggests the most similar
 //! valid key. Relative paths are relative to the working directory, as on the command line.
 
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use crate::did_you_mean;
 use crate::error::{CliError, Code, unreadable};
-use crate::input::address;
-use crate::input::home;
-use crate::input::words;
+use crate::input::{home, words};
 use outboard_interchange::text;
 use toml::{Table, Value};
 
@@ -105,33 +102,26 @@ impl Config {
         self.text(key).map(|text| home::expand(text.into()))
     }
 
-    /// Returns the value of a key that contains an `IP:PORT`.
-    pub(crate) fn address(&self, key: &str) -> Result<Option<SocketAddr>, CliError> {
-        self.parsed(key, address::listener)
-    }
-
     /// Returns whether the file turns a switch on. A variable that is set overrides the file.
     pub(crate) fn is_on(&self, key: &str) -> Result<bool, CliError> {
         let is_overridden = KEYS.iter().any(|known| known.name == key && std::env::var_os(known.environment).is_some());
-        Ok(self.parsed(key, words::switch)? == Some(true) && !is_overridden)
+        Ok(self.or(None, key, words::switch)? == Some(true) && !is_overridden)
     }
 
-    /// Returns the value of a key, converted by `parse`.
-    pub(crate) fn parsed<T>(
+    /// Returns the value of a flag, or else that of its key, converted by `parse`.
+    pub(crate) fn or<T>(
         &self,
+        flag: Option<T>,
         key: &str,
-        parse: impl FnOnce(&str) -> Result<T, String>,
+        parse: fn(&str) -> Result<T, String>,
     ) -> Result<Option<T>, CliError> {
         let parse = |text: &str| parse(text).map_err(|what| self.wrong(key, text, &format!("valid: {what}")));
-        self.text(key).map(parse).transpose()
+        flag.map(Ok).or_else(|| self.text(key).map(parse)).transpose()
     }
 
     /// Returns the value of a key that allows only certain words.
     pub(crate) fn choice<T: clap::ValueEnum>(&self, key: &str) -> Result<Option<T>, CliError> {
-        let words = || {
-            let names = T::value_variants().iter().filter_map(|value| value.to_possible_value());
-            names.map(|value| value.get_name().to_owned()).collect::<Vec<_>>().join(" or ")
-        };
+        let words = || T::value_variants().iter().map(words::name_of).collect::<Vec<_>>().join(" or ");
         let parse = |text: &str| T::from_str(text, false).map_err(|_| self.wrong(key, text, &words()));
         self.text(key).map(parse).transpose()
     }
@@ -179,6 +169,7 @@ fn parse(text: &str) -> Result<Table, CliError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::input::address;
     use crate::logging::LogFormat;
 
     fn config(text: &str) -> Config {
@@ -188,7 +179,10 @@ mod tests {
     #[test]
     fn settings_are_read_by_their_kinds() {
         let config = config("redis = \"127.0.0.1:6379\"\nlog-format = \"json\"\ndata-dir = \"/d\"\n");
-        assert_eq!(config.address("redis").expect("an address"), Some(([127, 0, 0, 1], 6379).into()));
+        assert_eq!(
+            config.or(None, "redis", address::listener).expect("an address"),
+            Some(([127, 0, 0, 1], 6379).into())
+        );
         assert_eq!(config.choice::<LogFormat>("log-format").expect("a choice"), Some(LogFormat::Json));
         assert_eq!(config.path_of("data-dir"), Some(PathBuf::from("/d")));
         assert_eq!(config.text("engine"), None);
@@ -202,7 +196,7 @@ mod tests {
         assert!(error.message.contains("data_dir") && error.message.contains("Memory"), "{error:?}");
         assert!(parse("redis = ['a']").expect_err("a list").message.contains("redis must be a string"));
         assert!(parse("\nmemory = 1GiB").expect_err("not TOML").message.starts_with("line 2 is not TOML"));
-        let error = config("redis = \"6379\"").address("redis").expect_err("no address");
+        let error = config("redis = \"6379\"").or(None, "redis", address::listener).expect_err("no address");
         assert!(error.message.starts_with("x.toml: redis = \"6379\" is not valid: the IP address is missing"));
         let error = config("log-format = \"xml\"").choice::<LogFormat>("log-format").expect_err("no choice");
         assert_eq!(error.message, "x.toml: log-format = \"xml\" is not text or json");

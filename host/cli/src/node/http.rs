@@ -114,7 +114,7 @@ impl HttpListener {
         let not_served = move |error| tracing::error!(%address, %error, "cannot start the HTTP listener");
         let started = node.spawn("http", move || async move {
             match tokio::net::TcpListener::from_std(socket) {
-                Ok(listener) => drop(outboard_http::serve(listener, options, backend).await),
+                Ok(listener) => match outboard_http::serve(listener, options, backend).await {},
                 Err(error) => not_served(error),
             }
         });

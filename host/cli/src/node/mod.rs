@@ -4,6 +4,7 @@
 pub(crate) mod cluster_file;
 pub(crate) mod config;
 pub(crate) mod http;
+pub(crate) mod local;
 pub(crate) mod memory;
 pub(crate) mod new_node;
 pub(crate) mod owner;

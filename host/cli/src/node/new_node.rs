@@ -6,15 +6,12 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 use std::path::Path;
 use std::time::Duration;
 
-use crate::error::node::not_formed;
-use crate::error::node::not_started;
+use crate::error::node::{not_formed, not_started};
 use crate::error::{CliError, Code};
 use crate::hint::hint;
 use crate::input::address::{PORT, with_port};
-use crate::remote::contexts;
-use crate::remote::enrol;
-use crate::remote::session::ADMIN_CONTEXT;
-use crate::remote::session::DEFAULT_CONTEXT;
+use crate::remote::session::{ADMIN_CONTEXT, DEFAULT_CONTEXT};
+use crate::remote::{contexts, enrol};
 use outboard_client::Context;
 use outboard_identity::join::is_local_only;
 use outboard_identity::{Credentials, Token};
@@ -150,6 +147,16 @@ pub(crate) fn check_vacant(dir: &Path) -> Result<(), CliError> {
     }
     let text = FormError::NotEmpty(dir.to_owned()).to_string();
     Err(CliError::new(Code::NotANode, text).help("use a new or empty directory"))
+}
+
+/// Checks that a directory for a new cluster or authority holds nothing.
+pub(crate) fn check_empty(out: &Path) -> Result<(), CliError> {
+    match formation::is_empty(out) {
+        Ok(false) => Err(not_formed(FormError::NotEmpty(out.to_owned()))),
+        // A missing directory is created later. If the directory cannot be read, creating the
+        // cluster reports the reason.
+        Ok(true) | Err(_) => Ok(()),
+    }
 }
 
 /// Replaces the address of a node that has moved in the contexts that its first start has created.

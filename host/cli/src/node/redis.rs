@@ -4,12 +4,13 @@
 
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use crate::error::{CliError, Code};
 use crate::input::address;
 use crate::node::config::Config;
 use crate::node::reload::CredentialFiles;
-use crate::units::parse_size;
+use crate::units::{self, parse_size};
 use clap::Args;
 use outboard_node::{Gateway, Node};
 use outboard_redis::limits::{MASTER_NAME_BYTES_MAX, MASTER_NAMES_MAX, THREADS_MAX};
@@ -20,7 +21,6 @@ use outboard_wire::gateway::{GatewayRequest, NodeSummary, Submission};
 use outboard_wire::key_stats::KeyStats;
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::listeners::{Advertised, Endpoint, Port};
-use std::sync::Arc;
 
 /// Flags of the Redis listener.
 #[derive(Args, Clone, Debug, Default)]
@@ -81,34 +81,27 @@ pub(crate) struct RedisArgs {
 impl RedisArgs {
     /// Takes settings from the configuration file if no flag or environment variable sets them.
     pub(crate) fn resolve(self, file: &Config) -> Result<RedisArgs, CliError> {
-        let endpoint =
-            |flag: Option<Endpoint>, key| flag.map_or_else(|| file.parsed(key, advertised), |at| Ok(Some(at)));
+        let endpoint = |flag, key| file.or(flag, key, advertised);
         Ok(RedisArgs {
-            redis: self.redis.map_or_else(|| file.address("redis"), |address| Ok(Some(address)))?,
+            redis: file.or(self.redis, "redis", address::listener)?,
             redis_advertise: endpoint(self.redis_advertise, "redis-advertise")?,
-            redis_sentinel: self
-                .redis_sentinel
-                .map_or_else(|| file.address("redis-sentinel"), |address| Ok(Some(address)))?,
+            redis_sentinel: file.or(self.redis_sentinel, "redis-sentinel", address::listener)?,
             redis_sentinel_advertise: endpoint(self.redis_sentinel_advertise, "redis-sentinel-advertise")?,
             redis_forwarded: endpoint(self.redis_forwarded, "redis-forwarded")?,
             redis_sentinel_forwarded: endpoint(self.redis_sentinel_forwarded, "redis-sentinel-forwarded")?,
             redis_cluster: file.is_on("redis-cluster")? || self.redis_cluster,
-            redis_master_names: self
-                .redis_master_names
-                .map_or_else(|| file.parsed("redis-master-names", master_names), |names| Ok(Some(names)))?,
+            redis_master_names: file.or(self.redis_master_names, "redis-master-names", master_names)?,
             redis_users: self.redis_users.or_else(|| file.path_of("redis-users")),
             redis_cert: self.redis_cert.or_else(|| file.path_of("redis-cert")),
             redis_key: self.redis_key.or_else(|| file.path_of("redis-key")),
             redis_keep_going: file.is_on("redis-keep-going")? || self.redis_keep_going,
-            redis_threads: self
-                .redis_threads
-                .map_or_else(|| file.parsed("redis-threads", threads), |threads| Ok(Some(threads)))?,
-            redis_maxmemory: self
-                .redis_maxmemory
-                .map_or_else(|| file.parsed("redis-maxmemory", parse_size), |bytes| Ok(Some(bytes)))?,
-            redis_min_replicas_to_write: self
-                .redis_min_replicas_to_write
-                .map_or_else(|| file.parsed("redis-min-replicas-to-write", replicas), |count| Ok(Some(count)))?,
+            redis_threads: file.or(self.redis_threads, "redis-threads", threads)?,
+            redis_maxmemory: file.or(self.redis_maxmemory, "redis-maxmemory", parse_size)?,
+            redis_min_replicas_to_write: file.or(
+                self.redis_min_replicas_to_write,
+                "redis-min-replicas-to-write",
+                replicas,
+            )?,
         })
     }
 }
@@ -120,8 +113,7 @@ fn advertised(text: &str) -> Result<Endpoint, String> {
 }
 
 fn threads(text: &str) -> Result<usize, String> {
-    let count = text.trim().parse().ok().filter(|count| (1..=THREADS_MAX).contains(count));
-    count.ok_or_else(|| format!("expected a number of threads from 1 to {THREADS_MAX}"))
+    units::parse_threads(text, THREADS_MAX)
 }
 
 fn replicas(text: &str) -> Result<u32, String> {

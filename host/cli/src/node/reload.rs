@@ -7,12 +7,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
 use crate::error::{CliError, Code, unreadable};
+use crate::input::signals;
 use outboard_interchange::text;
 use outboard_node::Gateway;
 use outboard_redis::{Options, Reloads, TlsConfig, TlsError, Users};
 use outboard_wire::metrics::Moment;
 use tokio::runtime::Runtime;
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind};
 
 /// The files with the certificate and the users of a listener.
 #[derive(Clone, Default)]
@@ -92,8 +93,7 @@ pub(crate) struct Hangups(Signal);
 impl Hangups {
     pub(crate) fn new(runtime: &Runtime) -> Result<Hangups, CliError> {
         let _entered = runtime.enter();
-        let failed = |error| CliError::new(Code::Other, format!("cannot receive signals: {error}"));
-        signal(SignalKind::hangup()).map(Hangups).map_err(failed)
+        signals::listen(SignalKind::hangup()).map(Hangups)
     }
 
     /// Reloads the files after each signal, on a thread of its own: a read can hang, and must delay
@@ -113,7 +113,7 @@ impl Hangups {
         tokio::spawn(async move {
             while self.0.recv().await.is_some() {
                 // If the channel is full, a reload is still to begin.
-                wake.try_send(()).unwrap_or_default();
+                wake.try_send(()).ok();
             }
         });
     }

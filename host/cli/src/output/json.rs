@@ -1,15 +1,9 @@
-//! Values that occur in several JSON documents: bytes, 64-bit numbers and engines.
+//! Values that occur in several JSON documents. Indexes, terms, ids and times are plain numbers:
+//! they stay below 2^53, so no tool loses digits.
 
 pub(crate) use outboard_interchange::json::bytes;
-use outboard_wire::bulk::Readiness;
 use outboard_wire::command::{EngineRecord, Layout};
 use serde_json::{Value, json};
-
-/// Encodes an index, a term, an id or a time as a JSON number. These numbers stay below 2^53, so no
-/// tool loses digits.
-pub(crate) fn id(number: u64) -> Value {
-    Value::from(number)
-}
 
 /// Encodes the description of an engine.
 pub(crate) fn engine(engine: &EngineRecord) -> Value {
@@ -29,13 +23,11 @@ pub(crate) fn engine(engine: &EngineRecord) -> Value {
     })
 }
 
-/// Encodes whether a node can run an engine.
-pub(crate) fn readiness(node: &str, readiness: &Readiness) -> Value {
-    match readiness {
-        Readiness::Ready => json!({ "node": node, "state": "ready" }),
-        Readiness::Waiting => json!({ "node": node, "state": "waiting" }),
-        Readiness::Refused(why) => json!({ "node": node, "state": "refused", "why": why }),
-    }
+/// Adds the fields of one object to another.
+pub(crate) fn merged(mut document: Value, more: Value) -> Value {
+    let (Value::Object(fields), Value::Object(more)) = (&mut document, more) else { panic!("both are objects") };
+    fields.extend(more);
+    document
 }
 
 #[cfg(test)]
@@ -43,9 +35,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_are_text_or_base64_and_ids_are_numbers() {
+    fn bytes_are_text_or_base64() {
         assert_eq!(bytes("Žluť".as_bytes()), json!({ "utf8": "Žluť" }));
         assert_eq!(bytes(b"\xff\x00"), json!({ "base64": "/wA=" }));
-        assert_eq!(id(1_204_331).to_string(), "1204331");
     }
 }

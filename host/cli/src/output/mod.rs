@@ -3,6 +3,7 @@
 mod format;
 pub(crate) mod json;
 pub(crate) mod new_file;
+pub(crate) mod progress;
 pub(crate) mod reply;
 mod stdout;
 pub(crate) mod table;

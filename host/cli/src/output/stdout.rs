@@ -5,9 +5,12 @@
 //! pipes, files and the format `raw` get those unchanged.
 
 use std::io::{self, BufWriter, IsTerminal, Write};
+use std::path::Path;
 
 use crate::error::{CliError, Code};
+use crate::hint::hint;
 use crate::output::Format;
+use crate::output::new_file::is_stdout;
 use crate::terminal::{one_line, printable, printable_json};
 use serde_json::Value;
 
@@ -59,19 +62,42 @@ impl Output {
         self.data(printable_json(&text).as_bytes())
     }
 
-    /// Writes the result of a dry run: the document of the real run, marked as a plan, or a line of
-    /// text.
-    pub(crate) fn plan(&mut self, text: impl AsRef<str>, document: Value) -> Result<(), CliError> {
-        self.plan_lines(&[text], document)
+    pub(crate) fn lines(&mut self, lines: impl IntoIterator<Item: AsRef<str>>) -> Result<(), CliError> {
+        lines.into_iter().try_for_each(|line| self.line(line))
     }
 
-    /// Like [`Output::plan`], with several lines of text.
-    pub(crate) fn plan_lines(&mut self, lines: &[impl AsRef<str>], mut document: Value) -> Result<(), CliError> {
-        if !self.format.is_json() {
-            return lines.iter().try_for_each(|line| self.line(line));
+    /// Writes the result of a command in the selected format, and flushes it, so that hints follow.
+    pub(crate) fn report(&mut self, lines: impl IntoIterator<Item: AsRef<str>>, json: Value) -> Result<(), CliError> {
+        if self.format.is_json() { self.document(&json) } else { self.lines(lines) }?;
+        self.flush()
+    }
+
+    /// Reports a result. In text, hints about the next step follow it.
+    pub(crate) fn conclude(&mut self, line: String, json: Value, hints: &[String]) -> Result<(), CliError> {
+        self.report([line], json)?;
+        hints.iter().filter(|_| !self.format.is_json()).for_each(|text| hint!("{text}"));
+        Ok(())
+    }
+
+    /// Reports what was written to a file. If that is stdout, the report becomes a hint.
+    pub(crate) fn report_file(&mut self, file: &Path, lines: &[String], json: Value) -> Result<(), CliError> {
+        match (is_stdout(file), self.format.is_json()) {
+            (true, true) => hint!("{json}"),
+            (true, false) => lines.iter().for_each(|line| hint!("{line}")),
+            (false, _) => self.report(lines, json)?,
         }
-        document["dry_run"] = true.into();
-        self.document(&document)
+        Ok(())
+    }
+
+    /// Reports a dry run. Its document is that of the real run, marked as a plan.
+    pub(crate) fn plan(&mut self, lines: impl IntoIterator<Item: AsRef<str>>, mut json: Value) -> Result<(), CliError> {
+        json["dry_run"] = true.into();
+        self.report(lines, json)
+    }
+
+    /// Writes an item of a stream in the selected format.
+    pub(crate) fn event(&mut self, lines: impl IntoIterator<Item: AsRef<str>>, json: &Value) -> Result<(), CliError> {
+        if self.format.is_json() { self.item(json) } else { self.lines(lines) }
     }
 
     /// Writes an item of a stream, always on one line.

@@ -32,12 +32,8 @@ impl Read for Download {
 /// The error of a download that has not begun.
 pub(crate) fn not_begun(error: ClientError) -> CliError {
     let is_away = matches!(error, ClientError::Unavailable(_) | ClientError::Timeout(_));
-    let error = CliError::from(error);
-    if is_away {
-        error.help("outboard status; without a majority, use --consistency stale to get what one node has")
-    } else {
-        error
-    }
+    let help = "outboard status; without a majority, use --consistency stale to get what one node has";
+    CliError::from(error).help_if(is_away, help)
 }
 
 /// Runs `read` on the bytes of a stream in another thread.

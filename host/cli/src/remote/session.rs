@@ -8,6 +8,7 @@ use crate::input::global::{Global, ReadConsistency};
 use crate::remote::contexts;
 use crate::units;
 use outboard_client::{Client, ClientError, Consistency, Context, Options};
+use outboard_wire::access::MemberInfo;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// Pause between two rounds of attempts to connect.
@@ -59,6 +60,22 @@ pub(crate) async fn reach(global: &Global, context: &Context) -> Result<Client, 
     Err(CliError::from(failure).help(unreached(global.timeout)))
 }
 
+/// Repeats an attempt until its outcome is final or the time is over. Returns the last outcome.
+pub(crate) async fn poll<T>(
+    (timeout, pause): (Duration, Duration),
+    attempt: impl AsyncFn() -> T,
+    is_final: impl Fn(&T) -> bool,
+) -> T {
+    let deadline = Instant::now() + timeout;
+    loop {
+        let outcome = attempt().await;
+        if is_final(&outcome) || Instant::now() >= deadline {
+            return outcome;
+        }
+        sleep(pause).await;
+    }
+}
+
 /// Renews the certificate of the context after two thirds of its lifetime. After an error, the next
 /// command tries again.
 async fn maybe_renew(global: &Global, context: Context, client: &Client) {
@@ -87,14 +104,14 @@ async fn maybe_renew(global: &Global, context: Context, client: &Client) {
 /// Formats the warning about a failed renewal. Each command prints it, so that the user can act
 /// before the certificate expires.
 fn not_renewed(until: SystemTime, why: &ClientError) -> String {
-    let left = until.duration_since(SystemTime::now()).unwrap_or_default();
-    let left = units::age(u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
+    let left = units::age(units::millis(until.duration_since(SystemTime::now()).unwrap_or_default()));
     format!("the certificate of this context expires in {left} and could not be renewed: {why}")
 }
 
 /// Saves the current addresses of the members in the context, so that the context still works after
 /// the original nodes have left the cluster.
-pub(crate) fn save_endpoints(global: &Global, endpoints: Vec<String>) {
+pub(crate) fn save_endpoints(global: &Global, members: &[MemberInfo]) {
+    let endpoints: Vec<String> = members.iter().map(|member| member.address.clone()).collect();
     if !global.endpoints().is_empty() || endpoints.is_empty() {
         return;
     }

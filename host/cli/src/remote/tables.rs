@@ -13,7 +13,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Lets the node learn that a view was dropped. The program would exit before that is sent, and the
 /// node would keep one of its few views until the connection times out. A round trip sends it.
 pub(crate) async fn release(client: &Client) {
-    drop(tokio::time::timeout(RELEASE_TIMEOUT, client.node_status()).await);
+    tokio::time::timeout(RELEASE_TIMEOUT, client.node_status()).await.ok(); // Only the trip matters.
 }
 
 /// The parts of a view. Without its details, they are only those of the active engine.

@@ -79,8 +79,7 @@ impl Collection {
     /// The type and the size: `list, 3 elements`.
     pub(crate) fn title(&self) -> String {
         let unit = if self.first.kind == BITMAP { "byte" } else { "element" };
-        let plural = if self.length == 1 { "" } else { "s" };
-        format!("{}, {} {unit}{plural}", self.type_name(), units::thousands(self.length))
+        format!("{}, {}", self.type_name(), units::plural(self.length, unit))
     }
 
     fn type_name(&self) -> &'static str {

@@ -16,7 +16,7 @@ use super::error::ImportError;
 use super::progress::{Counted, Pass, Progress};
 use super::sink::Sink;
 use super::{binary, json, rdb, tsv};
-use crate::packed::GZIP;
+use crate::packed::{GZIP, Gunzip};
 use crate::text::{self, has_extension};
 use crate::types::Types;
 use flate2::read::MultiGzDecoder;
@@ -134,18 +134,6 @@ impl Opened {
             }
         }
         Ok(Recognized { content: content(begin(Pass::Import).map_err(failed)?, &name, options)?, name })
-    }
-}
-
-/// Names gzip in the errors of its decoder.
-struct Gunzip<R>(MultiGzDecoder<R>);
-
-impl<R: Read> Read for Gunzip<R> {
-    fn read(&mut self, target: &mut [u8]) -> io::Result<usize> {
-        self.0.read(target).map_err(|error| match error.raw_os_error() {
-            Some(_) => error,
-            None => io::Error::other(format!("the gzip file is cut short or damaged: {error}")),
-        })
     }
 }
 

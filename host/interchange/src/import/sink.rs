@@ -131,7 +131,7 @@ impl Sink {
     pub(super) fn send(&self, event: Event) {
         if let Some(events) = &self.events {
             // If the writer has given up, the process is about to end.
-            events.blocking_send(event).unwrap_or_default();
+            events.blocking_send(event).ok();
         }
     }
 
@@ -221,6 +221,7 @@ impl Budget {
     /// meanwhile.
     fn wait_while_exceeded(&self) {
         let used = lock(&self.used_bytes);
+        // Only the waiting matters, and a poisoned lock ends it too.
         drop(self.freed.wait_while(used, |used| *used > BUDGET_BYTES));
     }
 }

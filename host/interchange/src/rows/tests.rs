@@ -97,7 +97,7 @@ fn no_cut_or_changed_row_panics() {
     for at in 0..all.len() {
         assert!(again("all", &all[..at]).is_err());
         for inserted in ["\"", "\\", "]", "{", ",", ":", "é"] {
-            drop(again("all", &[&all[..at], inserted, &all[at..]].concat()));
+            again("all", &[&all[..at], inserted, &all[at..]].concat()).ok(); // It may be valid.
         }
     }
 }

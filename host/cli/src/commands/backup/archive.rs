@@ -2,7 +2,7 @@
 
 use super::moment;
 use crate::error::{CliError, Code};
-use crate::output::{Output, json};
+use crate::output::Output;
 use crate::units;
 use outboard_node::backup::archive::{Archive, ArchiveError, Flaw, Span, Verified};
 use outboard_wire::bulk::LogPoint;
@@ -18,24 +18,20 @@ pub(super) fn verify(dir: &Path, out: &mut Output) -> Result<(), CliError> {
     let archive = open(dir)?;
     let Verified { spans, bases, entries, flaws } = archive.verify();
     let cluster = archive.cluster().map(|cluster| cluster.to_string());
-    if out.format().is_json() {
-        let span = |span: &Span| json!({ "first": point(span.first), "last": point(span.last) });
-        out.document(&json!({
-            "$type": "archive_verified",
-            "dir": dir.display().to_string(),
-            "cluster": cluster,
-            "bases": Value::from_iter(bases.iter().copied().map(point)),
-            "entries": json::id(entries),
-            "spans": Value::from_iter(spans.iter().map(span)),
-            "flaws": Value::from_iter(flaws.iter().map(flaw)),
-        }))?;
-    } else {
-        let (cluster, entries) = (cluster.unwrap_or_default(), units::thousands(entries));
-        out.line(format!("{}  cluster {cluster}, bases: {}, entries: {entries}", dir.display(), bases.len()))?;
-        spans.iter().try_for_each(|span| out.line(format!("span  {}  to  {}", show(span.first), show(span.last))))?;
-        flaws.iter().try_for_each(|flaw| out.line(flaw.to_string()))?;
-    }
-    out.flush()?;
+    let span = |span: &Span| json!({ "first": point(span.first), "last": point(span.last) });
+    let document = json!({
+        "$type": "archive_verified",
+        "dir": dir.display().to_string(),
+        "cluster": cluster,
+        "bases": Value::from_iter(bases.iter().copied().map(point)),
+        "entries": entries,
+        "spans": Value::from_iter(spans.iter().map(span)),
+        "flaws": Value::from_iter(flaws.iter().map(flaw)),
+    });
+    let (cluster, entries) = (cluster.unwrap_or_default(), units::thousands(entries));
+    let mut lines = vec![format!("{}  cluster {cluster}, bases: {}, entries: {entries}", dir.display(), bases.len())];
+    lines.extend(spans.iter().map(|span| format!("span  {}  to  {}", show(span.first), show(span.last))));
+    out.report(lines.into_iter().chain(flaws.iter().map(Flaw::to_string)), document)?;
     if let Some(damage) = flaws.iter().find(|flaw| is_damage(flaw)) {
         let help = "the listed spans can be restored, if you first move a damaged base out of the directory";
         return Err(CliError::new(Code::BackupUnusable, damage.to_string()).help(help));
@@ -57,7 +53,7 @@ pub(super) fn show(point: LogPoint) -> String {
 }
 
 pub(super) fn point(point: LogPoint) -> Value {
-    json!({ "index": json::id(point.index), "time_ms": json::id(point.time_ms), "time": moment::show(point.time_ms) })
+    json!({ "index": point.index, "time_ms": point.time_ms, "time": moment::show(point.time_ms) })
 }
 
 pub(super) fn flaw(flaw: &Flaw) -> Value {

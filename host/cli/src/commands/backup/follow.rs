@@ -2,19 +2,19 @@
 //! one adds and drops bases, and one keeps the context usable. They retry whatever can pass.
 
 use super::archive::{self, unusable};
-use super::moment::{millis, now_ms};
 use crate::error::{CliError, Code};
 use crate::input::global::Global;
 use crate::input::signals::Signals;
 use crate::output::{Output, json};
 use crate::remote::download::download;
 use crate::remote::session;
-use crate::units;
+use crate::units::{self, millis, now_ms};
 use clap::Args;
 use indicatif::ProgressBar;
 use outboard_client::{BackupStream, Client, ClientError, Context, LogOffer, Options};
 use outboard_node::backup::archive::{ArchiveError, ArchiveWriter, Began, Flaw};
 use outboard_wire::bulk::LogPoint;
+use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -53,15 +53,15 @@ fn interval(text: &str) -> Result<Duration, String> {
     if time < Duration::from_secs(1) { Err("the time must be at least 1s".to_owned()) } else { Ok(time) }
 }
 
-/// What the user is told on stdout.
-enum Event {
-    /// With the address of the node.
-    Following(LogPoint, String),
-    Gap(Flaw),
-    /// With its size in bytes.
-    Base(LogPoint, u64),
-    /// With the oldest moment that remains.
-    Dropped(LogPoint),
+/// Hands what has happened to the task that prints it, as a line and as a document.
+#[derive(Clone)]
+struct Events(UnboundedSender<(String, Value)>);
+
+impl Events {
+    fn tell(&self, line: String, subject: Value, more: Value) {
+        // The receiver is gone only when the command ends.
+        self.0.send((line, json::merged(subject, more))).ok();
+    }
 }
 
 pub(super) async fn run(global: &Global, args: &FollowArgs, out: &mut Output) -> Result<(), CliError> {
@@ -69,10 +69,11 @@ pub(super) async fn run(global: &Global, args: &FollowArgs, out: &mut Output) ->
     let mut signals = Signals::new()?;
     let writer = Arc::new(ArchiveWriter::open(&args.dir, cluster).map_err(|error| unusable(&args.dir, error))?);
     let (events, mut happened) = unbounded_channel();
-    let follower = Follower { global, args, writer, events };
+    let follower = Follower { global, args, writer, events: Events(events) };
     let printing = async {
-        while let Some(event) = happened.recv().await {
-            print(event, out)?;
+        while let Some((line, document)) = happened.recv().await {
+            out.event([line], &document)?;
+            out.flush()?;
         }
         Ok(())
     };
@@ -86,33 +87,11 @@ pub(super) async fn run(global: &Global, args: &FollowArgs, out: &mut Output) ->
     }
 }
 
-fn print(event: Event, out: &mut Output) -> Result<(), CliError> {
-    let (kind, text, mut document) = match event {
-        Event::Following(after, node) => {
-            let mut document = archive::point(after);
-            document["node"] = node.as_str().into();
-            ("archive_following", format!("following  {node} after {}", archive::show(after)), document)
-        }
-        Event::Gap(gap) => ("archive_flaw", gap.to_string(), archive::flaw(&gap)),
-        Event::Base(at, bytes) => {
-            let mut document = archive::point(at);
-            document["bytes"] = json::id(bytes);
-            ("archive_base", format!("base       {}, {}", archive::show(at), units::size(bytes)), document)
-        }
-        Event::Dropped(first) => {
-            ("archive_dropped", format!("dropped    all before {}", archive::show(first)), archive::point(first))
-        }
-    };
-    document["$type"] = kind.into();
-    if out.format().is_json() { out.item(&document) } else { out.line(text) }?;
-    out.flush()
-}
-
 struct Follower<'a> {
     global: &'a Global,
     args: &'a FollowArgs,
     writer: Arc<ArchiveWriter>,
-    events: UnboundedSender<Event>,
+    events: Events,
 }
 
 /// A node that has begun to send its log.
@@ -191,8 +170,11 @@ impl Follower<'_> {
     async fn receive(&self, mut source: Source) -> Result<(), CliError> {
         let (writer, events, address) = (self.writer.clone(), self.events.clone(), source.address.clone());
         let on_begin = move |Began { after, gap_after }| {
-            let gap = gap_after.map(|end| Event::Gap(Flaw::Gap { first: end.index + 1, last: after.index }));
-            gap.into_iter().chain([Event::Following(after, address)]).for_each(|event| drop(events.send(event)));
+            if let Some(gap) = gap_after.map(|end| Flaw::Gap { first: end.index + 1, last: after.index }) {
+                events.tell(gap.to_string(), archive::flaw(&gap), json!({ "$type": "archive_flaw" }));
+            }
+            let line = format!("following  {address} after {}", archive::show(after));
+            events.tell(line, archive::point(after), json!({ "$type": "archive_following", "node": address }));
         };
         let append = move |log| writer.append_log(log, on_begin);
         let why = match download(&mut source.stream, &ProgressBar::hidden(), append).await {
@@ -235,7 +217,8 @@ impl Follower<'_> {
         let writer = self.writer.clone();
         let added = download(&mut stream, &ProgressBar::hidden(), move |base| writer.add_base(base)).await?;
         let (at, bytes) = added.map_err(|error| unusable(&self.args.dir, error))?;
-        self.events.send(Event::Base(at, bytes)).unwrap_or_default();
+        let line = format!("base       {}, {}", archive::show(at), units::size(bytes));
+        self.events.tell(line, archive::point(at), json!({ "$type": "archive_base", "bytes": bytes }));
         if let Err(error) = stream.confirm().await {
             tracing::warn!(%error, "the node's metrics may not count this base");
         }
@@ -249,7 +232,11 @@ impl Follower<'_> {
         let writer = self.writer.clone();
         match tokio::task::spawn_blocking(move || writer.drop_before(oldest_ms)).await.expect("dropping doesn't panic")
         {
-            Ok(first) => first.into_iter().for_each(|first| drop(self.events.send(Event::Dropped(first)))),
+            Ok(None) => {}
+            Ok(Some(first)) => {
+                let line = format!("dropped    all before {}", archive::show(first));
+                self.events.tell(line, archive::point(first), json!({ "$type": "archive_dropped" }));
+            }
             Err(error) => tracing::warn!("cannot drop old files: {error}"),
         }
     }
@@ -272,7 +259,7 @@ async fn keep_context(global: &Global) -> Infallible {
         if let Ok(client) = session::connect(global).await
             && let Ok(members) = client.members().await
         {
-            session::save_endpoints(global, members.into_iter().map(|member| member.address).collect());
+            session::save_endpoints(global, &members);
         }
         sleep(MINUTE).await;
     }

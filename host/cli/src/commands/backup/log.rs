@@ -44,19 +44,11 @@ pub(crate) struct LogArgs {
 
 pub(super) fn run(args: &LogArgs, out: &mut Output) -> Result<(), CliError> {
     let archive = archive::open(&args.dir)?;
-    let around_ms = args.around.or_else(|| Some(archive.last_until(u64::MAX)?.time_ms)).unwrap_or_else(moment::now_ms);
+    let around_ms = args.around.or_else(|| Some(archive.last_until(u64::MAX)?.time_ms)).unwrap_or_else(units::now_ms);
     let Found { rows, flaws, has_more } = search(&archive, args, around_ms);
-    for row in &rows {
-        if out.format().is_json() {
-            out.item(&row.document())?;
-        } else {
-            row.lines().iter().try_for_each(|line| out.line(line))?;
-        }
-    }
+    rows.iter().try_for_each(|row| out.event(row.lines(), &row.document()))?;
     for flaw in &flaws {
-        let mut document = archive::flaw(flaw);
-        document["$type"] = "archive_flaw".into();
-        if out.format().is_json() { out.item(&document) } else { out.line(flaw.to_string()) }?;
+        out.event([flaw.to_string()], &json::merged(archive::flaw(flaw), json!({ "$type": "archive_flaw" })))?;
     }
     out.flush()?;
     let span = format!("within {} of {}", humantime::format_duration(args.within), moment::show(around_ms));
@@ -81,7 +73,7 @@ struct Found {
 }
 
 fn search(archive: &Archive, args: &LogArgs, around_ms: u64) -> Found {
-    let within_ms = moment::millis(args.within);
+    let within_ms = units::millis(args.within);
     let times = around_ms.saturating_sub(within_ms)..=around_ms.saturating_add(within_ms);
     let index_at = |time_ms| archive.last_until(time_ms).map_or(archive.first_index(), |point| point.index);
     let (start, middle) = (index_at(times.start().saturating_sub(1)), index_at(around_ms));
@@ -211,11 +203,7 @@ impl Shortened {
     }
 
     fn document(&self) -> Value {
-        let word = |(start, bytes): &(Vec<u8>, usize)| {
-            let mut word = json::bytes(start);
-            word["bytes"] = (*bytes).into();
-            word
-        };
+        let word = |(start, bytes): &(Vec<u8>, usize)| json::merged(json::bytes(start), json!({ "bytes": bytes }));
         json!({
             "name": self.words.first().map(|(name, _)| String::from_utf8_lossy(name)),
             "arguments": Value::from_iter(self.words.iter().skip(1).map(word)),

@@ -1,32 +1,26 @@
 //! `backup`: saves all data of a cluster to one file, checks such a file, and creates a new cluster
 //! from it. `backup follow` keeps an archive instead, a directory from which any moment can be
 //! restored. `outboard_node::backup` describes the formats.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `save`, `follow`, `log`, `restore` | the subcommands |
+//! | `file`, `archive` | open, verify and describe a backup file and an archive |
+//! | `moment` | parses and prints times |
 
 mod archive;
+pub(super) mod file;
 mod follow;
-mod log;
-mod moment;
+pub(super) mod log;
+pub(super) mod moment;
 mod restore;
 mod save;
-mod source;
 
-pub(super) use log::show_words;
-pub(super) use moment::show as show_time;
-
-use crate::error::{CliError, Code, unreadable};
+use crate::error::CliError;
 use crate::input::global::Global;
 use crate::output::Output;
-use crate::output::json;
-use crate::units;
 use clap::{Args, Subcommand};
-use indicatif::{ProgressBar, ProgressStyle};
-use outboard_node::backup::{BackupError, BackupReader, BackupSummary};
-use outboard_wire::client::engine_title;
-use serde_json::{Value, json};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-
-const OTHER_COPY: &str = "use another copy of the backup, or an older one";
+use std::path::PathBuf;
 
 /// Subcommands of `backup`.
 #[derive(Subcommand, Debug)]
@@ -94,83 +88,7 @@ pub(crate) async fn run(global: &Global, command: BackupCommand, out: &mut Outpu
         BackupCommand::Follow(args) => follow::run(global, &args, out).await,
         BackupCommand::Log(args) => log::run(&args, out),
         BackupCommand::Verify(args) if args.file.is_dir() => archive::verify(&args.file, out),
-        BackupCommand::Verify(args) => verify(global, &args.file, out),
-        BackupCommand::Restore(args) => restore::run(global, args, out).await,
-    }
-}
-
-fn verify(global: &Global, file: &Path, out: &mut Output) -> Result<(), CliError> {
-    let bar = bar(global, "verify", file);
-    let source = source::open(file, &bar, &Arc::default())?;
-    let summary = BackupReader::open(source).and_then(BackupReader::verify);
-    bar.finish_and_clear();
-    report("backup_verified", file, &summary.map_err(|error| unusable(file, error))?, out)
-}
-
-/// Creates the progress bar. It is hidden if stderr is not a terminal.
-pub(crate) fn bar(global: &Global, what: &str, file: &Path) -> ProgressBar {
-    if global.quiet {
-        return ProgressBar::hidden();
-    }
-    let length = std::fs::metadata(file).ok().filter(|metadata| metadata.is_file()).map(|metadata| metadata.len());
-    let (bar, template) = match length {
-        Some(length) => (ProgressBar::new(length), "{wide_bar} {bytes}/{total_bytes} {binary_bytes_per_sec} {eta}"),
-        None => (ProgressBar::new_spinner(), "{spinner} {bytes} {binary_bytes_per_sec} {elapsed}"),
-    };
-    let style = ProgressStyle::with_template(&format!("{what} {template}"));
-    bar.with_style(style.expect("the template is a constant that indicatif knows"))
-}
-
-/// Prints what a backup contains.
-fn report(kind: &str, file: &Path, summary: &BackupSummary, out: &mut Output) -> Result<(), CliError> {
-    if out.format().is_json() {
-        return out.document(&document(kind, file, summary));
-    }
-    text(file, summary).into_iter().try_for_each(|line| out.line(line))
-}
-
-fn text(file: &Path, summary: &BackupSummary) -> [String; 2] {
-    let BackupSummary { info, records, bytes, content_hash } = summary;
-    let records = units::thousands(*records);
-    let bytes = units::size(*bytes);
-    let engine = engine_title(&info.engine);
-    [
-        format!("{}  {records} records at index {}, {bytes}, {engine}", file.display(), info.index),
-        format!("content {content_hash}"),
-    ]
-}
-
-fn document(kind: &str, file: &Path, summary: &BackupSummary) -> Value {
-    let BackupSummary { info, records, bytes, content_hash } = summary;
-    let clients = info.clients.iter().map(|(name, role)| json!({ "name": name, "role": role.name() }));
-    json!({
-        "$type": kind,
-        "file": file.display().to_string(),
-        "cluster": info.cluster,
-        "index": json::id(info.index),
-        "time_ms": json::id(info.time_ms),
-        "records": json::id(*records),
-        "bytes": json::id(*bytes),
-        "content": content_hash,
-        "engine": json::engine(&info.engine),
-        "clients": clients.collect::<Vec<_>>(),
-    })
-}
-
-/// Converts the error of a backup that cannot be read.
-pub(crate) fn unusable(file: &Path, error: BackupError) -> CliError {
-    let message = format!("{}: {error}", file.display());
-    match error {
-        BackupError::Io(error) if error.kind() == std::io::ErrorKind::InvalidData => {
-            CliError::new(Code::BackupUnusable, format!("{}: {error}", file.display())).help(OTHER_COPY)
-        }
-        BackupError::Io(error) => unreadable(file, &error),
-        BackupError::Newer(_) => crate::error::node::unknown_format(message, "use a newer version of outboard"),
-        BackupError::Foreign => {
-            CliError::new(Code::BackupUnusable, message).help("to make a backup, run: outboard backup save FILE")
-        }
-        BackupError::Cut { .. } | BackupError::Damaged { .. } => {
-            CliError::new(Code::BackupUnusable, message).help(OTHER_COPY)
-        }
+        BackupCommand::Verify(args) => file::verify(&args.file, out),
+        BackupCommand::Restore(args) => restore::run(args, out).await,
     }
 }

@@ -1,8 +1,8 @@
 //! Parses and prints the times of an archive. A time without a zone is in the local one, and every
 //! printed time has its zone, so that it means the same when it is typed on another machine.
 
-use crate::units;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use crate::units::{self, millis, now_ms};
+use std::time::{Duration, UNIX_EPOCH};
 use time::{OffsetDateTime, UtcOffset};
 
 const MINUTE_MS: i64 = 60_000;
@@ -35,14 +35,6 @@ pub(super) fn parse(text: &str) -> Result<u64, String> {
 /// Formats a time such as `2026-03-04 14:02:11.204+01:00`.
 pub(crate) fn show(time_ms: u64) -> String {
     show_in(time_ms.min(TIME_MS_MAX) as i64, local)
-}
-
-pub(super) fn now_ms() -> u64 {
-    millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
-}
-
-pub(super) fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// The zone of this machine, or UTC if it cannot be found.

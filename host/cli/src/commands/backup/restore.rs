@@ -1,17 +1,16 @@
 //! `backup restore`: creates the data directory of a new one-node cluster from a backup, or from
 //! a moment of an archive.
 
+use super::archive;
+use super::file::{Source, document, open, unusable};
 use super::moment::{self, Until};
-use super::source::{Source, open};
-use super::{archive, bar, document, unusable};
 use crate::error::node::{not_formed, not_started};
 use crate::error::{CliError, Code};
 use crate::hint::hint;
 use crate::input::address;
-use crate::input::global::Global;
 use crate::node::new_node::{NewNode, check_vacant};
 use crate::node::owner::KeepOwner;
-use crate::output::Output;
+use crate::output::{Output, json, progress};
 use crate::units;
 use clap::Args;
 use indicatif::ProgressBar;
@@ -105,9 +104,9 @@ impl Origin {
     }
 }
 
-pub(super) async fn run(global: &Global, args: RestoreArgs, out: &mut Output) -> Result<(), CliError> {
+pub(super) async fn run(args: RestoreArgs, out: &mut Output) -> Result<(), CliError> {
     let RestoreArgs { file, until, data_dir, listen, advertise, name, dry_run } = args;
-    let bar = bar(global, "restore", &file);
+    let bar = progress::transfer("restore", Some(&file));
     let interrupted = Arc::new(AtomicBool::new(false));
     let origin = Origin::open(&file, until, &bar, &interrupted)?;
     let node = NewNode { dir: &data_dir, listen, advertise, name }.founder();
@@ -137,43 +136,24 @@ pub(super) async fn run(global: &Global, args: RestoreArgs, out: &mut Output) ->
     if file.is_dir() {
         hint!("the last entry is {} of {}", summary.info.index, moment::show(summary.info.time_ms));
     }
-    let Some(restore) = restore else { return report(&file, &data_dir, &summary, None, out) };
+    let (records, dir) = (units::thousands(summary.records), data_dir.display().to_string());
+    let what = format!("{records} records from index {}", summary.info.index);
+    let mut report = |line: String, cluster: Option<&str>| {
+        let more = json!({ "new_cluster": cluster, "data_dir": dir, "dry_run": dry_run });
+        let document = json::merged(document("backup_restored", &file, &summary), more);
+        out.report([line, format!("content {}", summary.content_hash)], document)
+    };
+    let Some(restore) = restore else { return report(format!("would restore {what} in {dir}"), None) };
     let cluster = restore.cluster().to_string();
     let known = NewNode::save_admin(&data_dir, &address, restore.admin())?;
     restore.finish().map_err(not_formed)?;
-    report(&file, &data_dir, &summary, Some(&cluster), out)?;
-    out.flush()?;
+    report(format!("cluster {cluster}  {what}  in {dir}"), Some(&cluster))?;
     NewNode::describe_cluster(&data_dir, &address, &cluster, known);
     hint!("next: outboard start --data-dir {}", data_dir.display());
     let old = &summary.info.cluster;
     hint!("this is a second cluster beside {old}: if that one still runs, never give a client the addresses of both");
     name_clients(&summary);
     Ok(())
-}
-
-/// Prints the result. Without the id of a new cluster, nothing was created.
-fn report(
-    file: &Path,
-    dir: &Path,
-    summary: &BackupSummary,
-    cluster: Option<&str>,
-    out: &mut Output,
-) -> Result<(), CliError> {
-    if out.format().is_json() {
-        let mut document = document("backup_restored", file, summary);
-        document["new_cluster"] = json!(cluster);
-        document["data_dir"] = json!(dir.display().to_string());
-        document["dry_run"] = json!(cluster.is_none());
-        return out.document(&document);
-    }
-    let records = units::thousands(summary.records);
-    let index = summary.info.index;
-    let dir = dir.display();
-    match cluster {
-        Some(cluster) => out.line(format!("cluster {cluster}  {records} records from index {index}  in {dir}"))?,
-        None => out.line(format!("would restore {records} records from index {index} in {dir}"))?,
-    }
-    out.line(format!("content {}", summary.content_hash))
 }
 
 /// Lists the clients that have to join again, with their roles.
@@ -200,7 +180,7 @@ fn not_rehearsed(file: &Path, error: RestoreError) -> CliError {
     );
     let (error, dir) = (not_restored(file, error), tempfile::env::temp_dir());
     let help = format!("a dry run needs room for the data in {}; set TMPDIR to use another directory", dir.display());
-    if is_unwritten { error.help(help) } else { error }
+    error.help_if(is_unwritten, help)
 }
 
 fn not_restored(file: &Path, error: RestoreError) -> CliError {

@@ -1,17 +1,16 @@
 //! `backup save`: receives a backup from a node, checks it, and writes it to a file or to stdout.
 
-use super::{bar, document, report, text, unusable};
+use super::file::{document, text, unusable};
 use crate::error::{CliError, Code, unwritable};
-use crate::hint::hint;
 use crate::input::global::Global;
-use crate::output::Output;
-use crate::output::new_file::{NewFile, is_stdout};
+use crate::output::new_file::NewFile;
+use crate::output::{Output, progress};
 use crate::remote::download::{download, not_begun};
 use crate::remote::session;
 use clap::Args;
 use outboard_node::backup::{BackupError, BackupReader};
 use std::io::{self, Read, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// Flags of `backup save`.
 #[derive(Args, Debug)]
@@ -28,7 +27,7 @@ pub(super) async fn run(global: &Global, args: &SaveArgs, out: &mut Output) -> R
             .help("outboard backup save FILE, or pipe the output to another program"));
     }
     let client = session::connect(global).await?;
-    let bar = bar(global, "save", Path::new(""));
+    let bar = progress::transfer("save", None);
     let begun = client.backup_to_save().await.map_err(|error| not_begun(error).with_context("no backup was saved"));
     let mut stream = begun.inspect_err(|_| bar.finish_and_clear())?;
     let saving = download(&mut stream, &bar, |source| {
@@ -50,15 +49,7 @@ pub(super) async fn run(global: &Global, args: &SaveArgs, out: &mut Output) -> R
     if let Err(error) = stream.confirm().await {
         tracing::warn!(%error, "the node's metrics may not count this backup");
     }
-    if !is_stdout(file) {
-        return report("backup_saved", file, &summary, out);
-    }
-    if out.format().is_json() {
-        hint!("{}", document("backup_saved", file, &summary));
-    } else {
-        text(file, &summary).iter().for_each(|line| hint!("{line}"));
-    }
-    Ok(())
+    out.report_file(file, &text(file, &summary), document("backup_saved", file, &summary))
 }
 
 /// Writes everything that is read from a source to a file as well.

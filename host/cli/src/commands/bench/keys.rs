@@ -1,6 +1,6 @@
 //! Chooses the keys of the requests. Each worker has its own random number generator.
 
-use super::Distribution;
+use super::flags::Distribution;
 use bytes::Bytes;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -9,36 +9,29 @@ const ZIPF_THETA: f64 = 0.99;
 const KEY_BYTES: usize = 16;
 const KEY_PREFIX: &[u8] = b"key:";
 
-/// The set of keys and the method to choose the next one.
+/// The method to choose the next key, with the number of keys.
 #[derive(Debug)]
-pub(super) struct Keys {
-    count: u64,
-    choice: Choice,
-}
-
-#[derive(Debug)]
-enum Choice {
-    Uniform,
-    Sequential(AtomicU64),
+pub(super) enum Keys {
+    Uniform(u64),
+    Sequential(u64, AtomicU64),
     Zipf(Zipf),
 }
 
 impl Keys {
     pub(super) fn new(count: u64, distribution: Distribution) -> Keys {
-        let choice = match distribution {
-            Distribution::Uniform => Choice::Uniform,
-            Distribution::Sequential => Choice::Sequential(AtomicU64::new(0)),
-            Distribution::Zipf => Choice::Zipf(Zipf::new(count)),
-        };
-        Keys { count, choice }
+        match distribution {
+            Distribution::Uniform => Keys::Uniform(count),
+            Distribution::Sequential => Keys::Sequential(count, AtomicU64::new(0)),
+            Distribution::Zipf => Keys::Zipf(Zipf::new(count)),
+        }
     }
 
     /// Returns the key of the next request.
     pub(super) fn next(&self, random: &mut Random) -> Bytes {
-        key(match &self.choice {
-            Choice::Uniform => random.below(self.count),
-            Choice::Sequential(next) => next.fetch_add(1, Ordering::Relaxed) % self.count,
-            Choice::Zipf(zipf) => zipf.sample(random),
+        key(match self {
+            Keys::Uniform(count) => random.below(*count),
+            Keys::Sequential(count, next) => next.fetch_add(1, Ordering::Relaxed) % count,
+            Keys::Zipf(zipf) => zipf.sample(random),
         })
     }
 }
@@ -57,7 +50,7 @@ fn key(mut number: u64) -> Bytes {
 /// Generates numbers with a Zipf distribution, in constant time after a sum over all numbers (Gray
 /// et al., "Quickly generating billion-record synthetic databases", 1994).
 #[derive(Debug)]
-struct Zipf {
+pub(super) struct Zipf {
     count: f64,
     zeta: f64,
     eta: f64,

@@ -11,11 +11,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use super::Operation;
+use super::flags::{BenchArgs, Operation};
 use super::keys::{Keys, Random};
+use crate::output::progress;
 use bytes::Bytes;
 use hdrhistogram::Histogram;
-use indicatif::ProgressBar;
 use outboard_client::{Client, ClientError};
 use tokio::task::JoinSet;
 
@@ -27,21 +27,6 @@ const VALUE_POOL_BYTES: usize = 4 << 20;
 const LATENCY_US_MAX: u64 = 600_000_000;
 /// The RESP3 encoding of nil.
 const NIL: &[u8] = b"_\r\n";
-
-/// The parameters of the load.
-#[derive(Clone, Debug)]
-pub(super) struct Plan {
-    pub(super) operation: Operation,
-    pub(super) workers: usize,
-    pub(super) read_ratio: f64,
-    pub(super) value_bytes: usize,
-    pub(super) duration: Option<Duration>,
-    pub(super) requests: Option<u64>,
-    pub(super) rate: Option<u64>,
-    pub(super) warmup: Duration,
-    /// Whether puts are sent without a session. They are still retried, and can be applied twice.
-    pub(super) without_session: bool,
-}
 
 /// The measurements.
 #[derive(Clone, Debug)]
@@ -59,15 +44,9 @@ pub(super) struct Tally {
     pub(super) elapsed: Duration,
 }
 
-/// A load that is ready to run.
-pub(super) struct Load {
-    clients: Vec<Client>,
-    shared: Arc<Shared>,
-}
-
 struct Shared {
     keys: Keys,
-    plan: Plan,
+    args: BenchArgs,
     pool: Bytes,
     began: Instant,
     counted_from: Instant,
@@ -77,58 +56,46 @@ struct Shared {
     tally: Mutex<Tally>,
 }
 
-impl Load {
-    pub(super) fn new(clients: Vec<Client>, keys: Keys, plan: Plan) -> Load {
-        let pool = pool(plan.value_bytes);
-        let began = Instant::now();
-        let counted_from = began + plan.warmup;
-        let ends = plan.duration.map(|duration| counted_from + duration);
-        let tally = Mutex::new(Tally::new());
-        let issued = AtomicU64::new(0);
-        let stopped = AtomicBool::new(false);
-        Load {
-            clients,
-            shared: Arc::new(Shared { keys, plan, pool, began, counted_from, ends, issued, stopped, tally }),
-        }
+/// Runs until the load is complete or the user presses Ctrl-C.
+pub(super) async fn run(clients: &[Client], args: &BenchArgs) -> Tally {
+    let (keys, pool) = (Keys::new(args.keys, args.distribution), pool(args.value_size as usize));
+    let unless_counted = |seconds| args.requests.is_none().then_some(Duration::from_secs(seconds));
+    let began = Instant::now();
+    let counted_from = began + args.warmup.or(unless_counted(1)).unwrap_or_default();
+    let ends = args.duration.or(unless_counted(10)).map(|duration| counted_from + duration);
+    let (issued, stopped, tally) = (AtomicU64::new(0), AtomicBool::new(false), Mutex::new(Tally::new()));
+    let shared = Arc::new(Shared { keys, args: args.clone(), pool, began, counted_from, ends, issued, stopped, tally });
+    let mut workers = JoinSet::new();
+    for (number, client) in (0..args.clients * args.pipeline).zip(clients.iter().cycle().cloned()) {
+        let shared = shared.clone();
+        workers.spawn(async move { shared.work(&client, Random::new(number.into())).await });
     }
-
-    /// Runs until the load is complete or the user presses Ctrl-C.
-    pub(super) async fn run(self, quiet: bool) -> Tally {
-        let mut workers = JoinSet::new();
-        for number in 0..self.shared.plan.workers {
-            let client = self.clients[number % self.clients.len()].clone();
-            let shared = self.shared.clone();
-            workers.spawn(async move { shared.work(&client, Random::new(number as u64)).await });
-        }
-        let bar = if quiet { ProgressBar::hidden() } else { ProgressBar::new_spinner() };
-        let mut tick = tokio::time::interval(Duration::from_secs(1));
-        let mut before = 0;
-        loop {
-            tokio::select! {
-                done = workers.join_next() => if done.is_none() { break },
-                _ = tokio::signal::ctrl_c() => self.shared.stopped.store(true, Ordering::Relaxed),
-                _ = tick.tick() => {
-                    let answered = self.shared.lock().answered();
-                    bar.set_message(format!("{}/s", answered - before));
-                    bar.tick();
-                    before = answered;
-                }
+    let bar = progress::bar(None);
+    let mut tick = tokio::time::interval(Duration::from_secs(1));
+    let mut before = 0;
+    loop {
+        tokio::select! {
+            done = workers.join_next() => if done.transpose().expect("a worker doesn't panic").is_none() { break },
+            _ = tokio::signal::ctrl_c() => shared.stopped.store(true, Ordering::Relaxed),
+            _ = tick.tick() => {
+                let answered = shared.lock().answered();
+                bar.set_message(format!("{}/s", answered - before));
+                bar.tick();
+                before = answered;
             }
         }
-        bar.finish_and_clear();
-        let mut tally = self.shared.lock().clone();
-        tally.elapsed = self.shared.counted_from.elapsed();
-        tally
     }
+    bar.finish_and_clear();
+    Tally { elapsed: counted_from.elapsed(), ..shared.lock().clone() }
 }
 
 impl Shared {
     async fn work(&self, client: &Client, mut random: Random) {
         while let Some(began) = self.next_start().await {
-            let is_get = match self.plan.operation {
+            let is_get = match self.args.operation {
                 Operation::Put => false,
                 Operation::Get => true,
-                Operation::Mixed => random.unit() < self.plan.read_ratio,
+                Operation::Mixed => random.unit() < self.args.read_ratio,
             };
             let key = self.keys.next(&mut random);
             let command = if is_get {
@@ -136,7 +103,7 @@ impl Shared {
             } else {
                 vec![Bytes::from_static(b"SET"), key, self.value(&mut random)]
             };
-            let is_harmless = is_get || self.plan.without_session;
+            let is_harmless = is_get || self.args.no_session;
             let result = client.command_bytes(command).idempotent(is_harmless).send_raw().await;
             let ended = Instant::now();
             if ended >= self.counted_from {
@@ -150,13 +117,13 @@ impl Shared {
     async fn next_start(&self) -> Option<Instant> {
         let number = self.issued.fetch_add(1, Ordering::Relaxed);
         let now = Instant::now();
-        let over = self.plan.requests.is_some_and(|requests| number >= requests)
+        let over = self.args.requests.is_some_and(|requests| number >= requests)
             || self.ends.is_some_and(|ends| now >= ends)
             || self.stopped.load(Ordering::Relaxed);
         if over {
             return None;
         }
-        let Some(rate) = self.plan.rate else { return Some(now) };
+        let Some(rate) = self.args.rate else { return Some(now) };
         let due = self.began + Duration::from_secs_f64(number as f64 / rate as f64);
         if due <= now {
             return Some(due);
@@ -170,9 +137,9 @@ impl Shared {
     }
 
     fn value(&self, random: &mut Random) -> Bytes {
-        let room = self.pool.len() - self.plan.value_bytes + 1;
+        let room = self.pool.len() - self.args.value_size as usize + 1;
         let at = random.below(room as u64) as usize;
-        self.pool.slice(at..at + self.plan.value_bytes)
+        self.pool.slice(at..at + self.args.value_size as usize)
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Tally> {

@@ -1,9 +1,10 @@
 //! Formats the results of a benchmark and the configuration it ran with, as text and as JSON.
 
+use super::flags::{BenchArgs, Operation};
 use super::load::Tally;
-use super::{BenchArgs, Operation};
 use crate::error::CliError;
-use crate::input::global::ReadConsistency;
+use crate::input::words;
+use crate::output::json;
 use crate::units::{self, short, thousands};
 use hdrhistogram::Histogram;
 use serde_json::{Value, json};
@@ -11,29 +12,24 @@ use std::time::Duration;
 
 const PERCENTILES: [(&str, f64); 4] = [("p50", 50.0), ("p90", 90.0), ("p99", 99.0), ("p99.9", 99.9)];
 
-/// The configuration of the cluster and the benchmark.
-pub(super) struct Setting {
+/// The result of a benchmark, with the configuration of the cluster and of the benchmark.
+pub(super) struct Report {
     pub(super) nodes: usize,
     pub(super) engine: String,
     pub(super) durability: String,
-    pub(super) consistency: ReadConsistency,
+    pub(super) consistency: String,
     pub(super) args: BenchArgs,
-}
-
-/// The result of a benchmark.
-pub(super) struct Report {
-    pub(super) setting: Setting,
     pub(super) tally: Tally,
 }
 
 impl Report {
     pub(super) fn text(&self) -> Vec<String> {
-        let Setting { nodes, engine, durability, args, .. } = &self.setting;
+        let Report { nodes, engine, durability, args, .. } = self;
         let rate = args.rate.map_or(String::new(), |rate| format!(", target {}/s", thousands(rate)));
         let mut lines = vec![
             format!(
                 "{:<9} {} clients x {} in flight, {} connections{rate}",
-                args.operation.name(),
+                words::name_of(&args.operation),
                 args.clients,
                 args.pipeline,
                 args.connections.min(args.clients)
@@ -42,7 +38,7 @@ impl Report {
                 "{:<9} {} keys, {}, values of {}; {nodes} nodes, {engine}, durability {durability}{}",
                 "",
                 thousands(args.keys),
-                args.distribution.name(),
+                words::name_of(&args.distribution),
                 units::size(args.value_size),
                 self.reads(),
             ),
@@ -67,25 +63,21 @@ impl Report {
     }
 
     pub(super) fn document(&self) -> Value {
-        let Setting { nodes, engine, durability, args, .. } = &self.setting;
-        let latency: serde_json::Map<String, Value> = self
-            .measured()
-            .into_iter()
-            .map(|(name, histogram)| (name.to_owned(), latency_document(histogram)))
-            .collect();
+        let Report { nodes, engine, durability, args, .. } = self;
+        let latency: Value = self.measured().map(|(name, histogram)| (name, latency_document(histogram))).collect();
         json!({
             "$type": "bench",
-            "operation": args.operation.name(),
+            "operation": words::name_of(&args.operation),
             "clients": args.clients,
             "connections": args.connections.min(args.clients),
             "sessions": !args.no_session,
             "pipeline": args.pipeline,
             "keys": args.keys,
-            "distribution": args.distribution.name(),
+            "distribution": words::name_of(&args.distribution),
             "value_bytes": args.value_size,
             "rate": args.rate,
             "read_ratio": (args.operation == Operation::Mixed).then_some(args.read_ratio),
-            "consistency": consistency(self.setting.consistency),
+            "consistency": self.consistency,
             "nodes": nodes,
             "engine": engine,
             "durability": durability,
@@ -113,9 +105,9 @@ impl Report {
         }
     }
 
-    fn measured(&self) -> Vec<(&'static str, &Histogram<u64>)> {
+    fn measured(&self) -> impl Iterator<Item = (&'static str, &Histogram<u64>)> {
         let both = [("put", &self.tally.puts), ("get", &self.tally.gets)];
-        both.into_iter().filter(|(_, histogram)| !histogram.is_empty()).collect()
+        both.into_iter().filter(|(_, histogram)| !histogram.is_empty())
     }
 
     fn per_second(&self) -> f64 {
@@ -127,18 +119,10 @@ impl Report {
     }
 
     fn reads(&self) -> String {
-        match self.setting.args.operation {
+        match self.args.operation {
             Operation::Put => String::new(),
-            Operation::Get | Operation::Mixed => format!(", {} reads", consistency(self.setting.consistency)),
+            Operation::Get | Operation::Mixed => format!(", {} reads", self.consistency),
         }
-    }
-}
-
-fn consistency(reads: ReadConsistency) -> &'static str {
-    match reads {
-        ReadConsistency::Linearizable => "linearizable",
-        ReadConsistency::Stale => "stale",
-        ReadConsistency::Follower => "follower",
     }
 }
 
@@ -153,14 +137,10 @@ fn latency_line(name: &str, histogram: &Histogram<u64>) -> String {
 }
 
 fn latency_document(histogram: &Histogram<u64>) -> Value {
-    let mut document: serde_json::Map<String, Value> = PERCENTILES
-        .into_iter()
-        .map(|(label, percentile)| (label.to_owned(), json!(histogram.value_at_percentile(percentile))))
-        .collect();
-    document.insert("max".to_owned(), json!(histogram.max()));
-    document.insert("mean".to_owned(), json!((histogram.mean() * 10.0).round() / 10.0));
-    document.insert("count".to_owned(), json!(histogram.len()));
-    Value::Object(document)
+    let percentiles = PERCENTILES.map(|(label, percentile)| (label, histogram.value_at_percentile(percentile)));
+    let mean = (histogram.mean() * 10.0).round() / 10.0;
+    let totals = json!({ "max": histogram.max(), "mean": mean, "count": histogram.len() });
+    json::merged(Value::from_iter(percentiles), totals)
 }
 
 #[cfg(test)]
@@ -180,10 +160,7 @@ mod tests {
         tally.elapsed = Duration::from_millis(500);
         let engine = "kv 0.1.0".to_owned();
         let durability = "sync".to_owned();
-        Report {
-            setting: Setting { nodes: 3, engine, durability, consistency: ReadConsistency::Linearizable, args },
-            tally,
-        }
+        Report { nodes: 3, engine, durability, consistency: "linearizable".to_owned(), args, tally }
     }
 
     #[test]

@@ -3,10 +3,9 @@
 
 use std::path::PathBuf;
 
-use super::{check_cluster, unusable};
+use super::renew::check_cluster;
 use crate::error::node::not_started;
 use crate::error::{CliError, Code};
-use crate::hint::hint;
 use crate::output::Output;
 use crate::remote::contexts;
 use crate::remote::session::ADMIN_CONTEXT;
@@ -45,10 +44,10 @@ pub(super) fn run(args: &AdminArgs, out: &mut Output) -> Result<(), CliError> {
         let help = "use the data directory of a voter, or --ca DIR if the key is kept offline";
         return Err(CliError::new(Code::Conflict, text).help(help));
     }
-    let authority = Authority::load_with(&ca, text::read_pem).map_err(unusable)?;
-    let node = Credentials::load(&args.dir.join("identity")).map_err(unusable)?;
+    let authority = Authority::load_with(&ca, text::read_pem)?;
+    let node = Credentials::load(&args.dir.join("identity"))?;
     check_cluster(&args.dir.display().to_string(), &ca, authority.cluster(), &node)?;
-    let context = Context::new(endpoints, authority.issue_client(&args.name).map_err(unusable)?);
+    let context = Context::new(endpoints, authority.issue_client(&args.name)?);
     let principal = context.credentials.principal();
     let path = args.out.clone().unwrap_or_else(|| args.dir.join(ADMIN_CONTEXT));
     let is_same = |old: Context| old.cluster == context.cluster && old.credentials.principal() == principal;
@@ -64,14 +63,9 @@ pub(super) fn run(args: &AdminArgs, out: &mut Output) -> Result<(), CliError> {
         "context": file,
     });
     if args.dry_run {
-        return out.plan(format!("would write a context of {principal} to {file}"), document);
+        return out.plan([format!("would write a context of {principal} to {file}")], document);
     }
     context.save(&path)?;
-    if out.format().is_json() {
-        return out.document(&document);
-    }
-    out.line(format!("{file}  {principal} of {}", context.cluster))?;
-    out.flush()?;
-    hint!("try: outboard -c {file} status");
-    Ok(())
+    let next = format!("try: outboard -c {file} status");
+    out.conclude(format!("{file}  {principal} of {}", context.cluster), document, &[next])
 }

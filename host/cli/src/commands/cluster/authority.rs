@@ -5,14 +5,15 @@
 //! told from a node or an admin, and would get a new certificate, too. For the same reason, a node
 //! that trusts two authorities neither signs certificates nor fetches or sends a key.
 
-use super::{RenewArgs, RenewalTarget, check_cluster, check_empty, unusable};
+use super::renew::{RenewArgs, RenewalTarget, check_cluster};
 use crate::error::{CliError, Code};
 use crate::hint::hint;
+use crate::node::new_node::check_empty;
 use crate::output::Output;
 use clap::{Args, Subcommand};
 use outboard_identity::{Authority, Credentials, Validity};
 use outboard_interchange::text;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::path::{Path, PathBuf};
 
 /// Subcommands of `cluster authority`.
@@ -65,10 +66,10 @@ fn create(args: &CreateArgs, out: &mut Output) -> Result<(), CliError> {
     let document = json!({ "$type": "authority_created", "cluster": cluster.to_string(), "dir": dir });
     let what = format!("a certificate authority for {cluster} in {dir}");
     if args.dry_run {
-        return out.plan(format!("would create {what}"), document);
+        return out.plan([format!("would create {what}")], document);
     }
-    Authority::create(cluster).and_then(|authority| authority.save(&args.out)).map_err(unusable)?;
-    report(format!("created {what}"), &document, out)?;
+    Authority::create(cluster).and_then(|authority| authority.save(&args.out))?;
+    out.report([format!("created {what}")], document)?;
     hint!("next, for every node and context: outboard cluster authority trust CONTEXT|DIR --ca {dir}");
     Ok(())
 }
@@ -90,18 +91,18 @@ fn take_step(step: Step, args: &RenewArgs, out: &mut Output) -> Result<(), CliEr
     let principal = changed.principal().to_string();
     let document = json!({ "$type": "authority_step", "step": name, "principal": principal });
     if args.dry_run {
-        return out.plan(format!("after this step, {principal} {effect}"), document);
+        return out.plan([format!("after this step, {principal} {effect}")], document);
     }
     let is_node = matches!(target, RenewalTarget::Node(..));
     if is_node && step == Step::Switch {
         // A node does not start with the key of another authority than its own.
         let kept = Path::new(&args.target).join("ca");
         if !Authority::load(&kept).is_ok_and(|kept| kept.pin() == changed.authority_pin()) {
-            Authority::delete(&kept).map_err(unusable)?;
+            Authority::delete(&kept)?;
         }
     }
     target.save(changed)?;
-    report(format!("{principal} {effect}"), &document, out)?;
+    out.report([format!("{principal} {effect}")], document)?;
     let user = if is_node { "the node" } else { "the programs that use this context" };
     hint!("restart {user}; after this step on all nodes and contexts, {next}");
     Ok(())
@@ -109,7 +110,7 @@ fn take_step(step: Step, args: &RenewArgs, out: &mut Output) -> Result<(), CliEr
 
 /// Returns the credentials after a step. Fails if the step before it is missing.
 fn after_step(step: Step, args: &RenewArgs, present: &Credentials) -> Result<Credentials, CliError> {
-    let (new, pin, cluster) = Authority::load_certificate(&args.ca, text::read_pem).map_err(unusable)?;
+    let (new, pin, cluster) = Authority::load_certificate(&args.ca, text::read_pem)?;
     check_cluster(&args.target, &args.ca, cluster, present)?;
     let target = &args.target;
     let ca = args.ca.display();
@@ -121,8 +122,7 @@ fn after_step(step: Step, args: &RenewArgs, present: &Credentials) -> Result<Cre
     let trusted = present.ca_pem().trim_end();
     // The first step appends the new authority.
     let is_new = present.is_changing_authority() && trusted.ends_with(new.trim());
-    let trusting =
-        |trusted: &str| Credentials::from_pem(present.certificate_pem(), present.key_pem(), trusted).map_err(unusable);
+    let trusting = |trusted: &str| Ok(Credentials::from_pem(present.certificate_pem(), present.key_pem(), trusted)?);
     match step {
         _ if !is_new && trusted.contains(new.trim()) => refuse(
             "already uses",
@@ -133,16 +133,11 @@ fn after_step(step: Step, args: &RenewArgs, present: &Credentials) -> Result<Cre
         Step::Switch | Step::Finish if !is_new => refuse("does not trust", first("trust")),
         Step::Switch => {
             // The key is new as well, because it is stored beside that of the old authority.
-            let authority = Authority::load_with(&args.ca, text::read_pem).map_err(unusable)?;
-            let issued = authority.issue(present.principal().clone(), Validity::usual()).map_err(unusable)?;
-            Credentials::from_pem(issued.certificate_pem(), issued.key_pem(), present.ca_pem()).map_err(unusable)
+            let authority = Authority::load_with(&args.ca, text::read_pem)?;
+            let issued = authority.issue(present.principal().clone(), Validity::usual())?;
+            Ok(Credentials::from_pem(issued.certificate_pem(), issued.key_pem(), present.ca_pem())?)
         }
         Step::Finish if present.authority_pin() != pin => refuse("has no certificate of", first("switch")),
         Step::Finish => trusting(&new),
     }
-}
-
-fn report(text: String, document: &Value, out: &mut Output) -> Result<(), CliError> {
-    if out.format().is_json() { out.document(document) } else { out.line(text) }?;
-    out.flush()
 }

@@ -1,27 +1,31 @@
-//! `cluster init` creates the directories of a new cluster offline. `cluster renew` renews a
-//! certificate manually. The other subcommands have files of their own.
+//! `cluster`: works offline on the files of a cluster. `cluster init`, which creates them, is here.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `admin`, `authority` | creates an admin context; replaces the certificate authority |
+//! | `renew` | renews a certificate |
 
 mod admin;
 mod authority;
+mod renew;
 
-use std::io::{self, BufRead, IsTerminal, Write};
-use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::io::{self, IsTerminal};
+use std::path::PathBuf;
 
 use crate::error::node::not_formed;
 use crate::error::{CliError, Code};
-use crate::hint::hint;
+use crate::input::confirm;
+use crate::node::new_node::check_empty;
 use crate::node::owner::KeepOwner;
 use crate::output::Output;
-use crate::output::json;
 use crate::remote::contexts;
 use crate::remote::session::ADMIN_CONTEXT;
 use crate::units;
 use authority::CreateArgs;
 use clap::{Args, Subcommand};
 use outboard_client::Context;
-use outboard_identity::{Authority, ClusterId, Credentials, CredentialsError, Principal, Validity};
-use outboard_node::formation::{self, FormError, NodeSpec, Signing};
+use outboard_node::formation::{self, NodeSpec, Signing};
+use renew::RenewArgs;
 use serde_json::json;
 
 /// Subcommands of `cluster`.
@@ -39,21 +43,6 @@ pub(crate) enum ClusterCommand {
     /// Replace the certificate authority of a running cluster: create, trust, switch, finish
     #[command(subcommand)]
     Authority(authority::AuthorityCommand),
-}
-
-/// Flags of `cluster renew`, and of the steps of `cluster authority`.
-#[derive(Args, Debug)]
-pub(crate) struct RenewArgs {
-    /// Name or file of a context, or data directory of a node
-    #[arg(value_name = "CONTEXT|DIR")]
-    target: String,
-    /// Directory of the authority: the output of cluster authority create or, for renew, also ca in
-    /// the data directory of a voter
-    #[arg(long, value_name = "DIR")]
-    ca: PathBuf,
-    /// Check the request; change nothing
-    #[arg(long)]
-    dry_run: bool,
 }
 
 /// Flags of `cluster init`.
@@ -98,7 +87,7 @@ pub(crate) fn run(command: ClusterCommand, out: &mut Output) -> Result<(), CliEr
     let _owners: Vec<KeepOwner> = command.paths().iter().map(|path| KeepOwner::of(path)).collect();
     match command {
         ClusterCommand::Init(args) => init(&args, out),
-        ClusterCommand::Renew(args) => renew(&args, out),
+        ClusterCommand::Renew(args) => renew::run(&args, out),
         ClusterCommand::Admin(args) => admin::run(&args, out),
         ClusterCommand::Authority(command) => authority::run(command, out),
     }
@@ -111,141 +100,37 @@ fn init(args: &InitArgs, out: &mut Output) -> Result<(), CliError> {
     if args.dry_run {
         let nodes: Vec<_> =
             args.nodes.iter().map(|node| json!({ "name": node.name, "address": node.address })).collect();
-        return out.plan(format!("would {summary}"), json!({ "$type": "cluster_formed", "nodes": nodes }));
+        return out.plan([format!("would {summary}")], json!({ "$type": "cluster_formed", "nodes": nodes }));
     }
-    if !args.yes && io::stdin().is_terminal() {
-        confirm(&summary)?;
+    if !args.yes && io::stdin().is_terminal() && !confirm::ask(&format!("{summary}?")) {
+        return Err(CliError::new(Code::NotConfirmed, "not confirmed; nothing was created").help("use --yes"));
     }
     let signing = if args.offline_ca { Signing::Offline } else { Signing::Nodes };
     let formed = formation::form_with(&args.out, &args.nodes, signing).map_err(not_formed)?;
     let endpoints = args.nodes.iter().map(|node| node.address.clone()).collect();
     let context_path = args.out.join(ADMIN_CONTEXT);
     Context::new(endpoints, formed.admin).save(&context_path)?;
-    if out.format().is_json() {
-        let folders = args.nodes.iter().zip(&formed.node_dirs).map(
-            |(node, dir)| json!({ "name": node.name, "address": node.address, "data_dir": dir.display().to_string() }),
-        );
-        out.document(&json!({
-            "$type": "cluster_formed",
-            "cluster": formed.cluster.to_string(),
-            "nodes": folders.collect::<Vec<_>>(),
-            "context": context_path.display().to_string(),
-        }))
-    } else {
-        let count = match args.nodes.len() {
-            1 => "1 node".to_owned(),
-            count => format!("{count} nodes"),
-        };
-        out.line(format!("cluster {}  {count}  in {}", formed.cluster, args.out.display()))?;
-        out.flush()?;
-        eprint!("{}", next_steps(&formed.node_dirs, &args.out, &context_path));
-        Ok(())
-    }
-}
-
-/// The owner of a certificate that is renewed manually, and the path where it is stored.
-enum RenewalTarget {
-    Context(Context, PathBuf),
-    Node(Credentials, PathBuf),
-}
-
-impl RenewalTarget {
-    fn find(target: &str) -> Result<RenewalTarget, CliError> {
-        let dir = Path::new(target);
-        if dir.is_dir() {
-            let home = dir.join("identity");
-            return Ok(RenewalTarget::Node(Credentials::load(&home).map_err(unusable)?, home));
-        }
-        Ok(RenewalTarget::Context(contexts::load(target)?, contexts::path(target)?))
-    }
-
-    fn credentials(&self) -> &Credentials {
-        match self {
-            RenewalTarget::Context(context, _) => &context.credentials,
-            RenewalTarget::Node(credentials, _) => credentials,
-        }
-    }
-
-    fn save(self, credentials: Credentials) -> Result<(), CliError> {
-        match self {
-            RenewalTarget::Context(context, path) => Ok(Context::new(context.endpoints, credentials).save(&path)?),
-            RenewalTarget::Node(_, home) => credentials.save(&home).map_err(unusable),
-        }
-    }
-}
-
-fn renew(args: &RenewArgs, out: &mut Output) -> Result<(), CliError> {
-    let target = RenewalTarget::find(&args.target)?;
-    let authority = Authority::load_with(&args.ca, outboard_interchange::text::read_pem).map_err(unusable)?;
-    let present = target.credentials();
-    check_cluster(&args.target, &args.ca, authority.cluster(), present)?;
-    if authority.pin() != present.authority_pin() {
-        let text = format!("the certificate of {} is not from the authority in {}", args.target, args.ca.display());
-        return Err(CliError::new(Code::Conflict, text).help("outboard cluster authority --help"));
-    }
-    // The new certificate has the same principal. So renewing grants no new permissions, and does
-    // not restore revoked ones.
-    let principal = present.principal().clone();
-    let request = present.renewal_request().map_err(unusable)?;
-    let certificate = authority.sign(&request, &principal, Validity::usual()).map_err(unusable)?;
-    let renewed = present.renewed(&certificate, authority.certificate_pem()).map_err(unusable)?;
-    let left = renewed.valid_until().duration_since(SystemTime::now()).unwrap_or_default();
-    let left_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
-    if args.dry_run {
-        let text = format!("would renew the certificate of {principal} for {}", units::age(left_ms));
-        let principal = principal.to_string();
-        let left = json::id(left_ms);
-        return out.plan(text, json!({ "$type": "renewed", "principal": principal, "expires_in_ms": left }));
-    }
-    let is_node = matches!(principal, Principal::Node(_));
-    target.save(renewed)?;
-    if out.format().is_json() {
-        let principal = principal.to_string();
-        let left = json::id(left_ms);
-        out.document(&json!({ "$type": "renewed", "principal": principal, "expires_in_ms": left }))?;
-    } else {
-        out.line(format!("the certificate of {principal} is now valid for {}", units::age(left_ms)))?;
-    }
-    out.flush()?;
-    if is_node {
-        hint!("a running node loads the new certificate at its next start");
-    }
-    Ok(())
-}
-
-fn check_cluster(target: &str, ca: &Path, there: ClusterId, present: &Credentials) -> Result<(), CliError> {
-    if there != present.cluster() {
-        let here = present.cluster();
-        let ca = ca.display();
-        let text = format!("the certificate authority in {ca} belongs to {there}, but {target} belongs to {here}");
-        return Err(CliError::new(Code::Conflict, text).help("use --ca DIR with the authority of the same cluster"));
-    }
-    Ok(())
-}
-
-fn unusable(error: CredentialsError) -> CliError {
-    let code = match &error {
-        CredentialsError::Read { .. } => Code::ReadFile,
-        CredentialsError::Write { .. } => Code::WriteFile,
-        CredentialsError::Damaged { .. } | CredentialsError::Issue { .. } => Code::Credentials,
-    };
-    CliError::new(code, error.to_string())
-}
-
-/// Returns the commands to run next.
-fn next_steps(node_dirs: &[PathBuf], out: &Path, context: &Path) -> String {
-    let mut text = String::from(
-        "next, copy each data directory to its machine (it contains a private key) and start the node there:\n",
+    let folders = args.nodes.iter().zip(&formed.node_dirs).map(
+        |(node, dir)| json!({ "name": node.name, "address": node.address, "data_dir": dir.display().to_string() }),
     );
-    for dir in node_dirs {
-        text.push_str(&format!("  outboard start --data-dir {}\n", dir.display()));
+    let document = json!({
+        "$type": "cluster_formed",
+        "cluster": formed.cluster.to_string(),
+        "nodes": folders.collect::<Vec<_>>(),
+        "context": context_path.display().to_string(),
+    });
+    let count = units::plural(args.nodes.len() as u64, "node");
+    out.report([format!("cluster {}  {count}  in {}", formed.cluster, args.out.display())], document)?;
+    if !out.format().is_json() {
+        let ca = args.out.join("ca");
+        eprintln!(
+            "next, copy each data directory to its machine (it contains a private key) and start the node there:"
+        );
+        formed.node_dirs.iter().for_each(|dir| eprintln!("  outboard start --data-dir {}", dir.display()));
+        eprintln!("then:\n  outboard -c {} status", context_path.display());
+        eprintln!("keep {} secret: its key lets anyone join the cluster or connect as any client", ca.display());
     }
-    text.push_str(&format!("then:\n  outboard -c {} status\n", context.display()));
-    text.push_str(&format!(
-        "keep {} secret: its key lets anyone join the cluster or connect as any client\n",
-        out.join("ca").display()
-    ));
-    text
+    Ok(())
 }
 
 fn parse_node(text: &str) -> Result<NodeSpec, String> {
@@ -253,30 +138,12 @@ fn parse_node(text: &str) -> Result<NodeSpec, String> {
     Ok(NodeSpec { name: name.trim().to_owned(), address: crate::input::address::node(address)? })
 }
 
-fn check_empty(out: &Path) -> Result<(), CliError> {
-    match formation::is_empty(out) {
-        Ok(false) => Err(not_formed(FormError::NotEmpty(out.to_owned()))),
-        // A missing directory is created later. If the directory cannot be read, creating the
-        // cluster reports the reason.
-        Ok(true) | Err(_) => Ok(()),
-    }
-}
-
-fn confirm(what: &str) -> Result<(), CliError> {
-    eprint!("{what}? [y/N] ");
-    let mut answer = String::new();
-    let asked = io::stderr().flush().and_then(|()| io::stdin().lock().read_line(&mut answer));
-    let is_yes = asked.is_ok() && matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes");
-    if is_yes {
-        Ok(())
-    } else {
-        Err(CliError::new(Code::NotConfirmed, "not confirmed; nothing was created").help("use --yes"))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use outboard_identity::{Authority, ClusterId, Credentials, Validity};
+    use std::path::Path;
+    use std::time::{Duration, SystemTime};
 
     #[test]
     fn a_node_is_a_name_and_an_address() {
@@ -287,7 +154,6 @@ mod tests {
 
     #[test]
     fn certificates_can_be_renewed_by_hand_only_with_the_authority_of_their_cluster() {
-        use std::time::Duration;
         let folder = tempfile::tempdir().expect("a directory");
         let nodes = [parse_node("n1=127.0.0.1:4410").expect("a node")];
         let formed = formation::form_with(&folder.path().join("c"), &nodes, Signing::Offline).expect("formed");
@@ -301,7 +167,7 @@ mod tests {
         Context::new(vec!["127.0.0.1:4410".into()], admin.clone()).save(&path).expect("writable");
         let run = |target: &Path, ca: &Path, dry_run| {
             let args = RenewArgs { target: target.display().to_string(), ca: ca.to_owned(), dry_run };
-            renew(&args, &mut Output::new(crate::output::Format::Text, Box::new(std::io::sink())))
+            renew::run(&args, &mut Output::new(crate::output::Format::Text, Box::new(std::io::sink())))
         };
         run(&path, &ca, true).expect("it would");
         assert_eq!(Context::load_file(&path).expect("whole").credentials.serial(), admin.serial());

@@ -56,7 +56,7 @@ pub(super) async fn run(
         // `nohup` cannot protect a program that handles this signal, so only a terminal counts.
         _ = hangup.recv(), if io::stdin().is_terminal() => interrupted(),
     };
-    bar.clear();
+    bar.line.finish_and_clear();
     match moved? {
         Moved::Switched(switched) => console.finish(switched, args.hold),
         Moved::Checked(tally) => {
@@ -81,11 +81,10 @@ impl Console<'_> {
     /// Prints a step. A reader that has gone away does not end the move.
     fn print(&self, name: &str, text: &str, document: &Value) {
         let mut out = self.out.borrow_mut();
-        self.bar.suspend(|| {
-            let printed =
-                if out.format().is_json() { out.item(document) } else { out.line(format!("{name:10} {text}")) };
-            printed.and_then(|()| out.flush()).unwrap_or_default();
-        });
+        let print = || out.event([format!("{name:10} {text}")], document).and_then(|()| out.flush());
+        if let Err(error) = self.bar.line.suspend(print) {
+            tracing::warn!("cannot print a step: {}", error.message);
+        }
     }
 
     fn how_to_switch(&self) -> String {
@@ -148,7 +147,7 @@ impl Operator for Console<'_> {
                     thread::spawn(move || wants_switch.fetch_or(wait_for_enter(), Ordering::Relaxed));
                 }
                 self.bar.show("following", self.how_to_switch());
-                if !self.wants_switch() && self.bar.is_hidden() {
+                if !self.wants_switch() && self.bar.line.is_hidden() {
                     hint!("{}", self.how_to_switch());
                 }
             }
@@ -172,7 +171,7 @@ impl Operator for Console<'_> {
         self.lags.set(self.lags.get() + 1);
         if self.out.borrow().format().is_json() {
             self.print("", "", &document);
-        } else if self.bar.is_hidden() && self.lags.get().is_multiple_of(LAGS_PER_LINE) {
+        } else if self.bar.line.is_hidden() && self.lags.get().is_multiple_of(LAGS_PER_LINE) {
             hint!("{text}");
         }
         match self.step.get() {
@@ -193,6 +192,7 @@ fn wait_for_enter() -> bool {
     while termios::tcgetpgrp(io::stdin()).is_ok_and(|group| group != rustix::process::getpgrp()) {
         thread::sleep(FOREGROUND_POLL);
     }
-    termios::tcflush(io::stdin(), QueueSelector::IFlush).unwrap_or_default();
+    // Only a terminal that is gone refuses this, and then the read fails too.
+    termios::tcflush(io::stdin(), QueueSelector::IFlush).ok();
     io::stdin().read_line(&mut String::new()).is_ok_and(|bytes| bytes > 0)
 }

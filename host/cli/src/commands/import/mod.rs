@@ -1,4 +1,9 @@
 //! `import`: writes the keys, values, rows and timers of a file or a Redis server.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `follow` | `import --follow` |
+//! | `flags`, `bar`, `report`, `errors` | the flags, the progress, the summary and the errors |
 
 mod bar;
 mod errors;
@@ -28,11 +33,11 @@ pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> 
         (Some(url), _) => {
             // Not parsed by clap, whose errors repeat the argument: it may contain a password.
             let redis = Redis::connect(url, &args.tls.files(), global.timeout)?;
-            (Source::Redis(redis), connect().await?, Arc::new(Bar::new(global, None)))
+            (Source::Redis(redis), connect().await?, Arc::new(Bar::new(None)))
         }
         (None, Some(path)) => {
             let file = Opened::open(path)?;
-            let (client, bar) = (connect().await?, Arc::new(Bar::new(global, file.length())));
+            let (client, bar) = (connect().await?, Arc::new(Bar::new(file.length())));
             let progress: Arc<dyn Progress> = bar.clone();
             // Checking a large file takes long, and the client may have a connection to keep alive.
             let recognized = tokio::task::spawn_blocking(move || file.recognize(&args.text.options(), &progress));
@@ -66,7 +71,7 @@ pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> 
         tables::release(&client).await;
         client.close().await;
     }
-    bar.clear();
+    bar.line.finish_and_clear();
     if !matches!(ended, Err(ImportError::Unfit { has_written: false, .. })) {
         report::print(&tally, began.elapsed(), args.dry_run, out)?;
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::error::{CliError, Code};
 use crate::hint::{self, hint};
 use crate::output::Output;
-use crate::units::{self, thousands};
+use crate::units::{self, plural, thousands};
 use outboard_interchange::import::{NAMED_MAX, Tally, UPGRADE};
 use outboard_interchange::types::Types;
 use serde_json::json;
@@ -40,7 +40,7 @@ pub(super) fn print(tally: &Tally, elapsed: Duration, dry_run: bool, out: &mut O
     out.line(format!(
         "{} records{} {}, {} refused, {} in {} ({}/s)",
         thousands(tally.written),
-        units::and_libraries(tally.libraries) + &units::and_timers(tally.timers),
+        units::and_others(tally.libraries, tally.timers),
         if dry_run { "checked" } else { "imported" },
         thousands(tally.refused),
         units::size(tally.bytes),
@@ -71,8 +71,4 @@ pub(super) fn exit_status(tally: &Tally) -> Result<(), CliError> {
         String::new()
     };
     Err(CliError::new(Code::ImportIncomplete, message).help(format!("outboard explain OB1012{more}")))
-}
-
-fn plural(count: u64, unit: &str) -> String {
-    format!("{} {unit}{}", thousands(count), if count == 1 { "" } else { "s" })
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::change_error;
+use super::change::change_error;
 use crate::commands::token;
 use crate::error::{CliError, Code};
 use crate::hint::hint;
@@ -44,22 +44,17 @@ pub(super) async fn run(global: &Global, args: AddArgs, out: &mut Output) -> Res
     let context = session::context(global)?;
     let client = session::connect(global).await?;
     check_free(&client.members().await.map_err(change_error)?, name, address)?;
+    let dir = args.out.display().to_string();
+    let document = json!({ "$type": "member_added", "name": name, "address": address, "data_dir": dir });
     if args.dry_run {
         // Listing tokens needs the same role as creating them.
         client.access_lists().await.map_err(change_error)?;
         let role = TokenPurpose::Node(wish);
-        let dir = args.out.display().to_string();
         let text = format!("would enrol {name} at {address} as a {role} and create its data directory in {dir}");
-        return out.plan(text, json!({ "$type": "member_added", "name": name, "address": address, "data_dir": dir }));
+        return out.plan([text], document);
     }
     create_node(global, &client, &context, &args.node, wish, &args.out).await?;
-    if out.format().is_json() {
-        let dir = args.out.display().to_string();
-        out.document(&json!({ "$type": "member_added", "name": name, "address": address, "data_dir": dir }))?;
-    } else {
-        out.line(format!("{name} is enrolled"))?;
-    }
-    out.flush()?;
+    out.report([format!("{name} is enrolled")], document)?;
     hint!("next, copy the data directory to its machine (it contains a private key) and start the node there:");
     hint!("  outboard start --data-dir {}", args.out.display());
     Ok(())
@@ -78,11 +73,12 @@ pub(super) async fn create_node(
     let token = token::create(client, context, TokenPurpose::Node(role), ADD_TOKEN_TTL, 1).await?;
     let enrolled = enrol::node(&context.endpoints, &token, dir, name, |_| address.clone(), global.timeout).await;
     if let Err(error) = enrolled {
-        // Revoke the token, so that nobody else can use it. If that fails, it expires within
-        // minutes.
-        drop(client.revoke_token(token.id().0).await);
+        // Nobody else should be able to use the token.
+        if let Err(error) = client.revoke_token(token.id().0).await {
+            tracing::warn!(%error, "cannot revoke the token {}, which expires within minutes", token.id());
+        }
         let is_refused = error.code == Code::NotJoined;
-        return Err(if is_refused { error.help("outboard member add NAME=HOST:PORT --out DIR") } else { error });
+        return Err(error.help_if(is_refused, "outboard member add NAME=HOST:PORT --out DIR"));
     }
     Ok(())
 }

@@ -1,31 +1,27 @@
 //! `member`: lists the nodes of the cluster and changes the membership.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `replace` | replaces a dead node |
+//! | `add` | enrols a new node |
+//! | `change` | requests a change and waits for it |
 
 mod add;
+mod change;
 mod replace;
 
-use std::path::PathBuf;
-use std::time::Duration;
-
-use crate::commands::leader::no_such_node;
 use crate::error::CliError;
-use crate::hint::hint;
 use crate::input::global::Global;
-use crate::output::Output;
-use crate::output::json;
-use crate::output::table::{Align, columns};
+use crate::input::words;
+use crate::output::{Output, table};
 use crate::remote::session;
 use add::{AddArgs, check_free};
-use clap::{Args, Subcommand};
-use outboard_client::{Client, ClientError};
+use change::{ChangeFlags, change_error, find, request, wait};
+use clap::{Args, Subcommand, ValueEnum};
 use outboard_wire::access::{AccessCommand, MemberChange, MemberInfo, MemberState};
 use outboard_wire::client::{RequestBody, UpdateRequest};
+use replace::ReplaceArgs;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
-
-/// Maximum time to wait for the effect of a change whose response was lost.
-const VISIBLE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Interval at which to check the progress of a change.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Subcommands of `member`.
 #[derive(Subcommand, Debug)]
@@ -77,33 +73,6 @@ pub(crate) struct ChangeArgs {
     flags: ChangeFlags,
 }
 
-/// Flags of `member replace`.
-#[derive(Args, Debug)]
-pub(crate) struct ReplaceArgs {
-    /// Node to remove
-    old: String,
-    /// Learner that replaces it [default: a new node]
-    new: Option<String>,
-    /// Create the data directory of the new node here, instead of a token
-    #[arg(long, value_name = "DIR", conflicts_with = "new")]
-    out: Option<PathBuf>,
-    /// Address of the new node [default: that of the old one]
-    #[arg(long, value_name = "HOST:PORT", value_parser = crate::input::address::node, conflicts_with = "new")]
-    address: Option<String>,
-    #[command(flatten)]
-    flags: ChangeFlags,
-}
-
-#[derive(Args, Copy, Clone, Debug)]
-struct ChangeFlags {
-    /// Make the change even if it leaves no reachable majority, or if the node has not caught up
-    #[arg(long)]
-    force: bool,
-    /// Check whether the change would be accepted; change nothing
-    #[arg(long)]
-    dry_run: bool,
-}
-
 pub(crate) async fn run(global: &Global, command: MemberCommand, out: &mut Output) -> Result<(), CliError> {
     let (action, names, flags) = match command {
         MemberCommand::List => return list(global, out).await,
@@ -125,41 +94,23 @@ pub(crate) async fn run(global: &Global, command: MemberCommand, out: &mut Outpu
     let document = |settled: bool| {
         json!({
             "$type": "member_changed",
-            "change": action.name(),
+            "change": words::name_of(&action),
             "node": found.last().map(|node| &node.name),
             "replaced": (action == MemberAction::Replace).then(|| found[0].name.clone()),
             "settled": settled,
         })
     };
     if flags.dry_run {
-        return out.plan(format!("the change would be accepted: {}", action.text(&found, false)), document(false));
+        return out.plan([format!("the change would be accepted: {}", action.text(&found, false))], document(false));
     }
     let settled = wait(&client, global.timeout, change).await?;
     // The change was made, so an error while updating the context is ignored.
-    if let Ok(members) = client.members().await {
-        follow(global, &members);
-    }
-    if out.format().is_json() {
-        return out.document(&document(settled));
-    }
-    out.line(action.text(&found, settled))?;
-    out.flush()?;
-    if !settled {
-        hint!("to see the progress: outboard member list");
-    }
-    Ok(())
+    session::save_endpoints(global, &client.members().await.unwrap_or_default());
+    let next = (!settled).then(|| "to see the progress: outboard member list".to_owned());
+    out.conclude(action.text(&found, settled), document(settled), next.as_slice())
 }
 
-async fn request(client: &Client, change: MemberChange, flags: ChangeFlags) -> Result<(), CliError> {
-    match client.change_members(change, flags.force, flags.dry_run).await {
-        // The response is lost if the request went through the removed node, or if the leader
-        // failed. The list of members shows whether the change was made.
-        Err(ClientError::Unknown(_)) if wait_until_visible(client, change).await => Ok(()),
-        answer => answer.map_err(change_error),
-    }
-}
-
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+#[derive(Copy, Clone, Eq, PartialEq, Debug, ValueEnum)]
 enum MemberAction {
     Remove,
     Promote,
@@ -178,15 +129,6 @@ impl MemberAction {
         }
     }
 
-    fn name(self) -> &'static str {
-        match self {
-            MemberAction::Remove => "remove",
-            MemberAction::Promote => "promote",
-            MemberAction::Demote => "demote",
-            MemberAction::Replace => "replace",
-        }
-    }
-
     /// Describes the change. `settled` means that it is complete.
     fn text(self, found: &[&MemberInfo], settled: bool) -> String {
         let name = &found[0].name;
@@ -201,83 +143,16 @@ impl MemberAction {
     }
 }
 
-/// Saves the addresses of the members in the context.
-fn follow(global: &Global, members: &[MemberInfo]) {
-    session::save_endpoints(global, members.iter().map(|member| member.address.clone()).collect());
-}
-
-/// Returns whether a change whose response was lost was made. Checks repeatedly, because a new
-/// leader may not have applied the change yet.
-async fn wait_until_visible(client: &Client, change: MemberChange) -> bool {
-    let deadline = Instant::now() + VISIBLE_TIMEOUT;
-    while Instant::now() < deadline {
-        if client.members().await.is_ok_and(|members| is_visible(&members, change)) {
-            return true;
-        }
-        sleep(POLL_INTERVAL).await;
-    }
-    false
-}
-
-fn is_visible(members: &[MemberInfo], change: MemberChange) -> bool {
-    let state = |node: u64| members.iter().find(|member| member.node == node).map(|member| member.state);
-    let is_wanted = |state| matches!(state, Some(MemberState::Voter | MemberState::Joining { .. }));
-    match change {
-        MemberChange::Remove { node } => state(node).is_none(),
-        MemberChange::Demote { node } => state(node) == Some(MemberState::Learner),
-        MemberChange::Promote { node } => is_wanted(state(node)),
-        MemberChange::Replace { new, .. } => is_wanted(state(new)),
-    }
-}
-
-/// Waits until the change is complete. Returns false after the timeout.
-async fn wait(client: &Client, timeout: Duration, change: MemberChange) -> Result<bool, CliError> {
-    let new = match change {
-        MemberChange::Promote { node } => node,
-        MemberChange::Replace { new, .. } => new,
-        MemberChange::Demote { .. } | MemberChange::Remove { .. } => return Ok(true),
-    };
-    let deadline = Instant::now() + timeout;
-    loop {
-        let members = client.members().await.map_err(change_error)?;
-        if members.iter().any(|member| member.node == new && member.state == MemberState::Voter) {
-            return Ok(true);
-        }
-        if Instant::now() >= deadline {
-            return Ok(false);
-        }
-        sleep(POLL_INTERVAL).await;
-    }
-}
-
-fn find<'a>(members: &'a [MemberInfo], text: &str) -> Result<&'a MemberInfo, CliError> {
-    let after = |prefix, text: &str| text.strip_prefix(prefix)?.parse::<u64>().ok();
-    // After a replacement, node number 2 may be called n3. A former n2 must not stand for it.
-    let has_number = |member: &&MemberInfo| match after('n', text) {
-        Some(number) => number == member.node && after('n', &member.name).is_none(),
-        None => after('#', text).or(text.parse().ok()) == Some(member.node),
-    };
-    let by_name = members.iter().find(|member| member.name == text);
-    let by_name = by_name.or_else(|| members.iter().find(|member| text == "leader" && member.leader));
-    let found = by_name.or_else(|| members.iter().find(has_number));
-    found.ok_or_else(|| no_such_node(text, members.iter().map(|member| member.name.as_str())))
-}
-
 async fn list(global: &Global, out: &mut Output) -> Result<(), CliError> {
     let members = session::connect(global).await?.members().await.map_err(change_error)?;
-    follow(global, &members);
-    if out.format().is_json() {
-        let members: Vec<Value> = members.iter().map(|member| document(member, &members)).collect();
-        return out.document(&json!({ "$type": "members", "members": members }));
-    }
-    let head = ["NODE", "ROLE", "ADDRESS", "REACHABLE", "LAG"].map(str::to_owned).to_vec();
+    session::save_endpoints(global, &members);
     let row = |member: &MemberInfo| {
         let reachable = if member.is_reachable { "yes" } else { "no" }.to_owned();
-        vec![member.name.clone(), role(member, &members), member.address.clone(), reachable, member.lag.to_string()]
+        [member.name.clone(), role(member, &members), member.address.clone(), reachable, member.lag.to_string()]
     };
-    let rows: Vec<Vec<String>> = std::iter::once(head).chain(members.iter().map(row)).collect();
-    let align = [Align::Left, Align::Left, Align::Left, Align::Left, Align::Right];
-    columns(&align, &rows).iter().try_for_each(|line| out.line(line))
+    let lines = table::titled(["NODE", "ROLE", "ADDRESS", "REACHABLE", ">LAG"], members.iter().map(row));
+    let members: Value = members.iter().map(|member| document(member, &members)).collect();
+    out.report(lines, json!({ "$type": "members", "members": members }))
 }
 
 fn role(member: &MemberInfo, all: &[MemberInfo]) -> String {
@@ -298,14 +173,14 @@ fn role(member: &MemberInfo, all: &[MemberInfo]) -> String {
 
 fn document(member: &MemberInfo, all: &[MemberInfo]) -> Value {
     json!({
-        "id": json::id(member.node),
+        "id": member.node,
         "name": member.name,
         "address": member.address,
         "role": role(member, all),
         "voter": matches!(member.state, MemberState::Voter | MemberState::Leaving),
         "leader": member.leader,
         "heard": member.is_reachable,
-        "lag": json::id(member.lag),
+        "lag": member.lag,
     })
 }
 
@@ -329,44 +204,18 @@ async fn set_address(global: &Global, args: &AddressArgs, out: &mut Output) -> R
         client.check_permission(request).await.map_err(change_error)?;
         let others: Vec<MemberInfo> = members.iter().filter(|other| other.node != member.node).cloned().collect();
         check_free(&others, name, address)?;
-        return out.plan(format!("would change the address of {name} from {before} to {address}"), document);
+        return out.plan([format!("would change the address of {name} from {before} to {address}")], document);
     }
     client.set_address(member.node, address).await.map_err(change_error)?;
-    follow(global, &client.members().await.unwrap_or_default());
-    if out.format().is_json() {
-        return out.document(&document);
-    }
-    out.line(format!("the address of {name} has changed from {before} to {address}"))
-}
-
-/// Converts a client error and adds a hint for operators. A cluster without a majority cannot
-/// change its membership, so the hint mentions recovery.
-fn change_error(error: ClientError) -> CliError {
-    let help = match &error {
-        ClientError::Unavailable(_) | ClientError::Timeout(_) => {
-            Some("check outboard status; if a majority is permanently lost, run outboard recover plan DIR…")
-        }
-        ClientError::Unknown(_) => Some("check outboard member list before you retry"),
-        ClientError::Rejected(_)
-        | ClientError::Failed(_)
-        | ClientError::WatchFailed
-        | ClientError::Invalid(_)
-        | ClientError::Auth(_)
-        | ClientError::Conflict(_)
-        | ClientError::AtRisk(_)
-        | ClientError::Forbidden(_)
-        | ClientError::Refused(_)
-        | ClientError::ChangesGone { .. }
-        | ClientError::Protocol(_) => None,
-    };
-    let cli_error = CliError::from(error);
-    if let Some(help) = help { cli_error.help(help) } else { cli_error }
+    session::save_endpoints(global, &client.members().await.unwrap_or_default());
+    out.report([format!("the address of {name} has changed from {before} to {address}")], document)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::error::Code;
+    use outboard_client::ClientError;
 
     pub(super) fn member(node: u64, name: &str, state: MemberState) -> MemberInfo {
         let address = String::new();

@@ -3,17 +3,18 @@
 //! The removal comes first, because it frees the name and the address. It costs no availability: the
 //! dead node was of no use to a majority. Everything that can be checked is checked before it.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use super::add::{check_free, create_node};
-use super::{ChangeFlags, POLL_INTERVAL, ReplaceArgs, change_error, find, follow, request};
+use super::change::{ChangeFlags, POLL_INTERVAL, change_error, find, request, wait_until};
 use crate::commands::token;
 use crate::error::{CliError, Code, unwritable};
-use crate::hint::hint;
 use crate::input::global::Global;
 use crate::node::new_node;
 use crate::output::Output;
 use crate::remote::session;
+use clap::Args;
 use outboard_client::{Client, Context};
 use outboard_wire::access::{MemberChange, MemberInfo, MemberState, NodeRole, TokenPurpose};
 use serde_json::json;
@@ -26,6 +27,23 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
 /// unreachable for a moment, and so does a new leader.
 const SILENCE_MIN: Duration = Duration::from_secs(3);
 const TOKEN_TTL: Duration = Duration::from_secs(3_600);
+
+/// Flags of `member replace`.
+#[derive(Args, Debug)]
+pub(crate) struct ReplaceArgs {
+    /// Node to remove
+    pub(super) old: String,
+    /// Learner that replaces it [default: a new node]
+    pub(super) new: Option<String>,
+    /// Create the data directory of the new node here, instead of a token
+    #[arg(long, value_name = "DIR", conflicts_with = "new")]
+    pub(super) out: Option<PathBuf>,
+    /// Address of the new node [default: that of the old one]
+    #[arg(long, value_name = "HOST:PORT", value_parser = crate::input::address::node, conflicts_with = "new")]
+    pub(super) address: Option<String>,
+    #[command(flatten)]
+    pub(super) flags: ChangeFlags,
+}
 
 pub(super) async fn run(global: &Global, args: &ReplaceArgs, out: &mut Output) -> Result<(), CliError> {
     args.out.iter().try_for_each(|dir| new_node::check_vacant(dir))?;
@@ -42,16 +60,18 @@ pub(super) async fn run(global: &Global, args: &ReplaceArgs, out: &mut Output) -
     let dir = args.out.as_ref().map(|dir| dir.display().to_string());
     let mut document = json!({ "$type": "member_replaced", "name": name, "address": address, "data_dir": dir });
     if args.flags.dry_run {
-        return out.plan(format!("would remove {name}, and prepare a new {name} at {address}"), document);
+        return out.plan([format!("would remove {name}, and prepare a new {name} at {address}")], document);
     }
     if let Some(dir) = &args.out {
         let probe = std::fs::create_dir_all(dir).and_then(|()| tempfile::tempfile_in(dir));
         probe.map_err(|error| unwritable(dir, &error))?;
     }
     request(&client, removal, args.flags).await?;
-    wait_until_unlisted(&client, &old, global.timeout).await;
+    // The name and the address must be free, and a removal can take two entries.
+    wait_until(&client, global.timeout, |members| members.iter().all(|member| member.node != old.node)).await;
     let endpoints: Vec<String> = others.iter().map(|member| member.address.clone()).collect();
-    follow(global, &[&others[..], &[MemberInfo { address: address.clone(), ..old.clone() }]].concat());
+    let new = MemberInfo { address: address.clone(), ..old.clone() };
+    session::save_endpoints(global, &[&others[..], &[new]].concat());
     let learner = if role == NodeRole::Learner { " --learner" } else { "" };
     let unfinished = |error: CliError, help| error.with_context(&format!("{name} is removed, but")).help(help);
     let (line, next) = if let Some(dir) = &args.out {
@@ -68,17 +88,12 @@ pub(super) async fn run(global: &Global, args: &ReplaceArgs, out: &mut Output) -
         let next = format!("outboard join {seed} {token} --name {name} --advertise {address} --data-dir DIR");
         (token, next)
     };
-    if out.format().is_json() {
-        return out.document(&document);
-    }
-    out.line(line)?;
-    out.flush()?;
-    hint!("the old {name} is removed; on the machine of {address}, with the node's other flags, run:");
-    hint!("  {next}");
+    let removed = format!("the old {name} is removed; on the machine of {address}, with the node's other flags, run:");
+    let mut hints = vec![removed, format!("  {next}")];
     if args.out.is_none() {
-        hint!("without the token, an empty data directory there would found a second cluster");
+        hints.push("without the token, an empty data directory there would found a second cluster".to_owned());
     }
-    Ok(())
+    out.conclude(line, document, &hints)
 }
 
 /// Returns the node to replace, and the others with the leader first.
@@ -114,15 +129,6 @@ impl Silence {
             return (now >= SILENCE_TIMEOUT).then_some(false);
         }
         (now >= *self.0.get_or_insert(now) + SILENCE_MIN).then_some(true)
-    }
-}
-
-/// Waits until the name and the address are free. A removal can take two entries.
-async fn wait_until_unlisted(client: &Client, old: &MemberInfo, timeout: Duration) {
-    let deadline = Instant::now() + timeout;
-    let is_gone = |members: Vec<MemberInfo>| members.iter().all(|member| member.node != old.node);
-    while !client.members().await.is_ok_and(is_gone) && Instant::now() < deadline {
-        sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -5,14 +5,14 @@
 
 use std::sync::mpsc;
 
-use super::Prompt;
+use super::prompt::Prompt;
 use crate::error::{CliError, Code};
 use outboard_interchange::text;
 use outboard_wire::limits::LONG_VALUE_BYTES_MAX;
 use rustyline::Editor;
 use rustyline::error::ReadlineError;
 use rustyline::history::DefaultHistory;
-use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 /// Maximum length of a line of a script, in bytes. It holds the longest value, even if each byte
 /// is an escape of four.
@@ -27,71 +27,49 @@ pub(super) struct Lines {
 impl Lines {
     /// Reads from a terminal, with line editing and a history.
     pub(super) fn terminal(prompt: Prompt) -> Lines {
-        Lines::start(move |asked, answers| match Editor::new() {
-            Ok(editor) => serve_terminal(editor, prompt, asked, answers),
-            Err(error) => answers.send(Err(error.to_string())).unwrap_or_default(),
+        Lines::start(move || {
+            let mut editor = Editor::<Prompt, DefaultHistory>::new()?;
+            editor.set_helper(Some(prompt.clone()));
+            Ok(std::iter::from_fn(move || match prompt.while_shown(|text| editor.readline(text)) {
+                Ok(line) => {
+                    editor.add_history_entry(&line).ok(); // The shell works without a history.
+                    Some(Ok(line))
+                }
+                // Ctrl-C clears the line, and Ctrl-D exits.
+                Err(ReadlineError::Interrupted) => Some(Ok(String::new())),
+                Err(ReadlineError::Eof) => None,
+                Err(error) => Some(Err(error)),
+            }))
         })
     }
 
     /// Reads from a pipe or a file.
     pub(super) fn plain() -> Lines {
-        Lines::start(|asked, answers| {
-            let mut lines = match text::decode(std::io::stdin().lock()) {
-                Ok(input) => text::Lines::ending_at_every_cr(input, LINE_BYTES_MAX),
-                Err(error) => return answers.send(Err(error.to_string())).unwrap_or_default(),
-            };
-            while asked.recv().is_ok() {
-                let Some(line) = lines.next() else { return };
-                if answers.send(line.and_then(text::Line::into_text).map_err(|error| error.to_string())).is_err() {
-                    return;
-                }
-            }
+        Lines::start(|| {
+            let lines = text::Lines::ending_at_every_cr(text::decode(std::io::stdin().lock())?, LINE_BYTES_MAX);
+            Ok(lines.map(|line| line.and_then(text::Line::into_text)))
         })
     }
 
     /// Returns the next line, or `None` at the end of the input.
     pub(super) async fn next(&mut self) -> Result<Option<String>, CliError> {
-        // A thread that has ended may have left an error.
-        self.ask.send(()).unwrap_or_default();
-        match self.answers.recv().await {
-            Some(Ok(line)) => Ok(Some(line)),
-            Some(Err(error)) => Err(CliError::new(Code::ReadFile, format!("cannot read stdin: {error}"))),
-            None => Ok(None),
-        }
+        self.ask.send(()).ok(); // A thread that has ended may have left an error.
+        let answer = self.answers.recv().await.transpose();
+        answer.map_err(|error| CliError::new(Code::ReadFile, format!("cannot read stdin: {error}")))
     }
 
-    fn start(
-        serve: impl FnOnce(mpsc::Receiver<()>, UnboundedSender<Result<String, String>>) + Send + 'static,
+    fn start<E: ToString + 'static, I: Iterator<Item = Result<String, E>>>(
+        open: impl FnOnce() -> Result<I, E> + Send + 'static,
     ) -> Lines {
         let (ask, asked) = mpsc::channel();
         let (sender, answers) = unbounded_channel();
-        // The thread is not joined, because it can block in a read until the process exits.
-        std::thread::spawn(move || serve(asked, sender));
+        let send = move |line: Result<String, E>| sender.send(line.map_err(|error| error.to_string()));
+        // The thread is not joined, because it can block in a read until the process exits. It
+        // fails only when nobody waits for a line any more.
+        std::thread::spawn(move || match open() {
+            Ok(lines) => asked.iter().zip(lines).try_for_each(|((), line)| send(line)),
+            Err(error) => send(Err(error)),
+        });
         Lines { ask, answers }
-    }
-}
-
-fn serve_terminal(
-    mut editor: Editor<Prompt, DefaultHistory>,
-    prompt: Prompt,
-    asked: mpsc::Receiver<()>,
-    answers: UnboundedSender<Result<String, String>>,
-) {
-    editor.set_helper(Some(prompt.clone()));
-    while asked.recv().is_ok() {
-        let answer = match prompt.while_shown(|text| editor.readline(text)) {
-            Ok(line) => {
-                // An error of the history does not matter here.
-                editor.add_history_entry(&line).map(drop).unwrap_or_default();
-                Ok(line)
-            }
-            // Ctrl-C clears the line, and Ctrl-D exits.
-            Err(ReadlineError::Interrupted) => Ok(String::new()),
-            Err(ReadlineError::Eof) => return,
-            Err(error) => Err(error.to_string()),
-        };
-        if answers.send(answer).is_err() {
-            return;
-        }
     }
 }

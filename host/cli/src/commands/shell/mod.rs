@@ -3,24 +3,28 @@
 //!
 //! A script stops at the first command that fails and exits with its code. An interactive session
 //! continues.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `help`, `lines` | explains commands; reads the input |
+//! | `step`, `script`, `prompt` | parses a command; splits a script; shows the prompt |
 
 mod help;
 mod lines;
-mod prompt;
-pub(crate) mod script;
+pub(crate) mod prompt;
+mod script;
 mod step;
 
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
-use crate::commands::demo::nodes::Nodes;
+use crate::commands::engine_operating::{rollback, upgrade};
 use crate::commands::scan::Keys;
-use crate::commands::{engine, leader, status};
+use crate::commands::{ask, decide, leader, show};
 use crate::error::{CliError, Code};
 use crate::input::global::Global;
-use crate::output::json;
-use crate::output::reply;
-use crate::output::{Output, print_error};
+use crate::node::local::nodes::Nodes;
+use crate::output::{Output, json, print_error, reply};
 use crate::remote::session;
 use crate::remote::value::{self, Found};
 use crate::terminal::one_line;
@@ -29,7 +33,7 @@ use clap::Args;
 use lines::Lines;
 use outboard_client::{Client, Reply};
 use outboard_interchange::encoding::show;
-pub(crate) use prompt::Prompt;
+use prompt::Prompt;
 use script::Line;
 use serde_json::{Value, json};
 use step::Step;
@@ -90,11 +94,8 @@ impl Shell<'_> {
         let lines = script::split(script)
             .map_err(|what| CliError::new(Code::Usage, format!("the script is invalid: {what}")))?;
         for line in lines {
-            if !self
-                .run_line(&line, true, out)
-                .await
-                .map_err(|error| error.with_context(&format!("`{}` failed", line.text)))?
-            {
+            let failed = |error: CliError| error.with_context(&format!("`{}` failed", line.text));
+            if !self.run_line(&line, true, out).await.map_err(failed)? {
                 break;
             }
         }
@@ -104,38 +105,24 @@ impl Shell<'_> {
     /// Runs commands from stdin. Input from a terminal is an interactive session; any other input
     /// is a script that is read line by line.
     pub(crate) async fn run_input(&mut self, out: &mut Output) -> Result<(), CliError> {
-        if !std::io::stdin().is_terminal() {
-            let mut lines = Lines::plain();
-            let mut number = 0;
-            while let Some(text) = lines.next().await? {
-                number += 1;
-                let in_line = |error: CliError| error.with_context(&format!("line {number}"));
-                for line in script::split(&text).map_err(|what| in_line(CliError::new(Code::Usage, what)))? {
-                    if !self.run_line(&line, true, out).await.map_err(in_line)? {
-                        return Ok(());
-                    }
-                }
-            }
-            return Ok(());
-        }
-        let mut lines = Lines::terminal(self.prompt.clone());
+        let is_script = !std::io::stdin().is_terminal();
+        let mut lines = if is_script { Lines::plain() } else { Lines::terminal(self.prompt.clone()) };
+        let mut number = 0;
         while let Some(text) = lines.next().await? {
-            let error = match script::split(&text) {
-                Ok(steps) => match self.run_steps(&steps, out).await {
-                    Ok(true) => continue,
-                    Ok(false) => return Ok(()),
-                    Err(error) => error,
-                },
-                Err(what) => CliError::new(Code::Usage, what),
-            };
-            print_error(&error, out.format(), self.global.quiet);
+            number += 1;
+            match self.run_text(&text, is_script, out).await {
+                Ok(true) => {}
+                Ok(false) => break,
+                Err(error) if is_script => return Err(error.with_context(&format!("line {number}"))),
+                Err(error) => print_error(&error, out.format(), self.global.quiet),
+            }
         }
         Ok(())
     }
 
-    async fn run_steps(&mut self, steps: &[Line], out: &mut Output) -> Result<bool, CliError> {
-        for line in steps {
-            if !self.run_line(line, false, out).await? {
+    async fn run_text(&mut self, text: &str, is_script: bool, out: &mut Output) -> Result<bool, CliError> {
+        for line in &script::split(text).map_err(|what| CliError::new(Code::Usage, what))? {
+            if !self.run_line(line, is_script, out).await? {
                 return Ok(false);
             }
         }
@@ -192,8 +179,8 @@ impl Shell<'_> {
             Step::Quit => Ok(StepOutput::plain("", Value::Null)),
             Step::Status => {
                 let status = self.client.status().await?;
-                let details = status::Details::of(&self.client, &status).await;
-                Ok(StepOutput::lines(&status::text(&status, &details), status::document(&status, &details)))
+                let details = ask::status::details(&self.client, &status).await;
+                Ok(StepOutput::lines(&show::status::text(&status, &details), show::status::document(&status, &details)))
             }
             Step::Kill(node) => {
                 let client = self.client.clone();
@@ -213,23 +200,18 @@ impl Shell<'_> {
                         eprintln!("an upgrade needs every voter: {}", nodes.start_again(&client, &name).await?.text());
                     }
                 }
-                let switch = engine::upgrade::switch(&self.client, self.global, target, options).await?;
+                let switch = upgrade::switch(&self.client, target, options).await?;
                 switch.check()?;
-                Ok(StepOutput::plain(&switch.text(), switch.document()))
+                Ok(StepOutput::plain(&show::upgrade::text(&switch), show::upgrade::document(&switch)))
             }
             Step::Rollback(allowed) => {
-                let ended = match engine::dev::undo::last_save(&self.client).await? {
-                    Some(save) => Some(engine::dev::undo::undo(&self.client, self.global, save, allowed).await?),
-                    None => {
-                        let options = engine::rollback::Options { allow_loss: allowed.clone(), ..Default::default() };
-                        engine::rollback::rollback(&self.client, &options).await?.0
-                    }
-                };
-                Ok(StepOutput::plain(&engine::changes::ended(ended.as_ref(), false), Value::Null))
+                let options = decide::rollback::Options { allow_loss: allowed.clone(), ..Default::default() };
+                let (switch, _) = rollback::rollback(&self.client, &options).await?;
+                Ok(StepOutput::plain(&show::changes::return_text(switch.as_ref()), Value::Null))
             }
             Step::Transfer(to) => {
-                let moved = leader::transfer(&self.client, to.as_deref()).await?;
-                Ok(StepOutput::plain(&moved.text(), json!({ "leader": moved.name, "term": json::id(moved.term) })))
+                let (line, document) = leader::transfer(&self.client, to.as_deref()).await?;
+                Ok(StepOutput::plain(&line, document))
             }
             Step::Scan(prefix) => self.scan(prefix).await,
             Step::Get(key) => {

@@ -33,16 +33,7 @@ const EXPECTS: &[u8] = b"=>";
 
 /// Returns the commands of a script, without empty ones.
 pub(crate) fn split(script: &str) -> Result<Vec<Line>, String> {
-    let mut splitter = Splitter {
-        rest: script,
-        lines: Vec::new(),
-        words: Vec::new(),
-        word: None,
-        is_quoted: false,
-        backslashes: None,
-        expected_from: None,
-        from: script,
-    };
+    let mut splitter = Splitter { rest: script, from: script, ..Splitter::default() };
     while splitter.step()? {}
     splitter.end_line();
     Ok(splitter.lines)
@@ -54,6 +45,7 @@ enum Backslash {
     Data,
 }
 
+#[derive(Default)]
 struct Splitter<'a> {
     rest: &'a str,
     lines: Vec<Line>,
@@ -104,7 +96,15 @@ impl Splitter<'_> {
     fn quotes(&mut self, quote: char) -> Result<(), String> {
         let is_within_word = self.word.is_some() && !self.is_quoted;
         let before = self.rest;
-        if quote == '"' { self.quoted() } else { self.literal() }?;
+        self.is_quoted = true;
+        self.word.get_or_insert_default();
+        loop {
+            match self.take().ok_or_else(|| format!("a closing {quote} is missing; {}", quoting_help(quote)))? {
+                closing if closing == quote => break,
+                '\\' if quote == '"' => self.escape()?,
+                other => self.push(other),
+            }
+        }
         let inside = &before[..before.len() - self.rest.len() - 1];
         let is_needless = is_within_word && !inside.contains(is_special);
         let is_continued = self.rest.starts_with(|next| next == quote || !is_special(next));
@@ -133,31 +133,6 @@ impl Splitter<'_> {
             return Err(format!("a backslash in a word may be an escape or data; {}", quoting_help('\\')));
         }
         Ok(())
-    }
-
-    fn literal(&mut self) -> Result<(), String> {
-        self.is_quoted = true;
-        self.word.get_or_insert_default();
-        loop {
-            match self.take() {
-                Some('\'') => return Ok(()),
-                Some(other) => self.push(other),
-                None => return Err(format!("a closing ' is missing; {}", quoting_help('\''))),
-            }
-        }
-    }
-
-    fn quoted(&mut self) -> Result<(), String> {
-        self.is_quoted = true;
-        self.word.get_or_insert_default();
-        loop {
-            match self.take() {
-                Some('"') => return Ok(()),
-                Some('\\') => self.escape()?,
-                Some(other) => self.push(other),
-                None => return Err(format!("a closing \" is missing; {}", quoting_help('"'))),
-            }
-        }
     }
 
     fn escape(&mut self) -> Result<(), String> {

@@ -1,7 +1,6 @@
 //! Parses the commands of the shell.
 
-use crate::commands::engine::upgrade::Options;
-use crate::did_you_mean;
+use crate::commands::decide::checks::Options;
 use crate::error::{CliError, Code};
 
 /// The output of `help`.
@@ -75,10 +74,7 @@ impl Step {
             ("call", []) => Err(usage("call NAME ARG …")),
             (unknown, _) if unknown.starts_with(':') => {
                 let failure = CliError::new(Code::Usage, format!("unknown command {unknown}"));
-                Err(match did_you_mean::nearest(unknown, COLON_STEPS) {
-                    Some(near) => failure.help(format!("did you mean {near}?")),
-                    None => failure.help("help"),
-                })
+                Err(failure.suggest(unknown, COLON_STEPS, "help"))
             }
             _ => Ok(Step::Call(words.to_vec())),
         }

@@ -2,17 +2,14 @@
 
 use crate::error::CliError;
 use crate::output::Output;
-use crate::output::table::{Align, columns};
+use crate::output::table::titled;
 use outboard_interchange::rows::NamedTable;
 use outboard_tables::{Encoding, Field, Index, Shape, ValueType};
 use serde_json::{Value, json};
 
 pub(super) fn list(tables: &[NamedTable], out: &mut Output) -> Result<(), CliError> {
-    if out.format().is_json() {
-        return out.document(&json!({ "$type": "tables", "tables": tables.iter().map(document).collect::<Vec<_>>() }));
-    }
     let row = |table: &NamedTable| {
-        vec![
+        [
             table.name.clone(),
             kind(table).to_owned(),
             table.layout.clone(),
@@ -21,7 +18,8 @@ pub(super) fn list(tables: &[NamedTable], out: &mut Output) -> Result<(), CliErr
             if table.is_active { "" } else { "left from an earlier engine" }.to_owned(),
         ]
     };
-    print(["TABLE", "KIND", "LAYOUT", "KEY", "INDEXES", ""], tables.iter().map(row), out)
+    let lines = titled(["TABLE", "KIND", "LAYOUT", "KEY", "INDEXES", ""], tables.iter().map(row));
+    out.report(lines, json!({ "$type": "tables", "tables": Value::from_iter(tables.iter().map(document)) }))
 }
 
 pub(super) fn table(table: &NamedTable, out: &mut Output) -> Result<(), CliError> {
@@ -34,9 +32,9 @@ pub(super) fn table(table: &NamedTable, out: &mut Output) -> Result<(), CliError
     let field = |field: &Field| {
         let default = default(field).map(|value| format!("default {value}"));
         let remark = field.is_key.then(|| "key".to_owned()).or(default);
-        vec![field.name.clone(), type_of(table, field), remark.unwrap_or_default()]
+        [field.name.clone(), type_of(table, field), remark.unwrap_or_default()]
     };
-    print(["FIELD", "TYPE", ""], table.fields.iter().map(field), out)?;
+    out.lines(titled(["FIELD", "TYPE", ""], table.fields.iter().map(field)))?;
     if indexes(table).is_empty() {
         return Ok(());
     }
@@ -45,18 +43,9 @@ pub(super) fn table(table: &NamedTable, out: &mut Output) -> Result<(), CliError
         let omitted = joined(index_fields(table, index, true));
         let omitted = (!omitted.is_empty()).then(|| format!("omits rows without {omitted}"));
         let remarks = index.is_unique.then_some("unique").into_iter().chain(omitted.as_deref());
-        vec![index.name.clone(), joined(index_fields(table, index, false)), joined(remarks)]
+        [index.name.clone(), joined(index_fields(table, index, false)), joined(remarks)]
     };
-    print(["INDEX", "FIELDS", ""], indexes(table).iter().map(index), out)
-}
-
-fn print<const N: usize>(
-    header: [&str; N],
-    rows: impl Iterator<Item = Vec<String>>,
-    out: &mut Output,
-) -> Result<(), CliError> {
-    let rows: Vec<_> = [header.map(str::to_owned).to_vec()].into_iter().chain(rows).collect();
-    columns(&[Align::Left; N], &rows).into_iter().try_for_each(|line| out.line(line))
+    out.lines(titled(["INDEX", "FIELDS", ""], indexes(table).iter().map(index)))
 }
 
 fn document(table: &NamedTable) -> Value {

@@ -1,27 +1,27 @@
 //! `table`: shows the tables that an engine declares, and their rows.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `describe`, `select`, `print` | shows declarations; turns flags into a range; prints rows |
 
 mod describe;
 mod print;
 mod select;
 
-use std::ffi::OsString;
-
-use crate::did_you_mean::nearest;
 use crate::error::{CliError, Code};
 use crate::hint::hint;
-use crate::input::Encoding;
 use crate::input::global::Global;
 use crate::output::Output;
 use crate::remote::download::not_begun;
 use crate::remote::{session, tables};
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use outboard_client::{Client, TablesView};
 use outboard_interchange::encoding::show;
 use outboard_interchange::rows::NamedTable;
 use outboard_tables::Shape;
 use outboard_wire::tables::TableScan;
 use print::Printer;
-use select::Order;
+use select::{Order, ScanArgs, Selection};
 
 /// The subcommands of `table`.
 #[derive(Subcommand, Debug)]
@@ -42,50 +42,6 @@ Examples:
   outboard table get users --by email ana@example.com
   outboard table get order_ids")]
     Get(Selection),
-}
-
-/// Flags of `table scan` and `table get`.
-#[derive(Args, Debug)]
-pub(crate) struct Selection {
-    /// Name of the table, in any case; LAYOUT.TABLE if several have the name
-    table: String,
-    /// Values of the fields of the key or the index, in their order
-    #[arg(value_name = "VALUE", allow_negative_numbers = true)]
-    values: Vec<OsString>,
-    /// Use this index instead of the key: its name, or its fields separated by commas
-    #[arg(long, value_name = "INDEX")]
-    by: Option<String>,
-    #[command(flatten)]
-    encoding: Encoding,
-}
-
-/// Flags of `table scan`.
-#[derive(Args, Debug)]
-#[command(after_help = "\
-Examples:
-  outboard table scan orders --reverse --limit 10
-  outboard table scan orders --by customer ana
-  outboard table scan orders --by customer --prefix an
-  outboard table scan jobs mail --from 100 --to 199     # the key is a queue and an id
-  outboard table scan orders -o jsonl | jq .row.total")]
-pub(crate) struct ScanArgs {
-    #[command(flatten)]
-    selection: Selection,
-    /// Begin at this value of the next field; repeat the flag for further fields
-    #[arg(long, value_name = "VALUE", allow_negative_numbers = true)]
-    from: Vec<OsString>,
-    /// End with this value of the next field, including it; repeat the flag for further fields
-    #[arg(long, value_name = "VALUE", allow_negative_numbers = true)]
-    to: Vec<OsString>,
-    /// Print only rows whose next field begins with this text
-    #[arg(long, value_name = "TEXT", conflicts_with_all = ["from", "to"])]
-    prefix: Option<OsString>,
-    /// Maximum number of rows to print
-    #[arg(long, value_name = "N")]
-    limit: Option<u64>,
-    /// Begin with the last row
-    #[arg(long)]
-    reverse: bool,
 }
 
 pub(crate) async fn run(global: &Global, command: TableCommand, out: &mut Output) -> Result<(), CliError> {
@@ -170,11 +126,9 @@ fn find<'a>(tables: &'a [NamedTable], name: &str) -> Result<&'a NamedTable, CliE
         [table] => Ok(table),
         [] => {
             let names: Vec<String> = tables.iter().flat_map(|table| [table.name.clone(), table.full_name()]).collect();
-            let help = nearest(name, names.iter().map(String::as_str)).map_or_else(
-                || format!("the tables are {}", tables.iter().map(|it| &*it.name).collect::<Vec<_>>().join(", ")),
-                |name| format!("did you mean {name}?"),
-            );
-            Err(CliError::new(Code::UnknownTable, format!("there is no table {shown}")).help(help))
+            let all = format!("the tables are {}", tables.iter().map(|it| &*it.name).collect::<Vec<_>>().join(", "));
+            let error = CliError::new(Code::UnknownTable, format!("there is no table {shown}"));
+            Err(error.suggest(name, names.iter().map(String::as_str), &all))
         }
         // Two names may differ only in case.
         _ => found.iter().copied().find(|table| table.name == name).ok_or_else(|| {

@@ -2,15 +2,60 @@
 
 use std::ffi::{OsStr, OsString};
 
-use super::{ScanArgs, Selection};
 use crate::did_you_mean::{nearest, nearest_of};
 use crate::error::{CliError, Code};
 use crate::input::Encoding;
+use clap::Args;
 use outboard_interchange::encoding::show;
 use outboard_interchange::rows::{NamedTable, value_from_word};
-use outboard_tables::{Encoding::Sorted, Index, Type, Value};
+use outboard_tables::Encoding::Sorted;
+use outboard_tables::{Index, Type, Value};
 use outboard_wire::limits::KEY_BYTES_MAX;
 use outboard_wire::tables::TableScan;
+
+/// Flags of `table scan` and `table get`.
+#[derive(Args, Debug)]
+pub(crate) struct Selection {
+    /// Name of the table, in any case; LAYOUT.TABLE if several have the name
+    pub(super) table: String,
+    /// Values of the fields of the key or the index, in their order
+    #[arg(value_name = "VALUE", allow_negative_numbers = true)]
+    values: Vec<OsString>,
+    /// Use this index instead of the key: its name, or its fields separated by commas
+    #[arg(long, value_name = "INDEX")]
+    by: Option<String>,
+    #[command(flatten)]
+    encoding: Encoding,
+}
+
+/// Flags of `table scan`.
+#[derive(Args, Debug)]
+#[command(after_help = "\
+Examples:
+  outboard table scan orders --reverse --limit 10
+  outboard table scan orders --by customer ana
+  outboard table scan orders --by customer --prefix an
+  outboard table scan jobs mail --from 100 --to 199     # the key is a queue and an id
+  outboard table scan orders -o jsonl | jq .row.total")]
+pub(crate) struct ScanArgs {
+    #[command(flatten)]
+    pub(super) selection: Selection,
+    /// Begin at this value of the next field; repeat the flag for further fields
+    #[arg(long, value_name = "VALUE", allow_negative_numbers = true)]
+    from: Vec<OsString>,
+    /// End with this value of the next field, including it; repeat the flag for further fields
+    #[arg(long, value_name = "VALUE", allow_negative_numbers = true)]
+    to: Vec<OsString>,
+    /// Print only rows whose next field begins with this text
+    #[arg(long, value_name = "TEXT", conflicts_with_all = ["from", "to"])]
+    prefix: Option<OsString>,
+    /// Maximum number of rows to print
+    #[arg(long, value_name = "N")]
+    limit: Option<u64>,
+    /// Begin with the last row
+    #[arg(long)]
+    reverse: bool,
+}
 
 /// The order of a table's key or of one of its indexes, with the values that its first fields have.
 pub(super) struct Order<'a> {

@@ -6,7 +6,7 @@ use super::select::{Filter, open};
 use crate::error::{CliError, Code};
 use crate::input::confirm;
 use crate::input::global::Global;
-use crate::output::Output;
+use crate::output::{Output, progress};
 use crate::units;
 use clap::Args;
 use indicatif::ProgressBar;
@@ -47,24 +47,21 @@ pub(crate) struct CancelArgs {
 }
 
 pub(super) async fn run(global: &Global, client: &Client, args: CancelArgs, out: &mut Output) -> Result<(), CliError> {
-    let bar = if global.quiet { ProgressBar::hidden() } else { ProgressBar::new_spinner() };
+    let bar = progress::bar(None);
     let ids = args.ids.iter().copied().collect();
     let mut work = Cancellation { global, client, filter: &args.filter, ids, bar, cancelled: 0 };
     let counted = if args.dry_run { work.pass(Pass::Count).await } else { work.run(args.yes).await };
     work.bar.finish_and_clear();
     let count = counted.map_err(|error| match work.cancelled {
         0 => error,
-        count => error.with_context(&format!("stopped after cancelling {}", units::timers(count))),
+        count => error.with_context(&format!("stopped after cancelling {}", units::plural(count, "timer"))),
     })?;
     let document = json!({ "$type": "timers_cancelled", "timers": count });
     if args.dry_run {
-        out.plan(format!("would cancel {}", units::timers(count)), document)?;
-    } else if out.format().is_json() {
-        out.document(&document)?;
+        out.plan([format!("would cancel {}", units::plural(count, "timer"))], document)?;
     } else {
-        out.line(format!("cancelled {}", units::timers(count)))?;
+        out.report([format!("cancelled {}", units::plural(count, "timer"))], document)?;
     }
-    out.flush()?;
     let message = match ((work.ids.len() as u64).saturating_sub(count), &args.ids[..]) {
         (0, _) => return Ok(()),
         (_, [id]) => format!("there is no timer {id}"),
@@ -116,7 +113,7 @@ impl Cancellation<'_> {
     }
 
     async fn confirm(&self, count: u64) -> Result<(), CliError> {
-        let (timers, bar) = (units::timers(count), self.bar.clone());
+        let (timers, bar) = (units::plural(count, "timer"), self.bar.clone());
         let question = format!("Permanently cancel {timers}?");
         // The connection must stay alive meanwhile.
         let ask = move || confirm::is_possible() && bar.suspend(|| confirm::ask(&question));
@@ -153,7 +150,7 @@ impl Cancellation<'_> {
             }
             self.bar.set_message(format!(
                 "{} found, {} cancelled",
-                units::timers(found),
+                units::plural(found, "timer"),
                 units::thousands(self.cancelled)
             ));
             self.bar.tick();

@@ -1,7 +1,8 @@
 //! `timer list`: prints timers while they arrive.
 
 use super::select::{Filter, open};
-use crate::commands::backup::{show_time, show_words};
+use crate::commands::backup::log::show_words;
+use crate::commands::backup::moment;
 use crate::error::CliError;
 use crate::hint::hint;
 use crate::input::global::Global;
@@ -122,7 +123,7 @@ fn cells(Listed { id, part, timer }: &Listed<'_>) -> [String; HEADER.len()] {
     ];
     [
         id.to_string(),
-        show_time(timer.at_ms),
+        moment::show(timer.at_ms),
         timer.database.to_string(),
         extension(part).unwrap_or("-").to_owned(),
         timer.name.as_deref().map_or_else(|| "-".to_owned(), show_words),

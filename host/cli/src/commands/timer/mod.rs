@@ -1,4 +1,9 @@
 //! `timer`: lists and cancels the commands that the engine has scheduled.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `list`, `cancel` | the subcommands |
+//! | `select` | reads the timers that the flags select |
 
 mod cancel;
 mod list;

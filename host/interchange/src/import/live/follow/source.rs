@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 /// the program.
 pub(super) async fn on_thread<T: Send + 'static>(task: impl FnOnce() -> T + Send + 'static) -> T {
     let (sender, result) = oneshot::channel();
-    thread::spawn(move || drop(sender.send(task())));
+    thread::spawn(move || sender.send(task()).ok()); // The caller may have been cancelled.
     result.await.expect("a source doesn't panic")
 }
 

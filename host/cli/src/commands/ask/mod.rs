@@ -1,0 +1,10 @@
+//! Asks the cluster whatever takes several requests, waiting, or care for earlier releases. It
+//! prints nothing: answers are returned as the types of `decide`, and progress goes to a callback.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `status`, `engines`, `changes` | the health of the cluster, its engines, and their changes |
+
+pub(crate) mod changes;
+pub(crate) mod engines;
+pub(crate) mod status;

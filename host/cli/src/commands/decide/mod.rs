@@ -1,0 +1,27 @@
+//! Judges the answers of a cluster. All of it is pure: it has no client, reads no clock and prints
+//! nothing. A verdict is a value, or an error or a warning with its reason.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `health`, `plan`, `upgrade`, `rollback` | the verdict of `status`, and of each change |
+//! | `checks` | whether the trial and the check of all records permit a switch |
+//! | `tables`, `commands`, `route`, `versions` | how two engines differ |
+//! | `repairs`, `limits`, `time` | the findings of `status` beyond the state of the nodes |
+//! | `messages` | which messages of the engine are new |
+//! | `cluster`, `names` | facts in the status of the nodes, and the names of tables |
+
+pub(crate) mod checks;
+pub(crate) mod cluster;
+pub(crate) mod commands;
+pub(crate) mod health;
+pub(crate) mod limits;
+pub(crate) mod messages;
+pub(crate) mod names;
+pub(crate) mod plan;
+pub(crate) mod repairs;
+pub(crate) mod rollback;
+pub(crate) mod route;
+pub(crate) mod tables;
+pub(crate) mod time;
+pub(crate) mod upgrade;
+pub(crate) mod versions;

@@ -1,0 +1,111 @@
+//! `engine new`: creates the project of an engine from a template in `sdk/templates`.
+
+use std::path::{Path, PathBuf};
+
+use super::language::Language;
+use super::sdk;
+use crate::component::file::EMBEDDED;
+use crate::error::{CliError, Code, unreadable};
+use crate::hint::hint;
+use crate::output::Output;
+use clap::Args;
+use outboard_embedded::SOURCES;
+use serde_json::json;
+
+/// The name of the engine in every template.
+const PLACEHOLDER: &str = "my-engine";
+/// Maximum length of an engine's name, as in `wit/engine.wit`.
+const NAME_BYTES_MAX: usize = 64;
+/// Crates of the SDK and of Rust, whose names a project cannot have.
+const CRATES: [&str; 10] = [
+    "outboard-sdk",
+    "outboard-sdk-macros",
+    "outboard-tables",
+    "outboard-lua",
+    "redis-commands",
+    "redis-rdb",
+    "kv-commands",
+    "std",
+    "core",
+    "test",
+];
+
+/// Flags of `engine new`.
+#[derive(Args, Debug)]
+pub(crate) struct NewArgs {
+    /// New or empty directory; its last part is the name of the engine
+    #[arg(value_name = "NAME|DIR")]
+    folder: PathBuf,
+    /// Keep all commands and the data of this engine, and add to them; only in Rust
+    #[arg(long, value_name = "ENGINE", value_parser = ["redis", "kv"])]
+    extends: Option<String>,
+    /// Language of the engine
+    #[arg(long, value_enum, default_value_t = Language::Rust)]
+    lang: Language,
+}
+
+pub(crate) fn run(args: &NewArgs, out: &mut Output) -> Result<(), CliError> {
+    let template = match (args.lang, &args.extends) {
+        (Language::Rust, None) => "rust".to_owned(),
+        (Language::Rust, Some(base)) => format!("extends-{base}"),
+        (Language::Js, None) => "js".to_owned(),
+        (Language::Python, None) => "python".to_owned(),
+        (Language::Js | Language::Python, Some(_)) => {
+            return Err(CliError::new(Code::Usage, "only an engine in Rust can extend another")
+                .help("leave out --extends or --lang"));
+        }
+    };
+    let folder = crate::input::home::expand(args.folder.clone());
+    let name = name_of(&folder)?;
+    check_empty(&folder)?;
+    let prefix = format!("{}{template}/", sdk::TEMPLATES);
+    for (path, text) in SOURCES.iter().filter_map(|(path, text)| Some((path.strip_prefix(&prefix)?, text))) {
+        // Under their real names, git and cargo would use these files in the checkout.
+        let path = if path == "gitignore" { ".gitignore" } else { path.trim_end_matches(".in") };
+        sdk::write(&folder.join(path), &text.replace(PLACEHOLDER, &name))?;
+    }
+    if args.lang == Language::Rust {
+        // The versions with which the SDK was tested. Cargo removes the crates that it doesn't need.
+        sdk::write(&folder.join("Cargo.lock"), sdk::carried("Cargo.lock"))?;
+    }
+    sdk::unpack(&folder)?;
+    hint!("created the engine {name} in {}; to run it, change to that directory and type:", folder.display());
+    hint!("  outboard engine dev");
+    if out.format().is_json() {
+        return out.document(&json!({ "$type": "engine_project", "name": name, "path": folder.to_string_lossy() }));
+    }
+    Ok(())
+}
+
+/// The name of the engine in a folder. It must suit a crate and a layout as well.
+fn name_of(folder: &Path) -> Result<String, CliError> {
+    let absolute = std::path::absolute(folder).map_err(|error| unreadable(folder, &error))?;
+    let name = absolute.file_name().unwrap_or_default().to_string_lossy();
+    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    let refused = |why: &str| {
+        let message = format!("an engine cannot be named \"{name}\": {why}");
+        Err(CliError::new(Code::Usage, message).help("choose a name such as shop or rate-limiter"))
+    };
+    if !name.starts_with(|first: char| first.is_ascii_lowercase()) || !name.bytes().all(is_allowed) {
+        return refused("a name has lowercase letters, digits and dashes, and begins with a letter");
+    }
+    if name.len() > NAME_BYTES_MAX {
+        return refused(&format!("a name has at most {NAME_BYTES_MAX} characters"));
+    }
+    if EMBEDDED.iter().chain(&CRATES).any(|taken| *taken == name) {
+        return refused("an embedded engine or a library has this name");
+    }
+    Ok(name.into_owned())
+}
+
+/// Accepts a folder that does not exist, or holds nothing but a repository.
+fn check_empty(folder: &Path) -> Result<(), CliError> {
+    let mut entries = match std::fs::read_dir(folder) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
+        entries => entries.map_err(|error| unreadable(folder, &error))?,
+    };
+    if entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == ".git")) {
+        return Ok(());
+    }
+    Err(CliError::new(Code::FolderNotEmpty, format!("{} is not empty", folder.display())).help("choose another name"))
+}

@@ -1,0 +1,242 @@
+//! Lets the SDK's scripts run on a component in the sandbox.
+
+use super::fuel::{FuelUse, Place};
+use crate::units::{short, size, thousands};
+use bytes::Bytes;
+use outboard_node::rehearsal::{Difference, LogLine, Rehearsal, Run};
+use outboard_sandbox::{self as sandbox, Effects, Limits, Moment, NodeFault, Outcome, Report, TransactionOutcome};
+use outboard_sdk::testing::backend::{Backend, Blocked, Call, Done, Failure, Kind, Stop, Wake};
+use outboard_sdk::testing::show;
+use outboard_sdk::{Caller, Protocol};
+use outboard_wire::context::{Context, words};
+use outboard_wire::entry_limits::{EntryLimits, Limit};
+use outboard_wire::sender::{self, Sender};
+use outboard_wire::waiting;
+use tracing::Level;
+
+/// Number of an engine's log lines that are kept for one script.
+const LOG_LINES_MAX: usize = 1_000;
+
+/// The engine of one script.
+pub(super) struct Sandboxed<'a> {
+    rehearsal: Rehearsal,
+    place: Place<'a>,
+    fuel: &'a mut FuelUse,
+    /// The engine's first log lines, each with the line of the script.
+    pub(super) log: Vec<(usize, LogLine)>,
+    pub(super) log_lines_omitted: usize,
+}
+
+impl<'a> Sandboxed<'a> {
+    pub(super) fn new(rehearsal: Rehearsal, file: &'a str, fuel: &'a mut FuelUse) -> Sandboxed<'a> {
+        Sandboxed { rehearsal, place: Place { file, line: 0 }, fuel, log: Vec::new(), log_lines_omitted: 0 }
+    }
+
+    fn limits(&self) -> EntryLimits {
+        self.rehearsal.limits().unwrap_or(EntryLimits::FIXED)
+    }
+
+    /// Returns a command as a client sends it, if a leader admits it.
+    fn request(&self, call: Call) -> Result<(Moment, Vec<Bytes>), Stop> {
+        let Call { at, context, caller, words } = call;
+        let out_of_range = |_| Stop::Rejected("ERR DB index is out of range".to_owned());
+        let context = Context {
+            database: context.database.try_into().map_err(out_of_range)?,
+            is_resp2: context.protocol == Protocol::Resp2,
+            keeps_going: context.keeps_going,
+            may_wait: context.may_wait,
+            has_waited: context.has_waited,
+        };
+        let caller = caller.as_ref().filter(|_| self.rehearsal.component().asks_for_callers()).map(|caller| {
+            let name = caller.name().as_bytes();
+            if matches!(caller, Caller::User(_)) { sender::Caller::User(name) } else { sender::Caller::Client(name) }
+        });
+        let command =
+            context.attach_from(Sender { caller, ..Sender::default() }, words.into_iter().map(Bytes::from).collect());
+        if self.rehearsal.component().leader_command(outboard_wire::context::words(&command)).is_none() {
+            self.rehearsal.admit(&command).map_err(Stop::Rejected)?;
+        }
+        Ok((Moment { index: at.index, time_ms: at.time_ms, seed: at.seed }, command))
+    }
+
+    fn entry(&mut self, calls: Vec<Call>, is_transaction: bool) -> Result<Vec<Done>, (usize, Stop)> {
+        let requests = calls.into_iter().enumerate().map(|(at, call)| self.request(call).map_err(|stop| (at, stop)));
+        let (moments, commands): (Vec<Moment>, Vec<Vec<Bytes>>) = requests.collect::<Result<_, _>>()?;
+        if is_transaction {
+            self.rehearsal.admit_all(commands.clone()).map_err(|error| (0, Stop::Rejected(error)))?;
+        }
+        let slices: Vec<Vec<&[u8]>> = commands.iter().map(|command| slices(command)).collect();
+        let calls: Vec<_> =
+            moments.iter().zip(&slices).map(|(at, command)| sandbox::Call { at: *at, command }).collect();
+        let run = self.rehearsal.entry(moments[0].index, &calls, is_transaction).map_err(|it| (0, fault(&it)))?;
+        self.record(&run, &commands);
+        if is_transaction {
+            self.fuel.add("EXEC", run.fuel.iter().sum(), self.limits().get(Limit::Fuel), self.place);
+        }
+        compare(&run, describe_entry).map_err(|stop| (0, stop))?;
+        match run.outcome {
+            TransactionOutcome::Done(done) => {
+                Ok(done.into_iter().map(|it| replied(it.reply, &it.effects, it.blocked)).collect())
+            }
+            TransactionOutcome::Rejected(place, error) => Err((place, Stop::Rejected(error))),
+            TransactionOutcome::Failed(place, failure) => Err((place, failed(failure, &run, self.limits()))),
+        }
+    }
+
+    fn record<T>(&mut self, run: &Run<T>, commands: &[Vec<Bytes>]) {
+        for (command, fuel) in commands.iter().zip(&run.fuel) {
+            let (component, words) = (self.rehearsal.component(), words(command));
+            if let Some(spec) =
+                component.find_in_engine(words).or(component.leader_command(words).filter(|it| it.writes))
+            {
+                self.fuel.add(&spec.name.replace('|', " "), *fuel, self.limits().get(Limit::Fuel), self.place);
+            }
+        }
+        let kept = run.log.len().min(LOG_LINES_MAX - self.log.len());
+        self.log.extend(run.log[..kept].iter().map(|line| (self.place.line, line.clone())));
+        self.log_lines_omitted += run.log.len() - kept;
+    }
+}
+
+impl Backend for Sandboxed<'_> {
+    fn kind(&self, words: &[Vec<u8>]) -> Option<Kind> {
+        self.rehearsal.component().find_for_leader(words).map(|spec| Kind { writes: spec.writes, waits: spec.waits })
+    }
+
+    fn admit(&self, words: &[Vec<u8>]) -> Result<(), String> {
+        self.rehearsal.admit(&Context::default().attach(words.iter().cloned().map(Bytes::from).collect()))
+    }
+
+    fn read(&mut self, call: Call) -> Result<Done, Stop> {
+        let (at, command) = self.request(call)?;
+        let mut run = self.rehearsal.read(at, &slices(&command)).map_err(|it| fault(&it))?;
+        if run.outcome == Outcome::Failed(sandbox::Failure::TimedOut) {
+            // An interrupted instance does not tell how much it has used.
+            run.fuel.clear();
+        }
+        self.record(&run, &[command]);
+        compare(&run, describe_read)?;
+        match run.outcome {
+            Outcome::Reply(reply) => Ok(Done { reply, ..Done::default() }),
+            Outcome::Blocked(blocked) => Ok(replied(blocked.reply.to_vec(), &Effects::default(), Some(blocked))),
+            Outcome::Rejected(error) => Err(Stop::Rejected(error)),
+            Outcome::Failed(failure) => Err(failed(failure, &run, self.limits())),
+        }
+    }
+
+    fn write(&mut self, call: Call) -> Result<Done, Stop> {
+        let mut done = self.entry(vec![call], false).map_err(|(_, stop)| stop)?;
+        Ok(done.pop().expect("one command has one reply"))
+    }
+
+    fn transaction(&mut self, calls: Vec<Call>) -> Result<Vec<Done>, (usize, Stop)> {
+        self.entry(calls, true)
+    }
+
+    fn set_limits(&mut self, are_full: bool) {
+        self.rehearsal.set_limits(are_full.then(EntryLimits::default));
+    }
+
+    fn on_line(&mut self, number: usize) {
+        self.place.line = number;
+    }
+}
+
+fn slices(command: &[Bytes]) -> Vec<&[u8]> {
+    command.iter().map(|word| &word[..]).collect()
+}
+
+fn replied(reply: Vec<u8>, effects: &Effects, blocked: Option<Box<waiting::Blocked>>) -> Done {
+    let wait = blocked.map(|blocked| Blocked {
+        keys: blocked.queues.keys,
+        class: blocked.queues.class,
+        timeout_ms: blocked.timeout_ms,
+        retry: blocked.retry.iter().map(|word| word.to_vec()).collect(),
+    });
+    let mut done = Done { reply, wait, ..Done::default() };
+    for report in effects.reports() {
+        match report {
+            Report::Event { event, key, .. } => done.events.push([event.to_vec(), key.to_vec()]),
+            Report::Message { channel, text } => done.messages.push([channel.to_vec(), text.to_vec()]),
+            Report::Wake { key, count } => done.wakes.push(Wake::Key { key, count }),
+            Report::Database(database) => done.wakes.push(Wake::Database(database.into())),
+        }
+    }
+    done
+}
+
+fn fault(fault: &NodeFault) -> Stop {
+    Stop::Broken(fault.to_string())
+}
+
+/// Explains a failure with the message of its panic, or with the limit that it has exceeded.
+fn failed<T>(failure: sandbox::Failure, run: &Run<T>, limits: EntryLimits) -> Stop {
+    use sandbox::Failure as Is;
+    let bytes = |bytes: usize| size(bytes as u64);
+    let detail = match failure {
+        Is::Trapped | Is::Open => {
+            let panic =
+                run.log.iter().rfind(|line| line.level == Level::ERROR).map(|line| line.text.replace('\n', " "));
+            let trap = |trap| format!("{trap}\nthere is no message of a panic; a recursion may be too deep");
+            panic.or_else(|| run.trap.as_ref().map(trap)).unwrap_or_else(|| failure.short().to_owned())
+        }
+        Is::OutOfFuel => format!(
+            "a command or a transaction has {} units of fuel; divide the work among several commands, or leave it to \
+             housekeeping",
+            thousands(limits.get(Limit::Fuel))
+        ),
+        Is::OutOfMemory => format!("an instance has {} of memory", size(limits.get(Limit::Memory))),
+        Is::TooLarge(_) => format!(
+            "the limits are {} bytes for a key, {} for a value, {} for all writes, {} for the replies, {} for the \
+             messages and {} for an error",
+            thousands(sandbox::KEY_BYTES_MAX as u64),
+            bytes(sandbox::VALUE_BYTES_MAX),
+            size(limits.get(Limit::Writes)),
+            size(limits.get(Limit::Replies)),
+            size(limits.get(Limit::Command)),
+            bytes(sandbox::REJECTION_BYTES_MAX)
+        ),
+        Is::MalformedReply => "a reply is exactly one value of RESP3, and an error one line of text".to_owned(),
+        Is::ReadOnly => "only a command that is declared as a write can change tables, publish and wake".to_owned(),
+        Is::TimedOut => format!("a read has {} of processor time", short(Limits::default().query_timeout)),
+    };
+    let has_more = failure.limit().is_some() && limits == EntryLimits::FIXED;
+    let detail =
+        if has_more { format!("{detail}\nafter the line `.limits full`, it has a cluster's default") } else { detail };
+    Stop::Failed(Failure { error: format!("ERR {failure}"), detail })
+}
+
+/// Fails if a used instance has done something else than a fresh one.
+fn compare<T>(run: &Run<T>, describe: fn(&T) -> String) -> Result<(), Stop> {
+    let what = match &run.difference {
+        None => return Ok(()),
+        Some(Difference::Record { table, key }) => {
+            format!("a fresh and a used instance write the key \"{}\" of table {table} differently", key.escape_ascii())
+        }
+        Some(Difference::Outcome(used)) => match (describe(&run.outcome), describe(used)) {
+            (fresh, used) if fresh != used => format!("a fresh instance replies {fresh}, a used one {used}"),
+            _ => "a fresh and a used instance differ in their writes, events, messages, wakes or waits".to_owned(),
+        },
+    };
+    Err(Stop::Broken(format!(
+        "{what}\nnodes would disagree: the result depends on the engine's memory, such as a static or the order of a \
+         hash map"
+    )))
+}
+
+fn describe_entry(outcome: &TransactionOutcome) -> String {
+    match outcome {
+        TransactionOutcome::Done(done) => done.iter().map(|done| show(&done.reply)).collect::<Vec<_>>().join(", "),
+        TransactionOutcome::Rejected(_, error) => format!("(error) {error}"),
+        TransactionOutcome::Failed(_, failure) => format!("(error) ERR {failure}"),
+    }
+}
+
+fn describe_read(outcome: &Outcome) -> String {
+    match outcome {
+        Outcome::Reply(reply) => show(reply),
+        Outcome::Blocked(_) => "(waits)".to_owned(),
+        Outcome::Rejected(error) => format!("(error) {error}"),
+        Outcome::Failed(failure) => format!("(error) ERR {failure}"),
+    }
+}

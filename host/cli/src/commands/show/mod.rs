@@ -1,0 +1,16 @@
+//! Turns answers and verdicts into text, JSON and progress bars. It has no client, so it can show
+//! only what it is given.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `status`, `upgrade` | the output of `status`, and of `engine upgrade` |
+//! | `changes` | a change of the engine, its history and its end |
+//! | `checks`, `engines`, `messages`, `limits` | parts that several commands show |
+
+pub(crate) mod changes;
+pub(crate) mod checks;
+pub(crate) mod engines;
+pub(crate) mod limits;
+pub(crate) mod messages;
+pub(crate) mod status;
+pub(crate) mod upgrade;
