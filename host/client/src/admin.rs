@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::call::unexpected_response;
+use crate::call::{expect_response, unexpected_response};
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::retry_decision::RetryPolicy;
@@ -32,21 +32,13 @@ impl Client {
     pub async fn status_within(&self, timeout: Duration) -> Result<ClusterStatus, ClientError> {
         let response =
             self.inner.call(RequestBody::Local(LocalRequest::Status), RetryPolicy::Idempotent, timeout).await?;
-        if let Response::Status(status) = response {
-            Ok(*status)
-        } else {
-            Err(unexpected_response("a status request", &response))
-        }
+        expect_response!(response, "a status request", Response::Status(status) => *status)
     }
 
     /// Returns the status of the node that is asked; intended for a pinned client.
     pub async fn node_status(&self) -> Result<NodeStatus, ClientError> {
         let response = self.call_admin(RequestBody::Local(LocalRequest::NodeStatus), RetryPolicy::Idempotent).await?;
-        if let Response::NodeStatus(status) = response {
-            Ok(*status)
-        } else {
-            Err(unexpected_response("a status request", &response))
-        }
+        expect_response!(response, "a status request", Response::NodeStatus(status) => *status)
     }
 
     /// Returns what each node that responds has seen of its engines. The list is empty if the node
@@ -63,22 +55,14 @@ impl Client {
     /// Lists the engines that the cluster knows.
     pub async fn engines(&self) -> Result<Vec<EngineInfo>, ClientError> {
         let response = self.call_admin(RequestBody::Local(LocalRequest::EngineList), RetryPolicy::Idempotent).await?;
-        if let Response::Engines(engines) = response {
-            Ok(engines)
-        } else {
-            Err(unexpected_response("a request for the engine list", &response))
-        }
+        expect_response!(response, "a request for the engine list", Response::Engines(engines) => engines)
     }
 
     /// Lists the commands of the active engine.
     pub async fn engine_commands(&self) -> Result<Vec<CommandInfo>, ClientError> {
         let request = RequestBody::Local(LocalRequest::EngineCommands);
         let response = self.call_admin(request, RetryPolicy::Idempotent).await?;
-        if let Response::EngineCommands(commands) = response {
-            Ok(commands)
-        } else {
-            Err(unexpected_response("a request for the commands", &response))
-        }
+        expect_response!(response, "a request for the commands", Response::EngineCommands(commands) => commands)
     }
 
     /// Returns whether a call of the command `name` has ended with `error` because the active
@@ -111,11 +95,7 @@ impl Client {
     pub async fn transfer(&self, to: Option<u64>) -> Result<(u64, u64), ClientError> {
         let response =
             self.call_admin(RequestBody::Admin(AdminRequest::LeaderTransfer { to }), RetryPolicy::Never).await?;
-        if let Response::Transferred { to, term } = response {
-            Ok((to, term))
-        } else {
-            Err(unexpected_response("a leadership transfer", &response))
-        }
+        expect_response!(response, "a leadership transfer", Response::Transferred { to, term } => (to, term))
     }
 
     pub(crate) async fn call_admin(&self, body: RequestBody, policy: RetryPolicy) -> Result<Response, ClientError> {

@@ -137,7 +137,7 @@ impl Client {
     async fn download(&self, header: BulkHeader) -> Result<BackupStream, ClientError> {
         let mut stream = self.begin_download(header).await?;
         // Reading reports a lost connection.
-        stream.confirm().await.unwrap_or_default();
+        stream.confirm().await.ok();
         Ok(stream)
     }
 
@@ -188,7 +188,7 @@ async fn send(
     let mut stream = connection.open_bulk(Bytes::from(header.encode())).await?;
     if let Some(frame) = frame {
         // A node that refuses the header stops reading, and has sent the reason.
-        stream.write_frame(frame).await.unwrap_or_default();
+        stream.write_frame(frame).await.ok();
     }
     Ok((stream.read_frame().await?, stream))
 }

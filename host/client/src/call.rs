@@ -79,7 +79,7 @@ impl<'a> Call<'a> {
         let command = self.context.attach(std::mem::take(&mut self.arguments));
         let response =
             if self.context.may_wait { Box::pin(self.wait(command)).await? } else { self.attempt(command).await? };
-        if let Response::Reply(bytes) = response { Ok(bytes) } else { Err(unexpected_response("a command", &response)) }
+        expect_response!(response, "a command", Response::Reply(bytes) => bytes)
     }
 
     async fn attempt(&self, mut arguments: Vec<Bytes>) -> Result<Response, ClientError> {
@@ -180,3 +180,15 @@ pub(crate) fn unexpected_response(question: &str, response: &Response) -> Client
     };
     ClientError::Protocol(format!("unexpected response to {question}: {kind}"))
 }
+
+/// Returns the content of the only response that fits a request, or else the error that names it.
+macro_rules! expect_response {
+    ($response:ident, $request:literal, $fitting:pat => $content:expr) => {
+        if let $fitting = $response {
+            Ok($content)
+        } else {
+            Err($crate::call::unexpected_response($request, &$response))
+        }
+    };
+}
+pub(crate) use expect_response;

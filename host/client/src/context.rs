@@ -215,7 +215,7 @@ fn write_private(path: &Path, content: &[u8]) -> io::Result<()> {
     if let Ok(old) = fs::symlink_metadata(path) {
         use std::os::unix::fs::{MetadataExt, lchown};
         // Only root is allowed to do this.
-        lchown(&fresh, Some(old.uid()), Some(old.gid())).unwrap_or_default();
+        lchown(&fresh, Some(old.uid()), Some(old.gid())).ok();
     }
     file.set_len(0)?;
     file.write_all(content)?;

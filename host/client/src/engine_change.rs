@@ -1,6 +1,6 @@
 //! Changes of the engine. These calls continue when the leader changes.
 
-use crate::call::unexpected_response;
+use crate::call::{expect_response, unexpected_response};
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::retry_decision::RetryPolicy;
@@ -77,11 +77,7 @@ impl Client {
     pub async fn prepare_engine(&self, digest: &str, change: Option<u64>) -> Result<ConversionProgress, ClientError> {
         let request = AdminRequest::EngineUpgrade { digest: digest.to_owned(), change, switches: false };
         let response = self.call_admin(RequestBody::Admin(request), RetryPolicy::Idempotent).await?;
-        if let Response::EngineConverting(progress) = response {
-            Ok(progress)
-        } else {
-            Err(unexpected_response("the trial of an engine", &response))
-        }
+        expect_response!(response, "the trial of an engine", Response::EngineConverting(progress) => progress)
     }
 
     /// Gives up the records of these tables, and of no others, in the next step of a change: the
@@ -134,11 +130,7 @@ impl Client {
     pub async fn engine_changes(&self) -> Result<Vec<EngineChange>, ClientError> {
         let request = RequestBody::Local(LocalRequest::EngineChanges);
         let response = self.call_admin(request, RetryPolicy::Idempotent).await?;
-        if let Response::EngineChanges(changes) = response {
-            Ok(changes)
-        } else {
-            Err(unexpected_response("a request for the engine changes", &response))
-        }
+        expect_response!(response, "a request for the engine changes", Response::EngineChanges(changes) => changes)
     }
 
     /// Repeats a request whose outcome is unknown. If the cluster then refuses it, an earlier

@@ -1,6 +1,6 @@
 //! What the engine has logged, and whether it can open its tables.
 
-use crate::call::unexpected_response;
+use crate::call::{expect_response, unexpected_response};
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::retry_decision::RetryPolicy;
@@ -13,10 +13,7 @@ impl Client {
     pub async fn engine_logs(&self, request: LogRequest) -> Result<Vec<LogPage>, ClientError> {
         let request = RequestBody::Local(LocalRequest::EngineLogs(request));
         let response = self.call_admin(request, RetryPolicy::Idempotent).await?;
-        let Response::EngineLogs(pages) = response else {
-            return Err(unexpected_response("a request for the engine's messages", &response));
-        };
-        Ok(pages)
+        expect_response!(response, "a request for the engine's messages", Response::EngineLogs(pages) => pages)
     }
 
     /// Lets a node open a fresh instance of the active engine. Returns the reason if that fails.

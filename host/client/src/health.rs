@@ -1,6 +1,6 @@
 //! The faults of members.
 
-use crate::call::unexpected_response;
+use crate::call::expect_response;
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::retry_decision::RetryPolicy;
@@ -12,10 +12,6 @@ impl Client {
     /// earlier releases answer with [`ClientError::Invalid`].
     pub async fn member_faults(&self) -> Result<Vec<MemberFault>, ClientError> {
         let response = self.call_admin(RequestBody::Local(LocalRequest::MemberFaults), RetryPolicy::Idempotent).await?;
-        if let Response::MemberFaults(faults) = response {
-            Ok(faults)
-        } else {
-            Err(unexpected_response("a request for the faults of members", &response))
-        }
+        expect_response!(response, "a request for the faults of members", Response::MemberFaults(faults) => faults)
     }
 }

@@ -1,6 +1,6 @@
 //! The background work of the engine.
 
-use crate::call::unexpected_response;
+use crate::call::expect_response;
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::retry_decision::RetryPolicy;
@@ -20,10 +20,6 @@ impl Client {
             Err(ClientError::Forbidden(_)) => ask(false).await?,
             response => response?,
         };
-        if let Response::HousekeepingFaults(faults) = response {
-            Ok(faults)
-        } else {
-            Err(unexpected_response("a request for the faults of housekeeping", &response))
-        }
+        expect_response!(response, "a request for the faults of housekeeping", Response::HousekeepingFaults(it) => it)
     }
 }

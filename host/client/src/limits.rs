@@ -1,6 +1,6 @@
 //! The limits of a command or transaction, which are a setting of the cluster.
 
-use crate::call::unexpected_response;
+use crate::call::{expect_response, unexpected_response};
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::retry_decision::RetryPolicy;
@@ -12,10 +12,7 @@ impl Client {
     /// Nodes that do not support format level 5 answer with [`ClientError::Invalid`].
     pub async fn limits(&self) -> Result<LimitsReport, ClientError> {
         let response = self.call_admin(RequestBody::Local(LocalRequest::Limits), RetryPolicy::Idempotent).await?;
-        let Response::Limits(report) = response else {
-            return Err(unexpected_response("a request for the limits", &response));
-        };
-        Ok(*report)
+        expect_response!(response, "a request for the limits", Response::Limits(report) => *report)
     }
 
     /// Sets a limit, or with `None` returns it to its default. A value that a member cannot hold is

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use crate::call::unexpected_response;
+use crate::call::{expect_response, unexpected_response};
 use crate::client::Client;
 use crate::context::Context;
 use crate::error::ClientError;
@@ -26,11 +26,7 @@ impl Client {
     /// Lists the members as the leader sees them.
     pub async fn members(&self) -> Result<Vec<MemberInfo>, ClientError> {
         let response = self.call_access(RequestBody::Admin(AdminRequest::MemberList), RetryPolicy::Idempotent).await?;
-        if let Response::Members(members) = response {
-            Ok(members)
-        } else {
-            Err(unexpected_response("a request for the member list", &response))
-        }
+        expect_response!(response, "a request for the member list", Response::Members(members) => members)
     }
 
     /// Changes the membership. Returns once the change is committed; a new voter is promoted when
@@ -93,11 +89,7 @@ impl Client {
 
     async fn lists(&self, request: AdminRequest) -> Result<AccessLists, ClientError> {
         let response = self.call_access(RequestBody::Admin(request), RetryPolicy::Idempotent).await?;
-        if let Response::AccessLists(lists) = response {
-            Ok(*lists)
-        } else {
-            Err(unexpected_response("a request for the tokens and clients", &response))
-        }
+        expect_response!(response, "a request for the tokens and clients", Response::AccessLists(lists) => *lists)
     }
 
     /// Sets the role of a client.

@@ -3,6 +3,7 @@
 
 use crate::error::ClientError;
 use outboard_wire::client::Response;
+use outboard_wire::failure::{Failure, Refused};
 
 /// Whether a request may be sent more than once.
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
@@ -86,50 +87,25 @@ pub(crate) fn decide(outcome: Outcome, policy: RetryPolicy, timeout_ms: u64) -> 
 
 fn decide_on_response(response: Response, perhaps_done: impl FnOnce(String) -> NextStep) -> NextStep {
     let again = |prefers_other_node, why| NextStep::Retry { prefers_other_node, maybe_applied: false, reason: why };
-    match response {
-        Response::NotDone(why) => again(true, why),
-        Response::Overloaded => again(false, "the cluster is overloaded".to_owned()),
-        Response::Unknown(why) => perhaps_done(why),
-        Response::SessionExpired => NextStep::SessionExpired,
-        Response::ReplyEvicted => NextStep::End(ClientError::Unknown(
+    let Some(failure) = response.failure() else { return NextStep::Done(response) };
+    match failure {
+        Failure::NotDone(why) => again(true, why.to_owned()),
+        Failure::Overloaded => again(false, "the cluster is overloaded".to_owned()),
+        Failure::Unknown(why) => perhaps_done(why.to_owned()),
+        Failure::SessionExpired => NextStep::SessionExpired,
+        Failure::ReplyEvicted => NextStep::End(ClientError::Unknown(
             "the request was processed, but its reply has been discarded".to_owned(),
         )),
-        Response::WatchFailed => NextStep::End(ClientError::WatchFailed),
-        Response::Rejected(why) => NextStep::End(ClientError::Rejected(why)),
-        Response::Failed(why) => NextStep::End(ClientError::Failed(why)),
-        Response::Invalid(why) => NextStep::End(ClientError::Invalid(why)),
-        Response::UpgradeRefused(why) => NextStep::End(ClientError::Refused(why)),
-        Response::ChangeRefused { reason, can_be_forced: true } => NextStep::End(ClientError::AtRisk(reason)),
-        Response::ChangeRefused { reason, can_be_forced: false } => NextStep::End(ClientError::Conflict(reason)),
-        Response::Forbidden(why) => NextStep::End(ClientError::Forbidden(why)),
-        done @ (Response::Reply(_)
-        | Response::Status(_)
-        | Response::NodeStatus(_)
-        | Response::Engines(_)
-        | Response::EngineChanges(_)
-        | Response::EngineCommands(_)
-        | Response::EngineLogs(_)
-        | Response::EngineConverting(_)
-        | Response::Upgraded(_)
-        | Response::Transferred { .. }
-        | Response::Done
-        | Response::Replies(_)
-        | Response::Watching { .. }
-        | Response::SessionOpened { .. }
-        | Response::Members(_)
-        | Response::Enrolled(_)
-        | Response::EnrolRefused(_)
-        | Response::AccessLists(_)
-        | Response::Changes(_)
-        | Response::Blocked(_)
-        | Response::Turn(_)
-        | Response::HousekeepingFaults(_)
-        | Response::MemberFaults(_)
-        | Response::Reports(_)
-        | Response::Limits(_)
-        | Response::LogTime(_)
-        | Response::ChangesGone { .. }
-        | Response::Certificate { .. }) => NextStep::Done(done),
+        Failure::WatchFailed => NextStep::End(ClientError::WatchFailed),
+        Failure::Rejected(why) => NextStep::End(ClientError::Rejected(why.to_owned())),
+        Failure::Failed(why) => NextStep::End(ClientError::Failed(why.to_owned())),
+        Failure::Invalid(why) => NextStep::End(ClientError::Invalid(why.to_owned())),
+        Failure::Refused(Refused::Upgrade(why)) => NextStep::End(ClientError::Refused(why.to_owned())),
+        Failure::Refused(Refused::RiskyChange(why)) => NextStep::End(ClientError::AtRisk(why.to_owned())),
+        Failure::Refused(Refused::Change(why)) => NextStep::End(ClientError::Conflict(why.to_owned())),
+        Failure::Forbidden(why) => NextStep::End(ClientError::Forbidden(why.to_owned())),
+        // The caller reads the reason from the response.
+        Failure::Refused(Refused::Enrolment) => NextStep::Done(response),
     }
 }
 

@@ -5,6 +5,7 @@
 //! is settled when its call has ended, with any result, because the client will not send that
 //! request again. No `std` lock is held across an `await`.
 
+use crate::call::expect_response;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -158,27 +159,9 @@ impl Inner {
             .await
             .map_err(|error| {
                 let why = format!("the write was not sent, because no session could be opened: {error}");
-                match error {
-                    ClientError::Unavailable(_) | ClientError::Timeout(_) => ClientError::Unavailable(why),
-                    other @ (ClientError::Unknown(_)
-                    | ClientError::Rejected(_)
-                    | ClientError::Failed(_)
-                    | ClientError::Invalid(_)
-                    | ClientError::Auth(_)
-                    | ClientError::Conflict(_)
-                    | ClientError::AtRisk(_)
-                    | ClientError::Forbidden(_)
-                    | ClientError::Refused(_)
-                    | ClientError::WatchFailed
-                    | ClientError::ChangesGone { .. }
-                    | ClientError::Protocol(_)) => other,
-                }
+                if error.is_safe_to_retry() { ClientError::Unavailable(why) } else { error }
             })?;
-        if let Response::SessionOpened { session } = opened {
-            Ok(session)
-        } else {
-            Err(crate::call::unexpected_response("a request to open a session", &opened))
-        }
+        expect_response!(opened, "a request to open a session", Response::SessionOpened { session } => session)
     }
 }
 

@@ -80,14 +80,8 @@ impl TablesView {
     /// Returns the numbers of the tables that have records, declared or not. This takes an admin.
     pub async fn used(&mut self) -> Result<Vec<u32>, ClientError> {
         self.send(&TablesRequest::Used).await?;
-        match self.receive().await? {
-            TablesReply::Used(tables) => Ok(tables),
-            other @ (TablesReply::Records(_)
-            | TablesReply::Details(_)
-            | TablesReply::End
-            | TablesReply::Failed(_)
-            | TablesReply::Forbidden(_)) => Err(unexpected(other)),
-        }
+        let reply = self.receive().await?;
+        if let TablesReply::Used(tables) = reply { Ok(tables) } else { Err(unexpected(reply)) }
     }
 
     /// Continues like [`Client::backup`] or [`Client::export`], as of the index of this view.

@@ -1,6 +1,6 @@
 //! The log's time, by which keys expire.
 
-use crate::call::unexpected_response;
+use crate::call::expect_response;
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::retry_decision::RetryPolicy;
@@ -24,10 +24,6 @@ impl Client {
         // If the response to a step is lost, the caller has to learn that the outcome is unknown.
         let policy = if request == AdminRequest::LogTime { RetryPolicy::Idempotent } else { RetryPolicy::Never };
         let response = self.inner.call(RequestBody::Admin(request), policy, self.options().timeout).await?;
-        if let Response::LogTime(time) = response {
-            Ok(time)
-        } else {
-            Err(unexpected_response("a request about the log's time", &response))
-        }
+        expect_response!(response, "a request about the log's time", Response::LogTime(time) => time)
     }
 }

@@ -5,7 +5,7 @@ use std::future::IntoFuture;
 use std::pin::Pin;
 use std::time::Duration;
 
-use crate::call::unexpected_response;
+use crate::call::{expect_response, unexpected_response};
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::retry_decision::RetryPolicy;
@@ -80,11 +80,8 @@ impl Client {
             database => UpdateRequest::WatchIn { database, watcher, keys },
         });
         let response = self.inner.call(body, RetryPolicy::Idempotent, self.options().timeout).await?;
-        if let Response::Watching { watcher } = response {
-            Ok(Watch { number: watcher })
-        } else {
-            Err(unexpected_response("a request to watch keys", &response))
-        }
+        expect_response!(response, "a request to watch keys",
+            Response::Watching { watcher: number } => Watch { number })
     }
 }
 

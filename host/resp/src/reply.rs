@@ -67,32 +67,12 @@ impl Reply {
 
     /// Returns the bytes of a string or a big number.
     pub fn as_bytes(&self) -> Option<&[u8]> {
-        match self {
-            Reply::Text(bytes) | Reply::Bytes(bytes) | Reply::BigNumber(bytes) => Some(bytes),
-            Reply::Nil
-            | Reply::Boolean(_)
-            | Reply::Integer(_)
-            | Reply::Double(_)
-            | Reply::Error(_)
-            | Reply::Array(_)
-            | Reply::Set(_)
-            | Reply::Map(_) => None,
-        }
+        if let Reply::Text(bytes) | Reply::Bytes(bytes) | Reply::BigNumber(bytes) = self { Some(bytes) } else { None }
     }
 
     /// Converts a string or a big number into its bytes.
     pub fn into_bytes(self) -> Option<Bytes> {
-        match self {
-            Reply::Text(bytes) | Reply::Bytes(bytes) | Reply::BigNumber(bytes) => Some(bytes),
-            Reply::Nil
-            | Reply::Boolean(_)
-            | Reply::Integer(_)
-            | Reply::Double(_)
-            | Reply::Error(_)
-            | Reply::Array(_)
-            | Reply::Set(_)
-            | Reply::Map(_) => None,
-        }
+        if let Reply::Text(bytes) | Reply::Bytes(bytes) | Reply::BigNumber(bytes) = self { Some(bytes) } else { None }
     }
 
     /// Returns the value of an integer.

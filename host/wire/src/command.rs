@@ -571,6 +571,7 @@ impl TimestampedCommand<'_> {
     }
 
     /// Estimates the encoded size, in bytes.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "a wrong estimate only costs an allocation")]
     fn size_hint(&self) -> usize {
         let bytes = |blobs: &[Blob<'_>]| blobs.iter().map(|blob| blob.0.len() + 4).sum::<usize>();
         match &self.command {
@@ -581,26 +582,7 @@ impl TimestampedCommand<'_> {
             Command::EditTimers { edit, .. } => edit.bytes() + 96,
             Command::CheckContent { key, .. } => key.0.len() + 32,
             Command::Unwatch { .. } | Command::SessionOpen { .. } | Command::SessionClose { .. } => 32,
-            Command::InitEngine(_)
-            | Command::EngineStage(_)
-            | Command::EngineReadiness(_)
-            | Command::Upgrade(_)
-            | Command::Access(_)
-            | Command::FullDisks { .. }
-            | Command::FormatLevel(_)
-            | Command::EngineConvert(_)
-            | Command::EngineConvertStep { .. }
-            | Command::EngineChangeEnd { .. }
-            | Command::StepTimeBack { .. }
-            | Command::EngineChecked { .. }
-            | Command::EngineAllowLoss { .. }
-            | Command::EngineReturn(_)
-            | Command::Limits(_)
-            | Command::Grant
-            | Command::Resume
-            | Command::Refusal { .. }
-            | Command::Subscribers { .. }
-            | Command::EngineRemove(_) => 128,
+            _ => 128,
         }
     }
 

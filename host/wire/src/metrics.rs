@@ -6,6 +6,7 @@
 
 use crate::client::Response;
 use crate::entry_limits::{EntryLimits, Limit};
+use crate::failure::Failure;
 use crate::health::MemberFault;
 use crate::key_stats::KeyTotals;
 use crate::peer::ForwardOutcome;
@@ -344,46 +345,15 @@ impl ResponseKind {
 
 impl From<&Response> for ResponseKind {
     fn from(response: &Response) -> ResponseKind {
-        match response {
-            Response::Rejected(_)
-            | Response::UpgradeRefused(_)
-            | Response::EnrolRefused(_)
-            | Response::ChangeRefused { .. } => ResponseKind::Rejected,
-            Response::Failed(_) => ResponseKind::Failed,
-            Response::NotDone(_) | Response::SessionExpired => ResponseKind::NotDone,
-            Response::Overloaded => ResponseKind::Overloaded,
-            Response::Unknown(_) => ResponseKind::Unknown,
-            Response::Invalid(_) => ResponseKind::Invalid,
-            Response::Forbidden(_) => ResponseKind::Forbidden,
-            Response::Reply(_)
-            | Response::Status(_)
-            | Response::NodeStatus(_)
-            | Response::Engines(_)
-            | Response::EngineConverting(_)
-            | Response::EngineChanges(_)
-            | Response::Upgraded(_)
-            | Response::Transferred { .. }
-            | Response::Done
-            | Response::Replies(_)
-            | Response::WatchFailed
-            | Response::Watching { .. }
-            | Response::SessionOpened { .. }
-            | Response::ReplyEvicted
-            | Response::Members(_)
-            | Response::Enrolled(_)
-            | Response::AccessLists(_)
-            | Response::Certificate { .. }
-            | Response::EngineCommands(_)
-            | Response::EngineLogs(_)
-            | Response::Changes(_)
-            | Response::LogTime(_)
-            | Response::Blocked(_)
-            | Response::Turn(_)
-            | Response::HousekeepingFaults(_)
-            | Response::MemberFaults(_)
-            | Response::Reports(_)
-            | Response::Limits(_)
-            | Response::ChangesGone { .. } => ResponseKind::Ok,
+        match response.failure() {
+            Some(Failure::Rejected(_) | Failure::Refused(_)) => ResponseKind::Rejected,
+            Some(Failure::Failed(_)) => ResponseKind::Failed,
+            Some(Failure::NotDone(_) | Failure::SessionExpired) => ResponseKind::NotDone,
+            Some(Failure::Overloaded) => ResponseKind::Overloaded,
+            Some(Failure::Unknown(_)) => ResponseKind::Unknown,
+            Some(Failure::Invalid(_)) => ResponseKind::Invalid,
+            Some(Failure::Forbidden(_)) => ResponseKind::Forbidden,
+            Some(Failure::WatchFailed | Failure::ReplyEvicted) | None => ResponseKind::Ok,
         }
     }
 }

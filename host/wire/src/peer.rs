@@ -159,6 +159,7 @@ impl PeerMessage {
     }
 
     /// Encodes the message without copying long commands, requests and answers.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "any other message is copied, which is always right")]
     pub fn encode_in_parts(&self) -> Parts {
         let is_long = |bytes: &[u8]| bytes.len() >= codec::LONG_BYTES_MIN;
         let long = match self {
@@ -174,21 +175,7 @@ impl PeerMessage {
             {
                 vec![body.clone()]
             }
-            PeerMessage::Raft(_)
-            | PeerMessage::Forward { .. }
-            | PeerMessage::ForwardReply { .. }
-            | PeerMessage::ReadLocally { .. }
-            | PeerMessage::ReceivingSnapshot(_)
-            | PeerMessage::StateHashes(_)
-            | PeerMessage::StateReport(_)
-            | PeerMessage::DiskSpace(_)
-            | PeerMessage::Clock(_)
-            | PeerMessage::Program(_)
-            | PeerMessage::Capacity(_)
-            | PeerMessage::StillWorking { .. }
-            | PeerMessage::Ports(_)
-            | PeerMessage::Health(_)
-            | PeerMessage::Listener(_) => Vec::new(),
+            _ => Vec::new(),
         };
         codec::encode_in_parts(&Frame::from(self), self.size_hint(), long)
     }

@@ -8,6 +8,7 @@ use crate::mutation::Mutation;
 use crate::plan::MILLI;
 use crate::simulation::{Simulation, Step};
 use outboard_wire::client::{Consistency, RequestBody, Response, UpdateRequest};
+use outboard_wire::failure::Failure;
 
 impl Simulation<'_> {
     pub(crate) fn on_response(&mut self, purpose: Purpose, response: Response) -> Checked {
@@ -121,18 +122,18 @@ impl Simulation<'_> {
     fn settle_operation(&mut self, number: usize, response: Response, maybe_done: bool) -> Checked {
         let at = self.next_timestamp();
         let operation = &mut self.operations[number];
-        match response {
-            Response::Reply(_) | Response::Replies(_) => match seen_in(operation, &response) {
+        match response.failure() {
+            None => match seen_in(operation, &response) {
                 Some(seen) => operation.answered = Some((at, seen)),
                 None => return violation("responses", format!("{operation} got the response {response:?}")),
             },
             // The command was decided; every retry of a numbered request returns the same result.
-            Response::Rejected(_) | Response::Failed(_) | Response::WatchFailed => operation.without_effect = true,
+            Some(Failure::Rejected(_) | Failure::Failed(_) | Failure::WatchFailed) => operation.without_effect = true,
             // This attempt had no effect.
-            Response::NotDone(_) | Response::Overloaded | Response::Invalid(_) | Response::SessionExpired => {
+            Some(Failure::NotDone(_) | Failure::Overloaded | Failure::Invalid(_) | Failure::SessionExpired) => {
                 operation.without_effect = !maybe_done;
             }
-            Response::Unknown(_) => {
+            Some(Failure::Unknown(_)) => {
                 if self.plan.mutation == Some(Mutation::WritesInvented)
                     && let Kind::Set(_) = operation.kind
                 {
@@ -140,36 +141,8 @@ impl Simulation<'_> {
                 }
             }
             // The command was applied, but its reply is no longer stored.
-            Response::ReplyEvicted => {}
-            Response::Status(_)
-            | Response::NodeStatus(_)
-            | Response::Engines(_)
-            | Response::EngineChanges(_)
-            | Response::EngineCommands(_)
-            | Response::EngineLogs(_)
-            | Response::EngineConverting(_)
-            | Response::Upgraded(_)
-            | Response::UpgradeRefused(_)
-            | Response::Transferred { .. }
-            | Response::Watching { .. }
-            | Response::SessionOpened { .. }
-            | Response::Done
-            | Response::Members(_)
-            | Response::Enrolled(_)
-            | Response::EnrolRefused(_)
-            | Response::ChangeRefused { .. }
-            | Response::AccessLists(_)
-            | Response::Forbidden(_)
-            | Response::Changes(_)
-            | Response::Blocked(_)
-            | Response::Turn(_)
-            | Response::HousekeepingFaults(_)
-            | Response::MemberFaults(_)
-            | Response::Reports(_)
-            | Response::Limits(_)
-            | Response::LogTime(_)
-            | Response::ChangesGone { .. }
-            | Response::Certificate { .. } => {
+            Some(Failure::ReplyEvicted) => {}
+            Some(Failure::Forbidden(_) | Failure::Refused(_)) => {
                 return violation("responses", format!("{operation} got the response {response:?}"));
             }
         }

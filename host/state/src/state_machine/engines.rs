@@ -67,40 +67,12 @@ impl StateMachine {
         if !TimestampedCommand::is_engine_change(bytes) {
             return None;
         }
-        match TimestampedCommand::decode(bytes).ok()?.command {
-            Command::InitEngine(engine) if self.control.active.is_none() => Some(engine),
-            Command::Upgrade(upgrade) | Command::EngineConvert(upgrade) => {
-                self.control.plan_upgrade(&upgrade).ok().map(|(engine, _)| engine.clone())
-            }
-            Command::InitEngine(_)
-            | Command::Engine(_)
-            | Command::EngineStage(_)
-            | Command::EngineReadiness(_)
-            | Command::SessionCommand { .. }
-            | Command::Transaction { .. }
-            | Command::Watch { .. }
-            | Command::WatchIn { .. }
-            | Command::Unwatch { .. }
-            | Command::SessionOpen { .. }
-            | Command::SessionClose { .. }
-            | Command::Access(_)
-            | Command::FullDisks { .. }
-            | Command::EditTimers { .. }
-            | Command::Subscribers { .. }
-            | Command::FormatLevel(_)
-            | Command::CheckContent { .. }
-            | Command::EngineConvertStep { .. }
-            | Command::EngineChangeEnd { .. }
-            | Command::EngineChecked { .. }
-            | Command::EngineAllowLoss { .. }
-            | Command::EngineReturn(_)
-            | Command::StepTimeBack { .. }
-            | Command::Limits(_)
-            | Command::Grant
-            | Command::Resume
-            | Command::Refusal { .. }
-            | Command::EngineRemove(_) => None,
+        let command = TimestampedCommand::decode(bytes).ok()?.command;
+        if let Command::InitEngine(engine) = command {
+            return self.control.active.is_none().then_some(engine);
         }
+        let (Command::Upgrade(upgrade) | Command::EngineConvert(upgrade)) = command else { return None };
+        self.control.plan_upgrade(&upgrade).ok().map(|(engine, _)| engine.clone())
     }
 
     /// Instantiates the engines that are in use if their components are available. Returns false
