@@ -1,15 +1,15 @@
 //! The Redis listener: translates between RESP2 and RESP3 clients and the requests of a node.
 //!
 //! ```text
-//! socket ─▶ protocol ─▶ commands/table ─▶ commands/execute ─▶ Backend::submit ─▶ node
+//! socket ─▶ protocol ─▶ dispatch/parse ─▶ dispatch/execute ─▶ Backend::submit ─▶ node
 //!                                                                                 │ any thread
-//! socket ◀─ protocol ◀─ commands/respond ◀─ replies/order ◀─ replies/inbox ◀──────┘
+//! socket ◀─ protocol ◀─ dispatch/respond ◀─ replies/order ◀─ replies/inbox ◀──────┘
 //! ```
 //!
 //! The engine's manifest tells the listener which commands there are, whether they write or wait,
 //! and where their keys are. It passes their arguments to the node and returns the engine's reply.
 //! The listener itself implements what concerns connections and the server: logins, transactions,
-//! subscriptions, client caches, INFO, Sentinel and Cluster (`commands/builtins.rs`). It names data
+//! subscriptions, client caches, INFO, Sentinel and Cluster (`commands/table`). It names data
 //! commands only to count keys and waiting clients for INFO, and to guess the events of engines
 //! that report none.
 //!
@@ -74,7 +74,7 @@ pub use access::patterns::{Patterns, PatternsError};
 pub use access::rules::{Rules, RulesError};
 pub use access::users::{Role, Users, UsersError, user_line};
 pub use backend::Backend;
-pub use commands::table::is_answered_by_listener;
+pub use commands::table::builtins::is_answered_by_listener;
 pub use features::discovery::is_master_name;
 pub use options::{InsecureListener, Options, TlsConfig, TlsError, UpgradeHint, check_exposure, tls_from_pem};
 pub use outboard_wire::limits::redis as limits;

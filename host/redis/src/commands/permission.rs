@@ -18,17 +18,16 @@
 //! With an engine that does not check patterns, only commands whose keys are all among their
 //! arguments are allowed.
 
-use super::keys::KeyRules;
-use super::session::Session;
+use super::context::session::Session;
+use super::engine::catalog::Commands;
+use super::engine::keys::KeyRules;
 use super::spec::{Spec, flag};
-use super::table::Commands;
 use crate::access::patterns::Patterns;
 use crate::access::rules::{Category, Rules};
 use crate::access::users::{DEFAULT, Role};
 use bytes::Bytes;
 use outboard_wire::adapter::is_reserved;
-use outboard_wire::manifest::CommandSpec;
-pub(super) use outboard_wire::manifest::runs_script;
+use outboard_wire::manifest::{CommandSpec, runs_script};
 
 const NO_KEY: &str = "NOPERM No permissions to access a key";
 const NO_CHANNEL: &str = "NOPERM No permissions to access a channel";
@@ -101,7 +100,7 @@ fn check_rules(session: &Session, rules: &Rules, commands: &Commands, words: &[B
     if !categories.iter().all(|category| rules.allow(&spec.name, *category)) {
         return Err(no_permission(session, &spec.name));
     }
-    if is_script && !commands.checks_rules() {
+    if is_script && !commands.checks_rules {
         return Err(format!(
             "{}: the engine {} does not check which commands a script calls. Use a user that may run all commands, or \
              an engine that is built on this program's `redis`",
@@ -126,7 +125,7 @@ fn spec_for_limited<'a>(
 
 fn check_keys(session: &Session, patterns: &Patterns, commands: &Commands, words: &[Bytes]) -> Result<(), String> {
     let (place, spec) = spec_for_limited(session, commands, words)?;
-    let keys = if !commands.checks_patterns() {
+    let keys = if !commands.checks_patterns {
         all_keys(spec, words).ok_or_else(|| unchecked(session, commands, spec))?
     } else if commands.has_movable_keys(place) {
         // The engine reports what is wrong with the arguments.

@@ -1,7 +1,8 @@
-//! The facts about a command of the listener. `builtins` states them for each command.
+//! The facts about a command of the listener. `table` states them for each command.
 
-use super::call::Call;
-use crate::features::transaction::Queueable;
+use super::context::call::Call;
+use super::context::expected::Need;
+use super::engine::catalog::Container;
 use bytes::Bytes;
 use outboard_resp::Writer;
 
@@ -28,6 +29,8 @@ pub(crate) struct Spec {
 pub(super) type AnswerFn = fn(&mut Call<'_>, &[Bytes], &mut Writer<'_>);
 /// Starts a command, and replies through the call, now or later.
 pub(super) type StartFn = fn(&mut Call<'_>, Vec<Bytes>);
+/// Like [`AnswerFn`], given the rows of the table.
+pub(super) type DescribeFn = fn(&Call<'_>, &'static [Spec], &[Bytes], &mut Writer<'_>);
 
 /// Returns the command that the engine has to run before the reply, if there is one.
 pub(super) type AskFn = fn(&Call<'_>, &[Bytes]) -> Option<Question>;
@@ -38,16 +41,6 @@ pub(super) type ConsultedFn = fn(&mut Call<'_>, &[Bytes], Option<Bytes>, &mut Wr
 pub(super) struct Question {
     pub(super) command: Vec<Bytes>,
     pub(super) need: Need,
-}
-
-/// What a [`Question`] needs from the cluster.
-#[derive(Copy, Clone, Eq, PartialEq, Debug)]
-pub(super) enum Need {
-    Write,
-    /// A read like any other, or one of the node's own data while it has no leader.
-    Read,
-    /// A read of the node's own data. If it fails, the listener says what it knows itself.
-    Glance,
 }
 
 /// How a command runs.
@@ -61,6 +54,10 @@ pub(super) enum Handler {
     Either(StartFn, AnswerFn),
     /// Like `Answer`, but the engine may have to run a command first. It needs [`flag::ALONE`].
     Consult(AskFn, ConsultedFn),
+    /// Like `Answer`, for a command that describes other commands.
+    Describe(DescribeFn),
+    /// The command is EXEC. It runs other commands, so it is a part of the dispatch.
+    Exec,
 }
 
 /// A set of the constants in [`flag`].
@@ -192,16 +189,10 @@ impl Spec {
     }
 }
 
-impl Queueable for &Spec {
-    fn is_short(&self) -> bool {
-        self.has(flag::SHORT)
-    }
-
-    fn describes_client(&self) -> bool {
-        self.has(flag::NAMES)
-    }
-
-    fn selects(&self) -> bool {
-        self.has(flag::SELECTS)
-    }
+/// Returns the subcommands that the listener adds to a container of the engine.
+pub(super) fn added_to(container: &Container, table: &'static [Spec]) -> impl Iterator<Item = &'static Spec> {
+    let own = table.iter().filter(|spec| spec.name.eq_ignore_ascii_case(&container.name));
+    let is_added =
+        |spec: &&Spec| spec.has(flag::BESIDE_ENGINE) && container.find(spec.last_name().as_bytes()).is_none();
+    own.flat_map(|spec| spec.subcommands).filter(is_added)
 }

@@ -4,7 +4,7 @@
 use super::Connection;
 use super::Stage;
 use super::memory::charged;
-use crate::commands::expected::{Expected, ReplyKind};
+use crate::commands::context::expected::{Expected, ReplyKind};
 use crate::features::blocking::Stop;
 use crate::features::subscriptions::message::Message;
 use crate::features::subscriptions::unread::Offer;

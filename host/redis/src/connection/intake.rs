@@ -1,8 +1,8 @@
 //! What a client has sent and the connection has not started yet.
 
-use crate::commands::sentinel_port;
-use crate::commands::session::Session;
-use crate::commands::table::{Commands, ParsedCommand};
+use crate::commands::context::session::Session;
+use crate::commands::dispatch::parse::{ParsedCommand, parse_command, parse_for_sentinel};
+use crate::commands::engine::catalog::Commands;
 use crate::protocol::input::{InputBuffer, Request};
 use crate::protocol::request::{Bounds, ProtocolError, TooLarge};
 use crate::state::ListenerState;
@@ -57,9 +57,9 @@ impl Intake {
             Request::Command(arguments) => {
                 self.received = self.input.last_command();
                 if session.discovery.port.is_sentinel() {
-                    sentinel_port::parse_command(arguments, listener)
+                    parse_for_sentinel(arguments, listener)
                 } else {
-                    commands.parse_command(arguments)
+                    parse_command(commands, arguments)
                 }
             }
             Request::Refused(TooLarge::NoMemory) => ParsedCommand::NoMemory,

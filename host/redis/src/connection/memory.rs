@@ -7,8 +7,8 @@
 //!   reads its replies does not notice this.
 
 use super::intake::Intake;
-use crate::commands::expected::Expected;
-use crate::commands::session::{ConnectionInfo, Session};
+use crate::commands::context::expected::Expected;
+use crate::commands::context::session::{ConnectionInfo, Session};
 use crate::memory::{Need, WaitingPlace};
 use crate::protocol::input::InputBuffer;
 use crate::protocol::transport::Transport;

@@ -34,10 +34,10 @@ mod socket;
 mod tests;
 
 use crate::access::newcomers::Standing;
-use crate::commands::active::ActiveCommands;
-use crate::commands::execute::end_session;
-use crate::commands::expected::Expected;
-use crate::commands::session::{ConnectionInfo, Session};
+use crate::commands::context::expected::Expected;
+use crate::commands::context::session::{ConnectionInfo, Session};
+use crate::commands::dispatch::active::ActiveCommands;
+use crate::commands::handlers::client::end_session;
 use crate::features::blocking::Stop;
 use crate::features::subscriptions::unread::UnreadMessages;
 use crate::protocol::transport::Transport;

@@ -9,10 +9,10 @@
 //! and the error that has caused it is held back. So a client that has seen an error is served
 //! again.
 
-use crate::commands::errors::retryable_error;
-use crate::commands::execute::Refused;
-use crate::commands::expected::Expected;
-use crate::commands::session::Session;
+use crate::commands::context::expected::Expected;
+use crate::commands::context::session::Session;
+use crate::commands::dispatch::execute::Refused;
+use crate::commands::dispatch::respond::retryable_error;
 use crate::commands::spec::IfRefused;
 use crate::features::counters::Counters;
 use crate::features::transaction::Queue;

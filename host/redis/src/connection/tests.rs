@@ -199,7 +199,8 @@ async fn one_turn_of_a_connection_is_short_however_much_it_has_sent() {
     // The connection continues on its own in further turns.
     while pair.worker.listener.counters.commands.get() < commands as u64 {
         pair.drive().await;
-        pair.client.try_read(&mut vec![0; 1 << 20]).unwrap_or_default();
+        // There may be no reply yet.
+        pair.client.try_read(&mut vec![0; 1 << 20]).ok();
     }
 }
 

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Identifies a command.
-#[derive(Copy, Clone, Debug)]
+#[derive(Copy, Clone, Debug, Default)]
 pub(crate) enum CommandName {
+    #[default]
     None,
     /// A command of the listener, in lower case.
     Builtin(&'static str),

@@ -226,7 +226,7 @@ impl Tracking {
         if (0..ENTRIES_PER_TURN).all(|_| self.all.shrink(own, Table::forget_one)) {
             tokio::task::yield_now().await;
         } else if own.table.lock().evicted.is_empty() {
-            tokio::time::timeout(MEMORY_WAIT_TIMEOUT, own.has_work.notified()).await.unwrap_or_default();
+            tokio::time::timeout(MEMORY_WAIT_TIMEOUT, own.has_work.notified()).await.ok();
         }
     }
 

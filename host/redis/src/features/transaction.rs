@@ -20,20 +20,23 @@ pub(crate) enum Watch {
 }
 
 /// What a transaction has to know about a command of the listener.
-pub(crate) trait Queueable {
-    /// Returns whether the reply is so short that a transaction may contain thousands of them.
-    fn is_short(&self) -> bool;
-    /// Returns whether the reply repeats names that the client has chosen.
-    fn describes_client(&self) -> bool;
-    /// Returns whether the command changes the database.
-    fn selects(&self) -> bool;
+#[derive(Copy, Clone, Debug)]
+pub(crate) struct QueuedBuiltin {
+    /// The name of its row in the table.
+    pub(crate) name: &'static str,
+    /// Whether the reply is so short that a transaction may contain thousands of them.
+    pub(crate) is_short: bool,
+    /// Whether the reply repeats names that the client has chosen.
+    pub(crate) describes_client: bool,
+    /// Whether the command changes the database.
+    pub(crate) selects: bool,
 }
 
 /// The commands since MULTI.
 #[derive(Debug)]
-pub(crate) struct Queue<B> {
+pub(crate) struct Queue {
     pub(crate) since: Instant,
-    pub(crate) commands: Vec<QueuedCommand<B>>,
+    pub(crate) commands: Vec<QueuedCommand>,
     /// Whether a command was refused while queueing, so that EXEC does nothing.
     pub(crate) is_aborted: bool,
     /// Whether one of the commands is SELECT.
@@ -52,8 +55,8 @@ pub(crate) struct Queue<B> {
 
 /// A command in a transaction.
 #[derive(Debug)]
-pub(crate) enum QueuedCommand<B> {
-    Builtin(B, Vec<Bytes>),
+pub(crate) enum QueuedCommand {
+    Builtin(QueuedBuiltin, Vec<Bytes>),
     Engine(Vec<Bytes>),
     /// A PUBLISH, and the number of its receivers.
     Publish(Vec<Bytes>, usize),
@@ -70,8 +73,8 @@ pub(crate) enum QueueError {
     Descriptions,
 }
 
-impl<B: Queueable> Queue<B> {
-    pub(crate) fn new() -> Queue<B> {
+impl Queue {
+    pub(crate) fn new() -> Queue {
         Queue {
             since: Instant::now(),
             commands: Vec::new(),
@@ -105,13 +108,21 @@ impl<B: Queueable> Queue<B> {
         }
     }
 
+    /// Returns the commands of the engine.
+    pub(crate) fn of_engine(&self) -> impl Iterator<Item = &[Bytes]> {
+        self.commands.iter().filter_map(|command| match command {
+            QueuedCommand::Engine(arguments) => Some(&arguments[..]),
+            QueuedCommand::Builtin(..) | QueuedCommand::Publish(..) => None,
+        })
+    }
+
     /// Counts bytes that EXEC adds to the next command.
     pub(crate) fn add_bytes(&mut self, bytes: usize) {
         self.bytes += if self.is_aborted { 0 } else { bytes };
     }
 
     /// Adds a command.
-    pub(crate) fn push(&mut self, command: QueuedCommand<B>, limits: &RequestLimits) -> Result<(), QueueError> {
+    pub(crate) fn push(&mut self, command: QueuedCommand, limits: &RequestLimits) -> Result<(), QueueError> {
         if self.is_aborted {
             return Ok(());
         }
@@ -125,19 +136,19 @@ impl<B: Queueable> Queue<B> {
         if self.bytes + bytes > limits.command_bytes() {
             return Err(QueueError::Limit(Oversize::Transaction));
         }
-        if matches!(&command, QueuedCommand::Builtin(builtin, _) if !builtin.is_short()) {
+        if matches!(&command, QueuedCommand::Builtin(builtin, _) if !builtin.is_short) {
             if self.long >= TRANSACTION_DESCRIPTIONS_MAX {
                 return Err(QueueError::Descriptions);
             }
             self.long += 1;
         }
-        if matches!(&command, QueuedCommand::Builtin(builtin, _) if builtin.describes_client()) {
+        if matches!(&command, QueuedCommand::Builtin(builtin, _) if builtin.describes_client) {
             if self.about_client >= TRANSACTION_COMMANDS_MAX {
                 return Err(QueueError::AboutClient);
             }
             self.about_client += 1;
         }
-        self.selects |= matches!(&command, QueuedCommand::Builtin(builtin, _) if builtin.selects());
+        self.selects |= matches!(&command, QueuedCommand::Builtin(builtin, _) if builtin.selects);
         self.writes |= matches!(&command, QueuedCommand::Publish(..));
         self.bytes += bytes;
         self.commands.push(match command {
@@ -166,23 +177,9 @@ mod tests {
 
     const FIXED: &RequestLimits = &RequestLimits { entry: None, long_arguments: false };
 
-    impl Queueable for () {
-        fn is_short(&self) -> bool {
-            true
-        }
-
-        fn describes_client(&self) -> bool {
-            false
-        }
-
-        fn selects(&self) -> bool {
-            false
-        }
-    }
-
     #[test]
     fn a_queued_transaction_is_limited_and_copies_its_arguments() {
-        let mut queue = Queue::<()>::new();
+        let mut queue = Queue::new();
         let large = Bytes::from(vec![b'x'; 1 << 20]);
         queue
             .push(QueuedCommand::Engine(vec![large.slice(..3), large.slice(5..5), large.slice(7..8)]), FIXED)
@@ -197,7 +194,7 @@ mod tests {
             queue.push(QueuedCommand::Engine(words("get k")), FIXED),
             Err(QueueError::Limit(Oversize::Commands))
         );
-        let mut queue = Queue::<()>::new();
+        let mut queue = Queue::new();
         for _ in 1..TRANSACTION_BYTES_MAX / large.len() {
             queue.push(QueuedCommand::Engine(vec![large.clone()]), FIXED).expect("it fits");
         }

@@ -157,7 +157,7 @@ impl Tls {
             let taken = self.session.read_tls(&mut encrypted)?;
             if let Err(error) = self.session.process_new_packets() {
                 // Send the alert, which tells the client the reason.
-                self.flush().unwrap_or_default();
+                self.flush().ok();
                 return Err(io::Error::new(ErrorKind::InvalidData, error));
             }
             if self.take_plaintext(into)? || taken == 0 {

@@ -102,7 +102,7 @@ pub(crate) async fn accept(worker: Rc<Worker>, mut sockets: Sockets, entrances: 
                 let connection = register(&worker, thread, last_id, transport, peer, local);
                 connection.lock().set_port(port);
                 // An error means that the thread has ended, which ends the listener.
-                entrances[thread].connections.send((last_id, connection)).unwrap_or_default();
+                entrances[thread].connections.send((last_id, connection)).ok();
             }
             Err(error) => {
                 let address = worker.listener.shared.address;
@@ -130,13 +130,14 @@ fn welcome(worker: &Worker, stream: TcpStream, peer: SocketAddr) -> Option<(Tran
             format_args!("connection refused: the limit of {limit} connections is reached"),
         );
         if worker.listener.options.tls.is_none() {
-            stream.try_write(b"-ERR max number of clients reached\r\n").map(drop).unwrap_or_default();
+            // The connection is closed even if the client does not get the reason.
+            stream.try_write(b"-ERR max number of clients reached\r\n").ok();
         }
         return None;
     }
     // These options are not essential, so errors are ignored.
-    stream.set_nodelay(true).unwrap_or_default();
-    keep_alive(&stream).unwrap_or_default();
+    stream.set_nodelay(true).ok();
+    keep_alive(&stream).ok();
     let local = stream.local_addr().unwrap_or(worker.listener.shared.address);
     match worker.listener.shared.credentials.tls().map(ServerConnection::new) {
         None => Some((Transport::plain(stream), local)),

@@ -107,6 +107,7 @@ struct OtherThreads {
 impl OtherThreads {
     async fn start(&mut self, common: Common, thread: usize, backend: impl Backend + Send) -> io::Result<Entrance> {
         let (stop, stopped) = oneshot::channel();
+        // Sending fails only if the start was cancelled.
         let (tell, started) = oneshot::channel();
         let work = move || match tokio::runtime::Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => runtime.block_on(async {

@@ -206,6 +206,7 @@ impl Task {
             } else {
                 Some(response)
             };
+            // An error means that the task has ended.
             drop(sender.send(other));
         });
         response.await.unwrap_or_else(|_| Some(no_response()))
@@ -220,6 +221,7 @@ impl Task {
 
     async fn ask(&self, body: RequestBody, timeout_ms: u32, client: Weak<()>) -> Response {
         let (sender, response) = oneshot::channel();
+        // An error means that the task has ended.
         self.submit(body, timeout_ms, client, |response| drop(sender.send(response)));
         response.await.unwrap_or_else(|_| no_response())
     }

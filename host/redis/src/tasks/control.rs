@@ -1,6 +1,6 @@
 //! What clients do to other connections: CLIENT KILL, and the end of CLIENT PAUSE.
 
-use crate::commands::client;
+use crate::commands::handlers::client;
 use crate::features::pause::Paused;
 use crate::replies::inbox::Completion;
 use crate::state::clients::KillReply;

@@ -4,7 +4,7 @@
 //! page, INFO shows the result of the last count of all pages, and causes a new one. INFO is most
 //! needed when something is wrong, so it leaves out a number that is not known in time.
 
-use crate::commands::table::ParsedCommand;
+use crate::commands::dispatch::parse::{ParsedCommand, parse_command};
 use crate::features::long_counts::{AGE_MAX, Counted};
 use crate::replies::inbox::{Completion, Counts, KeyCount};
 use crate::worker::Worker;
@@ -82,19 +82,14 @@ pub(crate) async fn count_all_pages(worker: Rc<Worker>) -> Infallible {
 /// Sends a read at once, if the engine has it. A prompt reply is more useful than an exact one.
 fn read(worker: &Worker, database: u8, command: Vec<Bytes>) -> impl Future<Output = Option<Reply>> + use<> {
     let listener = &worker.listener;
-    let response = match worker.commands().parse_command(command) {
-        ParsedCommand::Engine { writes: false, arguments, .. } => {
+    let response =
+        if let ParsedCommand::Engine { writes: false, arguments, .. } = parse_command(&worker.commands(), command) {
             let arguments = Context { database, ..Context::default() }.attach(arguments);
             let request = CommandRequest { arguments, consistency: Consistency::Stale, id: None };
             Some(listener.ask(RequestBody::IncidentalRead(request), listener.options.timeout_ms.min(TIMEOUT_MS)))
-        }
-        ParsedCommand::Engine { .. }
-        | ParsedCommand::Builtin { .. }
-        | ParsedCommand::Rejected { .. }
-        | ParsedCommand::NoEngineYet
-        | ParsedCommand::NoMemory
-        | ParsedCommand::HttpRequest => None,
-    };
+        } else {
+            None
+        };
     async {
         let Response::Reply(value) = response?.await else { return None };
         Reply::parse(&value).ok()

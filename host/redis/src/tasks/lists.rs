@@ -1,6 +1,6 @@
 //! Creates the replies to CLIENT LIST and PUBSUB CHANNELS, which may be too long for one turn.
 
-use crate::commands::client;
+use crate::commands::handlers::client;
 use crate::replies::inbox::Completion;
 use crate::worker::Worker;
 use bytes::Bytes;

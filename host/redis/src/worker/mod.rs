@@ -4,8 +4,8 @@ pub(crate) mod connections;
 
 use crate::access::patterns::Patterns;
 use crate::backend::Backend;
-use crate::commands::active::ActiveCommands;
-use crate::commands::table::Commands;
+use crate::commands::dispatch::active::ActiveCommands;
+use crate::commands::engine::catalog::Commands;
 use crate::connection::Turn;
 use crate::connection::control::Pushed;
 use crate::features::subscriptions::message::Message;

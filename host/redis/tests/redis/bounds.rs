@@ -11,7 +11,7 @@ use std::time::Duration;
 
 #[test]
 fn a_client_that_asks_faster_than_it_is_answered_is_held_back() {
-    let server = Server::start(Fake::start(Order::Held), Options::default());
+    let server = Server::plain(Order::Held);
     let mut client = server.client();
     let mut writer = client.get_ref().try_clone().expect("a socket");
     let commands = 3_000;
@@ -29,11 +29,12 @@ fn a_client_that_asks_faster_than_it_is_answered_is_held_back() {
 
 #[test]
 fn large_commands_are_held_back_by_their_bytes() {
-    let server = Server::start(Fake::start(Order::Held), Options::default());
+    let server = Server::plain(Order::Held);
     let client = server.client();
     let mut writer = client.get_ref().try_clone().expect("a socket");
     let command = array(&[b"SET", b"k", &vec![b'x'; 1 << 20]]);
-    let asking = std::thread::spawn(move || (0..60).for_each(|_| writer.write_all(&command).unwrap_or_default()));
+    // The listener may end before it has read everything.
+    let asking = std::thread::spawn(move || (0..60).for_each(|_| drop(writer.write_all(&command))));
     // The first command runs alone; after its response, several may be in progress.
     server.fake.wait_for(1);
     server.fake.release(None);
@@ -49,7 +50,7 @@ fn large_commands_are_held_back_by_their_bytes() {
 #[test]
 #[ignore = "slow"]
 fn a_client_that_does_not_read_makes_the_node_read_no_more_for_it() {
-    let server = Server::start(Fake::start(Order::AsTheyCome), Options::default());
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     client.send(array(&[b"SET", b"k", &vec![b'x'; 1 << 20]]));
     assert_eq!(client.text(), "+OK\r\n");
@@ -86,7 +87,7 @@ fn held_for_the_slow(list: &str) -> usize {
 #[test]
 #[ignore = "slow"]
 fn unread_replies_of_any_size_stay_within_the_budget_and_none_is_lost() {
-    let server = Server::start(Fake::start(Order::AsTheyCome), Options::default());
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     client.send(array(&[b"SET", b"k", &vec![b'x'; 1 << 20]]));
     assert_eq!(client.text(), "+OK\r\n");
@@ -222,7 +223,7 @@ fn a_connection_over_the_limit_gets_an_error_until_another_one_closes() {
 
 #[test]
 fn a_thousand_connections_are_served_at_once() {
-    let server = Server::start(Fake::start(Order::AsTheyCome), Options::default());
+    let server = Server::plain(Order::AsTheyCome);
     let mut clients: Vec<_> = (0..400).map(|_| server.client()).collect();
     for client in &mut clients {
         client.send("INCR n\r\n");
@@ -236,7 +237,7 @@ fn a_thousand_connections_are_served_at_once() {
 
 #[test]
 fn values_and_commands_over_the_limit_are_refused_and_the_connection_goes_on() {
-    let server = Server::start(Fake::start(Order::AsTheyCome), Options::default());
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     let value = vec![b'x'; 1 << 20];
     client.send(array(&[b"SET", b"k", &[&value[..], b"x"].concat()]));

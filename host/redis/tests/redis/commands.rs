@@ -1,16 +1,11 @@
 //! Tests the commands of the listener that are not compared with a real Redis.
 
-use crate::fake::{Fake, Order};
+use crate::fake::Order;
 use crate::harness::Server;
-use outboard_redis::Options;
-
-fn server() -> Server {
-    Server::start(Fake::start(Order::AsTheyCome), Options::default())
-}
 
 #[test]
 fn info_has_what_tools_look_for() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     client.ask("SET a 1");
     client.ask("SET b 1");
@@ -54,7 +49,7 @@ fn info_has_what_tools_look_for() {
 
 #[test]
 fn counters_count_and_can_be_set_back() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     for _ in 0..10 {
         client.ask("PING");
@@ -74,7 +69,7 @@ fn counters_count_and_can_be_set_back() {
 
 #[test]
 fn client_list_shows_every_connection_and_client_info_its_own() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let mut one = server.client();
     let mut two = server.client();
     one.ask("CLIENT SETNAME one");
@@ -106,7 +101,7 @@ fn client_list_shows_every_connection_and_client_info_its_own() {
 
 #[test]
 fn numbers_of_connections_are_not_used_again() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let ids: Vec<String> = (0..5).map(|_| server.client().ask("CLIENT ID")).collect();
     let mut sorted = ids.clone();
     sorted.sort();
@@ -116,7 +111,7 @@ fn numbers_of_connections_are_not_used_again() {
 
 #[test]
 fn time_returns_the_time_of_the_cluster_and_wait_counts_the_other_replicas() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     // This is the time that decides which keys have expired, not the clock of the machine.
     assert_eq!(client.ask("TIME"), "*2\r\n$10\r\n1234567890\r\n$2\r\n12\r\n");
@@ -129,7 +124,7 @@ fn time_returns_the_time_of_the_cluster_and_wait_counts_the_other_replicas() {
 
 #[test]
 fn wait_comes_behind_the_writes_before_it() {
-    let server = Server::start(Fake::start(Order::Held), Options::default());
+    let server = Server::plain(Order::Held);
     let mut client = server.client();
     // A command that does not wait lets the next write start at once.
     client.send("SET a 1\r\nPING\r\nSET b 1\r\n");
@@ -154,7 +149,7 @@ fn wait_comes_behind_the_writes_before_it() {
 
 #[test]
 fn config_get_returns_the_actual_settings() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     assert_eq!(client.ask("CONFIG GET appendonly"), "*2\r\n$10\r\nappendonly\r\n$3\r\nyes\r\n");
     assert_eq!(client.ask("CONFIG GET save"), "*2\r\n$4\r\nsave\r\n$0\r\n\r\n");
@@ -167,7 +162,7 @@ fn config_get_returns_the_actual_settings() {
 
 #[test]
 fn commands_of_the_engine_are_documented_from_its_manifest() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     let docs = client.ask("COMMAND DOCS SET");
     for word in [
@@ -209,7 +204,7 @@ fn commands_of_the_engine_are_documented_from_its_manifest() {
 
 #[test]
 fn the_slow_log_has_the_latest_commands_of_the_engine_and_no_password() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     assert_eq!(client.ask("CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 2"), "+OK\r\n");
     let long = format!("DEL {} {}", "k".repeat(130), "k ".repeat(40));
@@ -232,7 +227,7 @@ fn the_slow_log_has_the_latest_commands_of_the_engine_and_no_password() {
 
 #[test]
 fn waitaof_counts_the_disks_of_a_majority() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     assert_eq!(client.ask("WAITAOF 1 1 0"), "*2\r\n:1\r\n:1\r\n");
     for line in ["WAITAOF 2 0 0", "WAITAOF x 0 0", "WAITAOF 0 -1 0", "WAITAOF 0 0 -1"] {
@@ -242,7 +237,7 @@ fn waitaof_counts_the_disks_of_a_majority() {
 
 #[test]
 fn the_options_of_tracking_are_checked_and_shown() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     for options in
         ["MAYBE", "ON PREFIX a", "ON BCAST OPTIN", "ON REDIRECT 99", "ON BCAST PREFIX a PREFIX ab", "ON PREFIX"]

@@ -1,14 +1,9 @@
 //! Tests clients of other protocols, and malformed and random bytes.
 
 use crate::damage::damaged;
-use crate::fake::{Fake, Order};
+use crate::fake::Order;
 use crate::harness::{Server, array};
 use outboard_raft::SplitMix64;
-use outboard_redis::Options;
-
-fn server() -> Server {
-    Server::start(Fake::start(Order::AsTheyCome), Options::default())
-}
 
 fn nothing_was_asked(server: &Server) {
     let requests = server.fake.state().requests.lock().expect("no panics");
@@ -17,7 +12,7 @@ fn nothing_was_asked(server: &Server) {
 
 #[test]
 fn http_is_answered_and_closed_and_no_command_of_it_is_executed() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     for request in [
         "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n",
         "POST /x HTTP/1.1\r\nHost: localhost\r\nContent-Length: 11\r\n\r\nSET k evil\r\n",
@@ -39,7 +34,7 @@ fn http_is_answered_and_closed_and_no_command_of_it_is_executed() {
 
 #[test]
 fn words_of_http_in_any_form_end_the_connection() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     for stream in [array(&[b"POST", b"/"]), array(&[b"Host:", b"x"]), b"Host: x\r\nSET k evil\r\n".to_vec()] {
         let mut client = server.client();
         client.send([stream, b"SET k evil\r\n".to_vec()].concat());
@@ -50,7 +45,7 @@ fn words_of_http_in_any_form_end_the_connection() {
 
 #[test]
 fn a_tls_client_on_a_plain_port_is_closed() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     client.send(b"\x16\x03\x01\x00\xa5\x01\x00\x00\xa1\x03\x03");
     assert_eq!(client.rest(), b"");
@@ -65,7 +60,7 @@ fn a_tls_client_on_a_plain_port_is_closed() {
 
 #[test]
 fn malformed_input_gets_an_error_after_the_earlier_replies_and_closes_the_connection() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     for (stream, error) in [
         (&b"*1000000000\r\n"[..], "invalid multibulk length"),
         (b"*2\r\n$3\r\nGET\r\n$-5\r\n", "invalid bulk length"),
@@ -85,7 +80,7 @@ fn malformed_input_gets_an_error_after_the_earlier_replies_and_closes_the_connec
 
 #[test]
 fn a_client_can_read_a_protocol_error_while_it_is_still_sending() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     let much = [&b"*1\r\nx\r\n"[..], &vec![b'y'; 3 << 20]].concat();
     client.try_send(&much);
@@ -94,14 +89,13 @@ fn a_client_can_read_a_protocol_error_while_it_is_still_sending() {
 
 #[test]
 fn garbage_of_every_kind_leaves_the_listener_unharmed() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let mut random = SplitMix64::new(1);
     for round in 0..200 {
         let garbage: Vec<u8> =
             (0..round * 7).map(|_| b"*$\r\n012 \"'GETPING\0\xff"[random.below(19) as usize]).collect();
         let mut client = server.client();
-        client.try_send(&garbage);
-        client.get_ref().shutdown(std::net::Shutdown::Write).unwrap_or_default();
+        client.send_last(&garbage);
         client.rest();
     }
     assert_eq!(server.client().ask("PING"), "+PONG\r\n");
@@ -109,12 +103,11 @@ fn garbage_of_every_kind_leaves_the_listener_unharmed() {
 
 #[test]
 fn damage_of_every_kind_leaves_the_listener_unharmed_and_the_neighbours_served() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let mut other = server.client();
     for seed in 0..1_000 {
         let mut client = server.client();
-        client.try_send(&damaged(seed));
-        client.get_ref().shutdown(std::net::Shutdown::Write).unwrap_or_default();
+        client.send_last(&damaged(seed));
         client.rest();
         assert_eq!(other.ask("ECHO here"), "$4\r\nhere\r\n", "after seed {seed}");
     }

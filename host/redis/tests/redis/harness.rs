@@ -1,7 +1,7 @@
 //! A listener on its own threads, a client that returns replies unchanged, and a real
 //! `redis-server` for comparison.
 
-use crate::fake::Fake;
+use crate::fake::{Fake, Order};
 use outboard_redis::{Options, serve_on_ports};
 use outboard_test_support::{RedisServer, Value};
 use outboard_wire::listeners::Port;
@@ -31,6 +31,11 @@ impl Server {
     pub(crate) fn start(fake: Fake, options: Options) -> Server {
         let threads = std::env::var("LISTENER_THREADS").map_or(3, |text| text.parse().expect("a number"));
         Server::on_threads(fake, options, threads)
+    }
+
+    /// Starts a listener with the default options.
+    pub(crate) fn plain(order: Order) -> Server {
+        Server::start(Fake::start(order), Options::default())
     }
 
     pub(crate) fn on_threads(fake: Fake, options: Options, threads: usize) -> Server {
@@ -143,7 +148,7 @@ impl<S: Read + Write> Client<S> {
 
     /// Sends data, ignoring errors, because the listener may already have closed the connection.
     pub(crate) fn try_send(&mut self, bytes: &[u8]) {
-        self.stream.get_mut().write_all(bytes).unwrap_or_default();
+        self.stream.get_mut().write_all(bytes).ok();
     }
 
     /// Returns the next reply. It is empty at the end of the stream, even after an error.
@@ -189,6 +194,12 @@ impl<S: Read + Write> Client<S> {
 }
 
 impl Client<TcpStream> {
+    /// Like [`Self::try_send`], and then closes this direction of the connection.
+    pub(crate) fn send_last(&mut self, bytes: &[u8]) {
+        self.try_send(bytes);
+        self.get_ref().shutdown(std::net::Shutdown::Write).ok();
+    }
+
     /// Ends the connection with a TCP reset.
     pub(crate) fn reset(self) {
         rustix::net::sockopt::set_socket_linger(self.stream.get_ref(), Some(Duration::ZERO)).expect("a socket");

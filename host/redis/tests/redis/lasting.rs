@@ -3,20 +3,14 @@
 
 use crate::by_hand::{self, until};
 use crate::fake::{Fake, Order};
-use crate::harness::{Client, Server, array};
+use crate::harness::{Server, array};
+use crate::threads::number;
 use outboard_redis::Options;
 use outboard_redis::limits::{READ_BYTES, UNFINISHED_MEMORY_WAIT_TIMEOUT};
 use outboard_wire::client::{RequestBody, Response};
-use std::net::TcpStream;
 
 fn server(options: Options) -> Server {
     Server::start(Fake::start(Order::AsTheyCome), options)
-}
-
-fn field(client: &mut Client<TcpStream>, section: &str, name: &str) -> usize {
-    let text = client.ask(&format!("INFO {section}"));
-    let number = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-    number.expect("INFO has the field").parse().expect("a number")
 }
 
 #[test]
@@ -37,12 +31,12 @@ fn subscriptions_beyond_the_budget_are_refused_and_take_no_memory_from_requests(
         }
     }
     assert!((160..16_000).contains(&accepted));
-    assert_eq!(field(&mut client, "stats", "pubsub_channels"), accepted, "a refused command subscribes to nothing");
-    assert!(field(&mut client, "memory", "used_memory_clients") <= subscription_bytes_max);
+    assert_eq!(number(&mut client, "stats", "pubsub_channels"), accepted, "a refused command subscribes to nothing");
+    assert!(number(&mut client, "memory", "used_memory_clients") <= subscription_bytes_max);
     client.send(array(&[b"SET", b"k", &vec![b'x'; 1 << 20]]));
     assert_eq!(client.text(), "+OK\r\n");
     drop(subscribers);
-    until(|| field(&mut client, "memory", "used_memory_clients") == 0);
+    until(|| number(&mut client, "memory", "used_memory_clients") == 0);
 }
 
 #[test]
@@ -139,7 +133,7 @@ fn half_sent_commands_give_way_to_one_that_needs_more_than_half_of_the_memory() 
     let mut crowd: Vec<_> = (0..12).map(|_| server.client()).collect();
     crowd.iter_mut().for_each(|client| client.send(half));
     let mut client = server.client();
-    until(|| field(&mut client, "memory", "used_memory_clients") > 700_000);
+    until(|| number(&mut client, "memory", "used_memory_clients") > 700_000);
     client.send(array(&[b"SET", b"k", &vec![b'x'; 1 << 20]]));
     assert_eq!(client.text(), "+OK\r\n");
 }

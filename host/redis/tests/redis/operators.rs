@@ -1,18 +1,13 @@
 //! MONITOR, CLIENT KILL, CLIENT PAUSE, LASTSAVE and MEMORY STATS.
 
 use crate::by_hand::until;
-use crate::fake::{Fake, Order};
+use crate::fake::Order;
 use crate::harness::{Client, Server, array};
-use outboard_redis::Options;
 use outboard_test_support::{RedisServer, Value};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
 const OK: &str = "+OK\r\n";
-
-fn server() -> Server {
-    Server::start(Fake::start(Order::AsTheyCome), Options::default())
-}
 
 /// Returns the next line of MONITOR as its database and its words.
 pub(crate) fn shown<S: Read + Write>(monitor: &mut Client<S>) -> String {
@@ -32,7 +27,7 @@ fn address(client: &Client<TcpStream>) -> String {
 
 #[test]
 fn a_monitor_sees_the_commands_of_all_threads_in_order_and_no_password() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let mut clients: Vec<_> = (0..3).map(|_| server.client()).collect();
     let mut monitor = server.client();
     clients[0].ask("SET before 1");
@@ -63,7 +58,7 @@ fn a_monitor_sees_the_commands_of_all_threads_in_order_and_no_password() {
 
 #[test]
 fn a_monitor_that_does_not_read_is_disconnected_and_delays_nobody() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let (mut monitor, mut client) = (server.client(), server.client());
     assert_eq!(monitor.ask("MONITOR"), OK);
     let command = array(&[&b"MGET"[..], &[0; 1_000], &[0; 1_000], &[0; 1_000], &[0; 1_000]]);
@@ -81,7 +76,7 @@ fn a_monitor_that_does_not_read_is_disconnected_and_delays_nobody() {
 fn outside_the_lines_of_monitor_and_the_fields_of_memory_stats_are_those_of_redis() {
     let redis = RedisServer::of_version("7.2", &[]);
     let connect = || Client::new(TcpStream::connect(redis.address()).expect("it listens"));
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let every_byte: Vec<u8> = (0..=u8::MAX).collect();
     let [ours, theirs] =
         [(server.client(), server.client()), (connect(), connect())].map(|(mut monitor, mut client)| {
@@ -99,7 +94,7 @@ fn outside_the_lines_of_monitor_and_the_fields_of_memory_stats_are_those_of_redi
 
 #[test]
 fn client_kill_closes_the_selected_connections_of_all_threads() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let mut admin = server.client();
     let [mut by_address, mut by_id, mut subscriber, mut one, mut other] = [(); 5].map(|()| server.client());
     subscriber.ask("SUBSCRIBE news");
@@ -126,7 +121,7 @@ fn client_kill_closes_the_selected_connections_of_all_threads() {
 
 #[test]
 fn a_pause_of_writes_holds_back_writes_and_what_follows_them_until_it_is_ended() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let [mut admin, mut writer, mut queued] = [(); 3].map(|()| server.client());
     assert_eq!([queued.ask("MULTI"), queued.ask("INCR n")], [OK, "+QUEUED\r\n"]);
     assert_eq!([admin.ask("CLIENT PAUSE 600000 WRITE"), admin.ask("CLIENT PAUSE 0 WRITE")], [OK; 2]);
@@ -145,7 +140,7 @@ fn a_pause_of_writes_holds_back_writes_and_what_follows_them_until_it_is_ended()
 
 #[test]
 fn a_pause_of_all_commands_ends_by_itself_or_by_unpause() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let [mut admin, mut client] = [(); 2].map(|()| server.client());
     let began = std::time::Instant::now();
     assert_eq!(admin.ask("CLIENT PAUSE 200"), OK);
@@ -159,7 +154,7 @@ fn a_pause_of_all_commands_ends_by_itself_or_by_unpause() {
 
 #[test]
 fn lastsave_memory_stats_and_acl_list_describe_the_node() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     let seconds = Value::parse(client.ask("TIME").as_bytes()).elements()[0].number().expect("seconds");
     assert!(Value::parse(client.ask("LASTSAVE").as_bytes()).number().expect("seconds") >= seconds);

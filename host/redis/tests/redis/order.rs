@@ -1,21 +1,16 @@
 //! Tests that replies have the order of their commands, and that a connection sees its own commands
 //! in order.
 
-use crate::fake::{Fake, Order};
+use crate::fake::Order;
 use crate::harness::{Server, array};
 use bytes::Bytes;
 use outboard_raft::SplitMix64;
-use outboard_redis::Options;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
 use std::collections::BTreeMap;
 
-fn server(order: Order) -> Server {
-    Server::start(Fake::start(order), Options::default())
-}
-
 #[test]
 fn replies_keep_the_order_of_their_commands_whoever_answers_first() {
-    let server = server(Order::Shuffled(7));
+    let server = Server::plain(Order::Shuffled(7));
     let mut client = server.client();
     let mut stream = Vec::new();
     for n in 0..300 {
@@ -44,7 +39,7 @@ fn replies_keep_the_order_of_their_commands_whoever_answers_first() {
 #[test]
 fn a_connection_sees_its_own_commands_in_order_whatever_the_node_does_first() {
     for seed in 1..6 {
-        let server = server(Order::Shuffled(seed));
+        let server = Server::plain(Order::Shuffled(seed));
         let mut clients: Vec<_> = (0..4).map(|_| server.client()).collect();
         let mut random = SplitMix64::new(seed);
         // The replies that each connection must get. Every connection uses its own keys.
@@ -87,7 +82,7 @@ fn a_connection_sees_its_own_commands_in_order_whatever_the_node_does_first() {
 
 #[test]
 fn writes_wait_for_earlier_reads_but_reads_behind_writes_do_not_wait() {
-    let server = server(Order::Held);
+    let server = Server::plain(Order::Held);
     let mut client = server.client();
     client.send("GET a\r\nSET a 1\r\nGET a\r\nSET a 2\r\nGET a\r\n");
     for (count, kind) in [(1, "the read"), (4, "the first write and all commands behind it")] {
@@ -102,7 +97,7 @@ fn writes_wait_for_earlier_reads_but_reads_behind_writes_do_not_wait() {
 
 #[test]
 fn commands_that_arrive_together_are_submitted_in_few_batches() {
-    let server = server(Order::AsTheyCome);
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     client.send("SET a 1\r\n".repeat(100));
     (0..100).for_each(|_| assert_eq!(client.text(), "+OK\r\n"));
@@ -112,7 +107,7 @@ fn commands_that_arrive_together_are_submitted_in_few_batches() {
 
 #[test]
 fn reads_are_linearizable_unless_the_client_wished_otherwise() {
-    let server = server(Order::AsTheyCome);
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     for line in [
         "GET a",
@@ -154,7 +149,7 @@ fn each_ending_of_a_command_has_its_error() {
         (Response::Unknown("lost".into()), "-UNKNOWN "),
         (Response::Done, "-ERR "),
     ] {
-        let server = server(Order::Held);
+        let server = Server::plain(Order::Held);
         let mut client = server.client();
         client.send("SET k v\r\nPING\r\n");
         server.fake.wait_for(1);
@@ -168,7 +163,7 @@ fn each_ending_of_a_command_has_its_error() {
 #[test]
 fn a_read_and_a_watch_without_a_response_can_be_repeated() {
     for line in ["GET k", "WATCH k"] {
-        let server = server(Order::Held);
+        let server = Server::plain(Order::Held);
         let mut client = server.client();
         client.send(format!("{line}\r\n"));
         server.fake.wait_for(1);
@@ -179,7 +174,7 @@ fn a_read_and_a_watch_without_a_response_can_be_repeated() {
 
 #[test]
 fn without_an_engine_data_commands_get_a_loading_error_and_the_others_work() {
-    let server = server(Order::AsTheyCome);
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     server.fake.set_engine(false);
     assert!(client.ask("GET k").starts_with("-LOADING "));
@@ -193,7 +188,7 @@ fn without_an_engine_data_commands_get_a_loading_error_and_the_others_work() {
 
 #[test]
 fn replies_of_an_engine_come_in_the_version_that_was_asked_for() {
-    let server = server(Order::AsTheyCome);
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     assert_eq!(client.ask("MEDLEY"), "*2\r\n:1\r\n*3\r\n$3\r\n1.5\r\n$-1\r\n$30\r\n123456789012345678901234567890\r\n");
     client.ask("HELLO 3");
@@ -205,7 +200,7 @@ fn replies_of_an_engine_come_in_the_version_that_was_asked_for() {
 
 #[test]
 fn a_change_of_version_takes_effect_behind_the_commands_before_it() {
-    let server = server(Order::Held);
+    let server = Server::plain(Order::Held);
     let mut client = server.client();
     client.send("GET a\r\nHELLO 3\r\nGET a\r\n");
     server.fake.wait_for(1);
@@ -219,7 +214,7 @@ fn a_change_of_version_takes_effect_behind_the_commands_before_it() {
 
 #[test]
 fn a_client_that_has_closed_its_sending_side_gets_all_replies() {
-    let server = server(Order::Shuffled(3));
+    let server = Server::plain(Order::Shuffled(3));
     let mut client = server.client();
     client.send("SET a 1\r\n".repeat(50) + "GET a\r\nhalf a comm");
     client.get_ref().shutdown(std::net::Shutdown::Write).expect("open");
@@ -230,7 +225,7 @@ fn a_client_that_has_closed_its_sending_side_gets_all_replies() {
 
 #[test]
 fn replies_that_arrive_when_the_listener_stops_are_still_written() {
-    let mut server = server(Order::Held);
+    let mut server = Server::plain(Order::Held);
     let mut client = server.client();
     client.send("SET a 1\r\n");
     server.fake.wait_for(1);
@@ -241,7 +236,7 @@ fn replies_that_arrive_when_the_listener_stops_are_still_written() {
 
 #[test]
 fn replies_for_a_closed_connection_are_not_sent_to_another_client() {
-    let server = server(Order::Held);
+    let server = Server::plain(Order::Held);
     for _ in 0..3 {
         let mut gone = server.client();
         gone.send("SET a 1\r\nSET b 1\r\n");
@@ -262,7 +257,7 @@ fn replies_for_a_closed_connection_are_not_sent_to_another_client() {
 
 #[test]
 fn large_values_go_through_in_both_directions_and_hold_any_bytes() {
-    let server = server(Order::AsTheyCome);
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     let value: Bytes = (0..1 << 20).map(|n: u32| (n.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
     for length in [0, 1, 511, 4_096, 16_383, 16_384, 65_535, 65_536, 100_000, 700_000, 1 << 20] {

@@ -108,7 +108,7 @@ fn a_refused_command_leaves_no_transaction_half_done_and_no_reply_too_many() {
 
 #[test]
 fn a_pipeline_that_begins_without_an_engine_does_not_go_on() {
-    let server = Server::start(Fake::start(Order::AsTheyCome), Options::default());
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     server.fake.set_engine(false);
     client.send("INCR n\r\nPUBLISH news x\r\n");

@@ -43,7 +43,7 @@ fn field(client: &mut Client<TcpStream>, section: &str, name: &str) -> String {
     text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).unwrap_or_default().to_owned()
 }
 
-fn number(client: &mut Client<TcpStream>, section: &str, name: &str) -> usize {
+pub(crate) fn number(client: &mut Client<TcpStream>, section: &str, name: &str) -> usize {
     field(client, section, name).parse().expect("INFO has the number")
 }
 

@@ -1,15 +1,10 @@
 //! Runs the tools that come with Redis.
 
-use crate::fake::{Fake, Order};
+use crate::fake::Order;
 use crate::harness::{Server, array};
-use outboard_redis::Options;
 use outboard_test_support::require_program;
 use std::io::Write;
 use std::process::{Command, Stdio};
-
-fn server() -> Server {
-    Server::start(Fake::start(Order::AsTheyCome), Options::default())
-}
 
 /// Runs a tool against the listener.
 fn run(tool: &str, server: &Server, arguments: &[&str], input: &[u8]) -> String {
@@ -33,7 +28,7 @@ fn run(tool: &str, server: &Server, arguments: &[&str], input: &[u8]) -> String 
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_redis_cli_reads_writes_and_scans() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let input = b"set mykey myvalue\nget mykey\nKEYS *\nMULTI\nincr n\nEXEC\nnosuch a\ninfo cluster\n";
     let text = run("redis-cli", &server, &[], input);
     for line in [
@@ -58,7 +53,7 @@ fn outside_redis_cli_reads_writes_and_scans() {
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_redis_cli_pipe_loads_a_stream() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let stream: Vec<u8> = (0..5_000).flat_map(|n| array(&[b"SET", format!("k{n}").as_bytes(), b"v"])).collect();
     let text = run("redis-cli", &server, &["--pipe"], &stream);
     assert!(text.contains("errors: 0, replies: 5000"), "{text}");
@@ -68,7 +63,7 @@ fn outside_redis_cli_pipe_loads_a_stream() {
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_redis_benchmark_runs_with_and_without_a_pipeline() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     for pipeline in ["1", "16"] {
         let arguments = ["-t", "ping,set,get,incr,mset", "-n", "2000", "-c", "20", "-q", "-r", "100", "-P", pipeline];
         let text = run("redis-benchmark", &server, &arguments, b"");
@@ -82,7 +77,7 @@ fn outside_redis_benchmark_runs_with_and_without_a_pipeline() {
 #[test]
 #[ignore = "needs outside programs"]
 fn outside_redis_cli_shows_hints_from_the_manifest() {
-    let server = server();
+    let server = Server::plain(Order::AsTheyCome);
     let text = run("redis-cli", &server, &[], b"help set\nhelp multi\nhelp client setname\n");
     // Remove the colours.
     let text = text.split('\x1b').map(|part| part.split_once('m').map_or(part, |(_, rest)| rest)).collect::<String>();

@@ -1,13 +1,8 @@
 //! Tests of MULTI, EXEC and WATCH that are not a comparison with Redis.
 
-use crate::fake::{Fake, Order};
+use crate::fake::Order;
 use crate::harness::{Server, array};
-use outboard_redis::Options;
 use outboard_wire::client::{RequestBody, Response, TransactionRequest, UpdateRequest};
-
-fn server(order: Order) -> Server {
-    Server::start(Fake::start(order), Options::default())
-}
 
 fn requests(server: &Server) -> Vec<RequestBody> {
     server.fake.state().requests.lock().expect("no panics").clone()
@@ -15,7 +10,7 @@ fn requests(server: &Server) -> Vec<RequestBody> {
 
 #[test]
 fn a_transaction_is_one_request_and_its_own_commands_keep_their_places() {
-    let server = server(Order::AsTheyCome);
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     client.send("MULTI\r\nPING\r\nSET a 1\r\nECHO x\r\nINCR a\r\nEXEC\r\nGET a\r\n");
     assert_eq!(client.text(), "+OK\r\n");
@@ -32,7 +27,7 @@ fn a_transaction_is_one_request_and_its_own_commands_keep_their_places() {
 
 #[test]
 fn a_refused_command_undoes_the_whole_transaction() {
-    let server = server(Order::AsTheyCome);
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     client.ask("SET text abc");
     for (line, why) in [("INCR text", "value is not an integer or out of range"), ("TRAP", "the engine trapped")] {
@@ -56,7 +51,7 @@ fn a_transaction_whose_outcome_is_unknown_is_not_called_aborted() {
         // One reply for two commands.
         (Response::Replies(vec!["+OK\r\n".into()]), "-UNKNOWN "),
     ] {
-        let server = server(Order::Held);
+        let server = Server::plain(Order::Held);
         let mut client = server.client();
         for line in ["MULTI", "SET a 1", "SET b 1"] {
             client.ask(line);
@@ -71,7 +66,7 @@ fn a_transaction_whose_outcome_is_unknown_is_not_called_aborted() {
 
 #[test]
 fn exec_waits_for_a_watch_and_uses_it_only_once() {
-    let server = server(Order::Shuffled(9));
+    let server = Server::plain(Order::Shuffled(9));
     let mut one = server.client();
     let mut other = server.client();
     one.send("WATCH k\r\nGET k\r\nMULTI\r\nSET k 1\r\nEXEC\r\nMULTI\r\nSET k 2\r\nEXEC\r\n");
@@ -103,7 +98,7 @@ fn exec_waits_for_a_watch_and_uses_it_only_once() {
 
 #[test]
 fn exec_is_nil_after_a_change_of_a_watched_key_even_if_no_command_is_for_the_engine() {
-    let server = server(Order::AsTheyCome);
+    let server = Server::plain(Order::AsTheyCome);
     let mut one = server.client();
     let mut other = server.client();
     for (queued, untouched) in [("PING", "*1\r\n+PONG\r\n"), ("", "*0\r\n")] {
@@ -121,7 +116,7 @@ fn exec_is_nil_after_a_change_of_a_watched_key_even_if_no_command_is_for_the_eng
 
 #[test]
 fn exec_executes_nothing_after_a_failed_watch() {
-    let server = server(Order::Held);
+    let server = Server::plain(Order::Held);
     let mut client = server.client();
     client.send("WATCH k\r\n");
     server.fake.wait_for(1);
@@ -144,7 +139,7 @@ fn exec_executes_nothing_after_a_failed_watch() {
 #[test]
 fn a_watch_is_removed_when_its_transaction_or_connection_ends() {
     for ending in ["UNWATCH", "RESET", "QUIT", "MULTI | DISCARD", "MULTI | FOO | EXEC", "MULTI | EXEC x", ""] {
-        let server = server(Order::AsTheyCome);
+        let server = Server::plain(Order::AsTheyCome);
         let mut client = server.client();
         client.ask("WATCH k");
         ending.split(" | ").filter(|line| !line.is_empty()).for_each(|line| drop(client.ask(line)));
@@ -159,7 +154,7 @@ fn a_watch_is_removed_when_its_transaction_or_connection_ends() {
 #[test]
 fn a_watch_is_removed_if_its_client_disconnects_before_the_response() {
     for reset in [false, true] {
-        let server = server(Order::Held);
+        let server = Server::plain(Order::Held);
         let mut client = server.client();
         client.send("WATCH k\r\n");
         server.fake.wait_for(1);
@@ -177,7 +172,7 @@ fn a_watch_is_removed_if_its_client_disconnects_before_the_response() {
 
 #[test]
 fn a_transaction_is_bounded() {
-    let server = server(Order::AsTheyCome);
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     client.ask("MULTI");
     let value = vec![b'x'; 1 << 20];
@@ -213,7 +208,7 @@ fn a_transaction_is_bounded() {
 
 #[test]
 fn logins_and_lists_of_clients_do_not_stand_in_transactions() {
-    let server = server(Order::AsTheyCome);
+    let server = Server::plain(Order::AsTheyCome);
     let mut client = server.client();
     for line in ["AUTH default x", "HELLO 3", "CLIENT LIST"] {
         client.ask("MULTI");

@@ -5,7 +5,6 @@ use crate::fake::{Fake, Order};
 use crate::harness::{Client, Redis, Server, array};
 use outboard_redis::Options;
 use std::io::{Read, Write};
-use std::net::Shutdown;
 
 /// Each line is one connection, with commands that are sent one after the other. The listener and
 /// Redis must give the same replies.
@@ -146,7 +145,7 @@ fn sorted(reply: &str) -> String {
 #[ignore = "needs outside programs"]
 fn outside_streams_of_bytes_are_read_as_redis_reads_them() {
     let redis = Redis::start();
-    let server = Server::start(Fake::start(Order::AsTheyCome), Options::default());
+    let server = Server::plain(Order::AsTheyCome);
     let long = "1".repeat(70_000);
     let streams: Vec<Vec<u8>> = [
         "*1\r\n+PING\r\n",
@@ -225,7 +224,7 @@ fn outside_streams_of_bytes_are_read_as_redis_reads_them() {
 #[ignore = "needs outside programs"]
 fn outside_hello_has_the_same_reply_as_in_redis_except_for_the_connection_id() {
     let redis = Redis::start();
-    let server = Server::start(Fake::start(Order::AsTheyCome), Options::default());
+    let server = Server::plain(Order::AsTheyCome);
     let masked = |reply: String| {
         let (before, after) = reply.split_once("$2\r\nid\r\n:").unwrap_or_else(|| panic!("{reply}"));
         format!("{before}{}", after.split_once("\r\n").expect("a line").1)
@@ -246,7 +245,7 @@ fn outside_hello_has_the_same_reply_as_in_redis_except_for_the_connection_id() {
 #[ignore = "needs outside programs"]
 fn outside_shapes_of_command_are_those_of_redis() {
     let redis = Redis::start();
-    let server = Server::start(Fake::start(Order::AsTheyCome), Options::default());
+    let server = Server::plain(Order::AsTheyCome);
     for protocol in ["HELLO 2", "HELLO 3"] {
         let mut ours = server.client();
         let mut theirs = redis.client();
@@ -281,7 +280,7 @@ const OWN: &str = "AUTH|CLIENT|CLIENT GETNAME|CLIENT HELP|CLIENT ID|CLIENT INFO|
 #[ignore = "needs outside programs"]
 fn outside_every_own_command_takes_as_many_arguments_as_in_redis_and_refuses_others_in_its_words() {
     let redis = Redis::start();
-    let server = Server::start(Fake::start(Order::AsTheyCome), Options::default());
+    let server = Server::plain(Order::AsTheyCome);
     let is_refusal = |reply: &str| reply.starts_with("-ERR wrong number") || reply.starts_with("-ERR unknown");
     let mut refused = 0;
     let mut different = Vec::new();
@@ -316,14 +315,14 @@ fn outside_damaged_streams_are_read_as_redis_reads_them_or_more_strictly() {
         }
         // Start a new listener, because a command that only one side accepted would change later
         // replies.
-        let server = Server::start(Fake::start(Order::AsTheyCome), Options::default());
+        let server = Server::plain(Order::AsTheyCome);
         let mut ours = server.client();
         let mut theirs = redis.client();
         theirs.ask("FLUSHALL");
-        ours.try_send(&stream);
-        ours.get_ref().shutdown(Shutdown::Write).unwrap_or_default();
+        ours.send_last(&stream);
         theirs.try_send(&stream);
-        theirs.get_ref().shutdown(Shutdown::Write).unwrap_or_default();
+        // Redis may have closed the connection.
+        theirs.get_ref().shutdown(std::net::Shutdown::Write).ok();
         let ours = ours.rest();
         let theirs = theirs.rest();
         let of = |reply: &[u8]| reply.escape_ascii().to_string();

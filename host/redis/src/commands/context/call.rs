@@ -1,0 +1,243 @@
+//! What a command works on, and the ways in which it replies.
+
+use super::errors::{failure, read_failure};
+use super::expected::{Expected, ReplyKind, Timed, with_word};
+use super::session::{ConnectionInfo, Session};
+use crate::access::patterns::Patterns;
+use crate::access::rules::Rules;
+use crate::commands::engine::catalog::Commands;
+use crate::commands::engine::guards;
+use crate::features::guards::Refusal;
+use crate::replies::Replies;
+use crate::replies::admission::Concurrency;
+use crate::replies::inbox::Ticket;
+use crate::state::ListenerState;
+use bytes::Bytes;
+use outboard_resp::{Protocol, Writer, convert, is_resp2};
+use outboard_wire::client::{RequestBody, Response};
+use outboard_wire::context::Context;
+use outboard_wire::gateway::Submission;
+use outboard_wire::limits::redis::REPLY_BYTES_COPIED;
+use outboard_wire::manifest::runs_script;
+use outboard_wire::sender::{Caller, Sender};
+use std::time::Instant;
+
+/// The parts of a connection and of the listener that one command uses, when it starts and again
+/// when its response has arrived.
+pub(crate) struct Call<'a> {
+    pub(crate) listener: &'a ListenerState,
+    pub(crate) commands: &'a Commands,
+    pub(crate) info: &'a mut ConnectionInfo,
+    pub(crate) session: &'a mut Session,
+    pub(crate) replies: &'a mut Replies<Expected>,
+    /// The requests of this turn.
+    pub(crate) requests: &'a mut Vec<Submission>,
+    /// The bytes of the command that starts, for SLOWLOG and for a read that has to be repeated.
+    pub(crate) received: &'a mut Bytes,
+    /// Whether the node has applied all writes that preceded the commands received so far.
+    pub(crate) has_caught_up: &'a mut bool,
+    pub(crate) now: Instant,
+    /// Whether the command that starts gets no reply, because of CLIENT REPLY.
+    pub(crate) is_muted: bool,
+}
+
+impl Call<'_> {
+    // ---- A command that is answered when it starts
+
+    /// Writes a reply in its place, after the replies that have not arrived yet.
+    pub(crate) fn reply(&mut self, reply: impl FnOnce(&mut Writer<'_>)) {
+        if !self.is_muted {
+            self.push(reply);
+        }
+    }
+
+    /// Like [`Self::reply`], for what CLIENT REPLY does not turn off.
+    pub(crate) fn push(&mut self, reply: impl FnOnce(&mut Writer<'_>)) {
+        let protocol = self.session.protocol;
+        self.replies.append(|out| reply(&mut Writer::new(out, protocol)));
+    }
+
+    /// Replies with what `answer` writes, which may be long.
+    pub(crate) fn reply_with(&mut self, answer: impl FnOnce(&mut Self, &mut Writer<'_>)) {
+        let mut reply = self.listener.reply_buffer.take();
+        reply.clear();
+        let protocol = self.session.protocol;
+        answer(self, &mut Writer::new(&mut reply, protocol));
+        if reply.len() >= REPLY_BYTES_COPIED && self.replies.order.is_empty() && !self.is_muted {
+            return self.replies.output.large(reply.into());
+        }
+        self.reply(|writer| writer.raw(&reply));
+        // Do not keep a long buffer forever.
+        if reply.capacity() <= REPLY_BYTES_COPIED {
+            self.listener.reply_buffer.replace(reply);
+        }
+    }
+
+    /// Answers with an error, and aborts the transaction that is being queued.
+    pub(crate) fn reply_error(&mut self, error: &[u8]) {
+        self.session.mark_aborted();
+        self.reply_harmless_error(error);
+    }
+
+    /// Answers with an error that, as in Redis, does not abort a transaction.
+    pub(crate) fn reply_harmless_error(&mut self, error: &[u8]) {
+        self.listener.counters.count_error(error);
+        self.reply(|writer| writer.error(error));
+    }
+
+    // ---- A command that gets a response later
+
+    /// Sends a request to the node.
+    pub(crate) fn send_request(&mut self, body: RequestBody, kind: ReplyKind, concurrency: Concurrency) {
+        let is_read = matches!(kind, ReplyKind::Read(..)) && !self.is_muted;
+        // The client's command follows one whose reply is ignored.
+        let timed = (!matches!(kind, ReplyKind::Ignored)).then(|| Timed {
+            command: std::mem::take(self.received),
+            name: self.session.last,
+            began: self.now,
+        });
+        let ticket = self.start(Expected { kind, timed }, concurrency, body.argument_bytes());
+        self.requests.push(self.replies.request(ticket, body, is_read, self.listener.options.timeout_ms));
+    }
+
+    /// Records that another task answers the command, and returns the ticket for its response.
+    pub(crate) fn expect(&mut self, kind: ReplyKind, concurrency: Concurrency, argument_bytes: usize) -> Ticket {
+        self.start(Expected { kind, timed: None }, concurrency, argument_bytes)
+    }
+
+    fn start(&mut self, mut expected: Expected, concurrency: Concurrency, argument_bytes: usize) -> Ticket {
+        if self.is_muted {
+            expected.kind = ReplyKind::Muted(Box::new(expected.kind));
+        }
+        self.replies.start(expected, concurrency, argument_bytes, self.now)
+    }
+
+    /// Stops the blocking command, if there is one.
+    pub(crate) fn end_wait(&mut self) {
+        if let Some(wait) = self.session.wait.take() {
+            self.listener.shared.blocked.end(self.info.id, wait);
+        }
+    }
+
+    /// Returns the context of an engine's command in this database. An engine that does not know
+    /// contexts gets none in database 0, and the node rejects its commands in any other.
+    pub(crate) fn context(&self, database: u8) -> Context {
+        if database == 0 && !self.commands.manifest().is_some_and(|manifest| manifest.has_context) {
+            return Context::default();
+        }
+        let is_resp2 = self.session.protocol == Protocol::Resp2;
+        Context { database, is_resp2, keeps_going: self.listener.options.keeps_going, ..Context::default() }
+    }
+
+    /// Returns the user as the caller of commands, if all nodes can take it.
+    pub(crate) fn caller(&self) -> Option<Caller<'_>> {
+        self.session.user.as_ref().filter(|_| self.commands.has_callers).map(|name| Caller::User(name.as_bytes()))
+    }
+
+    /// Encodes the caller with the limits of the user that a sender lacks, if there are any. The
+    /// engine gives them to the timers that it schedules.
+    pub(crate) fn limited_caller(&self, sender: Sender<'_>) -> Option<Vec<u8>> {
+        let patterns = self.session.patterns.as_ref().filter(|_| sender.patterns.is_none()).map(Patterns::as_bytes);
+        let rules = self.session.rules.as_ref().filter(|_| sender.rules.is_none()).map(Rules::as_bytes);
+        let is_needed = self.commands.has_limited_callers && patterns.or(rules).is_some();
+        is_needed.then(|| Sender { patterns, rules, caller: self.caller() }.encode())
+    }
+
+    /// Returns the context word of an engine's command, if it needs one.
+    ///
+    /// It has the key patterns of the user if the engine checks them. If it does not, the listener
+    /// admits only commands that it has checked completely. Only a script needs the rules.
+    #[inline]
+    pub(crate) fn word(&mut self, context: Context, arguments: &[Bytes]) -> Option<Bytes> {
+        let sender = Sender {
+            patterns: self.session.patterns.as_ref().filter(|_| self.commands.checks_patterns).map(Patterns::as_bytes),
+            rules: self.session.rules.as_ref().filter(|_| runs_script(&arguments[0])).map(Rules::as_bytes),
+            caller: self.caller(),
+        };
+        let refusal = self.refusal_for(&arguments[0]);
+        let has_limits = self.commands.has_limited_callers;
+        let key = (
+            context,
+            [sender.patterns.is_some(), sender.rules.is_some(), sender.caller.is_some(), has_limits],
+            refusal,
+        );
+        match &self.session.last_word {
+            Some((last, word)) if *last == key => Some(word.clone()),
+            // No name of an engine's command looks like a context word.
+            _ if key == Default::default() => None,
+            _ => {
+                let rules = refusal.map(|refusal| guards::rules(refusal, sender.rules));
+                let limited = self.limited_caller(sender);
+                let caller = limited.as_deref().map(Caller::Limited).or(sender.caller);
+                let word = context.word(Sender { rules: rules.as_deref().or(sender.rules), caller, ..sender });
+                self.session.last_word = Some((key, word.clone()));
+                Some(word)
+            }
+        }
+    }
+
+    /// Returns the refusal of writes that a command with this name has to tell the engine.
+    #[inline]
+    pub(crate) fn refusal_for(&self, name: &[u8]) -> Option<Refusal> {
+        self.listener.refusal(self.now).filter(|_| runs_script(name) && self.commands.checks_rules)
+    }
+
+    /// Returns an engine's command with its context word.
+    #[inline]
+    pub(crate) fn attach(&mut self, context: Context, arguments: Vec<Bytes>) -> Vec<Bytes> {
+        with_word(self.word(context, &arguments), arguments)
+    }
+
+    // ---- A command whose response has arrived, and is the next in order
+
+    /// Writes a reply after all earlier ones.
+    pub(crate) fn write(&mut self, reply: impl FnOnce(&mut Writer<'_>)) {
+        reply(&mut Writer::new(self.replies.output.small(), self.session.protocol));
+    }
+
+    pub(crate) fn write_error(&mut self, error: &str) {
+        self.listener.counters.count_error(error.as_bytes());
+        self.write(|writer| writer.error(error));
+    }
+
+    /// Writes a reply of the engine in the protocol of the client.
+    pub(crate) fn write_value(&mut self, value: Bytes) {
+        match &value[..] {
+            b"*-1\r\n" => return self.write(|writer| writer.nil_array()),
+            [b'-', error @ ..] => self.listener.counters.count_error(error),
+            _ => {}
+        }
+        let is_ready = self.session.protocol == Protocol::Resp3 || is_resp2(&value);
+        match (is_ready, value.len() >= REPLY_BYTES_COPIED) {
+            (true, true) => self.replies.output.large(value),
+            (true, false) => self.replies.output.small().extend_from_slice(&value),
+            (false, true) => self.replies.output.large_resp3(value),
+            (false, false) => convert(&value, self.replies.output.small()),
+        }
+    }
+
+    /// Writes the reply to PUBLISH: the number of subscribers on this node, which the node does not
+    /// know. An engine with its own PUBLISH gives its own reply.
+    pub(crate) fn write_published(&mut self, receivers: usize, value: Bytes) {
+        if value == ":0\r\n" {
+            return self.write(|writer| writer.integer(receivers as i64));
+        }
+        self.write_value(value);
+    }
+
+    pub(crate) fn write_failure(&mut self, response: &Response) {
+        self.write_error(&failure(response, self.listener));
+    }
+
+    /// Like [`Self::write_failure`], for a command that changes no data.
+    pub(crate) fn write_read_failure(&mut self, response: &Response) {
+        self.write_error(&read_failure(response, self.listener));
+    }
+
+    /// Runs `write` for its other effects, and drops the reply.
+    pub(crate) fn without_output(&mut self, write: impl FnOnce(&mut Self)) {
+        let output = std::mem::take(&mut self.replies.output);
+        write(self);
+        self.replies.output = output;
+    }
+}

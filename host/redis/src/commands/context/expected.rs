@@ -1,0 +1,135 @@
+//! What a connection remembers about a command in progress, to turn its response into the reply.
+
+use crate::features::command_stats::CommandName;
+use crate::protocol::input;
+use bytes::Bytes;
+use outboard_resp::Protocol;
+use outboard_wire::client::{CommandRequest, Consistency, RequestBody};
+use std::time::Instant;
+
+/// A command in progress.
+#[derive(Debug)]
+pub(crate) struct Expected {
+    pub(crate) kind: ReplyKind,
+    /// Set if the node runs the command.
+    pub(crate) timed: Option<Timed>,
+}
+
+/// A command whose duration is measured.
+#[derive(Debug)]
+pub(crate) struct Timed {
+    /// The command as it was received.
+    pub(crate) command: Bytes,
+    pub(crate) name: CommandName,
+    pub(crate) began: Instant,
+}
+
+/// How to handle a response.
+#[derive(Debug)]
+pub(crate) enum ReplyKind {
+    /// The reply to a command that writes.
+    Write,
+    /// The reply to a command that reads, which is repeated with this context word if there was no
+    /// memory for its reply, or if it has overtaken an earlier one.
+    Read(Option<Bytes>, Consistency),
+    /// The reply to PUBLISH, which has this many receivers on this node.
+    Publish(usize),
+    /// A list of channels that the listener has created.
+    Channels,
+    /// The response to a request that the client has not made.
+    Ignored,
+    /// The reply to a command that reads, from a transaction with only this command.
+    ReadInLog,
+    /// The replies to a transaction.
+    Transaction(Vec<Step>),
+    /// The reply to WATCH.
+    Watch,
+    /// The engine's reply to what a command of the listener has asked it.
+    Consulted(Box<Deferred>, Need),
+    /// The number of keys from the engine, for INFO with these sections.
+    Info(Vec<&'static str>),
+    /// The same for MEMORY STATS.
+    MemoryStats,
+    /// The result of a login as this user, for AUTH, or for HELLO with its other options.
+    Login(Bytes, Option<Hello>),
+    /// A text that the listener has created.
+    Text,
+    /// The end of SYNC: an empty text after its file, or else its error.
+    RdbFile,
+    /// The end of a command that may have let its client wait.
+    Blocking { writes: bool },
+    /// Like the inner kind, but the client does not want the reply.
+    Muted(Box<ReplyKind>),
+}
+
+/// A command of the listener that is answered when the node has responded.
+#[derive(Debug)]
+pub(crate) struct Deferred {
+    /// The name of its row in the table.
+    pub(crate) name: &'static str,
+    pub(crate) arguments: Vec<Bytes>,
+}
+
+/// What a question to the engine needs from the cluster.
+#[derive(Copy, Clone, Eq, PartialEq, Debug)]
+pub(crate) enum Need {
+    Write,
+    /// A read like any other, or one of the node's own data while it has no leader.
+    Read,
+    /// A read of the node's own data. If it fails, the listener says what it knows itself.
+    Glance,
+}
+
+/// One command of a transaction.
+#[derive(Debug)]
+pub(crate) enum Step {
+    /// The next reply of the engine.
+    Engine,
+    /// The next reply of the engine, which is to a PUBLISH with this many receivers.
+    Publish(usize),
+    /// A command that the listener answers with the next reply of the engine.
+    Consulted(Deferred),
+    /// A command that the listener answers.
+    Builtin(Deferred),
+}
+
+/// The options of HELLO, except for the login.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Hello {
+    pub(crate) protocol: Option<Protocol>,
+    pub(crate) name: Option<String>,
+}
+
+impl ReplyKind {
+    /// Returns whether the reply may describe the engine, and so needs the current command table.
+    pub(crate) fn describes_engine(&self) -> bool {
+        matches!(
+            self,
+            ReplyKind::Transaction(_)
+                | ReplyKind::Consulted(..)
+                | ReplyKind::Info(_)
+                | ReplyKind::Login(..)
+                | ReplyKind::Muted(_)
+        )
+    }
+}
+
+impl Expected {
+    /// Returns the request that repeats this read.
+    pub(crate) fn repeated_read(&self) -> RequestBody {
+        let Expected { kind: ReplyKind::Read(word, consistency), timed: Some(timed) } = self else {
+            unreachable!("only reads are asked again")
+        };
+        let arguments = with_word(word.clone(), input::parse(timed.command.clone()));
+        RequestBody::Command(CommandRequest { arguments, consistency: *consistency, id: None })
+    }
+}
+
+/// Puts a context word, if there is one, before a command.
+#[inline]
+pub(crate) fn with_word(word: Option<Bytes>, mut command: Vec<Bytes>) -> Vec<Bytes> {
+    if let Some(word) = word {
+        command.insert(0, word);
+    }
+    command
+}

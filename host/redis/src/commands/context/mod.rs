@@ -1,0 +1,13 @@
+//! What a handler may touch.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `call` | the parts of the connection and the listener, and the ways to reply |
+//! | `session` | the state of a connection that commands change |
+//! | `expected` | what a connection remembers about a command in progress |
+//! | `errors` | the errors that several commands share |
+
+pub(crate) mod call;
+pub(super) mod errors;
+pub(crate) mod expected;
+pub(crate) mod session;

@@ -1,0 +1,183 @@
+//! What commands know about their connection: its description, and the session that they change.
+
+use crate::access::patterns::Patterns;
+use crate::access::rules::Rules;
+use crate::access::users::{DEFAULT, Revision};
+use crate::features::blocking::Wait;
+use crate::features::command_stats::CommandName;
+use crate::features::discovery::Discovery;
+use crate::features::guards::Refusal;
+use crate::features::subscriptions::{ReceiverCount, Subscribed};
+use crate::features::tracking::TrackingOptions;
+use crate::features::transaction::{Queue, Watch};
+use bytes::Bytes;
+use outboard_resp::Protocol;
+use outboard_wire::client::Consistency;
+use outboard_wire::context::Context;
+use std::net::SocketAddr;
+use std::time::Instant;
+
+/// A context; whether its word has the user's patterns, rules, name and other limits; and the
+/// refusal in it.
+type WordContent = (Context, [bool; 4], Option<Refusal>);
+
+/// Information about a connection for CLIENT LIST and other connections.
+#[derive(Clone, Debug)]
+pub(crate) struct ConnectionInfo {
+    pub(crate) id: u64,
+    pub(crate) peer: SocketAddr,
+    pub(crate) local: SocketAddr,
+    pub(crate) opened: Instant,
+    /// When data was last received.
+    pub(crate) active: Instant,
+    /// Received data that has not been processed, in bytes.
+    pub(crate) input_bytes: usize,
+    /// Replies that the client has not accepted, in bytes.
+    pub(crate) output_bytes: usize,
+    /// Memory of the requests until they are answered, as last reported to the listener, in bytes.
+    pub(crate) request_bytes: usize,
+}
+
+/// The session state of one connection. RESET replaces it.
+#[derive(Debug, Default)]
+pub(crate) struct Session {
+    pub(crate) protocol: Protocol,
+    /// Set by SELECT.
+    pub(crate) database: u8,
+    pub(crate) reply_mode: ReplyMode,
+    /// Set by CLIENT SETNAME; empty by default.
+    pub(crate) name: String,
+    pub(crate) library_name: String,
+    pub(crate) library_version: String,
+    /// The user that is logged in.
+    pub(crate) user: Option<String>,
+    /// The hash and the role with which it has logged in; `None` on a listener without users.
+    pub(crate) revision: Option<Revision>,
+    /// The keys and channels of the user; `None` if it may use all.
+    pub(crate) patterns: Option<Patterns>,
+    /// The commands of the user; `None` if it may run all.
+    pub(crate) rules: Option<Rules>,
+    /// The last context word, with what it has. Most commands can share it.
+    pub(crate) last_word: Option<(WordContent, Bytes)>,
+    /// Set by MONITOR.
+    pub(crate) is_monitor: bool,
+    /// Set by REPLCONF RDB-ONLY.
+    pub(crate) wants_only_rdb: bool,
+    /// Whether reads may be stale.
+    pub(crate) read_only: bool,
+    pub(crate) transaction: Option<Queue>,
+    pub(crate) watch: Watch,
+    pub(crate) subscribed: Subscribed,
+    pub(crate) discovery: Discovery,
+    pub(crate) tracking: Option<TrackingOptions>,
+    /// Set while a command runs that may let the client wait for data.
+    pub(crate) wait: Option<Wait>,
+    /// The receivers of the PUBLISH that starts next.
+    pub(crate) receivers: ReceiverCount,
+    /// The last command, for CLIENT LIST.
+    pub(crate) last: CommandName,
+}
+
+/// Which commands get a reply, as CLIENT REPLY has chosen.
+#[derive(Copy, Clone, Eq, PartialEq, Debug, Default)]
+pub(crate) enum ReplyMode {
+    #[default]
+    On,
+    Off,
+    /// All but the next one.
+    SkipNext,
+}
+
+impl ReplyMode {
+    /// Applies the argument of CLIENT REPLY. Returns false if it is unknown.
+    pub(crate) fn choose(&mut self, mode: &[u8]) -> bool {
+        *self = match &mode.to_ascii_lowercase()[..] {
+            b"on" => ReplyMode::On,
+            b"off" => ReplyMode::Off,
+            b"skip" if *self == ReplyMode::Off => ReplyMode::Off,
+            b"skip" => ReplyMode::SkipNext,
+            _ => return false,
+        };
+        true
+    }
+
+    /// Returns whether the command that begins now gets no reply.
+    pub(crate) fn mutes_next(&mut self) -> bool {
+        let is_muted = *self != ReplyMode::On;
+        if *self == ReplyMode::SkipNext {
+            *self = ReplyMode::On;
+        }
+        is_muted
+    }
+}
+
+impl Session {
+    /// Creates the state of a new connection. If the listener has no users (`open`), the client
+    /// counts as logged in.
+    pub(crate) fn new(open: bool) -> Session {
+        Session { user: open.then(|| DEFAULT.to_owned()), ..Session::default() }
+    }
+
+    pub(crate) fn is_logged_in(&self) -> bool {
+        self.user.is_some()
+    }
+
+    /// Returns the only user whose connections this one may see and control, if it is limited so.
+    pub(crate) fn only_user(&self) -> Option<Revision> {
+        self.revision.filter(|_| self.patterns.is_some())
+    }
+
+    /// Marks the transaction as aborted, because a command was refused.
+    pub(crate) fn mark_aborted(&mut self) {
+        if let Some(queue) = &mut self.transaction {
+            queue.abort();
+        }
+    }
+
+    /// Returns the memory that the queued transaction uses, in bytes.
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.transaction.as_ref().map_or(0, Queue::held_bytes)
+    }
+
+    /// Returns whether the keys of the current command have to be tracked, if it is a read.
+    pub(crate) fn caches_reads(&self) -> bool {
+        self.tracking.is_some_and(TrackingOptions::caches_reads)
+    }
+
+    /// Returns the consistency of reads. They are never stale while keys are watched, because a
+    /// stale read could miss changes from before the WATCH.
+    pub(crate) fn consistency(&self) -> Consistency {
+        if self.read_only && self.watch == Watch::None { Consistency::Stale } else { Consistency::Linearizable }
+    }
+
+    /// Returns whether the client expects only messages, and could not tell a reply from them.
+    pub(crate) fn expects_only_messages(&self) -> bool {
+        (self.subscribed.count() > 0 || self.discovery.events.count() > 0) && self.protocol == Protocol::Resp2
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::features::transaction::QueuedCommand;
+    use crate::testing::words;
+    use outboard_wire::entry_limits::RequestLimits;
+
+    const FIXED: &RequestLimits = &RequestLimits { entry: None, long_arguments: false };
+
+    #[test]
+    fn an_aborted_transaction_drops_its_commands() {
+        let mut session = Session::new(true);
+        session.transaction = Some(Queue::new());
+        session
+            .transaction
+            .as_mut()
+            .expect("just set")
+            .push(QueuedCommand::Engine(words("get k")), FIXED)
+            .expect("it fits");
+        session.mark_aborted();
+        let queue = session.transaction.as_mut().expect("the transaction is still there");
+        queue.push(QueuedCommand::Engine(words("get k")), FIXED).expect("the command is accepted and dropped");
+        assert!(queue.is_aborted && queue.commands.is_empty());
+    }
+}

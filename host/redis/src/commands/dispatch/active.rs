@@ -1,0 +1,55 @@
+//! The catalog of one thread, which is rebuilt when the engine changes.
+
+use crate::commands::engine::catalog::Commands;
+use crate::commands::table::builtins::catalog;
+use crate::state::ListenerState;
+use outboard_wire::command::{HOOKS_LEVEL, SENDER_LEVEL};
+use outboard_wire::entry_limits::RequestLimits;
+use outboard_wire::manifest::Manifest;
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// The catalog for the active engine.
+pub(crate) struct ActiveCommands {
+    catalog: RefCell<Rc<Commands>>,
+    /// The version of the manifest for which the catalog was last checked.
+    manifest_version: Cell<Option<u64>>,
+}
+
+impl ActiveCommands {
+    pub(crate) fn new(listener: &ListenerState) -> ActiveCommands {
+        let catalog = RefCell::new(build(listener.backend.manifest(), listener));
+        ActiveCommands { catalog, manifest_version: Cell::new(None) }
+    }
+
+    /// Returns the catalog for the engine that is active now.
+    pub(crate) fn current(&self, listener: &ListenerState) -> Rc<Commands> {
+        let version = listener.backend.manifest_version();
+        let mut catalog = self.catalog.borrow_mut();
+        if version.is_none() || self.manifest_version.replace(version) != version {
+            let manifest = listener.backend.manifest();
+            if !catalog.stats.is_for(manifest.as_ref()) {
+                *catalog = build(manifest, listener);
+            }
+        }
+        catalog.clone()
+    }
+
+    /// Returns the catalog that was last used, without asking the node for its engine.
+    pub(crate) fn known(&self) -> Rc<Commands> {
+        self.catalog.borrow().clone()
+    }
+}
+
+/// Builds a catalog with the cluster's limits, and lets the other threads see its counts.
+fn build(manifest: Option<Arc<Manifest>>, listener: &ListenerState) -> Rc<Commands> {
+    let long_arguments = manifest.as_ref().is_some_and(|manifest| manifest.long_arguments);
+    let mut commands = catalog(manifest, listener.options.upgrade_hint);
+    let summary = listener.backend.summary();
+    commands.limits = RequestLimits { entry: summary.limits, long_arguments };
+    commands.has_callers = summary.format_level >= SENDER_LEVEL;
+    commands.has_limited_callers = summary.format_level >= HOOKS_LEVEL;
+    *listener.shared.threads[listener.thread].command_stats.lock() = commands.stats.clone();
+    Rc::new(commands)
+}

@@ -1,0 +1,20 @@
+//! The way of a command from its words to its reply. Only this module calls the handlers of the
+//! table.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `active` | keeps the catalog of one thread up to date |
+//! | `prepare` | decides whether a command may start now |
+//! | `execute` | checks a command, and runs it or sends it to the node |
+//! | `respond` | turns a response into the reply |
+//! | `exec` | runs the commands of a transaction |
+//! | `answer` | calls a handler for its reply, if necessary after a command of the engine |
+//! | `parse` | finds a command, and checks its number of arguments |
+
+pub(crate) mod active;
+mod answer;
+mod exec;
+pub(crate) mod execute;
+pub(crate) mod parse;
+pub(crate) mod prepare;
+pub(crate) mod respond;

@@ -1,0 +1,228 @@
+//! The catalog: which command each name refers to, and what the active engine can do.
+
+use super::keys::KeyRules;
+use crate::features::command_stats::CommandStats;
+use crate::options::UpgradeHint;
+use crate::state::ListenerState;
+use bytes::Bytes;
+use hashbrown::HashMap;
+use outboard_resp::{Protocol, Writer};
+use outboard_wire::entry_limits::{Oversize, RequestLimits};
+use outboard_wire::hooks::Hook;
+use outboard_wire::manifest::{CommandSpec, Manifest};
+use std::cell::OnceCell;
+use std::sync::Arc;
+
+/// Maximum length of a command name, in bytes. The sandbox rejects longer names.
+const NAME_BYTES_MAX: usize = 64;
+
+/// The Redis version whose protocol and replies this listener implements with any engine.
+pub(crate) const REDIS_VERSION: &str = "7.0.15";
+
+/// The commands that clients can call. They are collected again when the engine changes.
+pub(crate) struct Commands {
+    manifest: Option<Arc<Manifest>>,
+    /// Commands by name in upper case.
+    by_name: HashMap<Box<[u8]>, CommandRef>,
+    containers: Vec<Container>,
+    pub(crate) hint: Option<UpgradeHint>,
+    /// Replies that describe all commands, by kind and protocol version. They are long and stay the
+    /// same until the engine changes, so they are cached.
+    listings: [[OnceCell<Vec<u8>>; 2]; 2],
+    /// Whether the engine keeps a command within the key patterns of its user.
+    pub(crate) checks_patterns: bool,
+    /// Whether the engine keeps a script within the commands that its user may run.
+    pub(crate) checks_rules: bool,
+    /// Whether the cluster's format level lets a command name its caller.
+    pub(crate) has_callers: bool,
+    /// Whether it lets that caller have limits.
+    pub(crate) has_limited_callers: bool,
+    /// For each command of the engine, whether the positions of its keys depend on its arguments.
+    movable_keys: OnceCell<Vec<bool>>,
+    pub(crate) stats: Arc<CommandStats>,
+    /// How large a command may be.
+    pub(crate) limits: RequestLimits,
+}
+
+/// The subcommands of the engine that have the same first word.
+pub(crate) struct Container {
+    /// The first word, in upper case.
+    pub(crate) name: String,
+    /// The second word of each, and its index in the manifest.
+    subcommands: Vec<(String, usize)>,
+}
+
+impl Container {
+    /// Returns the index in the manifest of the subcommand with this second word, ignoring case.
+    pub(crate) fn find(&self, word: &[u8]) -> Option<usize> {
+        self.subcommands.iter().find(|(name, _)| name.as_bytes().eq_ignore_ascii_case(word)).map(|(_, place)| *place)
+    }
+}
+
+/// A reply that describes all commands.
+#[derive(Copy, Clone, Debug)]
+pub(crate) enum Listing {
+    /// COMMAND, and COMMAND INFO without names.
+    Info,
+    /// COMMAND DOCS without names.
+    Docs,
+}
+
+/// Which command a name refers to.
+#[derive(Copy, Clone, Debug)]
+pub(crate) enum CommandRef {
+    /// A command of the listener, by the index of its row in the table.
+    Builtin(usize),
+    /// A command of the engine, by its index in the manifest.
+    Engine(usize),
+    /// The first word of subcommands of the engine, by its index among the containers.
+    Container(usize),
+}
+
+impl Commands {
+    /// `builtins` has the name of each row of the table, and whether an engine can replace it.
+    pub(crate) fn new(
+        manifest: Option<Arc<Manifest>>,
+        hint: Option<UpgradeHint>,
+        builtins: &[(&str, bool)],
+    ) -> Commands {
+        let mut by_name: HashMap<Box<[u8]>, CommandRef> = HashMap::new();
+        let mut containers: Vec<Container> = Vec::new();
+        for (place, spec) in manifest.iter().flat_map(|manifest| &manifest.commands).enumerate() {
+            let Some((first, second)) = spec.name.split_once('|') else {
+                by_name.insert(spec.name.as_bytes().into(), CommandRef::Engine(place));
+                continue;
+            };
+            let named = by_name.entry(first.as_bytes().into()).or_insert_with(|| {
+                containers.push(Container { name: first.to_owned(), subcommands: Vec::new() });
+                CommandRef::Container(containers.len() - 1)
+            });
+            if let CommandRef::Container(index) = *named {
+                containers[index].subcommands.push((second.to_owned(), place));
+            }
+        }
+        // It would let a client bypass the rules of the engine.
+        by_name.remove(Hook::ImportRows.command().as_bytes());
+        // The commands of the listener take precedence, because clients rely on them.
+        for (row, (name, is_replaceable)) in builtins.iter().enumerate() {
+            let name: Box<[u8]> = name.to_ascii_uppercase().into_bytes().into();
+            if !is_replaceable || !by_name.contains_key(&name) {
+                by_name.insert(name, CommandRef::Builtin(row));
+            }
+        }
+        let stats = Arc::new(CommandStats::new(manifest.clone()));
+        Commands {
+            checks_patterns: Hook::PATTERNS.iter().all(|hook| by_name.contains_key(hook.command().as_bytes())),
+            checks_rules: Hook::RULES.iter().all(|hook| by_name.contains_key(hook.command().as_bytes())),
+            has_callers: false,
+            has_limited_callers: false,
+            movable_keys: OnceCell::new(),
+            manifest,
+            by_name,
+            containers,
+            hint,
+            listings: Default::default(),
+            stats,
+            limits: RequestLimits::default(),
+        }
+    }
+
+    /// Returns the number of databases of the engine.
+    pub(crate) fn databases(&self) -> usize {
+        self.manifest.as_ref().map_or(1, |manifest| manifest.databases as usize)
+    }
+
+    /// Returns whether the engine is `redis` or one that builds on its commands.
+    pub(crate) fn is_redis(&self) -> bool {
+        self.manifest.as_ref().is_some_and(|manifest| manifest.layout.base().name == "redis")
+    }
+
+    /// Returns whether the engine has this hook.
+    pub(crate) fn offers(&self, hook: Hook) -> bool {
+        self.by_name.contains_key(hook.command().as_bytes())
+    }
+
+    /// Returns whether the command with this index in the manifest has keys at other than fixed
+    /// positions.
+    pub(crate) fn has_movable_keys(&self, place: usize) -> bool {
+        let specs = self.manifest.iter().flat_map(|manifest| &manifest.commands);
+        self.movable_keys.get_or_init(|| specs.map(|spec| KeyRules::of(spec).are_movable()).collect())[place]
+    }
+
+    /// Returns the version of Redis to report. Some clients choose their commands based on it.
+    pub(crate) fn redis_version(&self) -> &'static str {
+        if self.is_redis() { "7.2.4" } else { REDIS_VERSION }
+    }
+
+    /// Appends the advice to upgrade to an error, if there is an engine and the upgrade `helps`.
+    pub(crate) fn with_hint(&self, error: Vec<u8>, helps: impl FnOnce(&UpgradeHint) -> bool) -> Vec<u8> {
+        match self.hint.filter(|hint| self.manifest.is_some() && helps(hint)) {
+            Some(hint) => [error.trim_ascii_end(), b" ", hint.text.as_bytes()].concat(),
+            None => error,
+        }
+    }
+
+    /// Returns the error for a command that exceeds a limit, and reports it to the node.
+    pub(crate) fn refusal(&self, how: Oversize, listener: &ListenerState) -> String {
+        how.limit().into_iter().for_each(|limit| listener.backend.on_refusal(limit));
+        self.limits.refusal(how)
+    }
+
+    pub(crate) fn manifest(&self) -> Option<&Arc<Manifest>> {
+        self.manifest.as_ref()
+    }
+
+    /// Returns a reply that describes all commands. `write` creates it once.
+    pub(crate) fn listing(&self, listing: Listing, protocol: Protocol, write: impl FnOnce(&mut Writer<'_>)) -> &[u8] {
+        self.listings[listing as usize][usize::from(protocol == Protocol::Resp3)].get_or_init(|| {
+            let mut reply = Vec::new();
+            write(&mut Writer::new(&mut reply, protocol));
+            reply
+        })
+    }
+
+    /// Returns the containers of the engine that clients can call.
+    pub(crate) fn containers(&self) -> impl Iterator<Item = &Container> {
+        self.containers.iter().filter(|it| matches!(self.find(it.name.as_bytes()), Some(CommandRef::Container(_))))
+    }
+
+    /// Returns the container with this index.
+    pub(crate) fn container(&self, index: usize) -> &Container {
+        &self.containers[index]
+    }
+
+    /// Returns the subcommands in a container.
+    pub(crate) fn subcommands(&self, container: &Container) -> impl Iterator<Item = &CommandSpec> {
+        container.subcommands.iter().filter_map(|(_, place)| self.engine_command(*place))
+    }
+
+    /// Returns the commands of the engine that clients are shown, without subcommands.
+    pub(crate) fn of_engine(&self) -> impl Iterator<Item = &CommandSpec> {
+        let commands = self.manifest.iter().flat_map(|manifest| manifest.listed_commands());
+        commands.filter(|spec| matches!(self.find(spec.name.as_bytes()), Some(CommandRef::Engine(_))))
+    }
+
+    /// Returns the command with this index in the manifest.
+    pub(crate) fn engine_command(&self, place: usize) -> Option<&CommandSpec> {
+        self.manifest.as_ref()?.commands.get(place)
+    }
+
+    /// Returns the command of the engine that these words call, and its index in the manifest.
+    pub(crate) fn spec_of(&self, words: &[Bytes]) -> Option<(usize, &CommandSpec)> {
+        let place = match self.find(words.first()?)? {
+            CommandRef::Engine(place) => place,
+            CommandRef::Container(index) => self.container(index).find(words.get(1)?)?,
+            CommandRef::Builtin(_) => return None,
+        };
+        Some((place, self.engine_command(place)?))
+    }
+
+    /// Finds a command by name, ignoring case.
+    pub(crate) fn find(&self, name: &[u8]) -> Option<CommandRef> {
+        let mut capitals = [0; NAME_BYTES_MAX];
+        let capitals = capitals.get_mut(..name.len())?;
+        capitals.copy_from_slice(name);
+        capitals.make_ascii_uppercase();
+        self.by_name.get(&*capitals).copied()
+    }
+}

@@ -1,0 +1,43 @@
+//! Which writes `maxmemory` and `min-replicas-to-write` refuse, as in Redis.
+//!
+//! Only the engine knows what a script does, so it gets the refusal as the last of the script's
+//! rules, from which the sandbox makes a `refusal`. With an engine that checks no rules, every
+//! script that may write is refused.
+
+use super::catalog::Commands;
+use crate::features::guards::Refusal;
+use bytes::Bytes;
+use outboard_wire::manifest::runs_script;
+
+const NO_REPLICAS: &str = "NOREPLICAS Not enough good replicas to write. Start the nodes that are down, or lower \
+                           min-replicas-to-write with CONFIG SET.";
+const OOM: &str =
+    "OOM command not allowed when used memory > 'maxmemory'. Delete data, or raise maxmemory with CONFIG SET.";
+
+/// The writes that are allowed above `maxmemory`, because they remove data or move it.
+const FREEING: &str = "BLMPOP,BLPOP,BRPOP,BZMPOP,BZPOPMAX,BZPOPMIN,DEL,EXPIRE,EXPIREAT,FLUSHALL,FLUSHDB,\
+    FUNCTION|DELETE,FUNCTION|FLUSH,GETDEL,GETEX,HDEL,HEXPIRE,HEXPIREAT,HGETDEL,HGETEX,HPERSIST,HPEXPIRE,HPEXPIREAT,\
+    LMPOP,LPOP,LREM,LTRIM,MOVE,PERSIST,PEXPIRE,PEXPIREAT,RENAME,RENAMENX,RPOP,SMOVE,SPOP,SREM,SWAPDB,UNLINK,XACK,\
+    XAUTOCLAIM,XCLAIM,XDEL,XGROUP|DELCONSUMER,XGROUP|DESTROY,XGROUP|SETID,XREADGROUP,XTRIM,ZMPOP,ZPOPMAX,ZPOPMIN,ZREM,\
+    ZREMRANGEBYLEX,ZREMRANGEBYRANK,ZREMRANGEBYSCORE";
+
+/// Returns the error if a command of the engine is refused before it reaches the log.
+pub(crate) fn check(refusal: Refusal, commands: &Commands, words: &[Bytes]) -> Result<(), &'static str> {
+    let Some((_, spec)) = commands.spec_of(words).filter(|(_, spec)| spec.writes) else { return Ok(()) };
+    match refusal {
+        // Programs load their scripts before they can read or remove anything.
+        _ if spec.name.starts_with("SCRIPT|") || runs_script(&words[0]) && commands.checks_rules => Ok(()),
+        Refusal::NoReplicas => Err(NO_REPLICAS),
+        Refusal::Oom if FREEING.split(',').any(|name| name == spec.name) => Ok(()),
+        Refusal::Oom => Err(OOM),
+    }
+}
+
+/// Returns the rules of a script during a refusal. `own` are those of its user.
+pub(crate) fn rules(refusal: Refusal, own: Option<&[u8]>) -> Vec<u8> {
+    let own = own.unwrap_or(b"+@all");
+    match refusal {
+        Refusal::NoReplicas => [own, b" !@noreplicas"].concat(),
+        Refusal::Oom => [own, b" !@oom=", FREEING.as_bytes()].concat(),
+    }
+}

@@ -1,0 +1,33 @@
+//! What the listener's own commands do, one family in each file. A handler gets a `Call`, and
+//! knows neither the table nor the dispatch.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `acl`, `cluster`, `docs`, `help`, `pause`, `rdb`, `slowlog` | families that stand alone |
+//! | `config`, `login`, `memory`, `sentinel_port` | families that build on those below |
+//! | `client`, `pubsub` | the session and its subscriptions |
+//! | `monitor`, `tracking`, `transaction` | what a session may have begun |
+//! | `info`, `sentinel`, `server`, `tuning` | facts and settings of the node |
+//! | `fields` | writes the entries of a map |
+
+pub(super) mod acl;
+pub(crate) mod client;
+pub(super) mod cluster;
+pub(super) mod config;
+pub(super) mod docs;
+mod fields;
+pub(super) mod help;
+pub(super) mod info;
+pub(super) mod login;
+pub(super) mod memory;
+pub(super) mod monitor;
+pub(super) mod pause;
+pub(super) mod pubsub;
+pub(super) mod rdb;
+pub(super) mod sentinel;
+pub(super) mod sentinel_port;
+pub(super) mod server;
+pub(super) mod slowlog;
+pub(super) mod tracking;
+pub(super) mod transaction;
+mod tuning;

@@ -1,0 +1,250 @@
+//! SUBSCRIBE, PUBLISH, PUBSUB and their relatives.
+//!
+//! As in Redis, a subscribed connection with RESP2 accepts only a few commands, because its client
+//! could not tell their replies from messages.
+
+use super::{server, transaction};
+use crate::access::patterns::Patterns;
+use crate::commands::context::call::Call;
+use crate::commands::context::errors::wrong_number;
+use crate::commands::context::expected::ReplyKind;
+use crate::features::subscriptions::list::ChannelList;
+use crate::features::subscriptions::{SHARD_PREFIX, Subscribed, Subscriptions, Terms, Topic};
+use crate::features::transaction::QueuedCommand;
+use crate::protocol::glob::check_pattern;
+use crate::replies::admission::Concurrency;
+use crate::replies::inbox::{Completion, Ticket};
+use bytes::Bytes;
+use outboard_resp::Writer;
+use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
+use outboard_wire::context::set_caller;
+use outboard_wire::gateway::NodeSummary;
+use outboard_wire::sender::{Caller, Sender};
+
+/// Maximum number of steps of a list inside a transaction, where it can't pause.
+const STEPS_AT_ONCE_MAX: usize = 16;
+
+/// Splits `(P|S)(UN)SUBSCRIBE` into its topic, the first word of its confirmations, and its names.
+pub(super) fn parse_subscriptions(arguments: &[Bytes]) -> (Topic, String, &[Bytes]) {
+    let word = String::from_utf8_lossy(&arguments[0]).to_ascii_lowercase();
+    let topic = match word.as_str() {
+        "psubscribe" | "punsubscribe" => Topic::Pattern,
+        "ssubscribe" | "sunsubscribe" => Topic::Shard,
+        _ => Topic::Channel,
+    };
+    (topic, word, &arguments[1..])
+}
+
+/// Returns whether the subscriptions of a connection may change now. Its earlier writes must be
+/// answered and, if subscriptions are to end, the messages of these writes must have been sent.
+pub(crate) fn catch_up(call: &mut Call<'_>, unsubscribes: bool) -> bool {
+    if !call.replies.admission.admits(Concurrency::Read) {
+        return false;
+    }
+    let last = call.replies.route.last_entry();
+    if call.session.subscribed.count() == 0 {
+        call.session.subscribed.sent_upto = last;
+    }
+    if !unsubscribes || call.session.subscribed.sent_upto >= last {
+        return true;
+    }
+    if call.replies.admission.is_idle() {
+        call.session.subscribed.sent_upto = last;
+        call.listener.awaited_messages.push((call.expect(ReplyKind::Ignored, Concurrency::Alone, 0), last));
+    }
+    false
+}
+
+/// Subscribes to all of these names, or to none.
+pub(crate) fn subscribe(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    let (topic, word, names) = parse_subscriptions(&arguments);
+    let check = |name: &Bytes| match topic {
+        Topic::Pattern => check_pattern(name),
+        Topic::Channel if name.starts_with(SHARD_PREFIX) => Err("ERR this name is reserved for SSUBSCRIBE".into()),
+        Topic::Channel | Topic::Shard | Topic::Prefix | Topic::Flush => Ok(()),
+    };
+    let subscriptions = &call.listener.subscriptions;
+    let claim_room = |()| subscriptions.claim_room(&call.session.subscribed, topic, names);
+    let mut claim = match names.iter().try_for_each(check).and_then(claim_room) {
+        Ok(claim) => claim,
+        Err(error) => return call.reply_error(error.as_bytes()),
+    };
+    let applied = call.listener.backend.summary().applied;
+    let hold = hold_confirmations(call, |subscribed| names.iter().any(|name| !subscribed.has(topic, name)));
+    for name in names {
+        let mut terms = Terms::after(applied.max(call.replies.route.last_entry()));
+        terms.beginning = Some(subscriptions.arrival.subscribe(call.now));
+        terms.is_counted = topic != Topic::Pattern || call.session.patterns.as_ref().is_none_or(|own| own.cover(name));
+        claim.release(subscriptions.add(&mut call.session.subscribed, call.info.id, topic, name, terms));
+        confirm(call, topic, &word, Some(name));
+    }
+    subscriptions.follow_after(applied);
+    release_when_reported(call, hold);
+}
+
+/// Ends these subscriptions or, without names, all with this topic.
+pub(crate) fn unsubscribe(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    let (topic, word, names) = parse_subscriptions(&arguments);
+    let names = if names.is_empty() { &call.session.subscribed.names(topic) } else { names };
+    let hold = hold_confirmations(call, |subscribed| names.iter().any(|name| subscribed.has(topic, name)));
+    for name in names {
+        call.listener.subscriptions.remove(&mut call.session.subscribed, call.info.id, topic, name);
+        confirm(call, topic, &word, Some(name));
+    }
+    if names.is_empty() {
+        confirm(call, topic, &word, None);
+    }
+    release_when_reported(call, hold);
+}
+
+/// Lets the next replies wait until the cluster counts the subscribers anew, if the command changes
+/// them and that can be expected soon.
+fn hold_confirmations(call: &mut Call<'_>, changes: impl FnOnce(&Subscribed) -> bool) -> Option<Ticket> {
+    if !changes(&call.session.subscribed) || !call.listener.subscriptions.unreported().take_turn() {
+        return None;
+    }
+    let NodeSummary { leader, subscribers, .. } = call.listener.backend.summary();
+    if leader.is_none() || subscribers.is_none() {
+        call.listener.subscriptions.unreported().add_turns(1);
+        return None;
+    }
+    // As a read, it also holds back the scripts that follow it.
+    Some(call.expect(ReplyKind::Ignored, Concurrency::Read, 0))
+}
+
+fn release_when_reported(call: &Call<'_>, hold: Option<Ticket>) {
+    let listener = call.listener;
+    if let Some(ticket) = hold.filter(|ticket| !listener.subscriptions.unreported().wait((listener.thread, *ticket))) {
+        listener.inbox.push(ticket, Completion::Answer(Response::Done));
+    }
+}
+
+fn confirm(call: &mut Call<'_>, topic: Topic, word: &str, name: Option<&Bytes>) {
+    let shards = call.session.subscribed.count_of(Topic::Shard);
+    let count = if topic == Topic::Shard { shards } else { call.session.subscribed.count() - shards };
+    write_confirmation(call, word, name, count);
+}
+
+/// Confirms that a subscription has begun or ended, after which the client has `count` of them.
+pub(crate) fn write_confirmation(call: &mut Call<'_>, word: &str, name: Option<&Bytes>, count: usize) {
+    call.push(|writer| {
+        writer.push(3);
+        writer.bulk(word);
+        match name {
+            Some(name) => writer.bulk(name),
+            None => writer.nil(),
+        }
+        writer.integer(count as i64);
+    });
+}
+
+/// Returns the error for a command that a subscriber with RESP2 may not send.
+pub(crate) fn not_while_subscribed(command: &str) -> String {
+    let allowed = "(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET";
+    format!("ERR Can't execute '{}': only {allowed} are allowed in this context", command.to_ascii_lowercase())
+}
+
+/// Answers PING. A subscriber with RESP2 expects only arrays.
+pub(crate) fn ping(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    if arguments.len() > 2 || !call.session.expects_only_messages() {
+        return call.reply_with(|call, writer| server::ping(call, &arguments, writer));
+    }
+    call.reply(|writer| {
+        writer.array(2);
+        writer.bulk("pong");
+        writer.bulk(arguments.get(1).map_or(&[][..], |message| message));
+    });
+}
+
+pub(crate) fn spublish(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    call.session.receivers.total = call.listener.subscriptions.subscribers(Topic::Shard, &arguments[1]);
+    let channel = [SHARD_PREFIX, &arguments[1]].concat().into();
+    publish(call, vec![Bytes::from_static(b"PUBLISH"), channel, arguments[2].clone()]);
+}
+
+/// Answers PUBLISH, whose receivers have been counted.
+pub(crate) fn publish(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    let receivers = call.session.receivers.total;
+    if call.session.transaction.is_some() {
+        return transaction::queue(call, QueuedCommand::Publish(arguments, receivers));
+    }
+    let arguments = with_caller(call, arguments);
+    let body = RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
+    call.send_request(body, ReplyKind::Publish(receivers), Concurrency::Write);
+}
+
+/// Returns a PUBLISH with its caller, for an engine that has this command itself.
+pub(crate) fn with_caller(call: &Call<'_>, mut arguments: Vec<Bytes>) -> Vec<Bytes> {
+    let limited = call.limited_caller(Sender::default());
+    set_caller(&mut arguments, limited.as_deref().map(Caller::Limited).or(call.caller()));
+    arguments
+}
+
+pub(crate) fn count_patterns(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    writer.integer(call.listener.subscriptions.count(Topic::Pattern) as i64);
+}
+
+pub(crate) fn count_subscribers(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    count(Topic::Channel, &arguments[2..], &call.listener.subscriptions, writer);
+}
+
+pub(crate) fn count_shard_subscribers(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    count(Topic::Shard, &arguments[2..], &call.listener.subscriptions, writer);
+}
+
+/// Answers PUBSUB NUMSUB and SHARDNUMSUB.
+fn count(topic: Topic, channels: &[Bytes], subscriptions: &Subscriptions, writer: &mut Writer<'_>) {
+    writer.array(2 * channels.len());
+    for channel in channels {
+        writer.bulk(channel);
+        writer.integer(subscriptions.subscribers(topic, channel) as i64);
+    }
+}
+
+pub(crate) fn start_channels(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    start_list(call, Topic::Channel, &arguments[2..]);
+}
+
+pub(crate) fn channels(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    list_at_once(call, Topic::Channel, &arguments[2..], writer);
+}
+
+pub(crate) fn start_shards(call: &mut Call<'_>, arguments: Vec<Bytes>) {
+    start_list(call, Topic::Shard, &arguments[2..]);
+}
+
+pub(crate) fn shards(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    list_at_once(call, Topic::Shard, &arguments[2..], writer);
+}
+
+/// Answers PUBSUB CHANNELS and SHARDCHANNELS. Another task creates the list, which may be long.
+fn start_list(call: &mut Call<'_>, topic: Topic, options: &[Bytes]) {
+    match parse_list(topic, options, call.session.patterns.clone()) {
+        Ok(list) => call.listener.channel_lists.push((call.expect(ReplyKind::Channels, Concurrency::Alone, 0), list)),
+        Err(error) => call.reply_error(&error),
+    }
+}
+
+/// Answers PUBSUB CHANNELS and SHARDCHANNELS inside a transaction.
+fn list_at_once(call: &Call<'_>, topic: Topic, options: &[Bytes], writer: &mut Writer<'_>) {
+    let mut list = match parse_list(topic, options, call.session.patterns.clone()) {
+        Ok(list) => list,
+        Err(error) => return writer.error(error),
+    };
+    if (0..STEPS_AT_ONCE_MAX).any(|_| list.step(&call.listener.subscriptions)) {
+        list.write(writer);
+    } else {
+        writer.error("ERR there are too many channels to list them inside a transaction");
+    }
+}
+
+fn parse_list(topic: Topic, options: &[Bytes], within: Option<Patterns>) -> Result<ChannelList, Vec<u8>> {
+    let pattern = match options {
+        [] => &b"*"[..],
+        [pattern] => pattern,
+        _ if topic == Topic::Shard => return Err(wrong_number("pubsub|shardchannels")),
+        _ => return Err(wrong_number("pubsub|channels")),
+    };
+    check_pattern(pattern)?;
+    Ok(ChannelList::new(topic, pattern, within))
+}

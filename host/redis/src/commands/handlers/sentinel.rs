@@ -1,0 +1,161 @@
+//! SENTINEL and ROLE: every listener is also a Sentinel, with the same master under any name.
+//!
+//! The other members are the other Sentinels. There are no replicas, because a client would send
+//! them only reads, and every node serves all commands.
+//!
+//! A node that is cut off has to make its clients ask their next Sentinel. No one reply does that:
+//!
+//! | library | goes on after | so it gets |
+//! | --- | --- | --- |
+//! | redis-py | an empty list of masters | that list |
+//! | redis-rb 4 | nil, but no error | nil; it sends nothing before it asks |
+//! | Redisson, Predis 3 | the error IDONTKNOW | that error; they begin with PING or HELLO |
+//! | Lettuce | a failed handshake | a closed connection when it gives its name |
+//!
+//! The others go on after both nil and an error. A Sentinel port closes every connection instead.
+
+use super::fields;
+use crate::commands::context::call::Call;
+use crate::features::discovery::{Answer, is_cut_off, member_id, seen_from};
+use crate::state::log_throttle::LogTopic;
+use bytes::Bytes;
+use outboard_resp::Writer;
+use outboard_wire::gateway::NodeSummary;
+use outboard_wire::listeners::{Listener, Port};
+use std::ops::ControlFlow;
+
+const CUT_OFF: &str = "this node reaches neither a leader nor a majority; ask another node";
+
+/// Notes HELLO, PING or CLIENT SETINFO. Breaks if the connection has to be closed instead.
+pub(crate) fn greet(call: &mut Call<'_>, arguments: &[Bytes]) -> ControlFlow<()> {
+    if !arguments[0].eq_ignore_ascii_case(b"client") {
+        call.session.discovery.has_greeted = true;
+    } else if arguments[2].eq_ignore_ascii_case(b"lib-name")
+        && arguments[3].starts_with(b"Lettuce")
+        && is_cut_off(&call.listener.backend.summary())
+    {
+        log_refusal(call);
+        return ControlFlow::Break(());
+    }
+    ControlFlow::Continue(())
+}
+
+/// Logs that a connection is closed so that its client asks another Sentinel.
+pub(crate) fn log_refusal(call: &Call<'_>) {
+    let what = format_args!("disconnected: this node knows no master, and another Sentinel may");
+    call.listener.log_event(LogTopic::Moved, call.info.peer, what);
+}
+
+/// Answers ROLE.
+pub(crate) fn role(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    writer.array(3);
+    writer.bulk("master");
+    writer.integer(call.listener.backend.summary().applied.cast_signed());
+    writer.array(0);
+}
+
+pub(crate) fn check_quorum(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    let summary = call.listener.backend.summary();
+    if summary.listeners.has_leader {
+        writer.simple(&format!("OK {} usable Sentinels, and the cluster has a leader", summary.listeners.live.len()));
+    } else {
+        writer.error("NOQUORUM this node reaches no leader");
+    }
+}
+
+pub(crate) fn failover(_: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    writer.error("ERR a Redis client cannot change the leader; use: outboard leader transfer NODE");
+}
+
+pub(crate) fn master(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    let name = String::from_utf8_lossy(&arguments[2]);
+    let summary = look_up(call, Some(&name));
+    match summary.listeners.master() {
+        Some(master) => describe_master(&name, master, call.session.discovery.port, &summary, writer),
+        None => writer.error(format!("CLUSTERDOWN {CUT_OFF}")),
+    }
+}
+
+pub(crate) fn master_address(call: &mut Call<'_>, arguments: &[Bytes], writer: &mut Writer<'_>) {
+    let name = String::from_utf8_lossy(&arguments[2]).into_owned();
+    let summary = look_up(call, Some(&name));
+    let master = match summary.listeners.master() {
+        Some(master) => master,
+        None if call.session.discovery.has_greeted => return writer.error(format!("IDONTKNOW {CUT_OFF}")),
+        None => return writer.nil_array(),
+    };
+    let port = call.session.discovery.port.for_data();
+    let answer = Answer { name, port, master: master.endpoint.clone(), at: call.now };
+    call.listener.answers.add(call.info.id, answer);
+    writer.array(2);
+    writer.bulk(&master.endpoint.host);
+    writer.bulk(master.endpoint.port.to_string());
+}
+
+pub(crate) fn masters(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    let summary = look_up(call, None);
+    let Some(master) = summary.listeners.master() else { return writer.array(0) };
+    let names = &call.listener.options.master_names;
+    writer.array(names.len());
+    names.iter().for_each(|name| describe_master(name, master, call.session.discovery.port, &summary, writer));
+}
+
+pub(crate) fn replicas(_: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    writer.array(0);
+}
+
+pub(crate) fn sentinels(call: &mut Call<'_>, _: &[Bytes], writer: &mut Writer<'_>) {
+    let summary = call.listener.backend.summary();
+    let others = others(call.session.discovery.port, &summary);
+    writer.array(others.len());
+    for other in &others {
+        describe(&member_id(&summary, other.node), "sentinel", other, &summary, &[], writer);
+    }
+}
+
+/// Records that a client has asked for the master, under this name, and returns what the node
+/// knows.
+fn look_up(call: &Call<'_>, name: Option<&str>) -> NodeSummary {
+    call.listener.backend.on_lookup();
+    name.into_iter().for_each(|name| call.listener.shared.asked_names.add(name, call.session.discovery.port));
+    seen_from(call.session.discovery.port, call.listener.backend.summary())
+}
+
+/// Returns the ports of this kind that the other members have.
+pub(crate) fn others(port: Port, summary: &NodeSummary) -> Vec<Listener> {
+    let with_port = |Listener { node, endpoint }: &Listener| {
+        let endpoint = if port == Port::Redis { endpoint } else { summary.ports.get(&(*node, port))? };
+        Some(Listener { node: *node, endpoint: endpoint.clone() })
+    };
+    summary.listeners.live.iter().filter(|other| other.node != summary.node).filter_map(with_port).collect()
+}
+
+fn describe_master(name: &str, master: &Listener, port: Port, summary: &NodeSummary, writer: &mut Writer<'_>) {
+    let more = [
+        ("role-reported", "master".to_owned()),
+        ("config-epoch", summary.term.to_string()),
+        ("num-slaves", "0".to_owned()),
+        ("num-other-sentinels", others(port, summary).len().to_string()),
+        ("quorum", (summary.voters / 2 + 1).to_string()),
+    ];
+    describe(name, "master", master, summary, &more, writer);
+}
+
+fn describe(
+    name: &str,
+    flags: &str,
+    member: &Listener,
+    summary: &NodeSummary,
+    more: &[(&str, String)],
+    writer: &mut Writer<'_>,
+) {
+    let fields = [
+        ("name", name.to_owned()),
+        ("ip", member.endpoint.host.clone()),
+        ("port", member.endpoint.port.to_string()),
+        ("runid", member_id(summary, member.node)),
+        ("flags", flags.to_owned()),
+    ];
+    writer.map(fields.len() + more.len());
+    fields::texts(writer, &[&fields, more].concat());
+}
