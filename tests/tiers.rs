@@ -74,6 +74,20 @@ fn every_guarantee_names_a_test_that_exists() {
     }
 }
 
+/// That statement looks like a use of the result. Handle the error, or write `.ok();` and say why.
+#[test]
+fn no_statement_discards_a_result_by_taking_its_default() {
+    let files = ["engines", "host", "sdk", "tests"].iter().flat_map(|folder| rust_files(&root().join(folder)));
+    for file in files.filter(|file| !file.starts_with(root().join("tests/fixtures"))) {
+        let code = std::fs::read_to_string(&file).expect("sources are text");
+        for statement in code.split(";\n").filter(|text| text.ends_with(".unwrap_or_default()")) {
+            let statement = statement.rsplit("{\n").next().unwrap_or(statement);
+            let is_used = ["= ", "=\n", "return "].iter().any(|sign| statement.contains(sign));
+            assert!(is_used, "{}: {statement}", file.display());
+        }
+    }
+}
+
 fn items(array: &Value) -> impl Iterator<Item = &Value> {
     array.as_array().expect("cargo writes a list").iter()
 }

@@ -44,6 +44,7 @@ async fn count(backend: &impl Backend) -> Option<Vec<u64>> {
             body: RequestBody::IncidentalRead(CommandRequest { arguments, consistency: Consistency::Stale, id: None }),
             timeout_ms: TIMEOUT.as_millis() as u32,
             client: Weak::new(),
+            // An error means that the scrape has ended.
             reply: Box::new(|response| drop(reply.send(response))),
         });
         answer

@@ -103,6 +103,7 @@ async fn serve_connection<B: Backend>(stream: TcpStream, state: Rc<State<B>>) {
         _ = connection.as_mut() => return,
         () = sleep(CONNECTION_TIME) => connection.as_mut().graceful_shutdown(),
     }
+    // The connection is closed, however its last request ends.
     drop(timeout(REQUEST_TIMEOUT, connection).await);
 }
 

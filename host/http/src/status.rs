@@ -40,6 +40,7 @@ impl ClusterView {
             body: RequestBody::Local(LocalRequest::Status),
             timeout_ms: TIMEOUT.as_millis() as u32,
             client: Weak::new(),
+            // An error means that the HTTP request has ended.
             reply: Box::new(|response| drop(reply.send(response))),
         });
         let status = match timeout(TIMEOUT, answer).await {

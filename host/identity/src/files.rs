@@ -49,7 +49,7 @@ pub(crate) fn write_private(dir: &Path, name: &str, content: &[u8]) -> Result<()
         if let Ok(key) = fs::symlink_metadata(dir.join(KEY_FILE)) {
             use std::os::unix::fs::{MetadataExt, fchown};
             // Only root is allowed to do this.
-            fchown(&file, Some(key.uid()), Some(key.gid())).unwrap_or_default();
+            fchown(&file, Some(key.uid()), Some(key.gid())).ok();
         }
         file.write_all(content)?;
         file.sync_all()?;

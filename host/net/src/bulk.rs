@@ -140,7 +140,7 @@ impl Drop for BulkStream {
         if !self.finished {
             // Without a reset, quinn would finish the stream, and a truncated snapshot would look
             // complete. An error means that the stream has already ended.
-            self.send.reset(crate::refusal::CloseCode::Done.number()).unwrap_or_default();
+            self.send.reset(crate::refusal::CloseCode::Done.number()).ok();
         }
     }
 }

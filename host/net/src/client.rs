@@ -342,18 +342,19 @@ async fn drive(shared: Arc<Shared>, send: SendStream, receive: RecvStream) {
         _ = shared.connection.closed() => {}
     }
     // A node that ends the stream closes the connection right after that, with the reason.
-    timeout(Duration::from_millis(200), shared.connection.closed()).await.map(drop).unwrap_or_default();
+    timeout(Duration::from_millis(200), shared.connection.closed()).await.ok();
     let why = shared.close_reason();
     CloseCode::Done.close(&shared.connection, None);
     shared.capacity.close();
+    // Sending fails if the request was cancelled.
     for frame in shared.requests.close() {
         if let Some(sender) = frame.id.and_then(|id| shared.take_waiting(id)) {
-            sender.send(Err(RequestError::NotSent(why.clone()))).unwrap_or_default();
+            sender.send(Err(RequestError::NotSent(why.clone()))).ok();
         }
     }
     let waiting = std::mem::take(&mut *shared.waiting.lock().expect("no thread panics while it holds this lock"));
     for (_, sender) in waiting {
-        sender.send(Err(RequestError::Lost(why.clone()))).unwrap_or_default();
+        sender.send(Err(RequestError::Lost(why.clone()))).ok();
     }
 }
 
@@ -385,7 +386,7 @@ async fn read(shared: &Shared, receive: RecvStream) {
             let id = body.get_u64_le();
             // Without an entry, the request was cancelled or the id is unknown. Both are ignored.
             if let Some(sender) = waiting.remove(&id) {
-                sender.send(Ok(body)).unwrap_or_default();
+                sender.send(Ok(body)).ok();
             }
         }
     }

@@ -79,7 +79,7 @@ pub async fn join(address: SocketAddr, token: &Token, params: JoinParams<'_>) ->
     };
     let joined = joined.await;
     // There is no need to wait longer for a node that does not respond.
-    timeout(CLOSE_TIMEOUT, endpoint.wait_idle()).await.unwrap_or_default();
+    timeout(CLOSE_TIMEOUT, endpoint.wait_idle()).await.ok();
     joined
 }
 

@@ -83,9 +83,10 @@ pub(crate) async fn serve(shared: Arc<Shared>, connection: Connection) {
             send.finish().ok()?;
             send.stopped().await.ok()
         };
-        rest.await.map(drop).unwrap_or_default();
+        rest.await;
     };
-    timeout(DELIVERY_TIMEOUT, say).await.unwrap_or_default();
+    // A caller that gets no answer can retry with the same key.
+    timeout(DELIVERY_TIMEOUT, say).await.ok();
     CloseCode::Done.close(&connection, None);
 }
 
@@ -246,7 +247,7 @@ impl JoinRequest {
     /// Sends the answer without blocking. If the connection is lost, the sender can retry with the
     /// same key.
     pub fn answer(self, answer: JoinAnswer) {
-        self.answer.send(answer).unwrap_or_default();
+        self.answer.send(answer).ok();
     }
 }
 

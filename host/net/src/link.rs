@@ -276,7 +276,7 @@ impl Link {
         if self.connection().is_some() {
             // An empty frame is a probe. If the peer has restarted, it responds with a reset. If
             // the lane is full, its frames have the same effect.
-            self.control.push(Frame::free(None, Bytes::new())).unwrap_or_default();
+            self.control.push(Frame::free(None, Bytes::new())).ok();
         } else {
             self.redial.notify_one();
         }
@@ -323,7 +323,7 @@ impl Link {
     pub(crate) async fn wait_end(&self) {
         let mut ended = self.ended.subscribe();
         // An error means that the link was dropped, which also ends it.
-        ended.wait_for(|ended| *ended).await.map(drop).unwrap_or_default();
+        ended.wait_for(|ended| *ended).await.ok();
     }
 
     pub(crate) fn up(&self, connection: &Connection) {

@@ -157,7 +157,7 @@ impl Net {
         self.shared.endpoint.close(CloseCode::Stopping.number(), b"the node is stopping");
         // Peers that are not reachable cannot confirm the close, so there is no need to wait
         // longer.
-        timeout(CLOSE_TIMEOUT, self.shared.endpoint.wait_idle()).await.unwrap_or_default();
+        timeout(CLOSE_TIMEOUT, self.shared.endpoint.wait_idle()).await.ok();
     }
 }
 

@@ -44,7 +44,7 @@ pub(crate) async fn serve(
     exchange.responses.close();
     // quinn keeps unacknowledged data until the connection is dropped, which a client can delay. An
     // error means that the client has acknowledged everything.
-    send.reset(CloseCode::Done.number()).unwrap_or_default();
+    send.reset(CloseCode::Done.number()).ok();
     result
 }
 

@@ -106,7 +106,7 @@ impl ConnectionRegistry {
     pub(crate) async fn wait_not_removed(&self, node: NodeId) {
         let mut access = self.access.subscribe();
         // An error means that the network layer was dropped, which also ends the waiting task.
-        access.wait_for(|access| !access.is_removed(node)).await.map(drop).unwrap_or_default();
+        access.wait_for(|access| !access.is_removed(node)).await.ok();
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<usize, OpenConnection>> {

@@ -183,7 +183,7 @@ impl Shared {
         tokio::select! {
             biased;
             // An error means that the receiver was dropped.
-            sent = self.events.send(event) => sent.unwrap_or_default(),
+            _ = self.events.send(event) => {}
             () = self.wait_closing() => {}
         }
     }
@@ -193,7 +193,7 @@ impl Shared {
     }
 
     pub(crate) async fn wait_closing(&self) {
-        self.closing.subscribe().wait_for(|closing| *closing).await.map(drop).unwrap_or_default();
+        self.closing.subscribe().wait_for(|closing| *closing).await.expect("`self` has the sender");
     }
 
     /// Records the newest connection of a peer, and returns the previous one.
@@ -244,7 +244,7 @@ impl Writers {
     }
 
     pub(crate) async fn wait_none(&self) {
-        self.0.subscribe().wait_for(|count| *count == 0).await.map(drop).unwrap_or_default();
+        self.0.subscribe().wait_for(|count| *count == 0).await.expect("`self` has the sender");
     }
 }
 

@@ -227,7 +227,7 @@ mod tests {
         let (never, waiting) = oneshot::channel::<()>();
         runtime.block_on(async {
             ClientTasks::start().spawn(async move {
-                waiting.await.unwrap_or_default();
+                waiting.await.ok();
                 drop(held);
             });
             yield_now().await;

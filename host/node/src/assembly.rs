@@ -71,13 +71,13 @@ impl Jobs {
             // If the message is dropped, the request that it belongs to ends with its deadline.
             Action::SendPeer { to, message } => _ = transport::send_other(transport, to, &message),
             Action::Replies(replies) => self.replies.send_answers(replies),
-            Action::Log(job) => self.append.send(job).unwrap_or_default(),
-            Action::Tables(job) => self.apply.send(ApplyInput::Job(job)).unwrap_or_default(),
+            Action::Log(job) => _ = self.append.send(job),
+            Action::Tables(job) => _ = self.apply.send(ApplyInput::Job(job)),
             Action::Query(queries) => self.queries.send(queries),
-            Action::DryRun(job) => self.dry_runs[usize::from(job.write.fuel.is_none())].send(job).unwrap_or_default(),
+            Action::DryRun(job) => _ = self.dry_runs[usize::from(job.write.fuel.is_none())].send(job),
             Action::Changes(request) => self.changes.request(request, &self.replies),
-            Action::Census(change) => self.census.send(change).unwrap_or_default(),
-            Action::PersistTables => self.persist.send(PersistJob::Now).unwrap_or_default(),
+            Action::Census(change) => _ = self.census.send(change),
+            Action::PersistTables => _ = self.persist.send(PersistJob::Now),
             Action::Owner(action) => return Some(action),
         }
         None

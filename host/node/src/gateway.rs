@@ -151,7 +151,7 @@ impl Gateway {
     pub fn rdb_file(&self) -> Receiver<RdbPart> {
         let (parts, received) = channel(1);
         if let Some(requests) = &self.shared.state().rdb_requests {
-            requests.try_send(parts).unwrap_or_default();
+            requests.try_send(parts).ok();
         }
         received
     }

@@ -39,6 +39,7 @@
 //! | `disk_watch` | measures for how long threads have been waiting for the disk |
 //! | `clock` | the clocks of this machine |
 //! | `threads` | starts threads, and lowers their priority |
+//! | `files` | replaces, syncs and deletes files |
 //! | `settings` | settings, and internal limits |
 //! | `error` | why a node does not start |
 //!
@@ -60,6 +61,7 @@ mod data_dir;
 mod disk_watch;
 pub mod enrolment;
 mod error;
+mod files;
 pub mod formation;
 mod gateway;
 mod loop_sender;

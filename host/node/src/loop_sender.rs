@@ -60,7 +60,7 @@ impl LoopSender {
     pub(crate) fn send(&self, message: LoopMessage) {
         // An error means that the loop has ended. The queue of the sending worker is closed then,
         // too.
-        self.0.send(message).unwrap_or_default();
+        self.0.send(message).ok();
     }
 }
 

@@ -74,6 +74,7 @@ impl Node {
                 Ok(Node { id, name, address, cluster, loop_sender, gateway, net, thread, ended, listeners })
             }
             Ok(Err(error)) => {
+                // The thread has sent its error.
                 drop(thread.join());
                 Err(error)
             }
@@ -180,6 +181,7 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         self.loop_sender.send(LoopMessage::Kill);
+        // Nobody is left to ask why the node has ended.
         drop(self.join());
     }
 }
@@ -226,7 +228,8 @@ impl NodeRunner {
             let next = match self.run_once(&folder, parts, started) {
                 Ok(next) => next?,
                 Err(error) if !self.restarts => {
-                    started.send(Err(error)).unwrap_or_default();
+                    // Sending fails only if nobody waits for the start.
+                    started.send(Err(error)).ok();
                     return Ok(());
                 }
                 Err(error) => return Err(not_restarted(error)),
@@ -258,7 +261,7 @@ impl NodeRunner {
             self.listen = bound.0.local_addr();
             *lock(&self.net) = Arc::downgrade(&bound.0);
             // After a restart, the receiver is gone, and the error is ignored.
-            started.send(Ok(self.listen)).unwrap_or_default();
+            started.send(Ok(self.listen)).ok();
             Ok(parts.run(folder, &self.settings, (clock, real_time), bound, &mut self.inlets).await)
         });
         // Transfers may be blocked in disk I/O or in the compiler. Their results are not needed any

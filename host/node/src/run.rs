@@ -368,16 +368,11 @@ impl EventLoop<'_> {
 
     /// Applies the latest change of permissions before the requests of the same turn are checked.
     fn update_access(&mut self, messages: &[LoopMessage]) {
-        let newest = messages.iter().rev().find_map(|message| match message {
-            LoopMessage::Event(Event::Applied(report) | Event::SnapshotInstalled { report, .. }) => {
-                report.control.as_ref()
-            }
-            LoopMessage::Event(_)
-            | LoopMessage::Install(_)
-            | LoopMessage::Halt(_)
-            | LoopMessage::Panicked(_)
-            | LoopMessage::Removed(_)
-            | LoopMessage::Kill => None,
+        let newest = messages.iter().rev().find_map(|message| {
+            let LoopMessage::Event(Event::Applied(report) | Event::SnapshotInstalled { report, .. }) = message else {
+                return None;
+            };
+            report.control.as_ref()
         });
         if let Some((control, _)) = newest {
             self.control.send_replace(control.clone());
@@ -417,7 +412,8 @@ impl EventLoop<'_> {
     /// Replaces the tables with a staged snapshot. All earlier batches of the log are durable now.
     fn install(&self, meta: SnapshotMeta) {
         let staged = self.context.incoming.staged.take().expect("the core only installs staged snapshots");
-        self.jobs.apply.send(ApplyInput::Install { meta, staged }).unwrap_or_default();
+        // An error means that the node is stopping.
+        self.jobs.apply.send(ApplyInput::Install { meta, staged }).ok();
     }
 
     /// Tells the core if the process of this peer has ended.
@@ -446,6 +442,7 @@ impl EventLoop<'_> {
                 tokio::spawn(snapshot::send(self.context.clone(), request, self.core.cluster_state(request.to)));
             }
             // An error means that the task has ended.
+            // An error means that the transfer has ended.
             OwnerAction::AnswerOffer(answer) => _ = self.context.incoming.answer.take()?.send(answer),
             OwnerAction::DiscardSnapshot(_) => snapshot::discard(self.context.incoming.clone()),
             OwnerAction::PrepareEngine(engine) => drop(tokio::spawn(component::prepare(self.context.clone(), engine))),

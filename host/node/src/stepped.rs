@@ -428,11 +428,6 @@ impl SteppedNode {
         self.component_store.insert_admitted(component);
     }
 
-    /// Whether a component is on this node's disk.
-    pub fn has_component(&self, digest: &Digest) -> bool {
-        self.component_store.load(digest).is_some()
-    }
-
     /// Asks the node to stop.
     pub fn stop(&mut self, now: Now) {
         self.on_event(Event::Stop, now);

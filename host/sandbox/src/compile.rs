@@ -71,6 +71,7 @@ pub fn run_as_compiler() -> Option<ExitCode> {
 fn compile_file(component: &Path, folder: &Path) -> Result<(), (u8, String)> {
     // Commands of clients come first. (With a lower priority, a node could hardly start on a busy
     // machine.) If memory runs out, the system ends this process, not the node.
+    // The compiler also works where the system refuses one of these settings.
     let _ = rustix::process::nice(5);
     let seconds = COMPILER_TIME_MAX.as_secs();
     let _ = rustix::process::setrlimit(Resource::Cpu, Rlimit { current: Some(seconds), maximum: Some(seconds + 1) });
@@ -182,6 +183,7 @@ fn wait(child: &mut Child, memory_bytes_max: u64, container: &Container) -> Resu
         return Ok(());
     }
     let mut reason = Vec::new();
+    // Without the text, the exit status still reports the failure.
     let _ = child.stderr.take().map(|stderr| stderr.take(REASON_BYTES_MAX as u64).read_to_end(&mut reason));
     let reason = String::from_utf8_lossy(&reason).trim().replace('\n', " ");
     match (status.code(), status.signal()) {

@@ -153,8 +153,7 @@ impl Sandbox {
     /// Deletes the saved compiled form of a component.
     pub fn delete_compiled(&self, digest: Digest) {
         if let Some(cache) = &self.inner.cache {
-            // A file that remains only takes up space.
-            std::fs::remove_file(cache.path(digest)).unwrap_or_default();
+            cache.remove(digest);
         }
     }
 

@@ -124,7 +124,7 @@ impl ComponentStore {
         // A file that remains only takes up space.
         let files = std::fs::read_dir(folder).into_iter().flatten().flatten();
         for path in files.map(|file| file.path()).filter(|path| !kept.contains(path) && !is_in_log(path)) {
-            std::fs::remove_file(path).unwrap_or_default();
+            std::fs::remove_file(path).ok();
         }
         let digests: Vec<_> = digests.iter().map(|digest| outboard_sandbox::Digest(digest.0)).collect();
         self.sandbox.retain_compiled(&digests);

@@ -40,7 +40,8 @@ impl Drop for FileDisk {
     /// Closing the file is not enough: a child process that is just starting has it open, too.
     fn drop(&mut self) {
         if let Some(lock) = &self.lock {
-            lock.unlock().unwrap_or_default();
+            // After an error, the lock ends when the file is closed everywhere.
+            lock.unlock().ok();
         }
     }
 }
@@ -166,6 +167,6 @@ impl DiskFile for PlainFile {
     #[cfg(target_os = "linux")]
     fn forget_cached(&self) {
         // Ignore errors: some file systems do not support this, and the log works without it.
-        rustix::fs::fadvise(&self.0, 0, None, rustix::fs::Advice::DontNeed).unwrap_or_default();
+        rustix::fs::fadvise(&self.0, 0, None, rustix::fs::Advice::DontNeed).ok();
     }
 }

@@ -24,7 +24,7 @@ impl TestEngine {
         let Some(open) = engine.open else { return Description::default() };
         QUESTION.set(Some(String::new()));
         // Only an engine that is put together by hand really opens, and it describes nothing.
-        self.open(open).unwrap_or_default();
+        self.open(open).ok();
         let text = QUESTION.take().unwrap_or_default();
         text.parse().unwrap_or_else(|error| panic!("{}: {error}", engine.name))
     }

@@ -44,7 +44,7 @@ fn add_hook() {
     let previous = panic::take_hook();
     panic::set_hook(Box::new(move |panic| {
         // The variable is gone if the thread is ending.
-        LOCATION.try_with(|last| last.set(panic.location().map(ToString::to_string))).unwrap_or_default();
+        LOCATION.try_with(|last| last.set(panic.location().map(ToString::to_string))).ok();
         if !is_quiet() {
             previous(panic);
         }

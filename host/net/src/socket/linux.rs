@@ -35,9 +35,9 @@ const CONTROL_BYTES: usize = 256 + size_of::<sock_extended_err>() + size_of::<so
 /// Prepares a socket for quinn.
 pub(crate) fn wrap(socket: std::net::UdpSocket) -> io::Result<(Arc<dyn AsyncUdpSocket>, ClosedPorts)> {
     // Some sandboxes lack these options. The probe still works there.
-    setsockopt(&socket, sockopt::Ipv4RecvErr, &true).unwrap_or_default();
+    setsockopt(&socket, sockopt::Ipv4RecvErr, &true).ok();
     if socket.local_addr()?.is_ipv6() {
-        setsockopt(&socket, sockopt::Ipv6RecvErr, &true).unwrap_or_default();
+        setsockopt(&socket, sockopt::Ipv6RecvErr, &true).ok();
     }
     let socket = Arc::new(Socket {
         state: UdpSocketState::new((&socket).into())?,

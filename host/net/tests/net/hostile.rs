@@ -38,9 +38,7 @@ impl NonReadingClient {
         let (mut send, receive) = connection.open_bi().await.expect("a stream");
         send.write_all(&[REQUESTS]).await.expect("open");
         // Sends as much as the node accepts.
-        if let Ok(written) = tokio::time::timeout(std::time::Duration::from_millis(200), send.write_all(writes)).await {
-            written.unwrap_or_default();
-        }
+        tokio::time::timeout(std::time::Duration::from_millis(200), send.write_all(writes)).await.ok();
         self.connections.push((connection, send, receive));
     }
 }

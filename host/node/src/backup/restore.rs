@@ -17,6 +17,7 @@ use crate::data_dir::fence::FOUNDED;
 use crate::data_dir::folder::{AUTHORITY, FormError, IDENTITY, holds_node};
 use crate::data_dir::private_folder::LOST_AND_FOUND;
 use crate::error::StartError;
+use crate::files::remove_leftover;
 use outboard_identity::{ClusterId, Credentials};
 use outboard_raft::{HardState, Membership, NodeId, Position, Term};
 use outboard_replica::settings::RELEASED_LEVEL_MIN;
@@ -193,7 +194,7 @@ impl Restore {
             return Err(error);
         }
         // The file has no meaning beside node.toml.
-        std::fs::remove_file(self.dir.join(MARKER)).unwrap_or_default();
+        remove_leftover(&self.dir.join(MARKER));
         Ok(())
     }
 }
@@ -244,7 +245,8 @@ fn delete(dir: &Path, existed: bool) {
         return;
     }
     if !existed {
-        std::fs::remove_dir(dir).unwrap_or_default();
+        // The directory stays if it has other files by now.
+        std::fs::remove_dir(dir).ok();
     }
 }
 
@@ -271,6 +273,6 @@ fn empty_disk(path: &Path) -> io::Result<()> {
             delete_entry(&entry.path())?;
         }
     }
-    std::fs::remove_dir(path).unwrap_or_default();
+    std::fs::remove_dir(path).ok();
     Ok(())
 }

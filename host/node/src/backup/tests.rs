@@ -1,64 +1,16 @@
 //! Restoring a backup, and what a failed attempt leaves behind.
 
+#[path = "../../../state/src/backup/tests/samples.rs"]
+mod samples;
+
 use super::*;
 use crate::data_dir::create::{NodeSpec, is_vacant};
 use crate::data_dir::folder::holds_node;
-use bytes::Bytes;
 use outboard_state::backup::write;
-use outboard_store::{Batch, DiskStore, MemoryStore, Store, Table, View};
-use outboard_wire::access::Role;
-use outboard_wire::command::{Digest, EngineRecord, Layout};
+use outboard_store::{DiskStore, Store, Table, View};
+use samples::*;
 use std::path::Path;
 use std::sync::Arc;
-
-const COMPONENT: &[u8] = b"the bytes of a component";
-
-fn info(cluster: &str) -> BackupInfo {
-    let layout = Layout::new("kv", 1);
-    let engine = EngineRecord {
-        digest: Digest(blake3::hash(COMPONENT).into()),
-        name: "kv".to_owned(),
-        version: "1.2.3".to_owned(),
-        layout: layout.clone(),
-        reads: Vec::new(),
-        converts: Vec::new(),
-        publishes: None,
-        bytes: COMPONENT.len() as u64,
-    };
-    BackupInfo {
-        cluster: cluster.to_owned(),
-        index: 70,
-        time_ms: 1_700_000_000_000,
-        behind_ms: 3,
-        format_level: 2,
-        engine,
-        layouts: [layout].into(),
-        clients: vec![("ci".to_owned(), Role::Writer)],
-        is_complete: true,
-    }
-}
-
-/// A store with this many records of 220 bytes, in three tables.
-fn store(records: u32) -> MemoryStore {
-    let store = MemoryStore::new();
-    let mut batch = Batch::new(70);
-    for number in 0..records {
-        batch.put(Table::engine(1, number % 3), &number.to_be_bytes(), vec![7; 200]).expect("short keys");
-    }
-    store.commit(batch).expect("memory");
-    store
-}
-
-/// The parts of a backup as a node sends them: the magic, and then one piece each.
-fn parts(info: &BackupInfo, records: u32) -> Vec<Bytes> {
-    let mut parts = Vec::new();
-    let take = |part| {
-        parts.push(part);
-        true
-    };
-    write(info, COMPONENT, store(records).view().records(), take).expect("memory");
-    parts
-}
 
 fn restore(dir: &Path, bytes: &[u8]) -> Result<BackupSummary, RestoreError> {
     let backup = BackupReader::open(bytes)?;

@@ -16,6 +16,7 @@
 
 use super::disk_space::bytes_in;
 use crate::error::StartError;
+use crate::files::sync_dir;
 use outboard_store::DiskStore;
 use std::fs::{self, File};
 use std::io::ErrorKind::{CrossesDevices, ResourceBusy};
@@ -49,9 +50,11 @@ impl DamagedTables {
             fs::create_dir_all(&folder)?;
             let mut file = File::create(folder.join(FOUND))?;
             // On a full disk, the name of the file must do.
-            file.write_all(what.as_bytes()).and_then(|()| file.sync_all()).unwrap_or_default();
-            sync(&folder)?;
-            sync(&self.dir)
+            if let Err(error) = file.write_all(what.as_bytes()).and_then(|()| file.sync_all()) {
+                tracing::warn!(%error, "cannot record how the tables are damaged");
+            }
+            sync_dir(&folder)?;
+            sync_dir(&self.dir)
         };
         write().map_err(|source| StartError::Folder { path: folder.clone(), source })
     }
@@ -72,10 +75,10 @@ impl DamagedTables {
                     }
                     moved => moved.map(|()| place).map_err(failed)?,
                 };
-                sync(&folder).and_then(|()| sync(&self.dir)).map_err(failed)?;
+                sync_dir(&folder).and_then(|()| sync_dir(&self.dir)).map_err(failed)?;
                 tracing::warn!(to = %place.display(), "set the damaged tables aside; a snapshot will replace them");
             }
-            fs::rename(folder.join(FOUND), folder.join(REASON)).and_then(|()| sync(&folder)).map_err(failed)?;
+            fs::rename(folder.join(FOUND), folder.join(REASON)).and_then(|()| sync_dir(&folder)).map_err(failed)?;
         }
         read(&folder.join(REASON)).map_err(failed)
     }
@@ -88,11 +91,11 @@ impl DamagedTables {
         let parts = DiskStore::parts(&tables).map_err(|error| StartError::store(error, &self.dir))?;
         let move_all = || {
             fs::create_dir_all(&place)?;
-            sync(&aside)?;
+            sync_dir(&aside)?;
             for part in &parts {
                 fs::rename(part, place.join(part.file_name().unwrap_or_default()))?;
-                sync(&place)?;
-                sync(&tables)?;
+                sync_dir(&place)?;
+                sync_dir(&tables)?;
             }
             Ok(())
         };
@@ -164,10 +167,6 @@ fn read(path: &Path) -> io::Result<Option<String>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
     }
-}
-
-fn sync(folder: &Path) -> io::Result<()> {
-    File::open(folder)?.sync_all()
 }
 
 #[cfg(test)]

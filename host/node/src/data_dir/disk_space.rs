@@ -12,6 +12,7 @@
 //! space to start, to take part in the cluster, and to delete data. A running node lends the
 //! ballast to the tables if they need space to free at least as much.
 
+use crate::files::remove_leftover;
 use outboard_wire::limits::{DISK_BALLAST_BYTES_MAX, DISK_RESERVE_BYTES_MAX, DISK_RESERVE_BYTES_MIN};
 use outboard_wire::status::DiskSpace;
 use std::fs::{File, OpenOptions};
@@ -118,7 +119,7 @@ impl NodeDisk {
         // A failure is not reported as an error, because the node can run without ballast.
         if let Err(error) = self.make_ballast(wanted) {
             tracing::debug!(%error, "cannot create the ballast file");
-            std::fs::remove_file(self.dir.join(BALLAST)).unwrap_or_default();
+            remove_leftover(&self.dir.join(BALLAST));
         }
     }
 

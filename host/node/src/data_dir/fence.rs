@@ -8,6 +8,7 @@
 
 use super::folder::{FormError, wrote};
 use crate::error::StartError;
+use crate::files::sync_dir;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
@@ -45,7 +46,7 @@ pub(crate) fn new_for(dir: &Path, now: SystemTime) -> Duration {
 pub(crate) fn establish(dir: &Path) -> io::Result<()> {
     match fs::remove_file(dir.join(FOUNDED)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed.and_then(|()| File::open(dir)?.sync_all()),
+        removed => removed.and_then(|()| sync_dir(dir)),
     }
 }
 
@@ -57,7 +58,7 @@ pub(crate) fn raise(dir: &Path, why: &str) -> String {
         writeln!(file, "{why}")?;
         file.sync_all()?;
         establish(dir)?;
-        File::open(dir)?.sync_all()
+        sync_dir(dir)
     };
     if let Err(error) = write() {
         tracing::warn!(%error, "cannot record in the data directory that this node must not start again");

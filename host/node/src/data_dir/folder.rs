@@ -1,13 +1,13 @@
 //! An opened data directory, and its file `node.toml`.
 
 use crate::error::StartError;
+use crate::files;
 use outboard_identity::{Authority, ClusterId, Credentials, CredentialsError, Principal};
 use outboard_raft::NodeId;
 use outboard_state::control::{InitialMembers, Member};
 use outboard_wire::status::{Divergence, DivergenceStage};
 use serde::{Deserialize, Serialize};
-use std::fs::File;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -176,14 +176,7 @@ impl NodeFile {
         let text = toml::to_string(self).expect("TOML can represent every field of a node file");
         let path = dir.join(NODE_FILE);
         let fresh = dir.join("node.toml.new");
-        let write = || {
-            let mut file = File::create(&fresh)?;
-            file.write_all(text.as_bytes())?;
-            file.sync_all()?;
-            std::fs::rename(&fresh, &path)?;
-            std::fs::File::open(dir)?.sync_all()
-        };
-        write().map_err(wrote(&path))
+        files::replace(&path, &fresh, &text).map_err(wrote(&path))
     }
 }
 
@@ -375,11 +368,7 @@ fn change_file<const N: usize>(dir: &Path, values: [(&str, Option<toml::Value>);
                 None => table.remove(key),
             };
         }
-        let mut file = File::create(&fresh)?;
-        file.write_all(table.to_string().as_bytes())?;
-        file.sync_all()?;
-        std::fs::rename(&fresh, &path)?;
-        File::open(dir)?.sync_all()
+        files::replace(&path, &fresh, &table.to_string())
     });
     changed.map_err(|source| StartError::Folder { path, source })
 }

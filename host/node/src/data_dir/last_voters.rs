@@ -4,12 +4,13 @@
 //! the numbers of the voters in the file `DIR/voters`.
 
 use crate::data_dir::folder::DataFolder;
+use crate::files;
 use crate::threads::blocking;
 use outboard_raft::{Index, NodeId};
 use outboard_state::control::Control;
 use outboard_wal::Inspection;
 use std::collections::BTreeSet;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -57,12 +58,7 @@ fn write(dir: &Path, voters: &BTreeSet<NodeId>) -> io::Result<()> {
         return Ok(());
     }
     let numbers: Vec<String> = voters.iter().map(|voter| voter.0.to_string()).collect();
-    let fresh = dir.join(FILE).with_extension("new");
-    let mut file = std::fs::File::create(&fresh)?;
-    writeln!(file, "{}", numbers.join(" "))?;
-    file.sync_all()?;
-    std::fs::rename(fresh, dir.join(FILE))?;
-    std::fs::File::open(dir)?.sync_all()
+    files::replace(&dir.join(FILE), &dir.join(FILE).with_extension("new"), &(numbers.join(" ") + "\n"))
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 //! names of commands, and never their arguments.
 
 use crate::data_dir::folder::DataFolder;
+use crate::files;
 use outboard_raft::{Entry, Index, Payload};
 use outboard_sandbox::Component;
 use outboard_state::component_store::ComponentStore;
@@ -16,7 +17,7 @@ use outboard_wire::report::{REPAIRS_KEPT_MAX, Repair};
 use outboard_wire::status::{Divergence, DivergenceStage};
 use serde::{Deserialize, Serialize};
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::path::Path;
 
 const FILE: &str = "repairs.toml";
@@ -114,12 +115,7 @@ fn read(dir: &Path) -> io::Result<Vec<Repair>> {
 fn write(dir: &Path, repairs: &mut Vec<Repair>) -> io::Result<()> {
     repairs.drain(..repairs.len().saturating_sub(REPAIRS_KEPT_MAX));
     let text = toml::to_string(&RepairsFile { repair: repairs.clone() }).map_err(io::Error::other)?;
-    let fresh = dir.join(FILE).with_extension("new");
-    let mut file = File::create(&fresh)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    std::fs::rename(fresh, dir.join(FILE))?;
-    File::open(dir)?.sync_all()
+    files::replace(&dir.join(FILE), &dir.join(FILE).with_extension("new"), &text)
 }
 
 #[cfg(test)]

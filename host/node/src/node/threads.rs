@@ -100,7 +100,8 @@ impl Threads {
         let Threads { persist, running, threads, .. } = self;
         drop(running);
         if let LoopExit::Stopped | LoopExit::Removed(_) = ending {
-            persist.send(PersistJob::Last).unwrap_or_default();
+            // An error means that the thread has already ended.
+            persist.send(PersistJob::Last).ok();
         }
         drop(persist);
         let (broken, ending) = match (join(threads), ending) {

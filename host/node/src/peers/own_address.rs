@@ -7,6 +7,7 @@
 
 use crate::data_dir::addresses::{MOVING_FILE, save_listen};
 use crate::data_dir::folder;
+use crate::files::remove_leftover;
 use crate::task_context::TaskContext;
 use crate::threads::blocking;
 use outboard_state::control::Member;
@@ -57,7 +58,7 @@ pub(crate) async fn register(context: TaskContext, dir: PathBuf, own: Member, li
         folder::set_own_address(&dir, &own).map(|()| {
             save_listen(&dir, listen);
             // If the file stays, the next start only repeats the request.
-            std::fs::remove_file(moving).unwrap_or_default();
+            remove_leftover(&moving);
         })
     };
     if let Err(error) = blocking(save).await {

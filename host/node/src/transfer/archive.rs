@@ -172,10 +172,11 @@ async fn read(context: &TaskContext, after: LogPoint) -> Result<Next, Refusal> {
 
 async fn read_committed(context: &TaskContext, after: Position, upto: Position) -> Result<Vec<Entry>, Refusal> {
     let (sender, read) = oneshot::channel();
+    // Sending fails if the transfer has ended, or if the node is stopping, which `read` reports.
     let then = Box::new(move |entries| drop(sender.send(entries)));
     let job = AppendJob::ReadCommitted(CommittedRead { after, upto, bytes_max: PIECE_BYTES, then });
     if let Some(log) = context.log.upgrade() {
-        log.send(job).unwrap_or_default();
+        log.send(job).ok();
     } else {
         drop(job);
     }

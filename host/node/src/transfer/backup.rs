@@ -107,7 +107,8 @@ pub(super) async fn send_view(
     // A client that could not save the backup resets its direction of the stream.
     if is_whole && matches!(timeout(patience, stream.read_frame()).await, Ok(Ok(None))) {
         let dir = context.dir.clone();
-        tokio::task::spawn_blocking(move || last_backup::save(&dir, taken)).await.unwrap_or_default();
+        // `save` logs its failure. An error here means that the node is stopping.
+        tokio::task::spawn_blocking(move || last_backup::save(&dir, taken)).await.ok();
         context.metrics.set_time(Moment::Backup, Some(taken));
     }
     Ok(())

@@ -30,13 +30,14 @@ pub(crate) async fn serve(context: TaskContext, mut requests: Receiver<Sender<Rd
     while let Some(parts) = requests.recv().await {
         let context = context.clone();
         tokio::spawn(async move {
+            // If a part cannot be sent, the client has left. That ends the work here.
             let sent = tokio::select! {
                 sent = send(&context, &parts) => sent,
                 () = parts.closed() => return,
             };
             if let Err(reason) = sent {
                 tracing::warn!(reason, "an RDB file was not sent");
-                parts.send(RdbPart::Failed(reason)).await.unwrap_or_default();
+                parts.send(RdbPart::Failed(reason)).await.ok();
             }
         });
     }
@@ -54,10 +55,10 @@ async fn send(context: &TaskContext, parts: &Sender<RdbPart>) -> Result<(), Stri
     tokio::task::spawn_blocking(move || {
         let mut found = None;
         let ended = at_low_priority(|| first.measure(|| !result.is_closed()).map(|facts| found = Some(facts)));
-        result.send(ended.map(|()| found.expect("the pass has ended"))).unwrap_or_default();
+        result.send(ended.map(|()| found.expect("the pass has ended"))).ok();
     });
     let (bytes, version) = measured.await.map_err(|_| "the node is stopping")??;
-    parts.send(RdbPart::Length(bytes)).await.unwrap_or_default();
+    parts.send(RdbPart::Length(bytes)).await.ok();
 
     let mut frames = Frames::from_reader(move |take| {
         at_low_priority(|| second.write(version, &mut |part| take(Bytes::copy_from_slice(part))).map(drop))
@@ -65,7 +66,7 @@ async fn send(context: &TaskContext, parts: &Sender<RdbPart>) -> Result<(), Stri
     let mut pace = Pace::new(context);
     while let Some(part) = frames.next().await {
         let bytes = part.len();
-        parts.send(RdbPart::Bytes(part)).await.unwrap_or_default();
+        parts.send(RdbPart::Bytes(part)).await.ok();
         pace.pause(bytes).await;
     }
     frames.end().await

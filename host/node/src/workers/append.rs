@@ -267,14 +267,8 @@ mod tests {
         messages_after(&idle, Vec::new(), false).await;
         let loop_sender = messages_after(&disk, (1..=10).map(batch).collect(), false).await;
         assert_eq!(disk.syncs() - idle.syncs(), 1);
-        let persisted = loop_sender.iter().filter_map(|message| match message {
-            LoopMessage::Event(Event::Persisted(id)) => Some(id.0),
-            LoopMessage::Event(_)
-            | LoopMessage::Install(_)
-            | LoopMessage::Halt(_)
-            | LoopMessage::Panicked(_)
-            | LoopMessage::Removed(_)
-            | LoopMessage::Kill => None,
+        let persisted = loop_sender.iter().filter_map(|message| {
+            if let LoopMessage::Event(Event::Persisted(id)) = message { Some(id.0) } else { None }
         });
         assert_eq!(persisted.collect::<Vec<_>>(), (1..=10).collect::<Vec<_>>());
     }

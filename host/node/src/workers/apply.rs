@@ -97,7 +97,7 @@ impl ApplyWorker {
                     Err(TryRecvError::Empty) if self.step()? => {
                         if replay.on_applied(self.machine.durable(), processor_time()) {
                             // An error means that the node is stopping.
-                            persist.send(PersistJob::Now).unwrap_or_default();
+                            persist.send(PersistJob::Now).ok();
                         }
                     }
                     Err(TryRecvError::Empty) => break,
@@ -225,7 +225,7 @@ impl ApplyWorker {
         let base = meta.position;
         let then = Box::new(Event::SnapshotInstalled { meta, report });
         // An error means that the node is stopping.
-        self.log.send(AppendJob::Reset { base, then }).unwrap_or_default();
+        self.log.send(AppendJob::Reset { base, then }).ok();
         Ok(())
     }
 }

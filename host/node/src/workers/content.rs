@@ -38,7 +38,7 @@ impl SliceSender {
     pub(crate) fn send(&self, slice: Slice) {
         *self.waiting.lock().unwrap_or_else(PoisonError::into_inner) = Some(slice);
         // An error means that the worker is about to wake up anyway, or that the node is stopping.
-        self.wake.try_send(()).unwrap_or_default();
+        self.wake.try_send(()).ok();
     }
 }
 

@@ -67,7 +67,7 @@ impl Probe {
         let _reading = self.read.begin();
         // If the file system ignores this, the read comes from the page cache.
         #[cfg(target_os = "linux")]
-        rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed).unwrap_or_default();
+        rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed).ok();
         file.read_exact_at(&mut block, 0)
     }
 }

@@ -31,7 +31,8 @@ pub(crate) fn check_log(mut scrubber: Scrubber, options: &LogOptions, log: &Send
         let pause = match Activity::ReadLog.run(|| scrubber.step()) {
             Ok(ScrubStep::Read(bytes)) => pace(bytes, options.scrub_bytes_per_second),
             Ok(ScrubStep::Suspect(suspect)) => {
-                log.send(AppendJob::CheckSegment(suspect.segment)).unwrap_or_default();
+                // An error means that the node is stopping.
+                log.send(AppendJob::CheckSegment(suspect.segment)).ok();
                 Duration::ZERO
             }
             Ok(ScrubStep::Round) => options.scrub_pause,

@@ -83,7 +83,8 @@ impl TestMachine {
         let mut applied = self.machine.apply(&mut self.queue, bytes_max).expect("memory");
         for (index, response) in (0..=applied.index.0).rev().zip(applied.responses.drain(..).rev()) {
             if let Some(reply) = self.waiting.remove(&index) {
-                reply.send(response).unwrap_or_default();
+                // Most tests ignore some responses.
+                reply.send(response).ok();
             }
         }
         applied

@@ -243,7 +243,7 @@ impl Drop for Removed {
 
 /// Ignores errors: what remains is removed when the tables are opened again.
 fn remove(path: &Path) {
-    fs::remove_dir_all(path).or_else(|_| fs::remove_file(path)).unwrap_or_default();
+    fs::remove_dir_all(path).or_else(|_| fs::remove_file(path)).ok();
 }
 
 #[cfg(test)]

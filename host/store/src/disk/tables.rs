@@ -82,7 +82,8 @@ pub(crate) struct Lock(File);
 impl Drop for Lock {
     /// Closing the file is not enough: a child process that is just starting has it open, too.
     fn drop(&mut self) {
-        self.0.unlock().unwrap_or_default();
+        // After an error, the lock ends when the file is closed everywhere.
+        self.0.unlock().ok();
     }
 }
 

@@ -4,12 +4,14 @@
 use super::format::{self, BaseReader, ENTRIES, Entries, HEAD, Head, PIECE_BYTES_MAX, Run, SEGMENT, SegmentHeader};
 use super::reader::{Archive, HEAD_FILE, base_path, damaged, segment_path};
 use super::{ArchiveError, at};
+use crate::files::{remove_leftover, sync_dir};
 use outboard_identity::ClusterId;
 use outboard_state::backup::BackupError;
 use outboard_state::backup::piece::{Piece, Pieces};
 use outboard_wire::bulk::LogPoint;
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, TryLockError};
+use std::io::ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem};
 use std::io::{self, BufReader, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -58,6 +60,7 @@ pub struct Began {
 impl ArchiveWriter {
     /// Opens the archive of a cluster, or creates it. Cuts off a torn tail.
     pub fn open(dir: &Path, cluster: ClusterId) -> Result<ArchiveWriter, ArchiveError> {
+        let missing = dir.ancestors().take_while(|dir| !dir.as_os_str().is_empty() && !dir.exists()).count();
         DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(at(dir))?;
         let path = dir.join(LOCK_FILE);
         let lock = create(&path).map_err(at(&path))?;
@@ -70,13 +73,13 @@ impl ArchiveWriter {
         match Archive::open(dir) {
             Ok(archive) => writer.resume(&archive)?,
             Err(ArchiveError::Foreign) => {
+                // Even a directory that was there may be new.
+                sync_parents(dir, missing.max(1), sync_dir)?;
                 writer.write_head(LogPoint::default())?;
-                // The directory itself may be new.
-                sync(&dir.join("..")).unwrap_or_default();
             }
             Err(error) => return Err(error),
         }
-        fs::remove_file(dir.join(NEW_BASE)).unwrap_or_default();
+        remove_leftover(&dir.join(NEW_BASE));
         Ok(writer)
     }
 
@@ -184,7 +187,7 @@ impl ArchiveWriter {
             file.write_all(content)?;
             file.sync_all()?;
             fs::rename(&new, path)?;
-            sync(&self.dir).map(|()| file)
+            sync_dir(&self.dir).map(|()| file)
         };
         write().map_err(at(path))
     }
@@ -213,11 +216,14 @@ impl ArchiveWriter {
             }
             let point = base.verify().map_err(ArchiveError::Received)?;
             let path = base_path(&self.dir, point.index);
-            file.sync_all().and_then(|()| fs::rename(&new, &path)).and_then(|()| sync(&self.dir)).map_err(at(&path))?;
+            file.sync_all()
+                .and_then(|()| fs::rename(&new, &path))
+                .and_then(|()| sync_dir(&self.dir))
+                .map_err(at(&path))?;
             self.progress().newest_base = Some(point);
             Ok((point, bytes))
         };
-        add().inspect_err(|_| fs::remove_file(&new).unwrap_or_default())
+        add().inspect_err(|_| remove_leftover(&new))
     }
 
     /// Deletes the files that no moment from this time on needs. If there were any, returns the
@@ -267,6 +273,28 @@ fn create(path: &Path) -> io::Result<File> {
     File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
 }
 
-fn sync(dir: &Path) -> io::Result<()> {
-    File::open(dir)?.sync_all()
+/// Makes the name of a directory durable, and those of its parents, up to `levels` names in all.
+fn sync_parents(dir: &Path, levels: usize, sync: impl Fn(&Path) -> io::Result<()>) -> Result<(), ArchiveError> {
+    for parent in dir.canonicalize().map_err(at(dir))?.ancestors().skip(1).take(levels) {
+        match sync(parent) {
+            // The parent may belong to another user, or be the read-only root of a container.
+            Err(error) if matches!(error.kind(), PermissionDenied | ReadOnlyFilesystem | InvalidInput) => {
+                tracing::warn!(dir = %parent.display(), %error, "cannot sync a directory above the archive");
+            }
+            synced => synced.map_err(at(parent))?,
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_sync_of_a_parent_is_an_error_unless_it_is_not_allowed() {
+        let dir = tempfile::tempdir().expect("a directory");
+        assert!(sync_parents(dir.path(), 1, |_| Err(io::ErrorKind::StorageFull.into())).is_err());
+        assert!(sync_parents(dir.path(), 1, |_| Err(PermissionDenied.into())).is_ok());
+    }
 }

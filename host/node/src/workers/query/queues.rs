@@ -29,7 +29,7 @@ impl QueryQueues {
     /// ended has halted the node.
     pub(crate) fn send(&self, queries: Vec<Query>) {
         if let [only] = &self.0[..] {
-            return only.send(queries).unwrap_or_default();
+            return drop(only.send(queries));
         }
         let mut shares: Vec<Vec<Query>> = self.0.iter().map(|_| Vec::new()).collect();
         for query in queries {
@@ -37,7 +37,7 @@ impl QueryQueues {
             shares[thread as usize].push(query);
         }
         for (queue, share) in self.0.iter().zip(shares).filter(|(_, share)| !share.is_empty()) {
-            queue.send(share).unwrap_or_default();
+            queue.send(share).ok();
         }
     }
 }
