@@ -1,6 +1,6 @@
 //! Joining and leaving the cluster, and the permissions of clients.
 
-use crate::harness::TestCluster;
+use crate::harness::{TestCluster, until};
 use bytes::Bytes;
 use outboard_client::{Client, ClientError, Context, Options};
 use outboard_identity::join::JoinRejection;
@@ -109,11 +109,10 @@ async fn a_learner_replaces_a_voter_and_a_change_that_leaves_no_live_majority_is
     let leader = cluster.leader().await;
     let others: Vec<u64> = [1, 2, 4].into_iter().filter(|node| *node != leader).collect();
     cluster.kill(others[0]);
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while cluster.members().await.iter().any(|member| member.node == others[0] && member.is_reachable) {
-        assert!(Instant::now() < deadline, "the killed node still counts as reachable");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    until("the killed node to count as unreachable", async || {
+        !cluster.members().await.iter().any(|member| member.node == others[0] && member.is_reachable)
+    })
+    .await;
     let refused = cluster.change(MemberChange::Remove { node: others[1] }, false).await;
     let says = |reason: &str| reason.contains("unreachable") && reason.contains(&format!("n{}", others[0]));
     assert!(matches!(&refused, Response::ChangeRefused { reason, can_be_forced: true } if says(reason)), "{refused:?}");
@@ -158,11 +157,7 @@ async fn a_client_may_do_what_its_role_says_and_is_cut_off_at_once_when_it_is_re
     let standing = cluster.connect_as(&ana, 1).await;
     let revoke = AccessCommand::ClientRevoke { name: "ana".into() };
     assert_eq!(cluster.raw(1, RequestBody::Update(UpdateRequest::Access(revoke))).await, Response::Done);
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while !standing.is_closed() {
-        assert!(Instant::now() < deadline, "the connection of the revoked client is still open");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    until("the connection of the revoked client to close", async || standing.is_closed()).await;
     let refused = cluster.ask_as(&ana, 1, command(&["GET", "k"])).await.expect_err("cut off");
     assert!(refused.contains("revoked"), "{refused}");
 }
@@ -218,11 +213,7 @@ async fn a_node_renews_its_certificate_automatically() {
     let old = authority.issue(Principal::Node(outboard_raft::NodeId(1)), validity).expect("signed");
     old.save(&home).expect("saved");
     cluster.restart(1).await;
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while Credentials::load(&home).is_ok_and(|now| now.serial() == old.serial()) {
-        assert!(Instant::now() < deadline, "not renewed");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    until("the renewal", async || !Credentials::load(&home).is_ok_and(|now| now.serial() == old.serial())).await;
     let new = Credentials::load(&home).expect("whole");
     assert_eq!(new.key_pem(), old.key_pem());
     assert!(new.valid_until() > SystemTime::now() + 80 * day);
@@ -271,15 +262,8 @@ async fn voters_receive_the_authority_key_and_delete_it_when_they_are_demoted_or
 }
 
 async fn until_signs(cluster: &TestCluster, node: u64, signs: bool) {
-    until(&format!("n{node} to sign: {signs}"), || Authority::is_kept_in(&cluster.dir(node).join("ca")) == signs).await;
-}
-
-async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !holds() {
-        assert!(Instant::now() < deadline, "timed out waiting for {what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    until(&format!("n{node} to sign: {signs}"), async || Authority::is_kept_in(&cluster.dir(node).join("ca")) == signs)
+        .await;
 }
 
 /// Credentials that are due for renewal after this time.
@@ -325,7 +309,7 @@ async fn certificates_are_renewed_under_load_without_new_connections() {
     cluster.assert_equal_states().await;
     load.wait_for_more(100).await;
     let before = connections(&cluster);
-    until("a client's certificate that is due", || client.renewal_due()).await;
+    until("a client's certificate that is due", async || client.renewal_due()).await;
     let renewed = client.renew().await.expect("somebody signs");
     assert_ne!(renewed.serial(), shown.serial());
     assert!(!client.renewal_due());
@@ -372,7 +356,7 @@ impl Load {
 
     async fn wait_for_more(&self, more: i64) {
         let before = self.done.load(Ordering::Relaxed);
-        until("increments", || self.done.load(Ordering::Relaxed) >= before + more).await;
+        until("increments", async || self.done.load(Ordering::Relaxed) >= before + more).await;
     }
 
     async fn finish(mut self) -> (i64, Vec<ClientError>) {
@@ -424,7 +408,7 @@ async fn joins_and_renewals_fail_without_the_authority_key_and_succeed_once_it_i
     // intervals.
     cluster.token(VOTER, 1).await;
     until_signs(&cluster, 3, true).await;
-    until("a renewal", || serial(&home).is_some_and(|now| now != old.serial())).await;
+    until("a renewal", async || serial(&home).is_some_and(|now| now != old.serial())).await;
     client.renew().await.expect("somebody signs");
     cluster.try_join(1, &token, "newcomer").await.expect("let in");
 }
@@ -441,7 +425,7 @@ async fn a_running_client_renews_its_context_file() {
     let client = Client::new(&context, Options::default()).expect("a client");
     let keeper = tokio::spawn(client.keep_renewed(&path, |what| panic!("{what}")));
     let kept = || Context::load_file(&path).expect("whole");
-    until("a renewed context", || kept().credentials.serial() != due.serial()).await;
+    until("a renewed context", async || kept().credentials.serial() != due.serial()).await;
     assert!(!client.renewal_due());
     assert_eq!(kept().endpoints, context.endpoints);
     assert_eq!(client.get("k").await.expect("it serves").as_deref(), Some(&b"v"[..]));

@@ -182,11 +182,7 @@ impl TestCluster {
 
     /// Waits until a node has stopped by itself, and returns the reason.
     pub(crate) async fn until_ended(&mut self, number: u64) -> outboard_node::Halt {
-        let deadline = Instant::now() + TEST_TIMEOUT;
-        while !self.nodes[&number].has_ended() {
-            assert!(Instant::now() < deadline, "n{number} is still running");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        until(&format!("n{number} to end"), async || self.nodes[&number].has_ended()).await;
         self.connections.remove(&number);
         self.nodes.remove(&number).expect("it ran").stop().expect_err("it ended by itself")
     }
@@ -306,20 +302,12 @@ impl TestCluster {
 
     /// Waits until the files of a damaged log have been deleted.
     pub(crate) async fn until_no_damaged_files(&self, number: u64) {
-        let deadline = Instant::now() + TEST_TIMEOUT;
-        while self.keeps_damaged_files(number) {
-            assert!(Instant::now() < deadline, "n{number} keeps files of a damaged log");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        until(&format!("n{number} to delete its damaged log"), async || !self.keeps_damaged_files(number)).await;
     }
 
     /// Waits until a file has been deleted.
     pub(crate) async fn until_gone(&self, file: &std::path::Path) {
-        let deadline = Instant::now() + TEST_TIMEOUT;
-        while file.exists() {
-            assert!(Instant::now() < deadline, "{} is still there", file.display());
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        until(&format!("the deletion of {}", file.display()), async || !file.exists()).await;
     }
 
     /// Waits until the status of a node meets a condition.
@@ -627,4 +615,13 @@ impl TestCluster {
 fn settled(status: &ClusterStatus) -> bool {
     let all: Vec<&NodeStatus> = status.members.iter().filter_map(|member| member.status.as_ref()).collect();
     all.len() == status.members.len() && all.iter().all(|node| node.applied == all[0].applied)
+}
+
+/// Waits until a condition holds.
+pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let deadline = Instant::now() + TEST_TIMEOUT;
+    while !holds().await {
+        assert!(Instant::now() < deadline, "timed out waiting for {what}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
 }

@@ -1,10 +1,11 @@
 //! Long reads at the same time as short ones, and the housekeeping of the engine.
 
-use super::harness::{TEST_TIMEOUT, TestCluster};
+use super::harness::TestCluster;
 use super::reply;
+use crate::harness::until;
 use bytes::Bytes;
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 fn read(arguments: &[&str]) -> RequestBody {
     let arguments = arguments.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
@@ -69,11 +70,7 @@ async fn expired_keys_are_removed_without_client_writes_and_an_idle_cluster_writ
         assert_eq!(cluster.ask(1, &["SET", key, "v", "PX", "200"]).await, reply("+OK\r\n"));
     }
     assert_eq!(cluster.ask(1, &["SET", "stays", "v", "EX", "1000"]).await, reply("+OK\r\n"));
-    let deadline = Instant::now() + TEST_TIMEOUT;
-    while cluster.ask(1, &["DBSIZE"]).await != reply(":1\r\n") {
-        assert!(Instant::now() < deadline, "expired keys are still there");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    until("the removal of expired keys", async || cluster.ask(1, &["DBSIZE"]).await == reply(":1\r\n")).await;
     cluster.until_engines_are_ready(1).await;
     cluster.assert_equal_states().await;
     let before = cluster.status(1).await;

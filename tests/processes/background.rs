@@ -126,8 +126,7 @@ fn timers_run_once_and_in_order_after_a_restart_and_a_lost_leader() {
         lines.iter().for_each(|line| drop(client.call(["LATER"].into_iter().chain(line.split(' ')))));
         client.call(["CANCEL", "x"]);
         assert!(matches!(client.call(["EXEC"]), Reply::Array(replies) if replies[5] == Reply::Integer(1)));
-        cluster.kill_all();
-        cluster.start_all();
+        cluster.crash_and_restart_all();
         call(&cluster, "MANY 0 2000");
         wait_for("the first timer", || (call(&cluster, "TICKS") != "0").then_some(()));
         cluster.kill(cluster.leader());
@@ -149,8 +148,7 @@ fn a_timer_that_fails_keeps_nothing_holds_up_nobody_and_is_tried_again() {
         await_reply(&cluster, "NOTES", "a0,b0,");
         cluster.wait_for_log(1, "the timer FLAKY has failed");
         assert_eq!(await_fault(&cluster, "4 timers have failed")["work"], "timers");
-        cluster.kill_all();
-        cluster.start_all();
+        cluster.crash_and_restart_all();
         for name in 3..=5 {
             assert_eq!(call(&cluster, &format!("CANCEL {name}")), "1");
         }

@@ -3,7 +3,7 @@
 
 use crate::OUTBOARD;
 use outboard_raft::SplitMix64;
-use outboard_tests::{Cluster, Redis, Reply, Tmpfs, is_root, skip, wait_for};
+use outboard_tests::{Cluster, Redis, Reply, Tmpfs, copy_folder, is_root, skip, wait_for};
 use std::net::UdpSocket;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -84,11 +84,11 @@ fn the_log_of_another_cluster_is_rejected_and_not_changed() {
     // The certificate belongs to one cluster and `node.toml` to another. The node detects this
     // before it reads the log.
     std::fs::copy(other.dir(1).join("node.toml"), &own.0).expect("the file can be copied");
-    copy_files(&kept.1, &own.1);
+    copy_folder(&kept.1, &own.1);
     one.try_start(1).assert_exit(1).assert_stderr(["OB1008", "contains files of two clusters"]);
     // Both files belong to the other cluster, but the log still belongs to this one.
     std::fs::remove_dir_all(&own.1).expect("the directory exists");
-    copy_files(&other.dir(1).join("identity"), &own.1);
+    copy_folder(&other.dir(1).join("identity"), &own.1);
     one.try_start(1).assert_exit(1).assert_stderr(["OB1008", "contains files of two clusters"]);
     // With its own identity again, the node has all its data.
     std::fs::remove_dir_all(&own.1).expect("the directory exists");
@@ -189,8 +189,7 @@ fn outside_full_disks_reject_only_writes_that_add_data_and_nodes_can_restart() {
     let written = fill(&mut cluster.redis_client(1), 60_000);
     assert!(written * 60_000 > 110 << 20, "only {written} values fill a disk of 260 MB");
     cluster.run(["status"]).assert_exit(10).assert_stderr(["is almost full"]);
-    cluster.kill_all();
-    cluster.start_all();
+    cluster.crash_and_restart_all();
     cluster.leader();
 
     let mut redis = cluster.redis_client(2);
@@ -235,12 +234,4 @@ fn outside_a_node_starts_on_a_disk_that_other_programs_have_filled() {
 pub(crate) fn noise(seed: u64, bytes: usize) -> Vec<u8> {
     let mut random = SplitMix64::new(seed);
     std::iter::repeat_with(|| b'!' + random.below(64) as u8).take(bytes).collect()
-}
-
-fn copy_files(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).expect("the directory can be created");
-    for entry in std::fs::read_dir(from).expect("the directory exists") {
-        let entry = entry.expect("the directory can be read");
-        std::fs::copy(entry.path(), to.join(entry.file_name())).expect("the file can be copied");
-    }
 }

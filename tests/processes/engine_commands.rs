@@ -61,8 +61,7 @@ fn check_restarts(base: &str, component: &[u8]) {
         cluster.run([&["engine", "upgrade", digest, "--trial", "0s", "--timeout", "120s"], flags].concat())
     };
 
-    cluster.kill_all();
-    cluster.start_all();
+    cluster.crash_and_restart_all();
     upgrade(&cluster, &[]).assert_exit(7).assert_stderr(["DEED|SIGN (called"]);
     for is_clean in [false, true] {
         // After a clean stop, as after a compaction of the log, no write is applied again.

@@ -44,8 +44,7 @@ fn each_message_appears_once_while_the_leader_dies_and_all_nodes_restart() {
     let leader = cluster.leader();
     cluster.kill(leader);
     until_length(&cluster, &logs, 4);
-    cluster.kill_all();
-    cluster.start_all();
+    cluster.crash_and_restart_all();
     let messages = until_length(&cluster, &logs, 5);
 
     let last_line = |message: &Value| message["text"].as_str().and_then(|text| text.lines().last()).map(str::to_owned);

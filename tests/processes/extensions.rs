@@ -56,8 +56,7 @@ fn the_tables_of_an_extension_are_converted_even_after_another_engine_has_run() 
     assert_eq!(visit(&cluster), "3");
 
     upgrade(&cluster, "kv").ok();
-    cluster.kill_all();
-    cluster.start_all();
+    cluster.crash_and_restart_all();
     cluster.settled();
     let plan = cluster.run(["engine", "upgrade", &second, "--dry-run"]).ok().text().to_owned();
     assert!(plan.contains("the tables would be converted") && !plan.contains("no rollback"), "{plan}");

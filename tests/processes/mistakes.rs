@@ -126,8 +126,7 @@ fn no_rollback_loses_a_record_that_was_written_after_the_switch_unless_it_is_giv
             );
             cluster.run(["put", key, "ab"]).ok();
         });
-        cluster.kill_all();
-        cluster.start_all();
+        cluster.crash_and_restart_all();
         cluster.settled();
         let found = [&format!("the record \"{key}\" of table indexed-0"), what, "--allow-loss indexed-0"];
         cluster.run(["engine", "rollback"]).assert_exit(7).assert_stderr(found);

@@ -118,8 +118,7 @@ struct Prometheus(Child);
 
 impl Drop for Prometheus {
     fn drop(&mut self) {
-        self.0.kill().unwrap_or_default();
-        self.0.wait().map(drop).unwrap_or_default();
+        outboard_tests::end_process(&mut self.0);
     }
 }
 

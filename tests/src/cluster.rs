@@ -264,6 +264,12 @@ impl Cluster {
         }
     }
 
+    /// Kills all nodes at once, and starts them again.
+    pub fn crash_and_restart_all(&mut self) {
+        self.kill_all();
+        self.start_all();
+    }
+
     /// Stops a node with SIGTERM and returns its exit code.
     pub fn terminate(&mut self, n: usize) -> Option<i32> {
         program::signal(self.node(n).process.as_ref().expect("the node is running"), "TERM");
@@ -431,9 +437,7 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         for node in &mut self.nodes {
             if let Some(mut process) = node.process.take() {
-                // The process may have ended already.
-                process.kill().unwrap_or_default();
-                process.wait().map(drop).unwrap_or_default();
+                outboard_test_support::end_process(&mut process);
             }
         }
         if std::thread::panicking() {
@@ -448,8 +452,8 @@ fn append(path: &Path) -> File {
     OpenOptions::new().create(true).append(true).open(path).expect("the log file can be opened")
 }
 
-/// Copies a directory of plain files and directories, with their modes.
-fn copy_folder(from: &Path, to: &Path) {
+/// Copies a directory with everything in it.
+pub fn copy_folder(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).expect("the directory can be created");
     for entry in std::fs::read_dir(from).expect("the directory exists") {
         let entry = entry.expect("the directory can be read");

@@ -32,6 +32,7 @@ mod counter;
 mod damage;
 mod demo;
 mod hostile;
+mod load;
 mod memory;
 mod nemesis;
 mod program;
@@ -47,7 +48,7 @@ mod usage;
 mod wall_clock;
 mod writer;
 
-pub use cluster::Cluster;
+pub use cluster::{Cluster, copy_folder};
 pub use counter::{Counted, Counter};
 pub use damage::Log;
 pub use demo::{Demo, occupy_default_port};
@@ -55,7 +56,8 @@ pub use hostile::{ATTACKS, Attack, Attacks, Hostile};
 pub use memory::MemoryWatch;
 pub use nemesis::{FAULTS, Fault, Nemesis};
 pub use outboard_test_support::{
-    RedisServer, TestFolder, by_tier, command, free_addresses, is_installed, require, require_program, skip,
+    RedisServer, TestFolder, by_tier, command, end_process, free_addresses, is_installed, require, require_program,
+    skip,
 };
 pub use program::{CommandResult, Program, Running};
 pub use proxy::{LinkConditions, Proxy};

@@ -79,7 +79,7 @@ impl Program {
         let mut running = self.spawn(arguments);
         let mut stdin = running.child.stdin.take().expect("stdin is piped");
         // This fails if the program exits without reading all input; its result then shows why.
-        stdin.write_all(input).unwrap_or_default();
+        stdin.write_all(input).ok();
         drop(stdin);
         running.finish()
     }
@@ -168,7 +168,7 @@ impl Running {
     pub fn type_line(&mut self, line: &str) {
         let stdin = self.child.stdin.as_mut().expect("stdin is open until the program is waited for");
         // This fails if the program has exited; the check of its result reports that.
-        stdin.write_all(format!("{line}\n").as_bytes()).unwrap_or_default();
+        stdin.write_all(format!("{line}\n").as_bytes()).ok();
     }
 
     /// Sends SIGINT, like Ctrl-C.
@@ -213,9 +213,7 @@ pub(crate) fn signal(child: &Child, signal: &str) {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // The process may have ended already.
-        self.child.kill().unwrap_or_default();
-        self.child.wait().map(drop).unwrap_or_default();
+        outboard_test_support::end_process(&mut self.child);
         if std::thread::panicking() {
             print_log(&format!("{} {:?}", self.name, self.arguments), &self.stderr_text());
         }

@@ -77,7 +77,7 @@ impl Proxy {
                     tokio::spawn(forward_requests(Arc::clone(&shared), node, Arc::new(socket)));
                 }
                 // An error means that the proxy was dropped, which also ends this thread.
-                stopped.await.unwrap_or_default();
+                stopped.await.ok();
             });
         });
         Proxy { addresses, fabric, stop: Some(stop), thread: Some(thread) }

@@ -39,7 +39,7 @@ impl Tmpfs {
 impl Drop for Tmpfs {
     fn drop(&mut self) {
         // A lazy unmount also succeeds while a process has a file open.
-        Command::new("umount").arg("-l").arg(&self.path).output().map(drop).unwrap_or_default();
+        Command::new("umount").arg("-l").arg(&self.path).output().ok();
     }
 }
 

@@ -37,13 +37,14 @@ pub fn admit(sandbox: &Sandbox, engine: &[u8]) -> Result<Arc<Component>, Admissi
 /// that fails, for example on a full disk, the node compiles the engine itself.
 pub fn add_compiled(data_dir: &Path, engine: &[u8]) {
     let folder = data_dir.join("compiled");
-    DirBuilder::new().mode(0o700).create(&folder).unwrap_or_default();
+    // The folder may exist. After any other error here, the node compiles the engine itself.
+    DirBuilder::new().mode(0o700).create(&folder).ok();
     for file in compiled_files(engine) {
         let target = folder.join(file.file_name().expect("a file has a name"));
         // A running node must not see half a file.
         let partial = target.with_extension("partial");
         if !target.exists() && fs::copy(file, &partial).and_then(|_| fs::rename(&partial, target)).is_err() {
-            fs::remove_file(partial).unwrap_or_default();
+            fs::remove_file(partial).ok();
         }
     }
 }

@@ -111,7 +111,8 @@ impl<'a> FileEdit<'a> {
             3 => drop(disk.delete_file(name)),
             4 => {
                 let other = &files[self.offset % files.len()];
-                disk.rename(name, other).unwrap_or_default();
+                // A rename that fails only leaves the disk less damaged.
+                disk.rename(name, other).ok();
             }
             _ => self.write_with_valid_checksum(disk, name),
         }
@@ -188,7 +189,7 @@ fn write(disk: &MemDisk, name: &str, offset: usize, bytes: &[u8]) {
     if let Ok(file) = disk.open(name) {
         let written = file.write_at(offset as u64, bytes);
         // Writes past the end of the file fail and are ignored.
-        written.and_then(|()| file.sync()).unwrap_or_default();
+        written.and_then(|()| file.sync()).ok();
     }
 }
 

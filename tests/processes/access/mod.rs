@@ -215,6 +215,6 @@ impl TargetCluster {
     }
 }
 
-fn text(path: &Path) -> &str {
+pub(crate) fn text(path: &Path) -> &str {
     path.to_str().expect("the path is valid UTF-8")
 }

@@ -127,7 +127,8 @@ impl Kubernetes {
         };
         let Some(secret) = source.get("secret") else {
             let folder = format!("{name}-{pod}");
-            std::fs::remove_dir_all(self.network.path(&folder)).unwrap_or_default();
+            // The folder exists only if the pod has run before.
+            std::fs::remove_dir_all(self.network.path(&folder)).ok();
             return volume(&self.network, &folder, &owner, "2777");
         };
         let path = self.network.path(&format!("secret-{}", text(&secret["secretName"])));
@@ -147,7 +148,8 @@ impl Kubernetes {
 
     fn delete_pod(&mut self, name: &str) {
         self.pods.remove(name).expect("the pod exists");
-        std::fs::remove_file(self.network.path("ready")).unwrap_or_default();
+        // The file may not exist.
+        std::fs::remove_file(self.network.path("ready")).ok();
     }
 
     /// Waits until all pods are ready, and `kubectl exec` in each finds three voters.

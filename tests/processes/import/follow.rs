@@ -2,6 +2,7 @@
 
 use super::redis_server::{Source, Writer};
 use crate::redis::engine::cluster;
+use crate::redis::engine::run as call;
 use crate::redis::installation;
 use crate::redis::transfer::{fill, observe};
 use outboard_tests::{Cluster, CommandResult, Program, Redis, RedisServer, Reply, Running, wait_for};
@@ -31,10 +32,6 @@ fn switch(import: Running) -> (Value, CommandResult) {
     let summary = result.documents().pop().expect("there is a summary");
     assert_eq!(summary["$type"], "import_switched");
     (summary, result)
-}
-
-fn call(client: &mut Redis, line: &str) -> Reply {
-    client.call(line.split(' '))
 }
 
 fn number(reply: &Reply) -> u64 {

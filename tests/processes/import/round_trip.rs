@@ -5,6 +5,7 @@ use super::redis_server::Source;
 use super::save;
 use crate::OUTBOARD;
 use crate::redis::engine::cluster;
+use crate::redis::finding::items;
 use crate::redis::transfer::{fill, full_stream, observe};
 use outboard_raft::SplitMix64;
 use outboard_tests::{Cluster, Redis, RedisServer, RedisTools, Reply};
@@ -106,11 +107,6 @@ impl Writer<'_> {
             self.call("XDEL", key, [deleted]);
         }
     }
-}
-
-fn items(reply: Reply) -> Vec<Reply> {
-    let Reply::Array(items) = reply else { panic!("{reply:?} is no array") };
-    items
 }
 
 fn bytes(reply: Reply) -> Vec<u8> {

@@ -75,8 +75,7 @@ fn check_all_ways(cluster: &mut Cluster) {
     cluster.run(["call", "DEED", "SIGN", "tidy"]).ok();
     wait_for("housekeeping", || (signer(cluster, leader, "tidy") == "nobody").then_some(()));
 
-    cluster.kill_all();
-    cluster.start_all();
+    cluster.crash_and_restart_all();
     cluster.settled();
     for n in cluster.all() {
         let signers = ["lease", "will", "forged"].map(|document| signer(cluster, n, document));

@@ -32,7 +32,7 @@ fn in_script(client: &mut Redis, script: [&str; 2], line: &str) -> Reply {
     client.call(script.into_iter().chain(["0"]).chain(line.split(' ')))
 }
 
-fn says(reply: &Reply, part: &str) -> bool {
+pub(crate) fn says(reply: &Reply, part: &str) -> bool {
     matches!(reply, Reply::Error(text) if text.contains(part))
 }
 

@@ -17,7 +17,7 @@ pub(super) fn text(reply: &Reply) -> String {
     }
 }
 
-pub(super) fn items(reply: Reply) -> Vec<Reply> {
+pub(crate) fn items(reply: Reply) -> Vec<Reply> {
     let Reply::Array(items) = reply else { panic!("expected an array, got {reply:?}") };
     items
 }

@@ -2,8 +2,7 @@
 //! unharmed, and its memory stays bounded.
 
 use crate::OUTBOARD;
-use crate::redis::many_connections::resident_kib;
-use outboard_tests::{Cluster, Redis, Reply, command};
+use outboard_tests::{Cluster, Redis, Reply, command, resident_kib};
 
 const VALUE_BYTES_MAX: usize = 1 << 20;
 /// Maximum memory that a client may cost a node by requesting a gigabyte without reading it, in
@@ -67,7 +66,7 @@ fn malformed_resp_gets_an_error_and_closes_only_its_own_connection() {
     for bytes in malformed {
         let mut client = Redis::connect(cluster.redis(1)).expect("the node accepts connections");
         // The node may close the connection before it has received all of a long line.
-        client.send(bytes).unwrap_or_default();
+        client.send(bytes).ok();
         let reply = client.rest();
         let shown = String::from_utf8_lossy(&bytes[..bytes.len().min(40)]);
         assert!(reply.starts_with(b"-ERR Protocol error: ") && reply.ends_with(b"\r\n"), "{shown:?}: {reply:?}");
@@ -110,13 +109,13 @@ fn a_client_that_does_not_read_a_gigabyte_of_replies_costs_little_memory_and_del
     let value = vec![b'x'; VALUE_BYTES_MAX];
     assert_eq!(valid_client.call([&b"SET"[..], b"large", &value]), Reply::ok());
     assert_eq!(valid_client.call(["GET", "large"]), Reply::bulk(&value));
-    let before = resident_kib(cluster.pid(1));
+    let before = resident_kib(cluster.pid(1), "VmRSS");
     let mut slow_client = Redis::connect(cluster.redis(1)).expect("the node accepts connections");
     slow_client.send(&command(["GET", "large"]).repeat(1_000)).expect("the socket buffer holds all requests");
     for number in 0..200 {
         assert_eq!(valid_client.call(["INCR", "n"]), Reply::Integer(number + 1));
     }
-    let grown = resident_kib(cluster.pid(1)).saturating_sub(before);
+    let grown = resident_kib(cluster.pid(1), "VmRSS").saturating_sub(before);
     assert!(grown < NEVER_READ_KIB_MAX, "the memory of the node grew by {grown} KiB");
     // The replies were not discarded: the client gets all of them once it reads.
     for _ in 0..1_000 {

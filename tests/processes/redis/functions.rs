@@ -1,6 +1,7 @@
 //! Libraries of functions on real nodes. `engines/redis/tests` compares the replies with Redis's.
 
 use super::callers::{log_in, user_line};
+use super::command_rules::says;
 use super::engine::run;
 use super::programs::follower_of;
 use super::users::start_with_users;
@@ -18,10 +19,6 @@ redis.register_function('endless', function() while true do end end)";
 
 fn load(client: &mut Redis, source: &str) -> Reply {
     client.call(["FUNCTION", "LOAD", "REPLACE", source])
-}
-
-fn says(reply: &Reply, part: &str) -> bool {
-    matches!(reply, Reply::Error(text) if text.contains(part))
 }
 
 /// Repeats a read until a node answers it.

@@ -77,8 +77,8 @@ fn install(
     let required = std::fs::read(sources.join(lock_file)).expect("the lock file exists");
     let stamp = folder.join("installed");
     let installed = std::fs::read(&stamp).is_ok_and(|installed| installed == required);
-    if !installed {
-        std::fs::remove_file(&stamp).unwrap_or_default();
+    if !installed && stamp.exists() {
+        std::fs::remove_file(&stamp).expect("the outdated stamp can be deleted");
     }
     let program =
         fetch(&folder).unwrap_or_else(|error| panic!("the client library for {language} cannot be installed: {error}"));

@@ -1,8 +1,9 @@
 //! Access control for Redis clients: passwords, TLS, and listeners that would be open to everyone.
 
 use crate::OUTBOARD;
+use crate::access::text;
 use outboard_tests::{Cluster, Redis, RedisTools, Reply, free_addresses, wait_for};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 const PASSWORD: &str = "correct horse";
 const WRONG: &str = "battery staple";
@@ -17,10 +18,6 @@ fn users_file(cluster: &Cluster, names: &[&str]) -> PathBuf {
     let path = cluster.folder().join("redis-users");
     std::fs::write(&path, names.iter().map(line).collect::<Vec<_>>().join("\n")).expect("the file can be written");
     path
-}
-
-fn text(path: &Path) -> &str {
-    path.to_str().expect("the path is valid UTF-8")
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Thousands of connections and their memory use.
 
 use super::on_threads;
-use outboard_tests::{Cluster, Redis, RedisTools, Reply, skip};
+use outboard_tests::{Cluster, Redis, RedisTools, Reply, resident_kib, skip};
 use std::process::Command;
 
 const BUSY: usize = 500;
@@ -39,7 +39,7 @@ fn ten_thousand_idle_and_five_hundred_busy_connections_work_at_the_same_time_man
         let each = cluster.all().into_iter().map(|n| {
             let name = format!("n{n}");
             let role = if n == leader { " (leader)" } else { "" };
-            format!("{name}{role} {:.1} MiB", resident_kib(cluster.pid(n)) as f64 / 1024.0)
+            format!("{name}{role} {:.1} MiB", resident_kib(cluster.pid(n), "VmRSS") as f64 / 1024.0)
         });
         println!("{what:<44} resident: {}", each.collect::<Vec<_>>().join(", "));
     };
@@ -54,10 +54,10 @@ fn ten_thousand_idle_and_five_hundred_busy_connections_work_at_the_same_time_man
     };
     println!("50 busy connections: {}", busy(50));
     report("no connections");
-    let before = resident_kib(cluster.pid(leader));
+    let before = resident_kib(cluster.pid(leader), "VmRSS");
     let mut idle = IdleConnections::open(&cluster, IDLE);
     report(&format!("{IDLE} idle connections to n{leader}"));
-    let each = resident_kib(cluster.pid(leader)).saturating_sub(before) as f64 / IDLE as f64;
+    let each = resident_kib(cluster.pid(leader), "VmRSS").saturating_sub(before) as f64 / IDLE as f64;
     println!("memory of each idle connection: {each:.2} KiB");
     idle.check();
     println!("{BUSY} busy connections at the same time: {}", busy(BUSY));
@@ -96,11 +96,4 @@ impl IdleConnections {
             assert_eq!(redis.call(["GET", "none"]), Reply::Nil);
         }
     }
-}
-
-/// Returns the resident memory of a process, in KiB.
-pub(super) fn resident_kib(pid: u32) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("the process is running");
-    let line = status.lines().find(|line| line.starts_with("VmRSS")).expect("the status contains VmRSS");
-    line.split_whitespace().nth(1).expect("VmRSS has a value").parse().expect("the value is a number")
 }

@@ -44,7 +44,7 @@ mod compiled_scripts;
 pub(crate) mod engine;
 mod failover;
 mod field_expiry;
-mod finding;
+pub(crate) mod finding;
 mod foreign_protocols;
 mod functions;
 mod hooks;

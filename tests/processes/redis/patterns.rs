@@ -14,13 +14,12 @@ fn user_line(cluster: &Cluster, name: &str, patterns: &[&str]) -> String {
 }
 
 fn log_in(cluster: &Cluster, n: usize, name: &str) -> Redis {
-    let mut client = wait_for("the Redis listener", || Redis::connect(cluster.redis(n)).ok());
-    assert_eq!(client.call(["AUTH", name, name]), Reply::ok());
+    let mut client = super::callers::log_in(cluster, n, name);
     wait_for("the engine", || (run(&mut client, &format!("GET {name}:none")) == Reply::Nil).then_some(()));
     client
 }
 
-fn bulks(words: &[&str]) -> Reply {
+pub(crate) fn bulks(words: &[&str]) -> Reply {
     Reply::Array(words.iter().map(Reply::bulk).collect())
 }
 

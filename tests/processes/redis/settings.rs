@@ -41,8 +41,7 @@ fn a_setting_holds_on_all_nodes_after_a_lost_leader_and_a_restart() {
     let get = format!("CONFIG GET {VALUE}");
     cluster.kill(leader);
     repeat(&cluster, other, "SET elected 1", Reply::ok());
-    cluster.kill_all();
-    cluster.start_all();
+    cluster.crash_and_restart_all();
     cluster.settled();
     cluster.all().into_iter().for_each(|n| repeat(&cluster, n, &get, setting(VALUE, "5000")));
     client = cluster.redis_client(leader);

@@ -1,14 +1,11 @@
 //! Publish and subscribe with Redis clients on several nodes.
 
 use super::engine::fields;
+use super::patterns::bulks;
 use super::{THREADS, on_threads};
 use crate::OUTBOARD;
 use outboard_sim::random::Random;
 use outboard_tests::{Cluster, Redis, Reply, command as encode, wait_for};
-
-fn texts(parts: &[&str]) -> Reply {
-    Reply::Array(parts.iter().map(Reply::bulk).collect())
-}
 
 /// Subscribes and reads the confirmations.
 pub(super) fn subscriber(cluster: &Cluster, node: usize, command: &str, names: &[&str]) -> Redis {
@@ -40,12 +37,12 @@ fn a_message_reaches_the_subscribers_of_every_node_in_one_order() {
     assert_eq!(first.call(["EXEC"]), Reply::Array(vec![Reply::ok(), Reply::Integer(1)]));
     for client in &mut subscribers {
         for number in 0..20 {
-            assert_eq!(client.reply().expect("a message"), texts(&["message", "news", &number.to_string()]));
+            assert_eq!(client.reply().expect("a message"), bulks(&["message", "news", &number.to_string()]));
         }
-        assert_eq!(client.reply().expect("a message"), texts(&["message", "results/1", "done"]));
+        assert_eq!(client.reply().expect("a message"), bulks(&["message", "results/1", "done"]));
         let refused = client.call(["GET", "news"]);
         assert!(refused.is_error_of("ERR"), "{refused:?}");
-        assert_eq!(client.call(["PING"]), texts(&["pong", ""]));
+        assert_eq!(client.call(["PING"]), bulks(&["pong", ""]));
     }
     // A subscription survives the failure of another node, even of the leader.
     let leader = cluster.leader();
@@ -55,7 +52,7 @@ fn a_message_reaches_the_subscribers_of_every_node_in_one_order() {
         let reply = cluster.redis_client(others[0]).call(["PUBLISH", "news", "after"]);
         (reply == Reply::Integer(1)).then_some(())
     });
-    assert_eq!(subscribers[others[1] - 1].reply().expect("a message"), texts(&["message", "news", "after"]));
+    assert_eq!(subscribers[others[1] - 1].reply().expect("a message"), bulks(&["message", "news", "after"]));
 }
 
 /// A node that was killed applies the end of its log again.
@@ -71,7 +68,7 @@ fn a_subscriber_of_a_restarted_node_gets_no_message_from_before_the_restart() {
     assert!(!client.call(["SUBSCRIBE", "news"]).is_error());
     cluster.start_node(2);
     assert_eq!(cluster.redis_client(1).call(["PUBLISH", "news", "new"]), Reply::Integer(1));
-    assert_eq!(client.reply().expect("a message"), texts(&["message", "news", "new"]));
+    assert_eq!(client.reply().expect("a message"), bulks(&["message", "news", "new"]));
 }
 
 #[test]
@@ -96,7 +93,7 @@ fn subscribers_learn_which_keys_change_and_expire() {
         ("expired", "short"),
     ] {
         let channel = format!("__keyevent@0__:{event}");
-        assert_eq!(events.reply().expect("a message"), texts(&["pmessage", "__keyevent@0__:*", &channel, key]));
+        assert_eq!(events.reply().expect("a message"), bulks(&["pmessage", "__keyevent@0__:*", &channel, key]));
     }
 }
 
@@ -112,11 +109,11 @@ fn shard_channels_are_apart_from_the_others() {
     [&["MULTI"][..], &["SPUBLISH", "room", "three"]].iter().for_each(|command| drop(here.call(*command)));
     assert_eq!(here.call(["EXEC"]), Reply::Array(vec![Reply::Integer(1)]));
     for text in ["one", "three"] {
-        assert_eq!(sharded.reply().expect("a message"), texts(&["smessage", "room", text]));
+        assert_eq!(sharded.reply().expect("a message"), bulks(&["smessage", "room", text]));
     }
-    assert_eq!(others[0].reply().expect("a message"), texts(&["message", "room", "two"]));
-    assert_eq!(others[1].reply().expect("a message"), texts(&["pmessage", "*", "room", "two"]));
-    assert_eq!(here.call(["PUBSUB", "SHARDCHANNELS"]), texts(&["room"]));
+    assert_eq!(others[0].reply().expect("a message"), bulks(&["message", "room", "two"]));
+    assert_eq!(others[1].reply().expect("a message"), bulks(&["pmessage", "*", "room", "two"]));
+    assert_eq!(here.call(["PUBSUB", "SHARDCHANNELS"]), bulks(&["room"]));
     assert_eq!(
         here.call(["PUBSUB", "SHARDNUMSUB", "room"]),
         Reply::Array(vec![Reply::bulk("room"), Reply::Integer(1)])
@@ -138,7 +135,7 @@ fn long_messages_reach_many_subscribers_and_only_those_that_do_not_read_are_disc
     let text = "x".repeat(200_000);
     (0..2).for_each(|_| assert_eq!(publisher.call(["PUBLISH", "news", &text]), Reply::Integer(400)));
     for client in &mut subscribers {
-        (0..2).for_each(|_| assert!(client.reply().expect("a message") == texts(&["message", "news", &text])));
+        (0..2).for_each(|_| assert!(client.reply().expect("a message") == bulks(&["message", "news", &text])));
     }
     assert_eq!(fields(&mut publisher, "stats")["cut_off_connections"], "0");
 
@@ -151,7 +148,7 @@ fn long_messages_reach_many_subscribers_and_only_those_that_do_not_read_are_disc
         (fields(&mut publisher, "stats")["cut_off_connections"] != "0").then_some(())
     });
     wait_for("a message", || (publisher.call(["PUBLISH", "news", "end"]) == Reply::Integer(400)).then_some(()));
-    assert_eq!(subscribers[399].reply().expect("a message"), texts(&["message", "news", "end"]));
+    assert_eq!(subscribers[399].reply().expect("a message"), bulks(&["message", "news", "end"]));
 }
 
 #[test]
@@ -172,7 +169,7 @@ fn other_clients_are_served_while_many_patterns_are_matched() {
     (0..10).for_each(|_| drop(other.call(["PING"])));
     assert!(!fields(&mut other, "commandstats").contains_key("cmdstat_publish"));
     assert_eq!(publisher.reply().expect("a reply"), Reply::Integer(1));
-    assert!(client.reply().expect("a message") == texts(&["pmessage", &patterns[7], &channel, "x"]));
+    assert!(client.reply().expect("a message") == bulks(&["pmessage", &patterns[7], &channel, "x"]));
 }
 
 #[test]

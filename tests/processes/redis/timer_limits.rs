@@ -1,6 +1,7 @@
 //! A timer has the limits of the user who has caused it.
 
 use super::callers::{log_in, user_line};
+use super::command_rules::says;
 use super::engine::run;
 use super::programs::follower_of;
 use super::users::start_with_users;
@@ -30,10 +31,6 @@ pub(crate) fn clients(cluster: &Cluster, n: usize) -> [Redis; 3] {
     let mut clients = USERS.map(|(name, _)| log_in(cluster, n, name));
     wait_for("the engine", || says(&run(&mut clients[2], "AFTER"), "wrong number").then_some(()));
     clients
-}
-
-fn says(reply: &Reply, part: &str) -> bool {
-    matches!(reply, Reply::Error(text) if text.contains(part))
 }
 
 #[track_caller]
@@ -143,8 +140,7 @@ fn the_limits_outlast_retries_a_restart_and_a_rollback() {
     ok(&mut ana, "AFTER a:u 0 RENAME a:from a:to");
     await_failure(&cluster, "2 timers have failed");
     cluster.run(["engine", "rollback", "--timeout", "120s"]).ok();
-    cluster.kill_all();
-    cluster.start_all();
+    cluster.crash_and_restart_all();
     cluster.settled();
     let [.., mut root] = clients(&cluster, 1);
     ok(&mut root, "SET a:from y");

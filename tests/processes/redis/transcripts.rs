@@ -88,8 +88,7 @@ fn a_del_is_acknowledged_after_its_commit_and_never_without_a_majority() {
         cluster.thaw(n);
     }
     cluster.settled();
-    cluster.kill_all();
-    cluster.start_all();
+    cluster.crash_and_restart_all();
     for n in cluster.all() {
         let mut redis = cluster.redis_client(n);
         assert_eq!(redis.call(["EXISTS", "gone"]), Reply::Integer(0), "n{n} still has the deleted key");
@@ -107,8 +106,7 @@ fn acknowledged_writes_survive_kill_9_of_all_nodes() {
     for number in 0..200 {
         assert_eq!(redis.call(["SET", &format!("k{number}"), &format!("v{number}")]), Reply::ok());
     }
-    cluster.kill_all();
-    cluster.start_all();
+    cluster.crash_and_restart_all();
     for n in cluster.all() {
         let mut redis = cluster.redis_client(n);
         for number in 0..200 {

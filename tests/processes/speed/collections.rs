@@ -137,7 +137,8 @@ fn handover_manually() {
         // It ends with its connection.
         std::thread::spawn(move || {
             while worker.send(&command(["BLPOP", "jobs", "0"])).is_ok() && worker.reply().is_ok() {
-                taken.send(Instant::now()).unwrap_or_default();
+                // An error means that the measurement is over.
+                taken.send(Instant::now()).ok();
             }
         });
     }

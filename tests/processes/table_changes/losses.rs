@@ -55,8 +55,7 @@ fn a_failure_leads_back_only_while_that_loses_nothing(kind: &'static str) {
     shop.upgrade("noted", &["--strict"]).ok();
     shop.add("OPEN", "8");
     shop.assert_failures_stay(&[]);
-    shop.cluster.kill_all();
-    shop.cluster.start_all();
+    shop.cluster.crash_and_restart_all();
     shop.cluster.settled();
     shop.assert_failures_stay(&[]);
     assert_eq!(shop.show(), "OPEN 7:new; IDS 7; PAID 3:9,5:1,6:1; DEBTS -42");

@@ -210,8 +210,7 @@ fn a_renamed_extension_is_refused_with_the_line_that_keeps_its_rows() {
     // The cluster keeps the description while only the base runs.
     shop.upgrade("base", &["--allow-removed", "ADD,SHOW,REMOVE"]).ok();
     shop.cluster.run(["engine", "finalize"]).ok();
-    shop.cluster.kill_all();
-    shop.cluster.start_all();
+    shop.cluster.crash_and_restart_all();
     shop.upgrade("renamed", &[]).assert_exit(7).assert_stderr([line]);
     shop.upgrade("swapped", &[]).assert_exit(7).assert_stderr(["would read it as PAID"]);
     shop.upgrade("renamed_with_layout", &[]).ok();

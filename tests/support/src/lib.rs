@@ -38,3 +38,8 @@ pub fn skip(requirement: &str) {
 pub fn print_line(text: &str) {
     std::io::stderr().write_all(format!("\n*** {text} ***\n").as_bytes()).expect("stderr is writable");
 }
+
+/// Ends a process and waits for it. An error only means that it has ended already.
+pub fn end_process(process: &mut std::process::Child) {
+    process.kill().and_then(|()| process.wait()).ok();
+}

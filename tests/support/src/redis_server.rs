@@ -117,9 +117,7 @@ impl RedisServer {
 
 impl Drop for RedisServer {
     fn drop(&mut self) {
-        // The server may have ended already.
-        _ = self.process.kill();
-        _ = self.process.wait();
+        crate::end_process(&mut self.process);
     }
 }
 

@@ -40,8 +40,8 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         // The process may have ended already.
-        self.0.kill().unwrap_or_default();
-        self.0.wait().map(drop).unwrap_or_default();
+        self.0.kill().ok();
+        self.0.wait().ok();
     }
 }
 

@@ -156,7 +156,7 @@ fn timed<A: AsRef<[u8]>>(client: &mut Redis, words: impl IntoIterator<Item = A>)
     let request = command(words);
     let began = Instant::now();
     // A server may refuse a request and close the connection before it has read all of it.
-    client.send(&request).unwrap_or_default();
+    client.send(&request).ok();
     Ok((accepted(client)?, began.elapsed()))
 }
 

@@ -223,7 +223,7 @@ impl Run<'_> {
         self.check().await;
         // A cluster has room for only so many engines. It keeps those that it uses.
         for staged in self.client.engines().await.expect("a list") {
-            self.client.remove_engine(&staged.engine.digest.to_string()).await.unwrap_or_default();
+            self.client.remove_engine(&staged.engine.digest.to_string()).await.ok();
         }
         (has_returned && self.dice.one_in(3)).then_some(next).inspect(|_| self.count("second upgrade"))
     }

@@ -139,7 +139,7 @@ impl Relay {
             }
             while let Some((_, sink, bytes)) = self.queue.pop_front_if(|(due, ..)| *due <= Instant::now()) {
                 // The receiver may not have started yet, or may have ended.
-                sink.send(&bytes).unwrap_or_default();
+                sink.send(&bytes).ok();
             }
         }
     }
