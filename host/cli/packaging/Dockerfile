@@ -19,7 +19,8 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target \
     program=$(host/cli/packaging/build) \
     && install -D "$program" /image/bin/outboard \
-    && "$program" precompile --out /image/lib/outboard
+    && "$program" precompile --out /image/lib/outboard \
+    && host/cli/packaging/documents /image/share/doc/outboard
 
 FROM debian:bookworm-slim
 RUN install -d -o 10001 -g 10001 -m 0700 /data /member
