@@ -1,4 +1,4 @@
-//! Unpacks the SDK that this program carries into a project.
+//! Unpacks the SDK and the manual that this program carries into a project.
 //!
 //! A project names the SDK by a relative path, and does not keep it under version control. Every
 //! build restores the copy, so the project works on any machine, with the SDK of the program that
@@ -15,7 +15,9 @@ use toml::{Table, Value};
 /// The folder of a project that belongs to this program.
 pub(super) const FOLDER: &str = ".outboard";
 /// The folders below it that hold nothing but unpacked files.
-const PARTS: [&str; 2] = ["sdk", "engines"];
+const PARTS: [&str; 3] = ["sdk", "engines", "host"];
+/// The files of the manual, with their paths below [`FOLDER`].
+static MANUAL: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/manual.rs"));
 /// The place of the templates among the carried files.
 pub(super) const TEMPLATES: &str = "sdk/templates/";
 
@@ -33,13 +35,14 @@ pub(super) fn unpack(project: &Path) -> Result<(), CliError> {
         let message = format!("{} is a link, and unpacking the SDK would replace the files behind it", link.display());
         return Err(CliError::new(Code::WriteFile, message).help("remove the link"));
     }
-    let mut files: BTreeMap<PathBuf, String> = files().map(|(path, text)| (root.join(path), text)).collect();
-    files.insert(root.join(".gitignore"), "*\n".to_owned());
+    let mut files: BTreeMap<PathBuf, Vec<u8>> = files().map(|(path, text)| (root.join(path), text.into())).collect();
+    files.extend(MANUAL.iter().map(|(path, bytes)| (root.join(path), bytes.to_vec())));
+    files.insert(root.join(".gitignore"), "*\n".into());
     for part in parts.iter().filter(|part| part.exists()) {
         remove_others(part, &files).map_err(|error| unwritable(part, &error))?;
     }
     for (file, text) in &files {
-        if !fs::read(file).is_ok_and(|present| present == text.as_bytes()) {
+        if !fs::read(file).is_ok_and(|present| present == *text) {
             write(file, text)?;
         }
     }
@@ -47,7 +50,7 @@ pub(super) fn unpack(project: &Path) -> Result<(), CliError> {
 }
 
 /// Writes a file, and creates its folder if necessary.
-pub(crate) fn write(file: &Path, text: &str) -> Result<(), CliError> {
+pub(crate) fn write(file: &Path, text: &(impl AsRef<[u8]> + ?Sized)) -> Result<(), CliError> {
     let folder = file.parent().map_or(Ok(()), fs::create_dir_all);
     folder.and_then(|()| fs::write(file, text)).map_err(|error| unwritable(file, &error))
 }
@@ -63,7 +66,7 @@ fn files() -> impl Iterator<Item = (&'static str, String)> {
 }
 
 /// Removes what another version of the program has unpacked.
-fn remove_others(folder: &Path, files: &BTreeMap<PathBuf, String>) -> io::Result<()> {
+fn remove_others(folder: &Path, files: &BTreeMap<PathBuf, Vec<u8>>) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         let kind = entry.file_type()?;
