@@ -1,11 +1,12 @@
-//! The crates of the workspace against the layers that `host/docs/internals/architecture.md` describes, the modules of a
-//! crate against the order in its header, and the pages of the manual: their sizes, their links,
-//! and the paths that they name.
+//! The crates of the workspace against the layers that `host/docs/internals/architecture.md`
+//! describes, and the modules of a crate against the order in its header.
 //!
 //! Only normal dependencies count: the tests of a crate may use any other crate.
 
+mod pages;
 mod tiers;
 
+use outboard_test_support::{read, root};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -228,99 +229,9 @@ fn cargo_run_starts_outboard() {
     assert_eq!(default, ["outboard"]);
 }
 
-#[test]
-fn every_link_leads_to_a_file_and_to_a_heading_in_it() {
-    let mut broken = Vec::new();
-    for (name, page) in pages() {
-        for link in links(&page) {
-            let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
-            let target = if path.is_empty() { root().join(&name) } else { folder_of(&name).join(path) };
-            let has_anchor =
-                || std::fs::read_to_string(&target).is_ok_and(|page| anchors(&page).any(|it| it == anchor));
-            if !target.exists() || !anchor.is_empty() && !has_anchor() {
-                broken.push(format!("{name} links to {link}"));
-            }
-        }
-    }
-    assert!(broken.is_empty(), "{broken:#?}");
-}
-
-#[test]
-fn files_that_the_pages_name_exist() {
-    let mut missing = Vec::new();
-    // The page of a template names the files of the project that is made from it.
-    for (name, page) in pages().into_iter().filter(|(name, _)| !name.starts_with("sdk/templates/")) {
-        // Paths are given from the page's own directory, from that of the host, of the node, or
-        // from the top.
-        let bases = [folder_of(&name), root(), root().join("host"), root().join("host/node/src")];
-        let is_missing = |path: &&str| !bases.iter().any(|base| base.join(path).exists());
-        missing.extend(paths(&page).filter(is_missing).map(|path| format!("{name} names {path}")));
-    }
-    assert!(missing.is_empty(), "{missing:#?}");
-}
-
-/// The text of every page, by its path from the top. Hidden directories, those of builds and those
-/// of installed libraries are left out.
-fn pages() -> BTreeMap<String, String> {
-    let mut pages = BTreeMap::new();
-    let mut pending = vec![root()];
-    while let Some(folder) = pending.pop() {
-        for entry in std::fs::read_dir(folder).expect("the directory can be read") {
-            let path = entry.expect("the directory can be read").path();
-            let name = path.file_name().expect("an entry has a name").to_string_lossy();
-            let is_build = name == "target" || path.join("CACHEDIR.TAG").exists();
-            if name.starts_with('.') || name == "node_modules" || is_build || path.is_symlink() {
-                continue;
-            }
-            if path.is_dir() {
-                pending.push(path);
-            } else if name.ends_with(".md") {
-                let from_top = path.strip_prefix(root()).expect("it was found there").display().to_string();
-                pages.insert(from_top, std::fs::read_to_string(&path).expect("a page is text"));
-            }
-        }
-    }
-    assert!(pages.contains_key("README.md"), "only {:?} were found", pages.keys());
-    pages
-}
-
-fn folder_of(page: &str) -> PathBuf {
-    root().join(page).parent().expect("a file has a directory").to_owned()
-}
-
-/// The lines of a page outside its blocks of code.
-fn prose(page: &str) -> impl Iterator<Item = &str> {
-    page.split("```").step_by(2).flat_map(str::lines)
-}
-
-/// The targets of a page's links and pictures, except those on other sites.
-fn links(page: &str) -> impl Iterator<Item = &str> {
-    let starts = prose(page).flat_map(|line| line.split("](").skip(1).chain(line.split("src=\"").skip(1)));
-    starts.filter_map(|rest| rest.split([')', '"']).next()).filter(|link| !link.contains("://"))
-}
-
-/// The anchors that GitHub gives the headings of a page.
-fn anchors(page: &str) -> impl Iterator<Item = String> {
-    let headings = prose(page).filter_map(|line| line.strip_prefix('#')?.trim_start_matches('#').strip_prefix(' '));
-    headings.map(|heading| {
-        heading.to_lowercase().replace(|c: char| !c.is_alphanumeric() && !" -_".contains(c), "").replace(' ', "-")
-    })
-}
-
-/// Words of a page that end like a source file or a page and have a directory before them.
-fn paths(page: &str) -> impl Iterator<Item = &str> {
-    let words = page.split(|c: char| c.is_whitespace() || "`()[],;:".contains(c));
-    let is_path = |word: &&str| {
-        let is_file = [".rs", ".md", ".wit"].iter().any(|ending| word.ends_with(ending));
-        is_file && word.contains('/') && !word.starts_with('/') && !word.contains('…')
-    };
-    words.filter(is_path)
-}
-
 /// The lines `layer 2   host/wal …   host/store …` of `host/docs/internals/architecture.md`, from the lowest layer up.
 fn documented_layers() -> Vec<Vec<String>> {
-    let readme =
-        std::fs::read_to_string(root().join("host/docs/internals/architecture.md")).expect("the page is there");
+    let readme = read("host/docs/internals/architecture.md");
     let line = |layer: usize| readme.lines().find(|line| line.starts_with(&format!("layer {layer} ")));
     let crates =
         |line: &str| line.split_whitespace().filter(|word| word.starts_with("host/")).map(str::to_owned).collect();
@@ -360,10 +271,6 @@ fn metadata() -> Value {
     let output = command.output().expect("cargo can be run");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).expect("cargo writes JSON")
-}
-
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").canonicalize().expect("this crate lies in the workspace")
 }
 
 fn folder(package: &Value) -> String {

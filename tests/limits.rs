@@ -1,14 +1,9 @@
 //! The tables of `host/docs/reference/limits.md` against the module that defines the limits,
-//! `host/wire/src/limits.rs`. After a change of a limit:
-//!
-//! ```text
-//! UPDATE_LIMITS=1 cargo test -p outboard-tests --test limits
-//! ```
+//! `host/wire/src/limits.rs`.
 
+use outboard_test_support::{assert_generated, read, table};
 use outboard_wire::entry_limits::{self, EntryLimits};
 use outboard_wire::limits::MemoryBudget;
-use std::fmt::Write;
-use std::path::{Path, PathBuf};
 
 const LIMITS: &str = "host/wire/src/limits.rs";
 
@@ -33,25 +28,11 @@ const FOR_USERS: [(&str, &str, &str); 9] = [
 ];
 
 #[test]
-fn the_page_for_users_has_their_limits_and_the_parts_of_the_memory_budget() {
-    check_page(
-        "host/docs/reference/limits.md",
-        &[("settings", settings_table()), ("limits", users_table()), ("memory", memory_table())],
-    );
-}
-
-fn check_page(page: &str, tables: &[(&str, String)]) {
-    let text = read(page);
-    let current = tables.iter().fold(text.clone(), |text, (name, table)| with_table(&text, name, table));
-    if std::env::var_os("UPDATE_LIMITS").is_some() {
-        std::fs::write(home().join(page), current).expect("writable");
-    } else {
-        assert!(text == current, "the tables in {page} are out of date; see the header of tests/limits.rs");
-    }
-}
-
-fn read(path: &str) -> String {
-    std::fs::read_to_string(home().join(path)).expect(path)
+fn the_reference_has_the_limits_and_the_parts_of_the_memory_budget() {
+    assert_generated("limits.md", "settings", &settings_table());
+    assert_generated("limits.md", "limits", &users_table());
+    assert_generated("limits.md", "memory", &memory_table());
+    assert_generated("settings.md", "limits", &settings_table());
 }
 
 fn users_table() -> String {
@@ -63,42 +44,28 @@ fn users_table() -> String {
         value_in(&limits(&source), "KEY_BYTES_MAX")
     });
     assert!(others.iter().all(|other| *other == key), "the embedded engines accept the same keys");
-    let mut table = format!("| what | at most | beyond that |\n| --- | --- | --- |\n| a key | {key} | refused |\n");
     let limits = limits(&read(LIMITS));
-    for (what, name, beyond) in FOR_USERS {
-        writeln!(table, "| {what} | {} | {beyond} |", value_in(&limits, name)).expect("a string takes it");
-    }
-    table
-}
-
-/// The text with this table between its marks.
-fn with_table(text: &str, name: &str, table: &str) -> String {
-    let begin = format!("<!-- {name}: begin -->\n");
-    let end = format!("<!-- {name}: end -->");
-    let (before, rest) = text.split_once(&begin).expect("the table's begin is marked");
-    let (_, after) = rest.split_once(&end).expect("the table's end is marked");
-    [before, &begin, table, &end, after].concat()
+    let rows = FOR_USERS.map(|(what, name, beyond)| [what.into(), value_in(&limits, name), beyond.into()]);
+    table(["what", "at most", "beyond that"], [["a key".into(), key, "refused".into()]].into_iter().chain(rows))
 }
 
 fn settings_table() -> String {
     use entry_limits::Limit::{Arguments, Command, Fuel, Memory, Replies, Writes};
-    let mut table =
-        "| limit | of one command or transaction | default | with `--memory 512MiB` | highest |\n".to_owned();
-    table.push_str("| --- | --- | --- | --- | --- |\n");
-    for (limit, what) in [
+    let limits = [
         (Fuel, "its work"),
         (Arguments, "the number of its arguments, or of its commands"),
         (Command, "the size of its arguments, and of the messages that it publishes"),
         (Writes, "the keys and values that it writes, and 64 bytes for each record"),
         (Replies, "the size of its replies"),
         (Memory, "the memory of the engine, such as a script's tables"),
-    ] {
+    ];
+    let rows = limits.map(|(limit, what)| {
         let values = [EntryLimits::default().get(limit), EntryLimits::fitting(0).get(limit), *limit.range().end()];
         let [usual, small, highest] = values.map(|value| limit.show(value));
-        let small = if small == usual { "the same" } else { &small };
-        writeln!(table, "| `{limit}` | {what} | {usual} | {small} | {highest} |").expect("a string takes it");
-    }
-    table
+        let small = if small == usual { "the same".into() } else { small };
+        [format!("`{limit}`"), what.into(), usual, small, highest]
+    });
+    table(["limit", "of one command or transaction", "default", "with `--memory 512MiB`", "highest"], rows)
 }
 
 fn memory_table() -> String {
@@ -120,13 +87,11 @@ fn memory_table() -> String {
     ];
     let totals = [512 << 20, 1 << 30, 16 << 30].map(MemoryBudget::new);
     let [small, usual, large] = totals.map(|budget| size(budget.total()));
-    let mut table =
-        format!("| `--memory` | {small} | {usual} | {large} | at the limit |\n| --- | --- | --- | --- | --- |\n");
-    for (part, bytes, at_the_limit) in parts {
+    let rows = parts.map(|(part, bytes, at_the_limit)| {
         let [small, usual, large] = totals.map(|budget| size(bytes(budget)));
-        writeln!(table, "| {part} | {small} | {usual} | {large} | {at_the_limit} |").expect("a string takes it");
-    }
-    table
+        [part.into(), small, usual, large, at_the_limit.into()]
+    });
+    table(["`--memory`", &small, &usual, &large, "at the limit"], rows)
 }
 
 #[test]
@@ -272,8 +237,4 @@ fn thousands(number: u64) -> String {
         separator.into_iter().chain([digit])
     };
     digits.chars().enumerate().flat_map(group).collect()
-}
-
-fn home() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the tests lie in the workspace").to_owned()
 }

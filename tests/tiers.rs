@@ -1,6 +1,7 @@
 //! Every test belongs to a tier, so that none is left out unnoticed. `host/docs/internals/tests.md` has the rules.
 
-use super::{metadata, root, text};
+use super::{metadata, text};
+use outboard_test_support::{files_of_type, read, root};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -20,9 +21,9 @@ fn the_full_tier_runs_every_target_that_has_a_test() {
     for root in all.filter(|root| !run.contains(root)) {
         // The programs of the workspace are single files on top of their libraries.
         let has_modules = root.ends_with("lib.rs") || root.ends_with("main.rs") && !root.ends_with("src/main.rs");
-        let files = if has_modules { rust_files(&root.with_file_name("")) } else { vec![root] };
+        let files = if has_modules { files_of_type(root.with_file_name(""), "rs") } else { vec![root] };
         for file in &files {
-            let has_test = std::fs::read_to_string(file).expect("sources are text").lines().any(is_test_attribute);
+            let has_test = read(file).lines().any(is_test_attribute);
             assert!(!has_test, "{}: add it to `default-members` or to tests/unoptimized", file.display());
         }
     }
@@ -31,8 +32,8 @@ fn the_full_tier_runs_every_target_that_has_a_test() {
 /// The full tier selects ignored tests by their names.
 #[test]
 fn the_name_of_a_test_agrees_with_the_reason_why_it_is_ignored() {
-    for file in ["engines", "host", "sdk", "tests"].iter().flat_map(|folder| rust_files(&root().join(folder))) {
-        let code = std::fs::read_to_string(&file).expect("sources are text");
+    for file in ["engines", "host", "sdk", "tests"].iter().flat_map(|folder| files_of_type(folder, "rs")) {
+        let code = read(&file);
         let lines: Vec<&str> = code.lines().map(str::trim).collect();
         for (number, line) in lines.iter().enumerate() {
             let Some(signature) = line.trim_start_matches("async ").strip_prefix("fn ") else { continue };
@@ -55,10 +56,9 @@ fn the_name_of_a_test_agrees_with_the_reason_why_it_is_ignored() {
 /// The page of guarantees names a workload in each section, and tests by their names.
 #[test]
 fn every_guarantee_names_a_test_that_exists() {
-    let read = |path: PathBuf| std::fs::read_to_string(path).expect("the file is text");
-    let page = read(root().join("host/docs/concepts/guarantees.md"));
-    let workloads = read(root().join("tests/processes/guarantees/mod.rs"));
-    let code: String = rust_files(&root().join("tests")).into_iter().map(read).collect();
+    let page = read("host/docs/concepts/guarantees.md");
+    let workloads = read("tests/processes/guarantees/mod.rs");
+    let code: String = files_of_type("tests", "rs").into_iter().map(read).collect();
     for section in page.split("\n## ").skip(1) {
         let mut names = 0;
         for word in section.split('`').skip(1).step_by(2) {
@@ -77,9 +77,9 @@ fn every_guarantee_names_a_test_that_exists() {
 /// That statement looks like a use of the result. Handle the error, or write `.ok();` and say why.
 #[test]
 fn no_statement_discards_a_result_by_taking_its_default() {
-    let files = ["engines", "host", "sdk", "tests"].iter().flat_map(|folder| rust_files(&root().join(folder)));
+    let files = ["engines", "host", "sdk", "tests"].iter().flat_map(|folder| files_of_type(folder, "rs"));
     for file in files.filter(|file| !file.starts_with(root().join("tests/fixtures"))) {
-        let code = std::fs::read_to_string(&file).expect("sources are text");
+        let code = read(&file);
         for statement in code.split(";\n").filter(|text| text.ends_with(".unwrap_or_default()")) {
             let statement = statement.rsplit("{\n").next().unwrap_or(statement);
             let is_used = ["= ", "=\n", "return "].iter().any(|sign| statement.contains(sign));
@@ -94,13 +94,4 @@ fn items(array: &Value) -> impl Iterator<Item = &Value> {
 
 fn is_test_attribute(line: &str) -> bool {
     ["#[test]", "#[tokio::test"].iter().any(|attribute| line.trim_start().starts_with(attribute))
-}
-
-/// The Rust files below a directory, without what builds have left there.
-fn rust_files(folder: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).expect("the directory can be read");
-    let paths = entries.map(|entry| entry.expect("the directory can be read").path());
-    let below = |path: PathBuf| if path.is_dir() { rust_files(&path) } else { vec![path] };
-    let files = paths.filter(|path| !path.ends_with("target")).flat_map(below);
-    files.filter(|path| path.extension().is_some_and(|extension| extension == "rs")).collect()
 }

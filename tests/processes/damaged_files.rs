@@ -2,7 +2,7 @@
 //! clearly, and keeps what might be the last copy.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, CommandResult, wait_for};
+use outboard_tests::{Cluster, CommandResult, files_below, wait_for};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Write;
@@ -68,18 +68,8 @@ impl Content {
 }
 
 fn read_files(dir: &Path) -> Files {
-    let mut files = Files::new();
-    let mut folders = vec![dir.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for path in fs::read_dir(folder).expect("a directory").map(|entry| entry.expect("an entry").path()) {
-            if path.is_dir() {
-                folders.push(path);
-            } else {
-                files.insert(path.strip_prefix(dir).expect("it is inside").to_owned(), Content::read(&path));
-            }
-        }
-    }
-    files
+    let entry = |path: PathBuf| (path.strip_prefix(dir).expect("it is inside").to_owned(), Content::read(&path));
+    files_below(dir).into_iter().map(entry).collect()
 }
 
 /// Replaces the content of a directory.

@@ -2,6 +2,7 @@
 //! workspace, so they share the compiled libraries of the embedded engines.
 
 use outboard_component::{Build, Built};
+use outboard_tests::root;
 use std::fs;
 use std::path::Path;
 
@@ -22,7 +23,7 @@ pub(crate) fn sample_bytes(name: &str) -> Vec<u8> {
 
 fn build(package: &str) -> Build {
     Build {
-        manifest: Path::new(env!("CARGO_MANIFEST_DIR")).join("../../Cargo.toml"),
+        manifest: root().join("Cargo.toml"),
         packages: vec![package.to_owned()],
         target_dir: Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("engines"),
         locked: true,

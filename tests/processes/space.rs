@@ -5,7 +5,7 @@ use crate::OUTBOARD;
 use crate::disks::{fill, noise};
 use crate::speed::documents;
 use outboard_sim::random::Random;
-use outboard_tests::{Cluster, Redis, Reply, Tmpfs, command, resident_kib, wait_for};
+use outboard_tests::{Cluster, Redis, Reply, Tmpfs, command, files_below, resident_kib, wait_for};
 use std::io::Write;
 use std::path::Path;
 
@@ -23,9 +23,7 @@ fn on_small_disk(megabytes: u32) -> (Cluster, Tmpfs) {
 
 /// Returns the size of all files in a directory.
 pub(crate) fn bytes_in(folder: &Path) -> u64 {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-    let size = |path: &Path| if path.is_dir() { bytes_in(path) } else { path.metadata().map_or(0, |file| file.len()) };
-    entries.map(|entry| size(&entry.path())).sum()
+    files_below(folder).iter().flat_map(|file| file.metadata()).map(|file| file.len()).sum()
 }
 
 fn restart(cluster: &mut Cluster, kills: bool) {

@@ -20,7 +20,7 @@ mod scan;
 use crate::OUTBOARD;
 use crate::space::bytes_in;
 use outboard_sim::random::Random;
-use outboard_tests::{Cluster, ThreadTimes, free_addresses, resident_kib, wait_for};
+use outboard_tests::{Cluster, ThreadTimes, files_below, free_addresses, resident_kib, wait_for};
 use std::io::Write;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -259,11 +259,8 @@ fn await_idle(cluster: &Cluster) {
 
 /// Brings files into the page cache. Some systems evict unused pages even if memory is free.
 fn read_files(path: &Path) {
-    match std::fs::read_dir(path) {
-        Ok(entries) => entries.flatten().for_each(|entry| read_files(&entry.path())),
-        // A merge may have removed the file.
-        Err(_) => drop(std::fs::read(path)),
-    }
+    // A merge may have removed a file.
+    files_below(path).iter().for_each(|file| drop(std::fs::read(file)));
 }
 
 #[test]

@@ -56,8 +56,8 @@ pub use hostile::{ATTACKS, Attack, Attacks, Hostile};
 pub use memory::MemoryWatch;
 pub use nemesis::{FAULTS, Fault, Nemesis};
 pub use outboard_test_support::{
-    RedisServer, TestFolder, by_tier, command, end_process, free_addresses, is_installed, require, require_program,
-    skip,
+    RedisServer, TestFolder, assert_no_dead_link, by_tier, command, copy_files, end_process, files_below,
+    free_addresses, is_installed, read, require, require_program, root, skip, utf8,
 };
 pub use program::{CommandResult, Program, Running};
 pub use proxy::{LinkConditions, Proxy};

@@ -60,7 +60,12 @@ impl Redis {
 
     /// Reads the next reply.
     pub fn reply(&mut self) -> io::Result<Reply> {
-        Reply::from_value(Value::read(&mut self.stream)?.ok_or(io::ErrorKind::UnexpectedEof)?)
+        Reply::from_value(self.value()?)
+    }
+
+    /// Reads the next reply as it was encoded.
+    pub fn value(&mut self) -> io::Result<Value> {
+        Value::read(&mut self.stream)?.ok_or(io::ErrorKind::UnexpectedEof.into())
     }
 
     /// Reads until the server closes the connection. Bytes in transit may be lost when it does.

@@ -1,10 +1,9 @@
 //! Backups and exports.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Program, Running, Writer, free_addresses, wait_for};
+use outboard_tests::{Cluster, Program, Running, Writer, free_addresses, utf8, wait_for};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::path::Path;
 
 /// A cluster that was restored from a backup.
 struct Restored<'a> {
@@ -19,10 +18,6 @@ impl Restored<'_> {
     }
 }
 
-fn text(path: &Path) -> &str {
-    path.to_str().expect("the path is valid UTF-8")
-}
-
 #[test]
 fn a_backup_under_load_is_one_consistent_state_and_becomes_a_cluster_that_others_join() {
     let cluster = Cluster::start(OUTBOARD, 3);
@@ -30,27 +25,27 @@ fn a_backup_under_load_is_one_consistent_state_and_becomes_a_cluster_that_others
     writer.wait_for_more(2_000);
     cluster.run(["put", "before", "the backup"]).ok();
     let file = cluster.folder().join("nightly.obk");
-    let saved = cluster.run(["backup", "save", text(&file), "-o", "json"]).ok().document();
+    let saved = cluster.run(["backup", "save", utf8(&file), "-o", "json"]).ok().document();
     writer.wait_for_more(1);
     let acknowledged = writer.finish();
-    let verified = cluster.run(["backup", "verify", text(&file), "-o", "json"]).ok().document();
+    let verified = cluster.run(["backup", "verify", utf8(&file), "-o", "json"]).ok().document();
     assert_eq!((&saved["content"], &saved["index"]), (&verified["content"], &verified["index"]));
 
     let addresses = free_addresses(2).into_iter().map(|address| address.to_string()).collect::<Vec<_>>();
     let dirs = ["r1", "r2"].map(|name| cluster.folder().join(name));
     let program = cluster.program();
     program
-        .run(["backup", "restore", text(&file), "--data-dir", text(&dirs[0]), "--listen", &addresses[0]])
+        .run(["backup", "restore", utf8(&file), "--data-dir", utf8(&dirs[0]), "--listen", &addresses[0]])
         .ok()
         .assert_stderr(["outboard start --data-dir"]);
-    let context = text(&dirs[0].join("admin.toml")).to_owned();
+    let context = utf8(&dirs[0].join("admin.toml")).to_owned();
     let mut restored = Restored { program, context, nodes: Vec::new() };
-    restored.nodes.push(program.spawn(["start", "--data-dir", text(&dirs[0])]));
+    restored.nodes.push(program.spawn(["start", "--data-dir", utf8(&dirs[0])]));
     let token = wait_for("the restored node", || {
         let created = restored.run(&["token", "create", "--timeout", "5s"]);
         (created.code == Some(0)).then(|| created.text().to_owned())
     });
-    let join = ["join", &addresses[0], &token, "--data-dir", text(&dirs[1]), "--listen", &addresses[1]];
+    let join = ["join", &addresses[0], &token, "--data-dir", utf8(&dirs[1]), "--listen", &addresses[1]];
     restored.nodes.push(program.spawn(join));
     wait_for("a second voter with the same state", || {
         let status = restored.run(&["status", "-o", "json"]);
@@ -60,7 +55,7 @@ fn a_backup_under_load_is_one_consistent_state_and_becomes_a_cluster_that_others
     });
 
     let again = cluster.folder().join("again.obk");
-    let from_second = ["--endpoint", &addresses[1], "backup", "save", text(&again), "-o", "json"];
+    let from_second = ["--endpoint", &addresses[1], "backup", "save", utf8(&again), "-o", "json"];
     assert_eq!(restored.run(&from_second).ok().document()["content"], saved["content"]);
     assert_eq!(restored.run(&["get", "before"]).ok().text(), "the backup");
     // Each task of the writer writes its keys one after the other, so a state has all keys of a
@@ -88,13 +83,13 @@ fn a_backup_taken_after_a_change_of_the_engine_has_the_converted_tables() {
     cluster.run(["engine", "upgrade", "redb", "--timeout", "60s"]).ok();
     let file = cluster.folder().join("redb.obk");
     let dir = cluster.folder().join("restored");
-    let saved = cluster.run(["backup", "save", text(&file), "-o", "json"]).ok().document();
+    let saved = cluster.run(["backup", "save", utf8(&file), "-o", "json"]).ok().document();
     assert_eq!(saved["engine"]["name"], "redb");
     let address = free_addresses(1)[0].to_string();
     let program = cluster.program();
-    program.run(["backup", "restore", text(&file), "--data-dir", text(&dir), "--listen", &address]).ok();
-    let context = text(&dir.join("admin.toml")).to_owned();
-    let nodes = vec![program.spawn(["start", "--data-dir", text(&dir)])];
+    program.run(["backup", "restore", utf8(&file), "--data-dir", utf8(&dir), "--listen", &address]).ok();
+    let context = utf8(&dir.join("admin.toml")).to_owned();
+    let nodes = vec![program.spawn(["start", "--data-dir", utf8(&dir)])];
     let restored = Restored { program, context, nodes };
     wait_for("the restored node", || (restored.run(&["get", "k", "--timeout", "2s"]).code == Some(0)).then_some(()));
     restored.run(&["put", "k2", "v2"]).ok();
@@ -111,7 +106,7 @@ fn an_unusable_backup_is_refused_and_leaves_nothing_behind() {
     let folder = cluster.folder();
     let file = folder.join("whole.obk");
     let dir = folder.join("restored");
-    cluster.run(["backup", "save", text(&file)]).ok();
+    cluster.run(["backup", "save", utf8(&file)]).ok();
     let bytes = std::fs::read(&file).expect("it was saved");
     assert!(cluster.run(["backup", "save", "-"]).ok().stdout.len() == bytes.len());
     let mut flipped = bytes.clone();
@@ -119,8 +114,8 @@ fn an_unusable_backup_is_refused_and_leaves_nothing_behind() {
     let cut = bytes[..bytes.len() - 1].to_vec();
     for (unusable, reason) in [(flipped, "damaged"), (cut, "cut off"), (b"a text".to_vec(), "not a backup")] {
         std::fs::write(&file, unusable).expect("writable");
-        cluster.run(["backup", "verify", text(&file)]).assert_exit(8).assert_stderr(["OB8003", reason]);
-        let restore = ["backup", "restore", text(&file), "--data-dir", text(&dir)];
+        cluster.run(["backup", "verify", utf8(&file)]).assert_exit(8).assert_stderr(["OB8003", reason]);
+        let restore = ["backup", "restore", utf8(&file), "--data-dir", utf8(&dir)];
         cluster.run(restore).assert_exit(8).assert_stderr(["OB8003", reason]);
         assert!(!dir.exists());
     }
@@ -145,10 +140,10 @@ fn an_export_is_sorted_and_an_import_of_it_restores_every_byte_and_expiry() {
     assert_eq!(part.documents(), lines[2..4]);
 
     let file = cluster.folder().join("all.jsonl");
-    cluster.run(["export", text(&file)]).ok();
+    cluster.run(["export", utf8(&file)]).ok();
     assert_eq!(std::fs::read(&file).expect("it was exported"), exported.stdout);
     cluster.run(["call", "FLUSHALL"]).ok();
-    cluster.run(["import", text(&file)]).ok();
+    cluster.run(["import", utf8(&file)]).ok();
     assert_eq!(cluster.run(["export", "-"]).ok().stdout, exported.stdout);
 
     // An engine with storage of its own lists the same records, in several pages.
@@ -168,7 +163,7 @@ fn a_backup_in_gzip_is_read_and_one_in_another_format_gets_the_command_that_unpa
     let cluster = Cluster::start(OUTBOARD, 1);
     cluster.run(["put", "k", "v"]).ok();
     let (file, dir) = (cluster.folder().join("nightly.obk"), cluster.folder().join("restored"));
-    let saved = cluster.run(["backup", "save", text(&file), "-o", "json"]).ok().document();
+    let saved = cluster.run(["backup", "save", utf8(&file), "-o", "json"]).ok().document();
     let gzip = |bytes: &[u8]| {
         let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         encoder.write_all(bytes).and_then(|()| encoder.finish()).expect("memory")
@@ -176,7 +171,7 @@ fn a_backup_in_gzip_is_read_and_one_in_another_format_gets_the_command_that_unpa
     let packed = gzip(&std::fs::read(&file).expect("it was saved"));
     let verify = |bytes: &[u8]| cluster.run_with_input(["backup", "verify", "-"], bytes);
     let restore = |bytes: &[u8]| {
-        cluster.run_with_input(["backup", "restore", "-", "--data-dir", text(&dir), "-o", "json"], bytes)
+        cluster.run_with_input(["backup", "restore", "-", "--data-dir", utf8(&dir), "-o", "json"], bytes)
     };
     // Without its last byte, the file has the whole backup, but not the whole checksum of gzip.
     for length in [5, packed.len() / 2, packed.len() - 1] {

@@ -8,6 +8,7 @@ mod command_line;
 mod failover;
 mod import;
 mod redis;
+mod reference;
 mod upgrades;
 
 /// The program under test.

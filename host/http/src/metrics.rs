@@ -1,5 +1,4 @@
-//! The metrics of a node. `README.md` has a table of all of them, which a test compares with this
-//! module.
+//! The metrics of a node. A test generates `host/docs/reference/metrics.md` from this module.
 
 use crate::backend::NodeState;
 use crate::exposition::Exposition;

@@ -3,9 +3,11 @@
 use crate::backend::{Backend, NodeState};
 use crate::serve::{Options, serve};
 use crate::testing::{report, state};
-use outboard_test_support::require_program;
+use outboard_test_support::{assert_generated, files_below, read, require_program, root, table};
+use outboard_wire::catch_up::{CatchUp, CatchUpStage};
 use outboard_wire::client::{LocalRequest, RequestBody, Response};
 use outboard_wire::gateway::GatewayRequest;
+use outboard_wire::health::{FaultCause, MemberFault};
 use outboard_wire::limits::MemoryBudget;
 use outboard_wire::limits::http::CONNECTIONS_MAX;
 use outboard_wire::metrics::{Metrics, Moment, NodeReport};
@@ -14,9 +16,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
+
+const MONITORING: &str = "host/http/monitoring";
 
 /// A name that a browser would run if the page inserted it as HTML.
 const HOSTILE: &str = "<img src=x onerror=\"document.title='taken over'\">";
@@ -136,28 +139,16 @@ fn outside_the_page_shows_the_cluster_in_a_browser_and_runs_nothing_that_comes_f
     assert!(page.matches(&shown).count() >= 2, "the name is shown as text: {page}");
 }
 
-/// After a change of a metric: `UPDATE_METRICS=1 cargo test -p outboard-http --lib readme`.
 #[test]
-fn the_readme_lists_every_metric() {
-    let mut table = "| metric | type | meaning |\n| --- | --- | --- |\n".to_owned();
-    for (name, kind, help) in families() {
-        table.push_str(&format!("| `{name}` | {kind} | {help} |\n"));
-    }
-    let path = home().join("../docs/operating/monitoring.md");
-    let text = fs::read_to_string(&path).expect("the README is there");
-    let begin = "<!-- metrics: begin -->\n";
-    let end = "<!-- metrics: end -->";
-    let (before, rest) = text.split_once(begin).expect("the table's begin is marked");
-    let (_, after) = rest.split_once(end).expect("the table's end is marked");
-    let current = [before, begin, &table, end, after].concat();
-    if std::env::var_os("UPDATE_METRICS").is_some() {
-        fs::write(&path, current).expect("writable");
-    } else {
-        assert!(
-            text == current,
-            "the table in host/docs/operating/monitoring.md is out of date; see the header of this test"
-        );
-    }
+fn the_reference_has_every_metric() {
+    let page = exposition();
+    let rows = families().into_iter().map(|(name, kind, help)| {
+        let sample =
+            page.lines().find_map(|line| line.strip_prefix(&name)?.trim_start_matches("_sum").strip_prefix('{'));
+        let labels = sample.into_iter().flat_map(|it| it.split(',')).filter_map(|label| label.split_once('='));
+        [format!("`{name}`"), kind, Vec::from_iter(labels.map(|(label, _)| format!("`{label}`"))).join(", "), help]
+    });
+    assert_generated("metrics.md", "metrics", &table(["metric", "type", "labels", "meaning"], rows));
 }
 
 #[test]
@@ -167,16 +158,11 @@ fn alerts_and_the_dashboard_use_metrics_that_exist() {
     let parts: Vec<String> =
         parts.flat_map(|name| ["_bucket", "_count", "_sum"].map(|it| format!("{name}{it}"))).collect();
     known.extend(parts);
-    for file in [
-        "monitoring/alerts.yml",
-        "monitoring/alerts.test.yml",
-        "monitoring/dashboard.json",
-        "../docs/operating/monitoring.md",
-    ] {
-        let text = fs::read_to_string(home().join(file)).expect("the file is there");
+    for file in files_below(&root().join(MONITORING)).into_iter().chain(["host/docs/operating/monitoring.md".into()]) {
+        let text = read(&file);
         let words = text.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
         for name in words.filter(|word| word.starts_with("outboard_")) {
-            assert!(known.contains(name), "{file} uses {name}, which no node has");
+            assert!(known.contains(name), "{file:?} uses {name}, which no node has");
         }
     }
 }
@@ -191,7 +177,7 @@ fn outside_prometheus_accepts_the_metrics_the_rules_and_the_expressions_of_the_d
         fs::write(&path, input).expect("written");
         let input = fs::File::open(&path).expect("written");
         let mut command = Command::new("promtool");
-        let output = command.args(arguments).current_dir(home().join("monitoring")).stdin(input).output();
+        let output = command.args(arguments).current_dir(root().join(MONITORING)).stdin(input).output();
         let output = output.expect("promtool runs");
         let text = [output.stdout, output.stderr].concat();
         assert!(output.status.success(), "promtool {arguments:?}: {}", String::from_utf8_lossy(&text));
@@ -201,7 +187,7 @@ fn outside_prometheus_accepts_the_metrics_the_rules_and_the_expressions_of_the_d
     check(&["test", "rules", "alerts.test.yml"], "");
 
     // promtool reads no dashboards, but an expression is also valid in a rule.
-    let dashboard = fs::read_to_string(home().join("monitoring/dashboard.json")).expect("the file is there");
+    let dashboard = read(format!("{MONITORING}/dashboard.json"));
     let dashboard: serde_json::Value = serde_json::from_str(&dashboard).expect("JSON");
     let panels = dashboard["panels"].as_array().expect("panels").iter();
     let targets = panels.filter_map(|panel| panel["targets"].as_array()).flatten();
@@ -222,7 +208,15 @@ fn exposition() -> String {
     for moment in [Moment::Backup, Moment::NodeCertificateExpiry] {
         metrics.set_time(moment, Some(std::time::SystemTime::now()));
     }
-    crate::metrics::page(&state(report()), &metrics, &[7], MemoryBudget::default())
+    let mut fault = MemberFault::new(1, FaultCause::Behind, "it is catching up");
+    let stage = CatchUpStage::Log { entries: 9 };
+    fault.catch_up = Some(CatchUp { stage, snapshots: 1, stalled_ms: 0, left_ms: Some(5), failure: None });
+    crate::metrics::page(
+        &state(NodeReport { faults: vec![fault], ..report() }),
+        &metrics,
+        &[7],
+        MemoryBudget::default(),
+    )
 }
 
 /// Name, type and description of every metric.
@@ -235,8 +229,4 @@ fn families() -> Vec<(String, String, String)> {
         Some((name.to_owned(), kind.to_owned(), help.to_owned()))
     };
     lines.windows(2).filter_map(family).collect()
-}
-
-fn home() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).to_owned()
 }

@@ -1,4 +1,4 @@
-//! Compiles and runs the code in the READMEs.
+//! Compiles and runs the code in the manual and the READMEs.
 
 #[rustfmt::skip]
 mod added;
@@ -88,10 +88,9 @@ fn orders_are_listed_by_customer() {
 
 #[test]
 fn the_readmes_show_only_tested_code() {
-    let sdk = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
-    let files = sdk.read_dir().expect("the folder can be read").map(|entry| entry.expect("it can be read").path());
-    let pages = files.filter(|file| file.extension().is_some_and(|it| it == "md")).chain([sdk.join("../README.md")]);
-    let pages: Vec<String> = pages.map(|page| std::fs::read_to_string(page).expect("a page is text")).collect();
+    let mut pages = outboard_test_support::files_of_type("host/docs/engines", "md");
+    pages.extend(["host/docs/reference/engine-contract.md", "sdk/README.md", "README.md"].map(Into::into));
+    let pages: Vec<String> = pages.iter().map(outboard_test_support::read).collect();
     let code = [
         include_str!("mod.rs"),
         include_str!("visits.rs"),

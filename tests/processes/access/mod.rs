@@ -32,7 +32,7 @@ mod unauthorized;
 
 use outboard_client::{Client, Context, Options};
 use outboard_identity::{Authority, Credentials, Principal, Validity};
-use outboard_tests::{CommandResult, Program, Running, TEST_TIMEOUT, runtime, wait_for};
+use outboard_tests::{CommandResult, Program, Running, TEST_TIMEOUT, runtime, utf8, wait_for};
 use outboard_wire::FORMAT_LEVEL;
 use outboard_wire::access::{AccessLists, MemberState};
 use outboard_wire::client::EngineInfo;
@@ -177,7 +177,7 @@ impl TargetCluster {
     fn assert_all_denied(&self, rows: &[(PathBuf, DeniedRequest<'_>)]) {
         let before = self.content();
         let start = |(context, request): &(PathBuf, DeniedRequest<'_>)| {
-            self.program.spawn(["-c", text(context)].iter().chain(request.line))
+            self.program.spawn(["-c", utf8(context)].iter().chain(request.line))
         };
         let running: Vec<Running> = rows.iter().map(start).collect();
         running.into_iter().zip(rows).for_each(|(running, (_, request))| drop(request.check(running.finish())));
@@ -186,7 +186,7 @@ impl TargetCluster {
 
     #[track_caller]
     fn attempt(&self, context: &Path, request: &DeniedRequest<'_>) -> CommandResult {
-        request.check(self.program.run(["-c", text(context)].iter().chain(request.line)))
+        request.check(self.program.run(["-c", utf8(context)].iter().chain(request.line)))
     }
 
     /// Returns the credentials that the authority would issue to the node with this number.
@@ -213,8 +213,4 @@ impl TargetCluster {
         assert_eq!(self.content(), before);
         output
     }
-}
-
-pub(crate) fn text(path: &Path) -> &str {
-    path.to_str().expect("the path is valid UTF-8")
 }

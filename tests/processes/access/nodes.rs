@@ -1,7 +1,7 @@
 //! Removed nodes: one that was removed while it was down, and one that was excluded by a manual
 //! recovery.
 
-use super::{DeniedRequest, TargetCluster, text};
+use super::{DeniedRequest, TargetCluster, utf8};
 use crate::OUTBOARD;
 use outboard_identity::Credentials;
 use outboard_tests::{Cluster, wait_for};
@@ -33,7 +33,7 @@ fn removed_node(cluster: &mut Cluster) {
     }
     assert_eq!(target.content(), before);
     // From now on the node refuses to start, whatever its arguments are.
-    let dir = text(cluster.dir(3)).to_owned();
+    let dir = utf8(cluster.dir(3)).to_owned();
     let seed = cluster.address(1).to_string();
     let token = cluster.run(["token", "create"]).ok().text().to_owned();
     target.settle();
@@ -58,7 +58,7 @@ fn removed_node(cluster: &mut Cluster) {
 fn excluded_node(cluster: &mut Cluster) {
     cluster.kill(2);
     cluster.kill(1);
-    let dir = text(cluster.dir(1)).to_owned();
+    let dir = utf8(cluster.dir(1)).to_owned();
     cluster.run(["recover", "apply", &dir, "--yes"]).ok();
     cluster.start_node(1);
     let target = target(cluster);

@@ -1,7 +1,7 @@
 //! Redis clients have no certificates or roles, so they have a separate listener with its own
 //! users.
 
-use super::{DeniedRequest, TargetCluster, text};
+use super::{DeniedRequest, TargetCluster, utf8};
 use crate::OUTBOARD;
 use outboard_tests::{Cluster, Redis, Reply, free_addresses, wait_for};
 
@@ -38,7 +38,7 @@ fn a_redis_client_needs_a_password_and_has_access_to_data_only() {
     let generated = cluster.program().run_with_input(["redis", "user", "ana"], format!("{PASSWORD}\n").as_bytes()).ok();
     let users = cluster.folder().join("users");
     std::fs::write(&users, generated.text()).expect("the file can be written");
-    let cluster = cluster.with_arguments(["--redis-users", text(&users)]).started();
+    let cluster = cluster.with_arguments(["--redis-users", utf8(&users)]).started();
     let ca = cluster.dir(1).join("ca");
     let target =
         TargetCluster::new(cluster.program(), cluster.folder(), &ca, cluster.address(1), &cluster.client_context());
@@ -64,7 +64,7 @@ fn public_listener(cluster: &Cluster, target: &TargetCluster) {
     let port = free_addresses(1)[0].port();
     let dir = target.folder.join("another");
     for open in [format!("0.0.0.0:{port}"), format!("[::]:{port}")] {
-        let line = ["start", "--data-dir", text(&dir), "--redis", &open];
+        let line = ["start", "--data-dir", utf8(&dir), "--redis", &open];
         let stderr = ["OB2001", &open, "--redis-users FILE", "--redis-cert FILE"];
         target.assert_denied(
             cluster.context(),

@@ -1,6 +1,6 @@
 //! Enrolled clients and the requests that their roles do not allow, and a revoked client.
 
-use super::{DeniedRequest, PROTECTED_KEY, TargetCluster, text};
+use super::{DeniedRequest, PROTECTED_KEY, TargetCluster, utf8};
 use crate::OUTBOARD;
 use bytes::Bytes;
 use outboard_client::{Client, ClientError, Context, Options};
@@ -114,7 +114,7 @@ fn clients(cluster: &Cluster) -> Vec<(AnyRole, char, PathBuf)> {
         let token = cluster.run(["token", "create", "--client", role.name()]).ok().text().to_owned();
         let path = cluster.folder().join(format!("{role}.toml"));
         let seed = cluster.address(1).to_string();
-        cluster.program().run(["-c", text(&path), "join", &seed, &token, "--name", role.name()]).ok();
+        cluster.program().run(["-c", utf8(&path), "join", &seed, &token, "--name", role.name()]).ok();
         let letter = role.name().to_ascii_uppercase().chars().next().expect("every role has a name");
         (role, letter, path)
     };
@@ -150,7 +150,7 @@ fn denied_commands(target: &TargetCluster, role: AnyRole, letter: char, context:
                 &DeniedRequest { label: role.name(), line, exit: 6, stderr: &["OB6003", &subject, error] },
             );
         } else if roles == "RWODB" || roles.contains('R') {
-            target.program.run(["-c", text(context)].iter().chain(line)).ok();
+            target.program.run(["-c", utf8(context)].iter().chain(line)).ok();
         }
     }
     // `put` opens a session first.

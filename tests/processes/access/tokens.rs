@@ -1,7 +1,7 @@
 //! Joins that fail: with damaged or invalid tokens, and with valid tokens that are used for another
 //! purpose.
 
-use super::{DeniedRequest, TargetCluster, text};
+use super::{DeniedRequest, TargetCluster, utf8};
 use crate::OUTBOARD;
 use outboard_client::Context;
 use outboard_identity::{Authority, ClusterId, Token};
@@ -32,7 +32,7 @@ impl SingleNodeCluster {
         let address = free_addresses(1)[0];
         let dir = folder.path().join("n1");
         let listen = address.to_string();
-        let line = ["start", "--data-dir", text(&dir), "--listen", &listen, "--advertise", ADVERTISED_ADDRESS];
+        let line = ["start", "--data-dir", utf8(&dir), "--listen", &listen, "--advertise", ADVERTISED_ADDRESS];
         let node = program.spawn(line);
         let cluster = SingleNodeCluster { program, address, _node: node, folder };
         wait_for("the node", || (cluster.admin(&["status", "--timeout", "5s"]).code == Some(0)).then_some(()));
@@ -68,7 +68,7 @@ fn a_token_works_only_for_its_purpose_and_lifetime() {
     enrol_offline_learner(&cluster, &used_up);
     let used_up_client = cluster.token(&["--client", "reader"]);
     let seed = cluster.address.to_string();
-    cluster.program.run(["-c", text(&cluster.path("ana.toml")), "join", &seed, &used_up_client, "--name", "ana"]).ok();
+    cluster.program.run(["-c", utf8(&cluster.path("ana.toml")), "join", &seed, &used_up_client, "--name", "ana"]).ok();
     let expired = cluster.token(&["--expires", "1ms"]);
     let revoked = cluster.token(&[]);
     let id = Token::parse(&revoked).expect("the token is valid").id().to_string();
@@ -151,7 +151,7 @@ fn invalid_tokens(target: &TargetCluster, valid: &str, [expired, revoked, used_u
     // No node listens at this address.
     let unused = free_addresses(1)[0].to_string();
     let dir = target.folder.join("unused");
-    let to_unused = ["join", &unused, valid, "--timeout", "1s", "--data-dir", text(&dir)];
+    let to_unused = ["join", &unused, valid, "--timeout", "1s", "--data-dir", utf8(&dir)];
     let stderr = ["OB5001", "no response from", "UDP", "run the same command again"];
     let arguments: Vec<Vec<&str>> = arguments.iter().map(|line| words(line)).collect();
     let rows = lines.iter().zip(&arguments).map(|((label, _, _, stderr), line)| DeniedRequest {
@@ -228,7 +228,7 @@ fn tokens_for_other_purposes(target: &TargetCluster, node: &str, client: &str) {
         .assert_unchanged(join_client(at, &node, &dir, "eve"))
         .expect_err("a client can't use a token for a node");
     assert!(refused.to_string().contains("for a voter and cannot be used by a client"), "{refused}");
-    let line = ["start", "--join", &at.to_string(), "--data-dir", text(&dir)].map(str::to_owned);
+    let line = ["start", "--join", &at.to_string(), "--data-dir", utf8(&dir)].map(str::to_owned);
     assert_denied(target, "a node without a token", &line, 2, &["OB2001", "there is no token", "OUTBOARD_TOKEN_FILE"]);
 }
 
@@ -273,7 +273,7 @@ fn unusable_directories(cluster: &SingleNodeCluster, target: &TargetCluster, val
 fn join(target: &TargetCluster, token: &str, dir: &str, more: &[&str]) -> Vec<String> {
     let seed = target.address.to_string();
     let dir = (!dir.is_empty()).then(|| target.folder.join(dir));
-    let directory = dir.as_deref().map_or(vec![], |dir| vec!["--data-dir", text(dir), "--listen", "127.0.0.1:0"]);
+    let directory = dir.as_deref().map_or(vec![], |dir| vec!["--data-dir", utf8(dir), "--listen", "127.0.0.1:0"]);
     ["join", &seed, token].into_iter().chain(directory).chain(more.iter().copied()).map(str::to_owned).collect()
 }
 

@@ -1,7 +1,9 @@
 //! `engine new`, `build` and `dev`, as an author uses them, far from the checkout.
 
 use crate::OUTBOARD;
-use outboard_tests::{CommandResult, Program, Redis, Reply, Running, is_installed, require, wait_for};
+use outboard_tests::{
+    CommandResult, Program, Redis, Reply, Running, assert_no_dead_link, is_installed, require, wait_for,
+};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -190,6 +192,13 @@ fn outside_a_project_in_python_passes_its_scripts() {
         fs::write(project.folder.join("more.py"), include_str!("more.py")).expect("the file can be written");
         project.edit("engine.py", |text| text + "\nimport more\n");
     });
+}
+
+#[test]
+fn a_project_has_the_manual_without_a_dead_link() {
+    let project = Project::new("shop", &[]);
+    assert!(project.folder.join(".outboard/host/docs/engines/first-engine.md").is_file());
+    assert_no_dead_link(&project.folder.join(".outboard"));
 }
 
 #[test]

@@ -4,7 +4,7 @@ use super::network::Network;
 use super::{packaging, read, utf8};
 use crate::OUTBOARD;
 use crate::readmes::{examples, without_numbers};
-use outboard_tests::{TEST_TIMEOUT, wait_for};
+use outboard_tests::{TEST_TIMEOUT, assert_no_dead_link, root, wait_for};
 
 const DEMO: &str = "demo --engine redis --nodes 1 --exec 'set a 1'";
 
@@ -36,6 +36,13 @@ fn outside_the_readme_leads_from_the_package_to_three_nodes_with_the_data_of_a_r
             "cd {prefix}; bin/outboard --version; zgrep -q data..dir share/man/man1/outboard-start.1.gz
             grep -q import share/bash-completion/completions/outboard
             ls lib/systemd/system/outboard-user@.service share/zsh/*/_outboard share/fish/*/outboard.fish"
+        ));
+        assert_no_dead_link(&machine.home().join(prefix));
+        machine.sh(&format!(
+            "cd {prefix}/share/doc/outboard; diff -r manual '{}/host/docs'
+            ls copyright monitoring/alerts.yml monitoring/dashboard.json
+            for name in wasmtime redb Microsoft BoringSSL; do grep -q $name third-party-notices.txt; done",
+            root().display()
         ));
     }
     // Neither program compiles its engine, unless others could have changed the package's files.

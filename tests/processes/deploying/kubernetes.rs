@@ -4,10 +4,10 @@
 use super::container::{self, Container, items, text, volume, words, yaml};
 use super::network::{Network, voters, wait_for_log};
 use super::{packaging, read, utf8, write};
-use outboard_tests::{CommandResult, Running, wait_for};
+use outboard_tests::{CommandResult, Running, root, wait_for};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 const NAMESPACE: &str = "shop";
 
@@ -27,7 +27,7 @@ struct Kubernetes {
 impl Kubernetes {
     /// Runs `kubernetes-up`.
     fn up(&mut self) -> CommandResult {
-        let kubectl = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/processes/deploying");
+        let kubectl = root().join("tests/processes/deploying");
         let script = "PATH=\"$0:$PATH\" STATE=\"$1\" exec \"$2\" registry.example/outboard:1";
         let (state, up) = (self.network.path(""), packaging("kubernetes-up"));
         let mut running = self.network.hub.spawn(["sh", "-c", script, utf8(&kubectl), utf8(&state), utf8(&up)]);

@@ -13,6 +13,7 @@ mod network;
 mod systemd;
 mod temporary;
 
+use outboard_tests::{read, utf8};
 use std::path::{Path, PathBuf};
 
 /// Returns the path of a file in `host/cli/packaging`.
@@ -20,16 +21,8 @@ fn packaging(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging").join(name)
 }
 
-fn read(path: impl AsRef<Path>) -> String {
-    std::fs::read_to_string(path).expect("the file can be read")
-}
-
 fn write(path: impl AsRef<Path>, text: &str) {
     std::fs::write(path, text).expect("the file can be written");
-}
-
-fn utf8(path: &Path) -> &str {
-    path.to_str().expect("the path is UTF-8")
 }
 
 /// Returns a setting of the systemd unit.

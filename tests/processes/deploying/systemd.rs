@@ -5,7 +5,7 @@
 use super::network::SETTINGS;
 use super::{packaging, read, utf8};
 use crate::OUTBOARD;
-use outboard_tests::{CommandResult, Program, is_installed, require, wait_for};
+use outboard_tests::{CommandResult, Program, is_installed, require, root, wait_for};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use tempfile::TempDir;
@@ -15,7 +15,7 @@ const ADMIN: &str = "/opt/outboard -c /var/lib/outboard/admin.toml --timeout 60s
 const ARCHIVE: &str = "/var/lib/outboard-backup/archive";
 
 fn beside(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/processes/deploying").join(name)
+    root().join("tests/processes/deploying").join(name)
 }
 
 struct System {

@@ -1,7 +1,7 @@
 //! Users that are limited to certain commands.
 
 use super::callers::{log_in, upgrade, user_line};
-use super::engine::run;
+use super::engine::{run, says};
 use super::users::{reload, start_with_users, write_users};
 use crate::OUTBOARD;
 use crate::import::round_trip::fetch;
@@ -30,10 +30,6 @@ fn assert_refused(client: &mut Redis, lines: &[&str]) {
 
 fn in_script(client: &mut Redis, script: [&str; 2], line: &str) -> Reply {
     client.call(script.into_iter().chain(["0"]).chain(line.split(' ')))
-}
-
-pub(crate) fn says(reply: &Reply, part: &str) -> bool {
-    matches!(reply, Reply::Error(text) if text.contains(part))
 }
 
 #[test]

@@ -13,6 +13,11 @@ pub(crate) fn run(client: &mut Redis, line: &str) -> Reply {
     client.call(line.split(' '))
 }
 
+/// Whether a reply is an error with this text in it.
+pub(super) fn says(reply: &Reply, part: &str) -> bool {
+    matches!(reply, Reply::Error(text) if text.contains(part))
+}
+
 /// The fields of a section of INFO.
 pub(crate) fn fields(client: &mut Redis, section: &str) -> BTreeMap<String, String> {
     let Reply::Bulk(text) = client.call(["INFO", section]) else { panic!("INFO returns a text") };

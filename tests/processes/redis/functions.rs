@@ -1,8 +1,7 @@
 //! Libraries of functions on real nodes. `engines/redis/tests` compares the replies with Redis's.
 
 use super::callers::{log_in, user_line};
-use super::command_rules::says;
-use super::engine::run;
+use super::engine::{run, says};
 use super::programs::follower_of;
 use super::users::start_with_users;
 use crate::OUTBOARD;

@@ -2,7 +2,7 @@
 //! if a tool or a library is not available. Libraries are downloaded once from their registries
 //! into the target directory; those of Go, Ruby and PHP come from Debian.
 
-use outboard_tests::{is_installed, require, require_program};
+use outboard_tests::{copy_files, is_installed, require, require_program, root};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -57,7 +57,7 @@ fn find_packages(interpreter: &str, probe: &[&str], packages: &str) -> Client {
 }
 
 fn sources(language: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/clients").join(language)
+    root().join("tests/clients").join(language)
 }
 
 /// Copies the programs of a language to the target directory, and installs their libraries there.
@@ -73,7 +73,7 @@ fn install(
     let sources = sources(language);
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("clients").join(language);
     let _lock = lock(&folder);
-    copy(&sources, &folder);
+    copy_files(&sources, &folder);
     let required = std::fs::read(sources.join(lock_file)).expect("the lock file exists");
     let stamp = folder.join("installed");
     let installed = std::fs::read(&stamp).is_ok_and(|installed| installed == required);
@@ -164,23 +164,4 @@ fn run(command: &mut Command) -> Result<(), String> {
     }
     let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     Err(stderr.lines().last().unwrap_or(&name).to_owned())
-}
-
-/// Copies only files that differ, to avoid unnecessary builds.
-fn copy(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).expect("the target directory is writable");
-    for entry in std::fs::read_dir(from).expect("the directory exists") {
-        let entry = entry.expect("the directory can be read");
-        let target = to.join(entry.file_name());
-        if entry.path().is_dir() {
-            if !["target", "node_modules", "venv", "__pycache__"].iter().any(|name| entry.file_name() == *name) {
-                copy(&entry.path(), &target);
-            }
-            continue;
-        }
-        let bytes = std::fs::read(entry.path()).expect("the file can be read");
-        if std::fs::read(&target).ok().as_ref() != Some(&bytes) {
-            std::fs::write(target, bytes).expect("the target directory is writable");
-        }
-    }
 }

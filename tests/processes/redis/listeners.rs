@@ -1,8 +1,7 @@
 //! Access control for Redis clients: passwords, TLS, and listeners that would be open to everyone.
 
 use crate::OUTBOARD;
-use crate::access::text;
-use outboard_tests::{Cluster, Redis, RedisTools, Reply, free_addresses, wait_for};
+use outboard_tests::{Cluster, Redis, RedisTools, Reply, free_addresses, utf8, wait_for};
 use std::path::PathBuf;
 
 const PASSWORD: &str = "correct horse";
@@ -29,7 +28,7 @@ fn a_public_listener_without_tls_or_users_is_rejected_with_help() {
         refused.assert_stderr([&*open, "--redis-users FILE", "--redis-cert FILE", "127.0.0.1"]);
         let file = cluster.folder().join("outboard.toml");
         std::fs::write(&file, format!("redis = \"{open}\"\n")).expect("the file can be written");
-        cluster.try_start_with(1, ["--config", text(&file)]).assert_exit(2).assert_stderr([&*open]);
+        cluster.try_start_with(1, ["--config", utf8(&file)]).assert_exit(2).assert_stderr([&*open]);
     }
     // The node did not create a log.
     assert!(!cluster.dir(1).join("log").exists());
@@ -43,8 +42,8 @@ fn incomplete_tls_options_invalid_files_and_a_port_in_use_have_distinct_errors()
     let identity = cluster.dir(1).join("identity");
     let certificate = identity.join("certificate.pem");
     let key = identity.join("key.pem");
-    let certificate = text(&certificate);
-    let key = text(&key);
+    let certificate = utf8(&certificate);
+    let key = utf8(&key);
     let refused = |arguments: &[&str]| cluster.try_start_with(1, ["--redis", &at].iter().chain(arguments));
     refused(&["--redis-cert", certificate]).assert_exit(2).assert_stderr(["TLS needs a certificate and its key"]);
     // The key and the certificate are swapped.
@@ -62,7 +61,7 @@ fn outside_commands_require_a_login_with_the_right_password() {
     let tools = RedisTools::find();
     let cluster = Cluster::create(OUTBOARD, 3).with_redis();
     let users = users_file(&cluster, &["ana", "default"]);
-    let cluster = cluster.with_arguments(["--redis-users", text(&users)]).started();
+    let cluster = cluster.with_arguments(["--redis-users", utf8(&users)]).started();
     for n in cluster.all() {
         let mut redis = Redis::connect(cluster.redis(n)).expect("the node accepts connections");
         wait_for("the engine", || (!redis.call(["GET", "k"]).is_error_of("LOADING")).then_some(()));
@@ -104,22 +103,22 @@ fn outside_a_tls_listener_serves_only_clients_with_tls() {
     let identity = cluster.dir(1).join("identity");
     let certificate = identity.join("certificate.pem");
     let key = identity.join("key.pem");
-    cluster = cluster.with_arguments(["--redis-cert", text(&certificate), "--redis-key", text(&key)]).started();
+    cluster = cluster.with_arguments(["--redis-cert", utf8(&certificate), "--redis-key", utf8(&key)]).started();
     let at = cluster.redis(1);
     let authority = identity.join("ca.pem");
-    let tls_options = ["--tls", "--cacert", text(&authority)];
+    let tls_options = ["--tls", "--cacert", utf8(&authority)];
     let run_cli = |command: &[&'static str]| tools.cli(at, tls_options.into_iter().chain(command.to_vec()));
     assert_eq!(run_cli(&["set", "k", "v"]).ok().text(), "OK");
     assert_eq!(run_cli(&["get", "k"]).ok().text(), "v");
     assert_eq!(run_cli(&["config", "get", "tls-port"]).ok().text(), format!("tls-port\n{}", at.port()));
     let value = vec![b'x'; 700_000];
-    let set_arguments = ["--tls", "--cacert", text(&authority), "-x", "set", "large"];
+    let set_arguments = ["--tls", "--cacert", utf8(&authority), "-x", "set", "large"];
     assert_eq!(tools.cli_with_input(at, set_arguments, &value).ok().text(), "OK");
     assert_eq!(run_cli(&["get", "large"]).ok().text().len(), value.len());
     // A client that verifies certificates rejects another authority.
     let other = Cluster::create(OUTBOARD, 1);
     let wrong = other.dir(1).join("identity").join("ca.pem");
-    assert_ne!(tools.cli(at, ["--tls", "--cacert", text(&wrong), "get", "k"]).code, Some(0));
+    assert_ne!(tools.cli(at, ["--tls", "--cacert", utf8(&wrong), "get", "k"]).code, Some(0));
     let mut plain = Redis::connect(at).expect("the node accepts connections");
     plain.send(b"*1\r\n$4\r\nPING\r\n").expect("the connection is open");
     // The response contains at most a TLS alert.
@@ -136,7 +135,7 @@ fn the_config_file_can_set_the_listener_and_config_show_prints_the_origin_of_eac
     let by_flag = free_addresses(1)[0];
     let file = cluster.folder().join("node.toml");
     std::fs::write(&file, format!("redis = \"{in_file}\"\ndurability = \"none\"\n")).expect("the file can be written");
-    let shown = cluster.program().run(["config", "show", "--origin", "--config", text(&file)]).ok();
+    let shown = cluster.program().run(["config", "show", "--origin", "--config", utf8(&file)]).ok();
     let line = |key: &str| {
         let found = shown.text().lines().find(|line| line.split_whitespace().next() == Some(key));
         found.unwrap_or_else(|| panic!("{key} is missing in {shown}")).to_owned()
@@ -144,10 +143,10 @@ fn the_config_file_can_set_the_listener_and_config_show_prints_the_origin_of_eac
     assert!(line("redis").contains(&in_file.to_string()) && line("redis").contains("node.toml"), "{shown}");
     assert!(line("engine").contains("redis") && line("engine").contains("default"), "{shown}");
     std::fs::write(&file, format!("redsi = \"{in_file}\"\n")).expect("the file can be written");
-    cluster.try_start_with(1, ["--config", text(&file)]).assert_exit(2).assert_stderr(["redsi", "did you mean redis?"]);
+    cluster.try_start_with(1, ["--config", utf8(&file)]).assert_exit(2).assert_stderr(["redsi", "did you mean redis?"]);
     // A flag takes precedence over the file.
     std::fs::write(&file, format!("redis = \"{in_file}\"\n")).expect("the file can be written");
-    let cluster = cluster.with_arguments(["--config", text(&file), "--redis", &by_flag.to_string()]).started();
+    let cluster = cluster.with_arguments(["--config", utf8(&file), "--redis", &by_flag.to_string()]).started();
     cluster.wait_for_log(1, &format!("Redis clients: {by_flag}"));
     assert!(Redis::connect(by_flag).is_ok() && Redis::connect(in_file).is_err());
 }

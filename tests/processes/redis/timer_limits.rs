@@ -1,8 +1,7 @@
 //! A timer has the limits of the user who has caused it.
 
 use super::callers::{log_in, user_line};
-use super::command_rules::says;
-use super::engine::run;
+use super::engine::{run, says};
 use super::programs::follower_of;
 use super::users::start_with_users;
 use crate::OUTBOARD;

@@ -1,8 +1,9 @@
 //! An embedded engine whose source differs from that of the last release has a higher version, so
-//! that `status` tells clusters about it.
+//! that `status` tells clusters about it. The same holds for the libraries, which share one version.
 
-use super::{RELEASES, fixture};
+use super::{LIBRARIES, RELEASES, fixture};
 use outboard_sandbox::Digest;
+use outboard_tests::{files_below, root};
 use outboard_wire::engine_version::is_older;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -13,34 +14,33 @@ const ENGINES: [(&str, &str); 4] =
     [("redis", "redis-commands"), ("kv", "kv-commands"), ("kv-basic", "kv-basic"), ("redb", "redb")];
 
 fn read(file: &Path) -> String {
-    std::fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display())).replace("\r\n", "\n")
+    outboard_tests::read(file).replace("\r\n", "\n")
 }
 
 fn parsed(file: &Path) -> Table {
     read(file).parse().expect("cargo has read this file")
 }
 
-/// Hashes `src` of an engine's crate and of those that it uses, and the versions of other crates.
-fn source_hash(root: &Path, name: &str) -> String {
+/// Hashes `src` of the crates in these folders and of those that they use, and the versions of
+/// other crates.
+fn source_hash(root: &Path, folders: &[&str]) -> String {
     let (workspace, lock) = (parsed(&root.join("Cargo.toml")), parsed(&root.join("Cargo.lock")));
-    let (mut parts, mut crates) = (BTreeSet::new(), vec![format!("engines/{name}")]);
+    let (mut parts, mut crates) = (BTreeSet::new(), Vec::from_iter(folders.iter().map(PathBuf::from)));
     let mut others = Vec::new();
     while let Some(folder) = crates.pop() {
         let manifest = parsed(&root.join(&folder).join("Cargo.toml"));
-        for (used, own) in manifest["dependencies"].as_table().expect("a table") {
+        for (used, own) in manifest.get("dependencies").and_then(Value::as_table).into_iter().flatten() {
             let entry =
                 if own.get("workspace").is_some() { &workspace["workspace"]["dependencies"][used] } else { own };
             match entry.get("path").and_then(Value::as_str) {
-                Some(path) => crates.push(path.to_owned()),
+                Some(path) => crates.push(path.into()),
                 None => others.push(used.clone()),
             }
         }
-        let mut files = vec![PathBuf::from(folder).join("src")];
-        while let Some(file) = files.pop() {
-            if let Ok(entries) = root.join(&file).read_dir() {
-                files.extend(entries.map(|entry| file.join(entry.expect("it can be read").file_name())));
-            } else if file.extension().is_some_and(|extension| extension == "rs" || extension == "lua") {
-                parts.insert(format!("{} {}", file.display(), Digest::of(read(&root.join(&file)).as_bytes())));
+        for file in files_below(&root.join(folder).join("src")) {
+            if file.extension().is_some_and(|extension| extension == "rs" || extension == "lua") {
+                let name = file.strip_prefix(root).expect("it was found there").display();
+                parts.insert(format!("{name} {}", Digest::of(read(&file).as_bytes())));
             }
         }
     }
@@ -59,19 +59,34 @@ fn source_hash(root: &Path, name: &str) -> String {
 
 #[test]
 fn an_engine_that_has_changed_since_the_last_release_has_a_higher_version() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let released = read(&fixture(RELEASES[RELEASES.len() - 1], "engines.txt"));
     assert_eq!(ENGINES.map(|(name, _)| name), outboard_embedded::VERSIONS.map(|(name, _)| name));
     assert!(!released.is_empty());
     for line in released.lines() {
         let [name, old, hash] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
         let version = outboard_embedded::version(name).expect("an engine stays");
-        let is_unchanged = version == old && source_hash(&root, name) == hash;
+        let is_unchanged = version == old && source_hash(&root(), &[&format!("engines/{name}")]) == hash;
         assert!(
             is_unchanged || is_older(old, version),
             "{name} has changed since its release: raise its version {old}"
         );
     }
+}
+
+/// Returns a line with the version of the libraries, and the hash of their sources.
+fn libraries(root: &Path) -> String {
+    let version = &parsed(&root.join("Cargo.toml"))["workspace"]["package"]["version"];
+    let hash = source_hash(root, &[&LIBRARIES[..], &["sdk/component"]].concat());
+    format!("{} {hash}\n", version.as_str().expect("a text"))
+}
+
+#[test]
+fn libraries_that_have_changed_since_the_last_release_have_a_higher_and_compatible_version() {
+    let (released, present) = (read(&fixture(RELEASES[RELEASES.len() - 1], "libraries.txt")), libraries(&root()));
+    let [old, new] = [&released, &present].map(|line| line.split_once(' ').expect("two words").0);
+    assert!(present == released || is_older(old, new), "a library has changed: raise every {old} in Cargo.toml");
+    let required = semver::VersionReq::parse(old).expect("a version");
+    assert!(required.matches(&new.parse().expect("a version")), "a project that requires {old} cannot use {new}");
 }
 
 #[test]
@@ -90,7 +105,9 @@ fn record_manually() {
     let lines = ENGINES.map(|(name, folder)| {
         let source = read(&root.join("engines").join(folder).join("src/lib.rs"));
         let version = source.lines().find_map(|line| line.trim().strip_prefix("version: \"")?.split('"').next());
-        format!("{name} {} {}\n", version.expect("an engine has a version"), source_hash(&root, name))
+        let hash = source_hash(&root, &[&format!("engines/{name}")]);
+        format!("{name} {} {hash}\n", version.expect("an engine has a version"))
     });
     std::fs::write(fixture(&variable("RELEASE"), "engines.txt"), lines.concat()).expect("the file can be written");
+    std::fs::write(fixture(&variable("RELEASE"), "libraries.txt"), libraries(&root)).expect("the file can be written");
 }

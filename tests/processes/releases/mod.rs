@@ -7,14 +7,18 @@ mod programs;
 mod protocol_1;
 mod public_items;
 
+use outboard_tests::root;
 use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// All releases, the oldest first.
 const RELEASES: [&str; 4] = ["cf07655", "654df0a", "e7a8f6e", "7c94ccb"];
 
+/// The promise covers the crates in and below these folders.
+const LIBRARIES: [&str; 5] = ["sdk", "host/client", "host/raft", "engines/kv-commands", "engines/redis-commands"];
+
 fn fixture(release: &str, name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/releases").join(release).join(name)
+    root().join("tests/fixtures/releases").join(release).join(name)
 }
 
 /// Returns the engine `redis` that a release has built.

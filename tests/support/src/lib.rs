@@ -1,18 +1,23 @@
 //! What the tests of several crates share. It depends on no crate of the workspace.
 //!
 //! - `outside.rs` finds outside programs, and explains how the tests that need them are marked.
-//! - `folder.rs` keeps the files of a failed test.
+//! - `folder.rs` keeps the files of a failed test. `files.rs` finds, reads and copies files.
+//! - `pages.rs` checks links, and keeps the generated reference up to date.
 //! - `value.rs` reads replies in RESP and encodes commands.
 //! - `redis_server.rs` runs a real redis-server, on one of the free ports of `ports.rs`.
 
+mod files;
 mod folder;
 mod outside;
+mod pages;
 mod ports;
 mod redis_server;
 mod value;
 
+pub use files::{copy_files, files_below, files_of_type, read, root, utf8};
 pub use folder::TestFolder;
 pub use outside::{is_installed, require, require_program};
+pub use pages::{assert_generated, assert_no_dead_link, links, table};
 pub use ports::free_addresses;
 pub use redis_server::{Connection, RedisServer};
 pub use value::{Value, command, quoted};

@@ -5,6 +5,8 @@ mod allocator;
 pub(crate) mod args;
 mod environment;
 mod temporary;
+#[cfg(test)]
+mod tests;
 
 use std::process::ExitCode;
 

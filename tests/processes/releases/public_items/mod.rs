@@ -5,13 +5,11 @@ mod listing;
 mod macro_rules;
 mod sources;
 
-use super::{RELEASES, fixture};
+use super::{LIBRARIES, RELEASES, fixture};
 use listing::{Listing, list};
+use outboard_tests::root;
 use sources::Sources;
 use std::path::Path;
-
-/// The promise covers the crates in and below these folders.
-const LIBRARIES: [&str; 5] = ["sdk", "host/client", "host/raft", "engines/kv-commands", "engines/redis-commands"];
 
 /// The first release that has a list. `host/docs/operating/upgrading.md` has the changes up to it.
 const FIRST_LISTED: &str = "7c94ccb";
@@ -51,7 +49,7 @@ fn breaks(recording: &str, (sources, crates): &(Sources, Vec<String>)) -> String
 
 #[test]
 fn the_public_items_of_every_release_are_kept() {
-    let present = read(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
+    let present = read(&root());
     let first = RELEASES.iter().position(|release| *release == FIRST_LISTED).expect("it is a release");
     for release in &RELEASES[first..] {
         let recording = std::fs::read_to_string(fixture(release, "public-items.txt")).expect("the fixture exists");
