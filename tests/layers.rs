@@ -76,7 +76,12 @@ const NEVER: &[(&str, &str)] = &[
     ("host/replica/src", "tokio, outboard_net, outboard_wal, std::thread, Socket::, TcpStream, mpsc"),
     ("host/replica/src", "std::fs, Instant, SystemTime"),
     ("host/replica/src/core/duties", "&mut NodeState, &mut Raft, crate::pending, Replies"),
+    ("host/cli/src/commands/decide", "Client, async, tokio, Instant, SystemTime, now_ms(, std::fs, crate::remote"),
+    ("host/cli/src/commands/decide", PRINTING),
+    ("host/cli/src/commands/ask", PRINTING),
+    ("host/cli/src/commands/show", "Client, async, tokio, crate::remote, confirm"),
 ];
+const PRINTING: &str = "crate::output, hint, confirm, eprint, println, indicatif, serde_json";
 
 #[test]
 fn a_crate_depends_on_lower_layers_only() {
@@ -275,7 +280,8 @@ fn cargo_run_starts_outboard() {
     assert_eq!(default, ["outboard"]);
 }
 
-/// The lines `layer 2   host/wal …   host/store …` of `host/docs/internals/architecture.md`, from the lowest layer up.
+/// The lines `layer 2   host/wal …   host/store …` of `host/docs/internals/architecture.md`, from
+/// the lowest layer up.
 fn documented_layers() -> Vec<Vec<String>> {
     let readme = read("host/docs/internals/architecture.md");
     let line = |layer: usize| readme.lines().find(|line| line.starts_with(&format!("layer {layer} ")));

@@ -20,8 +20,8 @@ const FOR_USERS: [(&str, &str, &str); 9] = [
     ("the same with an engine that does not declare long arguments, such as `kv`", "VALUE_BYTES_MAX", "refused"),
     ("the keys that a connection watches", "WATCHER_KEYS_MAX", "refused"),
     ("the idle time between WATCH and EXEC", "WATCHER_AGE_MS_MAX", "EXEC fails, as if a key had changed"),
-    ("Redis connections to a node", "redis::CONNECTIONS_MAX", "refused, or replaces one that has not logged in"),
-    ("other connections of clients to a node", "CLIENT_CONNECTIONS_MAX", "the client with the most loses one"),
+    ("Redis connections to a node", "redis::CONNECTIONS_MAX", "refused, or replaces an unauthenticated one"),
+    ("other connections of clients to a node", "CLIENT_CONNECTIONS_MAX", "the busiest client loses a connection"),
     ("the nodes of a cluster", "MEMBERS_MAX", "refused"),
     ("the validity of a join token", "TOKEN_TTL_MS_MAX", "refused"),
     ("the file of an engine", "COMPONENT_BYTES_MAX", "refused"),
@@ -52,7 +52,7 @@ fn users_table() -> String {
 fn settings_table() -> String {
     use entry_limits::Limit::{Arguments, Command, Fuel, Memory, Replies, Writes};
     let limits = [
-        (Fuel, "its work"),
+        (Fuel, "its CPU work"),
         (Arguments, "the number of its arguments, or of its commands"),
         (Command, "the size of its arguments, and of the messages that it publishes"),
         (Writes, "the keys and values that it writes, and 64 bytes for each record"),
@@ -79,7 +79,7 @@ fn memory_table() -> String {
             "writes are answered `Overloaded`; followers get older entries from disk",
         ),
         ("replies that clients have not read", MemoryBudget::replies, "the client with the most is disconnected"),
-        ("requests under way", MemoryBudget::requests, "the client with the most waits, or is refused"),
+        ("requests in progress", MemoryBudget::requests, "the busiest client waits, or is refused"),
         ("the latest changes, for `watch`", MemoryBudget::changes, "the oldest are dropped"),
         ("subscriptions of Redis clients", MemoryBudget::subscriptions, "new ones are refused"),
         ("keys that Redis clients have cached", MemoryBudget::tracked_keys, "the largest cache is emptied"),

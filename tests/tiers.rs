@@ -1,4 +1,5 @@
-//! Every test belongs to a tier, so that none is left out unnoticed. `host/docs/internals/tests.md` has the rules.
+//! Every test belongs to a tier, so that none is left out unnoticed. `host/docs/internals/tests.md`
+//! has the rules.
 
 use super::{metadata, text};
 use outboard_test_support::{files_of_type, read, root};

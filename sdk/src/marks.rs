@@ -3,7 +3,7 @@
 //! compiler cannot compare them.
 //!
 //! The program finds a mark by its tag, and follows its pointers. So the order of the fields is a
-//! format: a change needs new tags. `host/cli/src/commands/engine/marks.rs` is the reader.
+//! format: a change needs new tags. `host/cli/src/component/marks.rs` is the reader.
 
 use std::hint::black_box;
 use std::panic::Location;

@@ -51,7 +51,8 @@
 //!
 //! A timer has the limits that the user who has caused it had at that time, and passes them on to
 //! the timers that it schedules. So its [`Key`](crate::Key) arguments must match the user's key
-//! patterns, and a script can call only what the user may run. `host/docs/reference/engine-contract.md` has the details.
+//! patterns, and a script can call only what the user may run.
+//! `host/docs/reference/engine-contract.md` has the details.
 //!
 //! # Failures
 //!

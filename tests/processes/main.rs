@@ -2,7 +2,8 @@
 //!
 //! This is a test target of `host/cli` (with the path `tests/processes/`), so that cargo builds the
 //! program first and provides its path. The test harness is the crate `outboard-tests`. Only the
-//! full tier runs it, or `cargo test --test processes`; `host/docs/internals/tests.md` has the rules.
+//! full tier runs it, or `cargo test --test processes`; `host/docs/internals/tests.md` has the
+//! rules.
 
 mod access;
 mod archives;

@@ -24,8 +24,8 @@
 //! # }
 //! ```
 //!
-//! Replies, errors and events are those of Redis. `host/docs/reference/redis-differences.md` lists the exceptions,
-//! and `engines/redis/tests` compares random commands with a real server.
+//! Replies, errors and events are those of Redis. `host/docs/reference/redis-differences.md` lists
+//! the exceptions, and `engines/redis/tests` compares random commands with a real server.
 //!
 //! - `keyspace` finds, writes and removes keys, and frees what expired and deleted keys leave.
 //! - `patterns` keeps a user with key patterns away from other keys.

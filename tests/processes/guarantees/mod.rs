@@ -1,5 +1,6 @@
-//! Checks the guarantees of `host/docs/concepts/guarantees.md` on generated histories. Redis clients use all
-//! nodes of a real cluster, while a seed selects their commands and the order of the faults.
+//! Checks the guarantees of `host/docs/concepts/guarantees.md` on generated histories. Redis
+//! clients use all nodes of a real cluster, while a seed selects their commands and the order of
+//! the faults.
 //!
 //! - `schedule.rs` runs workloads under the faults of `faults.rs`. `run.rs` has what they share.
 //! - `client.rs` records what becomes of each command, and `ledger.rs` compares that with a list.

@@ -65,7 +65,7 @@ pub(super) type Flags = u32;
 
 /// What may be true of a command.
 pub(super) mod flag {
-    use super::Flags;
+    use crate::commands::spec::Flags;
 
     /// A user with the role `reader` may run it.
     pub(crate) const READER: Flags = 1 << 0;

@@ -1,5 +1,6 @@
 //! Measures how many elements one entry handles on a node with the default limits, and which limit
-//! ends it. `host/docs/reference/limits.md` shows the result. `ROWS` selects rows by the beginning of their names.
+//! ends it. `host/docs/reference/limits.md` shows the result. `ROWS` selects rows by the beginning
+//! of their names.
 //!
 //! ```text
 //! cargo test --release -p outboard --test processes -- --ignored --nocapture backlogs::sizes

@@ -41,8 +41,8 @@ fn with_results(page: &str, summary: &Summary) -> Result<String> {
     let length = length(summary);
     let results = format!(
         "The build is {build}, on {machine}, with {clients} clients and {keys} keys.\n\
-         The figures are medians of {rounds} alternating rounds. In brackets is the processor time of all of a \
-         server's processes for one request.\n\
+         The figures are medians of {rounds} alternating rounds. The CPU time per request, summed over a \
+         server's processes, is in brackets.\n\
          {length}{note}\n{table}\n\n```sh\n{command}\n```\n"
     );
     with_section(page, "results", &results)

@@ -32,8 +32,8 @@ Examples:
   outboard backup save - | zstd | ssh vault 'cat > nightly.obk.zst'
 
 Writes continue while the backup is taken. It contains the data as of one index, the engine, and the
-names and roles of the clients, but no keys, certificates, tokens or sessions. An existing file is
-replaced when the new backup is complete.")]
+names and roles of the clients, but no private keys, certificates, tokens or sessions.
+An existing file is replaced when the new backup is complete.")]
     Save(save::SaveArgs),
     /// Keep a base backup and the log since then, so that any moment can be restored
     #[command(after_help = "\
