@@ -52,7 +52,7 @@ fn the_page_of_errors_has_every_prefix_that_a_node_sends_to_redis_clients() {
     let [errors, commands] = ["errors", "redis-commands"].map(|page| read(format!("host/docs/reference/{page}.md")));
     let files = ["redis", "replica", "state"].iter().flat_map(|name| files_of_type(format!("host/{name}/src"), "rs"));
     let mut prefixes = BTreeSet::new();
-    for code in files.filter(|file| !file.with_extension("").iter().any(|it| it == "tests")).map(read) {
+    for code in files.filter(|file| !file.with_extension("").iter().rev().take(2).any(|it| it == "tests")).map(read) {
         let lines = code.lines().take_while(|line| *line != "mod tests {");
         let words = lines.flat_map(|line| line.split('"').skip(1)).filter_map(|text| Some(text.split_once(' ')?.0));
         prefixes.extend(words.filter(|word| word.chars().all(char::is_uppercase)).map(str::to_owned));

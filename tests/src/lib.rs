@@ -55,10 +55,7 @@ pub use demo::{Demo, occupy_default_port};
 pub use hostile::{ATTACKS, Attack, Attacks, Hostile};
 pub use memory::MemoryWatch;
 pub use nemesis::{FAULTS, Fault, Nemesis};
-pub use outboard_test_support::{
-    RedisServer, TestFolder, assert_no_dead_link, by_tier, command, copy_files, end_process, files_below,
-    free_addresses, is_installed, read, require, require_program, root, skip, utf8,
-};
+pub use outboard_test_support::*;
 pub use program::{CommandResult, Program, Running};
 pub use proxy::{LinkConditions, Proxy};
 pub use redis::{Redis, Reply};

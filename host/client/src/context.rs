@@ -215,7 +215,8 @@ fn write_private(path: &Path, content: &[u8]) -> io::Result<()> {
     if let Ok(old) = fs::symlink_metadata(path) {
         use std::os::unix::fs::{MetadataExt, lchown};
         // Only root is allowed to do this.
-        lchown(&fresh, Some(old.uid()), Some(old.gid())).ok();
+        let is_required = file.metadata()?.uid() == 0 && old.uid() != 0;
+        lchown(&fresh, Some(old.uid()), Some(old.gid())).or_else(|e| if is_required { Err(e) } else { Ok(()) })?;
     }
     file.set_len(0)?;
     file.write_all(content)?;

@@ -49,7 +49,8 @@ pub(crate) fn write_private(dir: &Path, name: &str, content: &[u8]) -> Result<()
         if let Ok(key) = fs::symlink_metadata(dir.join(KEY_FILE)) {
             use std::os::unix::fs::{MetadataExt, fchown};
             // Only root is allowed to do this.
-            fchown(&file, Some(key.uid()), Some(key.gid())).ok();
+            let is_required = file.metadata()?.uid() == 0 && key.uid() != 0;
+            fchown(&file, Some(key.uid()), Some(key.gid())).or_else(|e| if is_required { Err(e) } else { Ok(()) })?;
         }
         file.write_all(content)?;
         file.sync_all()?;

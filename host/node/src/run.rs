@@ -441,7 +441,6 @@ impl EventLoop<'_> {
             OwnerAction::SendSnapshot(request) => {
                 tokio::spawn(snapshot::send(self.context.clone(), request, self.core.cluster_state(request.to)));
             }
-            // An error means that the task has ended.
             // An error means that the transfer has ended.
             OwnerAction::AnswerOffer(answer) => _ = self.context.incoming.answer.take()?.send(answer),
             OwnerAction::DiscardSnapshot(_) => snapshot::discard(self.context.incoming.clone()),

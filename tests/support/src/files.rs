@@ -14,6 +14,21 @@ pub fn read(file: impl AsRef<Path>) -> String {
     fs::read_to_string(&file).unwrap_or_else(|error| panic!("{}: {error}", file.display()))
 }
 
+/// Creates or replaces a file.
+pub fn write_file(file: impl AsRef<Path>, content: impl AsRef<[u8]>) {
+    fs::write(&file, content).unwrap_or_else(|error| panic!("{}: {error}", file.as_ref().display()));
+}
+
+/// Returns the bytes of a file.
+pub fn read_bytes(file: impl AsRef<Path>) -> Vec<u8> {
+    fs::read(&file).unwrap_or_else(|error| panic!("{}: {error}", file.as_ref().display()))
+}
+
+/// Creates a directory that is removed when the result is dropped.
+pub fn temp_dir() -> tempfile::TempDir {
+    tempfile::tempdir().expect("a temporary directory can be created")
+}
+
 /// Returns a path as text, for a command line.
 pub fn utf8(path: &Path) -> &str {
     path.to_str().expect("the path is valid UTF-8")
@@ -44,6 +59,7 @@ pub fn files_of_type(folder: impl AsRef<Path>, extension: &str) -> Vec<PathBuf> 
 /// Copies the [`files_below`] a directory with their modes. Files that are equal already keep their
 /// times, to avoid unnecessary builds.
 pub fn copy_files(from: &Path, to: &Path) {
+    assert!(from.is_dir(), "{} is missing", from.display());
     for file in files_below(from) {
         let copy = to.join(file.strip_prefix(from).expect("it was found there"));
         fs::create_dir_all(copy.with_file_name("")).expect("the directory can be created");

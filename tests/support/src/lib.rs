@@ -14,7 +14,7 @@ mod ports;
 mod redis_server;
 mod value;
 
-pub use files::{copy_files, files_below, files_of_type, read, root, utf8};
+pub use files::{copy_files, files_below, files_of_type, read, read_bytes, root, temp_dir, utf8, write_file};
 pub use folder::TestFolder;
 pub use outside::{is_installed, require, require_program};
 pub use pages::{assert_generated, assert_no_dead_link, links, table};

@@ -35,7 +35,10 @@ pub(crate) fn new_for(dir: &Path, now: SystemTime) -> Duration {
     let path = dir.join(FOUNDED);
     let now = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let first = match fs::read_to_string(&path) {
-        Ok(text) if text.is_empty() => fs::write(&path, now.to_string()).ok().map(|()| now),
+        Ok(text) if text.is_empty() => {
+            let written = fs::write(&path, now.to_string()).map(|()| now);
+            written.inspect_err(|error| tracing::warn!(%error, "cannot record when the cluster was founded")).ok()
+        }
         Ok(text) => text.trim().parse().ok(),
         Err(_) => None,
     };

@@ -189,7 +189,7 @@ impl Core {
             }
             Event::Stop => {
                 node.lifecycle.stop(now);
-                shutdown::hand_over(server);
+                shutdown::hand_over(&mut server.node);
             }
         }
     }
@@ -229,7 +229,7 @@ impl Core {
         } else {
             node.clock.on_follower()
         }
-        shutdown::hand_over(&mut self.server);
+        shutdown::hand_over(&mut self.server.node);
         upkeep::on_flush(&mut self.server, &mut self.duties, out);
         self.router(out).release();
         let steps = self.duties.housekeeping.resume(&self.server.node);

@@ -149,7 +149,7 @@ impl Router<'_> {
                 self.route_now(PendingRequest { body: RequestBody::Command(command), context });
             }
             (RequestBody::Command(command), _)
-                if !duties.health.own().is_withdrawn && reads::can_read_here(server, &command) =>
+                if !duties.health.own().is_withdrawn && reads::can_read_here(&server.node, &command) =>
             {
                 reads::read_here(server, command, context, out);
             }

@@ -1,6 +1,7 @@
 //! Ends a node that its operator stops, that was removed, or whose state is wrong.
 
 use super::duties::state_check::{ISOLATED, Remedy};
+use super::node::NodeState;
 use super::server::Server;
 use crate::action::{Action, OwnerAction, StopReason};
 use crate::lifecycle::RemainingWork;
@@ -9,17 +10,17 @@ use outboard_wire::client::Response;
 
 /// Transfers the leadership of a node that is stopping. Raft gives up a transfer that takes
 /// long. Another one follows as long as a voter responds.
-pub(super) fn hand_over(server: &mut Server) {
-    if !server.node.lifecycle.is_stopping() || !server.node.is_leader() {
+pub(super) fn hand_over(node: &mut NodeState) {
+    if !node.lifecycle.is_stopping() || !node.is_leader() {
         return;
     }
-    let has_candidate = || server.node.raft.progress().iter().any(|peer| peer.voter && peer.is_live && !peer.suspended);
-    if server.node.lifecycle.has_tried_transfer() && (server.node.raft.is_transferring() || !has_candidate()) {
+    let has_candidate = || node.raft.progress().iter().any(|peer| peer.voter && peer.is_live && !peer.suspended);
+    if node.lifecycle.has_tried_transfer() && (node.raft.is_transferring() || !has_candidate()) {
         return;
     }
-    server.node.lifecycle.on_transfer(server.node.raft.term());
-    match server.node.raft.transfer(None) {
-        Ok(to) => tracing::info!(to = %server.node.name_of(to), "stopping: transferring leadership"),
+    node.lifecycle.on_transfer(node.raft.term());
+    match node.raft.transfer(None) {
+        Ok(to) => tracing::info!(to = %node.name_of(to), "stopping: transferring leadership"),
         Err(refusal) => tracing::debug!(?refusal, "stopping: no other node can take over leadership"),
     }
 }

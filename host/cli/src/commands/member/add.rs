@@ -75,7 +75,7 @@ pub(super) async fn create_node(
     if let Err(error) = enrolled {
         // Nobody else should be able to use the token.
         if let Err(error) = client.revoke_token(token.id().0).await {
-            tracing::warn!(%error, "cannot revoke the token {}, which expires within minutes", token.id());
+            tracing::error!(%error, "cannot revoke the token {}, which expires within minutes", token.id());
         }
         let is_refused = error.code == Code::NotJoined;
         return Err(error.help_if(is_refused, "outboard member add NAME=HOST:PORT --out DIR"));

@@ -14,6 +14,7 @@
 use super::reads;
 use super::writes::FORWARDER_PATIENCE_US;
 use crate::action::Action;
+use crate::core::node::NodeState;
 use crate::core::server::Server;
 use crate::event::Now;
 use crate::node_session::{NodeSession, OPEN_TIMEOUT_MS, OpenResult};
@@ -53,7 +54,7 @@ impl Forwarder {
             return server.queue_until_leader(PendingRequest { body, context });
         }
         server.await_reply(body.id(), &mut context);
-        let retry = retry_policy(server, &body);
+        let retry = retry_policy(&server.node, &body);
         if context.is_incidental {
             body = incidental(body, server.node.control.format_level);
         }
@@ -77,7 +78,7 @@ impl Forwarder {
         out: &mut Vec<Action>,
     ) -> bool {
         let ReplyHandle::Gateway(reply) = &mut context.reply else { return true };
-        if retry_policy(server, body) != RetryPolicy::IfNotDone || context.maybe_applied || !body.can_have_id() {
+        if retry_policy(&server.node, body) != RetryPolicy::IfNotDone || context.maybe_applied || !body.can_have_id() {
             return true;
         }
         if self.session.wants_to_open(server.node.now) {
@@ -225,7 +226,7 @@ pub(crate) fn on_read_locally(server: &mut Server, ticket: u64, index: Index, ti
         context,
     }) = request
     {
-        reads::read_at(server, index, vec![reads::query(server, command, context, Some(time_ms))], out);
+        reads::read_at(server, index, vec![reads::query(&server.node, command, context, Some(time_ms))], out);
     }
 }
 
@@ -244,8 +245,8 @@ pub(crate) fn take_stale(server: &mut Server) -> Vec<PendingRequest> {
     again.collect()
 }
 
-fn retry_policy(server: &Server, body: &RequestBody) -> RetryPolicy {
-    rules::rule(body, server.node.component.as_deref()).retry
+fn retry_policy(node: &NodeState, body: &RequestBody) -> RetryPolicy {
+    rules::rule(body, node.component.as_deref()).retry
 }
 
 /// Retries the request at the next tick or leader change. An immediate retry would get the same

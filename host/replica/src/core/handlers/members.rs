@@ -9,7 +9,7 @@
 //! directory or the membership. A leader whose tables are behind would otherwise re-add a node
 //! that has been removed, or is being removed.
 
-use crate::core::node::Tracked;
+use crate::core::node::{NodeState, Tracked};
 use crate::core::server::Server;
 use crate::pending::{PendingRequest, RequestContext};
 use outboard_raft::{Membership, MembershipChange, MembershipStep, NodeId, RaftError};
@@ -19,7 +19,7 @@ use outboard_wire::command::Command;
 
 /// On the leader: adds the first enrolled node that is not a member yet.
 pub(crate) fn admit_enrolled_nodes(server: &mut Server) {
-    if !server.node.is_leader() || !has_applied_membership(server) {
+    if !server.node.is_leader() || !has_applied_membership(&server.node) {
         return;
     }
     let members = server.node.raft.membership().members();
@@ -41,11 +41,9 @@ pub(crate) fn admit_enrolled_nodes(server: &mut Server) {
 /// Whether this leader has applied every entry, its own and those of earlier leaders, that may
 /// change the directory or the membership. Comparing memberships is not enough: a node that was
 /// added and removed again would look like one that was never added.
-fn has_applied_membership(server: &Server) -> bool {
-    let applied = server.node.raft.applied();
-    server.node.has_applied_earlier_terms()
-        && applied >= server.node.raft.membership_since()
-        && !server.node.has_unapplied(Tracked::Access)
+fn has_applied_membership(node: &NodeState) -> bool {
+    let applied = node.raft.applied();
+    node.has_applied_earlier_terms() && applied >= node.raft.membership_since() && !node.has_unapplied(Tracked::Access)
 }
 
 /// The members and their progress, as this leader knows them.
@@ -167,7 +165,7 @@ fn enrolled_nonmember(server: &Server, change: MemberChange) -> Option<NodeId> {
     match change {
         MemberChange::Remove { node } => {
             let node = NodeId(node);
-            let settled = has_applied_membership(server);
+            let settled = has_applied_membership(&server.node);
             (settled && !server.node.raft.membership().members().contains(&node)).then_some(node)
         }
         MemberChange::Promote { .. } | MemberChange::Demote { .. } | MemberChange::Replace { .. } => None,

@@ -5,6 +5,7 @@
 
 use super::callers::{name_client, reads_need_callers};
 use crate::action::Action;
+use crate::core::node::NodeState;
 use crate::core::server::Server;
 use crate::jobs::Query;
 use crate::pending::entry_times::ReadPoint;
@@ -22,7 +23,7 @@ pub(crate) fn start_read(server: &mut Server, command: CommandRequest, context: 
     // Take the time now. If leadership is lost meanwhile, a new leader may already have served
     // a read at a later time.
     let time_ms = Some(server.node.log_time_ms());
-    server.pending.reads.collect(query(server, command, context, time_ms));
+    server.pending.reads.collect(query(&server.node, command, context, time_ms));
 }
 
 /// Starts the next group of linearizable reads if it is time. `on_barrier` continues them once
@@ -47,25 +48,25 @@ pub(crate) fn start_reads(server: &mut Server) -> Vec<PendingRequest> {
 
 /// Whether this follower runs the command on its own tables: the client permits it, and the
 /// command only reads.
-pub(crate) fn can_read_here(server: &Server, command: &CommandRequest) -> bool {
+pub(crate) fn can_read_here(node: &NodeState, command: &CommandRequest) -> bool {
     let is_permitted = match command.consistency {
         Consistency::Linearizable => false,
         Consistency::Stale => true,
         // Without the log's time, this node cannot tell whether a key has expired. The leader
         // can.
-        Consistency::Follower => server.node.clock.is_synchronized(),
+        Consistency::Follower => node.clock.is_synchronized(),
     };
     let reads = |component: &Component| {
         let spec = component.find(words(&command.arguments));
         // A request with an id may have been applied by an earlier engine, in which the command
         // wrote. Only the leader can tell.
         let may_be_answered = matches!(
-            admission::admit(component, server.node.control.allowance.limits(), &command.arguments, command.id),
+            admission::admit(component, node.control.allowance.limits(), &command.arguments, command.id),
             Ok(true)
         );
         spec.is_some_and(|spec| !spec.writes) && !may_be_answered
     };
-    is_permitted && !server.node.is_leader() && server.node.component.as_deref().is_some_and(reads)
+    is_permitted && !node.is_leader() && node.component.as_deref().is_some_and(reads)
 }
 
 /// Runs a read on this follower's tables.
@@ -83,13 +84,13 @@ pub(crate) fn read_here(server: &mut Server, command: CommandRequest, context: R
     }
     if command.consistency == Consistency::Stale {
         let time_ms = server.node.clock.is_synchronized().then(|| server.node.log_time_ms());
-        return server.run_queries(vec![query(server, command, context, time_ms)], out);
+        return server.run_queries(vec![query(&server.node, command, context, time_ms)], out);
     }
     let id = server.pending.reads.next_id();
     match server.node.raft.read_local(id) {
         // The read gets its time when the leader has answered. An earlier time could precede
         // that of a read that has already finished on another node.
-        Ok(()) => server.pending.reads.wait(id, vec![query(server, command, context, None)]),
+        Ok(()) => server.pending.reads.wait(id, vec![query(&server.node, command, context, None)]),
         Err(error) => {
             server.on_refused(error, PendingRequest { body: RequestBody::Command(command), context });
         }
@@ -160,12 +161,12 @@ fn reroute_reads(server: &mut Server, queries: Vec<Query>) -> Vec<PendingRequest
 
 /// The job with which the query worker runs a read command.
 pub(crate) fn query(
-    server: &Server,
+    node: &NodeState,
     mut command: CommandRequest,
     context: RequestContext,
     time_ms: Option<u64>,
 ) -> Query {
     let RequestContext { owner, reply, received_us, deadline_us, is_incidental, .. } = context;
-    name_client(std::slice::from_mut(&mut command.arguments), &owner, reads_need_callers(&server.node));
+    name_client(std::slice::from_mut(&mut command.arguments), &owner, reads_need_callers(node));
     Query { arguments: command.arguments, time_ms, reply, received_us, deadline_us, is_incidental }
 }

@@ -1,6 +1,7 @@
 //! Requests that become one log entry each and change replicated state without running the engine:
 //! sessions, watchers, subscribers, tokens, clients, timers and staged engines.
 
+use crate::core::node::NodeState;
 use crate::core::server::Server;
 use crate::pending::write::blobs;
 use crate::pending::{PendingRequest, RequestContext};
@@ -12,7 +13,7 @@ use outboard_wire::command::Command;
 /// On the leader: proposes the entry of an update.
 pub(crate) fn process_update(server: &mut Server, update: UpdateRequest, context: RequestContext) {
     let checked = check_owner(&update, &context.owner).and_then(|()| check_new_address(&update));
-    if let Err(answer) = checked.and_then(|()| check_level(server, &update)) {
+    if let Err(answer) = checked.and_then(|()| check_level(&server.node, &update)) {
         return server.replies.push(context.reply, answer);
     }
     if let UpdateRequest::Watch { keys, .. } | UpdateRequest::WatchIn { keys, .. } = &update
@@ -41,7 +42,7 @@ fn check_owner(update: &UpdateRequest, owner: &Owner) -> Result<(), Response> {
 }
 
 /// Refuses an entry that an older member could not decode from the log.
-fn check_level(server: &Server, update: &UpdateRequest) -> Result<(), Response> {
+fn check_level(node: &NodeState, update: &UpdateRequest) -> Result<(), Response> {
     let (what, again) = match update {
         UpdateRequest::EngineStage(_) => ("the engine", "push the engine"),
         UpdateRequest::Access(AccessCommand::MemberAddress { .. }) => ("a new address", "change the address"),
@@ -57,7 +58,7 @@ fn check_level(server: &Server, update: &UpdateRequest) -> Result<(), Response> 
         | UpdateRequest::SessionOpen
         | UpdateRequest::SessionClose { .. } => return Ok(()),
     };
-    server.node.check_format_level(&to_entry(update, &server.node.as_owner()), what, again)
+    node.check_format_level(&to_entry(update, &node.as_owner()), what, again)
 }
 
 /// The content of the log entry.

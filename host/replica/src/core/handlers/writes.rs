@@ -12,7 +12,7 @@ use super::callers::{NextEngines, name_client};
 use super::reads;
 use crate::action::Action;
 use crate::core::duties::housekeeping::Housekeeping;
-use crate::core::node::Tracked;
+use crate::core::node::{NodeState, Tracked};
 use crate::core::server::Server;
 use crate::event::ApplyReport;
 use crate::pending::long_writes::{Step, Surroundings};
@@ -151,7 +151,7 @@ impl Writes {
             self.dispatch_queued(server);
             self.take_long_steps(server, out);
         }
-        let bytes_max = waiting_bytes_max(server);
+        let bytes_max = waiting_bytes_max(&server.node);
         while let Some(excess) = server.pending.writes.pop_excess(bytes_max) {
             excess.end_overloaded(&mut server.replies);
         }
@@ -173,7 +173,7 @@ impl Writes {
         let (client, bytes_before) = (write.context.reply.client(), server.pending.long_writes.bytes());
         match server.pending.long_writes.examine(write, &self.command_costs, last, now_us) {
             Some(write) => self.propose_write(server, write),
-            None if bytes_before > waiting_bytes_max(server) => {
+            None if bytes_before > waiting_bytes_max(&server.node) => {
                 let refused = server.pending.long_writes.take(client);
                 refused.for_each(|write| write.context.end_overloaded(&mut server.replies));
             }
@@ -318,8 +318,8 @@ impl Writes {
     }
 }
 
-fn waiting_bytes_max(server: &Server) -> usize {
-    server.node.control.allowance.limits().unwrap_or(EntryLimits::FIXED).waiting_bytes_max()
+fn waiting_bytes_max(node: &NodeState) -> usize {
+    node.control.allowance.limits().unwrap_or(EntryLimits::FIXED).waiting_bytes_max()
 }
 
 /// Queues the writes of deferred entries again, ahead of the later ones of their clients.
