@@ -176,7 +176,7 @@ fn sources(src: &Path) -> Vec<(PathBuf, String)> {
             let entries = std::fs::read_dir(&path).expect("the directory can be read");
             pending.extend(entries.map(|entry| entry.expect("the directory can be read").path()));
         } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let text = std::fs::read_to_string(&path).expect("sources are text");
+            let text = read(&path);
             let lines = text.lines().take_while(|line| *line != "mod tests {");
             let code: Vec<&str> = lines.filter(|line| !line.trim_start().starts_with("//")).collect();
             found.push((path.strip_prefix(src).expect("it was found there").to_owned(), code.join("\n")));
@@ -188,7 +188,7 @@ fn sources(src: &Path) -> Vec<(PathBuf, String)> {
 
 /// The modules in the first column of the table in a file's header, each with the number of its row.
 fn listed_modules(file: &Path) -> BTreeMap<String, usize> {
-    let text = std::fs::read_to_string(file).expect("sources are text");
+    let text = read(file);
     let cells = text.lines().filter_map(|line| line.strip_prefix("//! | ")?.split('|').next()).enumerate();
     cells.flat_map(|(row, cell)| cell.split('`').skip(1).step_by(2).map(move |name| (name.to_owned(), row))).collect()
 }

@@ -3,6 +3,7 @@
 use super::reply;
 use crate::harness::TestCluster;
 use outboard_node::{LogOptions, RecoverError, RecoveryPlan, StartError};
+use outboard_tests::{read, read_bytes, write_file};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::Duration;
@@ -34,7 +35,7 @@ async fn filled(nodes: u64) -> TestCluster {
 /// Flips a bit in the middle of the written part of a segment. It writes in place, because a
 /// running node that reads a truncated file would see an error of the disk instead.
 fn damage(segment: &Path) {
-    let bytes = std::fs::read(segment).expect("a segment can be read");
+    let bytes = read_bytes(segment);
     let end = bytes.iter().rposition(|byte| *byte != 0).expect("it is written");
     let file = std::fs::File::options().write(true).open(segment).expect("a segment can be opened");
     file.write_all_at(&[bytes[end / 2] ^ 0x20], (end / 2) as u64).expect("a segment can be written");
@@ -164,8 +165,8 @@ async fn a_node_that_starts_from_an_older_copy_of_its_directory_halts_and_is_res
     cluster.lose_tables(victim);
     cluster.lose_log(victim);
     let file = cluster.dir(victim).join("node.toml");
-    let text = std::fs::read_to_string(&file).expect("readable");
-    std::fs::write(&file, text.replace("begun = true\n", "")).expect("writable");
+    let text = read(&file);
+    write_file(&file, text.replace("begun = true\n", ""));
     cluster.restart(victim).await;
     let halt = cluster.until_ended(victim).await;
     assert!(halt.kind == outboard_node::HaltKind::Corruption && halt.reason.contains("older copy"), "{halt}");
@@ -179,8 +180,8 @@ async fn a_single_node_refuses_to_start_with_a_missing_or_truncated_log() {
     cluster.kill(1);
     cluster.lose_tables(1);
     let last = cluster.segments(1).pop().expect("a segment");
-    let whole = std::fs::read(&last).expect("readable");
-    std::fs::write(&last, &whole[..300]).expect("writable");
+    let whole = read_bytes(&last);
+    write_file(&last, &whole[..300]);
     let refusal = cluster.try_restart(1).expect_err("starting would lose acknowledged writes").to_string();
     assert!(refusal.contains("no other voter"), "{refusal}");
     cluster.lose_log(1);
@@ -197,9 +198,7 @@ async fn a_single_node_reports_a_damaged_log_and_does_not_modify_it() {
     cluster.lose_tables(1);
     let segments = cluster.segments(1);
     damage(&segments[1]);
-    let bytes = |cluster: &TestCluster| {
-        cluster.segments(1).iter().map(|path| std::fs::read(path).expect("readable")).collect::<Vec<_>>()
-    };
+    let bytes = |cluster: &TestCluster| cluster.segments(1).iter().map(|path| read_bytes(path)).collect::<Vec<_>>();
     let before = bytes(&cluster);
     for _ in 0..2 {
         let refusal = cluster.try_restart(1).expect_err("starting would lose acknowledged writes");

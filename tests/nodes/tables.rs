@@ -3,6 +3,7 @@
 use super::reply;
 use crate::harness::TestCluster;
 use outboard_node::{HaltKind, LogOptions, StartError};
+use outboard_tests::{temp_dir, write_file};
 use outboard_wire::access::{NodeRole, TokenPurpose};
 use outboard_wire::client::Response;
 use outboard_wire::status::DivergenceStage;
@@ -41,7 +42,7 @@ fn flip_newest_value(dir: &Path) -> (PathBuf, Vec<u8>) {
         Some((path, bytes))
     });
     let (path, bytes) = damaged.expect("a file has the value");
-    fs::write(&path, &bytes).expect("writable");
+    write_file(&path, &bytes);
     (path, bytes)
 }
 
@@ -184,7 +185,7 @@ async fn repair_on_another_disk<T>(relocate: impl FnOnce(&Path) -> (PathBuf, T))
 #[ignore = "slow"]
 async fn tables_that_are_a_link_stay_one_through_repairs() {
     repair_on_another_disk(|tables| {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         let disk = folder.path().join("tables");
         fs::rename(tables, &disk).and_then(|()| std::os::unix::fs::symlink(&disk, tables)).expect("linked");
         (disk, folder)

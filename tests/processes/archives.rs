@@ -2,7 +2,9 @@
 //! damages the files in every way, and `access/roles.rs` has what the role `backup` must not do.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, CommandResult, Reply, Running, Writer, free_addresses, wait_for};
+use outboard_tests::{
+    Cluster, CommandResult, Reply, Running, Writer, free_addresses, read_bytes, wait_for, write_file,
+};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
@@ -137,7 +139,7 @@ fn the_entry_before_a_flushall_has_every_acknowledged_write_although_the_leader_
     assert_eq!(newest.ok().document()["content"], content);
     for file in archive.files("") {
         assert_eq!(fs::metadata(&file).expect("readable").permissions().mode() & 0o077, 0, "{}", file.display());
-        let content = String::from_utf8_lossy(&fs::read(&file).expect("readable")).into_owned();
+        let content = String::from_utf8_lossy(&read_bytes(&file)).into_owned();
         assert!(!content.contains(&archive.token) && !content.contains("-----BEGIN"), "{}", file.display());
     }
 }
@@ -209,14 +211,14 @@ fn a_gap_and_damage_are_named_and_never_skipped() {
 
     for extension in [".log", ".base"] {
         let file = archive.files(extension).pop().expect("a file");
-        let intact = fs::read(&file).expect("readable");
+        let intact = read_bytes(&file);
         let mut damaged = intact.clone();
         damaged[intact.len() - 40] ^= 1;
-        fs::write(&file, damaged).expect("writable");
+        write_file(&file, damaged);
         let named = format!("{} is damaged", file.display());
         archive.run(&cluster, "verify", &[]).assert_exit(8).assert_stderr([named.as_str()]);
         archive.assert_refused(&cluster, &[], 8, &named);
-        fs::write(&file, intact).expect("writable");
+        write_file(&file, intact);
     }
     assert_eq!(archive.content_at(&cluster, &before.0.to_string()), before.1);
 

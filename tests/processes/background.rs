@@ -3,7 +3,7 @@
 use crate::OUTBOARD;
 use crate::monitoring::get;
 use outboard_test_engines::{CHORES, CHORES_KV};
-use outboard_tests::{Cluster, Program, Redis, Reply, free_addresses, wait_for};
+use outboard_tests::{Cluster, Program, Redis, Reply, free_addresses, temp_dir, wait_for, write_file};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use std::time::Duration;
 fn create(nodes: usize, engine: &[u8]) -> Cluster {
     let cluster = Cluster::create(OUTBOARD, nodes);
     let file = cluster.folder().join("engine.wasm");
-    std::fs::write(&file, engine).expect("the file can be written");
+    write_file(&file, engine);
     (1..=nodes).for_each(|n| outboard_test_engines::add_compiled(cluster.dir(n), engine));
     cluster.with_engine(file.to_str().expect("the path is text")).with_redis()
 }
@@ -197,10 +197,10 @@ fn a_backlog_of_timers_drains_in_bounded_steps() {
 
 #[test]
 fn the_scripts_of_a_component_run_its_timers() {
-    let folder = tempfile::tempdir().expect("a temporary directory can be created");
+    let folder = temp_dir();
     let write = |name: &str, bytes: &[u8]| {
         let path = folder.path().join(name);
-        std::fs::write(&path, bytes).expect("the file can be written");
+        write_file(&path, bytes);
         path.display().to_string()
     };
     let component = write("chores.wasm", CHORES);

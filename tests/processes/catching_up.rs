@@ -4,7 +4,7 @@
 use crate::OUTBOARD;
 use crate::disks::noise;
 use crate::space::bytes_in;
-use outboard_tests::{Cluster, Reply, SickDisks, Sickness, TEST_TIMEOUT, Tmpfs, wait_for};
+use outboard_tests::{Cluster, Reply, SickDisks, Sickness, TEST_TIMEOUT, Tmpfs, wait_for, write_file};
 use std::fs;
 use std::ops::Range;
 use std::os::unix::fs::symlink;
@@ -98,7 +98,7 @@ impl Model {
     /// Fills the disk of n3 with a file of another program.
     fn occupy(&self, mib: u64) -> PathBuf {
         let path = self.disks[2].path().join("other");
-        fs::write(&path, vec![1; (mib * MIB) as usize]).expect("the disk has the space");
+        write_file(&path, vec![1; (mib * MIB) as usize]);
         path
     }
 

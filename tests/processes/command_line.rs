@@ -1,11 +1,11 @@
 //! Exit codes, suggestions and typed JSON documents of the command line.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Program};
+use outboard_tests::{Cluster, Program, temp_dir};
 
 #[test]
 fn a_mistyped_argument_gets_a_suggestion_and_exit_code_2() {
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let home = temp_dir();
     let program = Program::new(OUTBOARD, home.path());
     program.run(["imprt", "x"]).assert_exit(2).assert_stderr(["import"]);
     program.run(["get", "k", "--timout", "1s"]).assert_exit(2).assert_stderr(["--timeout"]);
@@ -19,7 +19,7 @@ fn a_mistyped_argument_gets_a_suggestion_and_exit_code_2() {
 
 #[test]
 fn a_missing_context_is_reported_with_help() {
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let home = temp_dir();
     let program = Program::new(OUTBOARD, home.path());
     program.run(["get", "k"]).assert_exit(2).assert_stderr(["OB2003", "cluster init"]);
     program.run(["-c", "prod", "get", "k"]).assert_exit(2).assert_stderr(["OB2003", "prod"]);

@@ -1,12 +1,12 @@
 //! `outboard demo`, the first command that a new user runs.
 
 use crate::OUTBOARD;
-use outboard_tests::{Program, occupy_default_port};
+use outboard_tests::{Program, occupy_default_port, temp_dir};
 
 #[test]
 fn a_failed_command_ends_a_demo_script_with_its_exit_code() {
     occupy_default_port();
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let home = temp_dir();
     let program = Program::new(OUTBOARD, home.path());
     let result = program
         .run(["demo", "--nodes", "1", "--engine", "kv", "--exec", "put a 1; :kil n1; put a 2"])
@@ -18,7 +18,7 @@ fn a_failed_command_ends_a_demo_script_with_its_exit_code() {
 #[test]
 fn a_script_can_test_an_upgrade_and_the_way_back() {
     occupy_default_port();
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let home = temp_dir();
     let program = Program::new(OUTBOARD, home.path());
     let run = |script| program.run(["demo", "--nodes", "1", "--engine", "kv-basic", "--exec", script]);
     run("put a 1 => OK; :upgrade kv; incr a => 2; mget a b => 1) 2 2) (nil); :rollback; get a => 2").ok();
@@ -34,7 +34,7 @@ fn a_script_can_test_an_upgrade_and_the_way_back() {
 #[test]
 fn a_kept_demo_continues_with_its_data() {
     occupy_default_port();
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let home = temp_dir();
     let program = Program::new(OUTBOARD, home.path());
     let keep = home.path().join("kept");
     let keep = keep.to_str().expect("the path is valid UTF-8");
@@ -46,7 +46,7 @@ fn a_kept_demo_continues_with_its_data() {
 #[test]
 fn demos_that_start_at_the_same_time_use_different_ports() {
     occupy_default_port();
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let home = temp_dir();
     let program = Program::new(OUTBOARD, home.path());
     let demo = || program.run(["demo", "--nodes", "2", "--engine", "kv-basic", "--exec", "put a 1; get a"]);
     let results: Vec<_> = std::thread::scope(|scope| {

@@ -3,7 +3,7 @@
 
 use crate::OUTBOARD;
 use outboard_raft::SplitMix64;
-use outboard_tests::{Cluster, Redis, Reply, Tmpfs, copy_folder, is_root, skip, wait_for};
+use outboard_tests::{Cluster, Redis, Reply, Tmpfs, copy_folder, is_root, skip, wait_for, write_file};
 use std::net::UdpSocket;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -66,7 +66,7 @@ fn a_directory_with_other_files_is_rejected() {
     // An empty directory would become a new node.
     let photos = cluster.folder().join("photos");
     std::fs::create_dir(&photos).expect("the directory can be created");
-    std::fs::write(photos.join("oslo.jpg"), "").expect("the file can be written");
+    write_file(photos.join("oslo.jpg"), "");
     let photos = photos.to_str().expect("the path is valid UTF-8");
     cluster.program().run(["start", "--data-dir", photos]).assert_exit(1).assert_stderr(["OB1008", photos]);
 }
@@ -125,7 +125,7 @@ fn outside_a_full_disk_stops_the_node_and_no_acknowledged_write_is_lost() {
     let path = cluster.folder().join("small");
     let disk = Tmpfs::mount(&path, 160);
     let ballast = disk.path().join("ballast");
-    std::fs::write(&ballast, vec![1; 64 << 20]).expect("the disk has enough space");
+    write_file(&ballast, vec![1; 64 << 20]);
     cluster.move_dir(1, &disk.path().join("n1"));
     cluster.start_all();
     cluster.leader();
@@ -134,7 +134,7 @@ fn outside_a_full_disk_stops_the_node_and_no_acknowledged_write_is_lost() {
     let argument = format!("@{}", file.display());
     // More data than the disk can hold.
     let acknowledged = (0..160).take_while(|number| {
-        std::fs::write(&file, value(*number)).expect("the temporary directory has enough space");
+        write_file(&file, value(*number));
         // On a busy machine, a write can time out although the disk is not full yet.
         wait_for("the write or the end of the node", || {
             let is_written = cluster.run(["put", &format!("k{number}"), &argument, "--timeout", "5s"]).code == Some(0);

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::OUTBOARD;
 use crate::samples::sample;
 use outboard_sdk::testing::TestEngine;
-use outboard_tests::{CommandResult, Program};
+use outboard_tests::{CommandResult, Program, temp_dir, write_file};
 use serde_json::json;
 
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
@@ -18,10 +18,10 @@ fn sdk() -> PathBuf {
 
 /// Runs these scripts, which are named `1.txt` and so on, on `desk`.
 fn test(scripts: &[&str], arguments: &[&str]) -> CommandResult {
-    let folder = tempfile::tempdir().expect("a temporary directory can be created");
+    let folder = temp_dir();
     let component = PathBuf::from(sample("desk"));
     for (number, script) in (1..).zip(scripts) {
-        std::fs::write(folder.path().join(format!("{number}.txt")), script).expect("the file can be written");
+        write_file(folder.path().join(format!("{number}.txt")), script);
     }
     let paths = [component.as_path(), folder.path()].map(|path| path.to_str().expect("a plain path"));
     Program::new(OUTBOARD, folder.path()).run([&["engine", "test"][..], &paths, arguments].concat())

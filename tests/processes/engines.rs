@@ -1,7 +1,7 @@
 //! Which components the cluster accepts as engines, and how it handles a malicious one.
 
 use crate::{OUTBOARD, title};
-use outboard_tests::{Cluster, skip, wait_for};
+use outboard_tests::{Cluster, read_bytes, skip, wait_for, write_file};
 use std::path::{Path, PathBuf};
 
 const COMPONENT_HEAD: &[u8] = b"\0asm\x0d\0\x01\0";
@@ -12,7 +12,7 @@ fn invalid_engines_are_rejected_at_push_and_the_running_engine_continues() {
     let cluster = Cluster::start(OUTBOARD, 1);
     let push = |name: &str, bytes: &[u8]| {
         let file = cluster.folder().join(name);
-        std::fs::write(&file, bytes).expect("the file can be written");
+        write_file(&file, bytes);
         cluster.run(["engine".as_ref(), "push".as_ref(), file.as_os_str()])
     };
     push("text.wasm", b"hello").assert_exit(7).assert_stderr(["OB7003", "not a WebAssembly"]);
@@ -40,8 +40,8 @@ fn a_component_of_many_megabytes_is_compiled_apart_from_the_node() {
     let component = cluster.folder().join("kv.wasm");
     cluster.run(["engine".as_ref(), "extract".as_ref(), "kv".as_ref(), component.as_os_str()]).ok();
     let padding = &padded_component(40 << 20)[COMPONENT_HEAD.len()..];
-    let component = [&std::fs::read(&component).expect("extracted")[..], padding].concat();
-    std::fs::write(&file, component).expect("the file can be written");
+    let component = [&read_bytes(&component)[..], padding].concat();
+    write_file(&file, component);
     cluster.run(["engine".as_ref(), "upgrade".as_ref(), file.as_os_str()]).ok();
     cluster.run(["put", "k", "v"]).ok();
     let compiled = cluster.dir(1).join("compiled");
@@ -53,7 +53,7 @@ fn a_component_of_many_megabytes_is_compiled_apart_from_the_node() {
 #[test]
 fn a_core_module_built_with_the_sdk_is_converted_to_a_component() {
     let Some(module) = core_module("kv") else { return skip("the core module of kv in the target directory") };
-    let bytes = std::fs::read(&module).expect("the module can be read");
+    let bytes = read_bytes(&module);
     assert!(bytes.starts_with(b"\0asm\x01\0\0\0"), "the file is not a core module");
     let cluster = Cluster::start_with(OUTBOARD, 1, "kv-basic");
     let module = module.to_str().expect("the path is valid UTF-8");

@@ -3,7 +3,7 @@
 
 use crate::OUTBOARD;
 use outboard_client::Client;
-use outboard_tests::{Cluster, runtime, wait_for};
+use outboard_tests::{Cluster, runtime, wait_for, write_file};
 
 /// The message with which `chaos-2` panics for keys that begin with `trap`.
 const PANIC: &str = "this engine fails for such keys";
@@ -18,7 +18,7 @@ fn after_a_panic(log_format: &str) -> Cluster {
     let at = engine.windows(PANIC.len()).position(|part| part == PANIC.as_bytes()).expect("it has this message");
     engine[at..][..PANIC.len()].copy_from_slice(FORGERY.as_bytes());
     let file = cluster.folder().join("forger.wasm").display().to_string();
-    std::fs::write(&file, engine).expect("the file can be written");
+    write_file(&file, engine);
     cluster.run(["engine", "upgrade", &file, "--trial", "0s"]).ok();
     assert_harmless(&cluster.run(["put", "trap", "v"]).stderr);
     wait_for("the way back", || cluster.run(["engine", "status"]).text().contains("returned to kv").then_some(()));

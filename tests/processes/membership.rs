@@ -4,7 +4,9 @@
 use crate::OUTBOARD;
 use outboard_client::{Client, ClientError, Context, Options};
 use outboard_identity::{Authority, ClusterId, Credentials, Principal, Token, Validity};
-use outboard_tests::{Cluster, CommandResult, Program, Running, TEST_TIMEOUT, free_addresses, runtime, wait_for};
+use outboard_tests::{
+    Cluster, CommandResult, Program, Running, TEST_TIMEOUT, free_addresses, runtime, temp_dir, wait_for, write_file,
+};
 use outboard_wire::access::{NodeRole, TokenPurpose};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
@@ -24,7 +26,7 @@ struct GrowingCluster {
 
 impl GrowingCluster {
     fn new(count: usize) -> GrowingCluster {
-        let folder = tempfile::tempdir().expect("a temporary directory can be created");
+        let folder = temp_dir();
         let program = Program::new(OUTBOARD, folder.path());
         GrowingCluster { program, addresses: free_addresses(count), nodes: (0..count).map(|_| None).collect(), folder }
     }
@@ -97,7 +99,7 @@ fn nodes_that_join_during_a_change_of_the_engine_fetch_both_engines() {
     grown.launch(1, None);
     wait_for("the first write", || (grown.run(&["put", "k", "v", "--timeout", "5s"]).code == Some(0)).then_some(()));
     let file = grown.folder.path().join("chaos-2.wasm").display().to_string();
-    std::fs::write(&file, outboard_test_engines::CHAOS_2).expect("the file can be written");
+    write_file(&file, outboard_test_engines::CHAOS_2);
     grown.run(&["engine", "upgrade", &file]).ok();
     let token = grown.run(&["token", "create", "--uses", "2"]).ok().text().to_owned();
     (2..=3).for_each(|n| grown.launch(n, Some(&token)));

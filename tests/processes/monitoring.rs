@@ -1,7 +1,7 @@
 //! What operators see of real nodes over HTTP, with a real Prometheus if one is installed.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, free_addresses, require_program, wait_for};
+use outboard_tests::{Cluster, free_addresses, require_program, wait_for, write_file};
 use serde_json::Value;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -138,7 +138,7 @@ fn outside_prometheus_scrapes_three_nodes_and_reports_one_that_is_down() {
          scrape_configs: [{{ job_name: outboard, static_configs: [{{ targets: {targets:?} }}] }}]\n",
         rules.display().to_string()
     );
-    std::fs::write(folder.join("prometheus.yml"), settings).expect("written");
+    write_file(folder.join("prometheus.yml"), settings);
     let started = Command::new("prometheus")
         .arg(format!("--config.file={}", folder.join("prometheus.yml").display()))
         .arg(format!("--storage.tsdb.path={}", folder.join("data").display()))

@@ -2,13 +2,13 @@
 //! may follow another engine.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, free_addresses};
+use outboard_tests::{Cluster, free_addresses, write_file};
 
 const REASON: &str = "`open` fails on empty tables: ENGINE ran out of fuel";
 
 fn engine_that_never_opens(cluster: &Cluster) -> String {
     let file = cluster.folder().join("sticks.wasm").display().to_string();
-    std::fs::write(&file, outboard_test_engines::misbehaving(b"sticks")).expect("the file can be written");
+    write_file(&file, outboard_test_engines::misbehaving(b"sticks"));
     file
 }
 

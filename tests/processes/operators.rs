@@ -2,7 +2,7 @@
 //! again after a failure.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Program, free_addresses, wait_for};
+use outboard_tests::{Cluster, Program, free_addresses, temp_dir, wait_for, write_file};
 use serde_json::Value;
 
 #[test]
@@ -35,7 +35,7 @@ fn a_dry_run_prints_the_document_of_the_real_run_and_checks_the_role_and_the_clu
     assert!(status["commit"].is_u64(), "scripts can calculate with it");
     cluster.run(["leader", "transfer", "n3", "--dry-run"]).assert_exit(4).assert_stderr(["n3 is not a voter"]);
     let other = cluster.folder().join("other.wasm").display().to_string();
-    std::fs::write(&other, outboard_test_engines::CHAOS_CACHE).expect("the file can be written");
+    write_file(&other, outboard_test_engines::CHAOS_CACHE);
     cluster.kill(2);
     for (engine, reason) in [
         ("kv-basic", "already running"),
@@ -49,7 +49,7 @@ fn a_dry_run_prints_the_document_of_the_real_run_and_checks_the_role_and_the_clu
 
 #[test]
 fn with_json_logs_every_line_on_stderr_is_json() {
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let home = temp_dir();
     let program = Program::new(OUTBOARD, home.path());
     let dir = home.path().join("n1").display().to_string();
     let address = free_addresses(1)[0].to_string();

@@ -4,7 +4,9 @@
 //! parallel.
 
 use crate::OUTBOARD;
-use outboard_tests::{CommandResult, Program, Running, free_addresses, occupy_default_port, require_program, wait_for};
+use outboard_tests::{
+    CommandResult, Program, Running, free_addresses, occupy_default_port, read, require_program, temp_dir, wait_for,
+};
 use std::path::Path;
 
 /// A command line on a page, and the output that the page shows for it.
@@ -18,7 +20,7 @@ pub(crate) struct Example {
 /// Returns the examples of the first `console` block of a page that contains `text`.
 pub(crate) fn examples(page: &str, text: &str) -> Vec<Example> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(page);
-    let page = std::fs::read_to_string(path).expect("the page exists");
+    let page = read(path);
     let mut blocks = page.split("```console\n").skip(1).map(|block| block.split("```").next().unwrap_or_default());
     let block = blocks.find(|block| block.contains(text)).expect("the page has this example").replace("\\\n", " ");
     let mut examples: Vec<Example> = Vec::new();
@@ -71,7 +73,7 @@ impl Host {
 
 fn check_demo(text: &str) {
     occupy_default_port();
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let home = temp_dir();
     for mut example in examples("host/docs/getting-started/demo.md", text) {
         example.line = example.line.replace("cargo run --", "outboard");
         Host::new(home.path()).check(&example);
@@ -90,7 +92,7 @@ fn the_upgrade_of_the_demo_prints_what_the_page_shows() {
 
 #[test]
 fn the_cluster_in_the_readme_starts_and_serves() {
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let home = temp_dir();
     let addresses = free_addresses(4).into_iter().map(|address| address.to_string()).collect::<Vec<_>>();
     let hosts = ["host1", "host2"].map(|name| Host::new(&home.path().join(name)));
     let data_dir = home.path().join("data").display().to_string();
@@ -137,7 +139,7 @@ fn without_ids(text: &str) -> String {
 
 #[test]
 fn the_backup_in_the_readme_is_saved_restored_and_exported() {
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let home = temp_dir();
     let host = Host::new(home.path());
     let in_home = |name: &str| home.path().join(name).display().to_string();
     let address = free_addresses(1)[0];
@@ -162,7 +164,7 @@ fn the_backup_in_the_readme_is_saved_restored_and_exported() {
 
 #[test]
 fn a_cluster_that_is_created_offline_starts_and_serves() {
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let home = temp_dir();
     let host = Host::new(home.path());
     let addresses = free_addresses(3);
     let mut nodes = Vec::new();
@@ -183,7 +185,7 @@ fn a_cluster_that_is_created_offline_starts_and_serves() {
 #[ignore = "needs outside programs"]
 fn outside_the_tour_leads_from_nothing_to_a_rolling_upgrade() {
     require_program("curl", "curl");
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let home = temp_dir();
     let blocks = ["--out tour", "save tour.obk", ">changes", "ends the tour"];
     let tour: Vec<Example> =
         blocks.into_iter().flat_map(|text| examples("host/docs/getting-started/tour.md", text)).collect();

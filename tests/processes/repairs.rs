@@ -2,7 +2,7 @@
 //! `status` names the command.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, CommandResult, Writer, wait_for};
+use outboard_tests::{Cluster, CommandResult, Writer, read, wait_for, write_file};
 use serde_json::{Value, json};
 
 /// Starts three nodes whose SET stores a static counter, and restarts a follower, so that its
@@ -72,10 +72,10 @@ fn one_repair_names_the_command_and_a_damaged_list_does_not_stop_the_node() {
     let shown = cluster.run(["status"]).ok();
     assert!(shown.text().contains(", command SET (engine chaos-2 "), "{shown}");
     let file = cluster.dir(n).join("repairs.toml");
-    let (log, list) = (cluster.log(n), std::fs::read_to_string(&file).expect("the node has written it"));
+    let (log, list) = (cluster.log(n), read(&file));
     assert!(log.contains(r#"command="SET""#) && !log.contains("secret") && !list.contains("secret"), "{log}\n{list}");
     cluster.terminate(n);
-    std::fs::write(&file, &list[..list.len() / 2]).expect("the file can be written");
+    write_file(&file, &list[..list.len() / 2]);
     cluster.start_node(n);
     cluster.wait_for_log(n, "the list of earlier repairs cannot be read");
     assert_eq!(cluster.settled().0["nodes"][n - 1]["status"]["repairs"], json!([]));

@@ -2,8 +2,7 @@
 //! workspace, so they share the compiled libraries of the embedded engines.
 
 use outboard_component::{Build, Built};
-use outboard_tests::root;
-use std::fs;
+use outboard_tests::{read_bytes, root, write_file};
 use std::path::Path;
 
 /// Builds a package of `engines/examples`, and returns the path of its component.
@@ -18,7 +17,7 @@ pub(crate) fn sample(name: &str) -> String {
 
 /// Like [`sample`], but returns the component.
 pub(crate) fn sample_bytes(name: &str) -> Vec<u8> {
-    fs::read(sample(name)).expect("the component was saved")
+    read_bytes(sample(name))
 }
 
 fn build(package: &str) -> Build {
@@ -36,7 +35,7 @@ fn save(Built { name, component }: Built) -> String {
     let folder = env!("CARGO_TARGET_TMPDIR");
     // Another test may be reading the file.
     let partial = tempfile::NamedTempFile::new_in(folder).expect("the target directory is writable");
-    fs::write(&partial, component).expect("the file can be written");
+    write_file(&partial, component);
     let path = format!("{folder}/{name}.wasm");
     partial.persist(&path).expect("the file can be renamed");
     path

@@ -2,7 +2,9 @@
 //! its node. `recovery.rs` has the old nodes after a recovery.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, CommandResult, Program, Redis, Reply, Running, free_addresses, wait_for};
+use outboard_tests::{
+    Cluster, CommandResult, Program, Redis, Reply, Running, free_addresses, temp_dir, wait_for, write_file,
+};
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
@@ -20,7 +22,7 @@ struct Machines {
 
 impl Machines {
     fn new(addresses: Vec<SocketAddr>) -> Machines {
-        let folder = tempfile::tempdir().expect("a temporary directory can be created");
+        let folder = temp_dir();
         let redis = free_addresses(addresses.len());
         Machines { program: Program::new(OUTBOARD, folder.path()), addresses, redis, folder }
     }
@@ -108,7 +110,7 @@ fn each_node_in_turn_loses_its_disk_and_is_replaced_and_no_lock_is_granted_twice
     let run = |line: &[&str]| machines.program.run(line);
     let mut nodes = vec![start(1)];
     machines.wait_until_serving(1);
-    fs::write(&token, run(&["token", "create", "--uses", "9"]).ok().text()).expect("writable");
+    write_file(&token, run(&["token", "create", "--uses", "9"]).ok().text());
     nodes.extend([start(2), start(3)]);
     machines.wait_for_three_voters();
     run(&["member", "list"]).ok();
@@ -131,7 +133,7 @@ fn each_node_in_turn_loses_its_disk_and_is_replaced_and_no_lock_is_granted_twice
             run(&["member", "replace", &name, "--dry-run"]).ok();
             run(&["status"]).assert_exit(10).assert_stderr(["outboard member replace n3"]);
             let replaced = run(&["member", "replace", &name]).ok().assert_stderr(["outboard join", "--name n3"]);
-            fs::write(&token, replaced.text()).expect("writable");
+            write_file(&token, replaced.text());
         }
         nodes.push(start(n));
         machines.wait_for_three_voters();
@@ -156,7 +158,7 @@ fn the_call_of_another_cluster_stops_only_a_node_whose_own_is_new_and_never_had_
     let [new, aged, grown] = [1, 2, 3].map(|n| machines.start(n, &[]));
     (1..=3).for_each(|n| machines.wait_until_serving(n));
     drop(aged);
-    fs::write(format!("{}/founded", machines.dir(2)), "1700000000").expect("writable");
+    write_file(format!("{}/founded", machines.dir(2)), "1700000000");
     let aged = machines.start(2, &[]);
     let learner = format!("gone={}", free_addresses(1)[0]);
     machines.run_at(3, &["member", "add", &learner, "--learner", "--out", &machines.path("gone")]).ok();

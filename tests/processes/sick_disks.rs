@@ -6,7 +6,8 @@ use crate::OUTBOARD;
 use crate::disks::noise;
 use crate::monitoring::get;
 use outboard_tests::{
-    Cluster, Redis, Reply, SickDisks, Sickness, Tmpfs, command, free_addresses, resident_kib, wait_for,
+    Cluster, Redis, Reply, SickDisks, Sickness, Tmpfs, command, free_addresses, read, resident_kib, wait_for,
+    write_file,
 };
 use std::net::SocketAddr;
 use std::path::Path;
@@ -102,7 +103,7 @@ fn native_clients_that_know_only_a_withdrawn_node_find_the_others() {
     let (cluster, disks, pages) = start(3);
     let only_third = |context: &Path| {
         let endpoints = format!("endpoints = [\"{}\"]", cluster.address(3));
-        let text = std::fs::read_to_string(context).expect("a context");
+        let text = read(context);
         let mut table: toml::Table = text.parse().expect("valid TOML");
         table.extend(endpoints.parse::<toml::Table>().expect("valid TOML"));
         let file = cluster.folder().join("third.toml");
@@ -250,7 +251,7 @@ fn outside_a_leader_whose_disk_fills_hands_over_keeps_free_space_and_catches_up_
     let mut cluster = Cluster::create(OUTBOARD, 3).with_redis().with_arguments(["--disk-reserve", "128MiB"]);
     let disk = Tmpfs::mount(&cluster.folder().join("disk"), 400);
     let other_file = disk.path().join("other-file");
-    std::fs::write(&other_file, vec![1; 220 << 20]).expect("the disk has enough space");
+    write_file(&other_file, vec![1; 220 << 20]);
     cluster.move_dir(1, &disk.path().join("n1"));
     let cluster = cluster.started();
     cluster.make_leader(1);

@@ -3,7 +3,7 @@
 use crate::OUTBOARD;
 use crate::monitoring::get;
 use outboard_client::{Client, ClientError};
-use outboard_tests::{Cluster, Program, Redis, Reply, free_addresses, runtime, wait_for};
+use outboard_tests::{Cluster, Program, Redis, Reply, free_addresses, runtime, temp_dir, wait_for, write_file};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,7 @@ fn saved_forms(text: &str) -> [Vec<u8>; 5] {
 
 fn write(folder: &Path, name: &str, content: impl AsRef<[u8]>) -> String {
     let path = folder.join(name);
-    std::fs::write(&path, content).expect("the file can be written");
+    write_file(&path, content);
     path.display().to_string()
 }
 
@@ -112,7 +112,7 @@ fn the_value_in_a_file_stays_as_it_is() {
 
 #[test]
 fn a_node_starts_with_settings_as_people_write_them() {
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let home = temp_dir();
     let program = Program::new(OUTBOARD, home.path());
     let addresses = free_addresses(3);
     let [node, page, redis] = [0, 1, 2].map(|place| addresses[place].port());
@@ -140,7 +140,7 @@ fn a_node_starts_with_settings_as_people_write_them() {
 
 #[test]
 fn a_data_directory_below_a_directory_named_tilde_is_still_found() {
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let home = temp_dir();
     let folder = home.path().join("service");
     std::fs::create_dir_all(folder.join("~/data")).expect("the directory can be created");
     let nodes = format!("n1={}", free_addresses(1)[0]);
@@ -152,7 +152,7 @@ fn a_data_directory_below_a_directory_named_tilde_is_still_found() {
 
 #[test]
 fn a_variable_turns_a_switch_on_or_off_and_overrides_the_file() {
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let home = temp_dir();
     let program = Program::new(OUTBOARD, home.path());
     let listen = free_addresses(1)[0].to_string();
     // The port is taken, so the node never listens, and its error shows whether it was permitted to.
@@ -173,7 +173,7 @@ fn a_variable_turns_a_switch_on_or_off_and_overrides_the_file() {
 
 #[test]
 fn config_show_names_every_wrong_setting() {
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let home = temp_dir();
     let settings = "memory = 'lots'\nlisten = 'nonsense'\ndurability = 'fast'\nadvertise = 'http://a'\nhttp-public = 2";
     let file = write(home.path(), "node.toml", settings);
     let shown = Program::new(OUTBOARD, home.path()).run(["config", "show", "--config", &file]);

@@ -4,7 +4,7 @@
 use crate::OUTBOARD;
 use crate::samples::{sample, sample_bytes};
 use outboard_sdk::marks::TABLE_TAG;
-use outboard_tests::Cluster;
+use outboard_tests::{Cluster, write_file};
 
 const ENGINES: [&str; 2] = ["undeclared_plain", "undeclared_extension"];
 
@@ -21,7 +21,7 @@ fn a_table_with_the_number_of_a_declared_one_or_of_its_indexes_is_refused() {
     let file = cluster.folder().join("colliding.wasm").display().to_string();
     for component in &ENGINES.map(sample_bytes) {
         for (number, other) in [(0, "table PAGES"), (1, "table IDS"), (1_000, "indexes of the declared table PAGES")] {
-            std::fs::write(&file, with_number(component, number)).expect("the file can be written");
+            write_file(&file, with_number(component, number));
             for command in [&["push"][..], &["upgrade"], &["upgrade", "--dry-run"], &["inspect"]] {
                 let refused = cluster.run([&["engine"], command, &[&file]].concat()).assert_exit(7);
                 refused.assert_stderr([&format!("Table::new({number})"), "commands.rs:14", other]);

@@ -3,9 +3,8 @@
 //! `fixtures` tests the data of older versions.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, CommandResult, Counter, Program, Writer, skip, wait_for};
+use outboard_tests::{Cluster, CommandResult, Counter, Program, Writer, read_bytes, skip, wait_for, write_file};
 use std::collections::BTreeMap;
-use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -118,13 +117,13 @@ fn files_of_a_newer_format_are_refused_with_both_versions_and_stay_unchanged() {
     cluster.terminate(1);
     let dir = cluster.dir(1).to_owned();
     let with_file = |path: &std::path::Path, change: &dyn Fn(&mut Vec<u8>), check: &dyn Fn()| {
-        let original = fs::read(path).expect("the file can be read");
+        let original = read_bytes(path);
         let mut newer = original.clone();
         change(&mut newer);
-        fs::write(path, &newer).expect("the file can be written");
+        write_file(path, &newer);
         check();
-        assert!(fs::read(path).expect("the file can be read") == newer, "{} is unchanged", path.display());
-        fs::write(path, original).expect("the file can be written");
+        assert!(read_bytes(path) == newer, "{} is unchanged", path.display());
+        write_file(path, original);
     };
     let node_refuses = || {
         assert_unknown_format(cluster.try_start(1), "format 9");

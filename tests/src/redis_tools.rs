@@ -1,7 +1,7 @@
 //! Runs redis-cli and redis-benchmark.
 
 use crate::{CommandResult, Program, Running};
-use outboard_test_support::require_program;
+use outboard_test_support::{require_program, temp_dir};
 use std::ffi::{OsStr, OsString};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -19,7 +19,7 @@ impl RedisTools {
     pub fn find() -> RedisTools {
         require_program("redis-cli", "redis-tools");
         require_program("redis-benchmark", "redis-tools");
-        RedisTools { home: tempfile::tempdir().expect("a temporary directory can be created") }
+        RedisTools { home: temp_dir() }
     }
 
     /// Runs redis-cli with these arguments.

@@ -1,7 +1,7 @@
 //! Backups and exports.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Program, Running, Writer, free_addresses, utf8, wait_for};
+use outboard_tests::{Cluster, Program, Running, Writer, free_addresses, read_bytes, utf8, wait_for, write_file};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -107,13 +107,13 @@ fn an_unusable_backup_is_refused_and_leaves_nothing_behind() {
     let file = folder.join("whole.obk");
     let dir = folder.join("restored");
     cluster.run(["backup", "save", utf8(&file)]).ok();
-    let bytes = std::fs::read(&file).expect("it was saved");
+    let bytes = read_bytes(&file);
     assert!(cluster.run(["backup", "save", "-"]).ok().stdout.len() == bytes.len());
     let mut flipped = bytes.clone();
     flipped[bytes.len() / 2] ^= 1;
     let cut = bytes[..bytes.len() - 1].to_vec();
     for (unusable, reason) in [(flipped, "damaged"), (cut, "cut off"), (b"a text".to_vec(), "not a backup")] {
-        std::fs::write(&file, unusable).expect("writable");
+        write_file(&file, unusable);
         cluster.run(["backup", "verify", utf8(&file)]).assert_exit(8).assert_stderr(["OB8003", reason]);
         let restore = ["backup", "restore", utf8(&file), "--data-dir", utf8(&dir)];
         cluster.run(restore).assert_exit(8).assert_stderr(["OB8003", reason]);
@@ -141,7 +141,7 @@ fn an_export_is_sorted_and_an_import_of_it_restores_every_byte_and_expiry() {
 
     let file = cluster.folder().join("all.jsonl");
     cluster.run(["export", utf8(&file)]).ok();
-    assert_eq!(std::fs::read(&file).expect("it was exported"), exported.stdout);
+    assert_eq!(read_bytes(&file), exported.stdout);
     cluster.run(["call", "FLUSHALL"]).ok();
     cluster.run(["import", utf8(&file)]).ok();
     assert_eq!(cluster.run(["export", "-"]).ok().stdout, exported.stdout);
@@ -168,7 +168,7 @@ fn a_backup_in_gzip_is_read_and_one_in_another_format_gets_the_command_that_unpa
         let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         encoder.write_all(bytes).and_then(|()| encoder.finish()).expect("memory")
     };
-    let packed = gzip(&std::fs::read(&file).expect("it was saved"));
+    let packed = gzip(&read_bytes(&file));
     let verify = |bytes: &[u8]| cluster.run_with_input(["backup", "verify", "-"], bytes);
     let restore = |bytes: &[u8]| {
         cluster.run_with_input(["backup", "restore", "-", "--data-dir", utf8(&dir), "-o", "json"], bytes)

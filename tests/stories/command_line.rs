@@ -1,13 +1,13 @@
 //! The demo, and the command line as a client over QUIC.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Program, occupy_default_port, title};
+use outboard_tests::{Cluster, Program, occupy_default_port, temp_dir, title};
 use serde_json::json;
 
 #[test]
 fn a_demo_script_survives_a_leader_failure_and_replaces_the_engine() {
     occupy_default_port();
-    let home = tempfile::tempdir().expect("a temporary directory can be created");
+    let home = temp_dir();
     let program = Program::new(OUTBOARD, home.path());
     let script = "put hello world; get hello; :kill leader; get hello; :upgrade kv; incr visits; :status";
     let result = program.run(["demo", "--engine", "kv-basic", "--exec", script]).ok();

@@ -3,7 +3,7 @@
 use crate::backend::{Backend, NodeState};
 use crate::serve::{Options, serve};
 use crate::testing::{report, state};
-use outboard_test_support::{assert_generated, files_below, read, require_program, root, table};
+use outboard_test_support::{assert_generated, files_below, read, require_program, root, table, temp_dir, write_file};
 use outboard_wire::catch_up::{CatchUp, CatchUpStage};
 use outboard_wire::client::{LocalRequest, RequestBody, Response};
 use outboard_wire::gateway::GatewayRequest;
@@ -124,7 +124,7 @@ fn outside_the_page_shows_the_cluster_in_a_browser_and_runs_nothing_that_comes_f
     let mut report = report();
     report.status.leader = None;
     let address = start(report);
-    let profile = tempfile::tempdir().expect("a directory");
+    let profile = temp_dir();
     let mut command = Command::new("chromium");
     command
         .args(["--headless", "--no-sandbox", "--disable-gpu", "--no-first-run", "--disable-background-networking"])
@@ -171,10 +171,10 @@ fn alerts_and_the_dashboard_use_metrics_that_exist() {
 #[ignore = "needs outside programs"]
 fn outside_prometheus_accepts_the_metrics_the_rules_and_the_expressions_of_the_dashboard() {
     require_program("promtool", "prometheus");
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let check = |arguments: &[&str], input: &str| {
         let path = folder.path().join("input");
-        fs::write(&path, input).expect("written");
+        write_file(&path, input);
         let input = fs::File::open(&path).expect("written");
         let mut command = Command::new("promtool");
         let output = command.args(arguments).current_dir(root().join(MONITORING)).stdin(input).output();
@@ -198,7 +198,7 @@ fn outside_prometheus_accepts_the_metrics_the_rules_and_the_expressions_of_the_d
         rules.push_str(&format!("      - {{ record: \"panel:{number}\", expr: {expression} }}\n"));
     }
     let path = folder.path().join("dashboard.yml");
-    fs::write(&path, rules).expect("written");
+    write_file(&path, rules);
     check(&["check", "rules", path.to_str().expect("a plain path")], "");
 }
 

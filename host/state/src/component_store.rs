@@ -176,6 +176,7 @@ fn write_durably(folder: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
 mod tests {
     use super::*;
     use outboard_sandbox::Limits;
+    use outboard_test_support::{read_bytes, temp_dir, write_file};
 
     fn library(folder: &Path) -> ComponentStore {
         let sandbox = Sandbox::new(Limits::default(), None).expect("a sandbox");
@@ -184,16 +185,16 @@ mod tests {
 
     #[test]
     fn a_component_is_still_there_after_a_restart_and_a_damaged_one_is_not() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         let component = library(folder.path()).insert(outboard_embedded::KV_BASIC).expect("an engine");
         let digest = Digest(component.digest().0);
         let again = library(folder.path());
         assert!(again.load(&digest).is_some());
 
         let file = folder.path().join("engines").join(format!("{digest}.wasm"));
-        let mut bytes = std::fs::read(&file).expect("the file");
+        let mut bytes = read_bytes(&file);
         bytes[100] ^= 1;
-        std::fs::write(&file, bytes).expect("writable");
+        write_file(&file, bytes);
         let damaged = library(folder.path());
         assert!(damaged.load(&digest).is_none());
         damaged.insert(outboard_embedded::KV_BASIC).expect("fetched again");
@@ -202,7 +203,7 @@ mod tests {
 
     #[test]
     fn an_invalid_component_is_rejected_and_no_file_is_left() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         assert!(matches!(library(folder.path()).insert(b"not wasm"), Err(InsertError::Refused(_))));
         assert_eq!(std::fs::read_dir(folder.path().join("engines")).expect("the directory").count(), 0);
     }

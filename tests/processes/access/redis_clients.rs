@@ -3,7 +3,7 @@
 
 use super::{DeniedRequest, TargetCluster, utf8};
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Redis, Reply, free_addresses, wait_for};
+use outboard_tests::{Cluster, Redis, Reply, free_addresses, wait_for, write_file};
 
 const PASSWORD: &str = "correct horse";
 
@@ -37,7 +37,7 @@ fn a_redis_client_needs_a_password_and_has_access_to_data_only() {
     let cluster = Cluster::create(OUTBOARD, 1).with_redis();
     let generated = cluster.program().run_with_input(["redis", "user", "ana"], format!("{PASSWORD}\n").as_bytes()).ok();
     let users = cluster.folder().join("users");
-    std::fs::write(&users, generated.text()).expect("the file can be written");
+    write_file(&users, generated.text());
     let cluster = cluster.with_arguments(["--redis-users", utf8(&users)]).started();
     let ca = cluster.dir(1).join("ca");
     let target =

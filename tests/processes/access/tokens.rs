@@ -7,7 +7,7 @@ use outboard_client::Context;
 use outboard_identity::{Authority, ClusterId, Token};
 use outboard_node::enrolment::{join_client, join_node};
 use outboard_node::formation::{NodeSpec, create_cluster};
-use outboard_tests::{Program, Running, free_addresses, runtime, wait_for};
+use outboard_tests::{Program, Running, free_addresses, read_bytes, runtime, temp_dir, wait_for, write_file};
 use outboard_wire::access::{NodeRole, Role, TokenPurpose};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -27,7 +27,7 @@ struct SingleNodeCluster {
 
 impl SingleNodeCluster {
     fn start() -> SingleNodeCluster {
-        let folder = tempfile::tempdir().expect("a temporary directory can be created");
+        let folder = temp_dir();
         let program = Program::new(OUTBOARD, folder.path());
         let address = free_addresses(1)[0];
         let dir = folder.path().join("n1");
@@ -244,7 +244,7 @@ fn unusable_directories(cluster: &SingleNodeCluster, target: &TargetCluster, val
         &["OB6005", "already belongs to the cluster c-", "--data-dir"],
     );
     std::fs::create_dir(cluster.path("photos")).expect("the directory can be created");
-    std::fs::write(cluster.path("photos/oslo.jpg"), "").expect("the file can be written");
+    write_file(cluster.path("photos/oslo.jpg"), "");
     let line = join(target, valid, "photos", &[]);
     assert_denied(
         target,
@@ -256,7 +256,7 @@ fn unusable_directories(cluster: &SingleNodeCluster, target: &TargetCluster, val
     // A client keeps its context of another cluster.
     let context = cluster.path("other.toml");
     Context::new(vec!["127.0.0.1:1".to_owned()], other.admin).save(&context).expect("the context can be saved");
-    let kept = std::fs::read(&context).expect("the context can be read");
+    let kept = read_bytes(&context);
     let client = cluster.token(&["--client", "reader"]);
     let seed = target.address.to_string();
     let request = DeniedRequest {
@@ -266,7 +266,7 @@ fn unusable_directories(cluster: &SingleNodeCluster, target: &TargetCluster, val
         stderr: &["OB4003", "belongs to another cluster", "-c NAME"],
     };
     target.assert_denied(&context, &request);
-    assert_eq!(std::fs::read(&context).expect("the context can be read"), kept);
+    assert_eq!(read_bytes(&context), kept);
 }
 
 /// Returns the arguments to join as a node, or as a client if `dir` is empty.

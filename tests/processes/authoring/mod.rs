@@ -2,7 +2,8 @@
 
 use crate::OUTBOARD;
 use outboard_tests::{
-    CommandResult, Program, Redis, Reply, Running, assert_no_dead_link, is_installed, require, wait_for,
+    CommandResult, Program, Redis, Reply, Running, assert_no_dead_link, is_installed, read, require, temp_dir,
+    wait_for, write_file,
 };
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,7 +21,7 @@ struct Project {
 
 impl Project {
     fn new(name: &str, flags: &[&str]) -> Project {
-        let home = tempfile::tempdir().expect("a temporary directory can be created");
+        let home = temp_dir();
         let mut project = Project { folder: home.path().to_owned(), home };
         project.run(&[&["engine", "new", name], flags].concat()).ok();
         project.folder.push(name);
@@ -48,8 +49,8 @@ impl Project {
 
     fn edit(&self, file: &str, change: impl FnOnce(String) -> String) {
         let file = self.folder.join(file);
-        let text = fs::read_to_string(&file).expect("the template has this file");
-        fs::write(file, change(text)).expect("the file can be written");
+        let text = read(&file);
+        write_file(file, change(text));
     }
 
     /// Lets VISIT write to an undeclared table, and builds the project.
@@ -148,8 +149,8 @@ fn a_new_project_runs_on_three_nodes_and_keeps_its_data_through_every_saved_chan
 fn a_project_that_extends_kv_passes_its_script_and_is_told_about_undeclared_tables() {
     let project = Project::new("counter", &["--extends", "kv"]);
     let script = project.folder.join("tests/commands.txt");
-    let text = format!("\u{feff}{}", fs::read_to_string(&script).expect("it exists").replace('\n', "\r\n"));
-    fs::write(&script, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()).expect("it is written");
+    let text = format!("\u{feff}{}", read(&script).replace('\n', "\r\n"));
+    write_file(&script, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>());
     let tested = project.run(&["engine", "test", "--scripts-only"]).ok();
     assert!(!tested.stderr.contains("warning"), "{tested}");
     project.count_in_table(1).ok().assert_stderr(["is not declared", "tables: { TOTALS: Table<i64> = 1 }"]);
@@ -170,7 +171,7 @@ fn passes_its_scripts(language: &str, tool: &str, add_commands: impl FnOnce(&Pro
     require(is_installed(tool), &format!("{tool} on the PATH (tests/processes/authoring/tools installs it)"));
     let project = Project::new("shop", &["--lang", language]);
     add_commands(&project);
-    fs::write(project.folder.join("tests/more.txt"), include_str!("more.txt")).expect("the file can be written");
+    write_file(project.folder.join("tests/more.txt"), include_str!("more.txt"));
     let tested = project.run(&["engine", "test"]).ok();
     assert!(tested.text().contains("commands.txt") && tested.text().contains("more.txt"), "{tested}");
 }
@@ -179,7 +180,7 @@ fn passes_its_scripts(language: &str, tool: &str, add_commands: impl FnOnce(&Pro
 #[ignore = "needs outside programs"]
 fn outside_a_project_in_javascript_passes_its_scripts() {
     passes_its_scripts("js", "jco", |project| {
-        fs::write(project.folder.join("more.js"), include_str!("more.js")).expect("the file can be written");
+        write_file(project.folder.join("more.js"), include_str!("more.js"));
         project.replace("engine.js", "\nimport ", "\nimport { more } from \"./more.js\";\nimport ");
         project.replace("engine.js", "commands: [", "commands: [...more,");
     });
@@ -189,7 +190,7 @@ fn outside_a_project_in_javascript_passes_its_scripts() {
 #[ignore = "needs outside programs"]
 fn outside_a_project_in_python_passes_its_scripts() {
     passes_its_scripts("python", "componentize-py", |project| {
-        fs::write(project.folder.join("more.py"), include_str!("more.py")).expect("the file can be written");
+        write_file(project.folder.join("more.py"), include_str!("more.py"));
         project.edit("engine.py", |text| text + "\nimport more\n");
     });
 }
@@ -206,7 +207,7 @@ fn a_wrong_name_or_place_is_refused_and_nothing_is_written() {
     let project = Project::new("shop", &["--lang", "python"]);
     project.edit("engine.py", |_| "mine".to_owned());
     project.run(&["engine", "new", "../shop"]).assert_exit(4).assert_stderr(["not empty"]);
-    assert_eq!(fs::read_to_string(project.folder.join("engine.py")).expect("it exists"), "mine");
+    assert_eq!(read(project.folder.join("engine.py")), "mine");
     for name in ["Shop", "my_shop", "1st", "a\"b", "redis", "outboard-sdk", &"a".repeat(65)] {
         project.run(&["engine", "new", name]).assert_exit(2).assert_stderr(["cannot be named"]);
         assert!(!project.folder.join(name).exists());

@@ -3,6 +3,7 @@
 use super::container::{self, Container, text, volume, yaml};
 use super::network::{Network, wait_for_log};
 use super::{packaging, unit_setting, write};
+use outboard_tests::write_file;
 use outboard_wire::limits::COMPILER_MEMORY_BYTES_MAX;
 
 #[test]
@@ -45,7 +46,7 @@ fn outside_an_engine_that_would_exceed_the_memory_of_the_container_fails_only_it
     // With a custom section of one letter, these are engines that nobody has compiled yet.
     for (name, engine) in [(b'a', outboard_embedded::REDB), (b'b', outboard_embedded::KV_BASIC)] {
         let file = machine.home().join(format!("{}.wasm", char::from(name)));
-        std::fs::write(file, [engine, &[0, 2, 1, name]].concat()).expect("the file can be written");
+        write_file(file, [engine, &[0, 2, 1, name]].concat());
     }
     set_used(2_000);
     let refused = machine.outboard("engine push a.wasm").finish();

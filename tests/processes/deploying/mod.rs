@@ -13,7 +13,7 @@ mod network;
 mod systemd;
 mod temporary;
 
-use outboard_tests::{read, utf8};
+use outboard_tests::{read, utf8, write_file};
 use std::path::{Path, PathBuf};
 
 /// Returns the path of a file in `host/cli/packaging`.
@@ -22,7 +22,7 @@ fn packaging(name: &str) -> PathBuf {
 }
 
 fn write(path: impl AsRef<Path>, text: &str) {
-    std::fs::write(path, text).expect("the file can be written");
+    write_file(path, text);
 }
 
 /// Returns a setting of the systemd unit.

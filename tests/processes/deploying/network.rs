@@ -3,7 +3,7 @@
 
 use super::{read, utf8, write};
 use crate::OUTBOARD;
-use outboard_tests::{CommandResult, Program, Running, is_installed, require, wait_for};
+use outboard_tests::{CommandResult, Program, Running, is_installed, require, temp_dir, wait_for};
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
@@ -21,7 +21,7 @@ pub(super) struct Network {
 impl Network {
     /// Fails the test if namespaces or one of these programs are missing.
     pub(super) fn create(programs: &[&str]) -> Network {
-        let folder = tempfile::tempdir().expect("a temporary directory can be created");
+        let folder = temp_dir();
         let trial = "unshare --net --mount ip link add name hub type bridge";
         let has_namespaces = Program::new("sh", folder.path()).run(["-c", trial]).code == Some(0);
         require(has_namespaces, "root, unshare and ip (apt-get install iproute2)");

@@ -5,7 +5,7 @@
 use super::network::SETTINGS;
 use super::{packaging, read, utf8};
 use crate::OUTBOARD;
-use outboard_tests::{CommandResult, Program, is_installed, require, root, wait_for};
+use outboard_tests::{CommandResult, Program, is_installed, require, root, temp_dir, wait_for};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use tempfile::TempDir;
@@ -28,7 +28,7 @@ struct System {
 impl System {
     fn boot(units: &Path) -> System {
         require(is_installed("systemctl"), "systemd (apt-get install systemd libnss-systemd)");
-        let folder = tempfile::tempdir().expect("a temporary directory can be created");
+        let folder = temp_dir();
         let mut command = Program::new(beside("boot"), folder.path()).command();
         command.current_dir(folder.path()).args([OUTBOARD, utf8(units)]).stdin(Stdio::piped());
         let boot = command.stderr(Stdio::inherit()).spawn().expect("the script starts");

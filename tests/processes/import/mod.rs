@@ -18,7 +18,7 @@ mod text;
 
 use crate::OUTBOARD;
 use flate2::{Compression, write::GzEncoder};
-use outboard_tests::{Cluster, require, wait_for};
+use outboard_tests::{Cluster, read, require, wait_for, write_file};
 use std::collections::BTreeMap;
 use std::io::Write;
 
@@ -50,7 +50,7 @@ fn outside_the_unicode_table_is_imported_completely_although_the_leader_is_kille
 /// Reads the file as keys and values.
 fn table() -> BTreeMap<String, String> {
     require(std::path::Path::new(TABLE).exists(), &format!("{TABLE} (apt-get install unicode-data)"));
-    let text = std::fs::read_to_string(TABLE).expect("the table is text");
+    let text = read(TABLE);
     let record = |line: &str| line.split_once(';').map(|(key, value)| (key.to_owned(), value.to_owned()));
     text.lines().filter_map(record).collect()
 }
@@ -58,7 +58,7 @@ fn table() -> BTreeMap<String, String> {
 /// Writes a file into the folder of a cluster, and returns its path.
 fn save(cluster: &Cluster, name: &str, content: &[u8]) -> String {
     let path = cluster.folder().join(name);
-    std::fs::write(&path, content).expect("the file can be written");
+    write_file(&path, content);
     path.display().to_string()
 }
 

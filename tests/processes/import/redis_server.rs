@@ -1,6 +1,6 @@
 //! Real Redis servers, from which the tests import.
 
-use outboard_tests::{Redis, RedisServer, Reply, wait_for};
+use outboard_tests::{Redis, RedisServer, Reply, read_bytes, wait_for, write_file};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,7 +32,7 @@ impl Source {
     /// Starts a server that checks and loads an RDB file.
     pub(super) fn with_snapshot(program: &str, snapshot: &[u8]) -> Source {
         let mut source = Source::start(program, &["--enable-debug-command", "yes", "--sanitize-dump-payload", "yes"]);
-        std::fs::write(source.server.folder().join("dump.rdb"), snapshot).expect("the folder is writable");
+        write_file(source.server.folder().join("dump.rdb"), snapshot);
         source.run("DEBUG RELOAD NOSAVE");
         source
     }
@@ -57,7 +57,7 @@ impl Source {
 
     pub(super) fn snapshot(&mut self) -> Vec<u8> {
         self.run("SAVE");
-        std::fs::read(self.server.folder().join("dump.rdb")).expect("the server has saved its data")
+        read_bytes(self.server.folder().join("dump.rdb"))
     }
 }
 

@@ -8,7 +8,7 @@ use crate::redis::engine::cluster;
 use crate::redis::finding::items;
 use crate::redis::transfer::{fill, full_stream, observe};
 use outboard_raft::SplitMix64;
-use outboard_tests::{Cluster, Redis, RedisServer, RedisTools, Reply};
+use outboard_tests::{Cluster, Redis, RedisServer, RedisTools, Reply, read_bytes};
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
 
@@ -192,7 +192,7 @@ fn go_there_and_back(program: &str, seed: u64, target: Option<&str>) {
         assert!(!std::path::Path::new(&file).exists());
     }
     cluster.run(export.into_iter().chain(target.into_iter().flat_map(|target| ["--target", target]))).ok();
-    let exported = std::fs::read(&file).expect("the export has written it");
+    let exported = read_bytes(&file);
     let mut back = Source::with_snapshot(program, &exported);
     check(&mut back.client, "by file");
     assert_eq!(back.client.call(["FCALL", "one", "0"]), Reply::Integer(1));
@@ -281,7 +281,7 @@ fn an_rdb_export_is_imported_again_and_sync_sends_the_same_file() {
 
     let named = cluster.folder().join("dump.rdb").display().to_string();
     cluster.run(["export", &named, "--prefix", "plain"]).ok().assert_stderr(["warning", "--format rdb"]);
-    assert!(std::fs::read(&named).expect("the export has written it").starts_with(b"{"));
+    assert!(read_bytes(&named).starts_with(b"{"));
     cluster.run(["export", "-", "--target", "valkey-9"]).assert_exit(2).assert_stderr(["--format rdb"]);
 }
 

@@ -6,7 +6,7 @@ use super::users::{reload, start_with_users, write_users};
 use crate::OUTBOARD;
 use crate::import::round_trip::fetch;
 use outboard_test_engines::{NOTARY, NOTARY_REDIS};
-use outboard_tests::{Cluster, Redis, Reply};
+use outboard_tests::{Cluster, Redis, Reply, read};
 
 /// Calls the command in its arguments.
 const CALL: &str = "return redis.call(unpack(ARGV))";
@@ -116,7 +116,7 @@ fn a_limited_user_can_set_up_its_connection_and_gets_new_rules_at_a_reload() {
     }
     assert_refused(&mut app, &["WHO", "COSIGN k"]);
 
-    let line = std::fs::read_to_string(cluster.folder().join("users")).expect("the file exists");
+    let line = read(cluster.folder().join("users"));
     write_users(&cluster, &line.replace("+deed", "+@reading"));
     reload(&cluster, "line 1 of the users file: the categories of commands are");
     assert_eq!(run(&mut app, "DEED SIGN k"), Reply::bulk("user:app"));

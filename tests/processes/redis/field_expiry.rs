@@ -4,7 +4,7 @@ use super::engine::{self, run};
 use super::programs::follower_of;
 use crate::OUTBOARD;
 use crate::releases::built_redis;
-use outboard_tests::{Cluster, Redis, RedisServer, Reply, wait_for};
+use outboard_tests::{Cluster, Redis, RedisServer, Reply, wait_for, write_file};
 use serde_json::json;
 
 /// A time in the year 2100, in milliseconds since 1970.
@@ -52,7 +52,7 @@ fn a_cluster_gets_expiring_fields_in_place_and_keeps_its_way_back_until_one_expi
     let file = cluster.folder().join("all.jsonl").display().to_string();
     let elements = [json!({ "field": "a", "value": "1", "expires_ms": LATER_MS })];
     let line = json!({ "$type": "expiring_hash", "key": "h", "elements": elements });
-    std::fs::write(&file, line.to_string()).expect("the folder exists");
+    write_file(&file, line.to_string());
     cluster.run(["import", &file]).assert_exit(1).assert_stderr(["outboard engine upgrade redis"]);
 
     upgrade();

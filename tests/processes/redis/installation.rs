@@ -2,7 +2,7 @@
 //! if a tool or a library is not available. Libraries are downloaded once from their registries
 //! into the target directory; those of Go, Ruby and PHP come from Debian.
 
-use outboard_tests::{copy_files, is_installed, require, require_program, root};
+use outboard_tests::{copy_files, is_installed, read_bytes, require, require_program, root, write_file};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -74,7 +74,7 @@ fn install(
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("clients").join(language);
     let _lock = lock(&folder);
     copy_files(&sources, &folder);
-    let required = std::fs::read(sources.join(lock_file)).expect("the lock file exists");
+    let required = read_bytes(sources.join(lock_file));
     let stamp = folder.join("installed");
     let installed = std::fs::read(&stamp).is_ok_and(|installed| installed == required);
     if !installed && stamp.exists() {
@@ -82,7 +82,7 @@ fn install(
     }
     let program =
         fetch(&folder).unwrap_or_else(|error| panic!("the client library for {language} cannot be installed: {error}"));
-    std::fs::write(stamp, required).expect("the target directory is writable");
+    write_file(stamp, required);
     Client { program, folder }
 }
 

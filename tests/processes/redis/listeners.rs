@@ -1,7 +1,7 @@
 //! Access control for Redis clients: passwords, TLS, and listeners that would be open to everyone.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Redis, RedisTools, Reply, free_addresses, utf8, wait_for};
+use outboard_tests::{Cluster, Redis, RedisTools, Reply, free_addresses, utf8, wait_for, write_file};
 use std::path::PathBuf;
 
 const PASSWORD: &str = "correct horse";
@@ -15,7 +15,7 @@ fn users_file(cluster: &Cluster, names: &[&str]) -> PathBuf {
         output.text().to_owned()
     };
     let path = cluster.folder().join("redis-users");
-    std::fs::write(&path, names.iter().map(line).collect::<Vec<_>>().join("\n")).expect("the file can be written");
+    write_file(&path, names.iter().map(line).collect::<Vec<_>>().join("\n"));
     path
 }
 
@@ -27,7 +27,7 @@ fn a_public_listener_without_tls_or_users_is_rejected_with_help() {
         let refused = cluster.try_start_with(1, ["--redis", &open]).assert_exit(2);
         refused.assert_stderr([&*open, "--redis-users FILE", "--redis-cert FILE", "127.0.0.1"]);
         let file = cluster.folder().join("outboard.toml");
-        std::fs::write(&file, format!("redis = \"{open}\"\n")).expect("the file can be written");
+        write_file(&file, format!("redis = \"{open}\"\n"));
         cluster.try_start_with(1, ["--config", utf8(&file)]).assert_exit(2).assert_stderr([&*open]);
     }
     // The node did not create a log.
@@ -134,7 +134,7 @@ fn the_config_file_can_set_the_listener_and_config_show_prints_the_origin_of_eac
     let in_file = free_addresses(1)[0];
     let by_flag = free_addresses(1)[0];
     let file = cluster.folder().join("node.toml");
-    std::fs::write(&file, format!("redis = \"{in_file}\"\ndurability = \"none\"\n")).expect("the file can be written");
+    write_file(&file, format!("redis = \"{in_file}\"\ndurability = \"none\"\n"));
     let shown = cluster.program().run(["config", "show", "--origin", "--config", utf8(&file)]).ok();
     let line = |key: &str| {
         let found = shown.text().lines().find(|line| line.split_whitespace().next() == Some(key));
@@ -142,10 +142,10 @@ fn the_config_file_can_set_the_listener_and_config_show_prints_the_origin_of_eac
     };
     assert!(line("redis").contains(&in_file.to_string()) && line("redis").contains("node.toml"), "{shown}");
     assert!(line("engine").contains("redis") && line("engine").contains("default"), "{shown}");
-    std::fs::write(&file, format!("redsi = \"{in_file}\"\n")).expect("the file can be written");
+    write_file(&file, format!("redsi = \"{in_file}\"\n"));
     cluster.try_start_with(1, ["--config", utf8(&file)]).assert_exit(2).assert_stderr(["redsi", "did you mean redis?"]);
     // A flag takes precedence over the file.
-    std::fs::write(&file, format!("redis = \"{in_file}\"\n")).expect("the file can be written");
+    write_file(&file, format!("redis = \"{in_file}\"\n"));
     let cluster = cluster.with_arguments(["--config", utf8(&file), "--redis", &by_flag.to_string()]).started();
     cluster.wait_for_log(1, &format!("Redis clients: {by_flag}"));
     assert!(Redis::connect(by_flag).is_ok() && Redis::connect(in_file).is_err());

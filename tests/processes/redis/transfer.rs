@@ -2,7 +2,7 @@
 //! `watch` and backups; and upgrades that lead through `kv`.
 
 use super::engine::{cluster, run};
-use outboard_tests::{Cluster, Redis, Reply, free_addresses, runtime, wait_for};
+use outboard_tests::{Cluster, Redis, Reply, free_addresses, runtime, wait_for, write_file};
 use serde_json::{Value, json};
 
 /// More elements than two pieces have.
@@ -223,7 +223,7 @@ fn the_cluster_returns_to_redis_if_the_step_after_kv_fails() {
     let cluster = cluster(1);
     cluster.run(["put", "a", "1"]).ok();
     let file = cluster.folder().join("refusing.wasm");
-    std::fs::write(&file, outboard_test_engines::misbehaving(b"sticks")).expect("writable");
+    write_file(&file, outboard_test_engines::misbehaving(b"sticks"));
     let upgrade = ["engine", "upgrade", &file.display().to_string(), "--trial", "0s", "--timeout", "120s"];
     cluster.run(upgrade).assert_exit(7).assert_stderr(["the cluster runs redis 0.3.0 again"]);
     assert_eq!(cluster.run(["scan", "--values"]).ok().text(), "a\t1");

@@ -2,7 +2,7 @@
 
 use super::engine::run;
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, Redis, RedisTools, Reply, wait_for};
+use outboard_tests::{Cluster, Redis, RedisTools, Reply, wait_for, write_file};
 use std::fs;
 
 fn user_line(cluster: &Cluster, name: &str, password: &str, role: &str) -> String {
@@ -11,7 +11,7 @@ fn user_line(cluster: &Cluster, name: &str, password: &str, role: &str) -> Strin
 }
 
 pub(super) fn write_users(cluster: &Cluster, text: &str) {
-    fs::write(cluster.folder().join("users"), text).expect("the file can be written");
+    write_file(cluster.folder().join("users"), text);
 }
 
 pub(super) fn start_with_users(cluster: Cluster, text: &str) -> Cluster {

@@ -3,7 +3,7 @@
 
 use super::{LIBRARIES, RELEASES, fixture};
 use outboard_sandbox::Digest;
-use outboard_tests::{files_below, root};
+use outboard_tests::{files_below, root, write_file};
 use outboard_wire::engine_version::is_older;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -108,6 +108,6 @@ fn record_manually() {
         let hash = source_hash(&root, &[&format!("engines/{name}")]);
         format!("{name} {} {hash}\n", version.expect("an engine has a version"))
     });
-    std::fs::write(fixture(&variable("RELEASE"), "engines.txt"), lines.concat()).expect("the file can be written");
-    std::fs::write(fixture(&variable("RELEASE"), "libraries.txt"), libraries(&root)).expect("the file can be written");
+    write_file(fixture(&variable("RELEASE"), "engines.txt"), lines.concat());
+    write_file(fixture(&variable("RELEASE"), "libraries.txt"), libraries(&root));
 }

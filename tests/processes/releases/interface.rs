@@ -4,7 +4,7 @@
 use super::{RELEASES, fixture};
 use crate::OUTBOARD;
 use crate::monitoring::get;
-use outboard_tests::{Cluster, Program, Reply, free_addresses, wait_for};
+use outboard_tests::{Cluster, Program, Reply, free_addresses, read, wait_for, write_file};
 use outboard_wire::hooks::Hook;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -135,7 +135,7 @@ fn the_interface_of_every_release_is_kept() {
     // Where two releases contradict each other, the later one stands.
     let mut promised = Interface::new();
     for release in RELEASES {
-        let text = std::fs::read_to_string(fixture(release, "interface.txt")).expect("the fixture exists");
+        let text = read(fixture(release, "interface.txt"));
         let items = text.lines().map(|line| line.rsplit_once(" = ").unwrap_or((line, ANY)));
         promised.extend(items.map(|(item, promise)| (item.to_owned(), promise.to_owned())));
     }
@@ -161,7 +161,7 @@ fn record_manually() {
     }
     let line = |(item, promise)| if promise == ANY { format!("{item}\n") } else { format!("{item} = {promise}\n") };
     let text: String = interface.into_iter().map(line).collect();
-    std::fs::write(fixture(&release, "interface.txt"), text).expect("the fixture can be written");
+    write_file(fixture(&release, "interface.txt"), text);
 }
 
 /// Runs a cluster of this program, and lists what it offers.

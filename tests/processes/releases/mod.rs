@@ -7,7 +7,7 @@ mod programs;
 mod protocol_1;
 mod public_items;
 
-use outboard_tests::root;
+use outboard_tests::{read_bytes, root};
 use std::io::Read;
 use std::path::PathBuf;
 
@@ -31,5 +31,5 @@ pub(crate) fn built_redis(release: &str) -> Vec<u8> {
 
 /// Returns the engine `kv-basic` that a release has built.
 pub(crate) fn built_kv_basic(release: &str) -> Vec<u8> {
-    std::fs::read(fixture(release, "kv-basic.wasm")).expect("the fixture exists")
+    read_bytes(fixture(release, "kv-basic.wasm"))
 }

@@ -5,7 +5,7 @@ use crate::OUTBOARD;
 use bytes::Bytes;
 use outboard_client::Context;
 use outboard_net::ClientConnection;
-use outboard_tests::{Cluster, runtime};
+use outboard_tests::{Cluster, read, runtime};
 use outboard_wire::client::{Response, ResponseFrame};
 
 /// A frame of the fixture. `SESSION` and `WATCHER` stand for the numbers that the node has chosen.
@@ -36,7 +36,7 @@ fn requests_for_data_are_served_and_others_get_an_error_that_the_old_client_can_
     let cluster = Cluster::start(OUTBOARD, 3);
     cluster.settled();
     let follower = cluster.address(cluster.leader() % 3 + 1);
-    let conversation = std::fs::read_to_string(fixture("cf07655", "protocol.txt")).expect("the fixture exists");
+    let conversation = read(fixture("cf07655", "protocol.txt"));
     let version = cluster.run(["--version"]).ok().text().to_owned();
     let (protocol, level) = (outboard_wire::VERSION, outboard_wire::FORMAT_LEVEL);
     let expected = format!("outboard {} (protocol {protocol}, format level {level})", env!("CARGO_PKG_VERSION"));

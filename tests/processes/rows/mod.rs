@@ -7,14 +7,14 @@ mod transfer;
 
 use crate::OUTBOARD;
 use crate::table_changes::Shop;
-use outboard_tests::{Cluster, CommandResult};
+use outboard_tests::{Cluster, CommandResult, write_file};
 use serde_json::Value;
 
 /// Starts a cluster whose first engine is this component.
 fn start(component: &[u8], nodes: usize) -> Cluster {
     let cluster = Cluster::create(OUTBOARD, nodes);
     let file = cluster.folder().join("engine.wasm");
-    std::fs::write(&file, component).expect("the file can be written");
+    write_file(&file, component);
     (1..=nodes).for_each(|n| outboard_test_engines::add_compiled(cluster.dir(n), component));
     cluster.with_engine(file.to_str().expect("the path is text")).with_redis().started()
 }

@@ -3,7 +3,7 @@
 use super::{export, import, import_with, run, shop, start};
 use crate::releases::built_redis;
 use outboard_test_engines::{CHORES, CHORES_KV};
-use outboard_tests::{Cluster, wait_for};
+use outboard_tests::{Cluster, wait_for, write_file};
 use serde_json::{Value, json};
 
 /// In the year 2100.
@@ -188,7 +188,7 @@ fn many_timers_are_imported_and_cancelled_once_despite_lost_leaders() {
     let mut cluster = start(CHORES_KV, 3);
     let pair = |number| line(1, &format!("TICK {number}"), json!({})) + &line(LATE_MS, "NOTE a", json!({}));
     let (file, leader) = (cluster.folder().join("timers.jsonl"), cluster.leader());
-    std::fs::write(&file, (0..30_000).map(pair).collect::<String>()).expect("the file can be written");
+    write_file(&file, (0..30_000).map(pair).collect::<String>());
     let importing = cluster.spawn(["import", &file.display().to_string()]);
     await_text(&cluster, "call TICKS", |ticks| !["", "0"].contains(&ticks));
     cluster.kill(leader);

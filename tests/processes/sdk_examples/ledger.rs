@@ -6,13 +6,13 @@ use crate::mistakes::under_load;
 use crate::samples::{example, sample};
 use outboard_sandbox::{Applier, Moment, Outcome};
 use outboard_store::{MemoryStore, Store, Transaction};
-use outboard_tests::Cluster;
+use outboard_tests::{Cluster, read_bytes};
 use std::collections::BTreeMap;
 
 /// Runs each command in an entry of its own. Returns its outcome and its fuel.
 fn run(engine: &str, commands: &[String]) -> Vec<(Outcome, u64)> {
     let sandbox = outboard_test_engines::sandbox();
-    let component = sandbox.admit(&std::fs::read(engine).expect("the component")).expect("an engine");
+    let component = sandbox.admit(&read_bytes(engine)).expect("an engine");
     let (mut applier, store) = (Applier::new(&sandbox, component, 1), MemoryStore::new());
     let entry = |(index, command): (u64, &String)| {
         let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();

@@ -9,7 +9,7 @@
 use super::{await_idle, documents, median, program, setting};
 use crate::space::bytes_in;
 use outboard_sim::random::Random;
-use outboard_tests::{Cluster, Redis, Reply, resident_kib, wait_for};
+use outboard_tests::{Cluster, Redis, Reply, read, resident_kib, wait_for};
 use std::io::Write;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -166,7 +166,7 @@ fn replace(cluster: &mut Cluster, values: &Values, keys: u64) -> f64 {
 
 /// The CPU time of a node, including that of threads that have ended.
 fn cpu_seconds(cluster: &Cluster, n: usize) -> f64 {
-    let stat = std::fs::read_to_string(format!("/proc/{}/stat", cluster.pid(n))).expect("the node is running");
+    let stat = read(format!("/proc/{}/stat", cluster.pid(n)));
     let (_, fields) = stat.rsplit_once(") ").expect("the name is in parentheses");
     fields.split(' ').skip(11).take(2).flat_map(str::parse::<f64>).sum::<f64>() / 100.0
 }

@@ -7,7 +7,7 @@ mod random;
 
 use crate::OUTBOARD;
 use outboard_client::{Client, ClientError};
-use outboard_tests::{Cluster, CommandResult, runtime};
+use outboard_tests::{Cluster, CommandResult, runtime, write_file};
 
 const FILLED: &str = "OPEN 1:70,2:5; IDS 4; PAID 3:9; DEBTS -42";
 
@@ -22,7 +22,7 @@ impl Shop {
     pub(crate) fn start(kind: &'static str, version: &str, nodes: usize) -> Shop {
         let cluster = Cluster::create(OUTBOARD, nodes);
         let file = cluster.folder().join("first.wasm");
-        std::fs::write(&file, outboard_test_engines::shop(&format!("{kind}::{version}"))).expect("it can be written");
+        write_file(&file, outboard_test_engines::shop(&format!("{kind}::{version}")));
         Shop { cluster: cluster.with_engine(&file.display().to_string()).started(), kind }
     }
 

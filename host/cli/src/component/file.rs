@@ -84,6 +84,7 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use outboard_test_support::write_file;
 
     #[test]
     fn a_mistyped_engine_gets_the_nearest_suggested() {
@@ -99,9 +100,9 @@ mod tests {
     #[test]
     fn files_that_are_not_valid_webassembly_are_rejected() {
         let file = tempfile::NamedTempFile::new().expect("a file");
-        std::fs::write(file.path(), "hello").expect("writable");
+        write_file(file.path(), "hello");
         assert_eq!(from_file(file.path()).expect_err("garbage").code.exit(), 7);
-        std::fs::write(file.path(), b"\0asm\x01\0\0\0\x01\x7f").expect("writable");
+        write_file(file.path(), b"\0asm\x01\0\0\0\x01\x7f");
         assert_eq!(from_file(file.path()).expect_err("a damaged module").code, Code::NotAnEngine);
     }
 

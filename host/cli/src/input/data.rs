@@ -81,6 +81,7 @@ fn read_bounded(from: &mut impl Read, path: &Path) -> Result<Vec<u8>, CliError> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use outboard_test_support::write_file;
 
     #[test]
     fn every_form_of_input_is_understood() {
@@ -106,7 +107,7 @@ mod tests {
             (LONG_VALUE_BYTES_MAX, Some(Code::InvalidRequest), None),
             (LONG_VALUE_BYTES_MAX + 1, Some(Code::InvalidRequest), Some(Code::InvalidRequest)),
         ] {
-            std::fs::write(file.path(), vec![b'x'; bytes]).expect("writable");
+            write_file(file.path(), vec![b'x'; bytes]);
             let plain = Encoding::default();
             assert_eq!((code(plain.key(argument)), code(plain.value(argument))), (key, value), "{bytes}");
         }
@@ -115,7 +116,7 @@ mod tests {
     #[test]
     fn a_file_is_read_whole_and_a_missing_one_is_named() {
         let file = tempfile::NamedTempFile::new().expect("a file");
-        std::fs::write(file.path(), b"\0 bytes\n").expect("writable");
+        write_file(file.path(), b"\0 bytes\n");
         let argument = format!("@{}", file.path().display());
         assert_eq!(Encoding::default().read(OsStr::new(&argument)).expect("a file"), b"\0 bytes\n");
         let error = Encoding::default().read(OsStr::new("@/no/such/file")).expect_err("no file");

@@ -141,6 +141,7 @@ fn resolved(path: &Path) -> PathBuf {
 mod tests {
     use super::*;
     use outboard_identity::ClusterId;
+    use outboard_test_support::{read, temp_dir, write_file};
 
     const LINE: &str = "c-00000000000000000000000007 oslo\n";
 
@@ -150,12 +151,12 @@ mod tests {
 
     #[test]
     fn a_machine_founds_one_cluster_and_runs_no_other() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         let (path, dir) = (folder.path().join("state/cluster"), folder.path().join("data"));
         let open = || ClusterFile::open(&path, &dir).expect("readable");
         open().check_founding().and_then(|()| open().check_writable()).expect("a new machine");
         open().record(&node(7)).expect("writable");
-        assert_eq!(fs::read_to_string(&path).expect("written"), LINE);
+        assert_eq!(read(&path), LINE);
         let refused = open().check_founding().expect_err("a second cluster");
         assert!(refused.code.exit() == 6 && refused.help.is_some_and(|help| help.contains("member replace oslo")));
         open().check_resident(&node(7)).expect("its own");
@@ -164,10 +165,10 @@ mod tests {
 
     #[test]
     fn a_file_with_other_content_forbids_founding_and_is_never_overwritten() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         let (path, dir) = (folder.path().join("cluster"), folder.path().join("data"));
         for content in [&b""[..], b"memory = '1GiB'\n", b"\xff\x00"] {
-            fs::write(&path, content).expect("writable");
+            write_file(&path, content);
             let file = ClusterFile::open(&path, &dir).expect("readable");
             assert!(file.check_founding().is_err());
             assert_eq!(file.record(&node(7)).is_ok(), content.is_empty());
@@ -177,7 +178,7 @@ mod tests {
 
     #[test]
     fn a_file_in_the_data_directory_is_refused_by_any_path() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         let dir = folder.path().join("data");
         let is_refused = |path: &str| ClusterFile::open(&folder.path().join(path), &dir).is_err();
         assert!(is_refused("data/cluster") && is_refused("other/../data/cluster") && !is_refused("data.cluster"));

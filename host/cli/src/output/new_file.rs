@@ -88,6 +88,7 @@ fn folder(file: &Path) -> &Path {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use outboard_test_support::{read_bytes, temp_dir, write_file};
 
     #[test]
     fn a_device_is_not_replaced_by_a_file() {
@@ -96,18 +97,18 @@ mod tests {
 
     #[test]
     fn a_file_is_replaced_only_by_a_complete_one() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         let path = folder.path().join("result");
-        std::fs::write(&path, "old").expect("writable");
+        write_file(&path, "old");
         let mut incomplete = NewFile::create(&path).expect("writable");
         incomplete.write_all(b"ne").expect("writable");
         drop(incomplete);
-        assert_eq!(std::fs::read(&path).expect("still there"), b"old");
+        assert_eq!(read_bytes(&path), b"old");
         assert_eq!(std::fs::read_dir(folder.path()).expect("the directory").count(), 1);
         let mut complete = NewFile::create(&path).expect("writable");
         complete.write_all(b"new").expect("writable");
         complete.finish().expect("renamed");
-        assert_eq!(std::fs::read(&path).expect("replaced"), b"new");
+        assert_eq!(read_bytes(&path), b"new");
         assert!(NewFile::create(Path::new("..")).is_err());
     }
 }

@@ -75,42 +75,11 @@ fn run(cli: Cli) -> Result<(), CliError> {
     hint::set_json(log_format == Some(LogFormat::Json));
     logging::start(log_format, is_dev, global.verbose, global.quiet);
     let mut out = Output::stdout(global.output);
-    // These commands do not need the runtime below: a node starts its own threads.
-    match command {
-        Command::Explain(args) => return commands::explain::run(&args, &mut out),
-        Command::Completions(args) => return commands::manual::completions(&args, Cli::command(), &mut out),
-        Command::Man(args) => return commands::manual::man(&args, Cli::command(), &mut out),
-        Command::Precompile(args) => return commands::precompile::run(&args),
-        Command::Start(args) => return commands::start::run(args, None, &global),
-        Command::Join(args) => return commands::join::run(&global, args, &mut out),
-        Command::Demo(_)
-        | Command::Get(_)
-        | Command::Put(_)
-        | Command::Del(_)
-        | Command::Scan(_)
-        | Command::Watch(_)
-        | Command::Call(_)
-        | Command::Table(_)
-        | Command::Timer(_)
-        | Command::Import(_)
-        | Command::Export(_)
-        | Command::Backup(_)
-        | Command::Status
-        | Command::Top(_)
-        | Command::Debug(_)
-        | Command::Shell(_)
-        | Command::Bench(_)
-        | Command::Engine(_)
-        | Command::Leader(_)
-        | Command::Time(_)
-        | Command::Limits(_)
-        | Command::Member(_)
-        | Command::Token(_)
-        | Command::Client(_)
-        | Command::Cluster(_)
-        | Command::Recover(_)
-        | Command::Config(_)
-        | Command::Redis(_) => {}
+    // These commands must not run in the runtime below: a node starts its own threads.
+    if let Command::Start(args) = command {
+        return commands::start::run(args, None, &global);
+    } else if let Command::Join(args) = command {
+        return commands::join::run(&global, args, &mut out);
     }
     // For a client, one thread is faster than several. It also leaves the other CPU cores to the
     // nodes on this machine.
@@ -122,7 +91,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
     out.flush()
 }
 
-/// Runs a command that needs the async runtime.
+/// Runs a command that is not `start` or `join`.
 async fn dispatch(global: &Global, command: Command, out: &mut Output) -> Result<(), CliError> {
     let shown_by = |command| move |error: CliError| error.outcome_shown_by(command);
     match command {
@@ -160,8 +129,7 @@ async fn dispatch(global: &Global, command: Command, out: &mut Output) -> Result
         Command::Completions(args) => commands::manual::completions(&args, Cli::command(), out),
         Command::Man(args) => commands::manual::man(&args, Cli::command(), out),
         Command::Precompile(args) => commands::precompile::run(&args),
-        Command::Start(args) => commands::start::run(args, None, global),
-        Command::Join(args) => commands::join::run(global, args, out),
+        Command::Start(_) | Command::Join(_) => unreachable!("`run` starts nodes"),
     }
 }
 

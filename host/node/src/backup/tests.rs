@@ -8,6 +8,7 @@ use crate::data_dir::create::{NodeSpec, is_vacant};
 use crate::data_dir::folder::holds_node;
 use outboard_state::backup::write;
 use outboard_store::{DiskStore, Store, Table, View};
+use outboard_test_support::temp_dir;
 use samples::*;
 use std::path::Path;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ fn restore(dir: &Path, bytes: &[u8]) -> Result<BackupSummary, RestoreError> {
 
 #[test]
 fn a_restored_node_has_the_records_and_its_log_begins_after_them() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let dir = folder.path().join("n1");
     restore(&dir, &parts(&info("c-1"), 3_000).concat()).expect("restored");
     assert!(holds_node(&dir) && !dir.join("restoring").exists());
@@ -36,7 +37,7 @@ fn a_restored_node_has_the_records_and_its_log_begins_after_them() {
 
 #[test]
 fn a_damaged_backup_leaves_nothing_behind() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let new = folder.path().join("new");
     let empty = folder.path().join("empty");
     std::fs::create_dir(&empty).expect("writable");
@@ -52,7 +53,7 @@ fn a_damaged_backup_leaves_nothing_behind() {
 
 #[test]
 fn a_killed_restore_leaves_no_usable_node_and_can_be_repeated() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let dir = folder.path().join("n1");
     let node = NodeSpec { name: "n1".to_owned(), address: "127.0.0.1:4410".to_owned() };
     let bytes = parts(&info("c-1"), 3_000).concat();

@@ -172,15 +172,16 @@ fn read(path: &Path) -> io::Result<Option<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use outboard_test_support::{temp_dir, write_file};
 
     fn create_tables(dir: &Path, content: &str) {
         fs::create_dir(dir.join("tables")).expect("there are no tables");
-        fs::write(dir.join("tables/file"), content).expect("writable");
+        write_file(dir.join("tables/file"), content);
     }
 
     #[test]
     fn tables_are_moved_once_and_kept_until_they_are_deleted() {
-        let dir = tempfile::tempdir().expect("a directory");
+        let dir = temp_dir();
         let damaged = DamagedTables::in_dir(dir.path());
         create_tables(dir.path(), "old");
         assert_eq!(damaged.set_aside().expect("nothing to do"), None);
@@ -198,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_start_continues_after_a_crash_that_followed_the_move() {
-        let dir = tempfile::tempdir().expect("a directory");
+        let dir = temp_dir();
         let damaged = DamagedTables::in_dir(dir.path());
         create_tables(dir.path(), "old");
         damaged.record("a flipped bit").expect("writable");
@@ -209,7 +210,7 @@ mod tests {
 
     #[test]
     fn a_disk_that_damages_every_replacement_ends_the_repair() {
-        let dir = tempfile::tempdir().expect("a directory");
+        let dir = temp_dir();
         let damaged = DamagedTables::in_dir(dir.path());
         for copy in 1..=COPIES_MAX + 1 {
             create_tables(dir.path(), "damaged");

@@ -199,6 +199,7 @@ fn default_reserve(total: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use outboard_test_support::temp_dir;
 
     const MIB: u64 = 1 << 20;
     const GIB: u64 = 1 << 30;
@@ -227,7 +228,7 @@ mod tests {
 
     #[test]
     fn the_default_reserve_leaves_room_for_merging_and_one_that_was_chosen_is_kept() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         let reserve = |chosen, merge| {
             let disk = NodeDisk::new(folder.path(), chosen);
             disk.measure(merge).expect("measured").reserve
@@ -242,7 +243,7 @@ mod tests {
 
     #[test]
     fn the_ballast_counts_as_free_and_is_given_up_only_when_little_else_is() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         let free = NodeDisk::new(folder.path(), None).measure(0).expect("measured").free;
         let ballast = || folder.path().join(BALLAST);
 

@@ -86,21 +86,22 @@ fn explain(dir: &Path, why: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use outboard_test_support::{temp_dir, write_file};
 
     #[test]
     fn a_cluster_is_new_for_ten_minutes_from_its_first_start_whatever_the_clock_does() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         let at = |seconds| new_for(folder.path(), UNIX_EPOCH + Duration::from_secs(seconds)).as_secs();
         assert_eq!(at(5_000), 0, "the node has joined, or is from an earlier release");
         mark_founded(folder.path()).expect("writable");
         assert_eq!([5_000, 5_100, 5_600, 90_000, 1_000].map(at), [600, 500, 0, 0, 0]);
-        fs::write(folder.path().join(FOUNDED), "damaged").expect("writable");
+        write_file(folder.path().join(FOUNDED), "damaged");
         assert_eq!(at(5_000), 0);
     }
 
     #[test]
     fn a_fence_holds_until_it_is_deleted_and_the_cluster_is_then_no_longer_new() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         mark_founded(folder.path()).expect("writable");
         let told = raise(folder.path(), "another cluster calls");
         assert_eq!(check(folder.path()).expect_err("fenced").to_string(), told);

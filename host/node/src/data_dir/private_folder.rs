@@ -79,6 +79,7 @@ fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use outboard_test_support::{read_bytes, temp_dir, write_file};
 
     fn mode(path: &Path) -> u32 {
         fs::symlink_metadata(path).expect("it is there").permissions().mode() & 0o777
@@ -86,7 +87,7 @@ mod tests {
 
     #[test]
     fn a_folder_that_others_could_read_is_closed_to_them_with_all_that_it_holds() {
-        let home = tempfile::tempdir().expect("a directory");
+        let home = temp_dir();
         let log = home.path().join("log");
         let segment = log.join("1.seg");
         fs::create_dir(&log).and_then(|()| fs::write(&segment, "values")).expect("written");
@@ -99,10 +100,10 @@ mod tests {
 
     #[test]
     fn a_link_to_a_folder_elsewhere_is_refused_and_nothing_there_is_touched() {
-        let home = tempfile::tempdir().expect("a directory");
-        let elsewhere = tempfile::tempdir().expect("a directory");
+        let home = temp_dir();
+        let elsewhere = temp_dir();
         let file = elsewhere.path().join("precious");
-        fs::write(&file, "data").expect("written");
+        write_file(&file, "data");
         fs::set_permissions(&file, Permissions::from_mode(0o644)).expect("allowed");
         for name in NO_LINKS {
             let link = home.path().join(name);
@@ -113,6 +114,6 @@ mod tests {
         }
         std::os::unix::fs::symlink(elsewhere.path(), home.path().join("log")).expect("linked");
         protect(home.path()).expect("the log may lie on another disk");
-        assert_eq!((mode(&file), fs::read(&file).expect("still there")), (0o644, b"data".to_vec()));
+        assert_eq!((mode(&file), read_bytes(&file)), (0o644, b"data".to_vec()));
     }
 }

@@ -6,6 +6,7 @@ use super::folder::*;
 use crate::error::StartError;
 use outboard_identity::Authority;
 use outboard_raft::NodeId;
+use outboard_test_support::{temp_dir, write_file};
 use std::net::SocketAddr;
 
 fn plan(nodes: &[(&str, &str)]) -> Vec<NodeSpec> {
@@ -14,7 +15,7 @@ fn plan(nodes: &[(&str, &str)]) -> Vec<NodeSpec> {
 
 #[test]
 fn every_node_of_a_formed_cluster_finds_itself_and_the_others() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let out = folder.path().join("cluster");
     let formed = create_cluster(&out, &plan(&[("n1", "127.0.0.1:4410"), ("n2", "127.0.0.1:4411")])).expect("formed");
     let second = DataFolder::open(&formed.node_dirs[1]).expect("a data directory");
@@ -26,8 +27,8 @@ fn every_node_of_a_formed_cluster_finds_itself_and_the_others() {
 
 #[test]
 fn a_folder_that_holds_something_is_left_alone() {
-    let folder = tempfile::tempdir().expect("a directory");
-    std::fs::write(folder.path().join("mine"), "x").expect("writable");
+    let folder = temp_dir();
+    write_file(folder.path().join("mine"), "x");
     let error = create_cluster(folder.path(), &plan(&[("n1", "127.0.0.1:4410")])).expect_err("not empty");
     assert!(matches!(error, FormError::NotEmpty(_)));
     assert_eq!(std::fs::read_dir(folder.path()).expect("the directory").count(), 1);
@@ -46,7 +47,7 @@ fn invalid_cluster_plans_are_rejected_with_the_reason() {
 
 #[test]
 fn a_folder_of_two_clusters_is_refused() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let formed =
         |name| form_with(&folder.path().join(name), &plan(&[("n1", "h:1")]), Signing::Offline).expect("formed");
     let one = formed("one");
@@ -59,7 +60,7 @@ fn a_folder_of_two_clusters_is_refused() {
 
 #[test]
 fn an_interrupted_cluster_creation_continues_with_the_same_authority() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let dir = folder.path().join("n1");
     let node = plan(&[("n1", "127.0.0.1:4410")]).remove(0);
     let first = FirstNodeSetup::begin(&dir, &node).expect("begun");
@@ -74,7 +75,7 @@ fn an_interrupted_cluster_creation_continues_with_the_same_authority() {
 
 #[test]
 fn the_directory_of_a_removed_node_cannot_be_opened() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let formed = create_cluster(&folder.path().join("one"), &plan(&[("n1", "h:1")])).expect("formed");
     mark_removed(&formed.node_dirs[0], "n1 was removed").expect("writable");
     Authority::delete(&formed.node_dirs[0].join(AUTHORITY)).expect("writable");
@@ -85,7 +86,7 @@ fn the_directory_of_a_removed_node_cannot_be_opened() {
 
 #[test]
 fn an_incomplete_authority_is_ignored_and_can_be_saved_again() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let formed = create_cluster(&folder.path().join("one"), &plan(&[("n1", "h:1")])).expect("formed");
     let dir = &formed.node_dirs[0];
     let home = formed.node_dirs[0].join(AUTHORITY);
@@ -103,13 +104,13 @@ fn an_incomplete_authority_is_ignored_and_can_be_saved_again() {
 
 #[test]
 fn a_folder_of_the_format_before_is_read() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let formed = form_with(&folder.path().join("one"), &plan(&[("n1", "h:1")]), Signing::Offline).expect("formed");
     let path = formed.node_dirs[0].join(NODE_FILE);
     let members = "[[members]]\nid = 1\nname = \"oslo\"\naddress = \"h:1\"\n";
     let text = format!("format = 1\ncluster = \"{}\"\nnode = 1\n{members}", formed.cluster);
-    std::fs::write(&path, &text).expect("writable");
+    write_file(&path, &text);
     assert_eq!(DataFolder::open(&formed.node_dirs[0]).expect("a node").own.name, "oslo");
-    std::fs::write(&path, text.replace("format = 1", "format = 9\nunknown = 1")).expect("writable");
+    write_file(&path, text.replace("format = 1", "format = 9\nunknown = 1"));
     assert!(matches!(DataFolder::open(&formed.node_dirs[0]), Err(StartError::NewerFormat(_))));
 }

@@ -18,6 +18,7 @@ use crate::halt::HaltKind;
 use crate::inspect::record;
 use outboard_raft::{NodeId, Term};
 use outboard_store::MemoryStore;
+use outboard_test_support::temp_dir;
 use outboard_wire::command::{Digest, EngineReadiness, Owner, RequestId, Upgrade};
 use outboard_wire::{Blob, FORMAT_LEVEL};
 use std::collections::BTreeMap;
@@ -36,7 +37,7 @@ struct TestMachine {
 
 impl TestMachine {
     fn new() -> TestMachine {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         let store = Arc::new(MemoryStore::new());
         let machine = open(&folder, store.clone());
         TestMachine { machine, queue: VecDeque::new(), waiting: BTreeMap::new(), next: 1, folder, store }
@@ -378,7 +379,7 @@ fn an_engine_switch_waits_for_its_component_even_if_the_running_one_has_just_arr
     assert_eq!(machine.apply(Command::EngineStage(chaos.clone())), Response::Done);
     machine.report_all_ready(&chaos);
     // This is the state after a snapshot: the tables are complete, but the components are missing.
-    machine.folder = tempfile::tempdir().expect("a directory");
+    machine.folder = temp_dir();
     machine.reopen();
     machine.insert(outboard_embedded::KV);
     machine.push(1_000, engine_command(&["SET", "a", "1"]));

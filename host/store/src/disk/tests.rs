@@ -1,6 +1,7 @@
 //! Tests of the store on disk that need access to its internals: an install that is interrupted at
 //! each step, and failed writes.
 
+use outboard_test_support::{temp_dir, write_file};
 use std::{
     collections::BTreeMap,
     fs, io,
@@ -48,7 +49,7 @@ fn copy(from: &Path, to: &Path) {
     for (file, bytes) in files {
         let target = to.join(file);
         fs::create_dir_all(target.parent().expect("it is in a directory")).expect("a directory can be made");
-        fs::write(target, bytes).expect("a file can be written");
+        write_file(target, bytes);
     }
 }
 
@@ -72,7 +73,7 @@ fn read(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 
 #[test]
 fn an_install_cut_short_at_any_step_leaves_the_old_or_the_new() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let path = folder.path().join("tables");
     let store = DiskStore::open(&path, options()).expect("opens");
     put(&store, 1, "old", "1").expect("commits");
@@ -121,7 +122,7 @@ fn an_install_cut_short_at_any_step_leaves_the_old_or_the_new() {
 
 #[test]
 fn after_a_failed_write_the_store_is_halted_and_still_read() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let store = DiskStore::open(folder.path().join("tables"), options()).expect("opens");
     put(&store, 1, "a", "1").expect("commits");
 
@@ -143,7 +144,7 @@ fn after_a_failed_write_the_store_is_halted_and_still_read() {
 
 #[test]
 fn a_halted_store_reports_its_first_failure() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let store = DiskStore::open(folder.path().join("tables"), options()).expect("opens");
     store.halt(error::classify_io("first", io::ErrorKind::PermissionDenied.into()));
     store.halt(error::classify_io("second", io::ErrorKind::StorageFull.into()));
@@ -157,7 +158,7 @@ const COMMITS: u64 = 12;
 
 #[test]
 fn a_kill_leaves_what_was_persisted_or_a_later_commit_whole() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let store = DiskStore::open(folder.path().join("tables"), options()).expect("opens");
     let mut persisted = 0;
     let mut before = BTreeMap::from([(0, records(&store))]);
@@ -185,7 +186,7 @@ fn a_kill_leaves_what_was_persisted_or_a_later_commit_whole() {
 
 #[test]
 fn write_buffers_stay_within_their_bound_whatever_the_size_of_a_commit() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let store = DiskStore::open(folder.path().join("tables"), options()).expect("opens");
     let bound = 5 * options().write_buffer_bytes;
     let mut applied = 0;
@@ -203,7 +204,7 @@ fn write_buffers_stay_within_their_bound_whatever_the_size_of_a_commit() {
 
 #[test]
 fn a_long_walk_over_all_records_sees_its_state_and_keeps_no_write_buffer_from_being_freed() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let store = DiskStore::open(folder.path().join("tables"), options()).expect("opens");
     put(&store, 1, "a", "1").expect("commits");
     put(&store, 2, "b", "1").expect("commits");

@@ -421,10 +421,11 @@ impl Tree {
 mod tests {
     use super::*;
     use crate::Table;
+    use outboard_test_support::temp_dir;
 
     #[test]
     fn a_key_that_is_written_and_deleted_many_times_counts_as_one_deletion() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         let tree = Tree::open(folder.path(), &Options::default()).expect("a new tree");
         let table = Table::engine(1, 0);
         for applied in 1..10 {
@@ -440,7 +441,7 @@ mod tests {
     /// No file is written here, so a lookup finds only what is still in memory.
     #[test]
     fn a_full_buffer_stays_in_memory_after_a_small_one_but_not_after_another_full_one() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         let options = Options { write_buffer_bytes: 10_000, ..Options::default() };
         let tree = Tree::open(folder.path(), &options).expect("a new tree");
         let table = Table::engine(1, 0);

@@ -159,16 +159,16 @@ fn open_uncached(path: &Path) -> io::Result<File> {
 mod tests {
     use super::*;
     use crate::{DiskStore, Options};
-    use std::fs;
+    use outboard_test_support::{read_bytes, temp_dir, write_file};
 
     #[test]
     fn damage_at_the_end_of_a_file_is_found_without_reading_all_of_it() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         drop(DiskStore::open(folder.path(), Options::default()).expect("new tables"));
         let path = listed_files(&folder.path().join("1")).expect("a known format").remove(0).path;
-        let good = fs::read(&path).expect("a listed file");
+        let good = read_bytes(&path);
         let is_intact = |bytes: &[u8]| {
-            fs::write(&path, bytes).expect("writable");
+            write_file(&path, bytes);
             has_intact_contents(&mut File::open(&path).expect("written"), bytes.len() as u64).expect("readable")
         };
         assert!(is_intact(&good));

@@ -1,5 +1,6 @@
 //! Tests of damaged files.
 
+use outboard_test_support::{read_bytes, temp_dir, write_file};
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -34,7 +35,7 @@ fn filled(path: &Path) -> DiskStore {
 fn files_of(path: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut files = Vec::new();
     list(path, &mut files);
-    files.into_iter().map(|file| (file.clone(), fs::read(file).expect("reads"))).collect()
+    files.into_iter().map(|file| (file.clone(), read_bytes(file))).collect()
 }
 
 /// A file with single bits flipped, truncated, emptied and deleted.
@@ -56,7 +57,7 @@ fn write_or_delete(file: &Path, bytes: Option<&[u8]>) {
 
 #[test]
 fn damage_in_any_file_is_found_before_the_store_opens_and_nothing_is_changed() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let path = folder.path().join("tables");
     let latest = contents(filled(&path).view());
     // This removes the files that are no longer valid.
@@ -80,7 +81,7 @@ fn damage_in_any_file_is_found_before_the_store_opens_and_nothing_is_changed() {
 
 #[test]
 fn a_check_of_an_open_store_finds_damage_in_each_sorted_file_although_no_read_needs_it() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let path = folder.path().join("tables");
     drop(filled(&path));
     let store = open(&path);
@@ -106,12 +107,12 @@ fn a_check_of_an_open_store_finds_damage_in_each_sorted_file_although_no_read_ne
 
 #[test]
 fn a_list_of_files_that_is_damaged_while_the_store_is_open_is_written_again() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let path = folder.path().join("tables");
     drop(filled(&path));
     let store = open(&path);
     let latest = contents(store.view());
-    fs::write(path.join("2/tree/current"), "damaged").expect("writes");
+    write_file(path.join("2/tree/current"), "damaged");
     store.check_files(&mut |_| true).expect("no record is lost");
     store.persist().expect("persists");
     drop(store);
@@ -120,14 +121,14 @@ fn a_list_of_files_that_is_damaged_while_the_store_is_open_is_written_again() {
 
 #[test]
 fn a_merge_that_meets_a_damaged_block_reports_damage_and_not_a_failed_write() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let path = folder.path().join("tables");
     drop(filled(&path));
     let store = open(&path);
     for (file, mut bytes) in files_of(&path) {
         if let Some(position) = bytes.windows(7).position(|value| value == b"another") {
             bytes[position] ^= 1;
-            fs::write(file, bytes).expect("writes");
+            write_file(file, bytes);
         }
     }
     let failed = (COMMITS + 2..COMMITS + 200).find_map(|applied| {

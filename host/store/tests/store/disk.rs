@@ -1,5 +1,6 @@
 //! Tests of opening different kinds of directories, and of valid and invalid installs.
 
+use outboard_test_support::{read, temp_dir, write_file};
 use std::{fs, os::unix::fs::PermissionsExt};
 
 use bytes::Bytes;
@@ -11,7 +12,7 @@ const TABLE: Table = Table::engine(1, 0);
 
 #[test]
 fn an_open_store_is_locked_until_its_last_view_is_dropped() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let store = open(folder.path());
     let view = store.view();
     drop(store);
@@ -25,9 +26,9 @@ fn an_open_store_is_locked_until_its_last_view_is_dropped() {
 
 #[test]
 fn a_folder_with_other_files_is_left_alone() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     for (name, others) in [("notes.txt", 1), ("01", 2), ("1.new.bak", 3)] {
-        fs::write(folder.path().join(name), "mine").expect("writes");
+        write_file(folder.path().join(name), "mine");
         match DiskStore::open(folder.path(), small()) {
             Err(StoreError::NotAStore { .. }) => {}
             other => panic!("opened: {:?}", other.map(drop)),
@@ -38,23 +39,23 @@ fn a_folder_with_other_files_is_left_alone() {
 
 #[test]
 fn a_file_at_the_path_of_the_tables_is_reported() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let file = folder.path().join("tables");
-    fs::write(&file, "mine").expect("writes");
+    write_file(&file, "mine");
     let error = DiskStore::open(&file, small()).map(drop).expect_err("it is a file");
     assert_eq!(error.to_string(), format!("{} does not hold Outboard's tables: it is a file", file.display()));
 }
 
 #[test]
 fn a_directory_that_cannot_be_written_is_reported() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o500)).expect("sets");
     let writable = fs::write(folder.path().join("probe"), "").is_ok();
     if writable {
         // This user may write everywhere. Creating a directory below a file fails for every user.
         fs::remove_file(folder.path().join("probe")).expect("removes");
         fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o700)).expect("sets");
-        fs::write(folder.path().join("file"), "").expect("writes");
+        write_file(folder.path().join("file"), "");
         let error = DiskStore::open(folder.path().join("file/tables"), small()).map(drop).expect_err("no directory");
         assert!(matches!(error, StoreError::NotAStore { .. } | StoreError::Io { .. }), "{error}");
     } else {
@@ -65,9 +66,9 @@ fn a_directory_that_cannot_be_written_is_reported() {
 
 #[test]
 fn a_store_whose_creation_was_interrupted_is_created_again() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     fs::create_dir_all(folder.path().join("1.new/tree/tables")).expect("makes");
-    fs::write(folder.path().join("1.new/tree/v0"), "half a vers").expect("writes");
+    write_file(folder.path().join("1.new/tree/v0"), "half a vers");
     let store = open(folder.path());
     commit(&store, 1, &[(TABLE, b"a", Some(b"1"))]);
     assert_eq!(store.applied(), 1);
@@ -75,7 +76,7 @@ fn a_store_whose_creation_was_interrupted_is_created_again() {
 
 #[test]
 fn what_was_persisted_is_there_when_the_store_is_opened_again() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let store = open(folder.path());
     commit(&store, 7, &[(TABLE, b"a", Some(b"1"))]);
     assert_eq!(store.persist().expect("persists"), 7);
@@ -87,7 +88,7 @@ fn what_was_persisted_is_there_when_the_store_is_opened_again() {
 
 #[test]
 fn a_snapshot_that_breaks_the_rules_is_refused_and_changes_nothing() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let disk = open(folder.path());
     let memory = MemoryStore::new();
     let record = |table: Table, key: &[u8]| Ok((table, Bytes::copy_from_slice(key), Bytes::from_static(b"2")));
@@ -117,7 +118,7 @@ fn a_snapshot_that_breaks_the_rules_is_refused_and_changes_nothing() {
 
 #[test]
 fn installs_follow_one_another_and_last() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     for round in 1..=4u8 {
         let store = open(folder.path());
         assert_eq!(store.applied(), u64::from(round - 1) * 10);
@@ -135,11 +136,11 @@ fn installs_follow_one_another_and_last() {
 #[cfg(target_os = "linux")]
 fn a_lookup_reads_only_a_few_small_blocks_if_the_filter_of_its_file_does_not_fit_the_cache() {
     let bytes_read = || -> u64 {
-        let counters = fs::read_to_string("/proc/thread-self/io").expect("the kernel counts reads");
+        let counters = read("/proc/thread-self/io");
         counters.split_whitespace().nth(1).and_then(|bytes| bytes.parse().ok()).expect("the first counter")
     };
     let key = |number: u32| Bytes::from(format!("key:{number:012}"));
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let options = outboard_store::Options { cache_bytes: 64 << 10, ..small() };
     let store = DiskStore::open(folder.path(), options.clone()).expect("opens");
     store.install(1, &mut (0..100_000).map(|number| Ok((TABLE, key(number), key(number))))).expect("installs");

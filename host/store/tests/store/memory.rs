@@ -1,5 +1,6 @@
 //! The memory of a store with values that compress so well that all of them would fit into one file.
 
+use outboard_test_support::{read, temp_dir};
 use std::{fs, process::Command};
 
 use bytes::Bytes;
@@ -21,12 +22,12 @@ fn merging_reading_and_installing_many_zeros_takes_the_memory_of_a_few_values() 
         return assert!(status.expect("the test starts").success());
     }
     let check_peak = |work: &str| {
-        let status = fs::read_to_string("/proc/self/status").expect("the kernel reports memory");
+        let status = read("/proc/self/status");
         let kib = status.split("VmHWM:").nth(1).and_then(|rest| rest.split_whitespace().next()?.parse::<u64>().ok());
         let mib = kib.expect("there is a peak") >> 10;
         assert!(mib < 450, "{work} has taken {mib} MiB");
     };
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let options = Options { cache_bytes: 32 << 20, write_buffer_bytes: 8 << 20, ..Options::default() };
     let store = DiskStore::open(folder.path(), options).expect("opens");
     let zeros = Bytes::from(vec![0; 16 << 20]);

@@ -1,5 +1,6 @@
 //! Scans among many deleted records: their work is bounded, and their results are right.
 
+use outboard_test_support::temp_dir;
 use std::sync::Arc;
 
 use outboard_store::{Batch, DiskStore, MemoryStore, Options, Store, Table, Transaction, View};
@@ -73,7 +74,7 @@ fn a_transaction_skips_each_deletion_at_most_twice_however_often_it_scans() {
     ];
     for (shape, is_live) in shapes.into_iter().enumerate() {
         for place in [Place::Buffers, Place::Files, Place::FilesAfterRestart] {
-            let folder = tempfile::tempdir().expect("a directory");
+            let folder = temp_dir();
             let view = among_deleted(&folder, is_live, place, false);
             for reverse in [false, true] {
                 let before = view.skipped();
@@ -96,7 +97,7 @@ fn a_transaction_skips_each_deletion_at_most_twice_however_often_it_scans() {
 #[test]
 fn later_scans_jump_over_the_gaps_that_one_has_found() {
     for reverse in [false, true] {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         let view = among_deleted(&folder, |key| key % 400 == 0, Place::Buffers, true);
         let skipped = [0, 1].map(|_| {
             let before = view.skipped();

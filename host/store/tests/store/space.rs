@@ -1,5 +1,6 @@
 //! Tests that the disk space of deleted records is freed.
 
+use outboard_test_support::temp_dir;
 use std::{
     path::Path,
     time::{Duration, Instant},
@@ -76,7 +77,7 @@ fn until_below(folder: &Path, bytes: u64) -> u64 {
 #[test]
 #[ignore = "slow"]
 fn deletions_all_over_the_tables_give_their_space_back_though_nothing_else_is_written() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let store = DiskStore::open(folder.path(), options()).expect("opens");
     store.save_space(true);
     fill(&store, 0..600);
@@ -101,7 +102,7 @@ fn deletions_all_over_the_tables_give_their_space_back_though_nothing_else_is_wr
 #[test]
 #[ignore = "slow"]
 fn a_few_deletions_all_over_the_tables_are_given_back_without_much_space() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let store = DiskStore::open(folder.path(), options()).expect("opens");
     fill(&store, 0..600);
     store.persist().expect("persists");
@@ -120,7 +121,7 @@ fn a_few_deletions_all_over_the_tables_are_given_back_without_much_space() {
 #[test]
 #[ignore = "slow"]
 fn the_space_of_deleted_records_is_freed_in_all_runs() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let options = Options { write_buffer_bytes: 256 << 10, file_bytes: 128 << 10, ..options() };
     let store = DiskStore::open(folder.path(), options).expect("opens");
     fill(&store, 0..400);
@@ -161,7 +162,7 @@ fn small_files() -> Options {
 /// disk is not full, and nothing else is written.
 fn gives_space_back(keys: u64, before: fn(u64) -> usize, change: fn(u64) -> Option<Option<usize>>) {
     for restarts in [false, true] {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         let mut store = DiskStore::open(folder.path(), small_files()).expect("opens");
         let mut map = Map::new();
         // In this order, every run has keys of the whole range.
@@ -223,7 +224,7 @@ fn all_records_give_their_space_back() {
 /// One block of deletions overlaps a hundred files.
 #[test]
 fn sparse_deletions_in_many_files_are_given_back_a_few_files_at_a_time() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let store = DiskStore::open(folder.path(), small_files()).expect("opens");
     let record = |key: u64| Ok((TABLE, Bytes::from(key.to_be_bytes().to_vec()), Bytes::from(noise(key))));
     store.install(1, &mut (0..300).map(record)).expect("installs");
@@ -236,7 +237,7 @@ fn sparse_deletions_in_many_files_are_given_back_a_few_files_at_a_time() {
 
 #[test]
 fn an_old_view_keeps_its_records_but_does_not_keep_deletions_in_the_way_of_new_views() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let store = DiskStore::open(folder.path(), small_files()).expect("opens");
     let mut map = Map::new();
     write(&store, &mut map, (0..20_000).map(|key| (key, Some(100))));
@@ -256,7 +257,7 @@ fn an_old_view_keeps_its_records_but_does_not_keep_deletions_in_the_way_of_new_v
 #[test]
 #[ignore = "slow"]
 fn writes_during_passes_are_kept() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let store = DiskStore::open(folder.path(), small_files()).expect("opens");
     store.save_space(true);
     let mut map = Map::new();

@@ -1,5 +1,6 @@
 //! Snapshots in parts: the tables that the receiver builds, and the view from which the sender reads.
 
+use outboard_test_support::{temp_dir, write_file};
 use std::{fs, path::Path};
 
 use bytes::Bytes;
@@ -27,7 +28,7 @@ fn records(count: u32) -> Map {
 fn whole_parts_survive_failures_and_restarts_and_replace_the_tables_only_at_the_switch() {
     for seed in 0..8 {
         let mut random = SplitMix64::new(seed);
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         let mut store = open(folder.path());
         commit(&store, 1, &[(TABLE, b"old", Some(b"1"))]);
         store.persist().expect("persists");
@@ -65,11 +66,11 @@ fn whole_parts_survive_failures_and_restarts_and_replace_the_tables_only_at_the_
 
 #[test]
 fn a_transfer_starts_again_if_its_parts_are_damaged() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let store = open(folder.path());
     store.stage(1, 9).and_then(|mut staging| staging.append(&mut (0..100).map(record))).expect("appends");
     let file = fs::read_dir(store.staging_path().join("tree/tables")).expect("a directory").flatten().next();
-    fs::write(file.expect("there is a file").path(), "damage").expect("writable");
+    write_file(file.expect("there is a file").path(), "damage");
     assert_eq!(store.stage(1, 9).expect("opens").last(), None);
     store.discard_staging().expect("removes");
     assert!(!store.staging_path().exists());
@@ -77,7 +78,7 @@ fn a_transfer_starts_again_if_its_parts_are_damaged() {
 
 #[test]
 fn a_sender_releases_the_files_that_it_has_passed() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let store = open(folder.path());
     store.install(1, &mut (0..2_000).map(record)).expect("installs");
     let bytes = || -> u64 {

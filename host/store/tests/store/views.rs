@@ -1,5 +1,6 @@
 //! A view does not change, however long it is held.
 
+use outboard_test_support::temp_dir;
 use std::sync::Arc;
 
 use outboard_store::{MemoryStore, Store, StoreError, Table, View};
@@ -24,7 +25,7 @@ fn churn(store: &dyn Store, rounds: u64) {
 }
 
 fn with_both(claim: impl Fn(&dyn Store)) {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     claim(&open(&folder.path().join("tables")));
     claim(&MemoryStore::new());
 }
@@ -49,7 +50,7 @@ fn a_view_stays_while_commits_flush_and_compact_under_it() {
 
 #[test]
 fn a_view_and_its_iterators_stay_over_an_install_and_the_store_s_end() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let path = folder.path().join("tables");
     let store = open(&path);
     churn(&store, 50);
@@ -114,7 +115,7 @@ fn readers_beside_a_writer_see_whole_commits_only() {
 
 #[test]
 fn the_records_of_one_store_can_be_installed_in_another() {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let disk = open(&folder.path().join("tables"));
     churn(&disk, 70);
     let memory = MemoryStore::new();

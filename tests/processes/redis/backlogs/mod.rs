@@ -23,7 +23,7 @@ use super::programs::follower_of;
 use crate::OUTBOARD;
 use crate::nemesis::watch_memory;
 use Scenario::{Commands, Library};
-use outboard_tests::{Cluster, CommandResult, Program, Redis, RedisServer, Reply, TEST_TIMEOUT};
+use outboard_tests::{Cluster, CommandResult, Program, Redis, RedisServer, Reply, TEST_TIMEOUT, temp_dir};
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -203,7 +203,7 @@ impl Row {
                 let (_, scenario) = self.name.split_once('-').expect("the name begins with that of the library");
                 let script = client.folder.join(script).display().to_string();
                 let arguments = [script, server.port().to_string(), database.to_string(), size.to_string()];
-                let home = tempfile::tempdir().expect("a temporary directory can be created");
+                let home = temp_dir();
                 let program = Program::new(&client.program, home.path());
                 let running = program.spawn(arguments.into_iter().chain([scenario.to_owned()]));
                 verified_time(running.finish_within(PROGRAM_TIMEOUT))

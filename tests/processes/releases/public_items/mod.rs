@@ -7,7 +7,7 @@ mod sources;
 
 use super::{LIBRARIES, RELEASES, fixture};
 use listing::{Listing, list};
-use outboard_tests::root;
+use outboard_tests::{root, temp_dir, write_file};
 use sources::Sources;
 use std::path::Path;
 
@@ -63,7 +63,7 @@ fn the_public_items_of_every_release_are_kept() {
 fn record_manually() {
     let variable = |name: &str| std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set"));
     let recording = recording(&read(Path::new(&variable("CHECKOUT"))));
-    std::fs::write(fixture(&variable("RELEASE"), "public-items.txt"), recording).expect("the file can be written");
+    write_file(fixture(&variable("RELEASE"), "public-items.txt"), recording);
 }
 
 /// Returns the breaks of a library `a`, in whose source `«old|new»` marks the changes. The text
@@ -72,7 +72,7 @@ fn breaks_of(change: &str) -> String {
     let [old, new] = [0, 1].map(|side| {
         let source: String = change.split(['«', '»']).map(|part| part.split('|').nth(side).unwrap_or(part)).collect();
         let (a, b) = source.split_once("---").unwrap_or((&source, ""));
-        let root = tempfile::tempdir().expect("a folder");
+        let root = temp_dir();
         for (file, content) in [
             ("Cargo.toml", "[workspace]\nmembers = ['sdk/a', 'b']\ndependencies.b.path = 'b'"),
             ("sdk/a/Cargo.toml", "package.name = 'a'\ndependencies.b.workspace = true"),
@@ -82,7 +82,7 @@ fn breaks_of(change: &str) -> String {
         ] {
             let file = root.path().join(file);
             std::fs::create_dir_all(file.parent().expect("it has a folder")).expect("the folder can be created");
-            std::fs::write(file, content).expect("the file can be written");
+            write_file(file, content);
         }
         read(root.path())
     });

@@ -13,7 +13,7 @@ use declaration::Declaration;
 use dice::Dice;
 use model::{Model, TIMERS};
 use outboard_client::{Client, ClientError};
-use outboard_tests::{Cluster, CommandResult, runtime, wait_for};
+use outboard_tests::{Cluster, CommandResult, runtime, wait_for, write_file};
 use outboard_wire::table_change::TablePlanRequest;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -238,7 +238,7 @@ fn run(seeds: Range<u64>) -> BTreeSet<&'static str> {
         let running = Declaration { id: 0, extension, layout: 1, timer: ("RING", 1), tables };
         let cluster = Cluster::create(OUTBOARD, 1);
         let file = cluster.folder().join("first.wasm");
-        std::fs::write(&file, running.component(&running)).expect("the file can be written");
+        write_file(&file, running.component(&running));
         let cluster = cluster.with_engine(&file.display().to_string()).started();
         runtime().block_on(async {
             let client =

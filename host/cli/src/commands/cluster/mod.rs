@@ -142,6 +142,7 @@ fn parse_node(text: &str) -> Result<NodeSpec, String> {
 mod tests {
     use super::*;
     use outboard_identity::{Authority, ClusterId, Credentials, Validity};
+    use outboard_test_support::{temp_dir, write_file};
     use std::path::Path;
     use std::time::{Duration, SystemTime};
 
@@ -154,7 +155,7 @@ mod tests {
 
     #[test]
     fn certificates_can_be_renewed_by_hand_only_with_the_authority_of_their_cluster() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         let nodes = [parse_node("n1=127.0.0.1:4410").expect("a node")];
         let formed = formation::form_with(&folder.path().join("c"), &nodes, Signing::Offline).expect("formed");
         let ca = folder.path().join("c").join("ca");
@@ -189,9 +190,9 @@ mod tests {
 
     #[test]
     fn a_folder_that_holds_something_is_a_failed_precondition() {
-        let folder = tempfile::tempdir().expect("a directory");
+        let folder = temp_dir();
         assert!(check_empty(folder.path()).is_ok() && check_empty(&folder.path().join("new")).is_ok());
-        std::fs::write(folder.path().join("mine"), "").expect("writable");
+        write_file(folder.path().join("mine"), "");
         assert_eq!(check_empty(folder.path()).expect_err("not empty").code.exit(), 4);
     }
 }

@@ -114,10 +114,11 @@ fn inheriting<'a>(manifest: &'a mut Table, section: &str) -> Vec<(&'a String, &'
 #[cfg(test)]
 mod tests {
     use super::*;
+    use outboard_test_support::{read, temp_dir};
 
     #[test]
     fn every_crate_that_an_unpacked_manifest_names_is_unpacked_too() {
-        let project = tempfile::tempdir().expect("a folder");
+        let project = temp_dir();
         unpack(project.path()).expect("unpacked");
         let mut named = 0;
         for (path, text) in files().filter(|(path, _)| path.ends_with("/Cargo.toml")) {
@@ -135,7 +136,7 @@ mod tests {
 
     #[test]
     fn the_sdk_of_another_version_is_replaced_and_nothing_else_is_touched() {
-        let project = tempfile::tempdir().expect("a folder");
+        let project = temp_dir();
         let file = |path: &str| project.path().join(FOLDER).join(path);
         unpack(project.path()).expect("unpacked");
         for path in ["sdk/src/lib.rs", "sdk/src/gone/mod.rs", "dev/admin.toml"] {
@@ -144,7 +145,7 @@ mod tests {
         let equal = fs::File::options().write(true).open(file("sdk/Cargo.toml")).expect("it exists");
         equal.set_modified(std::time::UNIX_EPOCH).expect("set");
         unpack(project.path()).expect("unpacked");
-        assert_eq!(fs::read_to_string(file("sdk/src/lib.rs")).expect("it exists"), carried("sdk/src/lib.rs"));
+        assert_eq!(read(file("sdk/src/lib.rs")), carried("sdk/src/lib.rs"));
         assert!(!file("sdk/src/gone/mod.rs").exists() && file("dev/admin.toml").exists());
         let modified = fs::metadata(file("sdk/Cargo.toml")).and_then(|file| file.modified());
         assert_eq!(modified.expect("known"), std::time::UNIX_EPOCH);
@@ -152,7 +153,7 @@ mod tests {
 
     #[test]
     fn a_link_to_a_checkout_is_not_unpacked_into() {
-        let project = tempfile::tempdir().expect("a folder");
+        let project = temp_dir();
         let work = project.path().join("checkout/work.rs");
         write(&work, "mine").expect("written");
         fs::create_dir(project.path().join(FOLDER)).expect("created");

@@ -3,6 +3,7 @@
 use super::reader::{base_path, segment_path};
 use super::*;
 use outboard_raft::{Entry, Index, Payload, Term};
+use outboard_test_support::{read_bytes, temp_dir, write_file};
 use outboard_wire::command::Digest;
 use std::fs;
 use tempfile::TempDir;
@@ -42,7 +43,7 @@ fn base(index: u64) -> Vec<u8> {
 
 /// An archive with bases at 10, 20 and 30, segments after 10, 20 and 30, and entries up to 40.
 fn archive() -> TempDir {
-    let dir = tempfile::tempdir().expect("a directory");
+    let dir = temp_dir();
     let writer = open(dir.path());
     for index in [10, 20, 30] {
         writer.add_base(&base(index)[..]).expect("stored");
@@ -62,9 +63,9 @@ fn verify(dir: &Path) -> (Vec<(u64, u64)>, Vec<Flaw>) {
 }
 
 fn change(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
-    let mut bytes = fs::read(path).expect("readable");
+    let mut bytes = read_bytes(path);
     change(&mut bytes);
-    fs::write(path, bytes).expect("writable");
+    write_file(path, bytes);
 }
 
 #[test]
@@ -74,13 +75,13 @@ fn every_changed_byte_every_cut_and_every_deleted_segment_is_named() {
     let is_flawed = || !Archive::open(dir.path()).is_ok_and(|archive| archive.verify().flaws.is_empty());
     let segments = [10, 20, 30].map(|after| segment_path(dir.path(), after));
     for path in segments.iter().chain(&[base_path(dir.path(), 20), dir.path().join("head")]) {
-        let intact = fs::read(path).expect("readable");
+        let intact = read_bytes(path);
         for at in 0..intact.len() {
             change(path, |bytes| bytes[at] ^= 1);
             assert!(is_flawed(), "{} with byte {at} changed", path.display());
             change(path, |bytes| bytes.truncate(at));
             assert!(is_flawed(), "{} cut at {at}", path.display());
-            fs::write(path, &intact).expect("writable");
+            write_file(path, &intact);
         }
     }
     fs::remove_file(&segments[1]).expect("deleted");

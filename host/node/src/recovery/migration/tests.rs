@@ -7,6 +7,7 @@ use outboard_raft::{Entry, Payload};
 use outboard_state::state_machine::StateMachine;
 use outboard_store::{DiskStore, MemoryStore, Store, Table};
 use outboard_test_engines::sandbox;
+use outboard_test_support::{read, read_bytes, temp_dir, write_file};
 use outboard_wal::{FileDisk, LockedLog};
 use outboard_wire::FORMAT_LEVEL;
 use outboard_wire::client::Response;
@@ -20,7 +21,7 @@ use tempfile::TempDir;
 type Content = BTreeMap<(Table, Bytes), blake3::Hash>;
 
 fn unpack(name: &str) -> TempDir {
-    let folder = tempfile::tempdir().expect("a directory");
+    let folder = temp_dir();
     let archive = format!("{}/../../tests/fixtures/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
     let tar = std::process::Command::new("tar").args(["-xzf", &archive, "-C"]).arg(folder.path()).status();
     assert!(tar.expect("tar is installed").success());
@@ -102,7 +103,7 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, blake3::Hash> {
         if path.is_dir() {
             found.extend(files(&path));
         } else {
-            let hash = blake3::hash(&fs::read(&path).expect("readable"));
+            let hash = blake3::hash(&read_bytes(&path));
             found.insert(path, hash);
         }
     }
@@ -217,7 +218,7 @@ fn a_migration_survives_a_crash_at_every_step() {
     for crashed in crashes {
         assert_same(&*migrated(&crashed), &expected, &crashed.display().to_string());
         assert_eq!(fs::read_dir(crashed.join("tables")).expect("a directory").count(), 1, "nothing is left over");
-        assert!(fs::read_to_string(crashed.join("node.toml")).expect("readable").contains("format = 3"));
+        assert!(read(crashed.join("node.toml")).contains("format = 3"));
     }
 }
 
@@ -242,7 +243,7 @@ fn damage_to_any_file_of_the_old_tables_changes_nothing_or_loses_nothing() {
     // Nothing reads fjall's list of its keyspaces, so one of its files is enough.
     let is_read = |path: &PathBuf| !path.starts_with(tables.join("1/keyspaces/0")) || path.ends_with("current");
     for path in files(&tables).into_keys().filter(is_read) {
-        let bytes = fs::read(&path).expect("readable");
+        let bytes = read_bytes(&path);
         // A journal ends with reserved space.
         let Some(last) = bytes.iter().rposition(|byte| *byte != 0) else { continue };
         let mut flipped = bytes[..=last].to_vec();
@@ -265,7 +266,7 @@ fn damage_to_any_file_of_the_old_tables_changes_nothing_or_loses_nothing() {
                 Err(error) => {
                     assert!(matches!(error, StartError::Corrupt(_)), "{what}: {error}");
                     assert_eq!(files(&tables), before, "{what}");
-                    fs::write(&path, &bytes).expect("restored");
+                    write_file(&path, &bytes);
                     refused += 1;
                 }
             }
@@ -281,7 +282,7 @@ fn tables_that_the_log_does_not_continue_are_not_migrated() {
     let (mut wal, _) = lock_log(&DataFolder::open(&dir).expect("a node")).recover().expect("intact");
     wal.reset(wal.last()).expect("emptied");
     wal.close().expect("closed");
-    fs::write(dir.join("tables/1/0.jnl"), b"").expect("emptied");
+    write_file(dir.join("tables/1/0.jnl"), b"");
     let before = files(&dir);
     let error = migrate_dir(&dir, &mut |_| {}).expect_err("entries are missing");
     assert!(matches!(&error, StartError::Corrupt(text) if text.contains("the log begins after")), "{error}");
