@@ -198,7 +198,7 @@ async fn a_single_node_reports_a_damaged_log_and_does_not_modify_it() {
     cluster.lose_tables(1);
     let segments = cluster.segments(1);
     damage(&segments[1]);
-    let bytes = |cluster: &TestCluster| cluster.segments(1).iter().map(|path| read_bytes(path)).collect::<Vec<_>>();
+    let bytes = |cluster: &TestCluster| cluster.segments(1).iter().map(read_bytes).collect::<Vec<_>>();
     let before = bytes(&cluster);
     for _ in 0..2 {
         let refusal = cluster.try_restart(1).expect_err("starting would lose acknowledged writes");

@@ -1,7 +1,7 @@
 //! The memory of a store with values that compress so well that all of them would fit into one file.
 
 use outboard_test_support::{read, temp_dir};
-use std::{fs, process::Command};
+use std::process::Command;
 
 use bytes::Bytes;
 use outboard_store::{DiskStore, Options, Store, Table};
