@@ -1,7 +1,6 @@
 //! Joining and leaving the cluster, and the permissions of clients.
 
-use crate::harness::{TestCluster, until};
-use bytes::Bytes;
+use crate::harness::{TestCluster, command, until};
 use outboard_client::{Client, ClientError, Context, Options};
 use outboard_identity::join::JoinRejection;
 use outboard_identity::{Authority, Credentials, Principal, Serial, Validity};
@@ -9,10 +8,7 @@ use outboard_net::JoinError;
 use outboard_node::HaltKind;
 use outboard_node::enrolment::EnrolError;
 use outboard_wire::access::{AccessCommand, MemberChange, NodeRole, Role, TokenPurpose};
-use outboard_wire::client::{
-    AdminRequest, CommandRequest, Consistency, LocalRequest, Request, RequestBody, Response, ResponseFrame,
-    UpdateRequest,
-};
+use outboard_wire::client::{AdminRequest, LocalRequest, Request, RequestBody, Response, ResponseFrame, UpdateRequest};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -21,9 +17,14 @@ use tokio::task::JoinSet;
 
 const VOTER: TokenPurpose = TokenPurpose::Node(NodeRole::Voter);
 
-fn command(words: &[&str]) -> RequestBody {
-    let arguments = words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-    RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None })
+async fn with_one_key(nodes: u64) -> TestCluster {
+    let mut cluster = TestCluster::start(nodes, outboard_embedded::KV).await;
+    cluster.ask(1, &["SET", "k", "v"]).await;
+    cluster
+}
+
+fn access(command: AccessCommand) -> RequestBody {
+    RequestBody::Update(UpdateRequest::Access(command))
 }
 
 fn number(response: Response) -> i64 {
@@ -76,8 +77,7 @@ async fn a_cluster_grows_from_one_node_to_three_and_shrinks_to_one_without_losin
 
 #[tokio::test]
 async fn a_node_that_was_removed_while_it_was_down_stops_after_its_restart() {
-    let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
-    cluster.ask(1, &["SET", "k", "v"]).await;
+    let mut cluster = with_one_key(3).await;
     cluster.kill(3);
     // If it has led, a request that is still forwarded to it has an unknown outcome.
     cluster.ask(1, &["GET", "k"]).await;
@@ -92,8 +92,7 @@ async fn a_node_that_was_removed_while_it_was_down_stops_after_its_restart() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_learner_replaces_a_voter_and_a_change_that_leaves_no_live_majority_is_refused() {
-    let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
-    cluster.ask(1, &["SET", "k", "v"]).await;
+    let mut cluster = with_one_key(3).await;
     let token = cluster.token(TokenPurpose::Node(NodeRole::Learner), 1).await;
     assert_eq!(cluster.join(2, &token).await.expect("let in"), 4);
     cluster.until_voters(&[1, 2, 3]).await;
@@ -140,23 +139,19 @@ async fn a_token_works_only_for_its_own_cluster_and_purpose_and_for_a_limited_nu
 
 #[tokio::test]
 async fn a_client_may_do_what_its_role_says_and_is_cut_off_at_once_when_it_is_revoked() {
-    let mut cluster = TestCluster::start(1, outboard_embedded::KV).await;
-    cluster.ask(1, &["SET", "k", "v"]).await;
+    let mut cluster = with_one_key(1).await;
     let token = cluster.token(TokenPurpose::Client(Role::Reader), 1).await;
     let ana = cluster.join_client(1, &token, "ana").await.expect("let in");
     assert_eq!(cluster.ask_as(&ana, 1, command(&["GET", "k"])).await, Ok(Response::Reply("$1\r\nv\r\n".into())));
     let refused = cluster.ask_as(&ana, 1, command(&["SET", "k", "w"])).await;
     assert!(matches!(&refused, Ok(Response::Forbidden(why)) if why.contains("ana is a reader")), "{refused:?}");
     let role = AccessCommand::ClientRole { name: "ana".into(), role: Role::Writer };
-    assert!(matches!(
-        cluster.ask_as(&ana, 1, RequestBody::Update(UpdateRequest::Access(role.clone()))).await,
-        Ok(Response::Forbidden(_))
-    ));
-    assert_eq!(cluster.raw(1, RequestBody::Update(UpdateRequest::Access(role))).await, Response::Done);
+    assert!(matches!(cluster.ask_as(&ana, 1, access(role.clone())).await, Ok(Response::Forbidden(_))));
+    assert_eq!(cluster.raw(1, access(role)).await, Response::Done);
     assert_eq!(cluster.ask_as(&ana, 1, command(&["SET", "k", "w"])).await, Ok(Response::Reply("+OK\r\n".into())));
     let standing = cluster.connect_as(&ana, 1).await;
     let revoke = AccessCommand::ClientRevoke { name: "ana".into() };
-    assert_eq!(cluster.raw(1, RequestBody::Update(UpdateRequest::Access(revoke))).await, Response::Done);
+    assert_eq!(cluster.raw(1, access(revoke)).await, Response::Done);
     until("the connection of the revoked client to close", async || standing.is_closed()).await;
     let refused = cluster.ask_as(&ana, 1, command(&["GET", "k"])).await.expect_err("cut off");
     assert!(refused.contains("revoked"), "{refused}");
@@ -164,18 +159,14 @@ async fn a_client_may_do_what_its_role_says_and_is_cut_off_at_once_when_it_is_re
 
 #[tokio::test]
 async fn a_changed_role_applies_to_the_next_request() {
-    let mut cluster = TestCluster::start(1, outboard_embedded::KV).await;
-    cluster.ask(1, &["SET", "k", "v"]).await;
+    let mut cluster = with_one_key(1).await;
     let token = cluster.token(TokenPurpose::Client(Role::Reader), 1).await;
     let ana = cluster.join_client(1, &token, "ana").await.expect("let in");
     let standing = cluster.connect_as(&ana, 1).await;
     for round in 0..100 {
         let role = if round % 2 == 0 { Role::Writer } else { Role::Reader };
         let command_of_the_admin = AccessCommand::ClientRole { name: "ana".into(), role };
-        assert_eq!(
-            cluster.raw(1, RequestBody::Update(UpdateRequest::Access(command_of_the_admin))).await,
-            Response::Done
-        );
+        assert_eq!(cluster.raw(1, access(command_of_the_admin)).await, Response::Done);
         let request = Request { timeout_ms: 20_000, body: command(&["SET", "k", "w"]) };
         let answer = standing.request(request.encode().into()).await.expect("answered");
         let response = ResponseFrame::decode(&answer).expect("readable").response;
@@ -185,8 +176,7 @@ async fn a_changed_role_applies_to_the_next_request() {
 
 #[tokio::test]
 async fn a_client_with_a_valid_certificate_that_was_never_enrolled_has_no_access() {
-    let mut cluster = TestCluster::start(1, outboard_embedded::KV).await;
-    cluster.ask(1, &["SET", "k", "v"]).await;
+    let cluster = with_one_key(1).await;
     let authority = Authority::load(&cluster.dir(1).join("ca")).expect("a node that signs");
     let eve = authority.issue_client("eve").expect("signed");
     for body in [
@@ -203,8 +193,7 @@ async fn a_client_with_a_valid_certificate_that_was_never_enrolled_has_no_access
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_node_renews_its_certificate_automatically() {
-    let mut cluster = TestCluster::start(1, outboard_embedded::KV).await;
-    cluster.ask(1, &["SET", "k", "v"]).await;
+    let mut cluster = with_one_key(1).await;
     cluster.stop(1);
     let home = cluster.dir(1).join("identity");
     let authority = Authority::load(&cluster.dir(1).join("ca")).expect("a node that signs");
@@ -222,8 +211,7 @@ async fn a_node_renews_its_certificate_automatically() {
 
 #[tokio::test]
 async fn the_authority_key_is_kept_when_the_first_node_is_removed() {
-    let mut cluster = TestCluster::start(1, outboard_embedded::KV).await;
-    cluster.ask(1, &["SET", "k", "v"]).await;
+    let mut cluster = with_one_key(1).await;
     let token = cluster.token(VOTER, 2).await;
     cluster.join(1, &token).await.expect("let in");
     cluster.until_voters(&[1, 2]).await;
@@ -239,8 +227,7 @@ async fn the_authority_key_is_kept_when_the_first_node_is_removed() {
 
 #[tokio::test]
 async fn voters_receive_the_authority_key_and_delete_it_when_they_are_demoted_or_removed() {
-    let mut cluster = TestCluster::start(1, outboard_embedded::KV).await;
-    cluster.ask(1, &["SET", "k", "v"]).await;
+    let mut cluster = with_one_key(1).await;
     let voter = cluster.token(VOTER, 1).await;
     let learner = cluster.token(TokenPurpose::Node(NodeRole::Learner), 1).await;
     cluster.join(1, &voter).await.expect("let in");
@@ -372,8 +359,7 @@ impl Load {
 #[tokio::test]
 #[ignore = "slow"]
 async fn joins_and_renewals_fail_without_the_authority_key_and_succeed_once_it_is_restored() {
-    let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
-    cluster.ask(1, &["SET", "k", "v"]).await;
+    let mut cluster = with_one_key(3).await;
     let authority = Authority::load(&cluster.dir(1).join("ca")).expect("a node that signs");
     let home = cluster.dir(1).join("identity");
     for node in [1, 2, 3] {
@@ -415,8 +401,7 @@ async fn joins_and_renewals_fail_without_the_authority_key_and_succeed_once_it_i
 
 #[tokio::test]
 async fn a_running_client_renews_its_context_file() {
-    let mut cluster = TestCluster::start(1, outboard_embedded::KV).await;
-    cluster.ask(1, &["SET", "k", "v"]).await;
+    let cluster = with_one_key(1).await;
     let authority = Authority::load(&cluster.dir(1).join("ca")).expect("a node that signs");
     let due = due_in(&authority, Principal::Client { name: "admin".to_owned() }, Duration::ZERO);
     let path = cluster.dir(1).with_file_name("program.toml");
@@ -436,8 +421,7 @@ async fn a_running_client_renews_its_context_file() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_token_is_reported_as_unknown_only_while_the_cluster_has_a_leader() {
-    let mut cluster = TestCluster::start(3, outboard_embedded::KV).await;
-    cluster.ask(1, &["SET", "k", "v"]).await;
+    let mut cluster = with_one_key(3).await;
     let good = cluster.token(VOTER, 1).await;
     let unknown = outboard_identity::Token::generate(good.purpose(), good.pin());
     for node in [1, 2, 3] {
@@ -454,8 +438,7 @@ async fn a_token_is_reported_as_unknown_only_while_the_cluster_has_a_leader() {
 
 #[tokio::test]
 async fn a_node_joins_a_recovered_cluster() {
-    let mut cluster = TestCluster::start(2, outboard_embedded::KV).await;
-    cluster.ask(1, &["SET", "k", "v"]).await;
+    let mut cluster = with_one_key(2).await;
     (1..=2).for_each(|number| cluster.kill(number));
     let plan = outboard_node::RecoveryPlan::of(&[cluster.dir(1).to_owned()]).expect("a majority is lost");
     plan.apply().expect("applied");

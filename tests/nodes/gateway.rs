@@ -1,6 +1,6 @@
 //! The gateway, through which the listeners of a node send requests without a network connection.
 
-use super::harness::TestCluster;
+use super::harness::{TestCluster, command};
 use bytes::Bytes;
 use outboard_node::{Gateway, GatewayRequest};
 use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
@@ -13,8 +13,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 fn ask(gateway: &Gateway, commands: &[&[&str]]) -> UnboundedReceiver<Response> {
     let (answers, answered) = unbounded_channel();
     let asks = commands.iter().map(|words| {
-        let arguments = words.iter().map(|word| word.as_bytes().to_vec().into()).collect();
-        let body = RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
+        let body = command(words);
         let answers = answers.clone();
         let reply = Box::new(move |response| answers.send(response).unwrap_or_default());
         GatewayRequest { body, timeout_ms: 60_000, client: Weak::new(), reply }
@@ -134,8 +133,7 @@ async fn a_node_ends_if_a_thread_that_reads_or_writes_panics() {
         let mut cluster = TestCluster::start(1, outboard_embedded::KV).await;
         let leader = cluster.leader().await;
         assert_eq!(numbers(ask(&cluster.node(leader).gateway(), &[&["INCR", "k"]])).await, [1]);
-        let arguments = words.map(Bytes::from).into();
-        let body = RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
+        let body = command(&words);
         // The worker that has run the command calls this.
         let reply = Box::new(|_| panic!("a fault"));
         let request = GatewayRequest { body, timeout_ms: 60_000, client: Weak::new(), reply };

@@ -397,9 +397,7 @@ impl TestCluster {
 
     /// Sends a command with a request ID.
     pub(crate) async fn ask_once(&mut self, number: u64, id: RequestId, arguments: &[&str]) -> Response {
-        let arguments = arguments.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-        let body =
-            RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Linearizable, id: Some(id) });
+        let body = command_with(arguments, Consistency::Linearizable, Some(id));
         self.request(number, body).await
     }
 
@@ -418,8 +416,7 @@ impl TestCluster {
     /// Sends a read to a node, once, with the consistency `Follower`.
     pub(crate) async fn ask_follower(&mut self, number: u64, arguments: &[&str], timeout: Duration) -> Response {
         let timeout_ms = timeout.as_millis().try_into().expect("not so long");
-        let arguments = arguments.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-        let body = RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Follower, id: None });
+        let body = command_with(arguments, Consistency::Follower, None);
         let request = Request { timeout_ms, body }.encode();
         let answer = self.connect(number).await.request(request.into()).await.expect("the node answers");
         ResponseFrame::decode(&answer).expect("readable").response
@@ -440,8 +437,7 @@ impl TestCluster {
     }
 
     async fn command(&mut self, number: u64, arguments: &[&str], consistency: Consistency) -> Response {
-        let arguments = arguments.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-        self.request(number, RequestBody::Command(CommandRequest { arguments, consistency, id: None })).await
+        self.request(number, command_with(arguments, consistency, None)).await
     }
 
     pub(crate) async fn upgrade(&mut self, number: u64, digest: &str) -> Response {
@@ -624,4 +620,14 @@ pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
         assert!(Instant::now() < deadline, "timed out waiting for {what}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
+}
+
+/// A linearizable command outside a session.
+pub(crate) fn command(words: &[&str]) -> RequestBody {
+    command_with(words, Consistency::Linearizable, None)
+}
+
+pub(crate) fn command_with(words: &[&str], consistency: Consistency, id: Option<RequestId>) -> RequestBody {
+    let arguments = words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
+    RequestBody::Command(CommandRequest { arguments, consistency, id })
 }

@@ -1,16 +1,10 @@
 //! Long reads at the same time as short ones, and the housekeeping of the engine.
 
-use super::harness::TestCluster;
+use super::harness::{TestCluster, command};
 use super::reply;
 use crate::harness::until;
-use bytes::Bytes;
-use outboard_wire::client::{CommandRequest, Consistency, RequestBody, Response};
+use outboard_wire::client::Response;
 use std::time::Duration;
-
-fn read(arguments: &[&str]) -> RequestBody {
-    let arguments = arguments.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-    RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None })
-}
 
 #[tokio::test]
 async fn a_short_read_does_not_wait_for_long_ones() {
@@ -19,7 +13,7 @@ async fn a_short_read_does_not_wait_for_long_ones() {
     for number in 1..=3 {
         let mut endless = Vec::new();
         for _ in 0..5 {
-            endless.push(tokio::spawn(cluster.once(number, read(&["SPINQ"])).await));
+            endless.push(tokio::spawn(cluster.once(number, command(&["SPINQ"])).await));
         }
         for other in 1..=3 {
             assert_eq!(cluster.ask(other, &["GET", "k"]).await, reply("$1\r\nv\r\n"));

@@ -1,12 +1,11 @@
 //! Exactly-once execution in a whole cluster: request IDs, retries, transactions and leader
 //! failures.
 
-use super::harness::TestCluster;
+use super::harness::{TestCluster, command_with};
 use super::reply;
-use bytes::Bytes;
 use outboard_client::{Client, ClientError};
 use outboard_wire::access::{Role, TokenPurpose};
-use outboard_wire::client::{CommandRequest, Consistency, RequestBody, RequestId, Response, UpdateRequest};
+use outboard_wire::client::{Consistency, RequestBody, RequestId, Response, UpdateRequest};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -71,13 +70,10 @@ async fn d6_forwarded_writes_with_request_ids_are_applied_once_although_the_lead
     let leader = cluster.leader().await;
     let follower = cluster.running().into_iter().find(|number| *number != leader).expect("two others");
     let session = cluster.open_session(follower).await;
-    let incr = vec![Bytes::from_static(b"INCR"), Bytes::from_static(b"n")];
     let mut asked = JoinSet::new();
     for sequence in 0..200 {
         let id = Some(RequestId { session, sequence, acked_below: 0 });
-        let arguments = incr.clone();
-        let consistency = Consistency::Linearizable;
-        asked.spawn(cluster.once(follower, RequestBody::Command(CommandRequest { arguments, consistency, id })).await);
+        asked.spawn(cluster.once(follower, command_with(&["INCR", "n"], Consistency::Linearizable, id)).await);
     }
     let first = asked.join_next().await.expect("an answer").expect("no panic");
     cluster.kill(leader);
@@ -103,8 +99,7 @@ async fn a_session_works_on_every_node_but_only_for_its_own_client() {
     let session = cluster.open_session(1).await;
     let incr = |sequence, acked_below| {
         let id = Some(RequestId { session, sequence, acked_below });
-        let arguments = vec![Bytes::from_static(b"INCR"), Bytes::from_static(b"n")];
-        RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Linearizable, id })
+        command_with(&["INCR", "n"], Consistency::Linearizable, id)
     };
     assert_eq!(cluster.raw(1, incr(0, 0)).await, reply(":1\r\n"));
     for node in 1..=3 {

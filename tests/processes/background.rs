@@ -3,7 +3,7 @@
 use crate::OUTBOARD;
 use crate::monitoring::get;
 use outboard_test_engines::{CHORES, CHORES_KV};
-use outboard_tests::{Cluster, Program, Redis, Reply, free_addresses, temp_dir, wait_for, write_file};
+use outboard_tests::{Cluster, Program, Redis, Reply, free_addresses, temp_dir, utf8, wait_for, write_file};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ fn create(nodes: usize, engine: &[u8]) -> Cluster {
     let file = cluster.folder().join("engine.wasm");
     write_file(&file, engine);
     (1..=nodes).for_each(|n| outboard_test_engines::add_compiled(cluster.dir(n), engine));
-    cluster.with_engine(file.to_str().expect("the path is text")).with_redis()
+    cluster.with_engine(utf8(&file)).with_redis()
 }
 
 fn connect(cluster: &Cluster, n: usize) -> Redis {

@@ -2,7 +2,7 @@
 //! clearly, and keeps what might be the last copy.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, CommandResult, files_below, wait_for};
+use outboard_tests::{Cluster, CommandResult, files_below, utf8, wait_for};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Write;
@@ -110,7 +110,7 @@ fn fill(cluster: &mut Cluster) -> String {
 
 /// Starts the only node. Returns its error if it refuses to start, and else the result of a scan.
 fn start_and_scan(cluster: &Cluster) -> Result<CommandResult, CommandResult> {
-    let (dir, listen) = (cluster.dir(1).to_str().expect("text"), cluster.address(1).to_string());
+    let (dir, listen) = (utf8(cluster.dir(1)), cluster.address(1).to_string());
     let start = ["start", "--data-dir", dir, "--listen", &listen, "--disk-reserve", "0", "--http", "off"];
     let mut node = cluster.program().spawn(start);
     wait_for("the start", || (!node.is_running() || node.stderr_text().contains("listening")).then_some(()));

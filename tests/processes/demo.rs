@@ -1,7 +1,7 @@
 //! `outboard demo`, the first command that a new user runs.
 
 use crate::OUTBOARD;
-use outboard_tests::{Program, occupy_default_port, temp_dir};
+use outboard_tests::{Program, occupy_default_port, temp_dir, utf8};
 
 #[test]
 fn a_failed_command_ends_a_demo_script_with_its_exit_code() {
@@ -37,7 +37,7 @@ fn a_kept_demo_continues_with_its_data() {
     let home = temp_dir();
     let program = Program::new(OUTBOARD, home.path());
     let keep = home.path().join("kept");
-    let keep = keep.to_str().expect("the path is valid UTF-8");
+    let keep = utf8(&keep);
     program.run(["demo", "--nodes", "1", "--keep", keep, "--exec", "call RPUSH a 1"]).ok();
     let again = program.run(["demo", "--nodes", "1", "--keep", keep, "--exec", "call LPOP a"]).ok();
     assert!(again.text().lines().any(|line| line.starts_with('1')), "{again}");

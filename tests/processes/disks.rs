@@ -3,7 +3,7 @@
 
 use crate::OUTBOARD;
 use outboard_raft::SplitMix64;
-use outboard_tests::{Cluster, Redis, Reply, Tmpfs, copy_folder, is_root, skip, wait_for, write_file};
+use outboard_tests::{Cluster, Redis, Reply, Tmpfs, copy_folder, is_root, skip, utf8, wait_for, write_file};
 use std::net::UdpSocket;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -13,7 +13,7 @@ fn a_data_directory_in_use_is_rejected_and_the_first_node_continues() {
     let cluster = Cluster::start(OUTBOARD, 1);
     cluster.run(["put", "k", "v"]).ok();
     // Uses another address, so that only the directory can cause the error.
-    let dir = cluster.dir(1).to_str().expect("the path is valid UTF-8");
+    let dir = utf8(cluster.dir(1));
     let second = cluster.program().run(["start", "--data-dir", dir, "--listen", "127.0.0.1:0"]);
     second.assert_exit(1).assert_stderr(["OB1005", dir]);
     assert_eq!(cluster.run(["get", "k"]).ok().text(), "v");
@@ -67,7 +67,7 @@ fn a_directory_with_other_files_is_rejected() {
     let photos = cluster.folder().join("photos");
     std::fs::create_dir(&photos).expect("the directory can be created");
     write_file(photos.join("oslo.jpg"), "");
-    let photos = photos.to_str().expect("the path is valid UTF-8");
+    let photos = utf8(&photos);
     cluster.program().run(["start", "--data-dir", photos]).assert_exit(1).assert_stderr(["OB1008", photos]);
 }
 

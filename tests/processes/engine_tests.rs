@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::OUTBOARD;
 use crate::samples::sample;
 use outboard_sdk::testing::TestEngine;
-use outboard_tests::{CommandResult, Program, temp_dir, write_file};
+use outboard_tests::{CommandResult, Program, temp_dir, utf8, write_file};
 use serde_json::json;
 
 #[allow(unreachable_pub, missing_docs, reason = "an engine is a crate of its own")]
@@ -23,7 +23,7 @@ fn test(scripts: &[&str], arguments: &[&str]) -> CommandResult {
     for (number, script) in (1..).zip(scripts) {
         write_file(folder.path().join(format!("{number}.txt")), script);
     }
-    let paths = [component.as_path(), folder.path()].map(|path| path.to_str().expect("a plain path"));
+    let paths = [component.as_path(), folder.path()].map(utf8);
     Program::new(OUTBOARD, folder.path()).run([&["engine", "test"][..], &paths, arguments].concat())
 }
 
@@ -37,7 +37,7 @@ fn assert_shows(result: &CommandResult, texts: &[&str]) {
 #[test]
 fn the_scripts_of_the_native_tests_pass_on_the_component() {
     let scripts = sdk().join("tests/bench/scripts");
-    let result = test(&["LEFT a => (integer) 0"], &[scripts.to_str().expect("a plain path")]).ok();
+    let result = test(&["LEFT a => (integer) 0"], &[utf8(&scripts)]).ok();
     assert_shows(&result, &["INFO dividing 4 by 2", "MOST FUEL", "\nHOUSEKEEPING ", "\nEXEC "]);
     result.assert_stderr(["5 of 5 scripts passed", "use outboard_sdk::print::println"]);
 }

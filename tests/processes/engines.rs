@@ -1,7 +1,7 @@
 //! Which components the cluster accepts as engines, and how it handles a malicious one.
 
 use crate::{OUTBOARD, title};
-use outboard_tests::{Cluster, read_bytes, skip, wait_for, write_file};
+use outboard_tests::{Cluster, read_bytes, skip, utf8, wait_for, write_file};
 use std::path::{Path, PathBuf};
 
 const COMPONENT_HEAD: &[u8] = b"\0asm\x0d\0\x01\0";
@@ -56,7 +56,7 @@ fn a_core_module_built_with_the_sdk_is_converted_to_a_component() {
     let bytes = read_bytes(&module);
     assert!(bytes.starts_with(b"\0asm\x01\0\0\0"), "the file is not a core module");
     let cluster = Cluster::start_with(OUTBOARD, 1, "kv-basic");
-    let module = module.to_str().expect("the path is valid UTF-8");
+    let module = utf8(&module);
     let pushed = cluster.run(["engine", "push", module, "-o", "json"]).ok().document();
     assert_eq!(pushed["engine"]["name"], "kv");
     let digest = pushed["engine"]["digest"].as_str().expect("the output contains the digest");

@@ -5,7 +5,8 @@ use crate::OUTBOARD;
 use outboard_client::{Client, ClientError, Context, Options};
 use outboard_identity::{Authority, ClusterId, Credentials, Principal, Token, Validity};
 use outboard_tests::{
-    Cluster, CommandResult, Program, Running, TEST_TIMEOUT, free_addresses, runtime, temp_dir, wait_for, write_file,
+    Cluster, CommandResult, Program, Running, TEST_TIMEOUT, free_addresses, runtime, temp_dir, utf8, wait_for,
+    write_file,
 };
 use outboard_wire::access::{NodeRole, TokenPurpose};
 use std::net::SocketAddr;
@@ -177,7 +178,7 @@ fn every_command_renews_a_certificate_that_expires_soon() {
     let path = folder.join("mine.toml");
     for line in [&["get", "k"][..], &["put", "k", "v"], &["scan"], &["status"], &["member", "list"]] {
         let old = save_context(&cluster.dir(1).join("ca"), cluster.address(1), &path, 80, 10);
-        let result = cluster.program().run(["-c", path.to_str().expect("the path is valid UTF-8")].iter().chain(line));
+        let result = cluster.program().run(["-c", utf8(&path)].iter().chain(line));
         assert!(matches!(result.code, Some(0 | 3)) && !result.stderr.contains("renewed"), "{result}");
         let new = load_credentials(&path);
         let is_renewed = new.serial() != old.serial() && new.valid_until() > SystemTime::now() + 80 * DAY;
@@ -187,7 +188,7 @@ fn every_command_renews_a_certificate_that_expires_soon() {
         assert_eq!(mode & 0o777, 0o600, "only the owner can read the key");
         assert_eq!(std::fs::read_dir(&folder).expect("the directory exists").count(), 1, "no other files are left");
         // The new context works like the old one.
-        cluster.program().run(["-c", path.to_str().expect("the path is valid UTF-8"), "status"]).ok();
+        cluster.program().run(["-c", utf8(&path), "status"]).ok();
         assert_eq!(load_credentials(&path).serial(), new.serial());
     }
 }
@@ -198,7 +199,7 @@ fn with_an_offline_authority_no_node_can_join_and_certificates_are_renewed_by_ha
     let out = grown.folder.path().join("c");
     let listen = grown.addresses[0];
     let node = format!("n1={listen}");
-    let text = |path: &Path| path.to_str().expect("the path is valid UTF-8").to_owned();
+    let text = |path: &Path| utf8(path).to_owned();
     let ca = text(&out.join("ca"));
     let path = out.join("admin.toml");
     let dir = text(&out.join("n1"));

@@ -12,7 +12,9 @@
 use crate::OUTBOARD;
 use outboard_client::{Client, Options};
 use outboard_sim::linear::Linearizability;
-use outboard_tests::{Cluster, Fault, HistoryCheck, Hostile, MemoryWatch, Nemesis, Registers, TEST_TIMEOUT, runtime};
+use outboard_tests::{
+    Cluster, Fault, HistoryCheck, Hostile, MemoryWatch, Nemesis, Registers, TEST_TIMEOUT, runtime, utf8,
+};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -83,7 +85,7 @@ fn nemesis_manually() {
 const MEMORY: u64 = 1 << 30;
 
 pub(crate) fn watch_memory(cluster: &Cluster) -> MemoryWatch {
-    let folder = |n| cluster.dir(n).to_str().expect("the path is valid UTF-8").to_owned();
+    let folder = |n| utf8(cluster.dir(n)).to_owned();
     MemoryWatch::start(cluster.all().into_iter().map(folder).collect())
 }
 

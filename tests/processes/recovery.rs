@@ -2,10 +2,10 @@
 //! the old nodes.
 
 use crate::OUTBOARD;
-use outboard_tests::Cluster;
+use outboard_tests::{Cluster, utf8};
 
 fn dir(cluster: &Cluster, n: usize) -> String {
-    cluster.dir(n).to_str().expect("the path is valid UTF-8").to_owned()
+    utf8(cluster.dir(n)).to_owned()
 }
 
 #[test]

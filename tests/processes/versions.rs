@@ -3,7 +3,7 @@
 //! `fixtures` tests the data of older versions.
 
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, CommandResult, Counter, Program, Writer, read_bytes, skip, wait_for, write_file};
+use outboard_tests::{Cluster, CommandResult, Counter, Program, Writer, read_bytes, skip, utf8, wait_for, write_file};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -113,7 +113,7 @@ fn files_of_a_newer_format_are_refused_with_both_versions_and_stay_unchanged() {
     let mut cluster = Cluster::start(OUTBOARD, 1);
     cluster.run(["put", "kept", "safely"]).ok();
     let backup = cluster.folder().join("newer.obk");
-    cluster.run(["backup", "save", backup.to_str().expect("the path is valid UTF-8")]).ok();
+    cluster.run(["backup", "save", utf8(&backup)]).ok();
     cluster.terminate(1);
     let dir = cluster.dir(1).to_owned();
     let with_file = |path: &std::path::Path, change: &dyn Fn(&mut Vec<u8>), check: &dyn Fn()| {
@@ -171,7 +171,7 @@ fn a_rolling_upgrade_from_a_released_program_fails_no_request_manually() {
     let rounds = Arc::new(AtomicUsize::new(0));
     let client = {
         let program = Program::new(&released, cluster.folder());
-        let context = cluster.context().to_str().expect("the path is valid UTF-8").to_owned();
+        let context = utf8(cluster.context()).to_owned();
         let (is_stopped, rounds) = (is_stopped.clone(), rounds.clone());
         std::thread::spawn(move || {
             let run = |line: &[&str]| program.run([&["-c", &context, "--timeout", "60s"], line].concat()).ok();
@@ -212,7 +212,7 @@ fn a_rolling_upgrade_from_a_released_program_fails_no_request_manually() {
         serve_for_a_while(&cluster);
     }
     let engine = cluster.folder().join("kv.wasm");
-    let engine = engine.to_str().expect("the path is valid UTF-8");
+    let engine = utf8(&engine);
     Program::new(OUTBOARD, cluster.folder()).run(["engine", "extract", "kv", engine]).ok();
     let upgrade = ["engine", "upgrade", engine, "--trial", "0s", "--timeout", "110s"];
     // The release with format level 5 already has the contract of this `kv`.

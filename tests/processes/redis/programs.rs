@@ -3,7 +3,7 @@
 
 use super::engine;
 use super::installation::{self, Client};
-use outboard_tests::{Cluster, Program, Running, wait_for};
+use outboard_tests::{Cluster, Program, Running, utf8, wait_for};
 
 /// Number of jobs that a queue runs while the leader fails.
 const JOBS: u64 = 1_000;
@@ -106,7 +106,7 @@ pub(super) fn follower_of(leader: usize) -> usize {
 fn spawn(cluster: &Cluster, n: usize, client: &Client, script: &str, database: u8, options: &[&str]) -> Running {
     let script = client.folder.join(script);
     let (port, database) = (cluster.redis(n).port().to_string(), database.to_string());
-    let mut arguments = vec![script.to_str().expect("the path is valid UTF-8"), port.as_str(), database.as_str()];
+    let mut arguments = vec![utf8(&script), port.as_str(), database.as_str()];
     arguments.extend_from_slice(options);
     Program::new(&client.program, cluster.folder()).spawn(arguments)
 }

@@ -2,7 +2,7 @@
 
 use super::{RELEASES, built_redis, fixture};
 use crate::OUTBOARD;
-use outboard_tests::{Cluster, runtime};
+use outboard_tests::{Cluster, runtime, utf8};
 use serde_json::json;
 
 #[allow(deprecated, unreachable_pub, clippy::all, reason = "these programs never change")]
@@ -93,7 +93,7 @@ fn the_client_of_7c94ccb_runs_with_the_engine_redis_of_that_release_and_of_this_
 fn the_built_engines_run_and_can_be_replaced_by_kv() {
     for release in RELEASES {
         let engine = fixture(release, "kv-basic.wasm");
-        let cluster = Cluster::start_with(OUTBOARD, 1, engine.to_str().expect("the path is valid UTF-8"));
+        let cluster = Cluster::start_with(OUTBOARD, 1, utf8(&engine));
         cluster.run(["put", "color", release]).ok();
         assert_eq!(cluster.run(["scan", "--values"]).ok().text(), format!("color\t{release}"));
         let upgraded = cluster.run(["engine", "upgrade", "kv", "--trial", "0", "-o", "json"]).ok().document();

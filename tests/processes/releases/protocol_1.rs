@@ -5,7 +5,7 @@ use crate::OUTBOARD;
 use bytes::Bytes;
 use outboard_client::Context;
 use outboard_net::ClientConnection;
-use outboard_tests::{Cluster, read, runtime};
+use outboard_tests::{Cluster, read, runtime, utf8};
 use outboard_wire::client::{Response, ResponseFrame};
 
 /// A frame of the fixture. `SESSION` and `WATCHER` stand for the numbers that the node has chosen.
@@ -85,7 +85,7 @@ fn a_reader_can_run_commands_and_gets_a_real_session_when_it_becomes_a_writer() 
     cluster.run(["put", "n", "1"]).ok();
     let token = cluster.run(["token", "create", "--client", "reader"]).ok().text().to_owned();
     let (node, path) = (cluster.address(1).to_string(), cluster.folder().join("ana.toml"));
-    let context = path.to_str().expect("the path is valid UTF-8");
+    let context = utf8(&path);
     cluster.program().run(["join", &node, &token, "--name", "ana", "-c", context]).ok();
     let credentials = Context::load_file(&path).expect("`join` has written it").credentials;
     let ask = |request: &str, session: &[u8]| {

@@ -7,7 +7,7 @@ mod transfer;
 
 use crate::OUTBOARD;
 use crate::table_changes::Shop;
-use outboard_tests::{Cluster, CommandResult, write_file};
+use outboard_tests::{Cluster, CommandResult, utf8, write_file};
 use serde_json::Value;
 
 /// Starts a cluster whose first engine is this component.
@@ -16,7 +16,7 @@ fn start(component: &[u8], nodes: usize) -> Cluster {
     let file = cluster.folder().join("engine.wasm");
     write_file(&file, component);
     (1..=nodes).for_each(|n| outboard_test_engines::add_compiled(cluster.dir(n), component));
-    cluster.with_engine(file.to_str().expect("the path is text")).with_redis().started()
+    cluster.with_engine(utf8(&file)).with_redis().started()
 }
 
 /// Starts a node with a version of the shop.

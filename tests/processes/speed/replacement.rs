@@ -9,7 +9,7 @@
 use super::{await_idle, documents, median, program, setting};
 use crate::space::bytes_in;
 use outboard_sim::random::Random;
-use outboard_tests::{Cluster, Redis, Reply, read, resident_kib, wait_for};
+use outboard_tests::{Cluster, Redis, Reply, read, resident_kib, utf8, wait_for};
 use std::io::Write;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -131,7 +131,7 @@ fn copy_node(from: &Path, to: &Path) -> std::io::Result<()> {
 /// Replaces n3, which is dead. Returns the CPU time of all nodes until it has caught up, in seconds.
 fn replace(cluster: &mut Cluster, values: &Values, keys: u64) -> f64 {
     std::fs::remove_dir_all(cluster.dir(3)).expect("the directory exists");
-    cluster.run(["member", "replace", "n3", "--out", cluster.dir(3).to_str().expect("valid UTF-8")]).ok();
+    cluster.run(["member", "replace", "n3", "--out", utf8(cluster.dir(3))]).ok();
     await_idle(cluster);
     let count = |cluster: &Cluster, n, text| cluster.log(n).matches(text).count();
     let sent = |cluster: &Cluster| count(cluster, 1, "sending a snapshot") + count(cluster, 2, "sending a snapshot");

@@ -21,12 +21,13 @@ use tokio::sync::mpsc;
 use crate::harness::{LOOPBACK, Node, UntrustedClient, any_node, authority, certificate, socket, soon, until};
 
 const JOIN: &[u8] = b"outboard-join/1";
+const VOTER: TokenPurpose = TokenPurpose::Node(NodeRole::Voter);
 const HOUR_MS: u64 = 3_600_000;
 
 #[tokio::test]
 async fn a_node_that_joins_with_a_token_becomes_a_peer() {
     let registrar = Registrar::start().await;
-    let token = registrar.token(TokenPurpose::Node(NodeRole::Voter), 1);
+    let token = registrar.token(VOTER, 1);
     let key = key();
     let admitted = soon(join(registrar.address, &token, join_params(&key))).await.expect("the join succeeds");
     assert_eq!(admitted.members, "n1=here");
@@ -79,23 +80,22 @@ async fn a_join_can_be_repeated_with_the_same_key_after_the_token_is_used_up_or_
 async fn a_join_with_an_invalid_token_is_rejected_with_the_reason() {
     let registrar = Registrar::start().await;
     let pin = registrar.authority.pin();
-    let voter = TokenPurpose::Node(NodeRole::Voter);
 
-    let unknown = Token::generate(voter, pin);
+    let unknown = Token::generate(VOTER, pin);
     assert_refused(&registrar, &unknown, JoinRejection::UnknownToken).await;
 
     // The id is correct but the secret is not, so the record belongs to another token.
-    let wrong_secret = Token::generate(voter, pin);
-    let mut record = TokenRecord::of(&Token::generate(voter, pin), registrar.now() + HOUR_MS, 1);
+    let wrong_secret = Token::generate(VOTER, pin);
+    let mut record = TokenRecord::of(&Token::generate(VOTER, pin), registrar.now() + HOUR_MS, 1);
     record.id = wrong_secret.id();
     registrar.add(record);
     assert_refused(&registrar, &wrong_secret, JoinRejection::WrongProof).await;
 
-    let used = registrar.token(voter, 1);
-    soon(join(registrar.address, &used, join_params(&key()))).await.expect("the first join succeeds");
+    let used = registrar.token(VOTER, 1);
+    join_with_new_key(registrar.address, &used).await.expect("the first join succeeds");
     assert_refused(&registrar, &used, JoinRejection::UsedUp).await;
 
-    let expired = registrar.token(voter, 1);
+    let expired = registrar.token(VOTER, 1);
     registrar.pass(HOUR_MS);
     assert_refused(&registrar, &expired, JoinRejection::Expired).await;
 
@@ -103,7 +103,7 @@ async fn a_join_with_an_invalid_token_is_rejected_with_the_reason() {
 }
 
 async fn assert_refused(registrar: &Registrar, token: &Token, why: JoinRejection) {
-    let refused = soon(join(registrar.address, token, join_params(&key()))).await.expect_err("the join fails");
+    let refused = join_with_new_key(registrar.address, token).await.expect_err("the join fails");
     assert!(matches!(&refused, JoinError::Refused(told) if *told == why), "{refused}");
     assert_eq!(refused.to_string(), why.to_string());
 }
@@ -111,15 +111,15 @@ async fn assert_refused(registrar: &Registrar, token: &Token, why: JoinRejection
 #[tokio::test]
 async fn no_join_request_is_sent_to_a_cluster_whose_authority_does_not_match_the_token() {
     let registrar = Registrar::start().await;
-    let foreign = Token::generate(TokenPurpose::Node(NodeRole::Voter), authority().pin());
-    let wrong = soon(join(registrar.address, &foreign, join_params(&key()))).await.expect_err("another cluster");
+    let foreign = Token::generate(VOTER, authority().pin());
+    let wrong = join_with_new_key(registrar.address, &foreign).await.expect_err("another cluster");
     assert!(matches!(&wrong, JoinError::WrongAuthority { address } if *address == registrar.address), "{wrong}");
     // The same applies to an attacker that presents the authority's certificate but has no
     // certificate signed by it.
     let rogue = authority().issue_node(NodeId(1)).expect("a certificate");
     let (address, _heard) = impostor(&rogue, registrar.authority.certificate_pem()).await;
-    let token = registrar.token(TokenPurpose::Node(NodeRole::Voter), 1);
-    let wrong = soon(join(address, &token, join_params(&key()))).await.expect_err("an impostor");
+    let token = registrar.token(VOTER, 1);
+    let wrong = join_with_new_key(address, &token).await.expect_err("an impostor");
     assert!(matches!(&wrong, JoinError::NodeCertificate { .. }), "{wrong}");
     assert_eq!(registrar.net.counters().joins, 0);
 }
@@ -127,14 +127,14 @@ async fn no_join_request_is_sent_to_a_cluster_whose_authority_does_not_match_the
 #[tokio::test]
 async fn a_joining_node_rejects_a_server_with_a_client_certificate_or_an_expired_one() {
     let authority = authority();
-    let token = Token::generate(TokenPurpose::Node(NodeRole::Voter), authority.pin());
+    let token = Token::generate(VOTER, authority.pin());
     let client = authority.issue_client("eve").expect("a certificate");
     let day = Duration::from_secs(24 * 3_600);
     let past = Validity { from: SystemTime::now() - 2 * day, until: SystemTime::now() - day };
     let expired = authority.issue(Principal::Node(NodeId(1)), past).expect("a certificate");
     for (shows, expected) in [(client, ""), (expired, "clock")] {
         let (address, _heard) = impostor(&shows, authority.certificate_pem()).await;
-        let wrong = soon(join(address, &token, join_params(&key()))).await.expect_err("not a node of the cluster");
+        let wrong = join_with_new_key(address, &token).await.expect_err("not a node of the cluster");
         assert!(matches!(&wrong, JoinError::NodeCertificate { what, .. } if what.contains(expected)), "{wrong}");
     }
 }
@@ -142,7 +142,7 @@ async fn a_joining_node_rejects_a_server_with_a_client_certificate_or_an_expired
 #[tokio::test]
 async fn a_node_that_belongs_to_another_cluster_sends_no_join_request() {
     let registrar = Registrar::start().await;
-    let token = registrar.token(TokenPurpose::Node(NodeRole::Voter), 1);
+    let token = registrar.token(VOTER, 1);
     let key = key();
     let here = authority().cluster();
     let params = JoinParams { cluster: Some(here), ..join_params(&key) };
@@ -155,7 +155,7 @@ async fn a_node_that_belongs_to_another_cluster_sends_no_join_request() {
 #[tokio::test]
 async fn a_join_request_can_not_be_replayed_on_another_connection() {
     let registrar = Registrar::start().await;
-    let token = registrar.token(TokenPurpose::Node(NodeRole::Voter), 1);
+    let token = registrar.token(VOTER, 1);
     // A removed node still has a valid certificate. A victim joins at this node, which forwards the
     // request.
     let removed = registrar.authority.issue_node(NodeId(9)).expect("a certificate");
@@ -177,7 +177,7 @@ async fn a_join_request_can_not_be_replayed_on_another_connection() {
 #[tokio::test]
 async fn a_join_request_that_was_modified_in_transit_is_rejected() {
     let registrar = Registrar::start().await;
-    let token = registrar.token(TokenPurpose::Node(NodeRole::Voter), 1);
+    let token = registrar.token(VOTER, 1);
     let removed = registrar.authority.issue_node(NodeId(9)).expect("a certificate");
     let (address, heard) = impostor(&removed, registrar.authority.certificate_pem()).await;
     let victim = key();
@@ -199,9 +199,8 @@ async fn a_join_request_that_was_modified_in_transit_is_rejected() {
 async fn a_loopback_address_is_rejected_if_the_other_members_are_on_other_machines() {
     let registrar = Registrar::start().await;
     *registrar.members.lock().expect("the lock is not poisoned") = vec!["10.0.0.5:4410".to_string()];
-    let token = registrar.token(TokenPurpose::Node(NodeRole::Voter), 1);
-    let refused =
-        soon(join(registrar.address, &token, join_params(&key()))).await.expect_err("the address is not reachable");
+    let token = registrar.token(VOTER, 1);
+    let refused = join_with_new_key(registrar.address, &token).await.expect_err("the address is not reachable");
     let expected = JoinRejection::Loopback { advertised: "127.0.0.1:1".to_string() };
     assert!(matches!(&refused, JoinError::Refused(told) if *told == expected), "{refused}");
     assert!(refused.to_string().contains("127.0.0.1:1"), "{refused}");
@@ -213,7 +212,7 @@ async fn a_loopback_address_is_rejected_if_the_other_members_are_on_other_machin
 #[tokio::test]
 async fn a_join_request_with_invalid_parameters_is_rejected_by_the_network_layer() {
     let registrar = Registrar::start().await;
-    let token = registrar.token(TokenPurpose::Node(NodeRole::Voter), 1);
+    let token = registrar.token(VOTER, 1);
     let key = key();
     let bad_name = JoinParams { name: "a b".to_string(), ..join_params(&key) };
     let refused = soon(join(registrar.address, &token, bad_name)).await.expect_err("no name");
@@ -238,8 +237,8 @@ async fn garbage_on_the_join_stream_costs_its_connection_only() {
         assert_eq!(Raw::dial(&registrar).await.ask(bytes).await, None, "case {count}");
         until(|| registrar.net.counters().malformed == count as u64 + 1).await;
     }
-    let token = registrar.token(TokenPurpose::Node(NodeRole::Voter), 1);
-    soon(join(registrar.address, &token, join_params(&key()))).await.expect("a valid join succeeds");
+    let token = registrar.token(VOTER, 1);
+    join_with_new_key(registrar.address, &token).await.expect("a valid join succeeds");
 }
 
 #[tokio::test]
@@ -251,8 +250,8 @@ async fn a_join_succeeds_while_many_idle_connections_from_the_same_address_are_o
     for _ in 0..40 {
         silent.push(Raw::dial(&registrar).await);
     }
-    let token = registrar.token(TokenPurpose::Node(NodeRole::Voter), 1);
-    soon(join(registrar.address, &token, join_params(&key()))).await.expect("the join succeeds");
+    let token = registrar.token(VOTER, 1);
+    join_with_new_key(registrar.address, &token).await.expect("the join succeeds");
     // The oldest connection was closed for the others, with this reason.
     let why = soon(silent[0].0.closed()).await.to_string();
     assert!(why.contains("too many nodes and clients are joining"), "{why}");
@@ -322,17 +321,16 @@ async fn the_client_and_peer_protocols_require_a_certificate() {
 #[ignore = "slow"]
 async fn an_unused_address_and_a_node_that_accepts_no_joins_cause_different_errors() {
     let authority = authority();
-    let token = Token::generate(TokenPurpose::Node(NodeRole::Voter), authority.pin());
+    let token = Token::generate(VOTER, authority.pin());
     let silent = socket();
     let address = silent.local_addr().expect("it is bound");
-    let nobody = soon(join(address, &token, join_params(&key()))).await.expect_err("no node listens");
+    let nobody = join_with_new_key(address, &token).await.expect_err("no node listens");
     assert!(matches!(nobody, JoinError::NoAnswer { .. }), "{nobody}");
     assert!(nobody.to_string().contains("firewall") && nobody.to_string().contains("UDP"), "{nobody}");
 
     let node = Node::start(&authority, 1, socket(), &BTreeMap::new()).await;
-    let unreachable = soon(join(node.net.local_addr(), &token, join_params(&key())))
-        .await
-        .expect_err("the node does not accept joins");
+    let unreachable =
+        join_with_new_key(node.net.local_addr(), &token).await.expect_err("the node does not accept joins");
     assert!(matches!(unreachable, JoinError::NotEnrolling { .. }), "{unreachable}");
     assert_eq!(node.net.counters().refused_protocol, 1);
 }
@@ -341,7 +339,7 @@ async fn an_unused_address_and_a_node_that_accepts_no_joins_cause_different_erro
 async fn an_invalid_answer_to_a_join_request_is_not_reported_as_a_rejection() {
     let other = authority();
     let authority = authority();
-    let token = Token::generate(TokenPurpose::Node(NodeRole::Voter), authority.pin());
+    let token = Token::generate(VOTER, authority.pin());
     let (joins, mut asked) = mpsc::channel(1);
     let credentials = authority.issue_node(NodeId(1)).expect("a certificate");
     let (events, _inbox) = mpsc::channel(16);
@@ -375,10 +373,14 @@ async fn an_invalid_answer_to_a_join_request_is_not_reported_as_a_rejection() {
 
 #[test]
 fn debug_output_contains_no_secrets() {
-    let token = Token::generate(TokenPurpose::Node(NodeRole::Voter), authority().pin());
+    let token = Token::generate(VOTER, authority().pin());
     let key = key();
     let shown = format!("{token:?} {key:?} {:?} {:?}", join_params(&key), TokenRecord::of(&token, 1, 1));
     assert!(!shown.contains("PRIVATE") && !shown.contains(&token.reveal()[40..]), "{shown}");
+}
+
+async fn join_with_new_key(address: SocketAddr, token: &Token) -> Result<JoinOutcome, JoinError> {
+    soon(join(address, token, join_params(&key()))).await
 }
 
 fn key() -> IdentityKey {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use outboard_identity::{Principal, Validity};
+use outboard_identity::{Credentials, Principal, Validity};
 use outboard_net::{ClientConnection, Counters, Limits, Net, NetError, Options, TimeSource};
 use outboard_raft::NodeId;
 use outboard_raft::SplitMix64;
@@ -16,10 +16,14 @@ use crate::harness::{EchoNode, LOOPBACK, Node, UntrustedClient, addresses, any_n
 const CLIENT: &[u8] = b"outboard-client/1";
 const PEER: &[u8] = b"outboard-peer/1";
 
+async fn assert_rejected(echo: &EchoNode, shows: Option<&Credentials>, alpn: &[u8]) {
+    UntrustedClient::new(&echo.authority, shows, alpn).is_rejected(echo.address, &any_node(&echo.authority)).await;
+}
+
 #[tokio::test]
 async fn a_stranger_without_a_certificate_is_refused() {
     let echo = EchoNode::start().await;
-    UntrustedClient::new(&echo.authority, None, CLIENT).is_rejected(echo.address, &any_node(&echo.authority)).await;
+    assert_rejected(&echo, None, CLIENT).await;
     until(|| echo.net.counters().refused_certificate == 1).await;
     echo.assert_serving().await;
 }
@@ -28,8 +32,7 @@ async fn a_stranger_without_a_certificate_is_refused() {
 async fn a_certificate_of_another_cluster_is_refused() {
     let echo = EchoNode::start().await;
     let foreign = authority().issue_client("ana").expect("a certificate");
-    let client = UntrustedClient::new(&echo.authority, Some(&foreign), CLIENT);
-    client.is_rejected(echo.address, &any_node(&echo.authority)).await;
+    assert_rejected(&echo, Some(&foreign), CLIENT).await;
     until(|| echo.net.counters().refused_foreign == 1).await;
     echo.assert_serving().await;
 }
@@ -106,8 +109,7 @@ async fn an_unknown_protocol_is_refused() {
     let echo = EchoNode::start().await;
     let shows = echo.authority.issue_client("ana").expect("a certificate");
     for (count, alpn) in [(1, &b"h3"[..]), (2, b"outboard-peer/2")] {
-        let client = UntrustedClient::new(&echo.authority, Some(&shows), alpn);
-        client.is_rejected(echo.address, &any_node(&echo.authority)).await;
+        assert_rejected(&echo, Some(&shows), alpn).await;
         until(|| echo.net.counters().refused_protocol == count).await;
     }
     echo.assert_serving().await;
@@ -119,8 +121,7 @@ async fn the_peer_protocol_rejects_clients_and_a_node_with_the_same_id() {
     let client = echo.authority.issue_client("ana").expect("a certificate");
     let double = echo.authority.issue_node(NodeId(1)).expect("a certificate");
     for (count, shows) in [(1, client), (2, double)] {
-        let untrusted = UntrustedClient::new(&echo.authority, Some(&shows), PEER);
-        untrusted.is_rejected(echo.address, &any_node(&echo.authority)).await;
+        assert_rejected(&echo, Some(&shows), PEER).await;
         until(|| echo.net.counters().refused_role == count).await;
     }
     assert_eq!(echo.net.counters().peers_accepted, 0);
@@ -198,19 +199,19 @@ async fn a_good_client_proves_its_address_when_handshakes_are_many() {
 async fn a_node_needs_the_credentials_of_a_node() {
     let authority = authority();
     let client = authority.issue_client("ana").expect("a certificate");
-    let (events, _inbox) = tokio::sync::mpsc::channel(1);
-    let options = outboard_net::Options::new(socket(), client, BTreeMap::new());
-    assert!(matches!(outboard_net::Net::bind(options, events).await, Err(NetError::NotANode { .. })));
+    let (events, _inbox) = mpsc::channel(1);
+    let options = Options::new(socket(), client, BTreeMap::new());
+    assert!(matches!(Net::bind(options, events).await, Err(NetError::NotANode { .. })));
 }
 
 #[tokio::test]
 async fn a_port_in_use_is_reported_with_its_address() {
     let authority = authority();
     let node = Node::start(&authority, 1, socket(), &BTreeMap::new()).await;
-    let (events, _inbox) = tokio::sync::mpsc::channel(1);
+    let (events, _inbox) = mpsc::channel(1);
     let credentials = authority.issue_node(NodeId(2)).expect("a certificate");
     let taken = node.net.local_addr();
-    let bound = outboard_net::Net::bind(outboard_net::Options::new(taken, credentials, BTreeMap::new()), events).await;
+    let bound = Net::bind(Options::new(taken, credentials, BTreeMap::new()), events).await;
     assert!(matches!(bound, Err(NetError::Bind { address, .. }) if address == taken));
     assert_eq!(node.net.counters(), Counters::default());
 }

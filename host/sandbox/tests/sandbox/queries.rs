@@ -44,15 +44,19 @@ fn views() -> (Arc<dyn View>, Arc<dyn View>) {
     (before, store.view())
 }
 
-#[test]
-fn a_query_sees_the_view_that_it_is_given() {
-    let sandbox = sandbox();
-    let mut querier = querier(&sandbox, &with_query(&format!("{LOOK} {SEEN}")));
+fn assert_sees_each_view(querier: &mut Querier) {
     let (before, after) = views();
     for _ in 0..2 {
         assert_eq!(querier.query(before.clone(), at(1), &words("ASK")).unwrap(), reply(":0\r\n"));
         assert_eq!(querier.query(after.clone(), at(2), &words("ASK")).unwrap(), reply(":1\r\n"));
     }
+}
+
+#[test]
+fn a_query_sees_the_view_that_it_is_given() {
+    let sandbox = sandbox();
+    let mut querier = querier(&sandbox, &with_query(&format!("{LOOK} {SEEN}")));
+    assert_sees_each_view(&mut querier);
 }
 
 #[test]
@@ -165,11 +169,7 @@ fn a_cache_that_was_filled_from_one_view_is_never_shown_on_another() {
     let mut builder = ComponentBuilder { open: LOOK.into(), ..with_query(SEEN) };
     builder.manifest.caches = true;
     let mut querier = querier(&sandbox, &builder);
-    let (before, after) = views();
-    for _ in 0..2 {
-        assert_eq!(querier.query(before.clone(), at(1), &words("ASK")).unwrap(), reply(":0\r\n"));
-        assert_eq!(querier.query(after.clone(), at(2), &words("ASK")).unwrap(), reply(":1\r\n"));
-    }
+    assert_sees_each_view(&mut querier);
 }
 
 #[test]

@@ -9,6 +9,12 @@ fn append(back: usize, count: usize, bytes: usize) -> Op {
     Op::Append { back, count, bytes }
 }
 
+fn log_after(ops: &[Op]) -> TestLog {
+    let mut log = TestLog::new(MemDisk::new(), SMALL);
+    log.apply_all(ops).expect("every operation succeeds");
+    log
+}
+
 /// A history with several segments, an overwrite, votes and a compaction.
 fn several_segments() -> Vec<Op> {
     vec![
@@ -26,8 +32,7 @@ fn several_segments() -> Vec<Op> {
 
 /// Returns a disk with a synced log that was not closed, and its states at the last two syncs.
 fn left_behind(last_ops: &[Op]) -> (MemDisk, Vec<State>) {
-    let mut log = TestLog::new(MemDisk::new(), SMALL);
-    log.apply_all(&several_segments()).expect("every operation succeeds");
+    let mut log = log_after(&several_segments());
     let mut states = vec![log.now().clone()];
     log.apply_all(last_ops).expect("every operation succeeds");
     states.push(log.now().clone());
@@ -67,8 +72,7 @@ fn flip_every_bit(disk: &MemDisk, states: &[State]) -> (usize, usize) {
 
 #[test]
 fn no_flipped_bit_of_a_closed_log_changes_what_it_holds() {
-    let mut log = TestLog::new(MemDisk::new(), SMALL);
-    log.apply_all(&several_segments()).unwrap();
+    let mut log = log_after(&several_segments());
     let state = log.now().clone();
     log.wal.take().unwrap().close().unwrap();
     assert!(segments(&log.disk).len() >= 3);
@@ -83,8 +87,7 @@ fn no_flipped_bit_of_a_closed_log_changes_what_it_holds() {
 #[test]
 fn d1_entries_that_recovery_reports_after_a_failed_sync_are_durable() {
     for last in [append(0, 1, 100), append(0, 9, 120)] {
-        let mut log = TestLog::new(MemDisk::new(), SMALL);
-        log.apply_all(&several_segments()).expect("every operation succeeds");
+        let mut log = log_after(&several_segments());
         log.apply_all(&[last]).expect("every operation succeeds");
         let wal = log.wal.as_mut().expect("the log is open");
         log.disk.fail_next_sync();
@@ -150,16 +153,14 @@ fn d3_a_new_log_reads_no_entries_from_the_spare_segments_of_the_old_one() {
 fn an_unused_new_segment_is_counted_as_one_spare_when_its_number_is_reused() {
     let busy = [append(0, 12, 100), Op::Sync, Op::Compact { share: 16 }];
     let steps = {
-        let mut log = TestLog::new(MemDisk::new(), SMALL);
-        log.apply_all(&several_segments()).expect("every operation succeeds");
+        let mut log = log_after(&several_segments());
         let before = log.disk.steps();
         log.apply_all(&busy).expect("every operation succeeds");
         before..log.disk.steps()
     };
     let mut with_spare = 0;
     for step in steps {
-        let mut log = TestLog::new(MemDisk::new(), SMALL);
-        log.apply_all(&several_segments()).expect("every operation succeeds");
+        let mut log = log_after(&several_segments());
         log.disk.stop_at(step, 0);
         log.apply_all(&busy).unwrap_err();
         log.wal = None;
@@ -185,8 +186,7 @@ fn an_unused_new_segment_is_counted_as_one_spare_when_its_number_is_reused() {
 
 #[test]
 fn freed_segments_that_come_back_in_any_order_do_no_harm() {
-    let mut log = TestLog::new(MemDisk::new(), SMALL);
-    log.apply_all(&[Op::Vote, append(0, 30, 100), Op::Sync]).unwrap();
+    let mut log = log_after(&[Op::Vote, append(0, 30, 100), Op::Sync]);
     let before = log.disk.fork();
     log.apply_all(&[Op::Compact { share: 16 }]).unwrap();
     let kept = segments(&log.disk);
@@ -250,8 +250,7 @@ fn files_that_do_not_belong_to_the_log_are_ignored_and_kept() {
 
 #[test]
 fn after_a_failed_sync_every_call_is_refused_and_what_it_lost_is_gone() {
-    let mut log = TestLog::new(MemDisk::new(), SMALL);
-    log.apply_all(&[Op::Vote, append(0, 3, 50), Op::Sync]).unwrap();
+    let mut log = log_after(&[Op::Vote, append(0, 3, 50), Op::Sync]);
     let synced = log.now().clone();
     log.apply_all(&[append(0, 1, 50)]).unwrap();
     log.disk.fail_next_sync();
@@ -298,8 +297,7 @@ fn d5_a_read_error_is_not_reported_as_a_damaged_log() {
 
 #[test]
 fn an_entry_damaged_while_the_log_is_open_is_never_served() {
-    let mut log = TestLog::new(MemDisk::new(), SMALL);
-    log.apply_all(&[Op::Vote, append(0, 1, 100), Op::Sync]).unwrap();
+    let mut log = log_after(&[Op::Vote, append(0, 1, 100), Op::Sync]);
     let name = segments(&log.disk).pop().unwrap();
     // Find a place in the payload of the command.
     let content = log.disk.bytes_of(&name).unwrap();
@@ -319,8 +317,7 @@ fn two_logs_never_share_a_folder() {
 
 #[test]
 fn an_entry_outside_the_log_is_refused_without_halting_it() {
-    let mut log = TestLog::new(MemDisk::new(), SMALL);
-    log.apply_all(&[Op::Vote, append(0, 3, 50), Op::Reset { ahead: 7 }, append(0, 2, 50)]).unwrap();
+    let mut log = log_after(&[Op::Vote, append(0, 3, 50), Op::Reset { ahead: 7 }, append(0, 2, 50)]);
     let wal = log.wal();
     for (from, to) in [(0, 11), (10, 11), (13, 13), (12, 11)] {
         assert!(matches!(wal.read(Index(from), Index(to), 1000), Err(WalError::NotInLog { .. })), "{from} to {to}");
@@ -351,23 +348,20 @@ fn the_largest_entry_gets_a_segment_of_its_own_and_comes_back() {
 #[test]
 #[should_panic(expected = "committed")]
 fn what_was_compacted_is_never_overwritten() {
-    let mut log = TestLog::new(MemDisk::new(), SMALL);
-    log.apply_all(&[Op::Vote, Op::Reset { ahead: 7 }]).unwrap();
+    let mut log = log_after(&[Op::Vote, Op::Reset { ahead: 7 }]);
     let _ = log.wal().append(None, &[command(7, 1, 1)]);
 }
 
 #[test]
 #[should_panic(expected = "without a gap")]
 fn appending_after_a_gap_panics() {
-    let mut log = TestLog::new(MemDisk::new(), SMALL);
-    log.apply_all(&[Op::Vote, append(0, 2, 10)]).unwrap();
+    let mut log = log_after(&[Op::Vote, append(0, 2, 10)]);
     let _ = log.wal().append(None, &[command(4, 1, 1)]);
 }
 
 #[test]
 #[should_panic(expected = "vote is never changed")]
 fn changing_the_vote_within_a_term_panics() {
-    let mut log = TestLog::new(MemDisk::new(), SMALL);
-    log.apply_all(&[Op::Vote]).unwrap();
+    let mut log = log_after(&[Op::Vote]);
     let _ = log.wal().append(Some(&HardState { term: Term(1), vote: None }), &[]);
 }

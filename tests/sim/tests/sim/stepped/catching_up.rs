@@ -14,7 +14,7 @@ fn id(number: usize) -> NodeId {
 /// A cluster in which a snapshot is on its way, with its sender, its receiver and the third node.
 fn during_a_transfer() -> (SteppedCluster, [usize; 3]) {
     let mut cluster = SteppedCluster::new();
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
+    let leader = cluster.until_leader();
     let (away, third) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.disconnected = Some(away);
     cluster.fill(leader);
@@ -41,7 +41,7 @@ fn advance(cluster: &mut SteppedCluster, receiver: usize) {
 
 /// Writes more than a log keeps, or changes the leader.
 fn disturb(cluster: &mut SteppedCluster, random: &mut SplitMix64, healthy: [usize; 2]) {
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
+    let leader = cluster.until_leader();
     if random.below(2) == 0 {
         cluster.fill(leader);
         return cluster.persist();
@@ -94,10 +94,10 @@ fn tables_are_given_up_for_room_only_while_a_majority_is_whole_without_them() {
     let (mut cluster, [leader, away, third]) = during_a_transfer();
     let tight = Room { free: 300, ..ROOMY };
     cluster.disconnected = Some(third);
-    (0..20).for_each(|_| cluster.tick());
+    cluster.pass_ticks(20);
     assert_eq!(offer(&mut cluster, leader, away, tight), OfferAnswer::NoRoom(400));
     cluster.disconnected = None;
-    (0..20).for_each(|_| cluster.tick());
+    cluster.pass_ticks(20);
     assert_eq!(offer(&mut cluster, leader, third, tight), OfferAnswer::NotNeeded);
     assert_eq!(offer(&mut cluster, leader, away, tight), OfferAnswer::SetTablesAside);
 }

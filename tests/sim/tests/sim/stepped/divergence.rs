@@ -1,24 +1,17 @@
 //! A node whose state differs from that of a majority repairs itself. Without a majority, no node
 //! discards its state.
 
-use crate::stepped::harness::{SteppedCluster, ok};
-use bytes::Bytes;
+use crate::stepped::harness::{SteppedCluster, ok, reply};
 use outboard_raft::Index;
-use outboard_wire::client::Response;
 use outboard_wire::status::DivergenceStage;
-
-fn reply(text: &'static str) -> Response {
-    Response::Reply(Bytes::from_static(text.as_bytes()))
-}
 
 /// A cluster in which the counter `n` is 7, but has another value on one node. Returns its leader
 /// and that node.
 fn with_wrong_counter(number: impl Fn(usize) -> usize) -> (SteppedCluster, usize, usize) {
     let mut cluster = SteppedCluster::with_engine(1);
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
-    let written = cluster.ask(leader, &["SET", "n", "7"]);
-    assert_eq!(cluster.answer(written), ok());
-    (0..40).for_each(|_| cluster.tick());
+    let leader = cluster.until_leader();
+    cluster.set(leader, "n", "7");
+    cluster.pass_ticks(40);
     let victim = number(leader);
     cluster.corrupt(victim, "n", "5");
     (cluster, leader, victim)
@@ -32,11 +25,9 @@ fn until_restored(cluster: &mut SteppedCluster, victim: usize) {
 #[test]
 fn a_follower_with_a_wrong_state_finds_the_first_difference_and_takes_a_snapshot() {
     let (mut cluster, leader, victim) = with_wrong_counter(|leader| (leader + 1) % 3);
-    let counted = cluster.ask(leader, &["INCR", "n"]);
-    assert_eq!(cluster.answer(counted), reply(":8\r\n"));
+    assert_eq!(cluster.call(leader, &["INCR", "n"]), reply(":8\r\n"));
     let first = cluster.nodes[leader].raft().last().index;
-    let later = cluster.ask(leader, &["SET", "other", "1"]);
-    assert_eq!(cluster.answer(later), ok());
+    cluster.set(leader, "other", "1");
     until_restored(&mut cluster, victim);
     let (discarded, found) = cluster.discarded.pop().expect("it has discarded its state");
     assert_eq!((discarded, cluster.discarded.len()), (victim, 0), "only this node did, and only once");
@@ -48,13 +39,11 @@ fn a_follower_with_a_wrong_state_finds_the_first_difference_and_takes_a_snapshot
     );
     // The node has the right state and can vote again: a write commits with only this node and the
     // leader.
-    let read = cluster.ask(victim, &["GET", "n"]);
-    assert_eq!(cluster.answer(read), reply("$1\r\n8\r\n"));
+    assert_eq!(cluster.call(victim, &["GET", "n"]), reply("$1\r\n8\r\n"));
     cluster.disconnected = (0..3).find(|number| ![leader, victim].contains(number));
-    let written = cluster.ask(victim, &["INCR", "n"]);
-    assert_eq!(cluster.answer(written), reply(":9\r\n"));
+    assert_eq!(cluster.call(victim, &["INCR", "n"]), reply(":9\r\n"));
     cluster.disconnected = None;
-    (0..100).for_each(|_| cluster.tick());
+    cluster.pass_ticks(100);
     assert!(cluster.discarded.is_empty(), "all states are equal");
 }
 
@@ -64,12 +53,11 @@ fn a_leader_with_a_wrong_state_hands_over_first() {
     let term = cluster.nodes[leader].raft().term();
     let counted = cluster.ask((leader + 1) % 3, &["INCR", "n"]);
     cluster.answer(counted);
-    let next = cluster.until("another leader", |cluster| cluster.leader().filter(|number| *number != leader));
+    let next = cluster.until_leader_other_than(leader);
     assert!(cluster.discarded.is_empty(), "it must keep its state until another node leads");
     assert_eq!(cluster.nodes[next].raft().term(), term.next(), "there was one election, without a timeout");
     until_restored(&mut cluster, victim);
-    let counted = cluster.ask(victim, &["INCR", "n"]);
-    assert_eq!(cluster.answer(counted), reply(":9\r\n"));
+    assert_eq!(cluster.call(victim, &["INCR", "n"]), reply(":9\r\n"));
 }
 
 #[test]
@@ -94,9 +82,8 @@ fn under_load_the_difference_is_found_as_well() {
 fn three_different_states_are_left_as_they_are_and_shown() {
     let (mut cluster, leader, _) = with_wrong_counter(|leader| (leader + 1) % 3);
     cluster.corrupt((leader + 2) % 3, "n", "3");
-    let counted = cluster.ask(leader, &["INCR", "n"]);
-    assert_eq!(cluster.answer(counted), reply(":8\r\n"));
-    (0..200).for_each(|_| cluster.tick());
+    assert_eq!(cluster.call(leader, &["INCR", "n"]), reply(":8\r\n"));
+    cluster.pass_ticks(200);
     assert!(cluster.discarded.is_empty());
     for node in &cluster.nodes {
         let stage = node.status().diverged.map(|found| found.stage);
@@ -111,14 +98,13 @@ fn two_nodes_that_differ_wait_for_the_third_one() {
     let (mut cluster, leader, victim) = with_wrong_counter(|leader| (leader + 1) % 3);
     let third = (0..3).find(|number| ![leader, victim].contains(number)).expect("there are three");
     cluster.disconnected = Some(third);
-    let counted = cluster.ask(leader, &["INCR", "n"]);
-    assert_eq!(cluster.answer(counted), reply(":8\r\n"));
-    (0..200).for_each(|_| cluster.tick());
+    assert_eq!(cluster.call(leader, &["INCR", "n"]), reply(":8\r\n"));
+    cluster.pass_ticks(200);
     assert!(cluster.discarded.is_empty());
     assert_eq!(cluster.nodes[leader].status().diverged.map(|found| found.stage), Some(DivergenceStage::Undecided));
     cluster.disconnected = None;
     until_restored(&mut cluster, victim);
-    (0..100).for_each(|_| cluster.tick());
+    cluster.pass_ticks(100);
     assert!(cluster.nodes.iter().all(|node| node.status().diverged.is_none()));
 }
 
@@ -128,8 +114,7 @@ fn a_wrong_record_that_no_command_reads_is_found_by_the_hash_of_the_content() {
         let (mut cluster, _, victim) = with_wrong_counter(|leader| (leader + offset) % 3);
         until_restored(&mut cluster, victim);
         assert_eq!(cluster.discarded.iter().map(|(number, _)| *number).collect::<Vec<_>>(), [victim]);
-        let read = cluster.ask(victim, &["GET", "n"]);
-        assert_eq!(cluster.answer(read), reply("$1\r\n7\r\n"));
+        assert_eq!(cluster.call(victim, &["GET", "n"]), reply("$1\r\n7\r\n"));
     }
 }
 
@@ -151,7 +136,7 @@ fn a_wrong_state_does_not_win_a_majority_through_a_snapshot() {
     assert_eq!(cluster.snapshots, 1, "the leader has copied its wrong record");
     // First only the content differs, then the hash chains too.
     for _ in 0..2 {
-        (0..200).for_each(|_| cluster.tick());
+        cluster.pass_ticks(200);
         assert!(cluster.discarded.is_empty(), "{:?}", cluster.discarded);
         assert_eq!(cluster.nodes[right].status().diverged.map(|found| found.stage), Some(DivergenceStage::Undecided));
         let counted = cluster.ask(leader, &["INCR", "n"]);
@@ -166,31 +151,27 @@ fn a_leader_keeps_its_log_for_the_node_that_can_show_which_state_is_right() {
     let (mut cluster, leader, _) = with_wrong_counter(|leader| leader);
     let behind = (leader + 2) % 3;
     cluster.disconnected = Some(behind);
-    let counted = cluster.ask(leader, &["INCR", "n"]);
-    assert_eq!(cluster.answer(counted), reply(":6\r\n"));
-    (0..40).for_each(|_| cluster.tick());
+    assert_eq!(cluster.call(leader, &["INCR", "n"]), reply(":6\r\n"));
+    cluster.pass_ticks(40);
     let_fall_behind(&mut cluster, leader, behind);
     until_restored(&mut cluster, leader);
     assert_eq!(cluster.discarded.iter().map(|(number, _)| *number).collect::<Vec<_>>(), [leader]);
-    let read = cluster.ask(leader, &["GET", "n"]);
-    assert_eq!(cluster.answer(read), reply("$1\r\n8\r\n"));
+    assert_eq!(cluster.call(leader, &["GET", "n"]), reply("$1\r\n8\r\n"));
 }
 
 #[test]
 fn a_copy_counts_as_a_witness_once_all_nodes_have_had_its_content() {
     let mut cluster = SteppedCluster::with_engine(1);
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
-    let written = cluster.ask(leader, &["SET", "n", "7"]);
-    assert_eq!(cluster.answer(written), ok());
+    let leader = cluster.until_leader();
+    cluster.set(leader, "n", "7");
     let (victim, behind) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.disconnected = Some(behind);
     let_fall_behind(&mut cluster, leader, behind);
     assert_eq!(cluster.snapshots, 1);
     // This is much less than the usual pause between two comparisons.
-    (0..60).for_each(|_| cluster.tick());
+    cluster.pass_ticks(60);
     cluster.reopen(behind);
     cluster.corrupt(victim, "n", "5");
-    let counted = cluster.ask(leader, &["INCR", "n"]);
-    assert_eq!(cluster.answer(counted), reply(":8\r\n"));
+    assert_eq!(cluster.call(leader, &["INCR", "n"]), reply(":8\r\n"));
     until_restored(&mut cluster, victim);
 }

@@ -18,18 +18,13 @@ fn serve(cluster: &mut SteppedCluster) -> usize {
         connected().all(|number| cluster.nodes[number].raft().leader() == Some(id(leader))).then_some(leader)
     });
     for number in connected() {
-        let written = cluster.ask(number, &["SET", "k", "v"]);
-        assert_eq!(cluster.answer(written), ok());
+        cluster.set(number, "k", "v");
     }
     leader
 }
 
 fn id(number: usize) -> NodeId {
     NodeId(number as u64 + 1)
-}
-
-fn pass(cluster: &mut SteppedCluster, ticks: u64) {
-    (0..ticks).for_each(|_| cluster.tick());
 }
 
 /// Returns how long it takes until the cluster serves writes.
@@ -56,7 +51,7 @@ fn a_leader_stays_through_every_silence_that_is_shorter_than_the_timeout() {
                     cluster.reopen((leader + 1) % 3);
                 }
             }
-            pass(&mut cluster, random.below(TIMEOUT_TICKS - 5));
+            cluster.pass_ticks(random.below(TIMEOUT_TICKS - 5));
             (cluster.stalled, cluster.disconnected) = (None, None);
             assert_eq!(cluster.answer(written), ok(), "seed {seed}");
             assert_eq!((serve(&mut cluster), cluster.nodes[leader].raft().term()), (leader, term), "seed {seed}");
@@ -85,7 +80,7 @@ fn no_start_crash_or_failed_transfer_waits_for_the_timeout() {
                     cluster.disconnected = Some(follower);
                     let transfer = AdminRequest::LeaderTransfer { to: Some(id(follower).0) };
                     let mut answer = cluster.request(leader, RequestBody::Admin(transfer));
-                    pass(&mut cluster, 61);
+                    cluster.pass_ticks(61);
                     assert!(
                         matches!(answer.poll(), Ok(Some(Response::NotDone(_) | Response::ChangeRefused { .. }))),
                         "seed {seed}, step {step}"
@@ -102,12 +97,12 @@ fn a_stopping_leader_passes_over_a_follower_whose_connection_is_lost() {
         let mut cluster = SteppedCluster::with_election_timeout(TIMEOUT, 0);
         let leader = serve(&mut cluster);
         let [dead, alive] = [dead, alive].map(|offset| (leader + offset) % 3);
-        pass(&mut cluster, 5);
+        cluster.pass_ticks(5);
         cluster.disconnected = Some(dead);
         let now = cluster.now();
         cluster.nodes[leader].on_peer_down(id(dead), now);
         cluster.nodes[leader].stop(now);
-        pass(&mut cluster, 5);
+        cluster.pass_ticks(5);
         assert_eq!(cluster.leader(), Some(alive));
     }
 }
@@ -117,7 +112,7 @@ fn crash(cluster: &mut SteppedCluster, leader: usize, random: &mut SplitMix64) {
     cluster.disconnected = Some(leader);
     cluster.reopen(leader);
     for follower in [(leader + 1) % 3, (leader + 2) % 3] {
-        pass(cluster, 3 + random.below(5));
+        cluster.pass_ticks(3 + random.below(5));
         let now = cluster.now();
         cluster.nodes[follower].on_peer_stopped(id(leader), now);
     }
@@ -132,7 +127,7 @@ fn lose_majority(cluster: &mut SteppedCluster, leader: usize, stale: usize) {
     cluster.reopen(third);
     cluster.stalled = Some(leader);
     cluster.reopen(leader);
-    pass(cluster, 2 * TIMEOUT_TICKS);
+    cluster.pass_ticks(2 * TIMEOUT_TICKS);
     (cluster.stalled, cluster.disconnected) = (None, Some(leader));
     cluster.reopen(stale);
     let now = cluster.now();

@@ -1,6 +1,6 @@
 //! Changes of the engine in a cluster whose nodes fail, fall behind or run out of disk space.
 
-use crate::stepped::harness::{SteppedCluster, ok};
+use crate::stepped::harness::{SteppedCluster, ok, reply};
 use bytes::Bytes;
 use outboard_node::stepped::record;
 use outboard_raft::NodeId;
@@ -17,14 +17,14 @@ const CHAOS_2: usize = 3;
 fn filled(keys: u32) -> (SteppedCluster, usize) {
     let mut cluster = SteppedCluster::with_engine(KV);
     cluster.fetches = true;
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
+    let leader = cluster.until_leader();
     let keys = (0..keys).flat_map(|key| [format!("k{key:04}"), "v".to_owned()]);
     let arguments = ["MSET".to_owned()].into_iter().chain(keys).map(Bytes::from).collect();
     let fill = CommandRequest { arguments, consistency: Consistency::Linearizable, id: None };
     let filled = cluster.request(leader, RequestBody::Command(fill));
     assert_eq!(cluster.answer(filled), ok());
     cluster.stage(leader, CHAOS_2);
-    (0..40).for_each(|_| cluster.tick());
+    cluster.pass_ticks(40);
     (cluster, leader)
 }
 
@@ -89,9 +89,8 @@ impl Order {
             }
             is_done.then_some(leader)
         });
-        let written = cluster.ask(leader, &["SET", "k0000", "w"]);
-        assert_eq!(cluster.answer(written), ok());
-        (0..25).for_each(|_| cluster.tick());
+        cluster.set(leader, "k0000", "w");
+        cluster.pass_ticks(25);
         for node in 0..3 {
             let size = CommandRequest { arguments: vec!["DBSIZE".into()], consistency: Consistency::Stale, id: None };
             let size = cluster.request(node, RequestBody::Command(size));
@@ -212,6 +211,5 @@ fn a_disk_that_fills_up_during_a_conversion_cancels_it_and_no_write_is_lost() {
         let read = cluster.ask(leader, &["GET", key]);
         assert_eq!(cluster.answer(read), Response::Reply(format!("$1\r\n{value}\r\n").into()));
     }
-    let size = cluster.ask(leader, &["DBSIZE"]);
-    assert_eq!(cluster.answer(size), Response::Reply(Bytes::from_static(b":2000\r\n")));
+    assert_eq!(cluster.call(leader, &["DBSIZE"]), reply(":2000\r\n"));
 }

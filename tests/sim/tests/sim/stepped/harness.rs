@@ -7,7 +7,9 @@ use outboard_raft::{Config, NodeId, RoleKind, SnapshotMeta, SnapshotRequest};
 use outboard_sandbox::{Component, Sandbox};
 use outboard_store::{Batch, MemoryStore, Store, Table};
 use outboard_wal::{MemDisk, Options};
-use outboard_wire::client::{CommandRequest, Consistency, Owner, Request, RequestBody, Response, UpdateRequest};
+use outboard_wire::client::{
+    CommandRequest, Consistency, Owner, Request, RequestBody, RequestId, Response, UpdateRequest,
+};
 use outboard_wire::limits::reads::SHORT_READ_FUEL_MAX;
 use outboard_wire::peer::PeerMessage;
 use outboard_wire::status::Divergence;
@@ -309,24 +311,51 @@ impl SteppedCluster {
         panic!("timed out waiting for {what}");
     }
 
+    pub(crate) fn until_leader(&mut self) -> usize {
+        self.until("a leader", |cluster| cluster.leader())
+    }
+
+    pub(crate) fn until_leader_other_than(&mut self, old: usize) -> usize {
+        self.until("another leader", |cluster| cluster.leader().filter(|number| *number != old))
+    }
+
+    pub(crate) fn pass_ticks(&mut self, count: u64) {
+        (0..count).for_each(|_| self.tick());
+    }
+
     pub(crate) fn is_member(&self, number: usize, node: NodeId) -> bool {
         self.nodes[number].raft().membership().members().contains(&node)
     }
 
     pub(crate) fn ask(&mut self, number: usize, arguments: &[&'static str]) -> Waiting {
-        let arguments = arguments.iter().map(|word| Bytes::from_static(word.as_bytes())).collect();
-        self.request(
-            number,
-            RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None }),
-        )
+        self.request(number, command(arguments))
+    }
+
+    /// Sends a command and waits for its response.
+    pub(crate) fn call(&mut self, number: usize, arguments: &[&'static str]) -> Response {
+        let waiting = self.ask(number, arguments);
+        self.answer(waiting)
+    }
+
+    #[track_caller]
+    pub(crate) fn set(&mut self, number: usize, key: &'static str, value: &'static str) {
+        assert_eq!(self.call(number, &["SET", key, value]), ok());
+    }
+
+    /// Lets a node miss more than the logs keep, and waits until a snapshot is on its way to it.
+    pub(crate) fn begin_slow_snapshot(&mut self, leader: usize, away: usize) {
+        self.disconnected = Some(away);
+        self.fill(leader);
+        self.persist();
+        self.slow = true;
+        self.disconnected = None;
+        self.until("a snapshot on its way", |cluster| (!cluster.streams.is_empty()).then_some(()));
     }
 
     /// Writes more data than a log may have after a compaction.
     pub(crate) fn fill(&mut self, number: usize) {
         for _ in 0..200 {
-            let filler = ["SET", "filler", "a value that is long enough to fill a log of some thousand bytes"];
-            let written = self.ask(number, &filler);
-            assert_eq!(self.answer(written), ok());
+            self.set(number, "filler", "a value that is long enough to fill a log of some thousand bytes");
         }
     }
 
@@ -368,5 +397,19 @@ pub(crate) fn settings(id: u64, sandbox: &Sandbox, engine: &Arc<Component>) -> S
 }
 
 pub(crate) fn ok() -> Response {
-    Response::Reply(Bytes::from_static(b"+OK\r\n"))
+    reply("+OK\r\n")
+}
+
+pub(crate) fn reply(text: &'static str) -> Response {
+    Response::Reply(Bytes::from_static(text.as_bytes()))
+}
+
+/// A linearizable command outside a session.
+pub(crate) fn command(words: &[&str]) -> RequestBody {
+    command_with(words, Consistency::Linearizable, None)
+}
+
+pub(crate) fn command_with(words: &[&str], consistency: Consistency, id: Option<RequestId>) -> RequestBody {
+    let arguments = words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
+    RequestBody::Command(CommandRequest { arguments, consistency, id })
 }

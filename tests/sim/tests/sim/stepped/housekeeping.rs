@@ -9,14 +9,13 @@ const KEYS: usize = 2_000;
 /// Stores keys that expire together. Returns the leader, which has just proposed the first step.
 fn at_first_step() -> (SteppedCluster, usize) {
     let mut cluster = SteppedCluster::with_engine(1);
-    let written = cluster.ask(0, &["SET", "stays", "x"]);
-    assert_eq!(cluster.answer(written), ok());
+    cluster.set(0, "stays", "x");
     let leader = cluster.leader().expect("a leader has answered");
     let set = |key: usize| vec!["SET".into(), key.to_string().into(), "x".into(), "EX".into(), "3".into()];
     let transaction = TransactionRequest { commands: (0..KEYS).map(set).collect(), watcher: None, id: None };
     let written = cluster.request(leader, RequestBody::Transaction(transaction));
     assert!(matches!(cluster.answer(written), Response::Replies(_)));
-    (0..40).for_each(|_| cluster.tick());
+    cluster.pass_ticks(40);
     let last = cluster.nodes[leader].raft().last();
     cluster.behind = Some(leader);
     cluster.until("the first step", |cluster| (cluster.nodes[leader].raft().last() != last).then_some(()));

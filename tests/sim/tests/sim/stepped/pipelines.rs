@@ -1,10 +1,9 @@
 //! The commands of a listener's connection, in situations that random schedules rarely reach.
 
-use crate::stepped::harness::{SteppedCluster, ok};
-use bytes::Bytes;
+use crate::stepped::harness::{SteppedCluster, command, ok, reply};
 use outboard_node::stepped::{ListenerClient, Waiting};
 use outboard_raft::NodeId;
-use outboard_wire::client::{AdminRequest, CommandRequest, Consistency, Request, RequestBody, Response};
+use outboard_wire::client::{AdminRequest, Request, RequestBody, Response};
 use outboard_wire::entry_limits::Limit;
 
 struct Connection {
@@ -16,7 +15,7 @@ impl Connection {
     /// Returns a cluster, its leader, and a connection to the node this far behind the leader.
     fn open(offset: usize) -> (SteppedCluster, usize, Connection) {
         let mut cluster = SteppedCluster::new();
-        let leader = cluster.until("a leader", |cluster| cluster.leader());
+        let leader = cluster.until_leader();
         let connection = Connection { node: (leader + offset) % 3, client: ListenerClient::new(1) };
         let written = connection.send(&mut cluster, "SET k first", 60_000);
         assert_eq!(cluster.answer(written), ok());
@@ -25,8 +24,7 @@ impl Connection {
     }
 
     fn send(&self, cluster: &mut SteppedCluster, line: &str, timeout_ms: u32) -> Waiting {
-        let arguments = line.split(' ').map(|word| Bytes::from(word.to_owned())).collect();
-        let body = RequestBody::Command(CommandRequest { arguments, consistency: Consistency::Linearizable, id: None });
+        let body = command(&Vec::from_iter(line.split(' ')));
         let now = cluster.now();
         cluster.nodes[self.node].on_listener_request(&self.client, Request { timeout_ms, body }, now)
     }
@@ -90,8 +88,8 @@ fn an_applied_write_gets_its_reply_even_if_its_retry_exceeds_a_lowered_limit() {
     cluster.nodes[connection.node].on_peer_down(peer, now);
     cluster.nodes[connection.node].on_peer_up(peer, now);
     cluster.disconnected = None;
-    (0..5).for_each(|_| cluster.tick());
+    cluster.pass_ticks(5);
     assert_eq!(write.poll(), Ok(None));
     cluster.behind = None;
-    assert_eq!(cluster.answer(write), Response::Reply(":1\r\n".into()));
+    assert_eq!(cluster.answer(write), reply(":1\r\n"));
 }

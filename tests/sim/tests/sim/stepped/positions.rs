@@ -1,6 +1,6 @@
 //! Requests for changes from an index that a node has not reached.
 
-use crate::stepped::harness::{SteppedCluster, ok};
+use crate::stepped::harness::SteppedCluster;
 use outboard_wire::changes::{ChangeFilter, KeyFilter};
 use outboard_wire::client::{LocalRequest, RequestBody, Response};
 
@@ -8,7 +8,7 @@ use outboard_wire::client::{LocalRequest, RequestBody, Response};
 fn changes_from(cluster: &mut SteppedCluster, node: usize, from: u64) -> Option<Response> {
     let filter = ChangeFilter { keys: KeyFilter::Key("k".into()), messages: false };
     let mut asked = cluster.request(node, RequestBody::Local(LocalRequest::Changes { from: Some(from), filter }));
-    (0..20).for_each(|_| cluster.tick());
+    cluster.pass_ticks(20);
     cluster.nodes[node].changes_step();
     asked.poll().expect("every request is answered")
 }
@@ -16,14 +16,13 @@ fn changes_from(cluster: &mut SteppedCluster, node: usize, from: u64) -> Option<
 #[test]
 fn an_index_beyond_the_log_is_refused_and_one_that_a_lagging_node_will_reach_is_not() {
     let mut cluster = SteppedCluster::new();
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
+    let leader = cluster.until_leader();
     let lagging = (leader + 1) % 3;
-    (0..40).for_each(|_| cluster.tick());
+    cluster.pass_ticks(40);
     cluster.stalled = Some(lagging);
     cluster.disconnected = Some(lagging);
     for _ in 0..3 {
-        let written = cluster.ask(leader, &["SET", "k", "v"]);
-        assert_eq!(cluster.answer(written), ok());
+        cluster.set(leader, "k", "v");
     }
     cluster.disconnected = None;
     let next = cluster.nodes[leader].raft().commit().0 + 1;

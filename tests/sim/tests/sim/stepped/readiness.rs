@@ -31,9 +31,9 @@ fn assert_one_each(cluster: &mut SteppedCluster, number: usize) {
 fn with_engines() -> (SteppedCluster, usize) {
     let mut cluster = SteppedCluster::new();
     cluster.fetches = true;
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
+    let leader = cluster.until_leader();
     (1..3).for_each(|engine| cluster.stage(leader, engine));
-    (0..100).for_each(|_| cluster.tick());
+    cluster.pass_ticks(100);
     (cluster, leader)
 }
 
@@ -41,16 +41,16 @@ fn with_engines() -> (SteppedCluster, usize) {
 fn a_node_that_is_slow_to_apply_reports_once() {
     let mut cluster = SteppedCluster::new();
     cluster.fetches = true;
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
+    let leader = cluster.until_leader();
     let behind = (leader + 1) % 3;
     cluster.stage(leader, 1);
     cluster.until("a request for the engine", |cluster| cluster.wanted.contains(&behind).then_some(()));
     // The node has reported, but does not apply its own report for a minute.
     cluster.behind = Some(behind);
     cluster.stage(leader, 2);
-    (0..1_200).for_each(|_| cluster.tick());
+    cluster.pass_ticks(1_200);
     cluster.behind = None;
-    (0..100).for_each(|_| cluster.tick());
+    cluster.pass_ticks(100);
     assert_one_each(&mut cluster, leader);
 }
 
@@ -59,7 +59,7 @@ fn a_node_that_applies_its_log_again_does_not_report_again() {
     let (mut cluster, leader) = with_engines();
     assert_one_each(&mut cluster, leader);
     cluster.restart_without_tables((leader + 1) % 3);
-    (0..100).for_each(|_| cluster.tick());
+    cluster.pass_ticks(100);
     assert_one_each(&mut cluster, leader);
 }
 
@@ -79,7 +79,7 @@ fn a_leader_proposes_no_report_that_its_log_holds_already() {
     // appended once.
     cluster.behind = Some(leader);
     let refusals: Vec<_> = (0..5).map(|_| cluster.request(leader, report(Some("no memory".into())))).collect();
-    (0..10).for_each(|_| cluster.tick());
+    cluster.pass_ticks(10);
     cluster.behind = None;
     for refusal in refusals {
         assert_eq!(cluster.answer(refusal), Response::Done);
@@ -105,7 +105,7 @@ fn a_node_tests_an_engine_that_it_has_refused_again_after_a_restart() {
     cluster.restart_without_tables(number);
     cluster.disconnected = None;
     cluster.until("a new report", |cluster| (reports(cluster, leader)[&(node, digest)] == 3).then_some(()));
-    (0..100).for_each(|_| cluster.tick());
+    cluster.pass_ticks(100);
     assert_eq!(reports(&mut cluster, leader)[&(node, digest)], 3, "the new result is reported once");
 }
 
@@ -115,7 +115,7 @@ fn a_node_tests_an_engine_again_after_a_refusal_and_after_its_removal() {
     let digest = Digest(cluster.engines[1].digest().0);
     let now = cluster.now();
     cluster.nodes[0].on_component_refused(digest, "it cannot open the tables", now);
-    (0..100).for_each(|_| cluster.tick());
+    cluster.pass_ticks(100);
     assert_eq!(reports(&mut cluster, leader)[&(1, digest)], 2);
     cluster.until("a new report", |cluster| (reports(cluster, leader)[&(1, digest)] == 3).then_some(()));
 

@@ -1,15 +1,14 @@
 //! Elections among nodes with sick disks.
 
-use super::harness::{SteppedCluster, ok};
+use super::harness::SteppedCluster;
 use outboard_node::ELECTION_TIMEOUT;
 use outboard_node::stepped::DiskWait;
 use outboard_wire::status::DiskSpace;
 
 fn formed(seed: u64) -> (SteppedCluster, usize) {
     let mut cluster = SteppedCluster::with_election_timeout(ELECTION_TIMEOUT, seed);
-    let written = cluster.ask(0, &["SET", "k", "v"]);
-    assert_eq!(cluster.answer(written), ok());
-    (0..40).for_each(|_| cluster.tick());
+    cluster.set(0, "k", "v");
+    cluster.pass_ticks(40);
     let leader = cluster.leader().expect("it has answered");
     (cluster, leader)
 }
@@ -20,14 +19,14 @@ fn a_sick_node_gets_the_lead_neither_by_an_election_nor_from_a_leader_that_stops
         let (mut cluster, leader) = formed(seed);
         let (sick, now) = ((leader + 1 + seed as usize % 2) % 3, cluster.now());
         cluster.nodes[sick].on_disk_space(DiskSpace { total: 1_000, free: 99, reserve: 100 }, now);
-        (0..3).for_each(|_| cluster.tick());
+        cluster.pass_ticks(3);
         if seed % 4 < 2 {
             cluster.disconnected = Some(leader);
         } else {
             let now = cluster.now();
             cluster.nodes[leader].stop(now);
         }
-        let next = cluster.until("another leader", |cluster| cluster.leader().filter(|next| *next != leader));
+        let next = cluster.until_leader_other_than(leader);
         assert_ne!(next, sick, "seed {seed}");
     }
 }

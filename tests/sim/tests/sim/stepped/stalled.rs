@@ -1,40 +1,46 @@
 //! Nodes with a blocked disk, and nodes whose tables are behind.
 
-use crate::stepped::harness::{SteppedCluster, ok, settings};
-use bytes::Bytes;
+use crate::stepped::harness::{SteppedCluster, command_with, ok, reply, settings};
 use outboard_node::stepped::{Now, Settings, SteppedNode, Waiting, record};
 use outboard_raft::{Config, NodeId};
 use outboard_store::MemoryStore;
 use outboard_wal::MemDisk;
 use outboard_wire::access::{AccessCommand, Enrolment, MemberChange, NodeRole, TokenPurpose, TokenSpec};
-use outboard_wire::client::{
-    AdminRequest, CommandRequest, Consistency, RequestBody, RequestId, Response, UpdateRequest,
-};
+use outboard_wire::client::{AdminRequest, Consistency, RequestBody, RequestId, Response, UpdateRequest};
 use std::sync::Arc;
+
+fn create_token(id: u64) -> RequestBody {
+    let purpose = TokenPurpose::Node(NodeRole::Voter);
+    let token = TokenSpec { id, verifier: [0; 32], purpose, ttl_ms: 1_000_000, uses: 1 };
+    RequestBody::Update(UpdateRequest::Access(AccessCommand::TokenCreate(token)))
+}
+
+/// Enrols a node with token 1.
+fn enrol_newcomer() -> RequestBody {
+    let enrolment = Enrolment { token: 1, key: [1; 32], name: String::new(), address: "newcomer:1".into() };
+    RequestBody::Update(UpdateRequest::Access(AccessCommand::Enrol(enrolment)))
+}
 
 /// REGRESSIONS D4: the leader still sends heartbeats, and entries may even commit, but its clients
 /// get no responses. It must transfer its leadership, and the new leader responds.
 #[test]
 fn d4_a_leader_whose_disk_stalls_hands_leadership_over_and_the_cluster_goes_on() {
     let mut cluster = SteppedCluster::new();
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
-    let before = cluster.ask(leader, &["SET", "k", "before"]);
-    assert_eq!(cluster.answer(before), ok());
+    let leader = cluster.until_leader();
+    cluster.set(leader, "k", "before");
     let term = cluster.nodes[leader].raft().term();
 
     cluster.stalled = Some(leader);
     let doubtful = cluster.ask(leader, &["SET", "k", "during"]);
-    let next = cluster.until("another leader", |cluster| cluster.leader().filter(|number| *number != leader));
+    let next = cluster.until_leader_other_than(leader);
     assert!(cluster.nodes[next].raft().term() > term);
-    let after = cluster.ask(next, &["SET", "k", "after"]);
-    assert_eq!(cluster.answer(after), ok());
+    cluster.set(next, "k", "after");
 
     // The disk works again: the node is an ordinary follower, and the pending request gets its
     // response.
     cluster.stalled = None;
     assert_eq!(cluster.answer(doubtful), ok(), "it was committed by the others");
-    let read = cluster.ask(leader, &["GET", "k"]);
-    assert_eq!(cluster.answer(read), Response::Reply(Bytes::from_static(b"$5\r\nafter\r\n")));
+    assert_eq!(cluster.call(leader, &["GET", "k"]), reply("$5\r\nafter\r\n"));
     assert_eq!(cluster.leader(), Some(next));
 }
 
@@ -43,7 +49,7 @@ fn d4_a_leader_whose_disk_stalls_hands_leadership_over_and_the_cluster_goes_on()
 #[test]
 fn a_leader_decides_about_an_upgrade_only_after_it_has_applied_the_reports_of_the_voters() {
     let mut cluster = SteppedCluster::new();
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
+    let leader = cluster.until_leader();
     let digest = record(&cluster.engines[1]).digest;
     let upgrade =
         RequestBody::Admin(AdminRequest::EngineUpgrade { digest: digest.to_string(), change: None, switches: true });
@@ -59,7 +65,7 @@ fn a_leader_decides_about_an_upgrade_only_after_it_has_applied_the_reports_of_th
     for number in std::mem::take(&mut cluster.wanted) {
         cluster.nodes[number].on_component(digest, Some(&kv), now);
     }
-    (0..20).for_each(|_| cluster.tick());
+    cluster.pass_ticks(20);
     let mut upgraded = cluster.request(leader, upgrade);
     cluster.tick();
     assert_eq!(upgraded.poll(), Ok(None), "the outcome is not known yet");
@@ -73,15 +79,10 @@ fn a_leader_decides_about_an_upgrade_only_after_it_has_applied_the_reports_of_th
 #[test]
 fn a_leader_with_outdated_tables_does_not_add_a_removed_node_again() {
     let mut cluster = SteppedCluster::new();
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
-    let purpose = TokenPurpose::Node(NodeRole::Voter);
-    let token = TokenSpec { id: 1, verifier: [0; 32], purpose, ttl_ms: 1_000_000, uses: 1 };
-    let created =
-        cluster.request(leader, RequestBody::Update(UpdateRequest::Access(AccessCommand::TokenCreate(token))));
+    let leader = cluster.until_leader();
+    let created = cluster.request(leader, create_token(1));
     assert_eq!(cluster.answer(created), Response::Done);
-    let enrolment = Enrolment { token: 1, key: [1; 32], name: String::new(), address: "newcomer:1".into() };
-    let mut enrolled =
-        cluster.request(leader, RequestBody::Update(UpdateRequest::Access(AccessCommand::Enrol(enrolment))));
+    let mut enrolled = cluster.request(leader, enrol_newcomer());
     while enrolled.poll() == Ok(None) {
         assert!(cluster.step(), "the enrolment needs no tick");
     }
@@ -98,7 +99,7 @@ fn a_leader_with_outdated_tables_does_not_add_a_removed_node_again() {
     }
     cluster.behind = None;
     assert_eq!(cluster.answer(removed), Response::Done);
-    (0..40).for_each(|_| cluster.tick());
+    cluster.pass_ticks(40);
     assert!((0..3).all(|number| !cluster.is_member(number, newcomer)));
 }
 
@@ -106,29 +107,20 @@ fn a_leader_with_outdated_tables_does_not_add_a_removed_node_again() {
 /// log has now.
 #[test]
 fn a_leader_that_lost_proposals_in_an_earlier_term_still_admits_new_nodes() {
-    let token = |id| TokenSpec {
-        id,
-        verifier: [0; 32],
-        purpose: TokenPurpose::Node(NodeRole::Voter),
-        ttl_ms: 1_000_000,
-        uses: 1,
-    };
-    let create = |id| RequestBody::Update(UpdateRequest::Access(AccessCommand::TokenCreate(token(id))));
     let mut cluster = SteppedCluster::new();
-    let first = cluster.until("a leader", |cluster| cluster.leader());
-    let created = cluster.request(first, create(1));
+    let first = cluster.until_leader();
+    let created = cluster.request(first, create_token(1));
     assert_eq!(cluster.answer(created), Response::Done);
     cluster.disconnected = Some(first);
-    let lost: Vec<Waiting> = (2..60).map(|id| cluster.request(first, create(id))).collect();
-    let second = cluster.until("another leader", |cluster| cluster.leader().filter(|number| *number != first));
+    let lost: Vec<Waiting> = (2..60).map(|id| cluster.request(first, create_token(id))).collect();
+    let second = cluster.until_leader_other_than(first);
     cluster.disconnected = None;
-    (0..20).for_each(|_| cluster.tick());
+    cluster.pass_ticks(20);
     assert_eq!(cluster.leader(), Some(second));
 
     cluster.behind = Some(second);
-    let enrolment = Enrolment { token: 1, key: [1; 32], name: String::new(), address: "newcomer:1".into() };
-    let enrolled = cluster.request(second, RequestBody::Update(UpdateRequest::Access(AccessCommand::Enrol(enrolment))));
-    (0..5).for_each(|_| cluster.tick());
+    let enrolled = cluster.request(second, enrol_newcomer());
+    cluster.pass_ticks(5);
     assert!(!cluster.is_member(second, NodeId(4)), "the leader has not applied the enrolment yet");
     let to = Some(first as u64 + 1);
     let moved = cluster.request(second, RequestBody::Admin(AdminRequest::LeaderTransfer { to }));
@@ -142,23 +134,20 @@ fn a_leader_that_lost_proposals_in_an_earlier_term_still_admits_new_nodes() {
 #[test]
 fn writes_that_wait_for_slow_tables_get_a_response_after_a_snapshot() {
     let mut cluster = SteppedCluster::new();
-    let first = cluster.until("a leader", |cluster| cluster.leader());
+    let first = cluster.until_leader();
     let opened = cluster.request(first, RequestBody::Update(UpdateRequest::SessionOpen));
     let Response::SessionOpened { session } = cluster.answer(opened) else { panic!("no session") };
     // After it the leader knows that the command is cheap, and proposes two at a time.
-    let known = cluster.ask(first, &["SET", "k", "known"]);
-    assert_eq!(cluster.answer(known), ok());
+    cluster.set(first, "k", "known");
 
     cluster.behind = Some(first);
     let mut plain = cluster.ask(first, &["SET", "k", "plain"]);
-    let arguments = ["SET", "k", "named"].map(|word| Bytes::from_static(word.as_bytes())).to_vec();
     let id = Some(RequestId { session, sequence: 0, acked_below: 0 });
-    let consistency = Consistency::Linearizable;
-    let mut named = cluster.request(first, RequestBody::Command(CommandRequest { arguments, consistency, id }));
-    (0..5).for_each(|_| cluster.tick());
+    let mut named = cluster.request(first, command_with(&["SET", "k", "named"], Consistency::Linearizable, id));
+    cluster.pass_ticks(5);
     assert!(cluster.nodes[first].raft().commit() > cluster.nodes[first].running().0.index, "committed, not applied");
     cluster.disconnected = Some(first);
-    let second = cluster.until("another leader", |cluster| cluster.leader().filter(|number| *number != first));
+    let second = cluster.until_leader_other_than(first);
     cluster.fill(second);
     cluster.persist();
     cluster.disconnected = None;
@@ -168,8 +157,7 @@ fn writes_that_wait_for_slow_tables_get_a_response_after_a_snapshot() {
     assert_eq!(cluster.answer(named), ok(), "its session knows it");
     let plain = cluster.answer(plain);
     assert!(matches!(&plain, Response::Unknown(why) if why.contains("a snapshot")), "{plain:?}");
-    let read = cluster.ask(first, &["GET", "k"]);
-    assert_eq!(cluster.answer(read), Response::Reply(Bytes::from_static(b"$5\r\nnamed\r\n")));
+    assert_eq!(cluster.call(first, &["GET", "k"]), reply("$5\r\nnamed\r\n"));
 }
 
 /// While a snapshot is being sent, the leader keeps the entries that its receiver needs next,
@@ -177,14 +165,9 @@ fn writes_that_wait_for_slow_tables_get_a_response_after_a_snapshot() {
 #[test]
 fn n5_a_follower_needs_no_second_snapshot_after_a_slow_transfer() {
     let mut cluster = SteppedCluster::new();
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
+    let leader = cluster.until_leader();
     let away = (0..3).find(|number| *number != leader).expect("there are three");
-    cluster.disconnected = Some(away);
-    cluster.fill(leader);
-    cluster.persist();
-    cluster.slow = true;
-    cluster.disconnected = None;
-    cluster.until("a snapshot on its way", |cluster| (!cluster.streams.is_empty()).then_some(()));
+    cluster.begin_slow_snapshot(leader, away);
     cluster.fill(leader);
     cluster.persist();
     cluster.slow = false;
@@ -202,7 +185,7 @@ fn n5_a_follower_needs_no_second_snapshot_after_a_slow_transfer() {
 #[test]
 fn n11_a_node_whose_tables_are_behind_keeps_the_log_that_they_need() {
     let mut cluster = SteppedCluster::new();
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
+    let leader = cluster.until_leader();
     let behind = (0..3).find(|number| *number != leader).expect("there are three");
     cluster.fill(leader);
     cluster.behind = Some(behind);
@@ -223,21 +206,17 @@ fn n11_a_node_whose_tables_are_behind_keeps_the_log_that_they_need() {
 #[test]
 fn r9_a_read_on_a_follower_waits_for_its_tables() {
     let mut cluster = SteppedCluster::new();
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
+    let leader = cluster.until_leader();
     let behind = (0..3).find(|number| *number != leader).expect("there are three");
-    let before = cluster.ask(leader, &["SET", "k", "before"]);
-    assert_eq!(cluster.answer(before), ok());
-    (0..5).for_each(|_| cluster.tick());
+    cluster.set(leader, "k", "before");
+    cluster.pass_ticks(5);
     cluster.behind = Some(behind);
-    let after = cluster.ask(leader, &["SET", "k", "after"]);
-    assert_eq!(cluster.answer(after), ok());
-    let arguments = ["GET", "k"].map(|word| Bytes::from_static(word.as_bytes())).to_vec();
-    let consistency = Consistency::Follower;
-    let mut read = cluster.request(behind, RequestBody::Command(CommandRequest { arguments, consistency, id: None }));
-    (0..20).for_each(|_| cluster.tick());
+    cluster.set(leader, "k", "after");
+    let mut read = cluster.request(behind, command_with(&["GET", "k"], Consistency::Follower, None));
+    cluster.pass_ticks(20);
     assert_eq!(read.poll(), Ok(None), "the reply would be stale");
     cluster.behind = None;
-    assert_eq!(cluster.answer(read), Response::Reply(Bytes::from_static(b"$5\r\nafter\r\n")));
+    assert_eq!(cluster.answer(read), reply("$5\r\nafter\r\n"));
 }
 
 /// The node has installed the snapshot, but lost its connection before it could report that. When
@@ -245,28 +224,20 @@ fn r9_a_read_on_a_follower_waits_for_its_tables() {
 #[test]
 fn a_leader_asks_a_reconnected_peer_whether_its_snapshot_is_installed() {
     let mut cluster = SteppedCluster::new();
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
+    let leader = cluster.until_leader();
     let away = (leader + 1) % 3;
-    cluster.disconnected = Some(away);
-    cluster.fill(leader);
-    cluster.persist();
-    cluster.slow = true;
-    cluster.disconnected = None;
-    cluster.until("a snapshot on its way", |cluster| (!cluster.streams.is_empty()).then_some(()));
+    cluster.begin_slow_snapshot(leader, away);
     let stream = cluster.streams.pop().expect("it is on its way");
     let at = stream.meta.position;
     cluster.deliver_snapshot(stream);
     cluster.disconnected = Some(away);
-    (0..3).for_each(|_| cluster.tick());
+    cluster.pass_ticks(3);
     assert_eq!(cluster.nodes[away].raft().last(), at, "it is installed");
     cluster.disconnected = None;
-    let written = cluster.ask(leader, &["SET", "k", "v"]);
-    assert_eq!(cluster.answer(written), ok());
+    cluster.set(leader, "k", "v");
     let now = cluster.now();
     cluster.nodes[leader].on_peer_up(NodeId(away as u64 + 1), now);
-    for _ in 0..20 {
-        cluster.tick();
-    }
+    cluster.pass_ticks(20);
     assert_eq!(cluster.nodes[away].raft().last(), cluster.nodes[leader].raft().last());
 }
 
@@ -290,7 +261,7 @@ fn a_data_loss_gets_a_higher_id_than_the_last_one_even_if_the_clock_went_back() 
 #[test]
 fn a_leader_with_a_slow_disk_keeps_its_leadership() {
     let mut cluster = SteppedCluster::new();
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
+    let leader = cluster.until_leader();
     cluster.stalled = Some(leader);
     let slow = cluster.ask(leader, &["SET", "k", "v"]);
     for _ in 0..Config::default().stall_ticks_max / 2 {
@@ -307,10 +278,10 @@ fn a_leader_with_a_slow_disk_keeps_its_leadership() {
 fn a_leader_writes_and_reads_nothing_before_it_has_heard_the_clocks_of_a_majority() {
     let mut cluster = SteppedCluster::new();
     cluster.clocks_disconnected = true;
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
+    let leader = cluster.until_leader();
     let mut written = cluster.ask(leader, &["SET", "k", "v"]);
     let mut read = cluster.ask(leader, &["GET", "k"]);
-    (0..60).for_each(|_| cluster.tick());
+    cluster.pass_ticks(60);
     assert_eq!((written.poll(), read.poll()), (Ok(None), Ok(None)));
     cluster.clocks_disconnected = false;
     assert_eq!(cluster.answer(written), ok());

@@ -6,10 +6,9 @@ use crate::stepped::harness::{SteppedCluster, ok};
 /// can only win with the leader's vote.
 fn two_of_three() -> (SteppedCluster, usize, usize) {
     let mut cluster = SteppedCluster::new();
-    let leader = cluster.until("a leader", |cluster| cluster.leader());
+    let leader = cluster.until_leader();
     cluster.disconnected = Some((leader + 2) % 3);
-    let written = cluster.ask(leader, &["SET", "k", "v"]);
-    assert_eq!(cluster.answer(written), ok());
+    cluster.set(leader, "k", "v");
     (cluster, leader, (leader + 1) % 3)
 }
 
@@ -40,7 +39,7 @@ fn a_stopping_leader_tries_again_if_the_successor_catches_up_late() {
     let now = cluster.now();
     cluster.nodes[leader].stop(now);
     // This is longer than one transfer may take.
-    (0..30).for_each(|_| cluster.tick());
+    cluster.pass_ticks(30);
     cluster.stalled = None;
     assert_eq!(cluster.answer(written), ok());
     cluster.until("the end of the leader", |cluster| cluster.stopped.first().copied());

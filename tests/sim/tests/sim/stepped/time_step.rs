@@ -1,9 +1,8 @@
 //! An admin steps the log's time back, and no node undoes that with the time that it had before.
 
-use crate::stepped::harness::{SteppedCluster, ok};
-use bytes::Bytes;
+use crate::stepped::harness::{SteppedCluster, command_with, ok, reply};
 use outboard_node::stepped::Waiting;
-use outboard_wire::client::{AdminRequest, CommandRequest, Consistency, RequestBody, Response};
+use outboard_wire::client::{AdminRequest, Consistency, RequestBody, Response};
 use outboard_wire::status::LogTime;
 
 const DAY_MS: u64 = 86_400_000;
@@ -14,10 +13,9 @@ const SET: [&str; 5] = ["SET", "k", "v", "EXAT", "3600"];
 fn ahead() -> (SteppedCluster, usize) {
     let mut cluster = SteppedCluster::with_engine(1);
     cluster.walls_ahead_ms = DAY_MS;
-    let written = cluster.ask(0, &["SET", "old", "v"]);
-    assert_eq!(cluster.answer(written), ok());
+    cluster.set(0, "old", "v");
     cluster.walls_ahead_ms = 0;
-    (0..40).for_each(|_| cluster.tick());
+    cluster.pass_ticks(40);
     assert!(log_time(&mut cluster, 0).needs_step());
     let leader = cluster.leader().expect("a leader has answered");
     (cluster, leader)
@@ -38,12 +36,11 @@ fn step(cluster: &mut SteppedCluster, node: usize) -> Waiting {
 }
 
 fn get(cluster: &mut SteppedCluster, node: usize, consistency: Consistency) -> Waiting {
-    let arguments = vec![Bytes::from_static(b"GET"), Bytes::from_static(b"k")];
-    cluster.request(node, RequestBody::Command(CommandRequest { arguments, consistency, id: None }))
+    cluster.request(node, command_with(&["GET", "k"], consistency, None))
 }
 
 fn value() -> Response {
-    Response::Reply("$1\r\nv\r\n".into())
+    reply("$1\r\nv\r\n")
 }
 
 /// Asserts that the time is right on all connected nodes, now and after they have exchanged it.
@@ -57,7 +54,7 @@ fn assert_time_is_right(cluster: &mut SteppedCluster) {
             let read = get(cluster, *node, Consistency::Follower);
             assert_eq!(cluster.answer(read), value());
         }
-        (0..40).for_each(|_| cluster.tick());
+        cluster.pass_ticks(40);
     }
 }
 
@@ -111,7 +108,7 @@ fn a_restarted_leader_does_not_take_the_time_of_a_node_that_has_missed_the_step(
     cluster.disconnected = Some(missed);
     let stepped = step(&mut cluster, leader);
     assert!(time_in(cluster.answer(stepped)).is_ahead());
-    (0..5).for_each(|_| cluster.tick());
+    cluster.pass_ticks(5);
     cluster.disconnected = Some(leader);
     cluster.reopen(next);
     cluster.until("the next leader", |cluster| cluster.leader().filter(|leader| *leader == next));
