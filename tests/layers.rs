@@ -6,7 +6,7 @@
 mod pages;
 mod tiers;
 
-use outboard_test_support::{read, root};
+use outboard_test_support::{files_of_type, read, root};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -166,24 +166,13 @@ fn only_the_adapter_knows_the_commands_of_hooks() {
 
 /// The files below `src`, each with its code, without tests and comments.
 fn sources(src: &Path) -> Vec<(PathBuf, String)> {
-    let mut found = Vec::new();
-    let mut pending = vec![src.to_owned()];
-    while let Some(path) = pending.pop() {
-        if path.file_stem().is_some_and(|stem| stem == "tests") {
-            continue;
-        }
-        if path.is_dir() {
-            let entries = std::fs::read_dir(&path).expect("the directory can be read");
-            pending.extend(entries.map(|entry| entry.expect("the directory can be read").path()));
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let text = read(&path);
-            let lines = text.lines().take_while(|line| *line != "mod tests {");
-            let code: Vec<&str> = lines.filter(|line| !line.trim_start().starts_with("//")).collect();
-            found.push((path.strip_prefix(src).expect("it was found there").to_owned(), code.join("\n")));
-        }
-    }
-    assert!(!found.is_empty(), "{src:?} has no sources");
-    found
+    let source = |file: PathBuf| {
+        let (path, text) = (file.strip_prefix(src).expect("it was found there"), read(&file));
+        let lines = text.lines().take_while(|line| *line != "mod tests {");
+        let code: Vec<&str> = lines.filter(|line| !line.trim_start().starts_with("//")).collect();
+        path.with_extension("").iter().all(|it| it != "tests").then(|| (path.to_owned(), code.join("\n")))
+    };
+    files_of_type(src, "rs").into_iter().filter_map(source).collect()
 }
 
 /// The modules in the first column of the table in a file's header, each with the number of its row.

@@ -30,7 +30,7 @@ pub(crate) async fn running(client: &Client) -> Result<EngineRecord, CliError> {
 }
 
 /// Waits until the leader and the node that answers have applied the log. After a restart, they may
-/// run an earlier engine until then, whose commands would be compared.
+/// run an earlier engine until then, and not know the latest change.
 pub(crate) async fn await_replay(client: &Client) -> Result<(), CliError> {
     let (began, mut target) = (Instant::now(), u64::MAX);
     loop {

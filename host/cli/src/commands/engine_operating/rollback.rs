@@ -23,6 +23,7 @@ pub(crate) async fn run(client: &Client, options: &Options, out: &mut Output) ->
 }
 
 pub(crate) async fn plan(client: &Client, options: &Options, out: &mut Output) -> Result<(), CliError> {
+    ask::engines::await_replay(client).await?;
     if let Some(save) = undo::last_save(client).await? {
         let options = undo::options(client, &options.allow_loss).await?;
         return plan::run(client, &save.from.engine.digest.to_string(), &options, out).await;
@@ -37,6 +38,7 @@ pub(crate) async fn rollback(
     client: &Client,
     options: &Options,
 ) -> Result<(Option<Upgraded>, Option<Price>), CliError> {
+    ask::engines::await_replay(client).await?;
     if let Some(save) = undo::last_save(client).await? {
         return Ok((Some(undo::undo(client, save, &options.allow_loss).await?), None));
     }
