@@ -47,8 +47,8 @@ fn views() -> (Arc<dyn View>, Arc<dyn View>) {
 fn assert_sees_each_view(querier: &mut Querier) {
     let (before, after) = views();
     for _ in 0..2 {
-        assert_eq!(querier.query(before.clone(), at(1), &words("ASK")).unwrap(), reply(":0\r\n"));
-        assert_eq!(querier.query(after.clone(), at(2), &words("ASK")).unwrap(), reply(":1\r\n"));
+        assert_eq!(querier.query(before.clone(), at(1), &words("ASK")).expect("it runs"), reply(":0\r\n"));
+        assert_eq!(querier.query(after.clone(), at(2), &words("ASK")).expect("it runs"), reply(":1\r\n"));
     }
 }
 
