@@ -43,7 +43,7 @@ fn seconds(ms: u64) -> f64 {
 fn node(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {
     let status = &report.status;
     let id = status.node.to_string();
-    page.gauge("outboard_info", "Always 1. The labels name the node and the version of its program.")
+    page.gauge("outboard_info", "Always 1. The labels name the node and the version of its binary.")
         .with(&[("node", &id), ("name", &status.name), ("version", &status.version)], 1.0);
     page.gauge("outboard_format_level", "Format level of the cluster. It rises when all members support a higher one.")
         .value(f64::from(status.format_level));
@@ -55,7 +55,7 @@ fn node(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {
         "When the leader last changed or was lost, in seconds since 1970.",
     )
     .value(seconds(report.leader_since_ms));
-    page.counter("outboard_leader_changes_total", "Leaders that the node has seen.")
+    page.counter("outboard_leader_changes_total", "Leader changes that the node has seen.")
         .value(report.leader_changes as f64);
     let mut role = page.gauge("outboard_role", "1 for the role that the node has, and 0 for the others.");
     for name in ["leader", "follower", "candidate"] {
@@ -77,7 +77,7 @@ fn node(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {
     if let Some(ahead_ms) = report.clock_ahead_ms {
         page.gauge(
             "outboard_clock_skew_seconds",
-            "How far the wall clock is ahead of those of a majority of the voters.",
+            "How far the wall clock is ahead of the clocks of a majority of the voters.",
         )
         .value(ahead_ms as f64 / 1e3);
     }
@@ -119,7 +119,7 @@ fn requests(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {
         .durations(&[("stage", "apply")], &metrics.write_apply.read());
     let read = "Reads on the node that runs them, from their arrival until the reply.";
     page.histogram("outboard_read_duration_seconds", read).durations(&[], &metrics.reads.read());
-    let stages = "Stages of reads: barrier until the leader is confirmed and the tables are recent enough, then run.";
+    let stages = "Stages of reads: barrier is the wait for a confirmed leader and up-to-date tables; run follows it.";
     page.histogram("outboard_read_stage_duration_seconds", stages)
         .durations(&[("stage", "barrier")], &metrics.read_barrier.read())
         .durations(&[("stage", "run")], &metrics.read_run.read());
@@ -134,17 +134,17 @@ fn requests(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {
         responses = responses.with(&[("kind", ResponseKind::name(kind))], count as f64);
     }
     let pending = &report.pending;
-    page.gauge("outboard_pending_requests", "Requests that wait, by what they wait for.")
+    page.gauge("outboard_pending_requests", "Waiting requests, by what they are waiting for.")
         .with(&[("for", "commit")], pending.commit as f64)
         .with(&[("for", "write_queue")], pending.write_queue as f64)
         .with(&[("for", "read")], pending.reads as f64)
         .with(&[("for", "forward")], pending.forwarded as f64)
         .with(&[("for", "leader")], pending.leader as f64);
-    page.gauge("outboard_pending_requests_limit", "Number of pending requests from which on new ones are refused.")
+    page.gauge("outboard_pending_requests_limit", "Limit on waiting requests; further requests are refused.")
         .value(PENDING_REQUESTS_MAX as f64);
-    page.gauge("outboard_write_queue_bytes", "Size of the writes that wait until expensive ones are applied.")
+    page.gauge("outboard_write_queue_bytes", "Size of the writes that are queued behind expensive writes.")
         .value(report.write_queue_bytes as f64);
-    page.gauge("outboard_write_queue_limit_bytes", "Size of these writes from which on new ones are refused.")
+    page.gauge("outboard_write_queue_limit_bytes", "Limit on queued writes; further writes are refused.")
         .value(report.limits.waiting_bytes_max() as f64);
 }
 
@@ -168,7 +168,7 @@ fn disk(page: &mut Exposition, report: &NodeReport, metrics: &Metrics) {
     if let Some(disk) = report.status.disk {
         page.gauge("outboard_disk_size_bytes", "Size of the file system with the node's data.")
             .value(disk.total as f64);
-        page.gauge("outboard_disk_free_bytes", "Space on it that the node can still use.").value(disk.free as f64);
+        page.gauge("outboard_disk_free_bytes", "Disk space that the node can still use.").value(disk.free as f64);
         page.gauge("outboard_disk_reserve_bytes", "With less free space than this, the disk counts as full.")
             .value(disk.reserve as f64);
     }
@@ -196,7 +196,7 @@ fn catch_ups(page: &mut Exposition, report: &NodeReport) {
     for (node, name) in &report.members {
         family = family.with(&[("member", name)], of(*node).map_or(0, |catch_up| catch_up.snapshots).into());
     }
-    let help = "Estimated time until a member ends the stage of its catch-up; absent if it does not advance.";
+    let help = "Estimated time until a member ends its current stage of catching up; absent if it stalls.";
     let mut family = page.gauge("outboard_catch_up_left_seconds", help);
     for (node, name) in &report.members {
         if let Some(left_ms) = of(*node).and_then(|catch_up| catch_up.left_ms) {
@@ -214,7 +214,7 @@ fn engine(page: &mut Exposition, report: &NodeReport) {
     }
     page.gauge(
         "outboard_engine_missing",
-        "Whether the node waits for the component of the engine and applies nothing.",
+        "Whether the node applies nothing because it is waiting for the engine's file.",
     )
     .value(flag(status.missing_engine.is_some()));
     let help =
@@ -246,7 +246,7 @@ fn databases(page: &mut Exposition, keys: &[u64]) {
 fn redis(page: &mut Exposition, metrics: &Metrics) {
     let Some(redis) = metrics.redis() else { return };
     page.gauge("outboard_redis_clients", "Open connections of Redis clients.").value(redis.clients as f64);
-    page.gauge("outboard_redis_clients_limit", "Number of these connections from which on new ones are refused.")
+    page.gauge("outboard_redis_clients_limit", "Limit on Redis connections; further clients are refused.")
         .value(redis.clients_max as f64);
     page.gauge("outboard_redis_blocked_clients", "Redis clients that wait in a blocking command.")
         .value(redis.blocked as f64);
@@ -263,7 +263,7 @@ fn times(page: &mut Exposition, metrics: &Metrics) {
         let help = "When the last backup that a client has saved from this node was taken, in seconds since 1970.";
         page.gauge("outboard_backup_time_seconds", help).value(taken);
     }
-    let help = "When the certificates of the node, its authority and its Redis listener expire, in seconds since 1970.";
+    let help = "When the certificates of the node, its CA and its Redis listener expire, in seconds since 1970.";
     let mut family = page.gauge("outboard_certificate_expiry_time_seconds", help);
     for (name, moment) in [
         ("node", Moment::NodeCertificateExpiry),
@@ -295,8 +295,7 @@ fn network(page: &mut Exposition, net: &Counters) {
     page.counter("outboard_joins_total", "Requests to join the cluster, by result on this node.")
         .with(&[("result", "passed_on")], net.joins as f64)
         .with(&[("result", "refused")], net.joins_refused as f64);
-    page.counter("outboard_reconnects_total", "Connections to other nodes that replaced a lost one.")
-        .value(net.reconnects as f64);
+    page.counter("outboard_reconnects_total", "Reconnections to other nodes.").value(net.reconnects as f64);
     page.counter("outboard_dropped_messages_total", "Messages to other nodes that were dropped, by kind.")
         .with(&[("kind", "control")], net.control_dropped as f64)
         .with(&[("kind", "log")], net.append_dropped as f64)
@@ -319,7 +318,7 @@ fn process(page: &mut Exposition, report: &NodeReport, net: &Counters, memory: M
         page.gauge("process_resident_memory_bytes", "Memory of the process.").value(bytes as f64);
     }
     if let Some(seconds) = process.cpu_seconds {
-        page.counter("process_cpu_seconds_total", "Processor time of the process.").value(seconds);
+        page.counter("process_cpu_seconds_total", "CPU time of the process.").value(seconds);
     }
     if let Some(files) = process.files {
         page.gauge("process_open_fds", "Open files and connections of the process.").value(files as f64);

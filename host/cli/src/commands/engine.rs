@@ -19,7 +19,7 @@ pub(crate) enum EngineCommand {
     New(new::NewArgs),
     /// Build the project in the current directory, and check that a node would accept the engine
     Build,
-    /// Run the project in the current directory on three nodes; every saved file becomes an upgrade
+    /// Run the project in the current directory on three nodes, and upgrade them at each save
     Dev(dev::DevArgs),
     /// Show the version, the table layout and the commands of an engine
     Inspect {
@@ -46,7 +46,7 @@ pub(crate) enum EngineCommand {
         target: String,
         #[command(flatten)]
         options: decide::checks::Options,
-        /// Show the plan: layouts, commands, disk space and the way back; change nothing
+        /// Show the layouts, commands and disk space, and whether you could roll back; change nothing
         #[arg(long)]
         dry_run: bool,
     },
@@ -54,7 +54,7 @@ pub(crate) enum EngineCommand {
     Status,
     /// Follow the messages of the engine: its log, println! and panics, each once
     Logs(logs::LogsArgs),
-    /// Return to the old engine, or cancel a change before the switch
+    /// Roll back to the old engine, or cancel a change before the switch
     Rollback {
         #[command(flatten)]
         options: decide::rollback::Options,
@@ -64,7 +64,7 @@ pub(crate) enum EngineCommand {
     },
     /// Cancel a change before the switch; the converted tables are deleted
     Abort,
-    /// Keep the new engine for good; the tables of the old one are deleted
+    /// Keep the new engine permanently, and delete the old engine's tables
     Finalize,
     /// List the latest changes of the engine
     History,

@@ -23,7 +23,7 @@ pub(crate) struct LimitsArgs {
 
 #[derive(Subcommand, Debug)]
 enum LimitsCommand {
-    /// Show the limits, the memory that they need, and what they have refused (the default)
+    /// Show the limits, the memory that they need, and how often each was exceeded (the default)
     Show,
     /// Change a limit for the whole cluster
     Set {
@@ -32,11 +32,11 @@ enum LimitsCommand {
         limit: Limit,
         /// For fuel a time such as 60s or a number of units; for arguments a number; else a size such as 256MiB
         value: String,
-        /// Check whether all nodes can hold the value; change nothing
+        /// Check whether all nodes have enough memory for the value; change nothing
         #[arg(long)]
         dry_run: bool,
     },
-    /// Return a limit to its default, which follows the memory of the nodes
+    /// Reset a limit to its default, which depends on the memory of the nodes
     Reset {
         /// The limit [default: all]
         #[arg(value_parser = limit_parser())]
@@ -45,7 +45,7 @@ enum LimitsCommand {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Lower the limits so that a node with this --memory can hold them
+    /// Lower the limits so that they fit a node with this --memory
     Fit {
         /// The memory budget of the smallest node, such as 512MiB
         #[arg(value_parser = units::parse_size)]

@@ -31,7 +31,7 @@ pub(crate) struct UserArgs {
     /// Limit the user to the keys and channels that match a pattern such as 'app1:*'; repeatable
     #[arg(long, value_name = "PATTERN")]
     keys: Vec<String>,
-    /// Limit the user to commands such as order,get, or keep it from some, as in -flushall,-@admin
+    /// Allow only some commands, as in order,get, or deny some, as in -flushall,-@admin
     #[arg(long, value_name = "RULES", allow_hyphen_values = true)]
     commands: Vec<String>,
 }

@@ -45,8 +45,8 @@ pub(crate) struct ScanArgs {
     /// and needs no memory
     #[arg(long)]
     unsorted: bool,
-    /// Also print the values, separated from the keys by a tab; of a collection, only JSON has all
-    /// elements
+    /// Also print the values, separated from the keys by a tab; only -o json prints all elements of
+    /// a collection
     #[arg(long)]
     values: bool,
     #[command(flatten)]

@@ -65,8 +65,8 @@ codes! {
          clients). Stop it, or choose another address with --listen or --redis.";
     Locked = "OB1005", "the data directory is in use",
         "Another node runs on this data directory. Two nodes on one directory would destroy each other's log, so the \
-         second one does not start. Stop the first node, or use another directory. The same holds for two \
-         `backup follow` on one directory.";
+         second one does not start. Stop the first node, or use another directory. Likewise, only one \
+         `backup follow` can use an archive.";
     Folder = "OB1006", "the data directory cannot be used",
         "A file in it cannot be read or written. Check the owner and the permissions of the path in the message.";
     DiskFull = "OB1007", "the disk is full",
@@ -84,17 +84,17 @@ codes! {
     OutputClosed = "OB1011", "the output was closed",
         "The program that read stdout closed it. Nothing else failed.";
     ImportIncomplete = "OB1012", "something was not imported",
-        "The lines, keys or other things listed on stderr were left out: they are malformed or too long, the engine \
-         rejected them, or Outboard has nothing like them, as with modules and the leases of etcd. \
-         Collections and further databases need the engine redis. A collection with a skipped line or element is left \
-         out whole. A server that gives no snapshot must not change during the import. Everything else was imported. \
-         Fix what was skipped and import again. This is safe: \
-         the keys that were already imported get the same values again.";
+        "The lines or keys that are listed on stderr were skipped, and everything else was imported. They are \
+         malformed or too long, the engine rejected them, or Outboard has no equivalent, as for modules and etcd's \
+         leases. Collections and databases other than 0 need the engine redis. If a line or element of a collection is \
+         skipped, so is the whole collection. A server that provides no snapshot must not change during the import. \
+         Fix the cause and import again. This is safe, because the keys that were already imported get the same values \
+         again.";
     BuildFailed = "OB1013", "the engine could not be built",
         "The compiler has found an error, or a tool is missing; its messages are above this one. An engine in Rust \
          needs cargo and the target wasm32-unknown-unknown, one in JavaScript needs Node.js and npm, and one in Python \
          needs python3 with venv and pip. `outboard engine build` installs everything else.";
-    NotMoved = "OB1020", "the Redis was not moved",
+    NotMoved = "OB1020", "the migration from Redis failed",
         "`import --follow` could not follow the server, or could not make both sides equal. The server is unchanged, \
          and its writers are not paused, so keep using it. The cluster may have an incomplete copy, which --replace \
          deletes at the next attempt.";
@@ -112,17 +112,17 @@ codes! {
         "Specify an engine by its file, its name, or at least four digits of its digest. `outboard engine list` lists \
          the engines of the cluster. The engines redis, kv, kv-basic and redb are part of this program.";
     InvalidRequest = "OB2006", "the request is invalid",
-        "The request exceeds a limit (almost 64 KiB for a key, 1 MiB for a value), or an argument is missing. It was \
-         rejected before it reached the log.";
+        "An argument is missing or too long, so the request never reached the log. A key can have almost 64 KiB. A \
+         value can have 17 MiB with the engine redis, and 1 MiB with kv.";
     NotConfirmed = "OB2007", "the command was not confirmed",
         "The question was not answered with yes, so nothing was changed. Use --yes to skip the question.";
     Token = "OB2008", "the token is invalid",
         "A token is one line: obt1_ and 72 characters. The message says whether the text is not a token, is damaged, \
          or is a token of another version. No node was contacted. `outboard token create` creates a new token.";
     UnknownTable = "OB2009", "there is no such table or index",
-        "`outboard table list` lists the tables that the engine declares, and `outboard table describe` shows the \
-         fields and indexes of one. An engine describes only the tables in `tables` of its `engine!`, and only if it \
-         was built with a current SDK. The embedded engines have keys instead; `outboard scan` lists those.";
+        "`outboard table list` lists the tables that the engine declares in its `engine!`, and `outboard table \
+         describe` shows a table's fields and indexes. If a declared table is missing, rebuild the engine. The \
+         embedded engines have keys instead of such tables; `outboard scan` lists the keys.";
     UnfitInput = "OB2010", "the input is meant for another engine",
         "An import does not convert. Its rows and timers need a layout that the engine has or reads, because the same \
          field can hold euros in one layout and cents in the next. Import the file into a cluster with the engine that \
@@ -134,8 +134,8 @@ codes! {
         "No engine of the cluster has a digest that begins with these digits. `outboard engine list` lists the \
          engines; `outboard engine push FILE` adds one.";
     TimerNotFound = "OB3003", "no timer has this id",
-        "The timer has run, or was cancelled or replaced. Or it has failed, which gives it a new time and a new id. \
-         The timers with the other ids were cancelled. `outboard timer list` shows the current ids.";
+        "The timer has run, or was cancelled or replaced. A timer that has failed gets a new time and a new id. Any \
+         other timers that you named were cancelled. `outboard timer list` shows the current ids.";
     ValueDiffers = "OB4001", "the value differs from the expected one",
         "The key does not exist, or its value is not the one that --if-value expects. Nothing was written. Read the \
          key again before you retry.";
@@ -157,11 +157,10 @@ codes! {
         "A command of a script can end with its expected reply, as in `incr visits => 1`. The command was executed, \
          but its reply is different. The script ends there. A reply with several lines is written in one line, with \
          spaces instead of line breaks.";
-    ChangesGone = "OB4007", "no node has the changes from this index on",
-        "Nodes keep the latest changes in memory, in a thirty-second part of their memory budget, and lose them when \
-         they restart. An index from another history is refused too: one from before `outboard backup restore` or \
-         `outboard recover apply`, or beyond the end of the log. Read the keys again, then follow the changes from the \
-         index that the message names.";
+    ChangesGone = "OB4007", "the changes from this index on are not available",
+        "Nodes keep the latest changes in 1/32 of their memory budget, and lose them when they restart. An index is \
+         also refused if it is beyond the end of the log, or from before an `outboard backup restore` or `outboard \
+         recover apply`. Read the keys again, then follow the changes from the index that the message names.";
     QuorumAvailable = "OB4020", "recovery is not needed",
         "A majority of the voters is left. Start them: they elect a leader, and no data is lost. Recovery is only for \
          a majority that is permanently lost, because it discards the data that only the missing nodes had. Nothing \
@@ -193,15 +192,15 @@ codes! {
         "The token is unknown, expired, used up or from another cluster, or the name or the address is not available. \
          The message says which. `outboard token create` creates a new token. `outboard member replace NODE` frees \
          the name and the address of a dead node.";
-    SecondMaster = "OB6006", "the node would be a second master",
-        "Two clusters would accept the writes of the same clients, and grant the same lock twice. Usually this \
-         machine has lost its data directory, and an empty one founds a new cluster. It may also have a restored \
-         backup, or a node that was left out of `outboard recover apply`. Nothing was deleted. To bring the machine \
-         back into the living cluster, empty its data directory (keep a copy if clients have written there), delete \
-         the file of --cluster-file, and run `outboard member replace NODE` with a context of that cluster. If \
-         `outboard member list` no longer has the node, join with a token from `outboard token create`. If the \
-         other cluster is the wrong one, stop all its nodes for good, or remove this address from it with `outboard \
-         member remove NODE`; then delete the file that the message names.";
+    SecondMaster = "OB6006", "the node would cause a split brain",
+        "Two clusters would accept writes from the same clients, and could grant the same lock twice. Usually this \
+         machine has lost its data, and an empty data directory creates a new cluster. Other causes are a restored \
+         backup, and a node that was left out of `outboard recover apply`. Nothing was deleted. To return the machine \
+         to the real cluster, empty its data directory (keep a copy if clients have written there), delete its \
+         --cluster-file, and run `outboard member replace NODE` with a context of that cluster. If `outboard member \
+         list` no longer shows the node, join with a token from `outboard token create`. If the other cluster is the \
+         wrong one, stop all its nodes permanently, or remove this address from it with `outboard member remove NODE`; \
+         then delete the file that the message names.";
     Rejected = "OB7001", "the engine rejected the command",
         "The command had the same result on every node and changed nothing. The message comes from the engine. \
          `outboard engine inspect running` lists the commands of the engine.";
@@ -216,11 +215,11 @@ codes! {
          a component automatically. Build it for wasm32-unknown-unknown, not for WASI. The first engine of a cluster \
          must also open on empty tables. `outboard engine inspect FILE` runs all these checks.";
     UpgradeRefused = "OB7004", "the upgrade was rejected",
-        "Every voter must be ready to run the new engine, and the new engine must be able to read the current table \
-         layout. `outboard engine list` shows which nodes are ready. An upgrade or a rollback is also rejected if it \
-         would lose records, values or timers, and an upgrade if it removes a command that clients use. The message \
-         names them: correct the engine, or give them up with --allow-loss or --allow-removed. The current \
-         engine is still running.";
+        "The current engine is still running. Every voter must be ready to run the new engine, which `outboard engine \
+         list` shows, and the new engine must be able to read or convert the current layout. An upgrade or a rollback \
+         is also rejected if it would lose records, values or timers. An upgrade must not remove a command that \
+         clients use. The message names what is affected: correct the engine, or accept the loss with --allow-loss or \
+         --allow-removed.";
     NewerFormat = "OB7005", "this version cannot use the format of the data",
         "The data is not damaged, and nothing was changed. The error names the format of the data and the version of \
          this program. Use the version that the other nodes run or that wrote the data, or a later one. Every version \
@@ -257,13 +256,13 @@ codes! {
          unless it is harmless to apply the write twice. For a change of the cluster, the error names the command that \
          shows the outcome.";
     Unhealthy = "OB0001", "the cluster is unhealthy",
-        "There is no leader, or a node does not respond, lacks its engine, is restoring data, does not keep up, or \
-         has a slow, hung, failing or almost full disk, or the log's time is ahead of the voters' clocks. \
-         `outboard status` shows which. A node with a sick disk catches up by itself when the disk works again; \
-         otherwise replace it with `outboard member replace`. A cluster also counts as \
-         unhealthy if nodes diverged twice in 24 hours under the running engine; see `outboard explain OB8002`. The \
-         log's time gets ahead if the cluster starts with clocks that are ahead, and keys with a fixed expiry time \
-         then expire too early. Correct the clocks, then run `outboard time step-back` as an admin.";
+        "`outboard status` shows the reason. The cluster may have no leader. A node may be down, lack its engine, be \
+         restoring data or lag behind. Its disk may be slow, hung, failing or almost full; the node catches up by \
+         itself once the disk works again, or you can replace it with `outboard member replace`. Nodes may have \
+         diverged twice in 24 hours under the running engine; see `outboard explain OB8002`. Finally, the log's time \
+         may be ahead of the voters' clocks, so that keys with a fixed expiry time expire too early. This happens if \
+         the cluster starts with clocks that are ahead. Correct the clocks, then run `outboard time step-back` as an \
+         admin.";
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ impl ClusterFile {
             Content::Unknown => ("has belonged to a cluster".to_owned(), "NODE"),
         };
         let text = format!(
-            "{dir} contains no node, but {path} says that this machine {what}; a new cluster would be a second master"
+            "{dir} contains no node, but {path} says that this machine {what}; a new cluster would cause split brain"
         );
         Err(CliError::new(Code::SecondMaster, text).help(format!(
             "mount the volume again; if it is lost: outboard member replace {name}; if the whole cluster is gone, \

@@ -33,7 +33,7 @@ pub(crate) struct HttpArgs {
     /// [default: 127.0.0.1:9410]
     #[arg(long, env = "OUTBOARD_HTTP", value_name = "IP:PORT|off")]
     pub(crate) http: Option<HttpAddress>,
-    /// Permit an address at which other machines can read them; they need no login
+    /// Allow an --http address that other machines can reach; its pages need no login
     #[arg(long, env = "OUTBOARD_HTTP_PUBLIC")]
     pub(crate) http_public: bool,
 }

@@ -39,11 +39,11 @@ pub(crate) struct RedisArgs {
     /// --redis-advertise]
     #[arg(long, env = "OUTBOARD_REDIS_SENTINEL_ADVERTISE", value_name = "HOST:PORT", value_parser = advertised)]
     pub(crate) redis_sentinel_advertise: Option<Endpoint>,
-    /// Also serve Redis clients on this port, for those that reach it at this host, such as the
-    /// host of a container
+    /// Open this extra Redis port for clients that connect through HOST, such as the host of a
+    /// container
     #[arg(long, env = "OUTBOARD_REDIS_FORWARDED", value_name = "HOST:PORT", value_parser = advertised)]
     pub(crate) redis_forwarded: Option<Endpoint>,
-    /// Also open the Sentinel port on this port, for the clients of --redis-forwarded
+    /// Open this extra Sentinel port for the clients of --redis-forwarded
     #[arg(long, env = "OUTBOARD_REDIS_SENTINEL_FORWARDED", value_name = "HOST:PORT", value_parser = advertised)]
     pub(crate) redis_sentinel_forwarded: Option<Endpoint>,
     /// Appear to Redis clients as a Redis Cluster with one shard
@@ -63,7 +63,7 @@ pub(crate) struct RedisArgs {
     /// TLS private key of the Redis listener (PEM)
     #[arg(long, env = "OUTBOARD_REDIS_KEY_FILE", value_name = "FILE")]
     pub(crate) redis_key: Option<PathBuf>,
-    /// Keep the other writes of a MULTI or a script in which a command fails, as Redis does
+    /// If a command fails inside a MULTI or a script, keep the other writes, as Redis does
     #[arg(long, env = "OUTBOARD_REDIS_KEEP_GOING")]
     pub(crate) redis_keep_going: bool,
     /// Number of threads that serve Redis clients [default: half of the cores, 1 to 8]

@@ -60,7 +60,7 @@ pub(crate) enum Command {
     Import(import::ImportArgs),
     /// Export keys, values, expiries, rows and timers to a file
     Export(export::ExportArgs),
-    /// Save, verify and restore backups, and go back in time
+    /// Save, verify and restore backups, with point-in-time recovery
     #[command(subcommand)]
     Backup(backup::BackupCommand),
     /// Show the health of the cluster and the state of each node
@@ -110,7 +110,7 @@ pub(crate) enum Command {
     Explain(explain::ExplainArgs),
     /// Print the completions for a shell
     Completions(manual::CompletionsArgs),
-    /// Print the manual page, or write those of all commands to a directory
+    /// Print the man page, or write the pages of all commands to a directory
     Man(manual::ManArgs),
     /// Compile the embedded engines for a package, so that new nodes start at once
     #[command(hide = true)]

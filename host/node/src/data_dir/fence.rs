@@ -80,7 +80,7 @@ pub(crate) fn check(dir: &Path) -> Result<(), StartError> {
 }
 
 fn explain(dir: &Path, why: &str) -> String {
-    format!("{why}; it would be a second master, and does not start while {} exists", dir.join(FENCED).display())
+    format!("{why}; it would cause a split brain, and does not start while {} exists", dir.join(FENCED).display())
 }
 
 #[cfg(test)]

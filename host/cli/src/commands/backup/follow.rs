@@ -39,7 +39,7 @@ const BASE_EVERY: Duration = Duration::from_secs(86_400);
 pub(crate) struct FollowArgs {
     /// Directory for the bases and the log; it is created if necessary
     dir: PathBuf,
-    /// How far back every moment can be restored; what only older ones need is deleted
+    /// How far back you can restore; files that are no longer needed are deleted
     #[arg(long, env = "OUTBOARD_BACKUP_KEEP", value_name = "TIME", value_parser = interval, default_value = "7d")]
     keep: Duration,
     /// How often to take a new base; a restore replays up to this much log [default: 1d, or --keep

@@ -28,7 +28,7 @@ const WORD_BYTES_MAX: usize = 64;
 pub(crate) struct LogArgs {
     /// Directory of `backup follow`
     dir: PathBuf,
-    /// Time such as 14:02, '2026-03-04 14:02:11+01:00' or '10m ago' [default: that of the newest entry]
+    /// Time such as 14:02, '2026-03-04 14:02:11+01:00' or '10m ago' [default: the newest entry]
     #[arg(long, value_name = "TIME", value_parser = moment::parse)]
     around: Option<u64>,
     /// List only this command, also inside transactions; upgrade lists the changes of the engine

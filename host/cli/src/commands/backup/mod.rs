@@ -35,13 +35,13 @@ Writes continue while the backup is taken. It contains the data as of one index,
 names and roles of the clients, but no private keys, certificates, tokens or sessions.
 An existing file is replaced when the new backup is complete.")]
     Save(save::SaveArgs),
-    /// Keep a base backup and the log since then, so that any moment can be restored
+    /// Keep an archive of full backups (bases) and the log, for point-in-time recovery
     #[command(after_help = "\
 Examples:
   outboard token create --client backup
   outboard backup follow /backups --keep 3d
 
-Runs until it is stopped, and continues where it has stopped. It takes the role backup, or admin. The
+Runs until you stop it, and resumes at the next start. It needs the role backup or admin. The
 directory holds all data and every write, but no private keys, certificates or tokens.")]
     Follow(follow::FollowArgs),
     /// List the entries around a time in a directory of `backup follow`
@@ -50,7 +50,7 @@ Examples:
   outboard backup log /backups --around 14:02 --command flushall
   outboard backup log /backups --around '2026-03-04 13:02:11Z' --limit 50
 
-A time without a zone is in that of this machine, or of the variable TZ. To get the state before an
+A time without a zone is in the local time zone, which the variable TZ can set. To get the state before an
 entry, restore until its index minus 1.")]
     Log(log::LogArgs),
     /// Check every byte of a backup, or of a directory of `backup follow`

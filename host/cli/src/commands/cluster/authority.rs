@@ -23,9 +23,9 @@ pub(crate) enum AuthorityCommand {
     Create(CreateArgs),
     /// Step 1: make a node or context trust the new authority as well
     Trust(RenewArgs),
-    /// Step 2, after step 1 everywhere: give it a new key and a certificate of the new authority
+    /// Step 2, after step 1 everywhere: give a node or context a new key, signed by the new authority
     Switch(RenewArgs),
-    /// Step 3, after step 2 everywhere: make it reject the old authority
+    /// Step 3, after step 2 everywhere: make a node or context reject the old authority
     Finish(RenewArgs),
 }
 

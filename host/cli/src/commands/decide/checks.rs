@@ -25,14 +25,13 @@ pub(crate) struct Options {
     /// Don't switch if the new engine answers a command differently, or writes something else
     #[arg(long)]
     pub(crate) strict: bool,
-    /// Switch without a question although the engines differ
+    /// Do not ask for confirmation if the engines differ
     #[arg(short, long, conflicts_with = "strict")]
     pub(crate) yes: bool,
-    /// Give up what the upgrade loses of these tables, fields (ORDERS.note) or pending-timers,
-    /// separated by commas
+    /// Accept data loss in these tables, fields (ORDERS.note) or pending-timers, separated by commas
     #[arg(long, value_name = "TABLE", value_delimiter = ',', value_parser = crate::input::words::item::<String>)]
     pub(crate) allow_loss: Vec<String>,
-    /// Give up these commands although clients use them, separated by commas
+    /// Remove these commands although clients use them, separated by commas
     #[arg(long, value_name = "COMMAND", value_delimiter = ',', value_parser = crate::input::words::item::<String>)]
     pub(crate) allow_removed: Vec<String>,
     /// Whether to print each step.

@@ -10,14 +10,13 @@ use outboard_wire::engine_change::EngineChange;
 /// Which losses a return accepts.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct Options {
-    /// Give up what would not come back of these tables, fields (ORDERS.note) or pending-timers,
-    /// separated by commas
+    /// Accept data loss in these tables, fields (ORDERS.note) or pending-timers, separated by commas
     #[arg(long, value_name = "TABLE", value_delimiter = ',', value_parser = crate::input::words::item::<String>)]
     pub(crate) allow_loss: Vec<String>,
-    /// Don't return if values would be lost, even in a field that the old engine lacks
+    /// Don't roll back if values would be lost, even in a field that the old engine lacks
     #[arg(long)]
     pub(crate) strict: bool,
-    /// Return without a question although such values are lost
+    /// Do not ask for confirmation if values would be lost
     #[arg(short, long, conflicts_with = "strict")]
     pub(crate) yes: bool,
 }

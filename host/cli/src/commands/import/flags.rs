@@ -106,7 +106,7 @@ fn parse_hold(text: &str) -> Result<Duration, String> {
 /// The flags that say how to read a text.
 #[derive(Args, Debug)]
 pub(super) struct TextArgs {
-    /// Format of a text [default: JSON by its content, csv for .csv, otherwise tsv]
+    /// Format of a text file [default: JSON if it looks so, csv for .csv, otherwise tsv]
     #[arg(long, value_enum, conflicts_with = "from")]
     format: Option<FormatArg>,
     /// Character between key and value; without --format csv, only its first occurrence on a line

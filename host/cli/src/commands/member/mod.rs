@@ -43,8 +43,8 @@ Examples:
   outboard member replace n2                           # prints the line with which the new node joins
   outboard member replace n2 n4                        # the learner n4 takes over once it has caught up
 
-The old node is removed for good. Without NEW, it must not respond, and the new node gets its name, its
-address and its role.")]
+The old node is removed permanently. Without NEW, it must be down, and the new node gets its name,
+address and role.")]
     Replace(ReplaceArgs),
     /// Change the address at which others reach a node; a node that is started with a new --listen
     /// or --advertise does this itself

@@ -38,7 +38,7 @@ pub(crate) struct ReplaceArgs {
     /// Create the data directory of the new node here, instead of a token
     #[arg(long, value_name = "DIR", conflicts_with = "new")]
     pub(super) out: Option<PathBuf>,
-    /// Address of the new node [default: that of the old one]
+    /// Address of the new node [default: the old node's address]
     #[arg(long, value_name = "HOST:PORT", value_parser = crate::input::address::node, conflicts_with = "new")]
     pub(super) address: Option<String>,
     #[command(flatten)]

@@ -32,7 +32,7 @@ use serde_json::json;
 /// What `engine test` runs.
 #[derive(Args, Debug)]
 pub(crate) struct Options {
-    /// File or name of an embedded engine [default: the project of this folder, which is built]
+    /// File or name of an embedded engine [default: build the project in this directory]
     #[arg(value_name = "COMPONENT")]
     component: Option<PathBuf>,
     /// Files *.txt with lines `COMMAND => reply`, or folders of them [default: tests]
