@@ -51,6 +51,17 @@ fn an_upgrade_waits_for_a_node_that_still_applies_its_log_after_a_restart() {
 }
 
 #[test]
+fn a_rollback_waits_for_a_node_that_still_applies_its_log_after_a_restart() {
+    let mut cluster = Cluster::start_with(OUTBOARD, 1, "redis");
+    // The node knows nothing of the change until it has run this script again.
+    cluster.run(["call", "EVAL", "for i = 1, 4e7 do end redis.call('SET', 'k', 'v')", "0"]).ok();
+    cluster.run(["engine", "upgrade", "kv", "--trial", "0s", "--allow-removed", "EVAL"]).ok();
+    cluster.crash_and_restart_all();
+    let plan = cluster.run(["engine", "rollback", "--dry-run"]);
+    assert_eq!(plan.ok().text(), format!("would return to {}", title("redis")));
+}
+
+#[test]
 fn a_change_continues_after_a_crash_of_the_leader_in_each_phase() {
     let mut cluster = Cluster::start(OUTBOARD, 3);
     let file = cluster.engine_file("chaos-2", outboard_test_engines::CHAOS_2);
