@@ -117,18 +117,9 @@ pub struct Action {
 
 impl fmt::Debug for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.input.value() {
-            Input::Message(envelope) => write!(f, "{envelope}"),
-            input @ (Input::Campaign
-            | Input::Propose(_)
-            | Input::Change(_)
-            | Input::Read(_)
-            | Input::Heartbeat
-            | Input::Sync
-            | Input::Restart
-            | Input::Wipe
-            | Input::Damage(_)) => write!(f, "n{} {input:?}", self.node + 1),
-        }
+        let input = self.input.value();
+        let Input::Message(envelope) = input else { return write!(f, "n{} {input:?}", self.node + 1) };
+        write!(f, "{envelope}")
     }
 }
 
@@ -151,17 +142,9 @@ impl Model for BoundedModel {
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        actions.extend(state.network.iter().filter_map(|message| match message.value() {
-            Input::Message(envelope) => Some(Action { node: place(envelope.to), input: message.clone() }),
-            Input::Campaign
-            | Input::Propose(_)
-            | Input::Change(_)
-            | Input::Read(_)
-            | Input::Heartbeat
-            | Input::Sync
-            | Input::Restart
-            | Input::Wipe
-            | Input::Damage(_) => None,
+        actions.extend(state.network.iter().filter_map(|message| {
+            let Input::Message(envelope) = message.value() else { return None };
+            Some(Action { node: place(envelope.to), input: message.clone() })
         }));
         for node in 0..state.nodes.len() {
             let inputs = self.own_inputs(state, node);
