@@ -122,6 +122,7 @@ fn a_node_starts_with_settings_as_people_write_them() {
     );
     let file = write(home.path(), "node.toml", &settings);
     let shown = program.run(["config", "show", "--config", &file]).ok().text().to_owned();
+    program.run(["config", "show", "-c", &file]).ok().assert_stderr(["pass --config"]);
     for settings in saved_forms(&settings) {
         write(home.path(), "node.toml", settings);
         assert_eq!(program.run(["config", "show", "--config=~/node.toml"]).ok().text(), shown);

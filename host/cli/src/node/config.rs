@@ -132,6 +132,14 @@ impl Config {
     }
 }
 
+/// Warns if `-c` names a configuration file, whose settings would be ignored in silence.
+pub(crate) fn warn_if_context_is_config(context: Option<&str>) {
+    let Some(name) = context.filter(|name| Path::new(name).is_file()) else { return };
+    if Config::read(Path::new(name)).is_ok_and(|config| !config.settings.is_empty()) {
+        crate::hint::warn(&[format!("-c selects a context; to use the settings in {name}, pass --config {name}")]);
+    }
+}
+
 fn search_paths() -> Vec<PathBuf> {
     let user = outboard_client::Context::folder();
     let user = user.as_deref().and_then(Path::parent).map(|folder| folder.join(NAME));

@@ -74,6 +74,9 @@ fn run(cli: Cli) -> Result<(), CliError> {
     let log_format = node.map(|args| args.log_format());
     hint::set_json(log_format == Some(LogFormat::Json));
     logging::start(log_format, is_dev, global.verbose, global.quiet);
+    if node.is_some() || matches!(command, Command::Config(_)) {
+        crate::node::config::warn_if_context_is_config(global.context.as_deref());
+    }
     let mut out = Output::stdout(global.output);
     // These commands must not run in the runtime below: a node starts its own threads.
     if let Command::Start(args) = command {
