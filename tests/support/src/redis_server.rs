@@ -40,6 +40,13 @@ impl RedisServer {
         program.expect("it is required above")
     }
 
+    /// Returns the server that `VALKEY_SERVER` names. Fails the test if there is none.
+    pub fn valkey_program() -> String {
+        let program = std::env::var("VALKEY_SERVER").ok();
+        require(program.is_some(), "valkey-server 9 in VALKEY_SERVER (conda-forge has it)");
+        program.expect("it is required above")
+    }
+
     /// Starts the installed server of a version such as `7.2`. Fails the test if there is none.
     pub fn of_version(version: &str, settings: &[&str]) -> RedisServer {
         let has_version = |program: &String| {
