@@ -16,7 +16,7 @@ fn a_default_cluster_takes_the_rate_limiter_without_a_conversion_and_goes_back()
     let upgraded = cluster.run(upgrade).ok().assert_stderr(["(redis/1+rate-limiter/1)", "+ RATE|DEFINE"]);
     assert!(!upgraded.stderr.contains("converted"), "{}", upgraded.stderr);
     assert!(cluster.run(["call", "RATE", "DEFINE", "hourly", "2", "3600000"]).ok().text().contains("OK"));
-    assert!(matches!(client.call(["INFO", "server"]), Reply::Bulk(text) if text.windows(5).any(|it| it == b"7.2.4")));
+    assert!(matches!(client.call(["INFO", "server"]), Reply::Bulk(text) if text.windows(5).any(|it| it == b"7.4.0")));
     let first = Reply::Array([1, 1, 0].map(Reply::Integer).into());
     assert_eq!(client.call(["RATE", "TAKE", "hourly", "ana"]), first);
     let script = "if redis.call('RATE', 'TAKE', 'hourly', 'ana')[1] == 0 then return 0 end

@@ -269,6 +269,8 @@ impl Connection {
             format_args!("disconnected: {why} ({output_bytes} bytes of replies unread)"),
         );
         listener.counters.cut_off.add(1);
+        listener.counters.cut_off_for_requests.add(matches!(topic, LogTopic::Memory).into());
+        listener.counters.cut_off_for_replies.add(matches!(topic, LogTopic::SlowReader).into());
         self.stage = Stage::Over;
         self.replies.output = Output::default();
         self.account(listener);

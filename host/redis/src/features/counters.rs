@@ -44,6 +44,10 @@ pub(crate) struct Counters {
     pub(crate) input_bytes: Counter,
     pub(crate) output_bytes: Counter,
     pub(crate) cut_off: Counter,
+    /// The part of `cut_off` whose requests needed too much memory.
+    pub(crate) cut_off_for_requests: Counter,
+    /// The part of `cut_off` that fell behind with its replies or messages.
+    pub(crate) cut_off_for_replies: Counter,
     errors_by_code: Lock<BTreeMap<String, u64>>,
     commands_per_second: AtomicU64,
     /// The total of `commands` when their rate was last computed.
@@ -57,6 +61,8 @@ impl Counters {
         for counter in [connections, rejected, commands, errors, input_bytes, output_bytes, cut_off] {
             counter.reset();
         }
+        self.cut_off_for_requests.reset();
+        self.cut_off_for_replies.reset();
         self.errors_by_code.lock().clear();
     }
 

@@ -11,9 +11,10 @@
 //! | `guards` | whether `maxmemory` or `min-replicas-to-write` refuses writes |
 //! | `discovery` | what SENTINEL and CLUSTER have in common |
 //! | `sentinel_events` | what a Sentinel reports, and the subscriptions on a Sentinel port |
-//! | `counters` `command_stats` `long_counts` `slow_log` | the numbers of INFO and SLOWLOG |
+//! | `counters` `client_counts` `command_stats` `long_counts` `slow_log` | the numbers of INFO and SLOWLOG |
 
 pub(crate) mod blocking;
+pub(crate) mod client_counts;
 pub(crate) mod command_stats;
 pub(crate) mod counters;
 pub(crate) mod discovery;

@@ -3,6 +3,7 @@
 use crate::access::users::Revision;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 /// The open connections, without a way to lock one: a command runs while its own is locked.
 pub(crate) trait Clients: Send + Sync {
@@ -29,6 +30,7 @@ pub(crate) struct ClientFacts {
     pub(crate) user: Option<Revision>,
     pub(crate) peer: SocketAddr,
     pub(crate) local: SocketAddr,
+    pub(crate) age: Duration,
 }
 
 /// The connections that CLIENT LIST shows, or CLIENT KILL closes. The default is all.
@@ -41,6 +43,7 @@ pub(crate) struct Wanted {
     /// The addresses as text, which need not be valid.
     pub(crate) peer: Option<String>,
     pub(crate) local: Option<String>,
+    pub(crate) age_min: Duration,
 }
 
 impl Wanted {
@@ -52,6 +55,7 @@ impl Wanted {
             && (self.user.is_none() || self.user == client.user)
             && is_at(&self.peer, client.peer)
             && is_at(&self.local, client.local)
+            && client.age >= self.age_min
     }
 }
 

@@ -10,6 +10,7 @@ use crate::access::credentials::Credentials;
 use crate::access::logins::Logins;
 use crate::access::newcomers::Newcomers;
 use crate::features::blocking::BlockedClients;
+use crate::features::client_counts::{Headcount, Watches};
 use crate::features::command_stats::{CommandStats, Totals};
 use crate::features::counters::Counters;
 use crate::features::discovery::AskedNames;
@@ -51,6 +52,8 @@ pub(crate) struct SharedState {
     pub(crate) long_messages: Arc<LongMessages>,
     pub(crate) tracking: Arc<TrackingTables>,
     pub(crate) blocked: BlockedClients,
+    pub(crate) subscribers: Headcount,
+    pub(crate) watches: Arc<Watches>,
     pub(crate) asked_names: AskedNames,
     pub(crate) long_counts: LongCounts,
     /// The node's counts at the last CONFIG RESETSTAT.
@@ -102,6 +105,8 @@ impl SharedState {
             long_messages: Arc::new(LongMessages::new(reply_memory)),
             tracking: Arc::new(TrackingTables::new(options.tracking_bytes_max, threads)),
             blocked: BlockedClients::new(time_us, options.request_bytes_max / 2),
+            subscribers: Headcount::default(),
+            watches: Arc::default(),
             asked_names: AskedNames::default(),
             long_counts: LongCounts::default(),
             key_stats_at_reset: Lock::default(),

@@ -182,7 +182,19 @@ fn commands_of_the_engine_are_documented_from_its_manifest() {
         assert!(docs.contains(&format!("{word}\r\n")), "{word} in {docs}");
     }
     let count: usize = client.ask("COMMAND COUNT").trim_start_matches(':').trim_end().parse().expect("a number");
-    assert!(client.ask("COMMAND LIST").starts_with(&format!("*{count}\r\n")));
+    let listed = client.ask("COMMAND LIST");
+    let (subcommands, commands): (Vec<&str>, Vec<&str>) =
+        listed.lines().filter(|line| !line.starts_with(['*', '$'])).partition(|name| name.contains('|'));
+    assert!(commands.len() == count && subcommands.contains(&"config|get"), "{listed}");
+    let (all_info, all_docs) = (client.ask("COMMAND"), client.ask("COMMAND DOCS"));
+    for name in subcommands {
+        let bulk = format!("${}\r\n{name}\r\n", name.len());
+        assert!(all_info.contains(&bulk) && all_docs.contains(&bulk), "{name}");
+        assert!(client.ask(&format!("COMMAND INFO {name}")).starts_with(&format!("*1\r\n*10\r\n{bulk}")), "{name}");
+        assert!(client.ask(&format!("COMMAND DOCS {name}")).starts_with(&format!("*2\r\n{bulk}")), "{name}");
+    }
+    assert_eq!(client.ask("COMMAND LIST FILTERBY PATTERN *"), listed);
+    assert_eq!(client.ask("COMMAND LIST FILTERBY PATTERN CONFIG|G*"), "*1\r\n$10\r\nconfig|get\r\n");
     assert!(client.ask("COMMAND").starts_with(&format!("*{count}\r\n")));
     assert!(client.ask("COMMAND INFO").starts_with(&format!("*{count}\r\n")));
     assert!(client.ask("COMMAND DOCS").starts_with(&format!("*{}\r\n", 2 * count)));

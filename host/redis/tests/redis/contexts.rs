@@ -150,6 +150,7 @@ fn subcommands_of_the_engine_are_found_checked_and_described() {
     let docs = client.ask("COMMAND DOCS xinfo");
     assert!(["subcommands", "xinfo|stream", "arguments"].iter().all(|word| docs.contains(word)), "{docs}");
     assert!(client.ask("COMMAND LIST FILTERBY PATTERN xinfo*").starts_with("*3\r\n"));
+    assert!(client.ask("COMMAND LIST").contains("\r\nxinfo|stream\r\n"));
     assert!(client.ask("COMMAND INFO blpop").contains("+blocking\r\n"));
     let count = client.ask("COMMAND COUNT");
     assert!(client.ask("COMMAND").starts_with(&count.replace(':', "*")));
@@ -224,11 +225,11 @@ fn a_mask_adds_events_to_other_patterns_and_removes_events_only_with_the_engine_
 
 #[test]
 fn the_engine_redis_has_a_later_version_and_refuses_useless_masks() {
-    for (layout, version, start) in [("redis", "7.2.4", "-ERR CONFIG SET failed"), ("kv", "7.0.15", OK)] {
+    for (layout, version, start) in [("redis", "7.4.0", "-ERR CONFIG SET failed"), ("kv", "7.0.15", OK)] {
         let server = server_with_layout(layout);
         let mut client = server.client();
         assert!(client.ask("INFO server").contains(&format!("redis_version:{version}\r\n")));
-        assert!(client.ask("HELLO").contains(if layout == "redis" { "7.4.0" } else { version }));
+        assert!(client.ask("HELLO").contains(version));
         for mask in ["Q", "En"] {
             assert!(client.ask(&format!("CONFIG SET notify-keyspace-events {mask}")).starts_with(start));
         }

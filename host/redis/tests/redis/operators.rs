@@ -68,6 +68,7 @@ fn a_monitor_that_does_not_read_is_disconnected_and_delays_nobody() {
         !client.ask("CLIENT LIST").contains(" flags=O ")
     });
     assert!(!monitor.rest().is_empty());
+    assert!(client.ask("INFO stats").contains("client_output_buffer_limit_disconnections:1\r\n"));
     until(|| client.ask("INFO memory").contains("used_memory_clients:0\r\n"));
 }
 
@@ -117,6 +118,56 @@ fn client_kill_closes_the_selected_connections_of_all_threads() {
     }
     admin.send("CLIENT KILL SKIPME no\r\nPING\r\n");
     assert_eq!(admin.rest(), b":1\r\n");
+}
+
+#[test]
+fn client_kill_maxage_closes_only_the_connections_that_are_so_old() {
+    let server = Server::plain(Order::AsTheyCome);
+    let (mut admin, mut old) = (server.client(), server.client());
+    until(|| !old.ask("CLIENT INFO").contains(" age=0 "));
+    for seconds in ["0", "-1"] {
+        assert_eq!(admin.ask(&format!("CLIENT KILL MAXAGE {seconds}")), "-ERR maxage should be greater than 0\r\n");
+    }
+    assert_eq!(admin.ask("CLIENT KILL MAXAGE 1.5"), "-ERR maxage is not an integer or out of range\r\n");
+    for filters in ["MAXAGE 3600", "MAXAGE 9223372036854775807", "MAXAGE 1 TYPE pubsub"] {
+        assert_eq!(admin.ask(&format!("CLIENT KILL {filters}")), ":0\r\n", "{filters}");
+    }
+    assert_eq!(admin.ask("CLIENT KILL maxage 1"), ":1\r\n");
+    assert_eq!(old.rest(), b"");
+}
+
+#[test]
+fn info_counts_the_clients_that_watch_or_subscribe_until_they_stop_in_any_way() {
+    let server = Server::plain(Order::AsTheyCome);
+    let mut admin = server.client();
+    let mut has = |[subscribers, watchers, keys]: [u32; 3]| {
+        let lines =
+            format!("pubsub_clients:{subscribers}\r\nwatching_clients:{watchers}\r\ntotal_watched_keys:{keys}\r\n");
+        admin.ask("INFO clients").contains(&lines)
+    };
+    let [mut one, mut other] = [(); 2].map(|()| server.client());
+    assert_eq!(other.ask("WATCH b c"), OK);
+    for end in [&["UNWATCH"][..], &["MULTI", "EXEC"], &["MULTI", "SET k v", "EXEC"], &["MULTI", "DISCARD"], &["RESET"]]
+    {
+        assert_eq!([one.ask("WATCH a b a"), one.ask("WATCH b")], [OK; 2]);
+        assert!(one.ask("CLIENT INFO").contains(" multi=-1 watch=2 qbuf=") && has([0, 2, 3]));
+        end.iter().for_each(|line| _ = one.ask(line));
+        assert!(one.ask("CLIENT INFO").contains(" watch=0 ") && has([0, 1, 2]), "{end:?}");
+    }
+    for (line, subscribers) in [
+        ("SUBSCRIBE a", 1),
+        ("SSUBSCRIBE a", 1),
+        ("UNSUBSCRIBE", 1),
+        ("SUNSUBSCRIBE", 0),
+        ("PSUBSCRIBE *", 1),
+        ("RESET", 0),
+        ("SUBSCRIBE a", 1),
+    ] {
+        one.ask(line);
+        assert!(has([subscribers, 1, 2]), "{line}");
+    }
+    drop((one, other));
+    until(|| has([0, 0, 0]));
 }
 
 #[test]

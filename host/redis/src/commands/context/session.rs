@@ -4,6 +4,7 @@ use crate::access::patterns::Patterns;
 use crate::access::rules::Rules;
 use crate::access::users::{DEFAULT, Revision};
 use crate::features::blocking::Wait;
+use crate::features::client_counts::{Member, WatchedKeys};
 use crate::features::command_stats::CommandName;
 use crate::features::discovery::Discovery;
 use crate::features::guards::Refusal;
@@ -67,7 +68,10 @@ pub(crate) struct Session {
     pub(crate) read_only: bool,
     pub(crate) transaction: Option<Queue>,
     pub(crate) watch: Watch,
+    pub(crate) watched: WatchedKeys,
     pub(crate) subscribed: Subscribed,
+    /// Counts the client while it has subscriptions.
+    pub(crate) as_subscriber: Option<Member>,
     pub(crate) discovery: Discovery,
     pub(crate) tracking: Option<TrackingOptions>,
     /// Set while a command runs that may let the client wait for data.
@@ -125,6 +129,12 @@ impl Session {
     /// Returns the only user whose connections this one may see and control, if it is limited so.
     pub(crate) fn only_user(&self) -> Option<Revision> {
         self.revision.filter(|_| self.patterns.is_some())
+    }
+
+    /// Ends the watch in this session, and returns it.
+    pub(crate) fn take_watch(&mut self) -> Watch {
+        self.watched = WatchedKeys::default();
+        std::mem::take(&mut self.watch)
     }
 
     /// Marks the transaction as aborted, because a command was refused.

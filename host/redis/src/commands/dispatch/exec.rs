@@ -85,7 +85,7 @@ pub(super) fn exec(call: &mut Call<'_>) {
         });
     }
     // The watcher ends with the transaction, whatever the result is.
-    let watcher = match std::mem::take(&mut call.session.watch) {
+    let watcher = match call.session.take_watch() {
         Watch::By(watcher) => Some(watcher),
         Watch::None | Watch::Broken => None,
     };

@@ -149,9 +149,10 @@ impl Commands {
         self.movable_keys.get_or_init(|| specs.map(|spec| KeyRules::of(spec).are_movable()).collect())[place]
     }
 
-    /// Returns the version of Redis to report. Some clients choose their commands based on it.
+    /// Returns the version of Redis to report. Some clients choose their commands based on it,
+    /// and ask only once, so a node without an engine expects the default one.
     pub(crate) fn redis_version(&self) -> &'static str {
-        if self.is_redis() { "7.2.4" } else { REDIS_VERSION }
+        if self.is_redis() || self.manifest.is_none() { "7.4.0" } else { REDIS_VERSION }
     }
 
     /// Appends the advice to upgrade to an error, if there is an engine and the upgrade `helps`.

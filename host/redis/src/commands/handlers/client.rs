@@ -19,6 +19,7 @@ use outboard_resp::Writer;
 use outboard_wire::limits::redis::{CLIENT_IDS_MAX, CLIENT_NAME_BYTES_MAX};
 use std::collections::BTreeSet;
 use std::fmt::Write;
+use std::time::Duration;
 
 const NAME_INVALID: &str = "ERR Client names cannot contain spaces, newlines or special characters.";
 
@@ -66,6 +67,7 @@ pub(crate) fn end_session(call: &mut Call<'_>) {
     tracking::end(call);
     monitor::end(call);
     call.listener.subscriptions.remove_all(&mut call.session.subscribed, call.info.id, None);
+    call.session.as_subscriber = None;
     call.end_wait();
 }
 
@@ -228,6 +230,11 @@ fn parse_kill(call: &Call<'_>, options: &[Bytes]) -> Result<(Wanted, KillReply),
             b"addr" => wanted.peer = address(value),
             b"laddr" => wanted.local = address(value),
             b"user" => wanted.user = parse_user(call, value)?,
+            b"maxage" => {
+                let seconds = integer(value).ok_or("ERR maxage is not an integer or out of range")?;
+                let seconds = u64::try_from(seconds).ok().filter(|it| *it > 0);
+                wanted.age_min = Duration::from_secs(seconds.ok_or("ERR maxage should be greater than 0")?);
+            }
             b"skipme" if value.eq_ignore_ascii_case(b"yes") => wanted.except_id = Some(call.info.id),
             b"skipme" if value.eq_ignore_ascii_case(b"no") => wanted.except_id = None,
             _ => return Err(SYNTAX.into()),
@@ -252,14 +259,21 @@ fn shortened(word: &[u8]) -> &[u8] {
     &word[..word.len().min(128)]
 }
 
-fn is_subscriber(session: &Session) -> bool {
+pub(super) fn is_subscriber(session: &Session) -> bool {
     session.subscribed.count() + session.discovery.events.count() > 0
 }
 
 /// Returns the facts by which commands select a connection.
 pub(crate) fn facts(info: &ConnectionInfo, session: &Session) -> ClientFacts {
     let kind = if is_subscriber(session) { ClientType::Subscriber } else { ClientType::Normal };
-    ClientFacts { id: info.id, kind, user: session.revision, peer: info.peer, local: info.local }
+    ClientFacts {
+        id: info.id,
+        kind,
+        user: session.revision,
+        peer: info.peer,
+        local: info.local,
+        age: info.opened.elapsed(),
+    }
 }
 
 /// Describes a connection in the format of Redis. Fields that have no meaning here are included for
@@ -284,8 +298,8 @@ pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands
     writeln!(
         line,
         "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={flags} db={} sub={} psub={} ssub={} \
-         multi={queued} qbuf={} qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl=0 oll=0 omem={} tot-mem={} \
-         events=r cmd={last} user={} redir={} resp={} lib-name={} lib-ver={}",
+         multi={queued} watch={} qbuf={} qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl=0 oll=0 omem={} \
+         tot-mem={} events=r cmd={last} user={} redir={} resp={} lib-name={} lib-ver={}",
         info.id,
         info.peer,
         info.local,
@@ -296,6 +310,7 @@ pub(crate) fn line(info: &ConnectionInfo, session: &Session, commands: &Commands
         session.subscribed.count_of(Topic::Channel) + session.discovery.events.names(Topic::Channel).len(),
         session.subscribed.count_of(Topic::Pattern) + session.discovery.events.names(Topic::Pattern).len(),
         session.subscribed.count_of(Topic::Shard),
+        session.watched.count(),
         info.input_bytes,
         session.held_bytes(),
         info.output_bytes,

@@ -112,7 +112,7 @@ pub(crate) fn get_keys(call: &Call<'_>, table: &'static [Spec], arguments: &[Byt
     keys.into_iter().for_each(|key| writer.bulk(key));
 }
 
-/// Answers COMMAND LIST.
+/// Answers COMMAND LIST. As in Redis, it has the subcommands too, which COMMAND COUNT leaves out.
 pub(crate) fn list(call: &Call<'_>, table: &'static [Spec], arguments: &[Bytes], writer: &mut Writer<'_>) {
     let commands = call.commands;
     let filter = match &arguments[2..] {
@@ -131,7 +131,7 @@ pub(crate) fn list(call: &Call<'_>, table: &'static [Spec], arguments: &[Bytes],
         listed(commands, table).flat_map(|command| [command].into_iter().chain(command.subcommands()));
     let fitting: Vec<Listed<'_>> = with_subcommands
         .filter(|command| match filter {
-            Filter::None => !command.name().contains('|'),
+            Filter::None => true,
             Filter::Module => false,
             Filter::Category(category) => command.category().as_bytes().eq_ignore_ascii_case(category),
             Filter::Pattern(pattern) => fits(pattern, command.name().as_bytes()),

@@ -14,7 +14,7 @@ const CLIENT: &[(&str, &str)] = &[
     ("KILL <ip:port>", "Close the connection from this address."),
     (
         "KILL <option> <value> [...]",
-        "Close the connections to this node that match ID, TYPE, USER, ADDR, LADDR and SKIPME.",
+        "Close the connections to this node that match ID, TYPE, USER, ADDR, LADDR, SKIPME and MAXAGE.",
     ),
     (
         "LIST [options ...]",

@@ -79,6 +79,9 @@ pub(crate) fn text(sections: &[&str], listener: &ListenerState, commands: &Comma
                 line("maxclients", &listener.options.connections_max);
                 line("blocked_clients", &listener.shared.blocked.blocked_count());
                 line("tracking_clients", &listener.subscriptions.subscribers(Topic::Flush, b""));
+                line("pubsub_clients", &listener.shared.subscribers.get());
+                line("watching_clients", &listener.shared.watches.clients.get());
+                line("total_watched_keys", &listener.shared.watches.key_count());
                 let (all, needed) = listener.shared.blocked.key_counts();
                 line("total_blocking_keys", &all);
                 line("total_blocking_keys_on_nokey", &needed);
@@ -201,6 +204,8 @@ fn stats(listener: &ListenerState, line: &mut Line<'_>) {
     line("migrate_cached_sockets", &0);
     line("tracking_total_items", &listener.tracking.entries());
     line("tracking_total_prefixes", &listener.subscriptions.count(Topic::Prefix));
+    line("client_query_buffer_limit_disconnections", &shared.sum(|counters| counters.cut_off_for_requests.get()));
+    line("client_output_buffer_limit_disconnections", &shared.sum(|counters| counters.cut_off_for_replies.get()));
     line("cut_off_connections", &shared.sum(|counters| counters.cut_off.get()));
 }
 

@@ -144,9 +144,7 @@ fn settle(hello: Hello, call: &mut Call<'_>, out: &mut Vec<u8>) {
     session.protocol = hello.protocol.unwrap_or(session.protocol);
     let mut writer = Writer::new(out, session.protocol);
     writer.map(7);
-    // redis-py uses its cache only with 7.4. Clients that choose their commands ask INFO.
-    let version = if commands.is_redis() { "7.4.0" } else { commands.redis_version() };
-    fields::texts(&mut writer, &[("server", "redis"), ("version", version)]);
+    fields::texts(&mut writer, &[("server", "redis"), ("version", commands.redis_version())]);
     fields::numbers(&mut writer, &[("proto", session.protocol.number()), ("id", call.info.id.cast_signed())]);
     let is_sentinel = session.discovery.port.is_sentinel();
     let (mode, role) = if is_sentinel { ("sentinel", "sentinel") } else { (call.listener.options.mode(), "master") };

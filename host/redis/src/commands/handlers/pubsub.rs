@@ -3,7 +3,7 @@
 //! As in Redis, a subscribed connection with RESP2 accepts only a few commands, because its client
 //! could not tell their replies from messages.
 
-use super::{server, transaction};
+use super::{client, server, transaction};
 use crate::access::patterns::Patterns;
 use crate::commands::context::call::Call;
 use crate::commands::context::errors::wrong_number;
@@ -127,6 +127,7 @@ fn confirm(call: &mut Call<'_>, topic: Topic, word: &str, name: Option<&Bytes>) 
 
 /// Confirms that a subscription has begun or ended, after which the client has `count` of them.
 pub(crate) fn write_confirmation(call: &mut Call<'_>, word: &str, name: Option<&Bytes>, count: usize) {
+    call.session.as_subscriber = client::is_subscriber(call.session).then(|| call.listener.shared.subscribers.join());
     call.push(|writer| {
         writer.push(3);
         writer.bulk(word);

@@ -10,6 +10,7 @@ use crate::features::transaction::{Queue, QueueError, QueuedCommand, Watch};
 use crate::replies::admission::Concurrency;
 use bytes::Bytes;
 use outboard_wire::client::{RequestBody, Response, UpdateRequest};
+use outboard_wire::limits::WATCHER_KEYS_MAX;
 use outboard_wire::manifest::runs_script;
 
 pub(crate) fn multi(call: &mut Call<'_>, _: Vec<Bytes>) {
@@ -70,6 +71,10 @@ pub(crate) fn watch(call: &mut Call<'_>, arguments: Vec<Bytes>) {
         Watch::Broken => return call.reply(|writer| writer.ok()),
     };
     let keys = arguments[1..].to_vec();
+    // The cluster refuses more, which ends the watch.
+    for key in keys.iter().take(WATCHER_KEYS_MAX) {
+        call.session.watched.add(&call.listener.shared.watches, call.session.database, key);
+    }
     let body = RequestBody::Update(match call.session.database {
         0 => UpdateRequest::Watch { watcher, keys },
         database => UpdateRequest::WatchIn { database, watcher, keys },
@@ -89,7 +94,7 @@ pub(crate) fn write_watch(call: &mut Call<'_>, response: &Response) {
 
 /// Ends the watch, if there is one.
 pub(crate) fn clear_watch(call: &mut Call<'_>) {
-    if let Watch::By(watcher) = std::mem::take(&mut call.session.watch) {
+    if let Watch::By(watcher) = call.session.take_watch() {
         call.listener.unwatch(watcher, call.requests);
     }
 }

@@ -58,7 +58,7 @@ pub(crate) static BUILTINS: &[Spec] = &[
             .doc("", "Returns information about this connection."),
         command("client|kill", -3, CONNECTION, NO_MULTI | ALONE, Start(client::kill))
             .doc("[ip:port] [ID client-id] [TYPE NORMAL|MASTER|REPLICA|PUBSUB] [USER username] [ADDR ip:port] \
-                  [LADDR ip:port] [SKIPME YES|NO]",
+                  [LADDR ip:port] [SKIPME YES|NO] [MAXAGE maxage]",
                  "Closes connections to this node."),
         command("client|list", -2, CONNECTION, READER | NO_MULTI | ALONE, Start(client::list))
             .doc("[TYPE NORMAL|MASTER|REPLICA|PUBSUB] [ID client-id [client-id ...]]",
