@@ -7,6 +7,7 @@
 //! | words | keys |
 //! | --- | --- |
 //! | `numkeys`, before any optional argument | as many as this argument says, after it |
+//! | the same, with `[key value ...]` | as many, each before its value |
 //! | `STREAMS key` | the first half of the arguments after `STREAMS` |
 //! | an option such as `[STORE key]` or `[STORE destination]` | the value of the option |
 
@@ -19,8 +20,11 @@ use outboard_wire::manifest::{CommandSpec, KeyPositions};
 #[derive(Copy, Clone, Eq, PartialEq, Debug)]
 pub(crate) enum KeyRule<'a> {
     Fixed(KeyPositions),
-    /// The argument at this position is the number of keys that follow it.
-    Counted(usize),
+    /// The argument at `place` is the number of keys that follow it, `step` arguments apart.
+    Counted {
+        place: usize,
+        step: usize,
+    },
     /// The first half of the arguments after the option `STREAMS`.
     Streams,
     /// The value of the option with this token.
@@ -53,7 +57,9 @@ impl<'a> KeyRules<'a> {
         let (required, optional) = usage.split_at(usage.find(['[', '(']).unwrap_or(usage.len()));
         let name_words = spec.name.split('|').count();
         let count = required.split_whitespace().position(|word| word == "numkeys");
-        found.rules.extend(count.map(|place| KeyRule::Counted(name_words + place)));
+        let repeated = optional.strip_prefix("[key ").and_then(|rest| rest.split(']').next()?.strip_suffix("..."));
+        let step = 1 + repeated.map_or(0, |values| values.split_whitespace().count());
+        found.rules.extend(count.map(|place| KeyRule::Counted { place: name_words + place, step }));
         found.options_from = name_words + required.split_whitespace().count();
         for option in optional.split(['[', ']', '(', ')', '|']) {
             let words: Vec<&str> = option.split_whitespace().filter(|word| *word != "...").collect();
@@ -86,9 +92,9 @@ impl<'a> KeyRules<'a> {
                     let last = usize::try_from(last).ok().or_else(from_end)?;
                     keys.extend(arguments.iter().take(last + 1).skip(first as usize).step_by(step.max(1) as usize));
                 }
-                KeyRule::Counted(place) => {
+                KeyRule::Counted { place, step } => {
                     let count = usize::try_from(integer(arguments.get(place)?)?).ok()?;
-                    keys.extend(arguments[place + 1..].get(..count)?);
+                    keys.extend(arguments[place + 1..].get(..count.checked_mul(step)?)?.iter().step_by(step));
                 }
                 KeyRule::Streams => {
                     let rest = self.after(STREAMS, arguments).next().filter(|rest| rest.len().is_multiple_of(2))?;
@@ -114,7 +120,7 @@ impl<'a> KeyRules<'a> {
             match *rule {
                 KeyRule::Streams => keys.extend(after(STREAMS, 1).flat_map(|rest| &rest[..rest.len() / 2])),
                 KeyRule::Option(token) => keys.extend(after(token, self.options_from).filter_map(<[Bytes]>::first)),
-                KeyRule::Fixed(_) | KeyRule::Counted(_) => {}
+                KeyRule::Fixed(_) | KeyRule::Counted { .. } => {}
             }
         }
         Some(keys)
@@ -163,6 +169,13 @@ mod tests {
         for line in ["run s 3 a b", "run s -1 a", "run s x a", "run s 9223372036854775807 a", "run s"] {
             assert_eq!(run(line), None, "{line}");
         }
+    }
+
+    #[test]
+    fn counted_keys_may_have_values_between_them() {
+        let set = |line| keys("PUT numkeys key value [key value ...] [NX|XX] [EX seconds]", 0, line);
+        assert_eq!((set("put 2 a 1 b 2 ex 5"), set("put 1 a b nx")), (Some("a b".into()), Some("a".into())));
+        assert_eq!((set("put 2 a 1 b"), set("put 9223372036854775807 a 1")), (None, None));
     }
 
     #[test]

@@ -269,9 +269,10 @@ fn key_specifications(command: Listed<'_>, writer: &mut Writer<'_>) {
                 index(first.into(), writer);
                 range(if last < 0 { last.into() } else { i64::from(last) - i64::from(first) }, step.into(), 0, writer);
             }
-            KeyRule::Counted(place) => {
+            KeyRule::Counted { place, step: distance } => {
                 index(place as i64, writer);
-                step("find_keys", "keynum", None, &[("keynumidx", 0), ("firstkey", 1), ("keystep", 1)], writer);
+                let numbers = [("keynumidx", 0), ("firstkey", 1), ("keystep", distance as i64)];
+                step("find_keys", "keynum", None, &numbers, writer);
             }
             KeyRule::Streams => {
                 keyword(STREAMS, writer);
