@@ -75,6 +75,7 @@ pub use access::rules::{Rules, RulesError};
 pub use access::users::{Role, Users, UsersError, user_line};
 pub use backend::Backend;
 pub use commands::table::builtins::is_answered_by_listener;
+pub use commands::table::names::listener_commands;
 pub use features::discovery::is_master_name;
 pub use options::{InsecureListener, Options, TlsConfig, TlsError, UpgradeHint, check_exposure, tls_from_pem};
 pub use outboard_wire::limits::redis as limits;

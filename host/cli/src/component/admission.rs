@@ -17,11 +17,16 @@ pub(crate) fn check_first_engine(engine: &Component) -> Result<(), CliError> {
         return Ok(());
     }
     // This process becomes a node, so it should not hold the memory of a compiler.
+    check_opens(&admit_apart(bytes, source)?, source)
+}
+
+/// Checks an engine that another process compiles, if there is a temporary directory for that.
+pub(crate) fn admit_apart(bytes: &[u8], source: &str) -> Result<AdmittedEngine, CliError> {
     let admitted = match outboard_node::formation::temporary_dir() {
         Ok(scratch) => AdmittedEngine::admit_apart(bytes, scratch.path()),
         Err(_) => AdmittedEngine::admit(bytes),
     };
-    check_opens(&admitted.map_err(|why| file::not_an_engine(source, &why))?, source)
+    admitted.map_err(|why| file::not_an_engine(source, &why))
 }
 
 /// Checks that an engine opens on empty tables.

@@ -166,6 +166,28 @@ pub enum Obstacle {
     /// It is a replica of this `HOST:PORT`.
     #[error("it is a replica of {0}, so it cannot pause the writers")]
     Replica(String),
+    /// It was the primary, and this `HOST:PORT` has replaced it.
+    #[error("it is no longer the primary, because {0} has taken over")]
+    Demoted(String),
+    /// Its user lacks these ACL rules.
+    #[error("its user lacks the ACL rules {}", .0.join(" "))]
+    Rights(Vec<String>),
+    /// It has denied its user a command during the switch, with this error.
+    #[error("its user lacks a right: {0}")]
+    Denied(String),
+    /// Sentinels watch it, and could replace it by a replica.
+    #[error("the switch is unsafe, because Sentinels would take the pause for a failure: {promotion}")]
+    Sentinels {
+        /// What they could do.
+        promotion: Promotion,
+        /// The name under which they know it, if one has said so.
+        master_name: Option<String>,
+        /// The `HOST:PORT` of each replica.
+        replicas: Vec<String>,
+    },
+    /// Its clients have used these commands during the move, and nobody is there to decide.
+    #[error("its clients are using commands that the cluster lacks: {}", .0.join(", "))]
+    MissingCommands(Vec<String>),
     /// It is a Redis Cluster with this many shards.
     #[error("it is a cluster of {0} shards, and only a single primary can be followed")]
     Shards(usize),
@@ -187,6 +209,25 @@ pub enum Obstacle {
     /// Every attempt to switch has failed, the last for this reason.
     #[error("the switch has failed several times: {0}")]
     NoSwitch(String),
+}
+
+/// Which replica the Sentinels of a source could make the primary.
+#[derive(Debug, thiserror::Error)]
+pub enum Promotion {
+    /// That with this `HOST:PORT`.
+    #[error("they can promote the replica {0}, whose writes would never reach the cluster")]
+    Of(String),
+    /// One that does not tell its priority.
+    #[error("they may promote the replica {replica}, whose priority is unknown ({why})")]
+    OfUnknown {
+        /// Its `HOST:PORT`.
+        replica: String,
+        /// What it or the system has said.
+        why: String,
+    },
+    /// One that is away, because none is connected.
+    #[error("they may promote a replica that is not connected now")]
+    OfAbsent,
 }
 
 /// What the beginning of a CSV file leaves open.

@@ -38,9 +38,11 @@ use pipeline::Pipeline;
 use sink::Events;
 
 pub use csv::HasHeader;
-pub use error::{Ambiguity, ImportError, Misfit, Obstacle, Stage};
+pub use error::{Ambiguity, ImportError, Misfit, Obstacle, Promotion, Stage};
 pub use file::{Format, Opened, Recognized, TextOptions};
-pub use live::follow::{FollowOptions, Lag, Moved, Operator, Step, Switched, follow};
+pub use live::follow::{
+    AfterRefusal, Findings, FollowOptions, Lag, MissingCommand, Moved, Operator, RIGHTS, Step, Switched, follow,
+};
 pub use live::{Redis, TlsFiles};
 pub use pipeline::Target;
 pub use progress::{Pass, Progress};

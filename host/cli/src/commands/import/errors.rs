@@ -1,8 +1,9 @@
 //! The code and the hint for each error of an import.
 
+use super::findings;
 use crate::error::{CliError, Code};
 use outboard_client::ClientError;
-use outboard_interchange::import::{Ambiguity, ImportError, Misfit, Obstacle, Stage, UPGRADE};
+use outboard_interchange::import::{Ambiguity, ImportError, Misfit, Obstacle, RIGHTS, Stage, UPGRADE};
 
 impl From<ImportError> for CliError {
     fn from(error: ImportError) -> CliError {
@@ -72,6 +73,18 @@ fn obstacle_help(obstacle: &Obstacle) -> (Code, String) {
         Obstacle::NoReplication(_) => (code, format!("allow this user PSYNC and REPLCONF; or {WITHOUT}")),
         Obstacle::NoPause(_) => (code, format!("a switch needs Redis 6.2 or later, and CLIENT PAUSE; or {WITHOUT}")),
         Obstacle::Replica(primary) => (code, format!("give --from the address of the primary, {primary}")),
+        Obstacle::Demoted(primary) => (
+            code,
+            format!("do not move your clients; begin again with --replace, and give --from the address {primary}"),
+        ),
+        Obstacle::Rights(_) | Obstacle::Denied(_) => (code, format!("give the user these rules: {RIGHTS}")),
+        Obstacle::Sentinels { master_name, replicas, .. } => {
+            let steps = findings::sentinel_steps(replicas, master_name.as_deref());
+            (code, format!("{steps}; then switch again, with --replace if the import has ended"))
+        }
+        Obstacle::MissingCommands(_) => {
+            (code, "change those clients, or add --allow-missing-commands; to begin again, add --replace".to_owned())
+        }
         Obstacle::Shards(_) => (code, WITHOUT.to_owned()),
         Obstacle::NoDatabase => (Code::Usage, "with --database, end the address with a number, such as /0".to_owned()),
         Obstacle::Database(number) => (code, format!("follow one database: --from redis://…/{number} --database N")),

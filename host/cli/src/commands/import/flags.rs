@@ -89,6 +89,9 @@ pub(super) struct FollowArgs {
     /// Switch as soon as the cluster has caught up, without waiting for Enter
     #[arg(long, requires = "follow")]
     pub(super) switch: bool,
+    /// With --switch, also switch while clients use commands that the cluster lacks
+    #[arg(long, requires = "switch")]
+    pub(super) allow_missing_commands: bool,
     /// Delete the keys that the cluster has in the followed databases
     #[arg(long, requires = "follow")]
     pub(super) replace: bool,

@@ -9,13 +9,16 @@ use std::time::{Duration, Instant};
 
 use super::bar::Bar;
 use super::flags::FollowArgs;
-use super::report;
+use super::{findings, report};
+use crate::component::admission;
 use crate::error::{CliError, Code};
-use crate::hint::hint;
+use crate::hint::{self, hint};
 use crate::input::signals::{self, Signals};
 use crate::output::Output;
 use crate::units::{self, thousands};
-use outboard_interchange::import::{self, FollowOptions, Lag, Moved, Operator, Redis, Step, Switched, Target};
+use outboard_interchange::import::{
+    self, AfterRefusal, Findings, FollowOptions, ImportError, Lag, Moved, Operator, Redis, Step, Switched, Target,
+};
 use rustix::termios::{self, QueueSelector};
 use serde_json::{Value, json};
 use tokio::signal::unix::SignalKind;
@@ -31,6 +34,7 @@ pub(super) async fn run(
     bar: Arc<Bar>,
     out: &mut Output,
 ) -> Result<(), CliError> {
+    let commands = commands_of_cluster(target).await?;
     let (mut stop, mut hangup) = (Signals::new()?, signals::listen(SignalKind::hangup())?);
     let mut request = signals::listen(SignalKind::user_defined1())?;
     let wants_switch = Arc::new(AtomicBool::new(args.switch));
@@ -41,11 +45,17 @@ pub(super) async fn run(
         bar: &bar,
         out: RefCell::new(out),
         wants_switch,
+        has_pressed_enter: Arc::default(),
+        findings: RefCell::default(),
         step: Cell::new(Step::Receiving),
         lags: Cell::new(0),
         reads_terminal: Cell::new(false),
     };
-    let (options, began) = (FollowOptions { may_replace: args.replace, hold: args.hold }, Instant::now());
+    // Without --switch, the user sees the missing commands before choosing to switch.
+    let refuses_missing_commands = args.switch && !args.allow_missing_commands;
+    let options =
+        FollowOptions { may_replace: args.replace, hold: args.hold, commands: &commands, refuses_missing_commands };
+    let began = Instant::now();
     let interrupted = || {
         let message = "interrupted before the switch; the source is unchanged and remains the one to use";
         Err(CliError::new(Code::Other, message).help("to begin again, add --replace"))
@@ -59,18 +69,42 @@ pub(super) async fn run(
     bar.line.finish_and_clear();
     match moved? {
         Moved::Switched(switched) => console.finish(switched, args.hold),
-        Moved::Checked(tally) => {
-            report::print(&tally, began.elapsed(), true, &mut console.out.borrow_mut())?;
+        Moved::Checked { tally, refusal } => {
+            let fields = findings::fields(&console.findings.borrow());
+            report::print(&tally, began.elapsed(), true, fields, &mut console.out.borrow_mut())?;
+            match refusal {
+                Some(refusal) if args.switch => return Err(refusal.into()),
+                Some(refusal) => hint::warn(&[refusal.to_string()]),
+                None => {}
+            }
             report::exit_status(&tally)
         }
     }
+}
+
+/// The commands of the listener, and those of the cluster's engine or else of the default engine.
+async fn commands_of_cluster(target: &Target) -> Result<Vec<String>, CliError> {
+    // The nodes of early releases do not list their commands.
+    let listed = if let Some(client) = &target.client { client.engine_commands().await.ok() } else { None };
+    let of_engine: Vec<String> = match listed {
+        Some(commands) => commands.into_iter().map(|command| command.name).collect(),
+        None => {
+            let admitted = tokio::task::spawn_blocking(|| admission::admit_apart(outboard_embedded::REDIS, "redis"));
+            let commands = admitted.await.expect("checking an engine doesn't panic")?.inspection().commands;
+            commands.into_iter().map(|(name, ..)| name).collect()
+        }
+    };
+    Ok(of_engine.into_iter().chain(outboard_redis::listener_commands().map(str::to_owned)).collect())
 }
 
 struct Console<'a> {
     address: String,
     bar: &'a Bar,
     out: RefCell<&'a mut Output>,
+    /// Whether a flag or a signal has asked for the switch.
     wants_switch: Arc<AtomicBool>,
+    has_pressed_enter: Arc<AtomicBool>,
+    findings: RefCell<Findings>,
     step: Cell<Step>,
     /// The number of reports of the lag so far.
     lags: Cell<u64>,
@@ -85,6 +119,10 @@ impl Console<'_> {
         if let Err(error) = self.bar.line.suspend(print) {
             tracing::warn!("cannot print a step: {}", error.message);
         }
+    }
+
+    fn with_findings(&self, document: Value) -> Value {
+        report::joined(document, findings::fields(&self.findings.borrow()))
     }
 
     fn how_to_switch(&self) -> String {
@@ -107,18 +145,24 @@ impl Console<'_> {
             "pause_ms": pause.as_millis() as u64,
             "hold_ms": hold.as_millis() as u64,
         });
-        self.print(
-            "compared",
-            &format!("{} keys are equal after {time}; move your clients now", thousands(keys)),
-            &document,
-        );
+        let findings = self.findings.borrow();
+        let needed = findings.missing_commands.iter().filter(|command| !command.is_administration);
+        let advice = match &needed.map(|command| command.name.as_str()).collect::<Vec<_>>()[..] {
+            [] => "move your clients now".to_owned(),
+            names => format!("move your clients only if they can do without {}", names.join(", ")),
+        };
+        let text = format!("{} keys are equal after {time}; {advice}", thousands(keys));
+        self.print("compared", &text, &self.with_findings(document));
+        hint::warn(&findings::summary(address, &findings));
         if outlined > 0 {
             hint!("large keys that were still changing, and were compared by length: {}", thousands(outlined));
         }
-        hint!(
-            "{address} stays paused for {}; shut it down before then. To go on with it instead, send it CLIENT UNPAUSE",
-            humantime::format_duration(hold)
-        );
+        let next = if findings.other_databases.is_empty() {
+            "shut it down before then. To go on with it instead, send it CLIENT UNPAUSE"
+        } else {
+            "once your clients have moved, send it CLIENT UNPAUSE for the writers of its other databases"
+        };
+        hint!("{address} stays paused for {}; {next}", humantime::format_duration(hold));
         if left_out > 0 {
             let message = "all keys are equal and the writers are paused, but what is named above was left out";
             return Err(CliError::new(Code::ImportIncomplete, message).help("outboard explain OB1012"));
@@ -141,10 +185,11 @@ impl Operator for Console<'_> {
                 self.bar.show("catching up", String::new());
             }
             Step::Following => {
-                self.print("following", &format!("the changes of {address}"), &json!({ "$type": "import_following" }));
+                let document = self.with_findings(json!({ "$type": "import_following" }));
+                self.print("following", &format!("the changes of {address}"), &document);
                 if !self.wants_switch() && io::stdin().is_terminal() && !self.reads_terminal.replace(true) {
-                    let wants_switch = self.wants_switch.clone();
-                    thread::spawn(move || wants_switch.fetch_or(wait_for_enter(), Ordering::Relaxed));
+                    let has_pressed_enter = self.has_pressed_enter.clone();
+                    thread::spawn(move || has_pressed_enter.store(wait_for_enter(), Ordering::Relaxed));
                 }
                 self.bar.show("following", self.how_to_switch());
                 if !self.wants_switch() && self.bar.line.is_hidden() {
@@ -170,7 +215,7 @@ impl Operator for Console<'_> {
         }
         self.lags.set(self.lags.get() + 1);
         if self.out.borrow().format().is_json() {
-            self.print("", "", &document);
+            self.print("", "", &self.with_findings(document));
         } else if self.bar.line.is_hidden() && self.lags.get().is_multiple_of(LAGS_PER_LINE) {
             hint!("{text}");
         }
@@ -181,8 +226,28 @@ impl Operator for Console<'_> {
         }
     }
 
+    fn on_findings(&self, findings: Findings) {
+        let news = findings::news(&self.address, &self.findings.borrow(), &findings);
+        if !news.is_empty() {
+            self.bar.line.suspend(|| hint::warn(&news));
+        }
+        self.findings.replace(findings);
+    }
+
+    /// A script waits for the exit code, but a user at a terminal can try again with the same copy.
+    fn on_refusal(&self, refusal: ImportError) -> AfterRefusal {
+        if self.wants_switch.load(Ordering::Relaxed) {
+            return AfterRefusal::Fail(refusal);
+        }
+        let CliError { message, help, .. } = refusal.into();
+        self.bar.line.suspend(|| [message].iter().chain(&help).for_each(|line| hint::say(line)));
+        self.has_pressed_enter.store(false, Ordering::Relaxed);
+        self.reads_terminal.set(false);
+        AfterRefusal::Follow
+    }
+
     fn wants_switch(&self) -> bool {
-        self.wants_switch.load(Ordering::Relaxed)
+        self.wants_switch.load(Ordering::Relaxed) || self.has_pressed_enter.load(Ordering::Relaxed)
     }
 }
 

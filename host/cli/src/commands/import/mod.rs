@@ -3,25 +3,30 @@
 //! | module | job |
 //! | --- | --- |
 //! | `follow` | `import --follow` |
+//! | `findings` | what the user must know about a Redis server, apart from its data |
 //! | `flags`, `bar`, `report`, `errors` | the flags, the progress, the summary and the errors |
 
 mod bar;
 mod errors;
+mod findings;
 mod flags;
 mod follow;
 mod report;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::did_you_mean::nearest_of;
 use crate::error::{CliError, Code, upgrade_help};
+use crate::hint;
 use crate::input::global::Global;
 use crate::output::Output;
 use crate::remote::{session, tables};
 use bar::Bar;
 pub(crate) use flags::ImportArgs;
 use outboard_interchange::import::{self, ImportError, Opened, Outcome, Progress, Redis, Source, Target};
+use serde_json::json;
 
 /// Minimum timeout of a write. An election or a restart of a node must not end the import.
 const TIMEOUT_MIN: Duration = Duration::from_secs(60);
@@ -55,6 +60,7 @@ pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> 
         assumed_layouts: args.assume_layout,
         timers: args.timers.into(),
     };
+    let mut other_databases = BTreeMap::new();
     let source = match source {
         Source::Redis(redis) if args.follow.follow => {
             let moved = follow::run(redis, &target, &args.follow, bar, out).await;
@@ -63,7 +69,12 @@ pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> 
             }
             return moved;
         }
-        Source::Redis(_) | Source::File(_) => source,
+        Source::Redis(ref redis) => {
+            other_databases = redis.other_databases();
+            hint::warn(findings::about_databases(&redis.address(), &other_databases).as_slice());
+            source
+        }
+        Source::File(_) => source,
     };
     let began = Instant::now();
     let Outcome { tally, ended } = import::run(source, &target, bar.clone()).await?;
@@ -73,7 +84,7 @@ pub(crate) async fn run(global: &Global, args: ImportArgs, out: &mut Output) -> 
     }
     bar.line.finish_and_clear();
     if !matches!(ended, Err(ImportError::Unfit { has_written: false, .. })) {
-        report::print(&tally, began.elapsed(), args.dry_run, out)?;
+        report::print(&tally, began.elapsed(), args.dry_run, json!({ "other_databases": other_databases }), out)?;
     }
     out.flush()?;
     ended?;

@@ -8,10 +8,16 @@ use crate::output::Output;
 use crate::units::{self, plural, thousands};
 use outboard_interchange::import::{NAMED_MAX, Tally, UPGRADE};
 use outboard_interchange::types::Types;
-use serde_json::json;
+use serde_json::{Value, json};
 
-/// Prints the summary.
-pub(super) fn print(tally: &Tally, elapsed: Duration, dry_run: bool, out: &mut Output) -> Result<(), CliError> {
+/// Prints the summary. `more` is an object with further fields for JSON.
+pub(super) fn print(
+    tally: &Tally,
+    elapsed: Duration,
+    dry_run: bool,
+    more: Value,
+    out: &mut Output,
+) -> Result<(), CliError> {
     for (database, keys) in tally.by_database.iter().take(NAMED_MAX as usize) {
         hint::say(&format!("left out: {} in database {database}", plural(*keys, "key")));
     }
@@ -20,7 +26,7 @@ pub(super) fn print(tally: &Tally, elapsed: Duration, dry_run: bool, out: &mut O
     }
     let rate = (tally.written + tally.timers) as f64 / elapsed.as_secs_f64().max(1e-6);
     if out.format().is_json() {
-        return out.document(&json!({
+        let document = json!({
             "$type": "imported",
             "records": tally.written,
             "rows": tally.rows,
@@ -35,7 +41,8 @@ pub(super) fn print(tally: &Tally, elapsed: Duration, dry_run: bool, out: &mut O
             "skipped_types": tally.by_type,
             "skipped_databases": tally.by_database,
             "left_out": tally.others,
-        }));
+        });
+        return out.document(&joined(document, more));
     }
     out.line(format!(
         "{} records{} {}, {} refused, {} in {} ({}/s)",
@@ -53,6 +60,14 @@ pub(super) fn print(tally: &Tally, elapsed: Duration, dry_run: bool, out: &mut O
     let types = tally.by_type.iter().map(|(kind, count)| format!("{} of type {kind}", thousands(*count)));
     let reason = if tally.types == Some(Types::Strings) { "has only strings" } else { "has no such type" };
     out.line(format!("skipped, because the engine {reason}: {}", types.collect::<Vec<_>>().join(", ")))
+}
+
+/// Adds the fields of one JSON object to another.
+pub(super) fn joined(mut document: Value, more: Value) -> Value {
+    if let (Value::Object(fields), Value::Object(more)) = (&mut document, more) {
+        fields.extend(more);
+    }
+    document
 }
 
 /// Fails if anything was left out.

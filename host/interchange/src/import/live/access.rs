@@ -18,7 +18,12 @@ pub(super) struct Access {
 impl Access {
     /// Connects and logs in. The password is that of the environment variable `REDISCLI_AUTH`.
     pub(super) fn connect(&self, address: &Address) -> io::Result<Server> {
-        let mut server = Server::connect(address, self.tls.as_ref(), self.timeout)?;
+        self.connect_within(address, self.timeout)
+    }
+
+    /// Like [`Access::connect`], with another time for which the server may be silent.
+    pub(super) fn connect_within(&self, address: &Address, timeout: Duration) -> io::Result<Server> {
+        let mut server = Server::connect(address, self.tls.as_ref(), timeout)?;
         if let Some(password) = std::env::var("REDISCLI_AUTH").ok().filter(|password| !password.is_empty()) {
             server.call(["AUTH"].into_iter().chain(self.url.user.as_deref()).chain([password.as_str()]))?;
         }

@@ -18,6 +18,7 @@ mod tls;
 mod url;
 mod writes;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -26,7 +27,7 @@ use super::collector::{Scope, now_ms};
 use super::error::ImportError;
 use super::sink::{Event, Omission, Sink, lock};
 use access::Access;
-use info::{Database, Info};
+use info::{Database, Info, other_databases};
 use keys::Keys;
 use server::{Server, Value};
 use shards::{SLOTS, Shards};
@@ -63,6 +64,21 @@ impl Redis {
     /// The `HOST:PORT` of the server.
     pub fn address(&self) -> String {
         self.access.url.address.to_string()
+    }
+
+    /// The number of keys in each database that the address leaves out, as far as the user may ask.
+    /// This blocks.
+    pub fn other_databases(&self) -> BTreeMap<u64, u64> {
+        let (url, mut all) = (&self.access.url, BTreeMap::new());
+        let addresses = self.shards.as_ref().map_or(vec![&url.address], |shards| shards.0.keys().collect());
+        for address in addresses.into_iter().filter(|_| url.database.is_some()) {
+            // The import itself reports a server that cannot be reached.
+            let listed = self.access.connect(address).and_then(|mut server| list_databases(&mut server));
+            for (number, keys) in other_databases(&listed.unwrap_or_default(), url.database) {
+                *all.entry(number).or_default() += keys;
+            }
+        }
+        all
     }
 
     pub(super) fn read(self, scope: Scope, sink: &Sink) -> Result<(), ImportError> {
@@ -165,6 +181,15 @@ fn read_keys(server: &mut Server, scope: Scope, sink: &Sink, count: &mut u64) ->
         }
     }
     Ok(())
+}
+
+/// Lists the databases on a new connection.
+fn list_databases(server: &mut Server) -> io::Result<Vec<Database>> {
+    if let Some(info) = Info::of(server, "keyspace")? {
+        return Ok(info.databases());
+    }
+    let first = server.call(["DBSIZE"])?.to_number().map(|keys| Database { number: 0, keys, expiring_hashes: 0 });
+    Ok(first.into_iter().chain(probe_databases(server, &Sink::discarding())?).collect())
 }
 
 /// Finds the databases after the first that have keys, for a user who may not run INFO.

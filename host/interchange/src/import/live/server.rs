@@ -54,6 +54,11 @@ impl Value {
         if let Value::Bytes(bytes) = self { Some(bytes.clone()) } else { Some(self.to_number()?.to_string().into()) }
     }
 
+    /// Returns the error with which the server says that the user lacks a right.
+    pub(super) fn denial(&self) -> Option<&str> {
+        if let Value::Error(why) = self { why.starts_with("NOPERM").then_some(why) } else { None }
+    }
+
     /// Looks up a name in an array of names and values.
     pub(super) fn field(&self, name: &str) -> Option<&Value> {
         let Value::Array(values) = self else { return None };
@@ -61,6 +66,11 @@ impl Value {
         pairs.find(|[other, _]| matches!(other, Value::Bytes(other) if other == name)).map(|[_, value]| value)
     }
 }
+
+/// The user lacks a right. This is the server's error.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct Denied(pub(super) String);
 
 trait Transport: Read + Write + Send {}
 
@@ -80,6 +90,8 @@ pub(super) struct Server {
     socket: TcpStream,
     /// The commands that leave with the next read.
     unsent: Vec<u8>,
+    /// Whether a denial is the error [`Denied`] and no reply, which could pass for a damaged key.
+    pub(super) is_strict: bool,
 }
 
 impl Server {
@@ -97,7 +109,7 @@ impl Server {
                         None => Box::new(socket.try_clone()?),
                     };
                     let stream = BufReader::with_capacity(64 << 10, transport);
-                    return Ok(Server { stream, socket, unsent: Vec::new() });
+                    return Ok(Server { stream, socket, unsent: Vec::new(), is_strict: false });
                 }
                 Err(error) => last = error,
             }
@@ -137,7 +149,13 @@ impl Server {
     /// Like [`Server::receive`], but leaves the elements of an array to further calls.
     pub(super) fn begin(&mut self) -> io::Result<Head> {
         self.flush()?;
-        read_head(&mut self.stream)
+        let head = read_head(&mut self.stream)?;
+        if let Head::Whole(reply) = &head
+            && let Some(why) = reply.denial().filter(|_| self.is_strict)
+        {
+            return Err(io::Error::other(Denied(why.to_owned())));
+        }
+        Ok(head)
     }
 
     /// Sends the commands that are queued.

@@ -3,7 +3,9 @@
 //! | module | job |
 //! | --- | --- |
 //! | `builtins` | the rows of the Redis port |
+//! | `names` | the names in those rows |
 //! | `sentinel_port` | the rows of a port that is only a Sentinel |
 
 pub(crate) mod builtins;
+pub(crate) mod names;
 pub(super) mod sentinel_port;

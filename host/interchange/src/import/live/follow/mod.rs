@@ -10,20 +10,29 @@
 //! The cluster is not quite a replica: its keys expire by its own clock, also those that the source
 //! has just renewed, and it refuses some commands. Such keys are *stale*, and are copied again. The
 //! switch relies on none of this, because it compares every key.
+//!
+//! Equal keys are not enough. `watch` keeps track of the source's role, its `sentinels` and the
+//! `usage` of commands, and `guard` refuses a switch that they make unsafe.
 
 mod apply;
 mod backlog;
 mod changes;
 mod compare;
 mod effect;
+mod guard;
 mod marks;
 mod pause;
 mod receiver;
 mod repair;
 mod report;
+mod rights;
+mod sentinels;
 mod source;
 mod state;
 mod switch;
+mod tap;
+mod usage;
+mod watch;
 
 use std::cell::Cell;
 use std::io;
@@ -31,9 +40,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::Redis;
+use super::access::Access;
 use super::info::Info;
 use super::replication::Snapshot;
-use super::server::{Server, Value};
+use super::server::Value;
 use crate::import::collector::Scope;
 use crate::import::error::{ImportError, Obstacle};
 use crate::import::pipeline::{Pipeline, Target};
@@ -44,14 +54,17 @@ use crate::types::Types;
 use apply::Applier;
 use changes::Changes;
 use effect::{Databases, NoDatabase};
+use guard::Guard;
 use outboard_client::Client;
 use receiver::Receiver;
 use repair::Repairs;
-pub use report::{Lag, Operator, Step, Switched};
-use source::{Source, on_thread, primary_of};
+pub use report::{AfterRefusal, Findings, Lag, MissingCommand, Operator, Step, Switched};
+pub use rights::RIGHTS;
+use source::{Source, on_thread};
 use state::{Following, Setback};
 use switch::Switch;
 use tokio::time::sleep;
+use watch::Watch;
 
 /// How often the operator is asked.
 const POLL_EVERY: Duration = Duration::from_millis(50);
@@ -64,26 +77,35 @@ const ATTEMPTS_MAX: usize = 5;
 
 /// How to move.
 #[derive(Copy, Clone, Debug)]
-pub struct FollowOptions {
+pub struct FollowOptions<'a> {
     /// Whether keys that the cluster already has in the followed databases may be deleted.
     pub may_replace: bool,
     /// The time for which the source's writers stay paused after the switch.
     pub hold: Duration,
+    /// The names of the cluster's commands, such as `GET` and `XINFO|STREAM`.
+    pub commands: &'a [String],
+    /// Whether the switch is refused while clients use other commands.
+    pub refuses_missing_commands: bool,
 }
 
 /// How a move has ended.
 pub enum Moved {
     /// The clients can move.
     Switched(Switched),
-    /// In a dry run: the source can be followed, and this is what its snapshot has.
-    Checked(Box<Tally>),
+    /// In a dry run: the source can be followed.
+    Checked {
+        /// What its snapshot has.
+        tally: Box<Tally>,
+        /// The error with which the switch would be refused now.
+        refusal: Option<ImportError>,
+    },
 }
 
 /// Moves a Redis. After an error, or if the future is dropped, its writers are not paused.
 pub async fn follow(
     redis: Redis,
     target: &Target,
-    options: FollowOptions,
+    options: FollowOptions<'_>,
     progress: Arc<dyn Progress>,
     operator: &dyn Operator,
 ) -> Result<Moved, ImportError> {
@@ -91,40 +113,88 @@ pub async fn follow(
     if let Some(client) = &target.client {
         check_cluster(client, target, databases, options).await?.map_err(|it| source.access.obstacle(it))?;
     }
+    let watch = Watch::new(&source, options.commands, &progress, operator);
+    let guard = Guard::new(&watch, options.refuses_missing_commands);
+    watch.begin().await?;
+    if target.client.is_some()
+        && operator.wants_switch()
+        && let Err(Setback::Final(error)) = guard.check(Instant::now()).await
+    {
+        return Err(error);
+    }
     operator.on_step(Step::Receiving);
-    let receiver = Receiver::start(source.access.clone(), target.timeout, progress.clone());
-    let mut start = receiver.next().await?;
-    loop {
-        let (snapshot, reader) = start;
-        let tally = copy(snapshot, &source, target, databases, &progress, operator).await?;
-        let Some(client) = &target.client else { return Ok(Moved::Checked(Box::new(tally))) };
-        reader.backlog.set_applied(reader.offset);
-        let state = Following {
-            source: &source,
-            receiver: &receiver,
-            backlog: reader.backlog.clone(),
-            client,
-            target,
-            databases,
-            progress: &progress,
-            marks: Default::default(),
-            writes: Cell::new(0),
-            left_out: Cell::new(tally.other_count),
-        };
-        let next = tokio::select! {
-            next = receiver.next() => Some(next?),
-            ended = Applier::run(&state, Changes::new(reader, databases)) => ended.map(|()| None)?,
-            switched = attend(&state, options, operator) => return switched.map(Moved::Switched),
-            () = report_lag(&state, operator) => None,
-        };
-        start = match next {
-            Some(next) => next,
-            None => {
-                operator.on_step(Step::Receiving);
-                receiver.ask_for_snapshot();
-                receiver.next().await?
-            }
-        };
+    let receiver = Receiver::start(source.access.clone(), watch.seen.clone(), target.timeout, progress.clone());
+    let moving = Move { source, receiver, target, databases, hold: options.hold, progress: &progress, operator };
+    tokio::select! {
+        moved = moving.run(&guard) => moved,
+        error = watch.run() => Err(error),
+    }
+}
+
+/// A move that has passed the checks.
+struct Move<'a> {
+    source: Arc<Source>,
+    receiver: Receiver,
+    target: &'a Target,
+    databases: Databases,
+    hold: Duration,
+    progress: &'a Arc<dyn Progress>,
+    operator: &'a dyn Operator,
+}
+
+impl Move<'_> {
+    async fn run(&self, guard: &Guard<'_>) -> Result<Moved, ImportError> {
+        let Move { ref source, ref receiver, target, databases, hold, progress, operator } = *self;
+        let mut start = receiver.next().await?;
+        loop {
+            let (snapshot, reader) = start;
+            let tally = copy(snapshot, source, target, databases, progress, operator).await?;
+            let Some(client) = &target.client else {
+                return Ok(Moved::Checked { tally: Box::new(tally), refusal: self.rehearse(guard).await? });
+            };
+            reader.backlog.set_applied(reader.offset);
+            let state = Following {
+                source,
+                receiver,
+                backlog: reader.backlog.clone(),
+                client,
+                target,
+                databases,
+                progress,
+                marks: Default::default(),
+                writes: Cell::new(0),
+                left_out: Cell::new(tally.other_count),
+            };
+            let next = tokio::select! {
+                next = receiver.next() => Some(next?),
+                ended = Applier::run(&state, Changes::new(reader, databases)) => ended.map(|()| None)?,
+                switched = attend(&state, guard, hold, operator) => return switched.map(Moved::Switched),
+                () = report_lag(&state, operator) => None,
+            };
+            start = match next {
+                Some(next) => next,
+                None => {
+                    operator.on_step(Step::Receiving);
+                    receiver.ask_for_snapshot();
+                    receiver.next().await?
+                }
+            };
+        }
+    }
+
+    /// Returns the error with which the switch would be refused now.
+    async fn rehearse(&self, guard: &Guard<'_>) -> Result<Option<ImportError>, ImportError> {
+        loop {
+            let verdict = tokio::select! {
+                verdict = guard.wait_until_safe() => verdict,
+                next = self.receiver.next() => { next?; continue }
+            };
+            return match verdict {
+                Ok(()) => Ok(None),
+                Err(Setback::Passing(why)) => Err(self.source.access.failure(&io::Error::other(why))),
+                Err(Setback::Final(error)) => Ok(Some(error)),
+            };
+        }
     }
 }
 
@@ -142,34 +212,42 @@ async fn examine(redis: Redis, target: &Target) -> Result<(Arc<Source>, Database
         None => {}
     }
     let source = Source::new(access);
-    let asked = source.clone();
-    match on_thread(move || asked.run(None, |server| obstacle_at_source(server, databases))).await {
+    let access = source.access.clone();
+    match on_thread(move || obstacle_at_source(&access, databases)).await {
         Ok(None) => Ok((source, databases)),
         Ok(Some(obstacle)) => Err(source.access.obstacle(obstacle)),
         Err(error) => Err(source.access.failure(&error)),
     }
 }
 
-fn obstacle_at_source(server: &mut Server, databases: Databases) -> io::Result<Option<Obstacle>> {
+fn obstacle_at_source(access: &Access, databases: Databases) -> io::Result<Option<Obstacle>> {
+    let server = &mut access.connect(&access.url.address)?;
     // A service that forbids replication mostly forbids all of these commands, and that is the cause.
     if let Value::Error(why) = server.ask(["REPLCONF", "capa", "psync2"])? {
         return Ok(Some(Obstacle::NoReplication(why)));
     }
-    if let Some(primary) = primary_of(&Info::required(server, "replication")?) {
-        return Ok(Some(Obstacle::Replica(primary)));
+    if server.ask(["INFO", "server"])?.denial().is_some() {
+        return Ok(Some(Obstacle::Rights(vec!["+info".to_owned()])));
+    }
+    if let Some(primary) = Info::required(server, "replication")?.primary() {
+        return Ok(Some(Obstacle::Replica(primary.to_string())));
     }
     let listed = Info::required(server, "keyspace")?.databases();
     if let Some(NoDatabase(number)) = listed.iter().find_map(|database| databases.target(database.number).err()) {
         return Ok(Some(Obstacle::Database(number)));
     }
-    Ok(pause::refusal(server)?.map(Obstacle::NoPause))
+    if let Some(why) = pause::refusal(server)? {
+        return Ok(Some(Obstacle::NoPause(why)));
+    }
+    let rules = rights::lacking(access, databases, &listed)?;
+    Ok((!rules.is_empty()).then_some(Obstacle::Rights(rules)))
 }
 
 async fn check_cluster(
     client: &Client,
     target: &Target,
     databases: Databases,
-    options: FollowOptions,
+    options: FollowOptions<'_>,
 ) -> Result<Result<(), Obstacle>, ImportError> {
     if Types::of(client, target.timeout).await? == Types::Strings {
         return Ok(Err(Obstacle::OnlyStrings));
@@ -222,36 +300,63 @@ async fn report_lag(state: &Following<'_>, operator: &dyn Operator) {
 /// Copies stale keys until the operator wants to switch, and then switches.
 async fn attend<'a>(
     state: &'a Following<'a>,
-    options: FollowOptions,
+    guard: &Guard<'_>,
+    hold: Duration,
     operator: &dyn Operator,
 ) -> Result<Switched, ImportError> {
     let received = state.backlog.end().offset;
     while state.backlog.applied() < received {
         sleep(POLL_EVERY).await;
     }
-    operator.on_step(Step::Following);
     let (mut repairs, mut due) = (Repairs::new(state), Instant::now());
-    while !operator.wants_switch() {
-        if Instant::now() >= due {
-            let began = Instant::now();
-            if let Err(Setback::Final(error)) = repairs.copy_stale().await {
-                return Err(error);
+    loop {
+        operator.on_step(Step::Following);
+        while !operator.wants_switch() {
+            if Instant::now() >= due {
+                let began = Instant::now();
+                if let Err(Setback::Final(error)) = repairs.copy_stale().await {
+                    return Err(error);
+                }
+                due = Instant::now() + REST.max(REST_FACTOR * began.elapsed());
             }
-            due = Instant::now() + REST.max(REST_FACTOR * began.elapsed());
+            sleep(POLL_EVERY).await;
         }
-        sleep(POLL_EVERY).await;
+        match switch(state, &mut repairs, guard, hold, operator).await {
+            Err(refusal @ ImportError::Follow { obstacle: Obstacle::Sentinels { .. }, .. }) => {
+                if let AfterRefusal::Fail(error) = operator.on_refusal(refusal) {
+                    return Err(error);
+                }
+                state.marks.borrow_mut().written = None;
+            }
+            result => return result,
+        }
     }
+}
+
+/// Attempts the switch until it succeeds, or until another attempt would not help.
+async fn switch<'a>(
+    state: &'a Following<'a>,
+    repairs: &mut Repairs<'a>,
+    guard: &Guard<'_>,
+    hold: Duration,
+    operator: &dyn Operator,
+) -> Result<Switched, ImportError> {
+    // The user may have been given the right since then.
+    state.source.take_denial();
     let mut attempts = 0;
     loop {
         while !state.receiver.is_connected() {
             sleep(POLL_EVERY).await;
         }
         attempts += 1;
-        let why = match Switch::new(state, &mut repairs, operator).run(options.hold).await {
+        let why = match Switch::new(state, repairs, guard, operator).run(hold).await {
             Ok(switched) => return Ok(switched),
             Err(Setback::Final(error)) => return Err(error),
             Err(Setback::Passing(why)) => why,
         };
+        if let Some(denial) = state.source.take_denial() {
+            return Err(state.source.access.obstacle(Obstacle::Denied(denial)));
+        }
         if attempts == ATTEMPTS_MAX {
             return Err(state.source.access.obstacle(Obstacle::NoSwitch(why)));
         }

@@ -2,6 +2,9 @@
 //!
 //! After a break, it asks for the byte after the last one that it has, so no command is lost or
 //! repeated. If the source no longer has that byte, everything starts again from a new snapshot.
+//!
+//! It never tells the source how far it is. FAILOVER would choose it as the new primary as soon as
+//! it has caught up, and WAIT would count it as a replica that can take over.
 
 use std::io::{self, BufRead, ErrorKind};
 use std::sync::{Arc, Mutex};
@@ -9,14 +12,17 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::backlog::{Backlog, Reader};
+use super::tap::Tap;
+use super::watch::Seen;
 use crate::import::error::{ImportError, Obstacle};
 use crate::import::live::access::Access;
+use crate::import::live::info::Info;
 use crate::import::live::replication::{Answer, NoSpace, Snapshot, synchronize};
 use crate::import::live::server::{Server, unexpected};
 use crate::import::progress::Progress;
 use crate::import::sink::lock;
 
-/// How often the source is told what is applied. It sends no commands before the first time.
+/// How often the source is told that the import is alive. It sends no commands before the first time.
 const ACKNOWLEDGE_EVERY: Duration = Duration::from_millis(100);
 const RECONNECT_EVERY: Duration = Duration::from_millis(200);
 const POLL_EVERY: Duration = Duration::from_millis(20);
@@ -39,9 +45,23 @@ struct Link {
 
 impl Receiver {
     /// A source that is away for longer than `patience` is given up.
-    pub(super) fn start(access: Arc<Access>, patience: Duration, progress: Arc<dyn Progress>) -> Receiver {
+    pub(super) fn start(
+        access: Arc<Access>,
+        seen: Arc<Mutex<Seen>>,
+        patience: Duration,
+        progress: Arc<dyn Progress>,
+    ) -> Receiver {
         let link = Arc::<Mutex<Link>>::default();
-        let mut replica = Replica { access, progress, link: link.clone(), backlog: None, broken: None };
+        let mut replica = Replica {
+            access,
+            progress,
+            link: link.clone(),
+            seen,
+            tap: Tap::default(),
+            backlog: None,
+            acknowledged_offset: 0,
+            broken: None,
+        };
         thread::spawn(move || {
             let ended = replica.run(patience);
             lock(&replica.link).news = ended.err().map(Err);
@@ -79,8 +99,12 @@ struct Replica {
     access: Arc<Access>,
     progress: Arc<dyn Progress>,
     link: Arc<Mutex<Link>>,
+    seen: Arc<Mutex<Seen>>,
+    tap: Tap,
     /// The commands after the latest snapshot.
     backlog: Option<Arc<Backlog>>,
+    /// An offset that the source does not have, and that is below those of all its later writes.
+    acknowledged_offset: u64,
     /// Since when there is no connection.
     broken: Option<Instant>,
 }
@@ -90,12 +114,11 @@ impl Replica {
         while !lock(&self.link).is_dropped {
             let ended = self.connect_and_receive();
             lock(&self.link).is_connected = false;
+            lock(&self.seen).streaming_since = None;
             let error = match ended {
                 Ok(None) => continue,
-                Ok(Some(why)) if self.backlog.is_none() => {
-                    return Err(self.access.obstacle(Obstacle::NoReplication(why)));
-                }
-                Ok(Some(why)) => io::Error::other(why),
+                Ok(Some(Obstacle::NoReplication(why))) if self.backlog.is_some() => io::Error::other(why),
+                Ok(Some(obstacle)) => return Err(self.access.obstacle(obstacle)),
                 Err(error) => error,
             };
             if let Some(NoSpace(error)) = error.get_ref().and_then(|inner| inner.downcast_ref()) {
@@ -114,12 +137,16 @@ impl Replica {
         Ok(())
     }
 
-    /// Returns the error with which the source refuses, or nothing if the owner has a new wish.
-    fn connect_and_receive(&mut self) -> io::Result<Option<String>> {
+    /// Returns why the source cannot be followed, or nothing if the owner has a new wish.
+    fn connect_and_receive(&mut self) -> io::Result<Option<Obstacle>> {
         let mut server = self.access.connect(&self.access.url.address)?;
+        // A replica would serve the request too, perhaps with a snapshot that replaces the copy.
+        if let Some(primary) = Info::of(&mut server, "replication")?.and_then(|info| info.successor()) {
+            return Ok(Some(Obstacle::Demoted(primary)));
+        }
         let known = self.backlog.clone().filter(|_| !lock(&self.link).wants_snapshot);
         let backlog = match (synchronize(&mut server, known.as_ref().map(|backlog| backlog.end()).as_ref())?, known) {
-            (Answer::Refused(why), _) => return Ok(Some(why)),
+            (Answer::Refused(why), _) => return Ok(Some(Obstacle::NoReplication(why))),
             (Answer::Continued(_), None) => return Err(unexpected("PSYNC")),
             (Answer::Continued(position), Some(backlog)) => {
                 self.progress.on_note("the source continues where it has stopped");
@@ -131,6 +158,7 @@ impl Replica {
                     self.progress.on_note("the source no longer has the missed changes, so the copy begins again");
                 }
                 let (offset, backlog) = (position.offset, Backlog::new(position));
+                (self.tap, self.acknowledged_offset) = (Tap::default(), u64::from(offset == 0));
                 let mut link = lock(&self.link);
                 link.news = Some(Ok((snapshot, Reader { backlog: backlog.clone(), offset })));
                 link.wants_snapshot = false;
@@ -139,15 +167,19 @@ impl Replica {
             }
         };
         (self.broken, lock(&self.link).is_connected) = (None, true);
+        lock(&self.seen).streaming_since = Some(Instant::now());
         self.receive(&mut server, &backlog).map(|()| None)
     }
 
-    fn receive(&self, server: &mut Server, backlog: &Backlog) -> io::Result<()> {
+    fn receive(&mut self, server: &mut Server, backlog: &Backlog) -> io::Result<()> {
         server.set_read_timeout(ACKNOWLEDGE_EVERY)?;
         let (mut heard, mut acknowledged) = (Instant::now(), None::<Instant>);
         while !matches!(*lock(&self.link), Link { is_dropped: true, .. } | Link { wants_snapshot: true, .. }) {
             if acknowledged.is_none_or(|time| time.elapsed() >= ACKNOWLEDGE_EVERY) {
-                server.send(["REPLCONF", "ACK", &backlog.applied().to_string()]);
+                // SHUTDOWN blocks the writers until every replica has caught up.
+                let is_awaited = lock(&self.seen).is_shutting_down;
+                let offset = if is_awaited { backlog.end().offset } else { self.acknowledged_offset };
+                server.send(["REPLCONF", "ACK", &offset.to_string()]);
                 server.flush()?;
                 acknowledged = Some(Instant::now());
             }
@@ -155,7 +187,12 @@ impl Replica {
                 |kind| [ErrorKind::WouldBlock, ErrorKind::TimedOut, ErrorKind::Interrupted].contains(&kind);
             let count = match server.input().fill_buf() {
                 Ok([]) => return Err(ErrorKind::UnexpectedEof.into()),
-                Ok(chunk) => backlog.append(chunk).map(|()| chunk.len())?,
+                Ok(chunk) => {
+                    backlog.append(chunk)?;
+                    let mut seen = lock(&self.seen);
+                    self.tap.feed(chunk, |words| seen.on_command(words));
+                    chunk.len()
+                }
                 Err(error) if is_silence(error.kind()) && heard.elapsed() < self.access.timeout => continue,
                 Err(error) => return Err(error),
             };

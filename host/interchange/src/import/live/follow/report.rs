@@ -1,6 +1,9 @@
 //! What a move tells its user, and asks.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
+
+use crate::import::error::ImportError;
 
 /// The user of a move.
 pub trait Operator {
@@ -10,8 +13,51 @@ pub trait Operator {
     /// Receives the lag about once a second, from the end of a copy on.
     fn on_lag(&self, lag: Lag);
 
+    /// Receives what is known about the source, before the copy and then several times a second.
+    fn on_findings(&self, findings: Findings);
+
+    /// A switch was refused, because Sentinels could promote a replica.
+    fn on_refusal(&self, refusal: ImportError) -> AfterRefusal;
+
     /// Whether the switch should begin. It is asked often, from [`Step::Following`] on.
     fn wants_switch(&self) -> bool;
+}
+
+/// What follows a switch that was refused.
+#[derive(Debug)]
+pub enum AfterRefusal {
+    /// The move goes on, until the operator wants to switch again.
+    Follow,
+    /// It ends with this error.
+    Fail(ImportError),
+}
+
+/// What the user must know about the source, apart from its data.
+#[derive(Clone, Default, Eq, PartialEq, Debug)]
+pub struct Findings {
+    /// The `HOST:PORT` of each replica that is connected.
+    pub replicas: Vec<String>,
+    /// Whether Sentinels watch it.
+    pub has_sentinels: bool,
+    /// The name under which they know it, once one has said so.
+    pub master_name: Option<String>,
+    /// The number of keys in each database that is not followed.
+    pub other_databases: BTreeMap<u64, u64>,
+    /// The commands that its clients have used and the cluster lacks, sorted by name.
+    pub missing_commands: Vec<MissingCommand>,
+}
+
+/// A command that the source has run and the cluster lacks.
+#[derive(Clone, Eq, PartialEq, Debug)]
+pub struct MissingCommand {
+    /// Its name in uppercase, such as `VADD` or `LATENCY LATEST`.
+    pub name: String,
+    /// How often it was called, at least.
+    pub calls: u64,
+    /// Whether it was called during the move.
+    pub is_in_use: bool,
+    /// Whether it manages a server, so that an application is unlikely to need it.
+    pub is_administration: bool,
 }
 
 /// A step of a move. After a new snapshot or a failed switch, steps are repeated.

@@ -7,7 +7,7 @@ use std::thread;
 use crate::import::live::access::Access;
 use crate::import::live::info::Info;
 use crate::import::live::replication::Position;
-use crate::import::live::server::{Server, unexpected};
+use crate::import::live::server::{Denied, Server, unexpected};
 use crate::import::sink::lock;
 use tokio::sync::oneshot;
 
@@ -23,11 +23,26 @@ pub(super) struct Source {
     pub(super) access: Arc<Access>,
     /// The connection, with its database, while nobody uses it.
     idle: Mutex<Option<(Server, u64)>>,
+    /// Whether a task fails if the user lacks a right.
+    is_strict: bool,
+    /// The server's error for the latest task that has failed in this way.
+    denial: Mutex<Option<String>>,
 }
 
 impl Source {
     pub(super) fn new(access: Access) -> Arc<Source> {
-        Arc::new(Source { access: Arc::new(access), idle: Mutex::default() })
+        Arc::new(Source { access: Arc::new(access), idle: Mutex::default(), is_strict: true, denial: Mutex::default() })
+    }
+
+    /// The same server with another connection, for tasks that can do without some rights.
+    pub(super) fn lenient(&self) -> Arc<Source> {
+        let access = self.access.clone();
+        Arc::new(Source { access, idle: Mutex::default(), is_strict: false, denial: Mutex::default() })
+    }
+
+    /// Returns and forgets the error with which a task has failed for lack of a right.
+    pub(super) fn take_denial(&self) -> Option<String> {
+        lock(&self.denial).take()
     }
 
     /// Runs a task with a connection, in a database if it names one. This blocks.
@@ -40,10 +55,13 @@ impl Source {
         let connect = || self.access.connect(&self.access.url.address).map(|server| (server, 0));
         let (mut server, selected) = idle.map_or_else(connect, Ok)?;
         let database = database.unwrap_or(selected);
-        if database != selected {
-            server.call(["SELECT", &database.to_string()])?;
-        }
-        let result = task(&mut server)?;
+        server.is_strict = self.is_strict;
+        let selection = (database != selected).then(|| server.call(["SELECT", &database.to_string()]));
+        let result = selection.transpose().and_then(|_| task(&mut server)).inspect_err(|error| {
+            if let Some(Denied(why)) = error.get_ref().and_then(|inner| inner.downcast_ref()) {
+                *lock(&self.denial) = Some(why.clone());
+            }
+        })?;
         *lock(&self.idle) = Some((server, database));
         Ok(result)
     }
@@ -67,7 +85,7 @@ impl Source {
     pub(super) async fn position(self: &Arc<Source>) -> Result<Position, String> {
         self.ask(None, |server| {
             let info = Info::required(server, "replication")?;
-            if let Some(primary) = primary_of(&info) {
+            if let Some(primary) = info.primary() {
                 return Err(io::Error::other(format!("the source has become a replica of {primary}")));
             }
             let offset = info.get("master_repl_offset").and_then(|offset| offset.parse().ok());
@@ -76,9 +94,4 @@ impl Source {
         })
         .await
     }
-}
-
-/// The address of the primary, if this section `replication` is that of a replica.
-pub(super) fn primary_of(info: &Info) -> Option<String> {
-    Some(format!("{}:{}", info.get("master_host")?, info.get("master_port")?))
 }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use super::compare::{Depth, compare};
 use super::effect::NoDatabase;
+use super::guard::Guard;
 use super::marks::Written;
 use super::pause::Pause;
 use super::repair::{Repairs, by_database};
@@ -40,30 +41,39 @@ const NAMED_KEYS: usize = 5;
 pub(super) struct Switch<'a, 's> {
     state: &'a Following<'a>,
     repairs: &'s mut Repairs<'a>,
+    guard: &'s Guard<'s>,
     operator: &'s dyn Operator,
     /// The large keys of which only the outline was compared after their last write.
     outlined: HashSet<Place>,
 }
 
 impl<'a, 's> Switch<'a, 's> {
-    pub(super) fn new(state: &'a Following<'a>, repairs: &'s mut Repairs<'a>, operator: &'s dyn Operator) -> Self {
-        Switch { state, repairs, operator, outlined: HashSet::new() }
+    pub(super) fn new(
+        state: &'a Following<'a>,
+        repairs: &'s mut Repairs<'a>,
+        guard: &'s Guard<'s>,
+        operator: &'s dyn Operator,
+    ) -> Self {
+        Switch { state, repairs, guard, operator, outlined: HashSet::new() }
     }
 
     /// After a success, the writers stay paused for `hold`.
     pub(super) async fn run(mut self, hold: Duration) -> Result<Switched, Setback> {
         let state = self.state;
+        self.guard.wait_until_safe().await?;
         state.source.disconnect();
         state.catch_up().await?;
         state.marks.borrow_mut().written = Some(Written::default());
         self.compare_all().await?;
+        self.guard.wait_until_safe().await?;
         self.converge().await?;
+        self.guard.check(Instant::now()).await?;
         let (access, began) = (&state.source.access, Instant::now());
         let mut pause =
             Pause::begin(access, state.progress).map_err(|error| Setback::Passing(access.describe(&error)))?;
         self.operator.on_step(Step::Paused);
         let late = |_| Setback::Passing(format!("the pause would take more than {} s", access.timeout.as_secs()));
-        let keys = tokio::time::timeout(access.timeout, self.finish(&mut pause, hold)).await.map_err(late)??;
+        let keys = tokio::time::timeout(access.timeout, self.finish(&mut pause, began, hold)).await.map_err(late)??;
         pause.keep();
         Ok(Switched {
             keys,
@@ -74,13 +84,14 @@ impl<'a, 's> Switch<'a, 's> {
         })
     }
 
-    /// Compares the rest during the pause, and returns the number of keys.
-    async fn finish(&mut self, pause: &mut Pause<'_>, hold: Duration) -> Result<u64, Setback> {
+    /// Compares the rest during the pause, which began at `began`, and returns the number of keys.
+    async fn finish(&mut self, pause: &mut Pause<'_>, began: Instant, hold: Duration) -> Result<u64, Setback> {
         let state = self.state;
         state.catch_up().await?;
         let writes = state.writes.get();
         self.round().await?;
         let keys = self.source_databases().await?.iter().map(|(_, keys)| keys).sum();
+        self.guard.check(began).await?;
         pause.extend(hold).map_err(|error| Setback::Passing(state.source.access.describe(&error)))?;
         // A pause can end early, and the stream shows that.
         state.catch_up().await?;
