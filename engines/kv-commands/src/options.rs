@@ -56,7 +56,7 @@ impl Unit {
     }
 
     /// Returns the unit of an option, whose name is in capitals.
-    fn named(word: &[u8]) -> Option<Unit> {
+    pub fn named(word: &[u8]) -> Option<Unit> {
         match word {
             b"EX" => Some(Unit::Seconds),
             b"PX" => Some(Unit::Ms),
@@ -97,8 +97,18 @@ impl SetOptions {
         unit.positive_expires_ms(number, now_ms, "set").map(Some)
     }
 
+    /// Parses the options of a SET that has more of them. `other` takes each unknown option, or
+    /// fails. It gets the option's name in capitals, and whether NX or XX has come before.
+    pub fn parse_with(args: &mut Args, other: impl FnMut(&[u8], bool, &mut Args) -> Result<()>) -> Result<SetOptions> {
+        SetOptions::parse(args, true, other)
+    }
+
     /// Parses the options of SET or GETEX. As in Redis, an option may occur twice.
-    fn parse(args: &mut Args, is_set: bool) -> Result<SetOptions> {
+    fn parse(
+        args: &mut Args,
+        is_set: bool,
+        mut other: impl FnMut(&[u8], bool, &mut Args) -> Result<()>,
+    ) -> Result<SetOptions> {
         let (mut must_exist, mut returns_old, mut lifetime) = (None, false, None);
         while let Some(word) = args.keyword() {
             match (&word[..], &lifetime) {
@@ -108,7 +118,10 @@ impl SetOptions {
                 (b"KEEPTTL", None | Some(Lifetime::Keep)) if is_set => lifetime = Some(Lifetime::Keep),
                 (b"PERSIST", None | Some(Lifetime::Forever)) if !is_set => lifetime = Some(Lifetime::Forever),
                 (word, before) => {
-                    let unit = Unit::named(word).ok_or(Error::SYNTAX)?;
+                    let Some(unit) = Unit::named(word) else {
+                        other(word, must_exist.is_some(), args)?;
+                        continue;
+                    };
                     if !before.as_ref().is_none_or(|before| matches!(before, Lifetime::Until(old, _) if *old == unit)) {
                         return Err(Error::SYNTAX);
                     }
@@ -121,11 +134,15 @@ impl SetOptions {
     }
 }
 
+fn no_other(_: &[u8], _: bool, _: &mut Args) -> Result<()> {
+    Err(Error::SYNTAX)
+}
+
 impl FromArgs for SetOptions {
     const SPEC: ArgumentSpec = ArgumentSpec::OPTIONS;
 
     fn from_args(args: &mut Args) -> Result<SetOptions> {
-        SetOptions::parse(args, true)
+        SetOptions::parse(args, true, no_other)
     }
 }
 
@@ -137,7 +154,7 @@ impl FromArgs for GetexOption {
     const SPEC: ArgumentSpec = ArgumentSpec::OPTIONS;
 
     fn from_args(args: &mut Args) -> Result<GetexOption> {
-        SetOptions::parse(args, false).map(|options| GetexOption(options.lifetime))
+        SetOptions::parse(args, false, no_other).map(|options| GetexOption(options.lifetime))
     }
 }
 

@@ -1,5 +1,5 @@
-//! The commands of the engine `redis`: the data commands of Redis 7.2, and those of Redis 8 for the
-//! expiry of hash fields. Their tables have the layout `redis/1`, or `redis/2` once they hold such an
+//! The commands of the engine `redis`: the data commands of Redis 7.4, and many of Redis 8 and
+//! Valkey 9. Their tables have the layout `redis/1`, or `redis/2` once they hold a field's
 //! expiry, a library of functions, or an element of more than 1 MiB (`keyspace/layout.rs`).
 //!
 //! Your engine can [extend](outboard_sdk::extension) [`ENGINE`](static@ENGINE). The functions of this

@@ -1,6 +1,7 @@
 //! The 80-bit floating-point numbers of x86, in software. Redis computes INCRBYFLOAT and
 //! HINCRBYFLOAT with them, so that 0.1 plus 0.2 is 0.3.
 
+use std::cmp::Ordering;
 use std::fmt::Write;
 
 /// A number that is `mantissa * 2^exponent`, or infinite. It is never NaN.
@@ -32,6 +33,10 @@ const TEXT_BYTES_MAX: usize = 5 * 1024 - 1;
 const DECIMALS: usize = 17;
 
 impl LongDouble {
+    /// The largest finite number.
+    pub(crate) const MAX: LongDouble =
+        LongDouble { is_negative: false, mantissa: u64::MAX, exponent: EXTENDED.exponent_end - EXTENDED.bits };
+
     /// Parses a number like `strtold`, which must use the whole text. Refuses NaN, and numbers that
     /// are too large or too small.
     pub(crate) fn parse(text: &[u8]) -> Option<LongDouble> {
@@ -40,6 +45,18 @@ impl LongDouble {
 
     pub(crate) fn is_finite(self) -> bool {
         self.exponent != INFINITE
+    }
+
+    pub(crate) const fn negated(self) -> LongDouble {
+        LongDouble { is_negative: !self.is_negative, ..self }
+    }
+
+    /// Returns a value that is ordered like the number. Both zeros have the same.
+    fn rank(self) -> i128 {
+        let Some(top_bit) = self.mantissa.checked_ilog2() else { return 0 };
+        let power = i128::from(self.exponent) + i128::from(top_bit) - i128::from(EXTENDED.exponent_min);
+        let magnitude = power << 64 | i128::from(self.mantissa << (63 - top_bit));
+        if self.is_negative { -magnitude } else { magnitude }
     }
 
     /// Returns the sum, unless it is infinite or NaN.
@@ -78,6 +95,18 @@ impl LongDouble {
         let (whole, fraction) = (whole.trim_start_matches('0'), fraction.trim_end_matches('0'));
         [sign, if whole.is_empty() { "0" } else { whole }, if fraction.is_empty() { "" } else { "." }, fraction]
             .concat()
+    }
+}
+
+impl PartialEq for LongDouble {
+    fn eq(&self, other: &LongDouble) -> bool {
+        self.rank() == other.rank()
+    }
+}
+
+impl PartialOrd for LongDouble {
+    fn partial_cmp(&self, other: &LongDouble) -> Option<Ordering> {
+        Some(self.rank().cmp(&other.rank()))
     }
 }
 

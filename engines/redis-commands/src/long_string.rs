@@ -56,6 +56,11 @@ pub(crate) fn read(view: View<'_>, record: &Record, range: Range<u64>) -> Vec<u8
     bytes
 }
 
+/// Iterates over all bytes of a string, `chunk_bytes` at a time.
+pub(crate) fn chunks(view: View<'_>, record: &Record, chunk_bytes: usize) -> impl Iterator<Item = Vec<u8>> {
+    (0..len(record)).step_by(chunk_bytes).map(move |start| read(view, record, start..start + chunk_bytes as u64))
+}
+
 /// Returns a long string as the record of a short one, which must not be stored.
 pub(crate) fn gathered(view: View<'_>, record: &Record) -> Record {
     let length = len(record);

@@ -29,6 +29,8 @@ pub enum Member {
     Library(Members),
     /// The result of this function.
     Computed(fn(&mut Lua) -> Val),
+    /// A number or a string that scripts can read, but that `pairs` does not list.
+    Unlisted(&'static Member),
 }
 
 impl Member {
@@ -44,6 +46,7 @@ impl Member {
                 Val::Table(lua.heap.add_table(Table::of_library(number, 2)))
             }
             Member::Computed(compute) => compute(lua),
+            Member::Unlisted(member) => member.create(lua),
         }
     }
 }
@@ -64,7 +67,9 @@ impl Lua {
             && let Some((_, member)) = self.libraries[usize::from(library)].iter().find(|it| is_same(it.0, name))
         {
             let value = member.create(self);
-            self.heap.set(table, key.into(), value.into());
+            if !matches!(member, Member::Unlisted(_)) {
+                self.heap.set(table, key.into(), value.into());
+            }
             return value;
         }
         value.val()

@@ -205,16 +205,20 @@ fn hgetex(store: &mut Store, key: Key, rest: Rest<3>) -> Result<Vec<Option<Vec<u
     }))
 }
 
-/// HSETEX key [FNX|FXX] [EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms|KEEPTTL] FIELDS numfields
-/// field value [field value ...] -- sets the fields and their expiries, with FNX only if none of
-/// them exists and with FXX only if all do; 1 if they were set, else 0.
+/// HSETEX key [NX|XX] [FNX|FXX] [EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms|KEEPTTL] FIELDS
+/// numfields field value [field value ...] -- sets the fields and their expiries; 1 if they were
+/// set, else 0. NX requires that the key is missing, and XX that it exists. FNX and FXX require the
+/// same of all fields.
 #[command(write)]
 fn hsetex(store: &mut Store, key: Key, rest: Rest<4>) -> Result<i64> {
     let now_ms = store.now_ms();
-    let Options { lifetime, must_exist, words } = Options::of_hsetex(rest.0, now_ms)?;
+    let Options { lifetime, key_must_exist, must_exist, words } = Options::of_hsetex(rest.0, now_ms)?;
     words.iter().try_for_each(|word| check_value(word))?;
     let mut database = open_database(store);
     let mut open = database.collection::<Hash>(&key)?;
+    if key_must_exist.is_some_and(|must_exist| must_exist != open.exists()) {
+        return Ok(0);
+    }
     let mut fields = words.iter().step_by(2).map(Vec::as_slice);
     sweep::before_write(&mut database, &mut open, fields.clone());
     let (hash, mut parts) = open.edit(&mut database);

@@ -133,6 +133,8 @@ pub(super) enum Lifetime {
 /// The arguments of HGETEX or HSETEX after the key.
 pub(super) struct Options {
     pub(super) lifetime: Lifetime,
+    /// Whether the key must exist (XX) or be missing (NX). Only Valkey has these options.
+    pub(super) key_must_exist: Option<bool>,
     /// Whether all fields must exist (FXX) or be missing (FNX).
     pub(super) must_exist: Option<bool>,
     /// The fields. For HSETEX, its value follows each.
@@ -155,9 +157,13 @@ impl Options {
         };
         let count =
             |args: &mut Args| Ok(words_per_field * number_of_fields(&args.take()?, "ERR invalid number of fields")?);
-        let (mut lifetime, mut must_exist) = (None, None);
+        let (mut lifetime, mut key_must_exist, mut must_exist) = (None, None, None);
         let words = fields_among_options(args, &count, &mut |name, args| {
             let unit = match name {
+                b"NX" | b"XX" if is_set => {
+                    let earlier = key_must_exist.replace(name == b"XX");
+                    return if earlier == Some(name == b"NX") { Err(Error::SYNTAX) } else { Ok(true) };
+                }
                 b"FNX" | b"FXX" if is_set => {
                     return match must_exist.replace(name == b"FXX") {
                         Some(_) => Err("ERR Only one of FXX or FNX arguments can be specified".into()),
@@ -178,6 +184,6 @@ impl Options {
             lifetime = Some(unit.map(until).transpose()?.map_or(flagged, Lifetime::Until));
             Ok(true)
         })?;
-        Ok(Options { lifetime: lifetime.unwrap_or(usual), must_exist, words })
+        Ok(Options { lifetime: lifetime.unwrap_or(usual), key_must_exist, must_exist, words })
     }
 }

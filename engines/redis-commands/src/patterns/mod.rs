@@ -13,6 +13,7 @@
 mod current;
 pub(crate) mod databases;
 
+use outboard_sdk::args::parse_i64;
 use outboard_sdk::reply::Encoded;
 use outboard_sdk::{Command, Error, KeyPositions, OneOrMore, ReadAccess, Result, Store, Value, View};
 use outboard_sdk::{command, commands, find_command, timers};
@@ -28,7 +29,7 @@ const WITHOUT_DECLARED_KEYS: &str = "EVALSHA EVAL EVALSHA_RO EVAL_RO XREAD XREAD
     SINTERCARD ZUNION ZINTER ZDIFF ZINTERCARD KEYS SCAN RANDOMKEY DBSIZE FLUSHDB FLUSHALL SCRIPT|LOAD SCRIPT|EXISTS \
     SCRIPT|KILL SCRIPT|DEBUG SCRIPT|HELP OBJECT|HELP MEMORY|HELP XINFO|HELP XGROUP|HELP FCALL FCALL_RO \
     FUNCTION|LOAD FUNCTION|DELETE FUNCTION|FLUSH FUNCTION|LIST FUNCTION|STATS FUNCTION|KILL FUNCTION|HELP \
-    FUNCTION|DUMP FUNCTION|RESTORE";
+    FUNCTION|DUMP FUNCTION|RESTORE MSETEX";
 
 /// HOUSEKEEPING-PATTERNS patterns command [arg ...] -- runs a command that may use only the keys
 /// and channels that match one of the patterns. The node runs it for users with key patterns.
@@ -53,7 +54,7 @@ pub(crate) fn check(command: &Command, words: &[Vec<u8>]) -> Result<()> {
     if !are_set() {
         return Ok(());
     }
-    let KeyPositions { first, last, step } = command.arguments.keys;
+    let KeyPositions { first, last, step } = key_positions(command, words);
     let end = usize::try_from(last).unwrap_or(words.len().saturating_sub(last.unsigned_abs() as usize)) + 1;
     let keys = words.get(first as usize..end.min(words.len())).filter(|_| first > 0).unwrap_or_default();
     let is_known = || WITHOUT_DECLARED_KEYS.split(' ').any(|name| name == command.name);
@@ -61,6 +62,14 @@ pub(crate) fn check(command: &Command, words: &[Vec<u8>]) -> Result<()> {
         return refuse(command.name);
     }
     if keys.iter().step_by(step.max(1) as usize).all(|key| current::matches(key)) { Ok(()) } else { Err(NO_KEY) }
+}
+
+/// Returns the declared positions of a command's keys. Those of MSETEX follow from its count, so
+/// that it is refused before it writes, like MSET.
+fn key_positions(command: &Command, words: &[Vec<u8>]) -> KeyPositions {
+    let count = words.get(1).filter(|_| command.name == "MSETEX").and_then(|count| parse_i64(count));
+    let last = count.and_then(|count| i32::try_from(count).ok()?.checked_mul(2)).filter(|last| *last > 0);
+    last.map_or(command.arguments.keys, |last| KeyPositions { first: 2, last, step: 2 })
 }
 
 /// Like [`check`], for the command of a timer. That of an extension needs no keys, because it

@@ -8,13 +8,18 @@ use outboard_sdk::{Command, Context, Error, HostTables, Moment, Protocol, Random
 
 use super::rules::{self, Refusal};
 use super::shebang::Access;
+use crate::elements::at_least;
 use crate::keyspace::DATABASES;
 use crate::numbers::integer;
 use crate::patterns;
 
 /// The version of Redis that scripts see.
-pub(super) const REDIS_VERSION: &str = "7.2.4";
-pub(super) const REDIS_VERSION_NUMBER: u32 = 0x07_02_04;
+pub(super) const REDIS_VERSION: &str = "7.4.0";
+pub(super) const REDIS_VERSION_NUMBER: u32 = 0x07_04_00;
+
+/// A script's clock advances by this much with each reading and each command. It cannot measure CPU
+/// time, because all nodes must compute the same result.
+const TICK_MICROS: u64 = 10;
 
 /// The Redis listener sends the messages of channels with this prefix to those who have subscribed
 /// to the rest of the name with SSUBSCRIBE.
@@ -24,7 +29,7 @@ const SHARD_PREFIX: &[u8] = b"\0shard\0";
 const FORBIDDEN: &str = "ACL AUTH BGREWRITEAOF BGSAVE CLIENT COMMAND CONFIG DEBUG DISCARD EVAL EVALSHA \
     EVALSHA_RO EVAL_RO EXEC FAILOVER FCALL FCALL_RO FUNCTION HELLO LATENCY MODULE MONITOR MULTI PSUBSCRIBE \
     PSYNC PUBSUB PUNSUBSCRIBE QUIT REPLCONF REPLICAOF RESET ROLE SAVE SCRIPT SHUTDOWN SLAVEOF \
-    SLOWLOG SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE SYNC UNSUBSCRIBE UNWATCH WAITAOF WATCH";
+    SLOWLOG SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE SYNC UNSUBSCRIBE UNWATCH WATCH";
 
 /// Why a call has failed.
 pub(super) enum Failure {
@@ -56,6 +61,7 @@ pub(super) struct Caller {
     seeds: Random,
     may_write: bool,
     has_written: bool,
+    clock_micros: u64,
     /// What keeps the script from its first write.
     refusal: Option<Refusal>,
     incomplete: Option<Error>,
@@ -92,6 +98,7 @@ impl Caller {
             seeds,
             may_write,
             has_written: false,
+            clock_micros: 0,
             refusal,
             incomplete: None,
             answered: None,
@@ -121,8 +128,15 @@ impl Caller {
         self.seeds.next_u64()
     }
 
+    /// Advances the script's clock and returns its time.
+    pub(super) fn read_clock_micros(&mut self) -> u64 {
+        self.clock_micros += TICK_MICROS;
+        self.clock_micros
+    }
+
     /// Runs a command, which has at least its name. The reply has the types of RESP3.
     pub(super) fn call(&mut self, words: Vec<Vec<u8>>) -> Result<Vec<u8>, Failure> {
+        self.clock_micros += TICK_MICROS;
         if let Some(error) = &self.incomplete {
             return Err(error.clone().into());
         }
@@ -139,7 +153,6 @@ impl Caller {
             name if name.starts_with(b"FUNCTION|") => return Err(NOT_ALLOWED),
             name if name.starts_with(b"HOUSEKEEPING") || name.starts_with(b"SCRIPT|") => return Err(NOT_ALLOWED),
             _ if command.writes() && !self.may_write => return Err(READ_ONLY),
-            b"XREAD" | b"XREADGROUP" => refuse_block(command, &words)?,
             _ => {}
         }
         rules::check(command).and_then(|()| patterns::check(command, &words)).map_err(denied)?;
@@ -213,6 +226,7 @@ impl Caller {
             (b"PING" | b"ECHO", [text]) => encode(text),
             (b"PING", _) => return Err(Error::wrong_count("ping").into()),
             (b"WAIT", [replicas, timeout]) => integer(replicas).and(integer(timeout)).map(|_| encode(&0))?,
+            (b"WAITAOF", [local, replicas, timeout]) => wait_for_disks(local, replicas, timeout)?,
             (b"INFO", sections) => info(sections),
             (b"LASTSAVE", []) => encode(&(self.moment.time_ms / 1000)),
             (b"CLUSTER", [verb, ..]) if verb.eq_ignore_ascii_case(b"RESET") => return Err(NOT_ALLOWED),
@@ -248,7 +262,7 @@ impl Caller {
 
 fn is_answered_here(name: &[u8]) -> bool {
     matches!(name, b"PUBLISH" | b"SPUBLISH" | b"TIME" | b"SELECT" | b"PING" | b"ECHO" | b"WAIT" | b"INFO")
-        || matches!(name, b"LASTSAVE" | b"CLUSTER" | b"ASKING" | b"READONLY" | b"READWRITE")
+        || matches!(name, b"WAITAOF" | b"LASTSAVE" | b"CLUSTER" | b"ASKING" | b"READONLY" | b"READWRITE")
 }
 
 /// Fails if the rules of the user do not allow a command that normally belongs to the node.
@@ -265,21 +279,16 @@ fn is_forbidden(name: &[u8]) -> bool {
     FORBIDDEN.split(' ').any(|forbidden| forbidden.as_bytes() == name)
 }
 
-fn refuse_block(command: &Command, words: &[Vec<u8>]) -> Result<(), Error> {
-    let mut at = 1;
-    while at + 1 < words.len() {
-        at += match &words[at].to_ascii_uppercase()[..] {
-            b"GROUP" => 3,
-            b"COUNT" => 2,
-            b"NOACK" => 1,
-            b"BLOCK" => {
-                let name = command.name.to_ascii_lowercase();
-                return Err(format!("ERR {name} command is not allowed with BLOCK option from scripts").into());
-            }
-            _ => break,
-        };
+/// Answers WAITAOF. Like WAIT, it confirms nothing, because a script does not know about disks.
+fn wait_for_disks(local: &[u8], replicas: &[u8], timeout_ms: &[u8]) -> Result<Vec<u8>, Error> {
+    if !(0..=1).contains(&integer(local)?) {
+        return Err("ERR value is out of range, value must between 0 and 1".into());
     }
-    Ok(())
+    at_least(0, replicas, "ERR value is out of range, must be positive")?;
+    match integer(timeout_ms).map_err(|_| "ERR timeout is not an integer or out of range")? {
+        ..0 => Err("ERR timeout is negative".into()),
+        0.. => Ok(encode(&[0, 0])),
+    }
 }
 
 /// The part of INFO that is the same on every node.

@@ -56,7 +56,7 @@ fn incrbyfloat(store: &mut Store, key: Key, by: Value) -> Result<String> {
 }
 
 /// Parses the value of a key; a missing one is 0. Fails if it is not a string.
-fn number<T: Default>(view: View<'_>, slot: &Slot<'_>, parse: fn(&[u8]) -> Option<T>) -> Result<Option<T>> {
+pub(super) fn number<T: Default>(view: View<'_>, slot: &Slot<'_>, parse: fn(&[u8]) -> Option<T>) -> Result<Option<T>> {
     let Some(record) = slot.record() else { return Ok(Some(T::default())) };
     if length(Some(record))? > NUMBER_BYTES_MAX {
         return Ok(None);

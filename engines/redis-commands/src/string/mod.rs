@@ -1,6 +1,8 @@
 //! Strings. These commands write a string of up to 1 MiB as the body of its key's record, and a
 //! longer one in parts (`long_string.rs`).
 
+mod bounded;
+mod conditions;
 mod counters;
 mod lcs;
 mod set;
@@ -13,15 +15,15 @@ use outboard_sdk::{
     reply,
 };
 
-use crate::compare::equal;
-use crate::keyspace::{self, Database, Kind, Record, Slot, VALUE_BYTES_MAX, check_value};
+use crate::keyspace::{self, Database, Kind, Record, Slot, VALUE_BYTES_MAX};
 use crate::long_string;
 
 pub(crate) const COMMANDS: &[Command] = concat_commands![
     commands![get],
     set::COMMANDS,
     counters::COMMANDS,
-    commands![mget, getdel, cas, append, strlen, getrange, substr, setrange, lcs::lcs],
+    commands![mget, getdel, append, strlen, getrange, substr, setrange, lcs::lcs, bounded::increx],
+    conditions::COMMANDS,
 ];
 
 /// A string as a reply. It is copied only when the reply is written.
@@ -92,6 +94,15 @@ fn rewrite(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, value: &[u8], e
     database.notify(event, slot.key);
 }
 
+/// Removes a key and reports it. Returns whether the key existed.
+fn delete(database: &mut Database<'_, '_>, slot: &mut Slot<'_>) -> bool {
+    let existed = database.remove(slot).is_some();
+    if existed {
+        database.notify("del", slot.key);
+    }
+    existed
+}
+
 /// GET key -- the value, or nil.
 #[command(read)]
 fn get(store: &View, key: Key) -> Result<Option<Text>> {
@@ -112,27 +123,8 @@ fn getdel(store: &mut Store, key: Key) -> Result<Option<Text>> {
     let mut database = Database::open(store);
     let mut slot = database.find_existing(&key);
     let text = Text::of_slot(database.view(), &slot)?;
-    if database.remove(&mut slot).is_some() {
-        database.notify("del", &key);
-    }
+    delete(&mut database, &mut slot);
     Ok(text)
-}
-
-/// CAS key expected new -- replaces the value if it is the expected one; 1 if it was replaced, 0 if
-/// it differs, nil if there is none.
-///
-/// Redis has no such command. It keeps the time to live, like APPEND.
-#[command(write)]
-fn cas(store: &mut Store, key: Key, expected: Value, new: Value) -> Result<Option<i64>> {
-    check_value(&new)?;
-    let mut database = Database::open(store);
-    let mut slot = database.find_existing(&key);
-    let Some(record) = slot.record() else { return Ok(None) };
-    if length(Some(record))? != expected.len() as u64 || !equal(&bytes(database.view(), record)?, &expected) {
-        return Ok(Some(0));
-    }
-    rewrite(&mut database, &mut slot, &new, "set");
-    Ok(Some(1))
 }
 
 /// STRLEN key -- the length of the value; 0 if there is none.

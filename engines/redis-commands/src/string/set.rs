@@ -1,13 +1,17 @@
 //! SET, GETEX, and the other commands that replace a whole value.
 
 use kv_commands::options::{GetexOption, Lifetime, SetOptions, Unit};
-use outboard_sdk::{Command, Key, OneOrMore, ReadAccess, Reply, Result, Store, Value, command, commands, reply};
+use outboard_sdk::args::parse_i64;
+use outboard_sdk::{Args, ArgumentSpec, Command, Error, FromArgs, Key, OneOrMore, ReadAccess, Reply, Result, Store};
+use outboard_sdk::{Value, command, commands, reply};
 
 use super::Text;
+use super::conditions::Comparison;
 use crate::keyspace::{self, Database, Slot, check_value};
+use crate::rest::Rest;
 use crate::{expiry, long_string};
 
-pub(super) const COMMANDS: &[Command] = commands![set, setex, psetex, setnx, mset, msetnx, getset, getex];
+pub(super) const COMMANDS: &[Command] = commands![set, setex, psetex, setnx, mset, msetnx, msetex, getset, getex];
 
 /// Replaces the value of a key and its expiry.
 fn replace(database: &mut Database<'_, '_>, slot: &mut Slot<'_>, value: &[u8], expires_ms: Option<u64>) {
@@ -39,10 +43,32 @@ impl Reply for Answer {
     }
 }
 
-/// SET key value [NX|XX] [GET] [EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms|KEEPTTL] -- stores
-/// the value under the key.
+/// The options of SET, with the comparison that the old value must pass and its operand.
+struct Options(SetOptions, Option<(Comparison, Vec<u8>)>);
+
+impl FromArgs for Options {
+    const SPEC: ArgumentSpec = ArgumentSpec::OPTIONS;
+
+    /// As in Redis, NX or XX may follow a comparison but not precede it.
+    fn from_args(args: &mut Args) -> Result<Options> {
+        let mut condition: Option<(Comparison, Vec<u8>)> = None;
+        let options = SetOptions::parse_with(args, |name, follows_nx_or_xx, args| {
+            let comparison = Comparison::named(name).ok_or(Error::SYNTAX)?;
+            if follows_nx_or_xx || condition.as_ref().is_some_and(|(earlier, _)| *earlier != comparison) {
+                return Err(Error::SYNTAX);
+            }
+            condition = Some((comparison, args.option()?));
+            Ok(())
+        })?;
+        Ok(Options(options, condition))
+    }
+}
+
+/// SET key value [NX|XX|IFEQ value|IFNE value|IFDEQ digest|IFDNE digest] [GET] [EX seconds|PX
+/// ms|EXAT unix-seconds|PXAT unix-ms|KEEPTTL] -- stores the value under the key.
 #[command(write)]
-fn set(store: &mut Store, key: Key, value: Value, options: SetOptions) -> Result<Answer> {
+fn set(store: &mut Store, key: Key, value: Value, options: Options) -> Result<Answer> {
+    let Options(options, condition) = options;
     let expires_ms = options.expires_ms(store.now_ms())?;
     check_value(&value)?;
     let mut database = Database::open(store);
@@ -51,7 +77,15 @@ fn set(store: &mut Store, key: Key, value: Value, options: SetOptions) -> Result
     if options.must_exist.is_some_and(|must_exist| must_exist != slot.record().is_some()) {
         return Ok(Answer::Old(old));
     }
-    if options.lifetime == Lifetime::Keep {
+    if let Some((comparison, operand)) = &condition
+        && !comparison.holds(database.view(), slot.record(), operand)?
+    {
+        return Ok(Answer::Old(old));
+    }
+    if condition.is_some() && expires_ms.is_some_and(|expires_ms| expires_ms <= database.store.now_ms()) {
+        // Every Redis that has comparisons reports `del` here, and earlier ones report `set`.
+        super::delete(&mut database, &mut slot);
+    } else if options.lifetime == Lifetime::Keep {
         super::rewrite(&mut database, &mut slot, &value, "set");
     } else {
         replace(&mut database, &mut slot, &value, expires_ms);
@@ -108,7 +142,7 @@ fn getset(store: &mut Store, key: Key, value: Value) -> Result<Option<Text>> {
 /// MSET key value [key value ...] -- stores all values in one step.
 #[command(write)]
 fn mset(store: &mut Store, pairs: OneOrMore<(Key, Value)>) -> Result<()> {
-    pairs.iter().try_for_each(|(key, value)| keyspace::check_key(key).and(check_value(value)))?;
+    check_pairs(&pairs)?;
     let mut database = Database::open(store);
     for (key, value) in pairs {
         let mut slot = database.find(&key)?;
@@ -125,6 +159,47 @@ fn msetnx(store: &mut Store, pairs: OneOrMore<(Key, Value)>) -> Result<i64> {
         return Ok(0);
     }
     mset(store, pairs).map(|()| 1)
+}
+
+/// MSETEX numkeys key value [key value ...] [NX|XX] [EX seconds|PX ms|EXAT unix-seconds|PXAT
+/// unix-ms|KEEPTTL] -- stores all values with one expiry, with NX only if none of the keys exists
+/// and with XX only if all do; 1 if they were stored, else 0.
+#[command(write)]
+fn msetex(store: &mut Store, count: Value, rest: Rest<2>) -> Result<i64> {
+    let Rest(mut args) = rest;
+    let count = parse_i64(&count).filter(|count| (1..=i32::MAX.into()).contains(count));
+    let count = count.ok_or("ERR invalid numkeys value")? as usize;
+    if count > args.len() / 2 {
+        return Err("ERR wrong number of key-value pairs".into());
+    }
+    let pairs = (0..count).map(|_| FromArgs::from_args(&mut args)).collect::<Result<Vec<(Key, Value)>>>()?;
+    let SetOptions { must_exist, returns_old, lifetime, .. } = SetOptions::from_args(&mut args)?;
+    let expires_ms = match &lifetime {
+        _ if returns_old => return Err(Error::SYNTAX),
+        Lifetime::Until(unit, number) => Some(unit.positive_expires_ms(number, store.now_ms(), "msetex")?),
+        Lifetime::Keep | Lifetime::Forever => None,
+    };
+    check_pairs(&pairs)?;
+    if must_exist.is_some_and(|must| pairs.iter().any(|(key, _)| keyspace::peek(store, key).is_some() != must)) {
+        return Ok(0);
+    }
+    let mut database = Database::open(store);
+    for (key, value) in pairs {
+        let mut slot = database.find(&key)?;
+        let kept_ms = slot.record().filter(|_| lifetime == Lifetime::Keep).and_then(|old| old.expires_ms);
+        let record = long_string::whole(&mut database, &value, expires_ms.or(kept_ms));
+        database.put(&mut slot, record);
+        // Redis reports these events in the opposite order for SET.
+        if expires_ms.is_some() {
+            database.notify("expire", &key);
+        }
+        database.notify("set", &key);
+    }
+    Ok(1)
+}
+
+fn check_pairs(pairs: &[(Key, Value)]) -> Result<()> {
+    pairs.iter().try_for_each(|(key, value)| keyspace::check_key(key).and(check_value(value)))
 }
 
 /// GETEX key [EX seconds|PX ms|EXAT unix-seconds|PXAT unix-ms|PERSIST] -- returns the value, or

@@ -52,6 +52,28 @@ fn outside_long_bitmaps_are_answered_as_by_redis() {
 }
 
 #[test]
+#[ignore = "needs outside programs"]
+fn outside_the_operators_of_redis_8_combine_as_in_redis() {
+    const COMMANDS: &[&str] = &[
+        "SETBIT <key> <offset> 1",
+        "BITFIELD <key> SET,i64,<offset>,<-99999999999..99999999999>...",
+        "BITOP DIFF|diff1|ANDOR|ONE|one <key> <source>...",
+        "BITOP DIFF|DIFF1|ANDOR|ONE|AND|OR|XOR result <source> <source>...",
+        "BITOP NOT <key> <source>",
+    ];
+    harness::compare_with_newer(20, |dice| {
+        let offsets = dice.pick(&["<0..200>", "<0..40>|<32700..32800>|<131000..131100>|<196590..196620>"]);
+        let names = [("key", "a|b|c|d"), ("source", "<key>|<key>|<key>|<key>|<key>|missing|set"), ("offset", offsets)];
+        let mut steps = vec![Step::line("SADD set 1")];
+        for _ in 0..60 {
+            let pattern = dice.pick(COMMANDS);
+            steps.extend([dice.step(pattern, &names), Step::line("MGET a b c d result")]);
+        }
+        steps
+    });
+}
+
+#[test]
 fn a_sparse_bitmap_stores_only_the_parts_with_ones_and_keeps_its_expiry() {
     let mut engine = harness::engine();
     continue_script(

@@ -20,7 +20,11 @@ fn long(length: usize, last: u8) -> Vec<u8> {
 
 /// Compares random commands in which the word `LONG` stands for one of three long values.
 fn compare_long(seeds: u64, patterns: &[&str], last_lines: &[&str]) {
-    compare(seeds, |dice| {
+    compare(seeds, long_sequence(patterns, last_lines));
+}
+
+fn long_sequence(patterns: &[&str], last_lines: &[&str]) -> impl Fn(&mut Dice) -> Vec<Step> {
+    move |dice| {
         let length = dice.pick(&[MIB + 1, RECORD - 1, RECORD, RECORD + 1, RECORD + 57, 2 * MIB, 2 * MIB + 57]);
         let values = [long(length, 0), long(length, b'z'), long(dice.pick(&[MIB - 9, RECORD + 100]), 0)];
         let names = [("key", "a|a|b"), ("word", "LONG|LONG|w<0..2>")];
@@ -38,7 +42,7 @@ fn compare_long(seeds: u64, patterns: &[&str], last_lines: &[&str]) {
         let mut chosen: Vec<&str> = (0..24).map(|_| dice.pick(&[patterns, &any_key].concat())).collect();
         chosen.insert(0, patterns[0]);
         chosen.into_iter().chain(last_lines.iter().copied()).map(|pattern| step(dice, pattern)).collect()
-    });
+    }
 }
 
 #[test]
@@ -54,6 +58,15 @@ fn outside_long_strings_equal_redis() {
         "INCRBYFLOAT,<key>,1|SETBIT,<key>,8388608,0|PFCOUNT,<key>",
     ];
     compare_long(6, &patterns, &["MGET a b"]);
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_conditions_on_long_strings_equal_redis_and_valkey() {
+    let common = ["MSETEX 2 a LONG b <word> [XX] [KEEPTTL]", "SET <key> LONG IFEQ LONG [GET]"];
+    let of_redis = ["SET <key> <word> IFNE LONG", "DELEX <key> IFEQ|IFNE LONG", "DIGEST|INCREX <key>"];
+    harness::compare_with_newer(4, long_sequence(&[&common[..], &of_redis].concat(), &["MGET a b"]));
+    harness::compare_with_valkey(2, long_sequence(&[&common[..], &["DELIFEQ <key> LONG"]].concat(), &["MGET a b"]));
 }
 
 #[test]

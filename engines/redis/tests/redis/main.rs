@@ -2,12 +2,13 @@
 //! real redis-server: see `harness`.
 //!
 //! The comparisons need version 7.2, on the PATH or in `REDIS_SERVER`, and run with
-//! `cargo test -p redis-engine -- --ignored outside_`. `REDIS_SEEDS=0..10000` sets their seeds. Those
-//! of later commands need version 8.8 in `NEWER_REDIS_SERVER`. The module `kv` compares the engine
-//! `kv` with version 7.0.
+//! `cargo test -p redis-engine -- --ignored outside_`. `REDIS_SEEDS=0..10000` sets their seeds.
+//! Those of later commands need version 8.8 in `NEWER_REDIS_SERVER`, or Valkey 9.1 in
+//! `VALKEY_SERVER`. The module `kv` compares the engine `kv` with version 7.0.
 
 mod batches;
 mod bitmap;
+mod conditions;
 mod dump;
 mod elements;
 mod errors;
@@ -19,6 +20,7 @@ mod harness;
 mod hash;
 mod hash_order;
 mod hyperloglog;
+mod increx;
 mod keys;
 mod kv;
 mod list;

@@ -55,6 +55,13 @@ fn no_command_reaches_another_key_directly_or_from_a_script() {
     for line in [
         "GET @:1",
         "MSET own:2 1 @:1 2",
+        "MSETEX 2 own:2 value @:1 value EX 9",
+        "MSETEX 2 own:1 value @:1 value NX",
+        "SET @:1 2 IFEQ 1",
+        "DELEX @:1 IFNE 2",
+        "DELIFEQ @:1 1",
+        "DIGEST @:1",
+        "INCREX @:1",
         "RENAME own:1 @:new",
         "COPY @:1 own:2 DB 1",
         "MOVE @:1 1",
@@ -112,7 +119,7 @@ fn only_these_commands_are_refused_whatever_their_arguments() {
 #[test]
 fn a_script_can_catch_a_refusal_unless_something_was_written() {
     let mut engine = filled();
-    for line in ["SET other:1 2", "SORT_RO own:l GET other:*"] {
+    for line in ["SET other:1 2", "MSETEX 2 own:2 1 other:1 1", "SORT_RO own:l GET other:*"] {
         assert_eq!(in_script(&mut engine, line), "ERR ACL failure in script: No permissions to access a key");
     }
     engine.context_mut().keeps_going = true;

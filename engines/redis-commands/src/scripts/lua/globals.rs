@@ -24,6 +24,7 @@ pub(super) const GLOBALS: Members = &[
     ("struct", Library(structs::LIBRARY)),
     ("bit", Library(bit::LIBRARY)),
     ("coroutine", Library(coroutine::LIBRARY)),
+    redis::SERVER,
     ("assert", Function(base::assert)),
     ("error", Function(base::error)),
     ("pcall", Function(pcall)),
@@ -38,9 +39,16 @@ pub(super) const GLOBALS: Members = &[
     ("loadstring", Function(chunks::load_string)),
     ("collectgarbage", Function(base::collect_garbage)),
     ("gcinfo", Function(base::used_kib)),
+    ("os", Library(&[("clock", Function(clock))])),
     ("_G", Computed(|lua| Val::Table(lua.globals))),
     ("_VERSION", Text("Lua 5.1")),
 ];
+
+/// `os.clock`, in seconds.
+fn clock(lua: &mut Lua) -> Outcome {
+    let micros = redis::caller(lua).read_clock_micros();
+    lua.give(Val::Num(micros as f64 / 1e6))
+}
 
 /// As in Redis, the error of a command is caught as its text, and any other table is followed by
 /// its field `err`.

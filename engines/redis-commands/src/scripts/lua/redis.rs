@@ -1,6 +1,6 @@
-//! The library `redis`.
+//! The library `redis`, which Valkey also calls `server`.
 
-use outboard_lua::Member::{Function, Number, Text};
+use outboard_lua::Member::{Computed, Function, Number, Text, Unlisted};
 use outboard_lua::{Lua, LuaError, Member, Members, Outcome, Slot, Val, numbers, until_zero};
 use outboard_sdk::Protocol;
 use outboard_sdk::log::{self, Level};
@@ -31,6 +31,9 @@ pub(super) const LIBRARY: Members = &[
     ("REPL_ALL", Number(3.0)),
     VERSION[0],
     VERSION[1],
+    VERSION[2],
+    VERSION[3],
+    VERSION[4],
     ("replicate_commands", Function(|lua| lua.give(Val::Bool(true)))),
     ("breakpoint", Function(|lua| lua.give(Val::Bool(false)))),
     ("debug", Function(|_| Ok(0))),
@@ -50,7 +53,20 @@ pub(super) const LEVELS: Members = &[
 pub(super) const VERSION: Members = &[
     ("REDIS_VERSION", Text(caller::REDIS_VERSION)),
     ("REDIS_VERSION_NUM", Number(caller::REDIS_VERSION_NUMBER as f64)),
+    // Only Valkey has these. The engine lacks a few options of its later versions.
+    ("SERVER_NAME", Unlisted(&Text("valkey"))),
+    ("VALKEY_VERSION", Unlisted(&Text("7.2.5"))),
+    ("VALKEY_VERSION_NUM", Unlisted(&Number(0x07_02_05 as f64))),
 ];
+
+/// The global `server`, which is the same table as the global `redis`.
+pub(super) const SERVER: (&str, Member) = (
+    "server",
+    Computed(|lua| {
+        let name = lua.string(b"redis");
+        lua.raw_get(lua.globals, name)
+    }),
+);
 
 pub(super) fn caller(lua: &mut Lua) -> &mut Caller {
     lua.kept(Slot::Host).expect("a script has a caller")

@@ -1,5 +1,5 @@
 //! What the code of a library can use while it is loaded: `redis.register_function`, `redis.log`,
-//! the version of Redis, and the methods of strings.
+//! the version of Redis, and the methods of strings. `server` is another name for `redis`.
 
 use outboard_lua::Member::{Computed, Function, Library};
 use outboard_lua::libraries::string;
@@ -9,7 +9,7 @@ use outboard_sdk::Set;
 use super::redis;
 use crate::scripts::shebang::{self, Flags};
 
-pub(super) const GLOBALS: Members = &[("redis", Computed(api))];
+pub(super) const GLOBALS: Members = &[("redis", Computed(api)), redis::SERVER];
 
 const API: Members = &[
     ("register_function", Function(register_function)),
@@ -20,6 +20,9 @@ const API: Members = &[
     redis::LEVELS[3],
     redis::VERSION[0],
     redis::VERSION[1],
+    redis::VERSION[2],
+    redis::VERSION[3],
+    redis::VERSION[4],
 ];
 
 /// Finds what [`builtins`] has named, in the interpreter of a call.

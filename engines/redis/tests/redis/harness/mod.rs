@@ -50,6 +50,11 @@ pub(crate) fn compare_with_newer(seeds: u64, generate: impl Fn(&mut Dice) -> Vec
     compare_seeds(&mut Server::newer(), seeds, generate);
 }
 
+/// Like [`compare`], for commands that Valkey 9 has.
+pub(crate) fn compare_with_valkey(seeds: u64, generate: impl Fn(&mut Dice) -> Vec<Step>) {
+    compare_seeds(&mut Server::valkey(), seeds, generate);
+}
+
 /// Returns the seeds below `count`, or those in `REDIS_SEEDS`, each with its protocol.
 pub(crate) fn seeds(count: u64) -> impl Iterator<Item = (u64, Protocol)> {
     let seeds = std::env::var("REDIS_SEEDS").map_or(0..count, |range| {

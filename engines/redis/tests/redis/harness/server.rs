@@ -31,6 +31,11 @@ impl Server {
         Server::connect(RedisServer::start(&RedisServer::newer_program(), SETTINGS))
     }
 
+    /// Starts a server that has the commands of Valkey 9.
+    pub(super) fn valkey() -> Server {
+        Server::connect(RedisServer::start(&RedisServer::valkey_program(), SETTINGS))
+    }
+
     fn connect(process: RedisServer) -> Server {
         let [client, mut subscriber] = [(); 2].map(|()| process.connect());
         subscriber.ask(&["PSUBSCRIBE", "*"]);

@@ -35,7 +35,8 @@ fn outside_scripts_call_what_redis_lets_them_call_except_for_what_the_manual_lis
         let script = "local reply = redis.pcall(unpack(ARGV)) return type(reply) == 'table' and reply.err or ''";
         let error = text(&Value::parse(&engine.call(&[&["EVAL", script, "0"], &words[..]].concat()).expect("a reply")));
         let is_refused = error.ends_with("from script") && !error.contains("Wrong number");
-        if flags.elements().iter().any(|flag| text(flag) == "noscript") {
+        // Redis 7.4 allows WAITAOF.
+        if flags.elements().iter().any(|flag| text(flag) == "noscript") && name != "WAITAOF" {
             assert!(is_refused, "scripts can call {name}");
         } else if is_refused {
             let entry = listed.iter().find(|entry| [name.as_str(), words[0]].contains(entry));

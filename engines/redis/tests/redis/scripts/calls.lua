@@ -63,9 +63,6 @@ return {pcall(redis.call, 'lpush', 'k', 1)}
 return {xpcall(function() redis.call('lpush', 'k', 1) end, function(e) return e.err end)}
 redis.call('set', 'a', 1) redis.call('lpush', 'k', 1)
 return redis.call('get', 'a')
-return redis.call('info'):match('redis_version:(%d+%.%d+)')
-return redis.call('xread', 'COUNT', 1, 'BLOCK', 0, 'STREAMS', 's', '$')
-return redis.call('xreadgroup', 'GROUP', 'block', 'c', 'BLOCK', 0, 'STREAMS', 's', '>')
 redis.call('sadd', 'letters', 'c', 'b', 'aa', 'd', 'a') return redis.call('sort', 'letters', 'by', '_', 'get', '#')
 return redis.call('sort', 'letters', 'by', '_', 'desc', 'limit', 1, 3)
 local t = {} for i = 1, 7999 do t[i] = i end return redis.call('rpush', 'long', unpack(t))

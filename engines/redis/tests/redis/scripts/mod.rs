@@ -7,6 +7,7 @@ mod language;
 mod libraries;
 mod loaded;
 mod machine;
+mod newer;
 mod refusals;
 
 use outboard_sdk::testing::{TestEngine, continue_script};
