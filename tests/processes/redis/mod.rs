@@ -12,6 +12,7 @@
 //! - `bounds.rs`: `maxmemory` and `min-replicas-to-write`, and the number of scripts.
 //! - `transfer.rs`: exports, imports and other commands of the program with all types.
 //! - `field_expiry.rs`: fields of hashes that expire.
+//! - `conditions.rs`: conditional writes such as `SET IFEQ`, with patterns, WATCH and a rollback.
 //! - `settings.rs`: the settings that the engine stores, and the order of fields.
 //! - `listeners.rs`: passwords, TLS, and listeners that would be open to everyone.
 //! - `users.rs`: users that only read, and the reloading of users and certificates.
@@ -41,6 +42,7 @@ mod bounds;
 mod callers;
 mod command_rules;
 mod compiled_scripts;
+mod conditions;
 pub(crate) mod engine;
 mod failover;
 mod field_expiry;
