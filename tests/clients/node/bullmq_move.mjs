@@ -15,26 +15,32 @@ const JOBS_AFTER_MOVE = 100;
 
 const logError = (error) => console.error(error.message);
 
-// The library connects to this forwarder, which stands for a name in the DNS or a load balancer.
-let upstream = Number(process.argv[2]);
+// The library connects to forwarders, which stand for names in the DNS or for a load balancer.
+let upstreams = process.argv[2].split(",").map(Number);
+const masterName = process.argv[3];
 const sockets = new Set();
-const forwarder = createServer({ noDelay: true }, (client) => {
-  const server = connect({ host: "127.0.0.1", port: upstream, noDelay: true });
-  for (const [from, to] of [
-    [client, server],
-    [server, client],
-  ]) {
-    sockets.add(from);
-    from.on("error", logError).on("close", () => {
-      sockets.delete(from);
-      to.destroy();
+const addresses = await Promise.all(
+  upstreams.map(async (_, index) => {
+    const forwarder = createServer({ noDelay: true }, (client) => {
+      const server = connect({ host: "127.0.0.1", port: upstreams[index], noDelay: true });
+      for (const [from, to] of [
+        [client, server],
+        [server, client],
+      ]) {
+        sockets.add(from);
+        from.on("error", logError).on("close", () => {
+          sockets.delete(from);
+          to.destroy();
+        });
+        from.pipe(to);
+      }
     });
-    from.pipe(to);
-  }
-});
-await once(forwarder.listen(0, "127.0.0.1"), "listening");
+    await once(forwarder.listen(0, "127.0.0.1"), "listening");
+    return { host: "127.0.0.1", port: forwarder.address().port };
+  }),
+);
 
-const connection = { host: "127.0.0.1", port: forwarder.address().port };
+const connection = masterName ? { sentinels: addresses, name: masterName } : addresses[0];
 const queue = new Queue("squares", { connection }).on("error", logError);
 let [added, last, completed] = [0, Infinity, 0];
 // The ids come from a counter in the server, so an increment that is lost or repeated would show.
@@ -58,9 +64,9 @@ const producers = Array.from({ length: PRODUCERS }, async () => {
 const reports = setInterval(() => console.log(`progress ${completed}`), 50);
 
 const lines = createInterface({ input: process.stdin });
-const [port] = await once(lines, "line");
+const [ports] = await once(lines, "line");
 lines.close();
-[upstream, last] = [Number(port), added + JOBS_AFTER_MOVE];
+[upstreams, last] = [ports.split(",").map(Number), added + JOBS_AFTER_MOVE];
 sockets.forEach((socket) => socket.destroy());
 
 await Promise.all(producers);

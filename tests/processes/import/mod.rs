@@ -5,12 +5,14 @@
 //! - `round_trip.rs`: the way back to Redis, by file and by DUMP.
 //! - `live.rs`: running servers, clusters and TLS.
 //! - `follow.rs`: moving a server that is in use.
+//! - `moving`: moving a server with replicas, Sentinels and users.
 //! - `memory.rs`: the bound on memory.
 
 mod follow;
 mod live;
 mod long_values;
 mod memory;
+mod moving;
 mod rdb;
 pub(crate) mod redis_server;
 pub(crate) mod round_trip;

@@ -1,0 +1,195 @@
+//! The way from a source with Sentinels, and the switches that are refused.
+
+use super::servers::{Pair, Sentinel};
+use super::{follow, programs, rights, start, summary, switch, wait_for_text};
+use crate::OUTBOARD;
+use crate::import::redis_server::Source;
+use crate::redis::engine::{cluster, fields, run};
+use crate::redis::installation;
+use outboard_tests::{Program, Redis, RedisServer, Reply, require_program, wait_for};
+use serde_json::json;
+use std::io::{self, Read, Write};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::{Arc, Mutex};
+use std::thread;
+
+/// No stall of a busy machine makes a Sentinel with this timeout promote a replica.
+const PATIENT_MS: u32 = 100_000;
+const NO_REPLICA: &str = "-failover-abort-no-good-slave";
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_switch_is_refused_until_sentinel_can_promote_no_replica_and_can_then_be_called_off() {
+    let (cluster, mut moves) = (cluster(1), Vec::new());
+    // The versions wait at the same time, each with its own database in the cluster.
+    for (database, program) in programs().iter().enumerate() {
+        let mut pair = Pair::start(program);
+        let sentinel = Sentinel::start(program, &pair, 1, PATIENT_MS);
+        let (url, database) = (format!("{}/0", pair.primary.url()), database.to_string());
+        let flags = ["--database", &database, "--switch", "-o", "jsonl"];
+        let replica = format!("can promote the replica {}", pair.replica.address);
+        let refused = wait_for("the Sentinel to subscribe", || {
+            let subscribed = fields(&mut pair.primary.client, "stats")["pubsub_channels"] == "1";
+            subscribed.then(|| start(&cluster, &url, &flags).finish())
+        });
+        let refused =
+            refused.assert_exit(1).assert_stderr([&replica, "CONFIG SET replica-priority 0", "SENTINEL REMOVE"]);
+        assert!(refused.stdout.is_empty(), "it is refused before the copy: {refused}");
+        pair.primary.run("INCR a");
+        pair.replica.run("CONFIG SET replica-priority 0");
+        moves.push((start(&cluster, &url, &flags), database, pair, sentinel));
+    }
+    let mut switched = Vec::new();
+    for (import, database, pair, sentinel) in moves {
+        let result = import.finish().ok().assert_stderr(["shut down the Sentinels first"]);
+        let summary = summary(&result);
+        assert_eq!((&summary["sentinels"], &summary["replicas"]), (&json!(true), &json!([pair.replica.address])));
+        assert_eq!(cluster.run(["get", "a", "--database", &database]).ok().text(), "2");
+        sentinel.set_down_after(1_000);
+        switched.push((pair, sentinel));
+    }
+    for (mut pair, mut sentinel) in switched {
+        sentinel.wait_for_event(NO_REPLICA);
+        assert!(run(&mut pair.replica.client, "INCR a").is_error_of("READONLY"));
+        assert_eq!(sentinel.master(), pair.primary.address.to_string());
+
+        pair.primary.run("CLIENT UNPAUSE; INCR a");
+        wait_for("the Sentinel to find the primary", || (!sentinel.misses_primary()).then_some(()));
+        assert_eq!(sentinel.master(), pair.primary.address.to_string());
+        wait_for("the write", || (run(&mut pair.replica.client, "GET a") == Reply::bulk("3")).then_some(()));
+    }
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_sentinel_that_comes_late_and_loses_its_connections_is_found_without_the_right_to_look_for_it() {
+    let (cluster, program) = (cluster(1), RedisServer::valkey_program());
+    let mut pair = Pair::start(&program);
+    let url = rights::create_user(&mut pair.primary, &rights::documented().replace(" +pubsub|numsub", ""));
+    let mut import = follow(&cluster, &url, &[]);
+    wait_for_text(&mut import, "if any tool can promote them", 1);
+    let sentinel = Sentinel::start(&program, &pair, 1, PATIENT_MS);
+    wait_for_text(&mut import, "Sentinels watch", 1);
+    sentinel.signal("STOP");
+    pair.primary.run("CLIENT KILL TYPE pubsub; CLIENT KILL USER default TYPE normal");
+    import.signal("USR1");
+    wait_for_text(&mut import, "making sure that no Sentinel", 1);
+    sentinel.signal("CONT");
+    // The replica lacks the user.
+    let refused = import.finish().assert_exit(1).assert_stderr(["priority is unknown", "SENTINEL REMOVE shop"]);
+    assert!(!refused.text().contains("import_paused"), "{refused}");
+
+    let import = follow(&cluster, &url, &[]);
+    sentinel.run("SENTINEL REMOVE shop");
+    let switched = switch(import).ok().assert_stderr(["shut down the replicas"]);
+    assert_eq!(summary(&switched)["replicas"], json!([pair.replica.address]));
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_dry_run_and_a_terminal_learn_of_a_refusal_and_a_replica_that_has_left_still_counts() {
+    require_program("script", "bsdutils");
+    let (cluster, program) = (cluster(1), RedisServer::newer_program());
+    let mut pair = Pair::start(&program);
+    let (sentinel, url) = (Sentinel::start(&program, &pair, 1, PATIENT_MS), pair.primary.url());
+    let rehearsed = start(&cluster, &url, &["--dry-run", "-o", "jsonl"]).finish().ok();
+    assert_eq!(summary(&rehearsed.assert_stderr(["the switch is unsafe", "replica-priority 0"]))["sentinels"], true);
+
+    let line = format!("{OUTBOARD} -c {} import --from {url} --follow", cluster.context().display());
+    let mut terminal = Program::new("script", cluster.folder()).spawn(["-qefc", &line, "/dev/null"]);
+    let mut press_enter_until = |text: &str, more: usize| {
+        let count = terminal.stdout_text().matches(text).count() + more;
+        wait_for(text, || {
+            // What is typed before the import waits for it does not count.
+            terminal.type_line("");
+            (terminal.stdout_text().matches(text).count() >= count).then_some(())
+        });
+    };
+    press_enter_until("can promote the replica", 1);
+    pair.replica.run("CONFIG SET masterauth wrong");
+    pair.primary.run("CLIENT KILL TYPE replica");
+    // The first refusal may be from before the replica has left.
+    press_enter_until("can promote the replica", 2);
+    pair.primary.run("INCR a");
+    sentinel.run("SENTINEL REMOVE shop");
+    press_enter_until("move your clients now", 1);
+    let result = terminal.finish().ok();
+    assert!(result.text().contains("has left; if it was promoted") && result.text().matches("copied ").count() == 1);
+    assert_eq!(cluster.run(["get", "a"]).ok().text(), "2");
+}
+
+/// Forwards connections to a server. Just before it passes on a pause, it subscribes as a Sentinel does.
+fn subscribe_at_pause(server: SocketAddr) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
+    let (address, subscribers) = (listener.local_addr().expect("it is bound"), Arc::new(Mutex::new(Vec::new())));
+    let forward = move |mut client: TcpStream| -> io::Result<()> {
+        let mut upstream = TcpStream::connect(server)?;
+        let (mut from, mut to, mut chunk) = (upstream.try_clone()?, client.try_clone()?, [0; 4_096]);
+        thread::spawn(move || io::copy(&mut from, &mut to));
+        while let count @ 1.. = client.read(&mut chunk)? {
+            // The import first tries a pause of 0 ms.
+            let text = String::from_utf8_lossy(&chunk[..count]);
+            if text.contains("\nPAUSE\r") && !text.contains("\n0\r") {
+                let mut subscriber = Redis::connect(server)?;
+                run(&mut subscriber, "SUBSCRIBE __sentinel__:hello");
+                subscribers.lock().expect("no thread panics").push(subscriber);
+            }
+            upstream.write_all(&chunk[..count])?;
+        }
+        upstream.shutdown(Shutdown::Both)
+    };
+    thread::spawn(move || {
+        for (client, forward) in listener.incoming().flatten().zip(std::iter::repeat(forward)) {
+            thread::spawn(move || forward(client));
+        }
+    });
+    address
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_a_sentinel_that_arrives_with_the_pause_ends_it() {
+    let (cluster, mut server) = (cluster(1), Source::any(&[]));
+    let url = format!("redis://{}", subscribe_at_pause(server.address));
+    let refused = start(&cluster, &url, &["--switch"]).finish().assert_exit(1);
+    let refused = refused.assert_stderr(["a replica that is not connected now", "do not move your clients"]);
+    assert!(refused.text().contains("paused") && !refused.text().contains("equal"), "{refused}");
+    server.run("INCR a");
+}
+
+#[test]
+#[ignore = "needs outside programs"]
+fn outside_bullmq_moves_from_three_sentinels_to_three_nodes_and_every_job_completes_once() {
+    let (node, cluster, program) = (installation::node(), cluster(3), RedisServer::newer_program());
+    let mut pair = Pair::start(&program);
+    let sentinels = [(); 3].map(|()| Sentinel::start(&program, &pair, 2, PATIENT_MS));
+    let ports = |addresses: [SocketAddr; 3]| addresses.map(|address| address.port().to_string()).join(",");
+    let script = node.folder.join("bullmq_move.mjs").display().to_string();
+    let arguments = [script, ports(sentinels.each_ref().map(|sentinel| sentinel.address)), "shop".to_owned()];
+    let mut queue = Program::new(&node.program, cluster.folder()).spawn(arguments);
+    let mut wait_for_jobs = |more: u64| {
+        let mut completed = || {
+            assert!(queue.is_running(), "{}", queue.stderr_text());
+            queue.stdout_text().lines().rev().find_map(|line| line.strip_prefix("progress ")?.parse::<u64>().ok())
+        };
+        let goal = completed().unwrap_or(0) + more;
+        wait_for("further jobs", || completed().filter(|count| *count >= goal));
+    };
+    wait_for_jobs(10);
+    let import = follow(&cluster, &pair.primary.url(), &[]);
+    wait_for_jobs(50);
+    pair.replica.run("CONFIG SET replica-priority 0");
+    let switched = switch(import).ok();
+    assert_eq!(summary(&switched)["missing_commands"], json!([]), "{switched}");
+
+    // The clients move only after the Sentinels have tried to replace the paused primary.
+    for sentinel in &sentinels {
+        sentinel.run("SENTINEL SET shop failover-timeout 1000 down-after-milliseconds 1000");
+    }
+    wait_for("a failover to fail", || sentinels.iter().any(|sentinel| sentinel.has_logged(NO_REPLICA)).then_some(()));
+    assert_eq!(fields(&mut pair.replica.client, "replication")["role"], "slave");
+    queue.type_line(&ports([1, 2, 3].map(|n| cluster.redis(n))));
+    let Pair { primary, replica } = pair;
+    drop((sentinels, replica, primary));
+    assert!(queue.finish().ok().text().contains("verified"));
+}
